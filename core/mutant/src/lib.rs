@@ -358,6 +358,86 @@ mod active {
             known_from: "Rust's own maps, and Go's",
         },
         Mutant {
+            id: "R01",
+            change: "a Produce outlives its leader epoch and acknowledges a truncated record",
+            known_from: "Sordini b834833",
+        },
+        Mutant {
+            id: "R02",
+            change: "a marker that was truncated is reported as written",
+            known_from: "Sordini b834833",
+        },
+        Mutant {
+            id: "R03",
+            change: "a partition's transaction verification outlives its leader epoch",
+            known_from: "Sordini b834833",
+        },
+        Mutant {
+            id: "R04",
+            change: "a disk read of an earlier coordinator load reaches the next load",
+            known_from: "Sordini b834833",
+        },
+        Mutant {
+            id: "R05",
+            change: "a leader deposed during a cleaning still decides the tombstone horizon",
+            known_from: "Sordini b834833",
+        },
+        Mutant {
+            id: "R06",
+            change: "a follower drops the batch that contains the log start offset",
+            known_from: "Sordini b834833",
+        },
+        Mutant {
+            id: "R07",
+            change: "a replica that leaves and returns continues its old log",
+            known_from: "Sordini b834833",
+        },
+        Mutant {
+            id: "R08",
+            change: "a loading coordinator skips unreadable records that other replicas have",
+            known_from: "Sordini b834833",
+        },
+        Mutant {
+            id: "R09",
+            change: "a group coordinator takes lagging metadata for a topic deletion",
+            known_from: "Sordini b834833",
+        },
+        Mutant {
+            id: "R10",
+            change: "a transaction coordinator skips markers for topics that its metadata lack",
+            known_from: "Sordini b834833",
+        },
+        Mutant {
+            id: "R11",
+            change: "flush=relaxed acknowledges before a majority has the records",
+            known_from: "Sordini b834833",
+        },
+        Mutant {
+            id: "R12",
+            change: "compaction drops the sequence numbers of a producer's last batches",
+            known_from: "Sordini b834833",
+        },
+        Mutant {
+            id: "R13",
+            change: "the repair of a compacted segment never ends",
+            known_from: "Sordini b834833",
+        },
+        Mutant {
+            id: "R14",
+            change: "a marker is reported before it is committed",
+            known_from: "any replicated log that acts on uncommitted state",
+        },
+        Mutant {
+            id: "R15",
+            change: "markers are sent before the decision is committed",
+            known_from: "any replicated log that acts on uncommitted state",
+        },
+        Mutant {
+            id: "R16",
+            change: "tombstones are dropped while a replica lacks them",
+            known_from: "any replicated log that acts on uncommitted state",
+        },
+        Mutant {
             id: "S01",
             change: "an acknowledgement leaves when the write is issued, before the sync has returned",
             known_from: "Jepsen, NATS 2.12.1",
