@@ -66,7 +66,7 @@ pub const FORMATS: &[Format] = &[
         (Part::Record(5), 0), (Part::Record(6), 0), (Part::Record(7), 0),
         (Part::HardState, 0),
     ] },
-    Format { released: None, parts: &[
+    Format { released: Some("b834833"), parts: &[
         (Part::Section(section::PARTITION), 1),
         (Part::Frame(11), 0), (Part::Frame(12), 0), (Part::Frame(13), 0), (Part::Frame(14), 0),
         (Part::Checkpoint, 2),
@@ -75,6 +75,8 @@ pub const FORMATS: &[Format] = &[
         (Part::Record(30), 0), (Part::Record(31), 0),
         (Part::HardState, 1),
         (Part::Record(9), 0), (Part::Record(10), 0), (Part::Record(11), 0), (Part::Record(12), 0),
+    ] },
+    Format { released: None, parts: &[
     ] },
 ];
 
@@ -171,7 +173,7 @@ mod tests {
 
     /// CRC-32 of each released format, as Rust prints its parts. A new one gets a line at its
     /// release; no line ever changes.
-    const RELEASED: [u32; 1] = [2_462_573_242];
+    const RELEASED: [u32; 2] = [2_462_573_242, 548_479_919];
 
     #[test]
     fn a_released_format_stays_as_it_is() {
