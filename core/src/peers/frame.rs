@@ -4,6 +4,9 @@
 //! UTF-8`; a replica and a configuration are those of hard states ([`hard_state`]). Record batches
 //! are the last field and run to the end of the frame, so that they are never copied into it. The
 //! first frame of a connection is a [`Hello`], whose first field is the version of all this.
+//!
+//! The layout of a released frame never changes. New frames are *extensions*, which a node skips if
+//! it does not know them, so that releases can be mixed during a rolling upgrade.
 
 use crate::auth::Principal;
 use crate::config::broker::Endpoint;
@@ -27,6 +30,10 @@ use transaction::{put_transaction, transaction};
 
 /// The version that is spoken.
 pub const VERSION: u16 = 1;
+
+/// Precedes the kind of an extension frame. Releases that predate extensions read it as the
+/// response to a request that they never forwarded, and drop it.
+pub const EXTENSION: [u8; 10] = [5, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 1];
 
 /// Who speaks.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -122,6 +129,9 @@ pub enum Malformed {
          give both the same sordini"
     )]
     Version(u16),
+    /// An extension frame of a later release. It is skipped, and the connection stays open.
+    #[error("an unknown extension frame")]
+    UnknownExtension,
 }
 
 impl Frame {
@@ -235,6 +245,10 @@ impl Frame {
             && version != VERSION
         {
             return Err(Malformed::Version(version));
+        }
+        if bytes.starts_with(&EXTENSION) {
+            bytes.advance(EXTENSION.len());
+            return read(&mut bytes).ok_or(Malformed::UnknownExtension);
         }
         read(&mut bytes).ok_or(Malformed::Nonsense)
     }
@@ -381,122 +395,4 @@ fn hello(bytes: &mut Bytes) -> Option<Hello> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::txn::messages::{End, Join, Marker};
-    use crate::txn::{Producer, Refusal};
-    use sordini_raft::consensus::ReplicaId;
-    use sordini_raft::consensus::{Ack, Append, Body, Candidacy, Holding, Span};
-
-    fn all() -> Vec<Frame> {
-        let log = LogId(7);
-        let (span, ack) =
-            (Span { epoch: 3, from: 4, to: 9 }, Ack { held: Some(8), version: 2, floor: 3 });
-        let candidacy = Candidacy { log_epoch: 2, end: 9, version: 1 };
-        let (start, previous, high_watermark, floor) = (4, 2, 5, 3);
-        let bodies = [
-            Body::PreVote(candidacy),
-            Body::PreVoted,
-            Body::Vote(candidacy),
-            Body::Voted { floor: 3 },
-            Body::Append(Append { start, previous, span, first: true, high_watermark, floor }),
-            Body::Appended { verified: 9, ack },
-            Body::Synced(Ack { held: None, ..ack }),
-            Body::Diverged { epoch: 2, end: 4 },
-            Body::Ask { span, leads: true },
-            Body::Answer { span, holding: Holding::Have { to: 6 } },
-            Body::Answer { span, holding: Holding::Trimmed { start: 6 } },
-            Body::TakeOver,
-            Body::Outdated,
-        ];
-        let of_log = |body| {
-            let message = Message { epoch: 9, body };
-            let (lives, batches) = (Lives { from: 5, to: 6 }, Bytes::from_static(b"batches"));
-            Frame::Log { log, lives, message, batches }
-        };
-        let member = ReplicaId { node: NodeId(2), life: 1 << 50 };
-        let place = (Str::from("orders"), 3);
-        let producer = Producer { id: 5, epoch: 6 };
-        let id = Str::from("copier");
-        let join = Join { id: id.clone(), producer, place: place.clone(), adds: true, number: 8 };
-        let marker = Marker { producer, commits: true, version: 2 };
-        let end = End { id, place, marker, coordinator_epoch: 4, decided: Offset(77) };
-        let refused = Err(Refusal::Ending);
-        let rest = [
-            Frame::Hello(Hello {
-                node: NodeId(3),
-                life: 9,
-                cluster: Some("castle".into()),
-                members: 2,
-                endpoints: vec![Endpoint { host: "a.example".into(), port: 9092 }],
-                rack: None,
-                has_words: true,
-                began: Beginning { process: 69, groups: 70 },
-            }),
-            Frame::Members(Configuration {
-                version: 4,
-                voters: vec![member],
-                ..Default::default()
-            }),
-            Frame::Leads { log, epoch: 5 },
-            Frame::Request {
-                number: 1,
-                listener: 2,
-                host: "::1".parse().ok(),
-                principal: Principal::user("CN=alice"),
-                request: Bytes::from_static(b"request"),
-            },
-            Frame::Answer { number: 1, answer: Some(Bytes::from_static(b"answer")) },
-            Frame::Answer { number: 1, answer: None },
-            Frame::Transaction(TransactionMessage::Join(join.clone())),
-            Frame::Transaction(TransactionMessage::Joined { join: join.clone(), done: refused }),
-            Frame::Transaction(TransactionMessage::Joined { join, done: Ok(Offset(4)) }),
-            Frame::Transaction(TransactionMessage::End(end.clone())),
-            Frame::Transaction(TransactionMessage::Marked(end)),
-            Frame::WantProducerIds,
-            Frame::Knows { end: Offset(5) },
-            Frame::WantState { log, end: Offset(6), at: 7 },
-            Frame::State { log, end: Offset(6), at: 7, len: 9, bytes: Bytes::from_static(b"st") },
-            Frame::Rests { log, epoch: 5, end: Offset(7) },
-            Frame::Alive { groups: 71 },
-            Frame::Forgotten { process: 9, groups: 72 },
-            Frame::Draft { record: Bytes::from_static(b"record") },
-            Frame::Confirm { log, epoch: 5, round: 8 },
-            Frame::Confirmed { log, epoch: 5, round: 9 },
-            Frame::Progress { log, progress: Progress { version: 3, ready: vec![member] } },
-            Frame::ProducerIds(5..7),
-        ];
-        bodies.into_iter().map(of_log).chain(rest).collect()
-    }
-
-    #[test]
-    fn every_frame_survives_its_encoding_and_no_part_of_one_is_another() {
-        for frame in all() {
-            let batches = match &frame {
-                Frame::Log { batches: rest, .. } | Frame::State { bytes: rest, .. } => rest.clone(),
-                _ => Bytes::new(),
-            };
-            let mut bytes = frame.head(batches.len());
-            bytes.extend_from_slice(&batches);
-            assert_eq!(bytes.get_u32() as usize, bytes.len());
-            let bytes = bytes.freeze();
-            assert_eq!(Frame::read(bytes.clone()), Ok(frame.clone()));
-            for len in 0..bytes.len() {
-                // What runs to the end of a frame may be shorter.
-                let found = Frame::read(bytes.slice(..len));
-                assert!(found != Ok(frame.clone()));
-            }
-        }
-        assert_eq!(Frame::read(Bytes::from_static(&[99])), Err(Malformed::Nonsense));
-    }
-
-    #[test]
-    fn a_node_that_speaks_another_version_is_told_from_one_that_speaks_nonsense() {
-        let hello = all().into_iter().find(|frame| matches!(frame, Frame::Hello(_)));
-        let mut bytes = hello.expect("it is one of them").head(0).split_off(4);
-        bytes[1..3].copy_from_slice(&7_u16.to_be_bytes());
-        let why = Frame::read(bytes.freeze()).expect_err("nobody speaks it yet");
-        assert_eq!(why, Malformed::Version(7));
-        assert!(why.to_string().contains("version 7"), "{why}");
-    }
-}
+mod tests;

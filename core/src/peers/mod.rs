@@ -11,7 +11,7 @@ pub mod memory;
 use crate::metadata::draft::Broker;
 use crate::seam::{Body, CloseReason, ConnId, Fact, Lane, ListenerId, NetOp, Outbox, Part};
 use bytes::{Bytes, BytesMut};
-use frame::{Frame, Hello};
+use frame::{Frame, Hello, Malformed};
 use memory::Memory;
 use smallvec::SmallVec;
 use sordini_log::Mono;
@@ -214,6 +214,7 @@ impl Peers {
             match accepted.splitter.next_frame() {
                 Ok(Some(frame)) => match Frame::read(frame.freeze()) {
                     Ok(frame) => frames.push(frame),
+                    Err(Malformed::UnknownExtension) => {}
                     Err(why) => break why.to_string(),
                 },
                 Ok(None) => return frames,
