@@ -348,12 +348,37 @@ impl Tally {
     }
 }
 
+/// Each case by name, with its differences from Kafka's response.
+type Results = Vec<(String, Vec<String>)>;
+
+/// Cases that were recorded with timeouts below a second. A stall of the machine changes the
+/// correct response, so their set gets up to three attempts.
+const TIMED: [&str; 3] = ["slow-", "txn-timeout-", "join-session-shortest"];
+
+/// Runs a set against a new broker.
+fn run_set(set: &Set, known: &[known::Known]) -> Results {
+    let attempt = || {
+        let data = tempfile::tempdir().expect("a scratch directory");
+        let settings: Vec<&str> = SETTINGS.iter().chain(set.settings).copied().collect();
+        let broker = Broker::start(data.path(), &settings);
+        let results = put(set, &broker);
+        survives_a_restart(broker, data.path(), &settings);
+        results
+    };
+    let may_have_stalled = |results: &Results| {
+        let mut different = results.iter().filter(|(_, differences)| !differences.is_empty());
+        let first = different.find(|(case, _)| !known.iter().any(|k| k.lists(case)));
+        first.is_some_and(|(case, _)| TIMED.iter().any(|prefix| case.starts_with(prefix)))
+    };
+    (0..2).map(|_| attempt()).find(|results| !may_have_stalled(results)).unwrap_or_else(attempt)
+}
+
 /// Puts a set of cases to a broker.
-fn put(set: &Set, broker: &Broker, known: &[known::Known], tally: &mut Tally) {
+fn put(set: &Set, broker: &Broker) -> Results {
     let answers = packed(set.answers);
     let templates = packed(set.frames);
     let mut run = Run::new(broker.addr);
-    let mut compared = 0;
+    let mut results = Results::new();
     for case in &lines(set.cases) {
         let recorded = answers.get(name(case)).cloned().map(|mut line| {
             line.as_object_mut().expect("an object").remove("case");
@@ -362,23 +387,25 @@ fn put(set: &Set, broker: &Broker, known: &[known::Known], tally: &mut Tally) {
         let template = templates.get(name(case)).and_then(|line| line["frame"].as_str());
         let got = run.take(case, template, recorded.as_ref().unwrap_or(&Value::Null));
         if let (Some(recorded), Some(got)) = (recorded, got) {
-            tally.count(name(case), &compare::differences(&recorded, &got), known);
-            compared += 1;
+            results.push((name(case).to_owned(), compare::differences(&recorded, &got)));
         }
     }
-    assert_eq!(compared, answers.len(), "every answer belongs to a case");
+    assert_eq!(results.len(), answers.len(), "every answer belongs to a case");
+    results
 }
 
 #[test]
 fn answers_are_kafkas() {
     let known = known::read(include_str!("../docs/differences.md"));
     let mut tally = Tally::default();
-    for set in &SETS {
-        let data = tempfile::tempdir().expect("a scratch directory");
-        let settings: Vec<&str> = SETTINGS.iter().chain(set.settings).copied().collect();
-        let broker = Broker::start(data.path(), &settings);
-        put(set, &broker, &known, &mut tally);
-        survives_a_restart(broker, data.path(), &settings);
+    // The cases mostly sleep, and the first set sleeps as long as all others together.
+    let results = std::thread::scope(|scope| {
+        let first = scope.spawn(|| run_set(&SETS[0], &known));
+        let rest: Vec<_> = SETS[1..].iter().flat_map(|set| run_set(set, &known)).collect();
+        [first.join().expect("the first set runs"), rest].concat()
+    });
+    for (case, differences) in &results {
+        tally.count(case, differences, &known);
     }
 
     let Tally { same, on_purpose, later_same, later, .. } = tally;

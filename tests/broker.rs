@@ -1,9 +1,10 @@
 //! A real broker in a process of its own, for one test.
 
-use std::io::{BufRead, BufReader};
+use crate::ports::reserve;
+use crate::process::{DEADLINE, serve};
 use std::net::SocketAddr;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Command};
 use std::time::{Duration, Instant};
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_sordini");
@@ -20,9 +21,9 @@ pub struct Broker {
 }
 
 impl Broker {
-    /// Starts a broker on any free port.
+    /// Starts a broker on a reserved port, on which it can be restarted.
     pub fn start(data: &Path, args: &[&str]) -> Broker {
-        Broker::start_at("127.0.0.1:0", data, args)
+        Broker::start_at(&reserve().to_string(), data, args)
     }
 
     /// Starts a broker; waits until it says that it listens.
@@ -35,29 +36,21 @@ impl Broker {
         let mut shell = Command::new("sh");
         let limit = limit.to_string();
         shell.args(["-c", "ulimit -n \"$0\" && exec \"$@\"", &limit, PROGRAM]);
-        Broker::start_by(shell, "127.0.0.1:0", data, args)
+        Broker::start_by(shell, &reserve().to_string(), data, args)
     }
 
     /// Starts a broker with something more in its environment.
+    #[allow(dead_code)] // used by the interop target
     pub fn start_with_variable(name: &str, value: &Path, data: &Path, args: &[&str]) -> Broker {
         let mut command = Command::new(PROGRAM);
         command.env(name, value);
-        Broker::start_by(command, "127.0.0.1:0", data, args)
+        Broker::start_by(command, &reserve().to_string(), data, args)
     }
 
     fn start_by(mut command: Command, listen: &str, data: &Path, args: &[&str]) -> Broker {
         let started = Instant::now();
-        let mut child = command
-            .args(["serve", "--listen", listen, "--data"])
-            .arg(data)
-            .args(args)
-            .env("RUST_LOG", "warn")
-            .stdout(Stdio::piped())
-            .spawn()
-            .expect("the program starts");
-        let mut line = String::new();
-        let mut out = BufReader::new(child.stdout.take().expect("piped"));
-        out.read_line(&mut line).expect("a line of text");
+        command.args(["serve", "--listen", listen, "--data"]).arg(data).args(args);
+        let (mut child, line) = serve(command.env("RUST_LOG", "warn"));
         let said = line.strip_prefix("sordini is listening on ");
         let addr = said.and_then(|rest| rest.split_whitespace().next()).map(str::parse);
         let Some(Ok(addr)) = addr else {
@@ -94,10 +87,15 @@ impl Broker {
         assert!(Command::new("kill").args([which, &pid]).status().expect("kill").success());
     }
 
-    /// SIGTERM, then its exit; panics if it takes longer than ten seconds or does not end well.
-    pub fn stop(mut self) {
+    /// SIGTERM, then its exit; panics if it hangs or does not end well.
+    pub fn stop(self) {
         self.signal("-TERM");
-        let until = Instant::now() + Duration::from_secs(10);
+        self.wait();
+    }
+
+    /// Waits for a successful exit.
+    pub fn wait(mut self) {
+        let until = Instant::now() + DEADLINE;
         loop {
             if let Some(status) = self.child.try_wait().expect("waited for") {
                 assert!(status.success(), "the broker ended with {status}");

@@ -2,8 +2,10 @@
 //! others go on.
 
 use crate::broker::Broker;
-use crate::security::{block, make_certificates};
-use crate::shell::text;
+use crate::certificates::{block, make_certificates};
+use crate::ports::reserve;
+use crate::process::{spawn, until};
+use crate::shell::{sordini, text};
 use crate::wire::Wire;
 use serde_json::Value;
 use sordini_wire::message::alter_partition_reassignments::*;
@@ -12,9 +14,7 @@ use sordini_wire::message::incremental_alter_configs::{
     IncrementalAlterConfigsResponse,
 };
 use sordini_wire::primitive::Str;
-use std::io::Write;
-use std::net::TcpListener;
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -24,23 +24,15 @@ pub const PROGRAM: &str = env!("CARGO_BIN_EXE_sordini");
 /// Lines that are written before and after each kill.
 const LINES: usize = 300;
 
-/// Ports that nobody has now.
+/// Ports that are reserved for the caller.
 pub fn free_ports<const N: usize>() -> [u16; N] {
-    let held = [(); N].map(|()| TcpListener::bind("127.0.0.1:0").expect("a free port"));
-    held.map(|held| held.local_addr().expect("it is bound").port())
+    [(); N].map(|()| reserve().port())
 }
 
 /// Runs the program as a client; what it says.
 pub fn client(args: &[&str], input: &str) -> String {
-    let mut child = Command::new(PROGRAM)
-        .args(args)
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .spawn()
-        .expect("the program starts");
-    child.stdin.take().expect("piped").write_all(input.as_bytes()).expect("it reads");
-    let out = child.wait_with_output().expect("it ends");
-    assert!(out.status.success(), "{args:?} ended with {}", out.status);
+    let out = sordini(args.iter().copied(), input);
+    assert!(out.status.success(), "{args:?} ended with {}: {}", out.status, text(&out.stderr));
     String::from_utf8(out.stdout).expect("text")
 }
 
@@ -60,16 +52,16 @@ fn three_nodes_lose_nothing_whichever_is_killed() {
     // Each waits for the others before it says that it is there.
     let mut nodes: Vec<Option<Broker>> = thread::scope(|scope| {
         let all: Vec<_> = (1..=3).map(|node| scope.spawn(move || start(node))).collect();
-        all.into_iter().map(|one| one.join().ok()).collect()
+        all.into_iter().map(|one| Some(one.join().expect("it starts"))).collect()
     });
     let broker = ["--broker", &brokers];
     let create = ["topic", "create", "orders", "--partitions", "3", "--replicas", "3"];
     client(&[&create[..], &broker].concat(), "");
-    let watch = Command::new(PROGRAM)
-        .args(["watch", "--replicas", "3", "--broker", &brokers])
-        .stdout(Stdio::piped())
-        .spawn()
-        .expect("the program starts");
+    let watch = spawn(Command::new(PROGRAM).args(["watch", "--replicas", "3"]).args(broker));
+    // A topic with three replicas cannot be created once a node is down.
+    until("the topic of watch", || {
+        client(&["topic", "list", "--broker", &brokers], "").contains("watch-")
+    });
     let mut written = Vec::new();
     let mut write = || {
         let from = written.len();
@@ -139,7 +131,7 @@ fn a_lone_broker_becomes_a_cluster_that_can_lose_a_disk() {
 
     let mut nodes: Vec<Option<Broker>> = thread::scope(|scope| {
         let all: Vec<_> = (1..=3).map(|node| scope.spawn(move || start(node))).collect();
-        all.into_iter().map(|one| one.join().ok()).collect()
+        all.into_iter().map(|one| Some(one.join().expect("it starts"))).collect()
     });
     wait_until_whole(&brokers);
     let partition = ReassignablePartition { replicas: Some(vec![2, 3, 1]), ..Default::default() };

@@ -3,11 +3,11 @@
 
 use crate::broker::Broker;
 use crate::cluster::{PROGRAM, client, free_ports, wait_until_whole};
+use crate::process::{serve, until};
 use serde_json::Value;
 use std::fs;
-use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Command};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -39,7 +39,7 @@ pub fn three(
                 })
             })
             .collect();
-        all.into_iter().map(|one| one.join().ok()).collect()
+        all.into_iter().map(|one| Some(one.join().expect("it starts"))).collect()
     });
     (nodes, listen, start)
 }
@@ -89,14 +89,8 @@ fn a_bit_that_rots_on_one_disk_comes_back_from_another() {
 
 /// A cluster of one process, and where its brokers and its data are.
 fn laptop(args: &[&str]) -> (Child, String, PathBuf) {
-    let mut child = Command::new(PROGRAM)
-        .args(["dev", "--listen", "127.0.0.1:0"])
-        .args(args)
-        .stdout(Stdio::piped())
-        .spawn()
-        .expect("the program starts");
-    let mut line = String::new();
-    BufReader::new(child.stdout.take().expect("piped")).read_line(&mut line).expect("a line");
+    let (child, line) =
+        serve(Command::new(PROGRAM).args(["dev", "--listen", "127.0.0.1:0"]).args(args));
     let rest = line.strip_prefix("sordini is listening on ").expect("it says where it listens");
     let (brokers, rest) = rest.split_once(" (data in ").expect("and where the data is");
     let data = PathBuf::from(rest.split(',').next().expect("a path"));
@@ -131,9 +125,13 @@ fn a_bench_speaks_to_the_leader_of_each_partition() {
     let short = ["--replicas", "2", "--seconds", "0.3", "--warm-up", "0", "--json"];
     let loads = [&["large"][..], &["consume", "--connections", "3", "--fill-bytes", "2000000"]];
     for load in loads {
-        let said = client(&[&["bench"], load, &short, &["--broker", &brokers]].concat(), "");
-        let said: Value = serde_json::from_str(&said).expect("JSON");
-        assert!(said["requests"].as_u64() > Some(0), "{said}");
+        let mut said = Value::Null;
+        // One slow sync can outlast so short a measurement.
+        until("a measured request", || {
+            let json = client(&[&["bench"], load, &short, &["--broker", &brokers]].concat(), "");
+            said = serde_json::from_str(&json).expect("JSON");
+            said["requests"].as_u64() > Some(0)
+        });
         assert!(said["broker_cpu_us_per_request"].is_number(), "{said}");
     }
     end(child);
@@ -151,14 +149,17 @@ fn a_topic_that_wants_all_copies_takes_nothing_while_one_is_gone() {
         client(&[&create[..], &at].concat(), "");
     }
     nodes[2].take().expect("it runs").kill();
-    let produce = |topic: &str| {
-        let line = format!("echo gone | {PROGRAM} produce {topic} --timeout 3 --broker {brokers}");
+    let produce = |words: &str| {
+        let line = format!("echo gone | {PROGRAM} produce {words} --broker {brokers}");
         Command::new("bash").args(["-c", &line]).output().expect("bash runs")
     };
     assert!(produce("usual").status.success());
-    let refused = produce("sure");
-    let said = String::from_utf8_lossy(&refused.stderr);
-    assert!(!refused.status.success() && said.contains("NOT_ENOUGH_REPLICAS"), "{said}");
+    // Until the partition has a new leader, the command gives up with another error.
+    until("NOT_ENOUGH_REPLICAS", || {
+        let refused = produce("sure --timeout 3");
+        assert!(!refused.status.success(), "two replicas acknowledged for three");
+        String::from_utf8_lossy(&refused.stderr).contains("NOT_ENOUGH_REPLICAS")
+    });
     nodes[2] = Some(start(3));
     wait_until_whole(&brokers);
     assert!(produce("sure").status.success());

@@ -1,6 +1,7 @@
 //! `sordini test`: what a test orders happens to its clients, and to nobody else.
 
-use crate::http;
+use crate::process::until;
+use crate::tester::Tester;
 use crate::wire::Wire;
 use serde_json::{Value, json};
 use sordini_wire::batch::BatchBuilder;
@@ -10,70 +11,11 @@ use sordini_wire::message::produce::{
     PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData,
 };
 use sordini_wire::primitive::{Records, Str};
-use std::io::{BufRead, BufReader};
 use std::net::SocketAddr;
-use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 const PATIENCE: Duration = Duration::from_secs(10);
 const TOPIC: &str = "orders";
-
-/// `sordini test` in a process of its own; killed when it is dropped.
-pub struct Tester {
-    child: Child,
-    /// Where its broker `main` listens.
-    pub main: SocketAddr,
-    /// Where tests order.
-    pub http: SocketAddr,
-}
-
-impl Drop for Tester {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
-}
-
-impl Tester {
-    /// Starts it with a topic and any free ports.
-    pub fn start(args: &[&str]) -> Tester {
-        let mut child = Command::new(env!("CARGO_BIN_EXE_sordini"))
-            .args(["test", "--listen", "127.0.0.1:0", "--http", "127.0.0.1:0", "--log", "warn"])
-            .args(["--topic", "orders:2"])
-            .args(args)
-            .stdout(Stdio::piped())
-            .spawn()
-            .expect("the program starts");
-        let mut line = String::new();
-        let mut out = BufReader::new(child.stdout.take().expect("piped"));
-        out.read_line(&mut line).expect("a line of text");
-        let behind = |words: &str| {
-            let rest = line.split_once(words).map_or("", |(_, rest)| rest);
-            let end = rest.find([' ', '/']).unwrap_or(rest.len());
-            rest[..end].parse().unwrap_or_else(|_| panic!("no address behind {words:?}: {line:?}"))
-        };
-        Tester { main: behind("listening on "), http: behind("http://"), child }
-    }
-
-    /// Status and body of an answer.
-    fn http(&self, method: &str, path: &str, headers: &str, body: &str) -> (u16, String) {
-        http::ask(self.http, &format!("{method} {path}"), headers, body)
-    }
-
-    fn ask(&self, method: &str, path: &str, body: &Value) -> Value {
-        let body = if body.is_null() { String::new() } else { body.to_string() };
-        let (status, text) = self.http(method, path, "", &body);
-        assert!((200..300).contains(&status), "{method} {path}: {status} {text}");
-        serde_json::from_str(&text).unwrap_or(Value::Null)
-    }
-
-    /// Orders a fault of the broker `main`; its path.
-    pub fn order(&self, fault: &Value) -> String {
-        let ordered = self.ask("POST", "/v1/brokers/main/faults", fault);
-        let url = ordered["url"].as_str().expect("an address").to_owned();
-        url[url.find("/v1").expect("a path")..].to_owned()
-    }
-}
 
 fn produce(addr: SocketAddr, value: &str) -> std::io::Result<i16> {
     let mut wire = Wire::connect(addr, PATIENCE)?;
@@ -137,7 +79,8 @@ fn each_fault_does_what_it_says() {
 
     // Nothing comes any more, and the connection stays open.
     tester.order(&json!({ "match": { "api": "ApiVersions" }, "do": "silence" }));
-    let mut wire = Wire::connect(main, Duration::from_millis(300)).expect("a connection");
+    let mut wire = Wire::connect(main, PATIENCE).expect("a connection");
+    wire.wait_at_most(Duration::from_millis(300)).expect("a timeout");
     let came: std::io::Result<ApiVersionsResponse> = wire.ask(&ApiVersionsRequest::default(), 0);
     let kind = came.expect_err("silence").kind();
     assert!(
@@ -159,16 +102,13 @@ fn a_test_has_a_broker_of_its_own_and_a_clean_one_again() {
 
     // What was acknowledged survives a crash, and nothing survives a reset.
     tester.ask("POST", &format!("{path}/actions"), &json!({ "do": "crash" }));
-    let until = Instant::now() + PATIENCE;
-    while produce(own, "again").is_err() {
-        assert!(Instant::now() < until, "the broker does not come back");
-    }
+    until("the restart", || produce(own, "again").is_ok());
     assert_eq!(stored(own), ["mine", "again"]);
     tester.ask("POST", &format!("{path}/reset"), &Value::Null);
     assert_eq!(stored(own), [""; 0]);
 
     tester.ask("DELETE", path, &Value::Null);
-    assert!(Wire::connect(own, PATIENCE).is_err(), "it is gone");
+    until("its port to close", || Wire::connect(own, Duration::ZERO).is_err());
     assert_eq!(tester.http("GET", path, "", "").0, 404);
 }
 

@@ -1,95 +1,14 @@
-//! `sordini group` and `sordini consume --group` as people use them, beside other clients too.
+//! `sordini group` and `sordini consume --group` as people use them.
 
 use crate::broker::Broker;
-use crate::clients::{root, set_up};
+use crate::members::{Member, described, lines, shares, shell};
+use crate::process::until;
 use crate::shell::{Shell, scratch, sordini, text};
-use serde_json::{Value, json};
+use serde_json::json;
 use std::collections::BTreeSet;
-use std::fs;
 use std::io::{BufRead, BufReader};
-use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
-
-const PATIENCE: Duration = Duration::from_secs(30);
-
-fn shell(data: &Path) -> Shell {
-    // A group's first member works at once.
-    Shell { broker: Broker::start(data, &["--set", "group.initial.rebalance.delay.ms=0"]) }
-}
-
-fn lines(range: std::ops::Range<u32>) -> String {
-    range.map(|n| format!("{n}\n")).collect()
-}
-
-#[track_caller]
-fn until(what: &str, mut done: impl FnMut() -> bool) {
-    let since = Instant::now();
-    while !done() {
-        assert!(since.elapsed() < PATIENCE, "not in time: {what}");
-        std::thread::sleep(Duration::from_millis(10));
-    }
-}
-
-/// `sordini consume --group` in a process of its own, which writes to a file.
-struct Member {
-    child: Child,
-    out: PathBuf,
-}
-
-impl Member {
-    fn begin(shell: &Shell, words: &str, out: PathBuf) -> Member {
-        let child = Command::new(env!("CARGO_BIN_EXE_sordini"))
-            .args(words.split(' '))
-            .args(["--broker", &shell.broker.addr.to_string()])
-            .stdout(fs::File::create(&out).expect("made"))
-            .stderr(Stdio::null())
-            .spawn()
-            .expect("the program starts");
-        Member { child, out }
-    }
-
-    fn printed(&self) -> Vec<u32> {
-        let text = fs::read_to_string(&self.out).expect("there");
-        // The last line may be half written.
-        let whole = text.rsplit_once('\n').map_or("", |(whole, _)| whole);
-        whole.lines().map(|line| line.parse().expect("a number")).collect()
-    }
-
-    /// Ctrl-C, and its end in order.
-    fn interrupt(&mut self) {
-        let pid = self.child.id().to_string();
-        assert!(Command::new("kill").args(["-INT", &pid]).status().expect("kill").success());
-        assert_eq!(self.child.wait().expect("it ends").code(), Some(130));
-    }
-}
-
-impl Drop for Member {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
-}
-
-fn described(shell: &Shell, group: &str) -> Value {
-    let all: Value =
-        serde_json::from_str(&shell.ok(&format!("group describe {group} --json"))).expect("JSON");
-    all[0].clone()
-}
-
-/// How many partitions each member of a group reads.
-fn shares(shell: &Shell, group: &str) -> Vec<usize> {
-    let out = shell.run(&format!("group describe {group} --json"), "");
-    let all: Value = serde_json::from_slice(&out.stdout).unwrap_or_default();
-    let members = all[0]["members"].as_array().cloned().unwrap_or_default();
-    let reads = |member: &Value| {
-        let topics = member["reads"].as_object().expect("topics");
-        topics.values().map(|partitions| partitions.as_array().expect("a list").len()).sum()
-    };
-    let mut shares: Vec<usize> = members.iter().map(reads).collect();
-    shares.sort_unstable();
-    shares
-}
+use std::process::{Command, Stdio};
+use std::time::Duration;
 
 #[test]
 fn a_group_goes_on_where_it_was_and_is_shown_reset_and_deleted() {
@@ -279,59 +198,6 @@ fn a_slow_reader_stays_a_member_and_has_committed_what_it_took() {
     assert_eq!(out.lines().count(), 4999);
     assert!(child.wait().expect("it ends").success());
     assert_eq!(committed(), 5000);
-}
-
-#[test]
-fn a_group_is_shared_with_kafka_python() {
-    let python = set_up();
-    let dir = scratch();
-    let shell = shell(&dir.path().join("data"));
-    shell.ok("topic create orders --partitions 4");
-    let words = "consume orders --group billing --follow";
-    let mut ours = Member::begin(&shell, words, dir.path().join("ours"));
-    until("our member", || shares(&shell, "billing") == [4]);
-    let theirs = dir.path().join("theirs");
-    let script = root().join("tests/clients/member.py");
-    let child = Command::new(python)
-        .arg(script)
-        .args([&shell.broker.addr.to_string(), "billing", "orders"])
-        .stdout(fs::File::create(&theirs).expect("made"))
-        .spawn()
-        .expect("Python starts");
-    let theirs = Member { child, out: theirs };
-    until("two members", || shares(&shell, "billing") == [2, 2]);
-    shell.fed("produce orders --batch-bytes 100", &lines(0..1000));
-    until("a thousand records", || ours.printed().len() + theirs.printed().len() >= 1000);
-    assert!(!ours.printed().is_empty() && !theirs.printed().is_empty(), "both have read");
-    // Now the other one leads, and assigns everything to itself.
-    ours.interrupt();
-    until("theirs alone", || shares(&shell, "billing") == [4]);
-    let all: BTreeSet<u32> = ours.printed().into_iter().chain(theirs.printed()).collect();
-    assert_eq!(all.len(), 1000);
-}
-
-#[test]
-fn a_group_of_the_new_protocol_is_shown_with_its_members() {
-    let python = set_up();
-    let dir = scratch();
-    let shell = shell(&dir.path().join("data"));
-    shell.ok("topic create orders --partitions 3");
-    let out = dir.path().join("theirs");
-    let child = Command::new(python)
-        .arg(root().join("tests/clients/new_member.py"))
-        .args([&shell.broker.addr.to_string(), "billing", "orders"])
-        .stdout(fs::File::create(&out).expect("made"))
-        .spawn()
-        .expect("Python starts");
-    let theirs = Member { child, out };
-    until("a member with all partitions", || shares(&shell, "billing") == [3]);
-    let billing = described(&shell, "billing");
-    assert_eq!((&billing["type"], &billing["state"]), (&json!("consumer"), &json!("Stable")));
-    assert_eq!(billing["members"][0]["subscribed"], json!(["orders"]), "{billing}");
-    assert!(shell.ok("group list").contains("billing  Stable  consumer  consumer"));
-    let refused = shell.refused("group reset billing --to end --topic orders --execute");
-    assert!(refused.contains("in use by 1 member (rdkafka on 127.0.0.1)"), "{refused}");
-    drop(theirs);
 }
 
 #[test]

@@ -1,11 +1,8 @@
 //! A client of HTTP in a few lines: one request, one answer, one connection.
 
+use crate::process::DEADLINE;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
-use std::time::Duration;
-
-/// Longer than any answer may take.
-const PATIENCE: Duration = Duration::from_secs(10);
 
 /// Status and body of an answer. Each line of `headers` ends with `\r\n`.
 pub fn ask(addr: SocketAddr, line: &str, headers: &str, body: &str) -> (u16, String) {
@@ -16,7 +13,7 @@ pub fn ask(addr: SocketAddr, line: &str, headers: &str, body: &str) -> (u16, Str
 /// The same with headers that say what is sent.
 pub fn ask_as(addr: SocketAddr, line: &str, headers: &str, body: &str) -> (u16, String) {
     let mut stream = TcpStream::connect(addr).expect("it listens");
-    stream.set_read_timeout(Some(PATIENCE)).expect("a time");
+    stream.set_read_timeout(Some(DEADLINE)).expect("a time");
     let len = body.len();
     let request = format!(
         "{line} HTTP/1.1\r\nHost: {addr}\r\nConnection: close\r\n{headers}\

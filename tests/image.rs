@@ -1,16 +1,10 @@
 //! What the image runs, without a container: its script, as Testcontainers' module for Kafka starts it.
 
 use crate::cluster::free_ports;
+use crate::process::{line_with, spawn};
 use crate::shell::{scratch, sordini, text};
-use std::io::{BufRead, BufReader};
-use std::net::TcpListener;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
-
-/// A port that was free a moment ago.
-fn port() -> u16 {
-    TcpListener::bind("127.0.0.1:0").expect("a port").local_addr().expect("bound").port()
-}
+use std::process::{Child, Command};
 
 /// The image's script, which finds the program where the image has it, and its data in `dir`.
 fn image(dir: &Path) -> Command {
@@ -18,24 +12,22 @@ fn image(dir: &Path) -> Command {
     let path = format!("{}:{}", program.display(), std::env::var("PATH").expect("a path"));
     let mut image = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/src/image/run.sh"));
     image.env("PATH", path).env("TMPDIR", dir).env("KAFKA_LOG_DIRS", dir.join("data"));
-    image.stdout(Stdio::piped());
     image
 }
 
 /// Waits for the words that others wait for; false if the script ends without them.
 fn is_ready(child: &mut Child) -> bool {
-    let lines = BufReader::new(child.stdout.take().expect("piped")).lines();
-    lines.map_while(Result::ok).any(|l| l.contains("Transitioning from RECOVERY to RUNNING"))
+    line_with(child, "Transitioning from RECOVERY to RUNNING").is_some()
 }
 
 #[test]
 fn listeners_need_no_advertised_addresses() {
     let dir = scratch();
-    let mut child = image(dir.path())
-        .env("KAFKA_LISTENERS", "INSIDE://127.0.0.1:0,HOST://127.0.0.1:0")
-        .env("KAFKA_LISTENER_SECURITY_PROTOCOL_MAP", "INSIDE:PLAINTEXT,HOST:PLAINTEXT")
-        .spawn()
-        .expect("the script starts");
+    let mut child = spawn(
+        image(dir.path())
+            .env("KAFKA_LISTENERS", "INSIDE://127.0.0.1:0,HOST://127.0.0.1:0")
+            .env("KAFKA_LISTENER_SECURITY_PROTOCOL_MAP", "INSIDE:PLAINTEXT,HOST:PLAINTEXT"),
+    );
     let is_ready = is_ready(&mut child);
     let _ = child.kill();
     let _ = child.wait();
@@ -45,37 +37,37 @@ fn listeners_need_no_advertised_addresses() {
 #[test]
 fn the_image_takes_what_others_tell_apache_kafkas() {
     let dir = scratch();
-    let (outside, inside) = (port(), port());
+    let [outside, inside] = free_ports();
     // The module writes this file when it knows the port that the host gave to the container.
     let script = format!(
         "export KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://localhost:{outside},BROKER://127.0.0.1:{inside}\n\
          exec {}/src/image/run.sh\n",
         env!("CARGO_MANIFEST_DIR")
     );
-    let mut child = image(dir.path())
-        .args(["sh", "-c", &script])
-        .env("CLUSTER_ID", "4L6g3nShT-eMCtK--X86sw")
-        .env("KAFKA_CREATE_TOPICS", "orders:3:1,prices:1:1:compact")
-        .env("KAFKA_CONTROLLER_LISTENER_NAMES", "CONTROLLER")
-        .env("KAFKA_CONTROLLER_QUORUM_VOTERS", "1@localhost:9094")
-        .env("KAFKA_HEAP_OPTS", "-Xmx1g")
-        .env("KAFKA_INTER_BROKER_LISTENER_NAME", "BROKER")
-        .env(
-            "KAFKA_LISTENERS",
-            format!(
-                "PLAINTEXT://127.0.0.1:{outside},BROKER://127.0.0.1:{inside},CONTROLLER://:9094"
-            ),
-        )
-        .env(
-            "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP",
-            "BROKER:PLAINTEXT,PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT",
-        )
-        .env("KAFKA_NODE_ID", "1")
-        .env("KAFKA_NOBODY_KNOWS_THIS", "x")
-        .env("KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR", "1")
-        .env("KAFKA_PROCESS_ROLES", "broker,controller")
-        .spawn()
-        .expect("the script starts");
+    let mut child = spawn(
+        image(dir.path())
+            .args(["sh", "-c", &script])
+            .env("CLUSTER_ID", "4L6g3nShT-eMCtK--X86sw")
+            .env("KAFKA_CREATE_TOPICS", "orders:3:1,prices:1:1:compact")
+            .env("KAFKA_CONTROLLER_LISTENER_NAMES", "CONTROLLER")
+            .env("KAFKA_CONTROLLER_QUORUM_VOTERS", "1@localhost:9094")
+            .env("KAFKA_HEAP_OPTS", "-Xmx1g")
+            .env("KAFKA_INTER_BROKER_LISTENER_NAME", "BROKER")
+            .env(
+                "KAFKA_LISTENERS",
+                format!(
+                    "PLAINTEXT://127.0.0.1:{outside},BROKER://127.0.0.1:{inside},CONTROLLER://:9094"
+                ),
+            )
+            .env(
+                "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP",
+                "BROKER:PLAINTEXT,PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT",
+            )
+            .env("KAFKA_NODE_ID", "1")
+            .env("KAFKA_NOBODY_KNOWS_THIS", "x")
+            .env("KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR", "1")
+            .env("KAFKA_PROCESS_ROLES", "broker,controller"),
+    );
     let is_ready = is_ready(&mut child);
     let listed = |port: u16| {
         let out = sordini(["topic", "list", "--broker", &format!("localhost:{port}")], "");
@@ -100,15 +92,15 @@ fn containers_that_know_their_controllers_are_a_cluster() {
             format!("PLAINTEXT://127.0.0.1:{},CONTROLLER://:{}", ports[node + 2], ports[node - 1]);
         let data = dir.path().join(node.to_string());
         std::fs::create_dir(&data).expect("a directory");
-        image(&data)
-            .env("CLUSTER_ID", "4L6g3nShT-eMCtK--X86sw")
-            .env("KAFKA_CONTROLLER_LISTENER_NAMES", "CONTROLLER")
-            .env("KAFKA_CONTROLLER_QUORUM_VOTERS", &voters)
-            .env("KAFKA_LISTENERS", listeners)
-            .env("KAFKA_NODE_ID", node.to_string())
-            .env("KAFKA_PROCESS_ROLES", "broker,controller")
-            .spawn()
-            .expect("the script starts")
+        spawn(
+            image(&data)
+                .env("CLUSTER_ID", "4L6g3nShT-eMCtK--X86sw")
+                .env("KAFKA_CONTROLLER_LISTENER_NAMES", "CONTROLLER")
+                .env("KAFKA_CONTROLLER_QUORUM_VOTERS", &voters)
+                .env("KAFKA_LISTENERS", listeners)
+                .env("KAFKA_NODE_ID", node.to_string())
+                .env("KAFKA_PROCESS_ROLES", "broker,controller"),
+        )
     };
     let mut nodes = [1, 2, 3].map(start);
     let are_ready = nodes.iter_mut().all(is_ready);

@@ -1,13 +1,13 @@
-//! What only the whole program can show: its shape, its clients, its death and its resurrection.
+//! What only the whole program can show: its shape, its death and its resurrection.
 //!
 //! One binary, so that the program is linked once. The broker under test is the real one, in a process of
-//! its own.
+//! its own. Tests that need third-party clients are in `interop/`.
 
 mod acls;
 mod answers;
 mod backup;
 mod broker;
-mod clients;
+mod certificates;
 mod cluster;
 mod cluster_disks;
 mod commands;
@@ -25,11 +25,16 @@ mod http;
 mod image;
 mod import;
 mod kill;
+mod members;
+mod metrics;
 mod monitoring;
 mod package;
+mod ports;
+mod process;
 mod produce;
 mod racks;
 mod record;
+mod recordings;
 mod rest;
 mod schemas;
 mod security;
@@ -37,7 +42,7 @@ mod serve;
 mod shell;
 mod slow;
 mod stop;
-mod streams;
+mod tester;
 mod tidy;
 mod transaction_kill;
 mod watch;

@@ -1,10 +1,9 @@
 //! What the Debian package installs, as far as it can be seen without a system of its own.
 
-use crate::clients::root;
-use crate::shell::{scratch, sordini, text};
+use crate::process::serve;
+use crate::shell::{root, scratch, sordini, text};
 use std::fs;
-use std::io::{BufRead, BufReader};
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 #[test]
 fn the_service_starts_with_what_the_package_brings() {
@@ -17,15 +16,8 @@ fn the_service_starts_with_what_the_package_brings() {
     let here = start
         .replace("/etc/sordini/server.properties", config.to_str().expect("text"))
         .replace("/var/lib/sordini", data.to_str().expect("text"));
-    let mut child = Command::new(env!("CARGO_BIN_EXE_sordini"))
-        .args(here.split(' '))
-        .args(["--listen", "127.0.0.1:0"])
-        .stdout(Stdio::piped())
-        .spawn()
-        .expect("the program starts");
-    let mut line = String::new();
-    let out = child.stdout.take().expect("piped");
-    BufReader::new(out).read_line(&mut line).expect("a line of text");
+    let mut command = Command::new(env!("CARGO_BIN_EXE_sordini"));
+    let (mut child, line) = serve(command.args(here.split(' ')).args(["--listen", "127.0.0.1:0"]));
     child.kill().expect("it runs");
     child.wait().expect("it ends");
     assert!(line.starts_with("sordini is listening on ") && data.is_dir(), "{line:?}");

@@ -1,7 +1,7 @@
 //! Nodes in several racks: consumers are sent to the replica in theirs.
 
 use crate::broker::Broker;
-use crate::cluster::client;
+use crate::cluster::{client, wait_until_whole};
 use crate::cluster_disks::three;
 use crate::wire::Wire;
 use sordini_wire::batch::BatchBuilder;
@@ -30,7 +30,7 @@ fn fetch(node: &Broker, rack: &str, version: i16) -> PartitionData {
     let request = FetchRequest {
         rack_id: rack.into(),
         topics: vec![topic],
-        max_wait_ms: 1000,
+        max_wait_ms: 10_000,
         min_bytes: 1,
         ..Default::default()
     };
@@ -80,6 +80,7 @@ fn a_consumer_is_sent_to_the_replica_in_its_rack() {
     client(&["topic", "create", "orders", "--replicas", "3", "--broker", &brokers], "");
     client(&["produce", "orders", "--broker", &brokers], "one\ntwo\n");
 
+    wait_until_whole(&brokers);
     let leader = metadata(&nodes[0]).topics[0].partitions[0].leader_id;
     let follower = leader % 3 + 1;
     let [leads, follows] = [leader, follower].map(|node| &nodes[node as usize - 1]);

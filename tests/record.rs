@@ -5,6 +5,8 @@
 //! nobody here wrote 2000). Ten minutes of them: `SORDINI_RECORD_LIVES=10 SORDINI_RECORD_MS=60000 cargo test --test house record`.
 
 use crate::broker::Broker;
+use crate::process::until;
+use crate::recordings::{all_replay, lives, replay};
 use crate::wire::Wire;
 use sordini_wire::batch::BatchBuilder;
 use sordini_wire::codec::Codec;
@@ -14,29 +16,14 @@ use sordini_wire::message::produce::{
 };
 use sordini_wire::primitive::Records;
 use std::net::SocketAddr;
-use std::path::Path;
-use std::process::{Command, Output, Stdio};
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::process::Command;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 const PATIENCE: Duration = Duration::from_secs(20);
 
-fn replay(recording: &Path, options: &[&str]) -> Output {
-    let mut program = Command::new(env!("CARGO_BIN_EXE_sordini"));
-    let program = program.args(["sim", "replay"]).arg(recording).args(options);
-    program.output().expect("the program runs")
-}
-
-/// Replays a recording, which must do as it did; how many turns it had.
-pub fn replays(recording: &Path) -> u64 {
-    let out = replay(recording, &[]);
-    let said = String::from_utf8_lossy(&out.stdout).into_owned();
-    assert!(out.status.success(), "{said}{}", String::from_utf8_lossy(&out.stderr));
-    said.split(' ').next().and_then(|n| n.parse().ok()).unwrap_or_else(|| panic!("{said}"))
-}
-
 /// Appends batches of all sizes to every partition until told to stop or until the broker is gone.
-fn produce(addr: SocketAddr, topic: &'static str, stop: &AtomicBool) {
+fn produce(addr: SocketAddr, topic: &'static str, stop: &AtomicBool, responses: &AtomicU64) {
     let Ok(mut wire) = Wire::connect(addr, PATIENCE) else { return };
     let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("after 1970").as_millis() as i64;
     for n in 0_u64.. {
@@ -61,6 +48,7 @@ fn produce(addr: SocketAddr, topic: &'static str, stop: &AtomicBool) {
             return;
         }
         let Ok::<ProduceResponse, _>(_) = wire.receive(9) else { return };
+        responses.fetch_add(1, Ordering::Relaxed);
     }
 }
 
@@ -78,13 +66,14 @@ fn consume(addr: SocketAddr, topic: &'static str, stop: &AtomicBool) {
 
 /// Clients work on the broker for a while.
 fn work(addr: SocketAddr, lasts: Duration) {
-    let stop = AtomicBool::new(false);
+    let (stop, responses) = (AtomicBool::new(false), AtomicU64::new(0));
     std::thread::scope(|scope| {
         for topic in ["one", "two"] {
-            scope.spawn(|| produce(addr, topic, &stop));
+            scope.spawn(|| produce(addr, topic, &stop, &responses));
             scope.spawn(|| consume(addr, topic, &stop));
         }
         std::thread::sleep(lasts);
+        until("produce responses", || responses.load(Ordering::Relaxed) >= 100);
         stop.store(true, Ordering::Relaxed);
     });
 }
@@ -116,69 +105,6 @@ fn every_life_of_a_broker_is_replayed_turn_by_turn_after_kills_and_restarts() {
         if n + 1 == lives { broker.stop() } else { broker.kill() }
     }
     all_replay(scratch.path(), lives);
-}
-
-/// How many lives, and how long each.
-fn lives(default_ms: u64) -> (u64, Duration) {
-    let number = |name, default| {
-        std::env::var(name).map_or(default, |n| n.parse().expect("a number in the environment"))
-    };
-    let lasts = Duration::from_millis(number("SORDINI_RECORD_MS", default_ms));
-    (number("SORDINI_RECORD_LIVES", 3), lasts)
-}
-
-/// Replays the recordings of all lives.
-fn all_replay(dir: &Path, lives: u64) {
-    let mut turns = 0;
-    for n in 0..lives {
-        let file = if n == 0 { "life".to_owned() } else { format!("life.{n}") };
-        turns += replays(&dir.join(file));
-    }
-    println!("{lives} lives, {turns} turns, each as it was");
-    assert!(turns > 100, "{turns}");
-}
-
-#[test]
-fn real_clients_live_through_kills_and_every_life_is_replayed_turn_by_turn() {
-    let python = crate::clients::set_up();
-    let scratch = tempfile::tempdir().expect("a scratch directory");
-    let (data, life) = (scratch.path().join("data"), scratch.path().join("life"));
-    let args = ["--record", life.to_str().expect("text"), "--set", "num.partitions=3"];
-    let (lives, lasts) = lives(2000);
-    let mut broker = Broker::start(&data, &args);
-    let addr = broker.addr.to_string();
-    Wire::connect(broker.addr, PATIENCE).expect("a connection").create("life").expect("created");
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/clients/life.py");
-    let seconds = (lasts * lives as u32).as_secs_f64().to_string();
-    let mut clients = Command::new(python);
-    let clients = clients.arg(script).args([&addr, &seconds]).stdout(Stdio::piped()).spawn();
-    let clients = clients.expect("the clients start");
-    for n in 1..lives {
-        kcat(&addr, lasts);
-        broker.kill();
-        broker = Broker::start_at(&addr, &data, &args);
-        println!("life {n} begins");
-    }
-    kcat(&addr, lasts);
-    let out = clients.wait_with_output().expect("the clients end");
-    print!("{}", String::from_utf8_lossy(&out.stdout));
-    assert!(out.status.success(), "{}", String::from_utf8_lossy(&out.stdout));
-    broker.stop();
-    all_replay(scratch.path(), lives);
-}
-
-/// Lets kcat write and read again and again for a while.
-fn kcat(addr: &str, lasts: Duration) {
-    let until = Instant::now() + lasts;
-    while Instant::now() < until {
-        let said = format!(
-            "echo hello | timeout 5 kcat -b {addr} -P -t kcat && timeout 5 kcat -b {addr} -C -t kcat -e -q"
-        );
-        let out = Command::new("bash").args(["-c", &said]).output().expect("bash runs");
-        let said = String::from_utf8_lossy(&out.stdout);
-        assert!(said.contains("hello"), "{said}{}", String::from_utf8_lossy(&out.stderr));
-        std::thread::sleep(Duration::from_millis(300));
-    }
 }
 
 #[test]

@@ -1,11 +1,12 @@
 //! The schema registry of `sordini serve --http`, as its clients see it.
 
 use crate::broker::Broker;
+use crate::cluster::free_ports;
 use crate::http;
 use crate::shell::{Shell, scratch};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::thread;
 
 const HTTP: [&str; 2] = ["--http", "127.0.0.1:0"];
@@ -141,8 +142,7 @@ fn whoever_writes_schemas_must_be_known_where_clients_are() {
 fn nodes_that_write_at_once_never_give_an_id_twice() {
     const SCHEMAS: usize = 4;
     let scratch = scratch();
-    let held = [(); 3].map(|()| TcpListener::bind("127.0.0.1:0").expect("a free port"));
-    let ports = held.map(|held| held.local_addr().expect("it is bound").port());
+    let ports: [u16; 3] = free_ports();
     let peers = (1..).zip(ports).map(|(node, port)| format!("{node}@127.0.0.1:{port}"));
     let peers = peers.collect::<Vec<_>>().join(",");
     let start = |node: usize| {

@@ -1,11 +1,12 @@
 //! `sordini serve`: how a broker starts, or says why it does not, and how it ends.
 
 use crate::broker::Broker;
+use crate::ports::reserve;
+use crate::process::{DEADLINE, serve};
 use crate::shell::{Shell, scratch, sordini, text};
 use crate::wire::Wire;
 use sordini_wire::message::metadata::{MetadataRequest, MetadataResponse};
 use std::fs;
-use std::io::{BufRead, BufReader};
 use std::net::TcpListener;
 use std::os::unix::net::UnixDatagram;
 use std::process::{Command, Stdio};
@@ -154,8 +155,7 @@ fn a_broker_starts_with_kafkas_own_file() {
     let dir = scratch();
     let file = dir.path().join("server.properties");
     // Clients go where they are told: a port that is this test's.
-    let port =
-        TcpListener::bind("127.0.0.1:0").expect("a port").local_addr().expect("bound").port();
+    let port = reserve().port();
     let lines = "# caf\u{e9}\n! another comment\nprocess.roles=broker,controller\nnode.id=7\n\
                  listeners=PLAINTEXT://:9092,CONTROLLER://:9093\n\
                  advertised.listeners=PLAINTEXT://localhost:PORT,CONTROLLER://localhost:9093\n\
@@ -202,12 +202,13 @@ fn systemd_is_told_when_the_broker_is_ready() {
     let dir = scratch();
     let path = dir.path().join("notify");
     let socket = UnixDatagram::bind(&path).expect("a socket");
-    socket.set_read_timeout(Some(Duration::from_secs(10))).expect("a time");
+    socket.set_read_timeout(Some(DEADLINE)).expect("a time");
     let mut child = Command::new(env!("CARGO_BIN_EXE_sordini"))
         .args(["serve", "--listen", "127.0.0.1:0", "--data"])
         .arg(dir.path().join("data"))
         .env("NOTIFY_SOCKET", &path)
         .stdout(Stdio::null())
+        .stderr(Stdio::null())
         .spawn()
         .expect("the program starts");
     let mut said = [0; 64];
@@ -220,18 +221,14 @@ fn systemd_is_told_when_the_broker_is_ready() {
 #[test]
 fn each_client_is_told_the_address_of_the_listener_that_it_came_through() {
     let dir = scratch();
-    let mut child = Command::new(env!("CARGO_BIN_EXE_sordini"))
+    let mut command = Command::new(env!("CARGO_BIN_EXE_sordini"));
+    command
         .args(["serve", "--set", "listeners=INSIDE://127.0.0.1:0,HOST://127.0.0.1:0"])
         .args(["--set", "advertised.listeners=INSIDE://broker.example:9092"])
         .args(["--set", "listener.security.protocol.map=INSIDE:PLAINTEXT,HOST:PLAINTEXT"])
         .arg("--data")
-        .arg(dir.path())
-        .stdout(Stdio::piped())
-        .spawn()
-        .expect("the program starts");
-    let mut line = String::new();
-    let out = child.stdout.take().expect("piped");
-    BufReader::new(out).read_line(&mut line).expect("a line of text");
+        .arg(dir.path());
+    let (mut child, line) = serve(&mut command);
     let (said, _) = line.split_once(" (").expect("an end");
     let said = said.strip_prefix("sordini is listening on ").expect("the addresses");
     let mut told = Vec::new();

@@ -74,3 +74,8 @@ pub fn text(bytes: &[u8]) -> String {
 pub fn scratch() -> tempfile::TempDir {
     tempfile::tempdir().expect("a scratch directory")
 }
+
+/// The folder of the sources.
+pub fn root() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR"))
+}

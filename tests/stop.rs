@@ -61,9 +61,9 @@ fn the_same_signal_twice_at_once_costs_no_relaxed_record() {
             while acknowledged.load(Ordering::SeqCst) < 100 {
                 std::thread::sleep(Duration::from_millis(1));
             }
-            broker.signal("-TERM");
-            broker.signal("-INT");
-            broker.stop();
+            // Both are delivered on SIGCONT, however long it takes to send them.
+            ["-STOP", "-TERM", "-INT", "-CONT"].iter().for_each(|signal| broker.signal(signal));
+            broker.wait();
         });
         let acknowledged = acknowledged.into_inner();
         let broker = Broker::start(data.path(), &args);

@@ -357,7 +357,21 @@ fn every_mutant_has_a_row_and_a_place_and_is_in_no_ordinary_build() {
     quoted("change: \"").iter().for_each(|change| _ = search.args(["-e", change]));
     let found = search.arg(env!("CARGO_BIN_EXE_sordini")).output().expect("grep runs");
     let found = String::from_utf8_lossy(&found.stdout);
-    assert!(found.is_empty(), "this build has mutants: {found}");
+    assert_eq!(!found.is_empty(), cfg!(feature = "mutants"), "mutants in this build: {found}");
+}
+
+/// Cargo does not discover tests in these folders, so a file that nothing names would never run.
+#[test]
+fn every_test_file_belongs_to_a_target() {
+    for folder in ["tests", "tests/interop", "sim/tests"] {
+        let named = read(format!("{folder}/main.rs")) + &read("sim/Cargo.toml");
+        for name in files(folder, &["main"]) {
+            let is_source = root().join(format!("{folder}/{name}.rs")).exists();
+            let forms = [format!("mod {name};"), format!("[[test]]\nname = \"{name}\"")];
+            let is_named = forms.iter().any(|form| named.contains(form));
+            assert!(!is_source || is_named, "add `mod {name};` to {folder}/main.rs");
+        }
+    }
 }
 
 #[test]

@@ -1,12 +1,31 @@
 //! `sordini watch`: it finds what a cluster has lost or doubled, and says so only then.
 
-use crate::faults::Tester;
+use crate::process::until;
 use crate::shell::{sordini, text};
-use serde_json::json;
-use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
+use crate::tester::Tester;
+use serde_json::{Value, json};
+use std::process::{Child, Command, Output, Stdio};
 
-const PATIENCE: Duration = Duration::from_secs(10);
+/// Starts `sordini watch`, and returns once it has sent enough requests for every fault here.
+fn watch(tester: &Tester) -> Child {
+    let probe = tester.order(&json!({
+        "match": { "api": "Produce", "topic": "watch-*" }, "do": { "delay": "1ms" }, "nth": 50,
+    }));
+    let child = Command::new(env!("CARGO_BIN_EXE_sordini"))
+        .args(["watch", "--broker", &tester.main.to_string()])
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .expect("the program starts");
+    until("produce requests", || tester.ask("GET", &probe, &Value::Null)["hits"] == 1);
+    child
+}
+
+fn interrupt(watch: Child) -> Output {
+    let pid = watch.id().to_string();
+    assert!(Command::new("kill").args(["-INT", &pid]).status().expect("kill").success());
+    watch.wait_with_output().expect("it ends")
+}
 
 #[test]
 fn a_broker_that_loses_answers_but_no_records_is_good() {
@@ -33,8 +52,7 @@ fn what_was_acknowledged_and_never_stored_is_lost() {
         "match": { "api": "Produce", "topic": "watch-*" }, "nth": 11,
         "do": { "error": "DUPLICATE_SEQUENCE_NUMBER" },
     }));
-    let broker = tester.main.to_string();
-    let out = sordini(["watch", "--seconds", "2", "--broker", &broker], "");
+    let out = interrupt(watch(&tester));
     assert_eq!(out.status.code(), Some(1), "{}", text(&out.stdout));
     let said = text(&out.stderr);
     assert!(said.contains("remains:\n  partition ") && said.contains(": lost: "), "{said}");
@@ -45,25 +63,12 @@ fn what_was_acknowledged_and_never_stored_is_lost() {
 fn what_is_there_twice_is_doubled() {
     let tester = Tester::start(&[]);
     let broker = tester.main.to_string();
-    let watch = Command::new(env!("CARGO_BIN_EXE_sordini"))
-        .args(["watch", "--seconds", "3", "--broker", &broker])
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .expect("the program starts");
-    let begun = Instant::now();
-    let topic = loop {
-        let topics = text(&sordini(["topic", "list", "--json", "--broker", &broker], "").stdout);
-        let found = topics.split('"').find(|word| word.starts_with("watch-"));
-        match found {
-            Some(found) => break found.to_owned(),
-            None => assert!(begun.elapsed() < PATIENCE, "there is no topic: {topics}"),
-        }
-    };
-    std::thread::sleep(Duration::from_millis(500));
-    let again = sordini(["produce", &topic, "--partition", "1", "--broker", &broker], "0\n");
+    let watch = watch(&tester);
+    let topics = text(&sordini(["topic", "list", "--json", "--broker", &broker], "").stdout);
+    let topic = topics.split('"').find(|word| word.starts_with("watch-")).expect("its topic");
+    let again = sordini(["produce", topic, "--partition", "1", "--broker", &broker], "0\n");
     assert!(again.status.success(), "{}", text(&again.stderr));
-    let out = watch.wait_with_output().expect("it ends");
+    let out = interrupt(watch);
     let said = text(&out.stderr);
     assert_eq!(out.status.code(), Some(1), "{said}");
     assert!(said.trim_end().ends_with("partition 1: doubled: 0"), "{said}");

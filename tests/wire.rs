@@ -1,5 +1,6 @@
 //! A client of a hundred lines, for tests that must know exactly what was sent and what came back.
 
+use crate::process::DEADLINE;
 use bytes::Bytes;
 use sordini_wire::api::{ApiKey, request_header_version, response_header_version};
 use sordini_wire::batch::Batch;
@@ -26,7 +27,7 @@ impl Wire {
             match TcpStream::connect(addr) {
                 Ok(stream) => {
                     stream.set_nodelay(true)?;
-                    stream.set_read_timeout(Some(Duration::from_secs(20)))?;
+                    stream.set_read_timeout(Some(DEADLINE))?;
                     return Ok(Wire { stream, correlation: 0 });
                 }
                 Err(e) if Instant::now() > until => return Err(e),
@@ -110,7 +111,8 @@ impl Wire {
             allow_auto_topic_creation: true,
             ..MetadataRequest::default()
         };
-        for _ in 0..500 {
+        let since = Instant::now();
+        while since.elapsed() < DEADLINE {
             let answer: MetadataResponse = self.ask(&request, 12)?;
             if answer.topics[0].error_code == 0 {
                 return Ok(answer.topics[0].partitions.len());

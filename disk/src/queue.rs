@@ -26,6 +26,12 @@ struct State<T> {
     closed: bool,
 }
 
+impl<T> State<T> {
+    fn should_wake(&self, awake: usize) -> bool {
+        self.asleep > 0 && self.running < awake.max(1)
+    }
+}
+
 /// What [`Queue::take_within`] found.
 pub(crate) enum Taken<T> {
     /// The next item; [`Queue::finish`] must follow.
@@ -65,7 +71,7 @@ impl<T> Queue<T> {
             return Err(item);
         }
         state.items.push_back(item);
-        let wake = state.asleep > 0 && state.running < awake.max(1);
+        let wake = state.should_wake(awake);
         drop(state);
         if wake {
             self.ready.notify_one();
@@ -173,34 +179,29 @@ mod tests {
     #[test]
     fn who_runs_takes_what_nobody_is_woken_for() {
         let queue = Queue::new();
-        let taken = Mutex::new(Vec::new());
-        let (begun, begins) = std::sync::mpsc::sync_channel(0);
-        let (go_on, goes_on) = std::sync::mpsc::channel::<()>();
-        let goes_on = Mutex::new(goes_on);
+        queue.push(1, 1).expect("open");
+        assert_eq!(queue.take(), Some(1));
+        // A real sleeper may wake spuriously, so the decision is tested without one.
+        queue.lock().asleep = 1;
+        assert!(!queue.lock().should_wake(1), "one is enough");
+        assert!(queue.lock().should_wake(2));
+        queue.push(2, 1).expect("open");
+        queue.finish();
+        assert_eq!(queue.take(), Some(2));
+        queue.finish();
+        assert!(queue.lock().should_wake(0), "nobody runs");
+    }
+
+    #[test]
+    fn a_sleeper_is_woken_when_nobody_runs() {
+        let queue = Queue::new();
         std::thread::scope(|threads| {
-            let work = || {
-                while let Some(item) = queue.take() {
-                    begun.send(item).expect("the test waits");
-                    goes_on.lock().expect("alone").recv().expect("the test says so");
-                    taken.lock().expect("alone").push((item, std::thread::current().id()));
-                    queue.finish();
-                }
-            };
-            threads.spawn(work);
-            threads.spawn(work);
-            while queue.lock().asleep < 2 {
+            let sleeper = threads.spawn(|| queue.take());
+            while queue.lock().asleep == 0 {
                 std::thread::yield_now();
             }
             queue.push(1, 1).expect("open");
-            assert_eq!(begins.recv(), Ok(1));
-            queue.push(2, 1).expect("open");
-            assert_eq!(queue.lock().asleep, 1, "one is enough");
-            go_on.send(()).expect("it waits");
-            assert_eq!(begins.recv(), Ok(2));
-            go_on.send(()).expect("it waits");
-            queue.close();
+            assert_eq!(sleeper.join().expect("it ends"), Some(1));
         });
-        let taken = taken.into_inner().expect("over");
-        assert_eq!(taken[0].1, taken[1].1, "by the same thread: {taken:?}");
     }
 }

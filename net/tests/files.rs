@@ -87,14 +87,14 @@ fn a_peer_that_does_not_read_holds_two_chunks_at_most() {
     loop {
         std::thread::sleep(Duration::from_millis(100));
         let now = asked.load(Ordering::Relaxed);
-        if now == last && now > 0 {
+        if now == last && now > 0 && broker.seen.lock().unwrap().sent > 0 {
             break;
         }
         last = now;
     }
     let sent = broker.seen.lock().unwrap().sent as usize;
     assert!(sent > 0 && last < 36 << 20, "the kernels took {sent} bytes, {last} were read");
-    assert!(last - sent <= 2 * 100_000, "{} bytes are held", last - sent);
+    broker.wait("two chunks at most to be held", |seen| last <= seen.sent as usize + 2 * 100_000);
     let mut taken = 0;
     let mut buf = vec![0; 1 << 20];
     while taken < 36 << 20 {

@@ -5,10 +5,9 @@ mod world;
 use socket2::SockRef;
 use sordini_core::seam::{CloseReason, ConnId, ListenerId, Mono};
 use sordini_net::{Exit, Listeners, NetError, Options};
-use std::collections::BTreeSet;
 use std::io::{ErrorKind, Read, Write};
 use std::net::{Shutdown, TcpStream};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use world::{Broker, Echo, echo, expect, frame, options, pattern};
 
 #[test]
@@ -94,15 +93,12 @@ fn a_greedy_peer_does_not_starve_its_neighbours() {
         while matches!(reader.read(&mut buf), Ok(1..)) {}
     });
     let mut neighbour = broker.connect();
-    let mut times: Vec<_> = (0..100)
-        .map(|_| {
-            let start = Instant::now();
-            echo(&mut neighbour, b"small");
-            start.elapsed()
-        })
-        .collect();
-    times.sort();
-    assert!(times[50] < Duration::from_millis(100), "the median took {:?}", times[50]);
+    broker.wait("the flood", |seen| seen.large > 0);
+    // The flood never pauses, so a starved neighbour would time out.
+    for _ in 0..100 {
+        echo(&mut neighbour, b"small");
+    }
+    assert!(!writer.is_finished(), "the flood has ended");
     greedy.shutdown(Shutdown::Both).unwrap();
     writer.join().unwrap();
     reader.join().unwrap();
@@ -193,28 +189,18 @@ fn beyond_the_limit_of_one_address_a_connection_is_closed_at_once() {
     assert_eq!(broker.seen.lock().unwrap().opened, 2);
 }
 
+/// That active and waiting connections stay open is tested in virtual time, in `madsim.rs`.
 #[test]
 fn who_says_nothing_and_is_owed_nothing_is_closed_after_a_while() {
     let idle = Duration::from_millis(300);
     let broker = Broker::start(Options { idle_max: Some(idle), ..options() });
-    let (mut owed, mut talks) = (broker.connect(), broker.connect());
     let (mut silent, mut half) = (broker.connect(), broker.connect());
-    owed.write_all(&frame(b"wait")).unwrap();
-    half.write_all(&frame(&pattern(100_000, 1))[..50_000]).unwrap();
-    let start = Instant::now();
-    while start.elapsed() < idle * 3 {
-        echo(&mut talks, b"still here");
-        std::thread::sleep(idle / 10);
-    }
+    half.write_all(&frame(&pattern(100_000, 1))[..1000]).unwrap();
+    broker.wait("both to be closed", |seen| seen.closed.len() == 2);
     for stream in [&mut silent, &mut half] {
         assert!(matches!(stream.read(&mut [0; 1]), Ok(0) | Err(_)), "it is closed");
     }
-    echo(&mut talks, b"and here");
-    // An answer may take longer than silence.
-    echo(&mut owed, b"is listened to");
     let closed = broker.seen.lock().unwrap().closed.clone();
-    let ids: BTreeSet<_> = closed.iter().map(|(conn, _)| conn.0).collect();
-    assert_eq!(ids, BTreeSet::from([3, 4]), "{closed:?}");
     assert!(closed.iter().all(|(_, why)| *why == CloseReason::Idle), "{closed:?}");
 }
 
@@ -231,7 +217,8 @@ fn a_peer_that_takes_nothing_of_its_answers_is_closed_too() {
     // More than both kernels hold, so that some of it stays queued.
     let sent: Vec<u8> = (0..40).flat_map(|i| frame(&pattern(1 << 20, i))).collect();
     let mut stream = broker.connect();
-    stream.write_all(&sent).unwrap();
+    // If this thread stalls, the connection is closed as idle before all is written.
+    stream.write_all(&sent).ok();
     broker.wait("the end", |seen| seen.closed.len() == 1);
     assert_eq!(broker.seen.lock().unwrap().closed[0].1, CloseReason::Idle);
 }

@@ -1,9 +1,7 @@
 //! A full disk: whatever it refuses, once or for a while, the storage takes nothing new meanwhile, answers reads, goes
 //! on by itself once there is space, and loses nothing.
 
-mod common;
-
-use common::tiny;
+use crate::common::tiny;
 use sordini_log::storage::Room;
 use sordini_sim::failure::Failure;
 use sordini_sim::platter::{Fate, Fault, Harm, Role, Verb};

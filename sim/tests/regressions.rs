@@ -1,8 +1,6 @@
 //! Bugs that the explorer found, each as the shortest story that showed it.
 
-mod common;
-
-use common::tiny;
+use crate::common::tiny;
 use sordini_log::disk::{DiskOp, FileName, Lane, OpKind};
 use sordini_sim::platter::{Fate, Fault, Harm, Role, Verb};
 use sordini_sim::storage::{Harmed, Rig, check};

@@ -7,6 +7,7 @@ use sordini_sim::run::{Watch, run};
 use sordini_sim::scenario::Scenario;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// Every scenario below a folder.
 fn below(folder: &Path, into: &mut Vec<PathBuf>) {
@@ -33,16 +34,42 @@ fn all() -> Vec<Arc<Scenario>> {
     files.iter().map(read).collect()
 }
 
-#[test]
-fn every_scenario_holds() {
-    for scenario in all() {
-        for seed in scenario.all_seeds().take(2) {
-            let outcome = run(&scenario, seed, Watch::default());
-            if let Some(failure) = outcome.failure {
-                panic!("{} seed {seed}: {failure}", scenario.file);
-            }
+/// A scenario runs further seeds until it has had so many events. Cheap scenarios thus run all
+/// their seeds and costly ones only the first, the same on every machine.
+const EVENT_BUDGET: u64 = 100_000;
+
+/// The first failure of a scenario within its budget.
+fn failure(scenario: &Arc<Scenario>) -> Option<String> {
+    // Bugs that the broker really had may need any of their seeds.
+    let is_regression = ["/regressions/", "/mutants/R"].iter().any(|s| scenario.file.contains(s));
+    let budget = if is_regression { 5 * EVENT_BUDGET } else { EVENT_BUDGET };
+    let mut events = 0;
+    for seed in scenario.all_seeds() {
+        let outcome = run(scenario, seed, Watch::default());
+        if let Some(failure) = outcome.failure {
+            return Some(format!("sordini sim replay {} --seed {seed}: {failure}", scenario.file));
+        }
+        events += outcome.report.events;
+        if events >= budget {
+            break;
         }
     }
+    None
+}
+
+#[test]
+fn every_scenario_holds() {
+    let (all, next) = (all(), AtomicUsize::new(0));
+    let work = || -> Vec<String> {
+        let taken = std::iter::from_fn(|| all.get(next.fetch_add(1, Ordering::Relaxed)));
+        taken.filter_map(failure).collect()
+    };
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    let failures: Vec<String> = std::thread::scope(|scope| {
+        let workers: Vec<_> = (0..cores).map(|_| scope.spawn(work)).collect();
+        workers.into_iter().flat_map(|worker| worker.join().expect("runs catch panics")).collect()
+    });
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
 #[test]

@@ -3,9 +3,7 @@
 
 #![allow(clippy::disallowed_methods)] // a hunt is told its seeds by the environment
 
-mod common;
-
-use common::tiny;
+use crate::common::tiny;
 use sordini_sim::chance::Chance;
 use sordini_sim::failure::Failure;
 use sordini_sim::platter::{Fate, Fault, Harm, Role, Verb};
@@ -193,7 +191,7 @@ fn is_seen(what: &str, role: Role, verb: Verb, plan: Plan) -> bool {
 }
 
 /// Seeds `from..to` of the variable SORDINI_SEEDS, for a long hunt by hand:
-/// `SORDINI_SEEDS=1000..2000 cargo test -p sordini-sim --test storage hunt -- --ignored --nocapture`.
+/// `SORDINI_SEEDS=1000..2000 cargo test -p sordini-sim storage::hunt -- --ignored --nocapture`.
 #[test]
 #[ignore = "a hunt as long as one likes"]
 fn hunt() {

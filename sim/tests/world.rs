@@ -144,7 +144,7 @@ fn a_lying_journal_is_seen() {
 }
 
 /// Seeds `from..to` of the variable SORDINI_SEEDS, for a long hunt by hand:
-/// `SORDINI_SEEDS=1000..2000 cargo test -p sordini-sim --test world hunt -- --ignored --nocapture`.
+/// `SORDINI_SEEDS=1000..2000 cargo test -p sordini-sim world::hunt -- --ignored --nocapture`.
 #[test]
 #[ignore = "a hunt as long as one likes"]
 fn hunt() {

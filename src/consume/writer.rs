@@ -159,8 +159,13 @@ mod tests {
             text.mark(record % 2, record.into());
         }
         writer.give(text);
-        assert!(!writer.wait(0, Duration::from_millis(50)).unwrap(), "the pipe is full");
-        let written = writer.written();
+        let written = loop {
+            assert!(!writer.wait(0, Duration::from_millis(50)).unwrap(), "the pipe is full");
+            let written = writer.written();
+            if !written.is_empty() {
+                break written;
+            }
+        };
         let furthest = written.values().max().copied().unwrap_or(0);
         assert!((1..500).contains(&furthest), "{written:?}");
         let reading = std::thread::spawn(move || io::copy(&mut reader, &mut io::sink()));

@@ -75,6 +75,7 @@ impl Broker {
 
     /// Waits for the end.
     pub fn join(&mut self) -> Result<Exit, NetError> {
+        self.wait("the loop to end", |_| self.thread.as_ref().is_none_or(JoinHandle::is_finished));
         self.thread.take().expect("joined once").join().expect("the loop does not panic")
     }
 }

@@ -1,7 +1,7 @@
 //! What cannot be read is marked batch by batch, after a second look, and nothing else is.
 
-use crate::broker::{Broker, Fetched, PRODUCE, error, produce, produce_at};
-use crate::cold;
+use super::broker::{Broker, Fetched, PRODUCE, error, produce, produce_at};
+use super::cold;
 use sordini_core::seam::{DiskErrorKind, Event, Fact, FileSlice, Offset};
 use sordini_log::disk::{FileName, LogFile};
 use sordini_wire::message::produce::ProduceResponse;

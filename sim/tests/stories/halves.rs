@@ -1,8 +1,8 @@
 //! A change of the metadata that is larger than a group of the journal, and a power failure in the middle of it: after the start it is
 //! whole, or was never there.
 
-use crate::broker::{Broker, PRODUCE, produce};
-use crate::cold;
+use super::broker::{Broker, PRODUCE, produce};
+use super::cold;
 use sordini_log::journal::JournalConfig;
 use sordini_log::storage::StorageConfig;
 use sordini_sim::platter::Fate;

@@ -1,7 +1,7 @@
 //! A fetch of many partitions whose records lie in files: what each may give does not keep the others out.
 
-use crate::broker::{Broker, FETCH, PRODUCE, produce};
-use crate::cold;
+use super::broker::{Broker, FETCH, PRODUCE, produce};
+use super::cold;
 use sordini_wire::message::create_topics::{
     CreatableTopic, CreateTopicsRequest, CreateTopicsResponse,
 };

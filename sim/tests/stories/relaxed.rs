@@ -1,8 +1,8 @@
 //! `flush=relaxed`: a crash may take what no sync has had time for, from the end of those topics, and nothing
 //! else.
 
-use crate::broker::{Broker, PRODUCE, produce};
-use crate::cold;
+use super::broker::{Broker, PRODUCE, produce};
+use super::cold;
 use sordini_sim::chance::Chance;
 use sordini_sim::platter::{Fates, Fault, Harm, Role, Verb};
 use sordini_wire::message::produce::ProduceResponse;

@@ -1,7 +1,7 @@
 //! A disk that hangs: a produce is answered when its time is up, and what it asked for may still come true.
 
-use crate::broker::{Broker, PRODUCE, produce};
-use crate::cold;
+use super::broker::{Broker, PRODUCE, produce};
+use super::cold;
 use sordini_core::seam::ConnId;
 use sordini_wire::message::metadata::{MetadataRequest, MetadataResponse};
 use sordini_wire::message::produce::ProduceResponse;

@@ -16,6 +16,7 @@
 
 #![allow(clippy::disallowed_types, clippy::disallowed_methods)] // a test reads its data from files
 
+mod batches;
 mod json;
 
 use bytes::Bytes;

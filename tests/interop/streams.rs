@@ -5,9 +5,8 @@
 //! must be there. `SORDINI_KILL_ROUNDS` says how often (default 3).
 
 use crate::broker::Broker;
-use crate::clients::root;
 use crate::committed::Committed;
-use crate::shell::{Shell, scratch};
+use crate::shell::{Shell, root, scratch};
 use crate::wire::Wire;
 use std::collections::BTreeMap;
 use std::fs::{self, File};

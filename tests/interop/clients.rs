@@ -3,23 +3,21 @@
 //! `tests/clients/setup.sh` sets them up, pinned, in a directory of their own below `target/`.
 
 use crate::broker::Broker;
-use crate::faults::Tester;
-use std::path::{Path, PathBuf};
+use crate::shell::root;
+use crate::tester::Tester;
+use std::path::PathBuf;
 use std::process::Command;
 
-/// The folder of the sources.
-pub fn root() -> &'static Path {
-    Path::new(env!("CARGO_MANIFEST_DIR"))
+/// The path of something that `tests/clients/setup.sh` has installed.
+pub fn installed(name: &str) -> PathBuf {
+    let path = root().join("target/clients").join(name);
+    assert!(path.exists(), "{} is missing: run tests/clients/setup.sh", path.display());
+    path
 }
 
-/// Makes the scratch environment; returns its Python.
-pub fn set_up() -> PathBuf {
-    let dir = root().join("target/clients");
-    let done = Command::new("bash").arg(root().join("tests/clients/setup.sh")).arg(&dir).output();
-    let done = done.expect("bash runs");
-    let said = String::from_utf8_lossy(&done.stderr);
-    assert!(done.status.success(), "the clients could not be set up:\n{said}");
-    dir.join("venv/bin/python")
+/// The Python that has the clients.
+pub fn python() -> PathBuf {
+    installed("venv/bin/python")
 }
 
 /// Runs one client's steps; its last line on stdout is a summary in JSON.
@@ -49,7 +47,7 @@ pub fn run(command: &mut Command, expected: u64) {
 
 #[test]
 fn real_clients_produce_consume_share_groups_commit_transactions_and_administer() {
-    let python = set_up();
+    let python = python();
     let data = tempfile::tempdir().expect("a scratch directory");
     let broker = Broker::start(data.path(), &["--set", "group.initial.rebalance.delay.ms=0"]);
     let addr = broker.addr.to_string();
@@ -93,7 +91,7 @@ fn order(tester: &Tester, program: &mut Command) -> String {
 
 #[test]
 fn the_first_tests_of_the_manual_hold() {
-    let python = set_up();
+    let python = python();
     let tester = Tester::start(&[]);
     order(&tester, Command::new(&python).arg("-c").arg(first_test("python")));
 
@@ -111,7 +109,7 @@ fn the_first_tests_of_the_manual_hold() {
 
 #[test]
 fn real_clients_see_what_a_test_makes_happen() {
-    let python = set_up();
+    let python = python();
     let tester = Tester::start(&[]);
     let script = root().join("tests/clients/actions.py");
     let said = order(&tester, Command::new(&python).arg(script));

@@ -1,0 +1,40 @@
+//! Tests with third-party clients. `cargo test` skips this target unless it is named:
+//!
+//! ```sh
+//! tests/clients/setup.sh
+//! cargo test --workspace --test interop
+//! ```
+
+#![allow(dead_code)] // the helpers are shared with tests/main.rs, which uses more of them
+
+mod clients;
+mod groups;
+mod monitoring;
+mod record;
+mod security;
+mod streams;
+
+#[path = "../broker.rs"]
+mod broker;
+#[path = "../certificates.rs"]
+mod certificates;
+#[path = "../committed.rs"]
+mod committed;
+#[path = "../http.rs"]
+mod http;
+#[path = "../members.rs"]
+mod members;
+#[path = "../metrics.rs"]
+mod metrics;
+#[path = "../ports.rs"]
+mod ports;
+#[path = "../process.rs"]
+mod process;
+#[path = "../recordings.rs"]
+mod recordings;
+#[path = "../shell.rs"]
+mod shell;
+#[path = "../tester.rs"]
+mod tester;
+#[path = "../wire.rs"]
+mod wire;
