@@ -38,6 +38,13 @@ pub struct Limits {
     /// Whether all partitions prefer the same leader, in a cluster. Only the simulator sets it, whose
     /// clients have one connection each.
     pub leaders_together: bool,
+    /// Offset of the first record of a new partition. Only the simulator sets this and the next
+    /// two, to reach the boundaries of integer types.
+    pub first_offset: u64,
+    /// Leader epoch of a new partition.
+    pub first_leader_epoch: u32,
+    /// Producer epoch of a new transactional id.
+    pub first_producer_epoch: u16,
     /// Aborted transactions that make a file; of fewer the checkpoint says each.
     pub aborted_filed_min: usize,
     /// Keys that a cleaning has in memory, however many fit there; with more, it goes less far.
@@ -64,6 +71,9 @@ pub const DEFAULT: Limits = Limits {
     state_piece_bytes: 512 * 1024,
     messages_astray: 0,
     leaders_together: false,
+    first_offset: 0,
+    first_leader_epoch: 0,
+    first_producer_epoch: 0,
     // 24 bytes each in every checkpoint: less than a block, for which no file is worth its sync.
     aborted_filed_min: 128,
     compaction_keys_max: usize::MAX,

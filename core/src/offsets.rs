@@ -127,6 +127,16 @@ impl Node {
                 ctx.facts.push(Fact::Warning(e.detail));
                 lookup.answers.fill(slot, Err(ReadError::Storage), None);
             }
+            // The searched segment ends at `from`, and retention has not removed it.
+            Err(e)
+                if e.kind == DiskErrorKind::NotFound && search.from > self.storage.start(log) =>
+            {
+                let searched = self.storage.segments(log).iter().rfind(|s| s.base < search.from);
+                if let Some(segment) = searched.map(|segment| segment.name()) {
+                    self.verify(ctx, log, segment, 0);
+                }
+                lookup.answers.fill(slot, Err(ReadError::Storage), None);
+            }
             // The segment went away between the two: the client asks again.
             result => {
                 if result.is_err_and(|e| e.kind == DiskErrorKind::Stale) {

@@ -25,7 +25,7 @@ use crate::id::{Generation, GroupSeq, LogDir, Offset, SegmentName};
 use crate::journal::Stored;
 use crate::segment::{Head, LogConfig, Mark, Segment};
 use crate::span::Spans;
-use crate::storage::Unnamed;
+use crate::storage::{Expected, Unnamed};
 use crate::tail::Tail;
 use crate::time::Wall;
 use crate::writer::{Stale, Writer};
@@ -33,7 +33,7 @@ use bytes::Bytes;
 use smallvec::SmallVec;
 use sordini_mutant::mutant;
 use sordini_wire::batch::Batch;
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 /// A log of this shard.
 #[derive(Clone, Debug)]
@@ -99,6 +99,10 @@ pub(crate) struct Log {
     /// Segments that were replaced by what a cleaning has left. The checkpoint before the last one
     /// may name them yet.
     pub replaced: Vec<SegmentName>,
+    /// What the first listing of its directory must show.
+    pub expected: Expected,
+    /// Segments whose files were reported as missing.
+    pub missing: BTreeSet<SegmentName>,
 }
 
 /// How far a log is when a group is durable.
@@ -172,6 +176,8 @@ impl Log {
             is_cleaned: false,
             cleaned: None,
             replaced: Vec::new(),
+            expected: Expected::default(),
+            missing: BTreeSet::new(),
         }
     }
 
@@ -419,6 +425,7 @@ impl Log {
             self.cut_last_segment(to, at);
         }
         self.cut_marks(to);
+        self.expected.truncate(to);
         // A recovery may not know where in its segment it was cut.
         self.vague = Some(u64::MAX);
         (self.told, self.end) = (to, to);

@@ -94,6 +94,13 @@ impl Node {
                 _ => Outcome::Error(ReadError::NotLeader),
             },
             Ok(other) => panic!("a query was answered with {other:?}"),
+            Err(e)
+                if e.kind == DiskErrorKind::NotFound
+                    && self.storage.stored_range(log, segment).is_some() =>
+            {
+                self.verify(ctx, log, segment, 0);
+                Outcome::Error(ReadError::Storage)
+            }
             Err(e) if matches!(e.kind, DiskErrorKind::NotFound | DiskErrorKind::Stale) => {
                 if e.kind == DiskErrorKind::Stale {
                     self.storage.doubt(ctx.now, log);

@@ -114,7 +114,7 @@ impl Metadata {
         let (before, now) = (older.places(), self.places());
         let is_own = |members: &Configuration| is_on(members, config);
         let gone = before.iter().filter(|(log, _)| !now.contains_key(log));
-        let gone = gone.filter(|(_, place)| is_own(older.members_of(**place)));
+        // Also logs of which this node is no member: a replica that left keeps its directory.
         effects.extend(gone.map(|(log, _)| Effect::DeleteLog { log: *log }));
         for (log, place) in now {
             let members = self.members_of(place);
@@ -123,7 +123,8 @@ impl Metadata {
                 // Who is among the first members and has missed that begins as they did.
                 let begins = known.is_none() && members.version == 1;
                 effects.push(self.members_effect(place, config, begins));
-            } else if is_own(members) {
+            }
+            if is_own(members) {
                 let name = &self.topic_by_id(place.0).expect("it has a place").name;
                 let resolved = TopicConfig::resolve(self, config, name);
                 if TopicConfig::resolve(&older, config, name) != resolved {

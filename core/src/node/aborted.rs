@@ -182,11 +182,14 @@ impl Node {
                 Piece::Lost { from, to } => {
                     let partition = self.partitions.get_mut(&log).expect("it is read");
                     partition.transactions.aborted.lose(file.segment);
+                    // Repair waits for this list, so it must come from another replica's snapshot.
+                    partition.doubt(to.max(partition.lacks().unwrap_or(to)));
                     ctx.facts.push(Fact::Warning(format!(
                         "{}-{}: records {from} to {to} cannot be read: nobody knows which of {} to {} \
                          were aborted, and readers of committed records get none of them",
                         partition.name, partition.index, file.first, file.last
                     )));
+                    self.follow_up(ctx, log);
                     return self.aborted_known(ctx, log);
                 }
                 Piece::End => break,

@@ -267,7 +267,6 @@ impl Node {
             if saved.get(&log).is_some_and(|saved| saved.kept.has_left(me))
                 && log != LogId::METADATA
             {
-                self.empty(log);
                 continue;
             }
             if !self.storage.contains(log) {
@@ -282,6 +281,7 @@ impl Node {
             self.recover_partition(about, saved, now);
         }
         self.found = saved;
+        self.empty_removed();
         Ok(())
     }
 

@@ -3,6 +3,9 @@
 //! What failed is a range of many batches, and perhaps only for a moment: no handle was free, or retention had removed
 //! the file. So nothing is marked for the failure itself. A second look goes over the range batch by batch where the bytes
 //! are, and what is bad then is marked, that and no more: whoever asks for it is told, and all else is served.
+//!
+//! A segment whose file is missing is marked as a whole if other replicas can repair it. A single
+//! replica only reports it, so that the operator can put the file back.
 
 use super::{Node, Ticket, TurnContext};
 use crate::seam::{DiskError, DiskErrorKind, DiskResult, Fact, FileName, FileSlice};
@@ -49,6 +52,9 @@ impl Node {
 
     /// Something could not be read: looks again if the bytes may be to blame.
     pub fn suspect(&mut self, ctx: &mut TurnContext<'_>, suspicion: Suspicion, error: DiskError) {
+        if error.kind == DiskErrorKind::NotFound {
+            return self.look_again(ctx, suspicion);
+        }
         ctx.facts.push(Fact::Warning(error.detail));
         match error.kind {
             DiskErrorKind::Corrupt | DiskErrorKind::Io => self.look_again(ctx, suspicion),
@@ -56,6 +62,47 @@ impl Node {
                 self.storage.doubt(ctx.now, suspicion.log.0);
             }
             _ => {}
+        }
+    }
+
+    /// Looks for damage in the first `bytes` of a segment.
+    pub(crate) fn verify(
+        &mut self,
+        ctx: &mut TurnContext<'_>,
+        log: LogId,
+        segment: SegmentName,
+        bytes: u64,
+    ) {
+        let Some(partition) = self.partitions.get(&log) else { return };
+        let Some((from, until)) = self.storage.stored_range(log, segment) else { return };
+        // Marks on a single replica are final: only check that the file exists.
+        let bytes = if partition.replicated.is_shared() { bytes } else { 0 };
+        let log = (log, self.storage.generation(log));
+        self.look_again(ctx, Suspicion { log, segment, from, until, bytes });
+    }
+
+    /// Logs a missing segment file, and starts its repair if there are other replicas.
+    fn segment_not_found(&mut self, ctx: &mut TurnContext<'_>, log: LogId, segment: SegmentName) {
+        let Some(partition) = self.partitions.get(&log) else { return };
+        let Some((from, to)) = self.storage.stored_range(log, segment) else { return };
+        let is_shared = partition.replicated.is_shared();
+        if let Some(path) = self.storage.note_missing(log, segment) {
+            let remedy = match is_shared {
+                true => "repairing it from another replica",
+                false => {
+                    "there is no other replica, so reads of these offsets fail. Restore the file \
+                     from a backup, or create it empty to give up its records"
+                }
+            };
+            let what = format!("segment file {path} is missing (offsets {from} to {})", to.0 - 1);
+            ctx.facts.push(Fact::Warning(format!("{what}: {remedy}")));
+        }
+        let to = to.min(self.storage.synced(log));
+        let is_marked = self.storage.faulty(log).iter().any(|s| s.from <= from && to <= s.to);
+        if is_shared && from < to && !is_marked {
+            self.storage.mark_faulty(log, from, to);
+            ctx.facts.push(Fact::Faulty { log, from, to });
+            self.lost(ctx, log, from, to);
         }
     }
 
@@ -101,6 +148,9 @@ impl Node {
                 if from < suspicion.until {
                     self.look_again(ctx, Suspicion { from, ..suspicion });
                 }
+            }
+            Err(e) if e.kind == DiskErrorKind::NotFound => {
+                self.segment_not_found(ctx, log, suspicion.segment);
             }
             Err(e) => ctx.facts.push(Fact::Warning(e.detail)),
         }

@@ -10,11 +10,13 @@ use super::coordinators::OWN_REPLICAS;
 use super::{Node, TurnContext};
 use crate::metadata::members::{Progress, directory};
 use crate::metadata::{MetadataRecord, TopicId};
+use crate::partition::hard_state::Kept;
 use crate::partition::replica::Replicated;
 use crate::partition::{About, Partition, Saved, log_config};
 use crate::peers::frame::Frame;
 use crate::seam::Fact;
-use sordini_log::{LogDir, LogId, Offset};
+use sordini_log::{Epoch, LogDir, LogId, Offset};
+use sordini_mutant::mutant;
 use sordini_raft::NodeId;
 use sordini_raft::consensus::{Cause, Configuration, Follower, ReplicaId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -186,6 +188,12 @@ impl Node {
         (members, begins): (Configuration, bool),
     ) {
         let log = about.log;
+        // After a crash, changes are applied again that the replica may already be past.
+        let hard = self.partitions.get(&log).map(|partition| partition.replicated.replica.hard());
+        let hard = hard.or(self.found.get(&log).map(|saved| &saved.kept.hard));
+        if hard.is_some_and(|hard| hard.configuration.version > members.version) {
+            return;
+        }
         // Words about the change may be lost, and a log that rests says nothing twice.
         if self.is_clustered() {
             self.cluster.wakeful.wake(log);
@@ -198,7 +206,8 @@ impl Node {
             true => {
                 !saved.kept.has_left(self.me()) && me.is_some_and(|m| m.life == saved.kept.life)
             }
-            false => true,
+            // Without a hard state or records, its creation was interrupted.
+            false => saved.kept != Kept::default() || self.storage.size(log) > 0,
         };
         if let Some(saved) = found.filter(is_it) {
             self.recover_partition(about.clone(), saved, now);
@@ -217,17 +226,22 @@ impl Node {
         }
         let Some(me) = me else { return };
         let (topic, index) = (about.name.to_string(), about.index);
-        match self.storage.contains(log) {
-            true => self.empty(log),
-            false => {
-                let config = log_config(&about.config);
-                self.storage.create(dir, about.topic.0, index as u32, config);
-            }
+        let config = log_config(&about.config);
+        if self.storage.contains(log) {
+            self.empty(log);
+            self.storage.configure(log, config);
+        } else {
+            self.storage.create(dir, about.topic.0, index as u32, config);
         }
         let storage = &mut self.storage;
         let partition = match begins {
             true => {
-                let first = (members.voters[0], (members.version - 1) as u32 * EPOCHS);
+                if self.limits.first_offset > 0 {
+                    let start = Offset(self.limits.first_offset);
+                    storage.restart(log, start, Epoch(0), &Saved::empty_snapshot());
+                }
+                let epoch = self.limits.first_leader_epoch + (members.version - 1) as u32 * EPOCHS;
+                let first = (members.voters[0], epoch);
                 Partition::create(about, Replicated::create(me, log, members, first, storage))
             }
             false => {
@@ -258,6 +272,7 @@ impl Node {
     fn let_go(&mut self, log: LogId) {
         self.forget_queue(log);
         self.cluster.forget(log);
+        self.cluster.changing.leaving.remove(&log);
         if let Some(gone) = self.partitions.remove(&log) {
             self.deleted_traffic.add(&gone.traffic);
         }
@@ -273,11 +288,21 @@ impl Node {
         logs.filter(is_left).count()
     }
 
-    /// Empties a log that no replica has here.
+    /// Resets a log that no replica has here. Segments, start offset, epochs, producers and the
+    /// compaction point all go, so a replica that returns begins like one that was never here.
     pub(super) fn empty(&mut self, log: LogId) {
-        let start = self.storage.start(log);
-        if start < self.storage.end(log) {
-            self.storage.truncate(log, start);
+        if mutant!(R07, false, true) {
+            self.storage.truncate(log, self.storage.start(log));
+        } else if self.storage.end(log) > Offset(0) {
+            self.storage.restart(log, Offset(0), Epoch(0), &Saved::empty_snapshot());
+        }
+    }
+
+    /// Resets the logs of replicas that were removed, if the last process did not get to it.
+    pub(super) fn empty_removed(&mut self) {
+        let removed = self.found.iter().filter(|(_, saved)| saved.kept.has_left(self.me()));
+        for log in removed.map(|(log, _)| *log).collect::<Vec<_>>() {
+            self.empty(log);
         }
     }
 

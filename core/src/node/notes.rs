@@ -16,6 +16,12 @@ impl Node {
                         self.open(ctx);
                     }
                 }
+                // An earlier note may have committed a reassignment, which has since reset this log
+                // or written another hard state.
+                Note::LogDurable { log, end }
+                    if self.storage.contains(log) && end > self.storage.synced(log) => {}
+                Note::HardStateDurable(log)
+                    if self.storage.contains(log) && !self.storage.is_hard_state_durable(log) => {}
                 Note::LogDurable { log, end } => self.log_durable(ctx, log, end),
                 Note::HardStateDurable(log) => {
                     if let Some(partition) = self.partitions.get_mut(&log) {
@@ -43,6 +49,7 @@ impl Node {
                     self.storage.marks.mark(Mark::Mended);
                     ctx.facts.push(Fact::Mended { log, from, to });
                 }
+                Note::Suspect { log, segment, bytes } => self.verify(ctx, log, segment, bytes),
                 Note::Deleted(log) => ctx.facts.push(Fact::PartitionDeleted { log }),
                 Note::Fatal(why) => ctx.facts.push(Fact::Fatal(why)),
                 Note::Warning(what) => ctx.facts.push(Fact::Warning(what)),

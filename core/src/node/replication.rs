@@ -3,7 +3,7 @@
 use super::log_reader::Piece;
 use super::{Node, Reply, Ticket, TurnContext};
 use crate::metadata::Metadata;
-use crate::partition::replica::Came;
+use crate::partition::replica::{Came, suffix};
 use crate::peers::frame::{Frame, Lives};
 use crate::seam::{DiskResult, Fact};
 use bytes::Bytes;
@@ -278,9 +278,9 @@ fn without_gaps(
             break;
         }
         let next = next.min(span.to);
-        // What was cleaned has no records behind the end of the batch that it was.
-        let begins_here = base == at || at >= clean.0;
-        match begins_here && batch.header().partition_leader_epoch() as u32 == span.epoch {
+        // The follower takes the suffix of an uncompacted batch itself.
+        let batch = if at < clean.0 { suffix(batch, at) } else { batch };
+        match batch.header().partition_leader_epoch() as u32 == span.epoch {
             true => all.push(batch.reaching(next as i64).into_bytes()),
             false => fill(&mut at, next, &mut all),
         }

@@ -263,6 +263,7 @@ impl Node {
             now: ctx.now,
             settings: &self.config.transactions,
             producer_ids: &mut self.producer_ids,
+            first_epoch: self.limits.first_producer_epoch as i16,
             records: Vec::new(),
         };
         let done = act(&mut coordinator.state, &mut turn);

@@ -92,7 +92,8 @@ pub struct About {
 impl Partition {
     /// A partition whose log the storage has just created.
     pub fn create(about: About, replicated: Replicated) -> Partition {
-        Partition::with(about, replicated, Offset(0), Wall(0))
+        let start = first_shown(&replicated.replica);
+        Partition::with(about, replicated, start, Wall(0))
     }
 
     /// A partition whose log was recovered; see [`Replicated::recover`]. Where nobody knows when it

@@ -4,17 +4,20 @@
 //! records, cuts and hard states of a log reach the journal as they came out. All else waits in
 //! [`Replicated::said`] for the node, which has the connections and the requests.
 
+use super::check::DECOMPRESSED_BYTES_MAX;
 use super::hard_state::Kept;
 use super::{Partition, Saved, remember};
 use bytes::Bytes;
 use sordini_log::{Epoch, LogId, Now, Offset, Storage};
 use sordini_marks::Mark as Rare;
+use sordini_mutant::mutant;
 use sordini_raft::EpochHistory;
 use sordini_raft::consensus::{
     Cause, Configuration, Effect, HardState, Image, Log, Mark, Message, Replica, ReplicaId, Span,
     Timing, Write,
 };
-use sordini_wire::batch::Batch;
+use sordini_wire::batch::{Batch, BatchBuilder};
+use sordini_wire::codec::Codec;
 
 /// How long followers wait for their leader. A tick is [`TICK_MS`] long.
 const TIMING: Timing = Timing { election: 5, spread: 5 };
@@ -59,6 +62,8 @@ pub struct Replicated {
     synced: Offset,
     /// Whether the last hard state is.
     is_hard_durable: bool,
+    /// Counts the steps of the replica.
+    steps: u64,
     /// Kept for its memory.
     effects: Vec<Effect>,
 }
@@ -74,8 +79,9 @@ impl Replicated {
     ) -> Replicated {
         let mut effects = Vec::new();
         let boot = storage.generation(log).boot;
-        let replica = Replica::create(me, TIMING, boot, members, first, &mut effects);
-        let mut replicated = Replicated::new(replica, Offset(0));
+        let start = storage.start(log);
+        let replica = Replica::create_at(me, TIMING, boot, members, first, start.0, &mut effects);
+        let mut replicated = Replicated::new(replica, start);
         for effect in effects {
             match effect {
                 Effect::Write(Write::Hard(_), _) => replicated.write_hard(log, storage),
@@ -148,6 +154,7 @@ impl Replicated {
             acted: Offset(0),
             synced,
             is_hard_durable: false,
+            steps: 0,
             effects: Vec::new(),
         }
     }
@@ -156,6 +163,11 @@ impl Replicated {
     pub fn has_news(&self) -> bool {
         let end = self.replica.log().end();
         self.replica.followers().iter().any(|follower| !follower.waiting && follower.next < end)
+    }
+
+    /// How many steps the replica has taken: it changes in no other way.
+    pub fn steps(&self) -> u64 {
+        self.steps
     }
 
     /// Whether the last hard state is on the disk.
@@ -172,6 +184,7 @@ impl Replicated {
     /// Has the replica of a log that nobody else has take a cause.
     fn step(&mut self, log: LogId, cause: Cause, storage: &mut Storage) {
         let mut effects = std::mem::take(&mut self.effects);
+        self.steps += 1;
         self.replica.step(cause, &mut effects);
         for effect in effects.drain(..) {
             match effect {
@@ -204,6 +217,21 @@ impl Replicated {
         let serial = if self.is_hard_durable { last.serial } else { hard.serial - 1 };
         Cause::Durable(Mark { serial, end: self.synced.0, ..last })
     }
+}
+
+/// The part of a batch from `offset` on. DeleteRecords can put the log start inside a batch, and
+/// a new replica begins exactly there.
+pub fn suffix(batch: Batch, offset: u64) -> Batch {
+    let offset = offset as i64;
+    if batch.base_offset() >= offset {
+        return batch;
+    }
+    // Without records that a consumer could decode, an empty batch covers the offsets.
+    batch.starting_at(offset, DECOMPRESSED_BYTES_MAX).ok().flatten().unwrap_or_else(|| {
+        let empty = BatchBuilder::new(Codec::None).base_offset(offset);
+        let empty = empty.leader_epoch(batch.partition_leader_epoch()).build_batch();
+        empty.reaching(batch.next_offset())
+    })
 }
 
 /// The first offset of a log that anybody is shown.
@@ -284,6 +312,7 @@ impl Partition {
     ) -> Changed {
         let (log, mut changed) = (self.log, Changed::default());
         let mut effects = std::mem::take(&mut self.replicated.effects);
+        self.replicated.steps += 1;
         self.replicated.replica.step(cause, &mut effects);
         for effect in effects.drain(..) {
             let Effect::Write(write, _) = effect else {
@@ -338,8 +367,11 @@ impl Partition {
     fn take(&mut self, span: Span, came: &mut Came, changed: &mut Changed, storage: &mut Storage) {
         let (log, at) = (self.log, storage.wall(came.now));
         for batch in came.batches.extract_if(.., |batch| {
-            (span.from..span.to).contains(&(batch.header().base_offset() as u64))
+            let base = batch.base_offset() as u64;
+            base < span.to
+                && mutant!(R06, batch.next_offset() as u64 > span.from, base >= span.from)
         }) {
+            let batch = suffix(batch, span.from);
             let base = Offset(batch.header().base_offset() as u64);
             if base >= self.inherited {
                 let (producers, transactions) = (&mut self.producers, &mut self.transactions);

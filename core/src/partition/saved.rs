@@ -196,6 +196,12 @@ impl Saved {
         bytes.is_empty().then_some(found)
     }
 
+    /// The snapshot of a log without records, as [`Partition::give`] would write it.
+    pub fn empty_snapshot() -> Bytes {
+        let version = format::version(Part::Section(section::PARTITION)) as u16;
+        [&version.to_be_bytes()[..], &Saved::default().save()].concat().into()
+    }
+
     /// Reads what [`Partition::give`] has written.
     pub fn given(bytes: &[u8]) -> Option<Saved> {
         let (version, bytes) = bytes.split_first_chunk()?;

@@ -134,6 +134,8 @@ pub struct Turn<'a> {
     pub settings: &'a TransactionSettings,
     /// Producer ids to be given out: one at least.
     pub producer_ids: &'a mut Range<i64>,
+    /// Epoch of a new transactional id; 0 outside the simulator.
+    pub first_epoch: i16,
     /// Records for the log, in this order; applied already.
     pub records: Vec<Record>,
 }
@@ -260,6 +262,7 @@ impl Transactions {
             None => {
                 next.saved.producer = match next.saved.producer.is_used_up() {
                     true => Producer { id: turn.producer_id(), epoch: 0 },
+                    false if epoch == NONE => Producer { id: producer_id, epoch: turn.first_epoch },
                     false => Producer { id: producer_id, epoch: epoch + 1 },
                 };
                 next.saved.previous_id = producer_id;

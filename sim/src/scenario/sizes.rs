@@ -123,6 +123,10 @@ pub fn limits(root: &Params<'_>) -> Result<Limits, BadInput> {
         number("compaction_keys_max", limits.compaction_keys_max as u64)? as usize;
     limits.compaction_piece_bytes =
         number("compaction_piece_bytes", limits.compaction_piece_bytes)?;
+    let first = |key, end: u64| Ok(table.number(key, 0..end)?.unwrap_or(0));
+    limits.first_offset = first("first_offset", 1 << 62)?;
+    limits.first_leader_epoch = first("first_leader_epoch", 1 << 31)? as u32;
+    limits.first_producer_epoch = first("first_producer_epoch", i16::MAX as u64)? as u16;
     table.finish()?;
     Ok(limits)
 }

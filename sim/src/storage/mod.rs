@@ -297,7 +297,7 @@ impl Rig {
                     unreachable!("nobody writes {log} anew")
                 }
                 Note::LogStartDurable { .. } | Note::HardStateDurable(_) => {}
-                Note::Warning(_) | Note::Room(_) => {}
+                Note::Warning(_) | Note::Room(_) | Note::Suspect { .. } => {}
             }
         }
         self.platter.submit(&mut self.ops, false);

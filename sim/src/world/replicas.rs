@@ -9,7 +9,7 @@ use super::{Node, World};
 use crate::failure::Failure;
 use sordini_core::partition::Partition;
 use sordini_log::LogId;
-use sordini_raft::consensus::{Epoch, HardState, Offset, Replica, ReplicaId};
+use sordini_raft::consensus::{Configuration, Epoch, HardState, Offset, Replica, ReplicaId};
 use std::collections::BTreeMap;
 
 /// The check that fails, and what it found.
@@ -21,6 +21,18 @@ pub struct Replicas {
     logs: BTreeMap<LogId, Log>,
     /// What the disk of a node has of a log, as its process has said last.
     disks: BTreeMap<(u32, LogId), Disk>,
+    /// The replicas of each node at the last check, in the order of their logs.
+    checked: BTreeMap<u32, Vec<Revision>>,
+}
+
+/// Changes whenever a replica does. A turn touches few logs, and only those are checked.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+struct Revision {
+    log: LogId,
+    process: u32,
+    replica: u64,
+    steps: u64,
+    is_older_copy: bool,
 }
 
 /// What was seen of a log.
@@ -68,8 +80,21 @@ impl World {
             let name = format!("{}-{}", partition.name, partition.index);
             Err(Failure::new(check, format!("node {id}, {name}: {what}")))
         };
-        for (log, partition) in &node.shard.node().partitions {
+        let partitions = &node.shard.node().partitions;
+        let mut checked = std::mem::take(replicas.checked.entry(id).or_default());
+        checked.resize(partitions.len(), Revision::default());
+        for ((log, partition), last) in partitions.iter().zip(&mut checked) {
             let replica = &partition.replicated.replica;
+            let revision = Revision {
+                log: *log,
+                process: node.life,
+                replica: replica.me().life,
+                steps: partition.replicated.steps(),
+                is_older_copy: node.is_older_copy,
+            };
+            if std::mem::replace(last, revision) == revision {
+                continue;
+            }
             let synced = node.shard.node().storage.synced(*log).0;
             let disk =
                 Disk { me: replica.me(), life: node.life, hard: replica.durable().clone(), synced };
@@ -83,13 +108,19 @@ impl World {
                 }
             }
             // Nobody counts on an older copy of a disk.
-            if before != Some(&disk) && !node.is_older_copy {
-                replicas.disks.insert((id, *log), disk);
-            }
-            if let Err((check, what)) = replicas.look(node, *log, replica) {
+            let before = match node.is_older_copy {
+                true => None,
+                false => replicas.disks.insert((id, *log), disk),
+            };
+            // A turn may commit or win an election first, and make other members durable after.
+            let now = &replica.durable().configuration;
+            let before = before.filter(|b| (b.me, b.life) == (replica.me(), node.life));
+            let members = [before.as_ref().map_or(now, |b| &b.hard.configuration), now];
+            if let Err((check, what)) = replicas.look(node, *log, replica, members) {
                 return broken(check, partition, what);
             }
         }
+        replicas.checked.insert(id, checked);
         Ok(())
     }
 }
@@ -107,30 +138,38 @@ impl Replicas {
         self.disks.retain(|(node, _), _| *node != id);
     }
 
-    fn look(&mut self, node: &Node, log: LogId, replica: &Replica) -> Result<(), Broken> {
+    /// `members`: the durable configurations at the start and at the end of the turn.
+    fn look(
+        &mut self,
+        node: &Node,
+        log: LogId,
+        replica: &Replica,
+        members: [&Configuration; 2],
+    ) -> Result<(), Broken> {
         let seen = self.logs.entry(log).or_default();
         let disk =
             |id: ReplicaId| self.disks.get(&(id.node.0 as u32, log)).filter(|disk| disk.me == id);
         if replica.serves() && seen.elected < Some(replica.epoch()) {
             seen.elected = Some(replica.epoch());
-            is_elected(replica, disk)?;
+            is_elected(replica, members, disk)?;
         }
         match replica.speaks() {
             true => seen.leads(node, replica)?,
             false => seen.follows(replica)?,
         }
-        seen.commits(replica, disk)
+        seen.commits(replica, members, disk)
     }
 }
 
 /// Whether a majority has durably voted for a leader, and had no more than it.
 fn is_elected<'a>(
     leader: &Replica,
+    members: [&Configuration; 2],
     disk: impl Fn(ReplicaId) -> Option<&'a Disk>,
 ) -> Result<(), Broken> {
-    let (epoch, me, members) = (leader.epoch(), leader.me(), &leader.durable().configuration);
+    let (epoch, me) = (leader.epoch(), leader.me());
     // Nobody elects the first leader of a log, nor one that is alone.
-    if members.voters.is_empty() || members.is_quorum(|id| id == me) {
+    if members[1].voters.is_empty() || members.iter().any(|m| m.is_quorum(|id| id == me)) {
         return Ok(());
     }
     let own = (leader.durable().log_epoch, leader.log().end());
@@ -140,7 +179,7 @@ fn is_elected<'a>(
             hard.epoch > epoch || is_for_it && (hard.log_epoch, *synced) <= own
         })
     };
-    match members.is_quorum(has_voted) {
+    match members.iter().any(|members| members.is_quorum(has_voted)) {
         true => Ok(()),
         false => {
             let what = "without durable votes of a majority that has no more than it";
@@ -188,6 +227,7 @@ impl Log {
     fn commits<'a>(
         &mut self,
         replica: &Replica,
+        members: [&Configuration; 2],
         disk: impl Fn(ReplicaId) -> Option<&'a Disk>,
     ) -> Result<(), Broken> {
         let (epoch, committed) = (replica.epoch(), replica.high_watermark());
@@ -199,8 +239,8 @@ impl Log {
         let holds = |id: ReplicaId| {
             disk(id).is_none_or(|d| d.hard.log_epoch >= epoch && d.synced >= committed)
         };
-        if replica.speaks() && !replica.durable().configuration.is_quorum(holds) {
-            let what = "and not on the disks of a majority";
+        if replica.speaks() && !members.iter().any(|members| members.is_quorum(holds)) {
+            let what = format!("and not on the disks of a majority of {:?}", members[1]);
             let what = format!("{committed} is committed in epoch {epoch}, {what}");
             return Err(("majority_holds", what));
         }

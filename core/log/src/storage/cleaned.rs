@@ -68,6 +68,8 @@ impl Log {
         if let Some(last) = cleaned.segments.last_mut() {
             last.next = last.next.min(to);
         }
+        // A new segment may take the name of a truncated source.
+        cleaned.sources.retain(|name| name.base() < to);
         cleaned.mended.remove(to, Offset(u64::MAX));
         gone
     }

@@ -203,6 +203,7 @@ impl Storage {
             && let (Some(log), Some(entries)) = (self.logs.get(&id), entries)
         {
             self.reindex.find(log, &entries);
+            self.find_missing(id, &entries, notes);
         }
         self.reindex.next(&self.logs, out);
         self.sweep.next(&self.logs, &self.removals, out);

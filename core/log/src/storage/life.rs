@@ -65,7 +65,7 @@ impl Storage {
             return;
         }
         if let BootStep::Mended { log } = step {
-            self.mended(now, log, &result, notes);
+            self.mended(now, log, &result, out, notes);
             return self.seal(now, out, notes);
         }
         let Stage::Booting(boot) = &mut self.stage else { return };

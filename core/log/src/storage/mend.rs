@@ -8,7 +8,9 @@
 //! where they were.
 
 use super::{Note, Storage};
-use crate::disk::{BootStep, Data, DiskErrorKind, DiskOp, DiskResult, Done, LogFile, OpKind};
+use crate::disk::{
+    BootStep, Data, DirName, DiskErrorKind, DiskOp, DiskResult, Done, LogFile, OpKind,
+};
 use crate::id::LogId;
 use crate::io_errors::{Purpose, Verdict};
 use crate::tail::Tail;
@@ -24,6 +26,8 @@ pub(super) struct Mending {
     waiting: BTreeSet<LogId>,
     /// Those of them for which the disk was too full.
     refused: BTreeSet<LogId>,
+    /// Those whose directory was missing.
+    recreated: BTreeSet<LogId>,
 }
 
 impl Mending {
@@ -64,6 +68,7 @@ impl Storage {
         now: Now,
         id: LogId,
         result: &DiskResult,
+        out: &mut Vec<DiskOp>,
         notes: &mut Vec<Note>,
     ) {
         let log = self.logs.get_mut(&id).expect("no log goes before the storage serves");
@@ -73,6 +78,13 @@ impl Storage {
             // A checkpoint may name files that never were, if a cut behind it took what they would
             // have.
             Err(e) if e.kind == DiskErrorKind::NotFound && log.vague.is_some() => {}
+            // The directory was removed. The sweep finds out which segments went with it.
+            Err(e) if e.kind == DiskErrorKind::NotFound && self.mending.recreated.insert(id) => {
+                let kind = OpKind::MakeDir { dir: DirName::Log(log.dir.clone()) };
+                out.push(DiskOp { kind, done: Done::Nothing });
+                self.mending.refused.insert(id);
+                return self.mend_refused(out);
+            }
             Err(e) => {
                 if self.failed(now, Purpose::Store, e, notes) != Verdict::Fatal {
                     self.mending.refused.insert(id);

@@ -21,6 +21,7 @@ mod config;
 mod holdings;
 mod life;
 mod mend;
+mod missing;
 mod notes;
 mod reindex;
 mod remove;
@@ -30,11 +31,13 @@ mod straight;
 mod sweep;
 #[cfg(test)]
 mod tests;
+mod truncate;
 mod write;
 
 pub(crate) use cleaned::Unnamed;
 pub use config::StorageConfig;
 pub use holdings::{Holdings, Levels};
+pub(crate) use missing::Expected;
 pub use notes::{
     Latest, Lookup, Note, Read, Recovered, RecoveredLog, Replay, Replayed, Room, Section, TimeQuery,
 };
@@ -310,62 +313,9 @@ impl Storage {
         seq
     }
 
-    /// Removes everything from `to` on, which is where a batch begins. The log is in another
-    /// generation from now on: what was under way for the removed part is dropped when it comes
-    /// back.
-    pub fn truncate(&mut self, log: LogId, to: Offset) -> GroupSeq {
-        self.cut(log, to, Frame::Truncate { log, to })
-    }
-
-    /// Empties a log, which goes on at `start`, beyond its own: nobody has the records before any
-    /// more. The one before `start` was of the epoch `previous`, and what all of them amount to
-    /// is `state`, opaque here. A recovery finds the log as it was, or with the state.
-    pub fn restart(
-        &mut self,
-        log: LogId,
-        start: Offset,
-        previous: Epoch,
-        state: &Bytes,
-    ) -> GroupSeq {
-        let piece_bytes =
-            (self.config.journal.group_bytes_max as usize).min(self.batch_bytes_max());
-        for at in (0..state.len()).step_by(piece_bytes) {
-            let bytes = state.slice(at..state.len().min(at + piece_bytes));
-            self.put(Frame::State { log, bytes });
-        }
-        let state_bytes = state.len() as u64;
-        let frame = Frame::Restart { log, start, previous, state_bytes };
-        let seq = self.cut(log, self.start(log), frame);
-        let entry = self.logs.get_mut(&log).expect("the log exists");
-        // Batches below the old start may still be in memory, and on their way to their segment.
-        self.cached_bytes -= entry.cache.bytes();
-        self.space.unwritten_bytes -= entry.appended_bytes - entry.written_bytes;
-        entry.restart(seq, start);
-        entry.invariants();
-        self.after.push_back((seq, After::DropSegments(log, start)));
-        seq
-    }
-
-    fn cut(&mut self, log: LogId, to: Offset, frame: Frame) -> GroupSeq {
-        self.tell_until(log, to);
-        let seq = self.put(frame);
-        let entry = self.logs.get_mut(&log).expect("the log exists");
-        if entry.writer.busy() {
-            self.writes.piece_gone();
-        }
-        let mut gone = entry.truncate(seq, to);
-        gone.segments.extend(entry.cut_cleaned(to));
-        self.replaced.retain(|(_, id, name)| (*id, name.base() < to) != (log, false));
-        entry.invariants();
-        self.cached_bytes -= gone.cached_bytes;
-        self.space.unwritten_bytes -= gone.unwritten_bytes;
-        if gone.joined {
-            self.joined.push_back((seq, log));
-        }
-        self.after.push_back((seq, After::Unlink(log, gone.segments)));
-        self.checkpointing.cut(log, to, seq);
-        self.checkpoint_progress(log);
-        seq
+    /// Whether the last hard state of a log is durable.
+    pub fn is_hard_state_durable(&self, log: LogId) -> bool {
+        self.log(log).hard_state_in <= self.durable
     }
 
     /// Whether a checkpoint is under way.

@@ -70,6 +70,15 @@ pub enum Note {
         /// Offset after the last.
         to: Offset,
     },
+    /// A segment's file may be missing or incomplete, and should be verified.
+    Suspect {
+        /// Which log.
+        log: LogId,
+        /// Which segment.
+        segment: SegmentName,
+        /// How many bytes to verify, from its beginning.
+        bytes: u64,
+    },
     /// The room for new data changed.
     Room(Room),
 }

@@ -74,6 +74,10 @@ impl Reindex {
         match (log, result) {
             (Some(log), Ok(DiskOk::Found(Found::Indexes { index, time }))) => {
                 if let Some(at) = log.segments.iter().position(|s| s.name() == name) {
+                    notes.push(Note::Warning(format!(
+                        "an index of segment {name} in {} was missing or truncated; rebuilt it",
+                        log.dir.name
+                    )));
                     // Another interval than that of its time makes another number of them.
                     let segment = &mut log.segments[at];
                     segment.index_entries = index.len() as u32 / INDEX_ENTRY_BYTES;

@@ -4,9 +4,9 @@
 //! go on and says where. What was replayed is durable, and nothing of it is believed to be in
 //! segments: these are cut at the checkpoint and refilled.
 
-use super::Recovered;
 use super::notes::{RecoveredLog, Replay, Replayed};
 use super::remove::Removal;
+use super::{Expected, Recovered};
 use crate::checkpoint::{Checkpoint, SavedLog};
 use crate::format;
 use crate::id::{Epoch, GroupSeq, LogId, Offset};
@@ -256,6 +256,10 @@ impl Rebuilt {
                     ));
                 }
                 log.truncate(seq, to);
+                // Format 2 emptied a removed replica at its start offset, even inside a batch.
+                if to == log.start && log.cache.from(to).next().is_some() {
+                    log.restart(seq, to);
+                }
                 self.unmark(id, to, Offset(u64::MAX));
                 (id, Replayed::Truncate(to))
             }
@@ -267,8 +271,16 @@ impl Rebuilt {
                 let (again, state) = (self.again, self.states.remove(&id).unwrap_or_default());
                 let log = self.log(id)?;
                 if start <= log.start {
-                    let why = format!("{id} starts at {} and was emptied to {start}", log.start);
-                    return if again { Ok(()) } else { Err(why) };
+                    if again && start > Offset(0) {
+                        return Ok(());
+                    }
+                    if mutant!(R07, false, true) {
+                        return Err(format!(
+                            "{id} starts at {} and restarts at {start}",
+                            log.start
+                        ));
+                    }
+                    log.rewind();
                 }
                 // Pieces in front may be of a life that ended before the log was emptied.
                 let Some(front) = state.len().checked_sub(state_bytes as usize) else {
@@ -391,6 +403,7 @@ impl Rebuilt {
             log.skip_below_start();
             log.drop_below_start();
             log.writer.laid = log.end;
+            log.expected = Expected::of(log);
             log.invariants();
             self.recovered.logs.push(RecoveredLog {
                 dir: log.dir.clone(),

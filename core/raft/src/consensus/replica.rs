@@ -194,13 +194,27 @@ impl Replica {
         timing: Timing,
         boot: u64,
         configuration: Configuration,
+        first: (ReplicaId, Epoch),
+        out: &mut Vec<Effect>,
+    ) -> Replica {
+        Replica::create_at(me, timing, boot, configuration, first, 0, out)
+    }
+
+    /// Like [`Replica::create`], for a log whose first record will have the offset `start`.
+    pub fn create_at(
+        me: ReplicaId,
+        timing: Timing,
+        boot: u64,
+        configuration: Configuration,
         (first, epoch): (ReplicaId, Epoch),
+        start: Offset,
         out: &mut Vec<Effect>,
     ) -> Replica {
         let voted_for = Some(first);
         let hard = HardState { epoch, voted_for, log_epoch: epoch, ..HardState::default() };
-        let mut replica =
-            Replica::recover(me, timing, boot, Image { hard, log: Log::default() }, 0);
+        let mut image = Image { hard: HardState { floor: start, ..hard }, log: Log::default() };
+        image.log.restart(start, 0);
+        let mut replica = Replica::recover(me, timing, boot, image, start);
         replica.image.log.begin(epoch);
         replica.write_hard(|hard| hard.configuration = configuration, out);
         replica.heard();

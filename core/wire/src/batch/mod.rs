@@ -35,6 +35,7 @@ mod record;
 mod records;
 mod retain;
 mod stamp;
+mod suffix;
 mod time;
 pub mod validate;
 mod varint;
