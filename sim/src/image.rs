@@ -41,6 +41,7 @@ impl Image {
         let image = Image { dirs, files, wall_ms, held: Held::new() };
         let calm = Scenario::parse("survey", "title = \"nothing goes wrong\"").expect("a scenario");
         let calm = calm.beginning_with(Arc::new(image.clone()));
+        let _watched = crate::watchdog::watch("reading the image", None);
         let mut world = World::new(0, Arc::new(calm));
         world.recover()?;
         let held = world.held()?;

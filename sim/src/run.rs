@@ -69,6 +69,7 @@ pub struct Outcome {
 
 /// Runs a scenario with a seed.
 pub fn run(scenario: &Arc<Scenario>, seed: u64, watch: Watch) -> Outcome {
+    let _watched = crate::watchdog::watch(&scenario.file, Some(seed));
     let mut world = World::new(seed, Arc::clone(scenario));
     world.hashes = watch.hashes.then(Vec::new);
     if watch.story {

@@ -12,4 +12,5 @@ mod scenarios;
 mod storage;
 mod stories;
 mod swarm;
+mod watchdog;
 mod world;

@@ -8,7 +8,8 @@ use std::sync::Arc;
 
 /// The check by which a scenario fails, with whichever of its seeds is the first to fail.
 fn failing(scenario: &Arc<Scenario>) -> Option<&'static str> {
-    (0..scenario.seeds)
+    scenario
+        .all_seeds()
         .find_map(|seed| run(scenario, seed, Watch::default()).failure.map(|failure| failure.check))
 }
 

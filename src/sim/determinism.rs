@@ -3,7 +3,7 @@
 //! Two processes, because within one a second run shares addresses and statics with the first. Where hashes part, the first
 //! event that differs is printed as both saw it.
 
-use super::{DeterminismArgs, SWARM, Verdict, planted, quoted, scenario};
+use super::{DeterminismArgs, SWARM, Verdict, planted, quoted, repeat, scenario};
 use crate::output::print;
 use anyhow::{Context, Result, ensure};
 use std::io::{BufRead, BufReader, Lines};
@@ -26,6 +26,10 @@ pub fn run(args: &DeterminismArgs) -> Result<Verdict> {
         for (seed, compared) in (next..).zip(compared) {
             match compared? {
                 Compared::Same(count) => events += count,
+                Compared::Hung(what) => {
+                    let again = repeat(&args.file, seed, None);
+                    return super::failed(format_args!("{what}\n  repeat it: {again}"));
+                }
                 Compared::Different(n, _) => {
                     let (file, after) = (quoted(&args.file), seed + 1);
                     let again = format!("sim check-determinism {file} --seeds {seed}..{after}");
@@ -47,6 +51,8 @@ pub fn run(args: &DeterminismArgs) -> Result<Verdict> {
 
 enum Compared {
     Same(u64),
+    /// What a process said whose run did not end.
+    Hung(String),
     /// The first event that differs, as both saw it.
     Different(u64, [Option<String>; 2]),
 }
@@ -57,7 +63,11 @@ fn compare(file: &Path, seed: u64, log: bool) -> Result<Compared> {
         [ReplayProcess::begin(file, seed, log)?, ReplayProcess::begin(file, seed, log)?];
     for n in 0.. {
         let [one, two] = twins.each_mut().map(ReplayProcess::line);
-        match (one?, two?) {
+        let (one, two) = (one?, two?);
+        if let Some(what) = one.iter().chain(&two).find_map(|line| line.strip_prefix("FAILED ")) {
+            return Ok(Compared::Hung(what.to_owned()));
+        }
+        match (one, two) {
             (None, None) => {
                 twins.iter_mut().try_for_each(ReplayProcess::end)?;
                 // The last line is how the run ended.
@@ -78,6 +88,7 @@ fn show(file: &Path, seed: u64) -> Result<()> {
             print(&format!("once more, with their stories: event {n} differs\n"))?;
             lines
         }
+        Compared::Hung(what) => return Ok(print(&format!("once more: {what}\n"))?),
         Compared::Same(_) => {
             return Ok(print("once more, with their stories, they were the same\n")?);
         }

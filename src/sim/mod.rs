@@ -5,6 +5,9 @@
 
 mod determinism;
 mod evidence;
+mod hang;
+#[cfg(feature = "mutants")]
+mod hunt;
 mod image;
 mod list;
 #[cfg(feature = "mutants")]
@@ -58,6 +61,10 @@ pub enum SimCommand {
     #[cfg(feature = "mutants")]
     #[command(after_help = MUTANTS_EXAMPLES)]
     Mutants(MutantsArgs),
+    /// One search of `sim mutants`, which runs this command
+    #[cfg(feature = "mutants")]
+    #[command(hide = true, after_help = "Examples:\n  sordini sim hunt swarm 0..100 60s")]
+    Hunt(hunt::HuntArgs),
 }
 
 /// `sordini sim run`
@@ -286,6 +293,7 @@ fn verdict(command: &SimCommand) -> Result<Verdict> {
     if let Some(id) = mutant() {
         activate(&id)?;
     }
+    hang::report(command);
     match command {
         SimCommand::Run(args) => run::run(args),
         SimCommand::Swarm(args) => swarm::run(args),
@@ -296,6 +304,8 @@ fn verdict(command: &SimCommand) -> Result<Verdict> {
         SimCommand::Nightly(args) => nightly::run(args),
         #[cfg(feature = "mutants")]
         SimCommand::Mutants(args) => mutants::run(args),
+        #[cfg(feature = "mutants")]
+        SimCommand::Hunt(args) => hunt::run(args),
     }
 }
 

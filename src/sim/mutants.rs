@@ -4,16 +4,15 @@
 //! several first seeds. A seed that fails without the mutant too kills nothing, and is told. A process has one active
 //! mutant at a time, and one core hunts: times are those that this core worked, whatever else the machine did.
 
-use super::{MutantsArgs, Verdict, evidence, scenario};
+use super::hunt::{Kill, hunt};
+use super::{MutantsArgs, SWARM, Verdict, evidence, scenario};
 use crate::output::{print, table};
 use anyhow::{Context, Result, ensure};
-use sordini_mutant::{MUTANTS, Mutant, NONDETERMINISM, activate};
-use sordini_sim::run::{Watch, run as run_one};
-use sordini_sim::scenario::{Scenario, draw};
+use sordini_mutant::{MUTANTS, Mutant, NONDETERMINISM};
+use sordini_sim::progress::NO_HANG;
 use std::fmt::Write;
-use std::ops::Range;
-use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::path::Path;
+use std::time::Duration;
 
 /// How far apart the seeds of two bases are.
 const BASES_APART: u64 = 100_000_000;
@@ -21,16 +20,12 @@ const BASES_APART: u64 = 100_000_000;
 /// What the swarm must do in.
 const QUICK: Duration = Duration::from_secs(60);
 
-/// A failing run.
-#[derive(Clone, Copy)]
-struct Kill {
-    seed: u64,
-    check: &'static str,
-    /// Events of the run that failed.
-    events: u64,
-    /// Seeds that were run until then, this one included.
+/// A kill by the swarm.
+struct Found {
+    check: String,
+    /// Seeds that were run until then, the failing one included.
     seeds: u64,
-    /// Time of one core until then.
+    /// CPU time until then.
     after: Duration,
 }
 
@@ -40,7 +35,7 @@ struct Row {
     /// By its own scenario; what is wrong if that does not kill it, or fails without.
     script: Result<Kill, String>,
     /// By the swarm, from each base.
-    swarm: Vec<Option<Kill>>,
+    swarm: Vec<Option<Found>>,
 }
 
 /// Runs the command.
@@ -53,8 +48,6 @@ pub fn run(args: &MutantsArgs) -> Result<Verdict> {
         m.id != NONDETERMINISM && (args.ids.is_empty() || args.ids.iter().any(|id| id == m.id))
     };
     let mut rows = Vec::new();
-    // A panic of the broker is a result, told like any other.
-    std::panic::set_hook(Box::new(|_| {}));
     for mutant in MUTANTS.iter().filter(wanted) {
         let script = script(args, mutant)?;
         let bases = if args.scripts { 0 } else { args.bases };
@@ -63,7 +56,6 @@ pub fn run(args: &MutantsArgs) -> Result<Verdict> {
         print(&format!("{}\n", row.cells().join("  ")))?;
         rows.push(row);
     }
-    drop(std::panic::take_hook());
     let cells: Vec<Vec<String>> = rows.iter().map(Row::cells).collect();
     let heads = ["MUTANT", "SCRIPT", "SEEDS", "SECONDS", "CHECKS", "CHANGE"];
     print(&format!("\n{}{}", table(&heads, &cells), summary(&rows)))?;
@@ -76,77 +68,37 @@ pub fn run(args: &MutantsArgs) -> Result<Verdict> {
 
 /// Its own scenario with the mutant and without.
 fn script(args: &MutantsArgs, mutant: &Mutant) -> Result<Result<Kill, String>> {
-    let scenario = scenario(&args.folder.join(format!("{}.toml", mutant.id)))?;
-    let drawn = |_| Arc::clone(&scenario);
-    if let Some(kill) = hunt(None, &drawn, 0..scenario.seeds, None) {
+    let file = args.folder.join(format!("{}.toml", mutant.id));
+    let seeds = scenario(&file)?.all_seeds();
+    if let Some(kill) = hunt(None, &file, seeds.clone(), None)? {
         return Ok(Err(format!("FAILS WITHOUT IT ({})", kill.check)));
     }
-    let kill = hunt(Some(mutant.id), &drawn, 0..scenario.seeds, None);
+    let kill = hunt(Some(mutant.id), &file, seeds, None)?;
     Ok(kill.ok_or_else(|| "SURVIVED".to_owned()))
 }
 
 /// The first failing seed of a swarm from `base` on.
-fn swarm(args: &MutantsArgs, mutant: &Mutant, base: u64) -> Result<Option<Kill>> {
-    let drawn = |seed| Arc::new(draw(seed));
+fn swarm(args: &MutantsArgs, mutant: &Mutant, base: u64) -> Result<Option<Found>> {
+    let drawn = Path::new(SWARM);
     let [mut from, to] = [args.seeds.from, args.seeds.to].map(|seed| seed + base * BASES_APART);
     let (first, mut worked) = (from, Duration::ZERO);
     while let Some(left) = args.time.checked_sub(worked) {
-        let Some(kill) = hunt(Some(mutant.id), &drawn, from..to, Some(left)) else { break };
+        let Some(kill) = hunt(Some(mutant.id), drawn, from..to, Some(left))? else { break };
         worked += kill.after;
-        if hunt(None, &drawn, kill.seed..kill.seed + 1, None).is_none() {
-            return Ok(Some(Kill { seeds: kill.seed - first + 1, after: worked, ..kill }));
+        if hunt(None, drawn, kill.seed..kill.seed + 1, None)?.is_none() {
+            if kill.check == NO_HANG {
+                print(&format!("seed {} hangs with {}\n", kill.seed, mutant.id))?;
+            }
+            return Ok(Some(Found {
+                seeds: kill.seed - first + 1,
+                after: worked,
+                check: kill.check,
+            }));
         }
         print(&format!("seed {} fails without any mutant: {}\n", kill.seed, kill.check))?;
         from = kill.seed + 1;
     }
     Ok(None)
-}
-
-/// Runs seeds until one fails, or the core has worked for so long.
-fn hunt(
-    mutant: Option<&str>,
-    scenario: &dyn Fn(u64) -> Arc<Scenario>,
-    seeds: Range<u64>,
-    time: Option<Duration>,
-) -> Option<Kill> {
-    assert!(activate(mutant), "ids come from the table");
-    let (first, watch) = (seeds.start, Stopwatch::begin());
-    let mut kill = None;
-    for seed in seeds {
-        let outcome = run_one(&scenario(seed), seed, Watch::default());
-        let after = watch.worked();
-        if let Some(failure) = outcome.failure {
-            let (check, events, seeds) = (failure.check, outcome.report.events, seed - first + 1);
-            kill = Some(Kill { seed, check, events, seeds, after });
-        }
-        if kill.is_some() || time.is_some_and(|time| after > time) {
-            break;
-        }
-    }
-    activate(None);
-    kill
-}
-
-/// How long this thread had a core since then, where the system says so; else how long that is ago.
-struct Stopwatch {
-    begun: Instant,
-    used_ns: Option<u64>,
-}
-
-impl Stopwatch {
-    fn begin() -> Stopwatch {
-        Stopwatch { begun: Instant::now(), used_ns: Stopwatch::used_ns() }
-    }
-
-    fn worked(&self) -> Duration {
-        let used = Stopwatch::used_ns().zip(self.used_ns);
-        used.map_or_else(|| self.begun.elapsed(), |(now, then)| Duration::from_nanos(now - then))
-    }
-
-    fn used_ns() -> Option<u64> {
-        let text = std::fs::read_to_string("/proc/thread-self/schedstat").ok()?;
-        text.split_whitespace().next()?.parse().ok()
-    }
 }
 
 impl Row {
@@ -155,13 +107,16 @@ impl Row {
     }
 
     /// One cell for each base.
-    fn bases<'a>(&'a self, tell: &'a dyn Fn(&Kill) -> String) -> impl Iterator<Item = String> + 'a {
+    fn bases<'a>(
+        &'a self,
+        tell: &'a dyn Fn(&Found) -> String,
+    ) -> impl Iterator<Item = String> + 'a {
         self.swarm.iter().map(move |k| k.as_ref().map_or_else(|| "survived".to_owned(), tell))
     }
 
     /// The checks that the swarm failed by.
     fn checks(&self) -> String {
-        let mut checks: Vec<&str> = self.swarm.iter().flatten().map(|k| k.check).collect();
+        let mut checks: Vec<&str> = self.swarm.iter().flatten().map(|k| k.check.as_str()).collect();
         checks.sort_unstable();
         checks.dedup();
         checks.join(" ")
@@ -169,7 +124,7 @@ impl Row {
 
     fn cells(&self) -> Vec<String> {
         let list = |tell| self.bases(tell).collect::<Vec<_>>().join(" ");
-        let script = self.script.as_ref().map_or_else(Clone::clone, |kill| kill.check.to_owned());
+        let script = self.script.as_ref().map_or_else(Clone::clone, |kill| kill.check.clone());
         vec![
             self.mutant.id.to_owned(),
             script,
@@ -192,8 +147,8 @@ fn summary(rows: &[Row]) -> String {
             format!("{all} mutants, {some} survived: {}\n", survived.join(" "))
         }
     };
-    let hunts: Vec<&Option<Kill>> = rows.iter().flat_map(|row| &row.swarm).collect();
-    let quick = hunts.iter().filter(|k| k.is_some_and(|k| k.after < QUICK)).count();
+    let hunts: Vec<&Option<Found>> = rows.iter().flat_map(|row| &row.swarm).collect();
+    let quick = hunts.iter().filter(|k| k.as_ref().is_some_and(|k| k.after < QUICK)).count();
     if !hunts.is_empty() {
         let (all, s) = (hunts.len(), QUICK.as_secs());
         let _ = writeln!(out, "{quick} of {all} hunts of the swarm ended within {s} s of one core");
@@ -228,7 +183,7 @@ fn page(args: &MutantsArgs, rows: &[Row]) -> String {
             }
             Err(what) => what.clone(),
         };
-        let tell = |k: &Kill| format!("{} seeds, {:.1} s", k.seeds, k.after.as_secs_f64());
+        let tell = |k: &Found| format!("{} seeds, {:.1} s", k.seeds, k.after.as_secs_f64());
         let hunts = row.bases(&tell).collect::<Vec<_>>().join(" | ");
         let Mutant { id, change, known_from } = row.mutant;
         let _ = writeln!(

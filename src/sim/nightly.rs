@@ -1,4 +1,4 @@
-//! `sordini sim nightly`: everything that can be run without thinking, for as long as one has time. CI runs it for a minute.
+//! `sordini sim nightly`: everything that can be run without thinking, for as long as one has time.
 //!
 //! Every scenario with its seeds; swarms of single nodes and of clusters, on seeds that nobody has run before; and some of
 //! these seeds in two processes.
@@ -12,6 +12,7 @@ use super::{
 use crate::interrupt;
 use crate::output::print;
 use anyhow::Result;
+use sordini_sim::fault::FAULTS;
 use sordini_sim::run::Report;
 use sordini_sim::scenario::FIRST_CLUSTER;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -43,7 +44,17 @@ pub fn run(args: &NightlyArgs) -> Result<Verdict> {
         sum.add(summary.report());
         verdicts.push(if failed { Verdict::Failed } else { Verdict::Held });
     }
-    verdicts.push(marks(&sum)?);
+    let missed = missed(&sum);
+    if missed.is_empty() {
+        print("every mark was reached\n")?;
+    }
+    for what in missed {
+        if sum.runs >= RUNS_MIN {
+            verdicts.push(super::failed(what)?);
+        } else {
+            print(&format!("not reached yet: {what}\n"))?;
+        }
+    }
     if interrupt::came().is_some() {
         return Ok(all(&verdicts));
     }
@@ -65,23 +76,11 @@ fn all(verdicts: &[Verdict]) -> Verdict {
 /// So many runs come to every place, and a swarm that does not has lost its way. In fewer, a rare one may be missed by chance.
 const RUNS_MIN: u64 = 20_000;
 
-/// Names what the runs never came to. That is a failure if there were enough.
-fn marks(sum: &Report) -> Result<Verdict> {
-    let never: Vec<_> = sum.reaches().filter(|(.., count)| *count == 0).collect();
-    if never.is_empty() {
-        print("every mark was reached\n")?;
-        return Ok(Verdict::Held);
-    }
-    let mut verdict = Verdict::Held;
-    for (name, about, _) in &never {
-        let what = format!("{name} ({about}): never in {} runs", sum.runs);
-        if sum.runs >= RUNS_MIN {
-            verdict = super::failed(what)?;
-        } else {
-            print(&format!("not reached yet: {what}\n"))?;
-        }
-    }
-    Ok(verdict)
+/// The marks that the runs never reached, and the faults that never did harm.
+fn missed(sum: &Report) -> Vec<String> {
+    let struck = FAULTS.iter().zip(&sum.struck).map(|(row, n)| (row.name.into(), "a fault", *n));
+    let never = sum.reaches().chain(struck).filter(|(.., count)| *count == 0);
+    never.map(|(name, about, _)| format!("{name} ({about}): never in {} runs", sum.runs)).collect()
 }
 
 /// A seed from which nobody has gone on before: a million for each second since 1970.
@@ -95,9 +94,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_long_swarm_never_reached_is_a_failure() {
-        let report = |runs| Report { runs, ..Report::default() };
-        assert!(matches!(marks(&report(RUNS_MIN)), Ok(Verdict::Failed)));
-        assert!(matches!(marks(&report(RUNS_MIN - 1)), Ok(Verdict::Held)));
+    fn marks_and_faults_that_no_run_reached_are_named() {
+        let mut report = Report { runs: 5, struck: vec![1; FAULTS.len()], ..Report::default() };
+        report.struck[0] = 0;
+        let mut missed = missed(&report);
+        assert_eq!(missed.pop(), Some(format!("{} (a fault): never in 5 runs", FAULTS[0].name)));
+        assert_eq!(missed.len(), report.reaches().count());
     }
 }

@@ -10,6 +10,7 @@ use sordini_core::seam::{ConnId, Event, Fact, Job, Machine, NetOp, Outbox};
 use sordini_core::trace::recording::{Next, Reader, Turn, hash};
 use sordini_sim::explain::page;
 use sordini_sim::failure::Failure;
+use sordini_sim::watchdog;
 use sordini_sim::world::trace::{operation, show_event};
 use sordini_sim::world::{Actor, Kind, Line};
 use std::collections::VecDeque;
@@ -57,6 +58,7 @@ pub fn run(args: &ReplayArgs) -> Result<Verdict> {
     let mut last_ms = 0;
     let mut story = Story::default();
     let mut failure = None;
+    let watched = watchdog::watch(&named(), None);
     let why = loop {
         let turn = match reader.next_turn().with_context(named)? {
             Next::Turn(turn) => turn,
@@ -67,6 +69,7 @@ pub fn run(args: &ReplayArgs) -> Result<Verdict> {
             break "the time that was asked for".to_owned();
         }
         last_ms = at / 1_000_000;
+        watchdog::beat(at);
         shard.foretell(turn.outcomes.clone());
         for event in &turn.events {
             shard.step(turn.now, event.clone(), &mut out);
@@ -92,6 +95,7 @@ pub fn run(args: &ReplayArgs) -> Result<Verdict> {
         turns += 1;
         out = Outbox::default();
     };
+    drop(watched);
     if let Some(file) = &args.html {
         let title = format!("{}, recorded by sordini {}", args.file.display(), birth.program);
         let given = birth.given.iter().map(|(key, value)| format!("{key}={value}\n"));

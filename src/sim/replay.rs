@@ -5,6 +5,7 @@ use super::{ReplayArgs, Verdict, image, on, repeat, subject};
 use crate::output::print;
 use anyhow::Result;
 use sordini_sim::explain::html;
+use sordini_sim::progress::NO_HANG;
 use sordini_sim::run::{Outcome, Watch, run as run_one};
 use std::fmt::Write;
 
@@ -34,7 +35,7 @@ pub fn run(args: &ReplayArgs) -> Result<Verdict> {
     }));
     let outcome = run_one(&scenario, seed, Watch { story, hashes: args.hashes, until });
     drop(std::panic::take_hook());
-    if args.hashes {
+    if args.hashes && outcome.failure.as_ref().is_none_or(|failure| failure.check != NO_HANG) {
         return hashes(&outcome);
     }
     summary.add(&outcome.report);

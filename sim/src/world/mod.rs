@@ -60,6 +60,7 @@ use crate::fault::{FAULTS, Hit, Strike};
 use crate::heap::{Heap, MS, Nanos};
 use crate::ledger::{Ledger, Retention, TopicNo};
 use crate::marks::Marks;
+use crate::progress::Progress;
 use crate::requests::Said;
 use crate::scenario::Scenario;
 use sordini_core::config::broker::BrokerConfig;
@@ -162,6 +163,7 @@ pub struct World {
     pub stormy: bool,
     /// Whether clients act.
     pub lively: bool,
+    progress: Progress,
     heap: Heap<WorldEvent>,
     net: Chance,
     audit: audit::Inbox,
@@ -214,6 +216,7 @@ impl World {
             said: None,
             stormy: true,
             lively: true,
+            progress: Progress::default(),
             heap: Heap::new(Chance::of(seed, Entity::World, Purpose::Ties)),
             net: Chance::of(seed, Entity::World, Purpose::Net),
             audit: audit::Inbox::default(),
@@ -258,6 +261,7 @@ impl World {
         debug_assert!(at >= self.now, "time goes on");
         self.now = at;
         self.events += 1;
+        self.progress.count(at, self.scenario.span)?;
         self.trace(what);
         match what {
             WorldEvent::Turn { node, life } => self.turn(node, life)?,
