@@ -420,7 +420,7 @@ impl Node {
         }
         let (call, served) = match self.waits.take(id).expect("just seen") {
             Wait::Fetch(mut fetch) => match self.fetch_read(ctx, &mut fetch, slot, result) {
-                true => (fetch.call, api::fetch::answer(self, *fetch)),
+                true => (fetch.call, self.fetch_located(ctx, *fetch)),
                 false => (fetch.call, Served::Waits(Wait::Fetch(fetch))),
             },
             Wait::Lookup(mut lookup) => match self.offsets_read(ctx, &mut lookup, slot, result) {

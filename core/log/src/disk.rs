@@ -183,6 +183,9 @@ pub enum Query {
     /// end below `until` and fit in `bytes_max` together; the first comes however large it is. With `epoch`, those of another
     /// leader epoch are bad.
     Range { offset: Offset, until: Offset, bytes_max: u32, epoch: Option<u32> },
+    /// Like `Range`, but from the first batch with a record at or after `offset`. [`Found::Gap`]
+    /// if compaction has left none.
+    Records { offset: Offset, until: Offset, bytes_max: u32, epoch: Option<u32> },
     /// The first record at or after `from`, below `until`, whose timestamp is at least `timestamp`.
     Time { timestamp: i64, from: Offset, until: Offset },
     /// The first record with the largest timestamp of those at or after `from`, in batches that end below `until`.
@@ -207,6 +210,8 @@ pub enum Found {
     Damage { from: Offset, to: Offset },
     /// The bytes of the offset index and of the time index.
     Indexes { index: Bytes, time: Bytes },
+    /// There is no record between the requested offset and `next`.
+    Gap { next: Offset },
     /// Nothing in this segment fits.
     Nothing,
 }
@@ -267,7 +272,8 @@ impl OpKind {
     /// First offset, end and epoch of a question for batches.
     pub fn batches_mut(&mut self) -> Option<(Offset, &mut Offset, &mut Option<u32>)> {
         match self {
-            OpKind::Find { query: Query::Range { offset, until, epoch, .. }, .. } => {
+            OpKind::Find { query: Query::Range { offset, until, epoch, .. }, .. }
+            | OpKind::Find { query: Query::Records { offset, until, epoch, .. }, .. } => {
                 Some((*offset, until, epoch))
             }
             OpKind::Find { query: Query::Damage { from, until, epoch, .. }, .. } => {

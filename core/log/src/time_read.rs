@@ -129,7 +129,7 @@ impl Log {
     fn latest_cached(&self, from: Offset, until: Offset) -> Found {
         let batches = self.cache.from(from).take_while(|e| e.next <= until).filter_map(opened);
         let (mut first, mut best) = (Found::Nothing, None::<Batch>);
-        for batch in batches {
+        for batch in batches.filter(|batch| batch.records_count() > 0) {
             if batch.base_offset() < from.wire() {
                 first = latest_of(&batch, from); // its header speaks of records in front of `from` too
             } else if best.as_ref().is_none_or(|b| batch.max_timestamp() > b.max_timestamp()) {

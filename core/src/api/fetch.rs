@@ -287,7 +287,7 @@ fn partition_data(
     };
     let mut records = Records::empty();
     match read.outcome {
-        Outcome::Empty | Outcome::Locating { .. } => {}
+        Outcome::Empty | Outcome::Gap | Outcome::Locating { .. } => {}
         Outcome::Hot(batches) => {
             for batch in batches {
                 *bytes += batch.len() as u64;

@@ -1,6 +1,6 @@
 //! Looking at the partitions of a fetch, and deciding whether there is enough to answer.
 
-use super::{Fetch, FetchOptions, Outcome, PartRead, ReadError, Target, TopicKey};
+use super::{Fetch, FetchOptions, Outcome, PartRead, ReadError, Target, TopicKey, gaps};
 use crate::api;
 use crate::node::damage::Suspicion;
 use crate::node::{Node, Ticket, TurnContext};
@@ -44,7 +44,7 @@ struct Look {
 impl Node {
     /// Looks at the partitions of a fetch: its answer, or what it waits for.
     pub fn fetch(&mut self, ctx: &mut TurnContext<'_>, mut fetch: Fetch) -> Served {
-        let look = self.look(&fetch.targets, fetch.options);
+        let look = self.look(&fetch.targets, &fetch.reads, fetch.options);
         fetch.reads = look.reads;
         fetch.outstanding = look.cold.len();
         look.unread.into_iter().for_each(|log| self.read_aborted(ctx, log));
@@ -68,6 +68,14 @@ impl Node {
         Served::Waits(Wait::Fetch(Box::new(fetch)))
     }
 
+    /// All disk reads of a fetch are back: responds, or continues behind the gaps that they found.
+    pub(crate) fn fetch_located(&mut self, ctx: &mut TurnContext<'_>, fetch: Fetch) -> Served {
+        match fetch.reads.iter().any(|read| matches!(read.outcome, Outcome::Gap)) {
+            true => self.fetch(ctx, fetch),
+            false => api::fetch::answer(self, fetch),
+        }
+    }
+
     /// The disk has located the batches of a slot, or failed to. True once nothing is being read for
     /// the fetch any more.
     pub(crate) fn fetch_read(
@@ -86,6 +94,10 @@ impl Node {
         let alive = self.storage.contains(log) && self.storage.generation(log) == generation;
         read.outcome = match result {
             _ if !alive => Outcome::Error(ReadError::NotLeader),
+            Ok(DiskOk::Found(Found::Gap { next })) => {
+                read.gap_end = next;
+                Outcome::Gap
+            }
             Ok(DiskOk::Found(found)) => match (self.storage.cold(log, segment, &found), found) {
                 (Some((file, at, len)), Found::Range { base, next, .. }) => {
                     Outcome::Cold { slice: FileSlice { file, at, len, base, next }, allowed }
@@ -111,7 +123,7 @@ impl Node {
                 let suspicion = Suspicion {
                     log: (log, generation),
                     segment,
-                    from: Offset(fetch.targets[slot].offset.max(0) as u64),
+                    from: Offset(fetch.targets[slot].offset.max(0) as u64).max(read.gap_end),
                     until: read.high_watermark,
                     bytes: allowed + SUSPECT_BYTES,
                 };
@@ -122,8 +134,8 @@ impl Node {
         fetch.outstanding == 0
     }
 
-    /// Reads each partition in turn.
-    fn look(&mut self, targets: &[Target], options: FetchOptions) -> Look {
+    /// Reads each partition in turn. `earlier`: the result of the previous look, if any.
+    fn look(&mut self, targets: &[Target], earlier: &[PartRead], options: FetchOptions) -> Look {
         let reads = Vec::with_capacity(targets.len());
         let mut look =
             Look { reads, cold: Vec::new(), bytes: 0, urgent: false, unread: Vec::new() };
@@ -157,7 +169,8 @@ impl Node {
             let first = left == options.bytes_max;
             let allowed = left.min(target.bytes_max.max(0) as u64);
             let limit = if first { None } else { Some(allowed) };
-            let (read, op, behind) = self.look_at(log, target, options, limit, lent_left);
+            let (read, op, behind) =
+                self.look_at(log, target, earlier.get(slot), options, limit, lent_left);
             look.urgent |= behind == Behind::Unlent;
             look.unread.extend((behind == Behind::Unread).then_some(log));
             // Where there is more, what may be read is there, though whole batches may not fill it.
@@ -176,7 +189,7 @@ impl Node {
                 Outcome::Error(_) | Outcome::Diverging { .. } | Outcome::Nearer(_) => {
                     look.urgent = true;
                 }
-                Outcome::Empty | Outcome::Cold { .. } => look.bytes += there,
+                Outcome::Empty | Outcome::Gap | Outcome::Cold { .. } => look.bytes += there,
             }
             look.reads.push(read);
         }
@@ -189,17 +202,20 @@ impl Node {
         &mut self,
         log: LogId,
         target: &Target,
+        earlier: Option<&PartRead>,
         options: FetchOptions,
         limit: Option<u64>,
         lent_max: u64,
     ) -> (PartRead, Option<OpKind>, Behind) {
         let generation = self.storage.generation(log);
         let partition = self.partition(log);
+        let earlier = earlier.filter(|read| read.log == Some((log, generation)));
         let mut read = PartRead {
             log: Some((log, generation)),
             high_watermark: partition.high_watermark(),
             last_stable_offset: partition.last_stable_offset(),
             log_start: partition.start_shown(),
+            gap_end: earlier.map_or(Offset(0), |read| read.gap_end),
             outcome: Outcome::Empty,
         };
         let mut until = match options.read_committed {
@@ -239,11 +255,12 @@ impl Node {
         let allowed = limit.unwrap_or(wanted.min(options.bytes_max));
         let [bytes_max, lent] = [allowed, lent_max].map(|n| u32::try_from(n).unwrap_or(u32::MAX));
         let (mut op, mut behind) = (None, Behind::Nothing);
-        read.outcome = match self.storage.read_lent(log, from, until, bytes_max, lent) {
+        let read_from = |from| self.storage.read_lent(log, from, until, bytes_max, lent);
+        read.outcome = match gaps::skip(from, &mut read.gap_end, read_from) {
             Read::Empty => Outcome::Empty,
             Read::Faulty => mutant!(B23, Outcome::Error(ReadError::Storage), {
                 let behind = Target { offset: from.0 as i64 + 1, ..target.clone() };
-                return self.look_at(log, &behind, options, limit, lent_max);
+                return self.look_at(log, &behind, earlier, options, limit, lent_max);
             }),
             Read::Hot { batches, next } => {
                 if next < until {
@@ -320,6 +337,7 @@ impl PartRead {
             high_watermark: Offset(0),
             last_stable_offset: Offset(0),
             log_start: Offset(0),
+            gap_end: Offset(0),
             outcome: Outcome::Error(why),
         }
     }

@@ -5,6 +5,7 @@
 //! watermark to move or for its deadline, and costs nothing meanwhile.
 
 pub mod evaluate;
+mod gaps;
 pub mod session;
 
 use crate::metadata::TopicId;
@@ -109,6 +110,8 @@ pub enum Outcome {
     Hot(SmallVec<[Bytes; 4]>),
     /// The disk is locating the batches of this segment; at most `allowed` bytes unless they are the first of the answer.
     Locating { segment: SegmentName, allowed: u64 },
+    /// The disk found only a compaction gap; the fetch continues behind it.
+    Gap,
     /// Batches in a file.
     Cold { slice: FileSlice, allowed: u64 },
     /// Another node is nearer to the asker.
@@ -130,6 +133,8 @@ pub struct PartRead {
     pub last_stable_offset: Offset,
     /// See above.
     pub log_start: Offset,
+    /// There is no record between the requested offset and this one.
+    pub gap_end: Offset,
     /// What was read.
     pub outcome: Outcome,
 }

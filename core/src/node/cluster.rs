@@ -373,6 +373,9 @@ impl Node {
                 let asked = PassedOn { id, listener, host, principal, request };
                 self.cluster.asked.push(asked);
             }
+            Frame::Cleaned { log, life, point } => {
+                self.clean_point_reported(ReplicaId { node: from, life }, log, point);
+            }
             Frame::Draft { record } => self.draft_for(ctx, &record),
             Frame::WantState { log, end, at } => self.give_state(ctx, from, log, (end, at)),
             Frame::State { log, end, at, len, bytes } => {

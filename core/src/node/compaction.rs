@@ -6,31 +6,38 @@
 //! metadata log before anything of it changes. Who finds a decision which its files do not show
 //! carries it out first, exactly as it was taken: another replica, or a process that has just begun.
 //!
-//! Whoever leads a partition decides. Tombstones may go only where no replica can miss them: it has
-//! them all, or begins behind them.
+//! The partition leader decides ([`decision`]). [`space`] bounds the disk space that is needed.
 //!
 //! Files may be cleaned as far as the last checkpoint names them, and what is written counts from
 //! the next one on. So a checkpoint is asked for when nothing can go on without one.
 
+mod decision;
+mod space;
+
 use super::damage::Suspicion;
 use super::{Node, Stage, Ticket, TurnContext};
 use crate::config::lookup::Lookup;
-use crate::metadata::{Compaction, MetadataRecord, TopicId};
+use crate::metadata::{Compaction, TopicId};
 use crate::partition::compaction::{Dirt, Facts, dirt};
 use crate::partition::log_config;
-use crate::peers::frame::Frame;
 use crate::seam::{DiskError, DiskErrorKind, DiskResult, Job};
-use sordini_log::clean::{Aborted, CleanPoint, Cleaning, NewestOffsets, Output, Plan, Step};
+use sordini_log::clean::{
+    Aborted, CleanPoint, Cleaned, Cleaning, NewestOffsets, Output, Plan, Step,
+};
 use sordini_log::disk::{DiskOk, OpKind};
 use sordini_log::segment::Segment;
-use sordini_log::{LogId, Mono, Now, Offset};
+use sordini_log::span::Spans;
+use sordini_log::{Epoch, Generation, LogId, Mono, Now, Offset};
 use sordini_mutant::mutant;
+use sordini_raft::consensus::ReplicaId;
+use space::Pause;
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
 /// How soon the logs are looked at after one that every start reads has grown, ms.
 const HURRIED_MS: u64 = 1000;
-/// After so long a decision that the metadata do not show is sent again, ms.
-const DECIDE_AGAIN_MS: u64 = 1000;
+/// Keys that a replica takes at once to catch up, however small its dedupe buffer is.
+const CATCH_UP_KEYS_MIN: usize = 10_000;
 
 /// What is compacted now.
 #[derive(Clone, Debug, Default)]
@@ -40,12 +47,28 @@ pub struct Compactor {
     number: u64,
     /// When the logs are looked at next.
     look_at: Option<Mono>,
+    logs: BTreeMap<LogId, LogState>,
+}
+
+/// What the compactor remembers of a log, in memory only.
+#[derive(Clone, Debug, Default)]
+struct LogState {
+    /// The clean points that other replicas reported last.
+    reported: BTreeMap<ReplicaId, CleanPoint>,
+    /// The point to which the segments are known to be compacted and no further. An interrupted
+    /// cleaning or a repair may leave parts that are ahead of the stored clean point.
+    exact: Option<CleanPoint>,
+    warned_at: Option<Mono>,
 }
 
 /// A cleaning under way.
 #[derive(Clone, Debug)]
 struct Work {
     log: LogId,
+    /// The log's generation and leader epoch when the cleaning began.
+    generation: Generation,
+    epoch: Epoch,
+    pause: Option<Pause>,
     /// Whose the log is.
     partition: (TopicId, i32),
     cleaning: Cleaning,
@@ -102,6 +125,11 @@ impl Compactor {
         self.work.as_ref().is_some_and(|work| work.log == log)
     }
 
+    /// Some segments of a log were replaced, and not by a complete cleaning.
+    pub fn partly_rewritten(&mut self, log: LogId) {
+        self.logs.entry(log).or_default().exact = None;
+    }
+
     /// A log has more to be compacted that every start must read: the next look comes soon.
     pub fn hurry(&mut self, now: Mono) {
         let soon = now.after_ms(HURRIED_MS);
@@ -112,6 +140,7 @@ impl Compactor {
     pub fn deadline(&self) -> Option<Mono> {
         match &self.work {
             None => self.look_at,
+            Some(Work { pause: Some(pause), .. }) => Some(pause.poll_at),
             Some(work) => work.held.as_ref().map(|(at, _)| *at).filter(|at| *at < Mono(u64::MAX)),
         }
     }
@@ -124,10 +153,12 @@ impl Node {
         if self.stage != Stage::Serving {
             return;
         }
-        if self.is_cleaning(self.compactor.number) {
+        if self.is_cleaning(ctx, self.compactor.number) {
             let work = self.compactor.work.as_mut().expect("just seen");
             if let Some((through, at)) = work.decision {
                 self.wait_for_decision(ctx, through, at);
+            } else if work.pause.is_some() {
+                self.resume_cleaning(ctx);
             } else if let Some((_, ops)) = work.held.take() {
                 self.ask_disk(ctx, ops);
             }
@@ -138,31 +169,13 @@ impl Node {
         }
     }
 
-    /// Goes on if the metadata say that the log will be clean up to `through`.
-    fn wait_for_decision(&mut self, ctx: &mut TurnContext<'_>, through: Offset, at: Mono) {
-        let work = self.compactor.work.as_mut().expect("it waits");
-        let (log, (topic, partition)) = (work.log, work.partition);
-        let topic = self.metadata.topic_by_id(topic).and_then(|topic| topic.partition(partition));
-        let decided = topic.map(|partition| partition.compaction.point).unwrap_or_default();
-        if decided.through == through {
-            work.decision = None;
-            let step = work.cleaning.decided(decided.horizon);
-            self.clean_on(ctx, step);
-        } else if decided.through > through || !self.leads(log) {
-            // Whoever led before or leads now has gone further: that comes first.
-            let Work { cleaning, .. } = self.compactor.work.take().expect("as above");
-            self.storage.give_up_cleaning(log, cleaning.give_up(), ctx.disk);
-        } else if at.after_ms(DECIDE_AGAIN_MS) <= ctx.now.mono {
-            self.decide(ctx, through);
-        }
-    }
-
     /// Begins to clean the log that needs it most.
     fn look_for_dirt(&mut self, ctx: &mut TurnContext<'_>) {
         let lookup = Lookup { metadata: &self.metadata, config: &self.config };
         let is_on = lookup.broker("log.cleaner.enable").is_none_or(|(word, _)| word != "false");
         let backoff_ms = u64::try_from(lookup.number("log.cleaner.backoff.ms")).unwrap_or(0);
         self.compactor.look_at = Some(ctx.now.mono.after_ms(backoff_ms.max(1)));
+        self.prune_clean_points();
         if !is_on {
             return;
         }
@@ -187,20 +200,28 @@ impl Node {
             let segments = self.storage.segments(*log);
             let clean = self.storage.clean_point(*log).through.max(partition.start());
             let checkpointed = self.storage.checkpointed(*log);
-            let decided = self.compaction_of(partition.topic, partition.index).point;
+            let compaction = self.compaction_of(partition.topic, partition.index);
+            let decided = compaction.point;
             let is_named = |count: usize| segments[..count].iter().all(|s| s.next <= checkpointed);
             if decided.through > clean {
                 let count = segments.partition_point(|s| s.base < decided.through);
+                // A marker may lie far behind the records that it aborts.
+                if decided.through > partition.last_stable_offset() {
+                    continue;
+                }
                 let committed = partition.high_watermark();
-                let may_be_cut = segments.get(count).is_some_and(|next| next.base > committed);
-                if decided.through > committed || may_be_cut {
-                    continue; // not all of it is here, or some may be cut off yet
+                let is_ready =
+                    |pair: &&[Segment]| pair[0].next <= checkpointed && pair[1].base <= committed;
+                let ready = segments.windows(2).take(count).take_while(is_ready).count();
+                let until = segments.get(ready).map_or(clean, |s| s.base).min(decided.through);
+                // A replica that never catches up with the latest decision must not hold back the
+                // horizon forever.
+                if until == decided.through || clean < compaction.next && compaction.next <= until {
+                    let (log, decided) = (*log, Some(decided));
+                    all.push((None, Choice { log, segments: ready, until, decided }));
                 }
                 waits |= !is_named(count);
-                if is_named(count) && count < segments.len() {
-                    let (log, until, decided) = (*log, decided.through, Some(decided));
-                    all.push((None, Choice { log, segments: count, until, decided }));
-                } else if count == segments.len() {
+                if count == segments.len() {
                     // Where it was decided a new one had begun.
                     self.storage.end_segment(*log);
                 }
@@ -227,7 +248,7 @@ impl Node {
     }
 
     /// What the metadata says of a partition's compaction.
-    fn compaction_of(&self, topic: TopicId, index: i32) -> Compaction {
+    pub(super) fn compaction_of(&self, topic: TopicId, index: i32) -> Compaction {
         let topic = self.metadata.topic_by_id(topic);
         topic.and_then(|topic| topic.partition(index)).map(|p| p.compaction).unwrap_or_default()
     }
@@ -243,8 +264,17 @@ impl Node {
         let damaged = segments[..choice.segments].iter().find(|s| !is_whole(s));
         let horizon_max = damaged.map_or(Offset(u64::MAX), |s| s.base);
         let sources: Vec<(Segment, Offset)> = all.filter(|(s, _)| is_whole(s)).collect();
-        let bytes = sources.iter().map(|(s, _)| s.bytes).sum();
-        if sources.is_empty() || !self.storage.has_room_for(ctx.now, bytes) {
+        let partition = self.partition(log);
+        // Skipping a segment would leave this replica with records that the others have dropped.
+        let needs_repair = faulty.touches(Offset(0), segments[choice.segments].base)
+            || partition.lacks().is_some();
+        if needs_repair && partition.replicated.is_shared() {
+            let why = "it has damaged records; waiting for their repair from another replica";
+            self.warn_uncleanable(ctx, log, why);
+            return false;
+        }
+        let largest = sources.iter().map(|(s, _)| s.bytes).max();
+        if !largest.is_some_and(|bytes| self.has_space_to_clean(ctx, log, bytes)) {
             return false;
         }
         if !self.knows_aborted(ctx, log) {
@@ -267,19 +297,22 @@ impl Node {
             from: self.storage.clean_point(log).through.max(start),
             until,
             aborted,
-            // What was decided once had room then.
+            // A replica that is many decisions behind may need several cleanings.
             keys_max: match choice.decided {
                 None => self.limits.compaction_keys_max.min(NewestOffsets::capacity(bytes_max)),
-                Some(_) => usize::MAX,
+                Some(_) => NewestOffsets::capacity(bytes_max).max(CATCH_UP_KEYS_MIN),
             },
             piece_bytes: self.limits.compaction_piece_bytes,
         };
-        let partition = (partition.topic, partition.index);
+        let (epoch, partition) = (partition.epoch(), (partition.topic, partition.index));
         let mut cleaning = Cleaning::new(plan);
         let step = cleaning.go_on();
         self.compactor.number += 1;
         self.compactor.work = Some(Work {
             log,
+            generation: self.storage.generation(log),
+            epoch,
+            pause: None,
             partition,
             cleaning,
             outstanding: 0,
@@ -305,11 +338,29 @@ impl Node {
                     return ctx.jobs.push(Job::Compact { number, task });
                 }
                 Step::Decide { through } => match work.decided {
-                    Some(point) => work.cleaning.decided(point.horizon),
+                    Some(point) => self.apply_decision(point.horizon),
                     None => return self.decide(ctx, through),
                 },
+                // Counting what is written a second time leaves half of the space to producers.
+                Step::Space { bytes, written } => {
+                    match self.storage.has_room_for(ctx.now, bytes + written) {
+                        true => work.cleaning.go_on(),
+                        false => work.cleaning.end_stage(),
+                    }
+                }
+                Step::Stage { sources, segments } => {
+                    let (log, mended) = (work.log, Spans::default());
+                    work.pause = Some(Pause::new(ctx.now.mono));
+                    self.compactor.partly_rewritten(log);
+                    let (round, point) = (self.storage.round(log), self.storage.clean_point(log));
+                    let cleaned = Cleaned { round, sources, segments, point, mended };
+                    return self.storage.replace(log, cleaned);
+                }
                 Step::Done(cleaned) => {
-                    let log = work.log;
+                    let (log, point) = (work.log, cleaned.point);
+                    let is_complete = work.decided.is_none_or(|d| d.through == point.through);
+                    self.compactor.logs.entry(log).or_default().exact =
+                        is_complete.then_some(point);
                     self.compactor.work = None;
                     self.compactor.look_at = Some(ctx.now.mono);
                     return self.storage.replace(log, cleaned);
@@ -335,48 +386,6 @@ impl Node {
         }
     }
 
-    /// Writes down how far a log will be clean, and from where on tombstones stay.
-    fn decide(&mut self, ctx: &mut TurnContext<'_>, through: Offset) {
-        let work = self.compactor.work.as_ref().expect("it asks");
-        let (log, (topic, partition), horizon_max) = (work.log, work.partition, work.horizon_max);
-        let retention_ms = self.partition(log).config.delete_retention_ms;
-        let wall = self.storage.wall(ctx.now);
-        let before = self.compaction_of(topic, partition);
-        let mut compaction = before.go_on(through, wall.0, retention_ms);
-        let held = self.held_by_all(log).max(before.point.horizon);
-        compaction.point.horizon = compaction.point.horizon.min(horizon_max).min(held);
-        let record = MetadataRecord::PartitionCompacted { topic, partition, compaction };
-        match self.leader_of(LogId::METADATA) {
-            _ if self.is_controller() => self.draft_for(ctx, &record.encode()),
-            Some((to, _)) => self.peers.say(to, &Frame::Draft { record: record.encode() }, &[]),
-            None => {}
-        }
-        let work = self.compactor.work.as_mut().expect("as above");
-        work.decision = Some((through, ctx.now.mono));
-    }
-
-    /// Whoever leads a partition has decided how far it will be clean. It may say so twice, and may
-    /// have been deposed.
-    pub(super) fn draft_for(&mut self, ctx: &mut TurnContext<'_>, record: &[u8]) {
-        let Ok(record) = MetadataRecord::decode(record) else { return };
-        let MetadataRecord::PartitionCompacted { topic, partition, compaction } = &record else {
-            return;
-        };
-        let topic = self.drafted.topic_by_id(*topic);
-        let known = topic.and_then(|topic| topic.partition(*partition));
-        let is_news = known.is_some_and(|p| p.compaction.point.through < compaction.point.through);
-        if self.is_controller() && is_news {
-            self.admin(ctx, |admin| admin.draft.put(record));
-        }
-    }
-
-    /// All replicas of a log have what is below.
-    fn held_by_all(&self, log: LogId) -> Offset {
-        let followers = self.partition(log).replicated.replica.followers().iter();
-        let held = followers.map(|follower| follower.ack.held.unwrap_or(0)).min();
-        Offset(held.unwrap_or(u64::MAX))
-    }
-
     /// The disk has done something for a cleaning.
     pub(super) fn compaction_disk(
         &mut self,
@@ -384,7 +393,7 @@ impl Node {
         number: u64,
         result: DiskResult,
     ) {
-        if !self.is_cleaning(number) {
+        if !self.is_cleaning(ctx, number) {
             return;
         }
         let work = self.compactor.work.as_mut().expect("just seen");
@@ -405,7 +414,7 @@ impl Node {
         number: u64,
         output: Result<Output, DiskError>,
     ) {
-        if !self.is_cleaning(number) {
+        if !self.is_cleaning(ctx, number) {
             return;
         }
         let work = self.compactor.work.as_mut().expect("just seen");
@@ -415,13 +424,21 @@ impl Node {
         }
     }
 
-    /// Whether a cleaning still goes on. One whose log is gone has nothing left to clean up.
-    fn is_cleaning(&mut self, number: u64) -> bool {
-        let logs = &self.partitions;
-        let is_gone = |work: &mut Work| !logs.contains_key(&work.log);
-        self.compactor.work.take_if(is_gone);
+    /// Whether a cleaning still goes on. It ends when its log is deleted, truncated or reset.
+    fn is_cleaning(&mut self, ctx: &mut TurnContext<'_>, number: u64) -> bool {
+        if let Some(Work { log, generation, .. }) = self.compactor.work
+            && !(self.partitions.contains_key(&log) && self.storage.generation(log) == generation)
+        {
+            self.abandon_cleaning(ctx);
+        }
         let is_same = self.compactor.number == number && self.compactor.work.is_some();
         is_same && self.stage == Stage::Serving
+    }
+
+    /// Ends the cleaning and removes the files of its current stage.
+    fn abandon_cleaning(&mut self, ctx: &mut TurnContext<'_>) {
+        let Work { log, cleaning, .. } = self.compactor.work.take().expect("the caller has it");
+        self.storage.give_up_cleaning(log, cleaning.give_up(), ctx.disk);
     }
 
     /// A cleaning cannot go on. Nothing of it was ever read; another one is tried later.
@@ -429,8 +446,9 @@ impl Node {
         let Work { log, cleaning, .. } = self.compactor.work.take().expect("the caller has it");
         let place = cleaning.place();
         self.storage.give_up_cleaning(log, cleaning.give_up(), ctx.disk);
-        if let Some((segment, from)) = place
-            && error.kind != DiskErrorKind::Full
+        if error.kind == DiskErrorKind::Full {
+            self.warn_uncleanable(ctx, log, "the disk is full. Free up space or enlarge the disk");
+        } else if let Some((segment, from)) = place
             && let Some(until) = self.storage.segment_end(log, segment)
         {
             let log = (log, self.storage.generation(log));

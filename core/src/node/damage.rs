@@ -176,7 +176,14 @@ impl Node {
     fn epoch_at(&self, log: LogId, from: Offset) -> Option<Span> {
         let partition = self.partitions.get(&log).filter(|p| p.replicated.is_shared())?;
         let replica = partition.replicated.replica.log();
-        let is_known = from >= self.storage.clean_point(log).through && from.0 < replica.end();
+        let segments = self.storage.segments(log);
+        let segment = segments.get(segments.partition_point(|s| s.next <= from));
+        // After a repair or a stage of a cleaning, files are compacted beyond the clean point.
+        let is_rewritten = segment.is_some_and(|s| s.round > 0 || s.base > from);
+        let is_compacted = from < self.storage.clean_point(log).through
+            || is_rewritten
+                && from < self.compaction_of(partition.topic, partition.index).point.through;
+        let is_known = !is_compacted && from.0 < replica.end();
         is_known.then(|| replica.run(from.0))
     }
 

@@ -44,6 +44,7 @@ impl Node {
                 Note::Cleaned { log, horizon } => {
                     let partition = self.partitions.get_mut(&log).expect("its log is there");
                     partition.transactions.trimmed(horizon);
+                    self.report_clean_point(log);
                 }
                 Note::Mended { log, from, to } => {
                     self.storage.marks.mark(Mark::Mended);

@@ -7,6 +7,10 @@
 //! moment leaves either of them. Only then is the replica told: it is the answer to the question
 //! after next that says so.
 //!
+//! Replicas of a compacted log differ in their batch boundaries, and a damage mark may predate the
+//! file that it applies to. So every piece is cut to fit, and a local batch that overlaps a mark is
+//! fetched too. The other replica may be less compacted, so the log is cleaned again afterwards.
+//!
 //! One segment is written at a time. Whatever gets in the way ends the attempt, and the next
 //! question begins another one.
 //!
@@ -16,6 +20,7 @@
 
 use super::log_reader::{LogReader, Piece};
 use super::{Node, Ticket, TurnContext};
+use crate::partition::compaction::clip;
 use crate::partition::log_config;
 use crate::partition::replica::spans;
 use crate::seam::DiskResult;
@@ -24,6 +29,7 @@ use sordini_log::clean::{Cleaned, NewSegments};
 use sordini_log::disk::OpKind;
 use sordini_log::span::Spans;
 use sordini_log::{Generation, LogId, Mono, Offset, Segment};
+use sordini_mutant::mutant;
 use sordini_raft::consensus::{Body, Cause, Message, ReplicaId, Span};
 use sordini_wire::batch::Batch;
 
@@ -44,7 +50,7 @@ struct Work {
     log: (LogId, Generation),
     /// As it was.
     segment: Segment,
-    /// Who has what this node lacks.
+    /// Who responded first. It may be a leader that is no longer a member.
     from: ReplicaId,
     /// Everything below is written.
     next: Offset,
@@ -71,6 +77,12 @@ impl Repairs {
     pub fn has(&self, log: LogId) -> bool {
         self.work.as_ref().is_some_and(|work| work.log.0 == log)
     }
+
+    /// Whether a repair waits for another replica's batches from this offset on.
+    pub fn awaits(&self, log: LogId, from: Offset) -> bool {
+        let work = self.work.as_ref().filter(|work| matches!(work.waits, Waits::Answer(_)));
+        work.is_some_and(|work| (work.log.0, work.next) == (log, from))
+    }
 }
 
 impl Node {
@@ -94,7 +106,7 @@ impl Node {
             return false;
         }
         let segments = self.storage.segments(log);
-        let Some(place) = segments.iter().position(|s| s.base <= at && at < s.next) else {
+        let Some(place) = segments.iter().position(|s| at < s.next) else {
             return false;
         };
         let segment = segments[place];
@@ -118,24 +130,16 @@ impl Node {
         batches: Vec<Batch>,
     ) {
         let at = Offset(span.from);
-        // A log may start in the middle of a batch; all others begin where one has ended.
-        let may_reach_before = at == self.storage.start(log);
-        let follows = |base: i64| base == at.wire() || base < at.wire() && may_reach_before;
-        if !batches.first().is_some_and(|batch| follows(batch.base_offset())) {
-            return;
+        let own = self.partition(log).replicated.replica.log();
+        if batches.is_empty() || span.to > own.end() || own.agrees(span) < span.to {
+            return; // a response from before a truncation
         }
         if self.can_repair(log, at) && !self.begin_repair(ctx, log, (from, at)) {
             return;
         }
-        let Some(work) = self.repairs.work.as_mut().filter(|work| work.log.0 == log) else {
-            return;
-        };
-        if !matches!(work.waits, Waits::Answer(_)) || work.next != at {
-            return;
+        if self.repairs.awaits(log, at) && self.repair_stands(ctx) {
+            self.write_mended(ctx, batches);
         }
-        work.mended.add(at, Offset(span.to));
-        work.reader.skip_to(Offset(span.to));
-        self.write_mended(ctx, &batches);
     }
 
     fn begin_repair(
@@ -144,7 +148,7 @@ impl Node {
         log: LogId,
         (from, at): (ReplicaId, Offset),
     ) -> bool {
-        let holds = |s: &&Segment| s.base <= at && at < s.next;
+        let holds = |s: &&Segment| at < s.next;
         let segment = *self.storage.segments(log).iter().find(holds).expect("it can be repaired");
         if !self.storage.has_room_for(ctx.now, segment.bytes) || !self.knows_aborted(ctx, log) {
             return false;
@@ -152,13 +156,15 @@ impl Node {
         let Some(round) = self.storage.begin_cleaning(log) else { return false };
         let config = log_config(&self.partition(log).config);
         let mut reader = self.log_reader(log);
-        reader.skip_to(segment.base);
+        // The mark may lie in the hole in front of the segment.
+        let next = segment.base.min(at).max(self.storage.start(log));
+        reader.skip_to(next);
         self.repairs.number += 1;
         self.repairs.work = Some(Work {
             log: (log, self.storage.generation(log)),
             segment,
             from,
-            next: segment.base.max(self.storage.start(log)),
+            next,
             reader,
             new: NewSegments::new(self.storage.dir(log).clone(), config, round),
             mended: Spans::default(),
@@ -186,32 +192,47 @@ impl Node {
         work.reader = reader;
         match piece {
             Piece::Asked => {}
-            Piece::Batches(mut batches) => {
-                let (next, end) = (work.next.wire(), work.segment.next.wire());
-                batches.retain(|batch| batch.next_offset() > next && batch.base_offset() < end);
-                self.write_mended(ctx, &batches);
-            }
-            Piece::Lost { from, to } => {
-                let (log, id) = (work.log.0, work.from);
-                work.waits = Waits::Answer(ctx.now.mono);
-                let replica = &self.partitions[&log].replicated.replica;
-                let to = to.min(self.repairs.work.as_ref().expect("as above").segment.next);
-                let Some(span) = spans(replica.log(), from, to).first().copied() else {
-                    return self.give_up_repair(ctx);
-                };
-                let body = Body::Ask { span, leads: false };
-                let message = Message { epoch: replica.epoch(), body };
-                self.say_of_log(log, id, message, &[]);
-            }
-            // What else is damaged is marked by now, or soon.
-            Piece::Again | Piece::End => self.give_up_repair(ctx),
+            Piece::Batches(batches) => self.write_mended(ctx, batches),
+            Piece::Lost { .. } => self.request_piece(ctx),
+            Piece::Again => mutant!(R13, self.request_piece(ctx), self.give_up_repair(ctx)),
+            Piece::End => self.give_up_repair(ctx),
         }
     }
 
-    fn write_mended(&mut self, ctx: &mut TurnContext<'_>, batches: &[Batch]) {
+    /// Asks the other replicas for everything up to the end of the next damage mark. Any of them may
+    /// be damaged there too.
+    fn request_piece(&mut self, ctx: &mut TurnContext<'_>) {
         let work = self.repairs.work.as_mut().expect("the caller has it");
+        work.waits = Waits::Answer(ctx.now.mono);
+        let (log, first, from, end) = (work.log.0, work.from, work.next, work.segment.next);
+        let to = self.storage.faulty(log).first_from(from).map_or(end, |mark| mark.to.min(end));
+        let replica = &self.partitions[&log].replicated.replica;
+        let Some(span) = spans(replica.log(), from, to).first().copied() else {
+            return self.give_up_repair(ctx);
+        };
+        let message = Message { epoch: replica.epoch(), body: Body::Ask { span, leads: false } };
+        let others = self.other_replicas(log).into_iter().filter(|id| *id != first);
+        for id in others.chain([first]) {
+            self.say_of_log(log, id, message, &[]);
+        }
+    }
+
+    /// Writes the part of `batches` that continues the new segment.
+    fn write_mended(&mut self, ctx: &mut TurnContext<'_>, batches: Vec<Batch>) {
+        let work = self.repairs.work.as_mut().expect("the caller has it");
+        let batches: Vec<_> = batches
+            .into_iter()
+            .filter_map(|batch| clip(batch, work.next.0..work.segment.next.0))
+            .collect();
         let Some(last) = batches.last() else { return self.give_up_repair(ctx) };
-        work.next = Offset(last.next_offset() as u64);
+        let next = Offset(last.next_offset() as u64);
+        for mark in self.storage.faulty(work.log.0).iter() {
+            if mark.from < next && work.next < mark.to {
+                work.mended.add(mark.from.max(work.next), mark.to.min(next));
+            }
+        }
+        work.next = next;
+        work.reader.skip_to(next);
         let mut bytes = BytesMut::new();
         batches.iter().for_each(|batch| bytes.extend_from_slice(batch.bytes()));
         let ops = work.new.write(&Bytes::from(bytes), work.segment.created);
@@ -269,11 +290,17 @@ impl Node {
     fn end_repair(&mut self) {
         let Work { log: (log, _), segment, mut new, mended, .. } =
             self.repairs.work.take().expect("it stands");
+        // Only below the horizon is every replica known to be compacted.
+        let mut point = self.storage.clean_point(log);
+        if mended.touches(Offset(0), point.through) {
+            point.through = point.horizon;
+        }
+        self.compactor.partly_rewritten(log);
         let cleaned = Cleaned {
             round: self.storage.round(log),
             sources: vec![segment.name()],
             segments: new.take(),
-            point: self.storage.clean_point(log),
+            point,
             mended,
         };
         self.storage.replace(log, cleaned);

@@ -3,15 +3,14 @@
 use super::log_reader::Piece;
 use super::{Node, Reply, Ticket, TurnContext};
 use crate::metadata::Metadata;
-use crate::partition::replica::{Came, suffix};
+use crate::partition::replica::Came;
 use crate::peers::frame::{Frame, Lives};
 use crate::seam::{DiskResult, Fact};
 use bytes::Bytes;
 use sordini_log::{LogId, Offset, Read, Room};
 use sordini_raft::NodeId;
 use sordini_raft::consensus::{Body, Cause, Effect, Holding, Message, ReplicaId, Span};
-use sordini_wire::batch::{self, Batch, BatchBuilder};
-use sordini_wire::codec::Codec;
+use sordini_wire::batch::{self, Batch};
 
 /// Bytes of batches that are sent to a follower at a time.
 const APPEND_BYTES: u32 = 1 << 20;
@@ -100,7 +99,8 @@ impl Node {
             keep_what_joins(&mut batches, &mut append.span, same);
         }
         if let Body::Answer { span, holding: Holding::Have { to } } = message.body
-            && self.storage.faulty(log).touches(Offset(span.from), Offset(to))
+            && (self.storage.faulty(log).touches(Offset(span.from), Offset(to))
+                || self.repairs.awaits(log, Offset(span.from)))
         {
             let from = ReplicaId { node: from, life: lives.from };
             return self.mend(ctx, log, (from, Span { to, ..span }), batches);
@@ -146,20 +146,19 @@ impl Node {
         let mut lent = Vec::new();
         if let Some(mut span) = spoken_of(&message.body).filter(|span| span.from < span.to) {
             let Span { from, to: until, .. } = span;
-            let clean = self.storage.clean_point(log).through;
+            let is_held = self.storage.start(log).0 <= from && until <= self.storage.end(log).0;
             match self.storage.read(log, Offset(from), Offset(until), APPEND_BYTES) {
-                Read::Hot { batches, .. } if from < clean.0 => {
-                    let parse = |bytes| Batch::parse(bytes).expect("the cache holds whole batches");
-                    let batches = batches.into_iter().map(parse);
-                    lent = without_gaps(batches, &mut span, clean);
-                }
-                Read::Empty if from < clean.0 => {
-                    lent = without_gaps([], &mut span, clean);
-                }
                 Read::Hot { batches, next } => {
                     span.to = next.0;
-                    lent.extend(batches);
+                    let parse = |bytes| Batch::parse(bytes).expect("the cache holds whole batches");
+                    lent =
+                        self.batches_to_send(log, batches.into_iter().map(parse).collect(), span);
                 }
+                Read::Empty if is_held && self.is_hole(log, span) => {
+                    lent = self.batches_to_send(log, Vec::new(), span);
+                }
+                // A compacted batch extends beyond the span.
+                Read::Empty if is_held => return self.read_for_follower(ctx, log, to, message),
                 Read::Cold { .. } => return self.read_for_follower(ctx, log, to, message),
                 // An answer without what it promises is none.
                 Read::Faulty | Read::Empty if !matches!(message.body, Body::Append(_)) => return,
@@ -168,6 +167,19 @@ impl Node {
             speak_until(&mut message.body, span.to);
         }
         self.say_of_log(log, to, message, &lent);
+    }
+
+    /// The bytes that carry `span` to another replica.
+    fn batches_to_send(&self, log: LogId, batches: Vec<Batch>, span: Span) -> Vec<Bytes> {
+        let batches = self.partition(log).for_replica(batches, span);
+        batches.into_iter().map(Batch::into_bytes).collect()
+    }
+
+    /// Whether compaction has left no segment that overlaps `span`.
+    fn is_hole(&self, log: LogId, span: Span) -> bool {
+        let segments = self.storage.segments(log);
+        let next = segments.get(segments.partition_point(|s| s.next.0 <= span.from));
+        next.is_some_and(|segment| segment.base.0 >= span.to)
     }
 
     pub(super) fn say_of_log(
@@ -228,11 +240,14 @@ impl Node {
         let leads = partition.replicated.replica.serves() && partition.epoch().0 == message.epoch;
         let stands = leads || !matches!(message.body, Body::Append(_));
         let Piece::Batches(batches) = piece else { return };
-        let clean = self.storage.clean_point(log).through;
-        let lent = without_gaps(batches, &mut span, clean);
-        if !stands || lent.is_empty() {
+        span.to = span.to.min(batches.last().map_or(0, |last| last.next_offset() as u64));
+        // The log may have been trimmed or truncated during the read.
+        let own = partition.replicated.replica.log();
+        if !stands || span.from < own.start() || span.to <= span.from || own.agrees(span) < span.to
+        {
             return;
         }
+        let lent = self.batches_to_send(log, batches, span);
         speak_until(&mut message.body, span.to);
         self.say_of_log(log, to, message, &lent);
     }
@@ -250,47 +265,6 @@ impl Node {
             }
         }
     }
-}
-
-/// The batches of a span, which ends where they do. A follower has no gaps in its log before it
-/// cleans it, and knows of each offset which epoch wrote it. So where compaction has left nothing,
-/// or a batch that reaches into a later epoch, empty ones fill in.
-fn without_gaps(
-    batches: impl IntoIterator<Item = Batch>,
-    span: &mut Span,
-    clean: Offset,
-) -> Vec<Bytes> {
-    let (mut at, mut all, mut is_empty) = (span.from, Vec::new(), true);
-    let fill = |at: &mut u64, to: u64, all: &mut Vec<Bytes>| {
-        while *at < to {
-            let next = to.min(*at + i32::MAX as u64);
-            let builder = BatchBuilder::new(Codec::None).base_offset(*at as i64);
-            let batch = builder.leader_epoch(span.epoch as i32).build_batch();
-            all.push(batch.reaching(next as i64).into_bytes());
-            *at = next;
-        }
-    };
-    for batch in batches {
-        is_empty = false;
-        let (base, next) = (batch.base_offset() as u64, batch.next_offset() as u64);
-        fill(&mut at, base.min(span.to), &mut all);
-        if at >= span.to {
-            break;
-        }
-        let next = next.min(span.to);
-        // The follower takes the suffix of an uncompacted batch itself.
-        let batch = if at < clean.0 { suffix(batch, at) } else { batch };
-        match batch.header().partition_leader_epoch() as u32 == span.epoch {
-            true => all.push(batch.reaching(next as i64).into_bytes()),
-            false => fill(&mut at, next, &mut all),
-        }
-        at = next;
-    }
-    if is_empty {
-        fill(&mut at, span.to, &mut all);
-    }
-    span.to = at;
-    all
 }
 
 /// The records that a message brings.
@@ -362,6 +336,8 @@ fn whole(body: &Body, batches: Bytes) -> Option<Vec<Batch>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use sordini_wire::batch::BatchBuilder;
+    use sordini_wire::codec::Codec;
 
     #[test]
     fn a_batch_that_was_cleaned_since_is_taken_from_where_the_log_ends() {

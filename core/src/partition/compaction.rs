@@ -1,8 +1,16 @@
-//! Whether a log is worth a cleaning, and which of its segments may be cleaned.
+//! Whether a log is worth a cleaning, which of its segments may be cleaned, and what must stay.
 
+use super::Partition;
+use super::replica::suffix;
 use crate::config::topic::TopicConfig;
-use sordini_log::segment::Segment;
+use sordini_log::clean::{Preserved, RecentBatch, RecentBatches};
+use sordini_log::segment::{OPENED_BYTES_MAX, Segment};
 use sordini_log::{Offset, Wall};
+use sordini_mutant::mutant;
+use sordini_raft::consensus::Span;
+use sordini_wire::batch::{Batch, BatchBuilder, Retained};
+use sordini_wire::codec::Codec;
+use std::ops::Range;
 
 /// What is known of a log.
 #[derive(Clone, Copy, Debug)]
@@ -61,6 +69,80 @@ pub fn dirt(facts: Facts<'_>) -> Option<Dirt> {
     let millionths = dirty_bytes.saturating_mul(1_000_000) / (clean_bytes + dirty_bytes);
     let is_dirty = millionths > u64::from(config.cleanable_dirty_millionths_min);
     (is_late || is_dirty).then_some(Dirt { is_late, millionths, segments: count })
+}
+
+/// The part of `batch` within `range`, if they overlap.
+pub fn clip(batch: Batch, range: Range<u64>) -> Option<Batch> {
+    let (from, to) = (range.start as i64, range.end as i64);
+    if batch.base_offset().max(from) >= batch.next_offset().min(to) {
+        return None;
+    }
+    let batch = suffix(batch, range.start);
+    if batch.next_offset() <= to {
+        return Some(batch);
+    }
+    let batch = match batch.retain(OPENED_BYTES_MAX, |record| record.offset < to) {
+        Ok(Retained::Some(prefix)) => prefix,
+        Ok(Retained::Nothing) if batch.records_count() > 0 => BatchBuilder::new(Codec::None)
+            .base_offset(batch.base_offset())
+            .leader_epoch(batch.partition_leader_epoch())
+            .build_batch(),
+        Ok(Retained::All | Retained::Nothing) | Err(_) => batch,
+    };
+    Some(batch.reaching(to))
+}
+
+impl Partition {
+    /// `batches` as another replica needs them: contiguous over all of `span`, in its epoch, and
+    /// with the headers of the producers' last batches, whatever compaction did to them.
+    pub fn for_replica(&self, batches: Vec<Batch>, span: Span) -> Vec<Batch> {
+        let (mut at, end, epoch) = (span.from as i64, span.to as i64, span.epoch as i32);
+        let batches: Vec<_> = batches
+            .into_iter()
+            .filter_map(|batch| clip(batch, span.from..span.to))
+            .map(|batch| batch.with_leader_epoch(epoch))
+            .collect();
+        let records: i64 = batches.iter().map(|batch| i64::from(batch.records_count())).sum();
+        if records == end - at {
+            return batches;
+        }
+        let recent = self.recent_batches(Offset(span.from)..Offset(span.to));
+        let mut all = Vec::with_capacity(batches.len());
+        for batch in batches {
+            recent.fill(at..batch.base_offset(), epoch, &mut all);
+            at = batch.next_offset();
+            recent.cover(batch, at, &mut all);
+        }
+        recent.fill(at..end, epoch, &mut all);
+        all
+    }
+
+    /// The batches of the producers' deduplication windows that begin in `range`.
+    pub fn recent_batches(&self, range: Range<Offset>) -> RecentBatches {
+        let recent = self.producers.recent().filter(|(_, base, _)| range.contains(base));
+        let headers = recent.filter_map(|(batch, base, timestamp)| {
+            let last_delta = batch.last.wrapping_sub(batch.first) & i32::MAX;
+            let header = RecentBatch {
+                next: base.wire() + i64::from(last_delta) + 1,
+                producer_id: batch.producer_id,
+                producer_epoch: batch.epoch,
+                base_sequence: batch.first,
+                timestamp,
+                leader_epoch: self.epoch_of(base)? as i32,
+            };
+            Some((base.wire(), header))
+        });
+        mutant!(R12, RecentBatches(headers.collect()), RecentBatches::default())
+    }
+
+    /// What a cleaning must preserve, including all markers from `markers_from` on.
+    pub fn preserved(&self, markers_from: Offset) -> Preserved {
+        Preserved {
+            producers: self.producers.list().map(|producer| producer.id).collect(),
+            recent: self.recent_batches(Offset(0)..self.high_watermark()),
+            markers_from,
+        }
+    }
 }
 
 #[cfg(test)]

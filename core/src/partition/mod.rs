@@ -274,6 +274,10 @@ fn remember(
         producers.keep(producer_id, base);
     }
     if let Some((marker, coordinator_epoch)) = marker_of(batch) {
+        if producers.seen(producer_id).is_none() {
+            // In a compacted log, its last marker may be all that is left of a producer.
+            producers.uncounted(producer_id, header.producer_epoch(), at, producers_max);
+        }
         transactions.ended(producer_id, base, marker == Marker::Commit);
         producers.ended(producer_id, header.producer_epoch(), coordinator_epoch);
         return;

@@ -287,6 +287,17 @@ impl Producers {
         self.by_id.iter().map(|(id, producer)| producer.seen(*id))
     }
 
+    /// Every batch that is in a window, or returns to one if the uncommitted tail is truncated,
+    /// with its base offset and timestamp. A batch may be listed more than once.
+    pub fn recent(&self) -> impl Iterator<Item = (Sequenced, Offset, i64)> {
+        let before = self.before.iter().filter_map(|b| Some((&b.id, b.producer.as_ref()?)));
+        self.by_id.iter().chain(before).flat_map(|(&producer_id, producer)| {
+            producer.batches.iter().map(move |&Remembered { first, last, base, timestamp }| {
+                (Sequenced { producer_id, epoch: producer.epoch, first, last }, base, timestamp)
+            })
+        })
+    }
+
     /// One of them.
     pub fn seen(&self, id: i64) -> Option<Seen> {
         self.by_id.get(&id).map(|producer| producer.seen(id))

@@ -15,6 +15,7 @@ use crate::partition::hard_state;
 use crate::peers::memory::Beginning;
 use crate::txn::messages::Message as TransactionMessage;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use sordini_log::clean::CleanPoint;
 use sordini_log::{LogId, Offset};
 use sordini_raft::NodeId;
 use sordini_raft::consensus::{Configuration, Message};
@@ -95,6 +96,8 @@ pub enum Frame {
     Forgotten { process: u64, groups: u64 },
     /// The sender leads a partition, and wants this record to be written into the metadata.
     Draft { record: Bytes },
+    /// The sender's replica of this log is durably compacted to this point.
+    Cleaned { log: LogId, life: u64, point: CleanPoint },
     /// The sender leads this log, and says how far a change of its members is.
     Progress { log: LogId, progress: Progress },
     /// The sender has done what the metadata say below this offset.
@@ -218,6 +221,13 @@ impl Frame {
                 out.put_u64(*process);
                 out.put_u64(*groups);
             }
+            Frame::Cleaned { log, life, point } => {
+                out.put_slice(&EXTENSION);
+                out.put_u8(40);
+                for number in [log.0, *life, point.through.0, point.horizon.0] {
+                    out.put_u64(number);
+                }
+            }
             Frame::Draft { record } => {
                 out.put_u8(16);
                 out.put_slice(record);
@@ -298,6 +308,11 @@ fn read(bytes: &mut Bytes) -> Option<Frame> {
         18 => {
             let [process, groups] = numbers(bytes)?;
             Frame::Forgotten { process, groups }
+        }
+        40 => {
+            let [log, life, through, horizon] = numbers(bytes)?;
+            let point = CleanPoint { through: Offset(through), horizon: Offset(horizon) };
+            Frame::Cleaned { log: LogId(log), life, point }
         }
         16 => Frame::Draft { record: std::mem::take(bytes) },
         17 => {

@@ -99,7 +99,7 @@ fields!(Completion { done, result });
 fields!(DiskOp { kind, done });
 fields!(Body { parts });
 fields!(Task { bytes, due, end, aim });
-fields!(Carry { held, writers });
+fields!(Carry { held, gap_from, writers });
 fields!(Keys { batches, found });
 fields!(Check { batch, opens, rules, oldest, misdated, codec, place });
 fields!(RecordRules { keys_required, timestamps, bytes_max });
@@ -238,6 +238,7 @@ variants!(Query {
     2 TimeMax { from, until },
     3 Damage { from, until, bytes_max, epoch },
     4 Reindex { interval_bytes },
+    5 Records { offset, until, bytes_max, epoch },
 });
 
 variants!(Found {
@@ -246,6 +247,7 @@ variants!(Found {
     2 Damage { from, to },
     3 Indexes { index, time },
     4 Nothing,
+    5 Gap { next },
 });
 
 variants!(OpKind {
@@ -418,6 +420,15 @@ macro_rules! digests {
 }
 
 digests!(Aborted, Rules);
+
+impl Traced for Box<Carry> {
+    fn write<S: Sink>(&self, to: &mut Encoding<'_, S>) -> Result<(), EncodeError> {
+        Carry::write(self, to)
+    }
+    fn read(from: &mut Decoding<'_, '_>) -> Result<Box<Carry>, DecodeError> {
+        Carry::read(from).map(Box::new)
+    }
+}
 
 impl Traced for Bytes {
     fn write<S: Sink>(&self, to: &mut Encoding<'_, S>) -> Result<(), EncodeError> {

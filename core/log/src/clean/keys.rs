@@ -16,6 +16,12 @@ pub fn hash(key: &[u8]) -> KeyHash {
     ((hash >> 64) as u64, hash as u64)
 }
 
+/// The key under which a producer's markers supersede each other. No record key maps to it.
+pub fn marker_key(producer_id: i64) -> KeyHash {
+    let (high, low) = hash(&producer_id.to_be_bytes());
+    (high, !low)
+}
+
 /// See the module.
 #[derive(Clone)]
 pub struct NewestOffsets {

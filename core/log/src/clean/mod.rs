@@ -3,27 +3,32 @@
 //! A cleaning goes over the segments twice. First it finds the keys of the records that came since
 //! the last one, as many as fit into memory. How far it came is how far the log will be clean; with
 //! that, whoever leads the log decides, in the metadata log, from where on tombstones and markers
-//! must stay. The second time it writes what is left to new files ([`task::Rules`]). So the result
-//! depends on the batches and on what was decided, and on nothing else.
+//! must stay. The second time it writes what is left to new files ([`task::Rules`]). So the records
+//! that stay depend on the batches and on what was decided, and on nothing else.
 //!
-//! Offsets and timestamps stay as they are. The last batch before a gap reaches over it, so a
-//! segment has no gaps between its batches: that is how a wrong base offset, which no checksum
-//! covers, is noticed. A log may have a gap only in front of a segment, where the first batches are
-//! gone.
+//! Offsets and timestamps stay as they are. The batches of a segment stay contiguous
+//! ([`RecentBatches`]): that is how a wrong base offset, which no checksum covers, is noticed. A
+//! log may have a hole only in front of a segment.
+//!
+//! If disk space is short, the second pass runs in stages ([`Cleaning::end_stage`]). Each replaces
+//! the oldest remaining segments, so a record never outlives its tombstone. Only the last stage
+//! moves the clean point; after a crash the whole cleaning is repeated.
 //!
 //! [`Cleaning`] is a pure value that says what it needs next ([`Step`]). The files that it writes
 //! have names of their own, and nobody reads them before a checkpoint names them
 //! ([`crate::storage::Storage::replace`]): whatever a crash interrupts has changed nothing.
 
+mod gaps;
 mod keys;
 mod new_segments;
 mod task;
 #[cfg(test)]
 mod tests;
 
+pub use gaps::{RecentBatch, RecentBatches};
 pub use keys::{KeyHash, NewestOffsets};
 pub use new_segments::NewSegments;
-pub use task::{Aborted, Aim, Carry, Keys, Output, Rules, Task};
+pub use task::{Aborted, Aim, Carry, Keys, Output, Preserved, Rules, Task};
 
 use crate::disk::{DiskError, DiskErrorKind, FileName, LogFile, OpKind};
 use crate::id::{LogDir, Offset, SegmentName};
@@ -92,6 +97,11 @@ pub enum Step {
     Work(Task),
     /// To know from where on tombstones and markers stay: [`Cleaning::decided`].
     Decide { through: Offset },
+    /// Disk space for another segment of `bytes`, after `written` bytes in this stage. Call
+    /// [`Cleaning::go_on`] if there is enough, else [`Cleaning::end_stage`].
+    Space { bytes: u64, written: u64 },
+    /// These segments to replace their sources, and then [`Cleaning::begin_stage`].
+    Stage { sources: Vec<SegmentName>, segments: Vec<Segment> },
     /// Nothing.
     Done(Cleaned),
 }
@@ -104,7 +114,7 @@ enum Pass {
     /// It knows how far it will come.
     Deciding { rules: Rules },
     /// It writes what is left.
-    Sifting { rules: Arc<Rules>, carry: Carry },
+    Sifting { rules: Arc<Rules>, carry: Box<Carry> },
     /// Everything is written, and its files are synced.
     Ending { point: CleanPoint },
 }
@@ -123,6 +133,12 @@ pub struct Cleaning {
     new: NewSegments,
     /// Whether a segment that stays as it is comes behind the one at hand.
     run_ends: bool,
+    /// The first source of this stage.
+    stage_from: usize,
+    /// The last source for which space was requested.
+    space_for: usize,
+    /// Whether this stage ends before the source at hand.
+    stage_ends: bool,
 }
 
 impl Cleaning {
@@ -140,6 +156,9 @@ impl Cleaning {
             piece_bytes,
             new,
             run_ends: false,
+            stage_from: 0,
+            space_for: 0,
+            stage_ends: false,
         };
         cleaning.enter(0);
         cleaning
@@ -153,7 +172,14 @@ impl Cleaning {
                 self.enter(self.source + 1);
             }
         }
-        if let Some(source) = self.source() {
+        if self.stage_ends {
+            return Step::Stage { sources: self.stage_sources(), segments: self.new.take() };
+        }
+        if let Some(source) = self.source().copied() {
+            if matches!(self.pass, Pass::Sifting { .. }) && self.space_for < self.source {
+                self.space_for = self.source;
+                return Step::Space { bytes: source.bytes, written: self.new.bytes() };
+            }
             let file = self.file(LogFile::Segment(source.name()));
             let len = self.piece_bytes.min(source.bytes - self.at.0);
             return Step::Disk(vec![OpKind::Read { file, at: self.at.0, len }]);
@@ -167,13 +193,41 @@ impl Cleaning {
                 Step::Disk(self.new.finish_all())
             }
             Pass::Ending { point } => Step::Done(Cleaned {
-                round: self.plan.round,
-                sources: self.plan.sources.iter().map(|(source, _)| source.name()).collect(),
-                segments: self.new.take(),
                 point: *point,
+                round: self.plan.round,
+                sources: self.stage_sources(),
+                segments: self.new.take(),
                 mended: Spans::default(),
             }),
         }
+    }
+
+    /// In response to [`Step::Space`]: makes what was written so far durable.
+    pub fn end_stage(&mut self) -> Step {
+        let Pass::Sifting { rules, carry } = &mut self.pass else { panic!("it asked for space") };
+        let (source, mut bytes) = (self.plan.sources[self.source].0, Vec::new());
+        carry.hand_over(source.base.wire(), rules, &mut bytes);
+        let mut ops = self.new.write(&bytes.into(), source.created);
+        ops.extend(self.new.finish_all());
+        self.stage_ends = true;
+        Step::Disk(ops)
+    }
+
+    /// Continues after [`Step::Stage`], with files of a new `round`.
+    pub fn begin_stage(&mut self, round: u32) -> Step {
+        (self.plan.round, self.stage_from, self.stage_ends) = (round, self.source, false);
+        self.new = NewSegments::new(self.plan.dir.clone(), self.plan.config, round);
+        self.go_on()
+    }
+
+    /// Size of the segment that is read next.
+    pub fn source_bytes(&self) -> u64 {
+        self.source().map_or(0, |source| source.bytes)
+    }
+
+    fn stage_sources(&self) -> Vec<SegmentName> {
+        let sources = &self.plan.sources[self.stage_from..self.source];
+        sources.iter().map(|(source, _)| source.name()).collect()
     }
 
     /// A piece was read.
@@ -221,7 +275,7 @@ impl Cleaning {
         }
         Ok(match output {
             Output::Keys { keys, .. } => match self.take(keys) {
-                Some(full) => self.has_keys(full),
+                Some(full) => self.has_keys(full.min(self.plan.until)),
                 None => self.go_on(),
             },
             Output::Sifted { bytes, carry, .. } => {
@@ -240,10 +294,11 @@ impl Cleaning {
     }
 
     /// Tombstones and markers from `horizon` on stay.
-    pub fn decided(&mut self, horizon: Offset) -> Step {
+    pub fn decided(&mut self, horizon: Offset, preserved: Preserved) -> Step {
         let Pass::Deciding { rules } = &mut self.pass else { panic!("it is decided once") };
-        let rules = Arc::new(Rules { horizon, ..std::mem::take(rules) });
-        self.pass = Pass::Sifting { rules, carry: Carry::default() };
+        let horizon = horizon.min(rules.through);
+        let rules = Arc::new(Rules { horizon, preserved, ..std::mem::take(rules) });
+        self.pass = Pass::Sifting { rules, carry: Box::default() };
         self.enter(0);
         self.go_on()
     }
@@ -292,7 +347,8 @@ impl Cleaning {
     fn has_keys(&mut self, through: Offset) -> Step {
         let Pass::Keys { aborted, newest, .. } = &mut self.pass else { panic!("keys come first") };
         let (aborted, newest) = (std::mem::take(Arc::make_mut(aborted)), std::mem::take(newest));
-        let rules = Rules { through, horizon: Offset(0), aborted, newest };
+        let rules =
+            Rules { through, horizon: Offset(0), aborted, newest, preserved: Preserved::default() };
         self.pass = Pass::Deciding { rules };
         self.source = self.plan.sources.len();
         Step::Decide { through }

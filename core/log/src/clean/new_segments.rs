@@ -68,6 +68,12 @@ impl NewSegments {
         ops
     }
 
+    /// Bytes of batches written so far.
+    pub fn bytes(&self) -> u64 {
+        let target = self.target.iter().map(|target| &target.segment);
+        self.done.iter().chain(target).map(|segment| segment.bytes).sum()
+    }
+
     /// Takes the segments that are finished.
     pub fn take(&mut self) -> Vec<Segment> {
         std::mem::take(&mut self.done)
@@ -105,10 +111,10 @@ impl NewSegments {
     }
 }
 
-/// Time does not count: what is replaced was cut before.
+/// Time does not count: what is replaced was cut before. A file has no holes.
 fn is_full_for(target: &Whole, batch: &Head, config: &LogConfig) -> bool {
     let config = LogConfig { segment_ms: u64::MAX, ..*config };
-    target.segment.is_full_for(batch, &config, Wall(0))
+    target.segment.next != batch.base || target.segment.is_full_for(batch, &config, Wall(0))
 }
 
 /// The heads of batches that are whole.

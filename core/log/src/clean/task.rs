@@ -4,14 +4,19 @@
 //! A piece ends anywhere. What is left of its last batch comes again with the next piece. Every
 //! batch is checked before it counts: its CRC, and that it begins where the one before it ends.
 
-use super::keys::{KeyHash, NewestOffsets, hash};
+use super::gaps::{BATCH_OFFSETS_MAX, RecentBatches};
+use super::keys::{KeyHash, NewestOffsets, hash, marker_key};
 use crate::disk::{DiskError, DiskErrorKind};
 use crate::id::Offset;
 use crate::segment::OPENED_BYTES_MAX;
 use bytes::Bytes;
 use sordini_mutant::mutant;
-use sordini_wire::batch::{Batch, Marker, RecordView, Retained, split_prefix};
-use std::collections::BTreeMap;
+use sordini_wire::batch::{
+    Batch, BatchBuilder, Marker, NO_SEQUENCE, RecordView, Retained, correct_max_timestamp,
+    split_prefix,
+};
+use sordini_wire::codec::Codec;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -35,11 +40,28 @@ impl Aborted {
 
     /// Whether a batch is part of one.
     pub(super) fn has(&self, batch: &Batch) -> bool {
+        self.transaction_of(batch).is_some()
+    }
+
+    /// First offset and marker of the one that a batch is part of.
+    fn transaction_of(&self, batch: &Batch) -> Option<(Offset, Offset)> {
         let base = base_of(batch);
         let mut ended = self.0.range((batch.producer_id(), base)..);
-        let ends_behind = ended.next().filter(|((id, _), _)| *id == batch.producer_id());
-        batch.attributes().transactional() && ends_behind.is_some_and(|(_, first)| *first <= base)
+        let ((_, marker), first) =
+            ended.next().filter(|((id, _), _)| *id == batch.producer_id())?;
+        (batch.attributes().transactional() && *first <= base).then_some((*first, *marker))
     }
+}
+
+/// What a cleaning preserves for replicas that derive their state from the compacted log.
+#[derive(Clone, Debug, Default)]
+pub struct Preserved {
+    /// Producers that have not expired. Each keeps its last marker, which carries its epoch.
+    pub producers: BTreeSet<i64>,
+    /// Their last batches.
+    pub recent: RecentBatches,
+    /// All markers from this offset on.
+    pub markers_from: Offset,
 }
 
 /// Which records stay.
@@ -53,6 +75,8 @@ pub struct Rules {
     pub aborted: Aborted,
     /// The newest record of each key that has one between the last cleaning and `through`.
     pub newest: NewestOffsets,
+    /// What stays regardless.
+    pub preserved: Preserved,
 }
 
 /// What goes from one piece to the next.
@@ -60,7 +84,9 @@ pub struct Rules {
 pub struct Carry {
     /// The last batch that stays: it reaches to where the next one begins.
     pub held: Option<Batch>,
-    /// Producers of whose transaction at hand some records stay, in order.
+    /// Where the current run of adjacent segments begins, while none of its batches has stayed.
+    pub gap_from: Option<Offset>,
+    /// Producers whose current transaction has a batch in the source segments, sorted.
     pub writers: Vec<i64>,
 }
 
@@ -72,7 +98,7 @@ pub enum Aim {
     Keys { range: Range<Offset>, aborted: Arc<Aborted> },
     /// Leaves out what the rules do not want. With `Some`, nothing follows on the segment before
     /// this offset.
-    Sift { rules: Arc<Rules>, carry: Carry, until: Option<Offset> },
+    Sift { rules: Arc<Rules>, carry: Box<Carry>, until: Option<Offset> },
 }
 
 /// A piece, and what is done with it.
@@ -104,7 +130,7 @@ pub enum Output {
     /// Of [`Aim::Keys`].
     Keys { consumed: u64, next: Offset, keys: Keys },
     /// Of [`Aim::Sift`]: whole batches.
-    Sifted { consumed: u64, next: Offset, bytes: Bytes, carry: Carry },
+    Sifted { consumed: u64, next: Offset, bytes: Bytes, carry: Box<Carry> },
 }
 
 impl Task {
@@ -131,14 +157,17 @@ impl Task {
             }
             Aim::Sift { rules, mut carry, until } => {
                 let mut bytes = Vec::with_capacity(consumed as usize);
+                if carry.held.is_none() {
+                    carry.gap_from.get_or_insert(self.due);
+                }
                 for batch in batches {
                     if let Some(kept) = rules.apply(batch, &mut carry.writers) {
-                        carry.hand_over(kept.base_offset(), &mut bytes);
+                        carry.hand_over(kept.base_offset(), &rules, &mut bytes);
                         carry.held = Some(kept);
                     }
                 }
                 if let Some(until) = until.filter(|_| next == self.end) {
-                    carry.hand_over(until.wire(), &mut bytes);
+                    carry.hand_over(until.wire(), &rules, &mut bytes);
                 }
                 Output::Sifted { consumed, next, bytes: bytes.into(), carry }
             }
@@ -147,12 +176,37 @@ impl Task {
 }
 
 impl Carry {
-    /// The batch that is held goes out, and reaches to `next`.
-    fn hand_over(&mut self, next: i64, bytes: &mut Vec<u8>) {
-        if let Some(held) = self.held.take() {
-            bytes.extend_from_slice(held.reaching(next).bytes());
+    /// Writes the held batch and whatever covers the gap up to `next`.
+    pub(super) fn hand_over(&mut self, next: i64, rules: &Rules, bytes: &mut Vec<u8>) {
+        let (recent, mut batches) = (&rules.preserved.recent, Vec::new());
+        match (self.held.take(), self.gap_from.take()) {
+            (Some(held), _) => recent.cover(held, next, &mut batches),
+            (None, Some(from)) => {
+                if let Some((base, first)) = recent.0.range(from.wire()..).next() {
+                    recent.fill(*base..next, first.leader_epoch, &mut batches);
+                }
+            }
+            (None, None) => {}
+        }
+        // Padding that would take a whole segment is left out: segments need not be adjacent.
+        let is_hole = |batch: &Batch| {
+            let offsets = batch.next_offset() - batch.base_offset();
+            offsets == BATCH_OFFSETS_MAX && batch.records_count() == 0 && batch.producer_id() < 0
+        };
+        for batch in batches.iter().filter(|batch| !is_hole(batch)) {
+            bytes.extend_from_slice(batch.bytes());
         }
     }
+}
+
+/// An empty batch that opens the same transaction as `batch`.
+fn transaction_start(batch: &Batch) -> Batch {
+    let empty = BatchBuilder::new(Codec::None)
+        .base_offset(batch.base_offset())
+        .leader_epoch(batch.partition_leader_epoch())
+        .producer(batch.producer_id(), batch.producer_epoch(), NO_SEQUENCE)
+        .transactional();
+    correct_max_timestamp(empty.build_batch().reaching(batch.next_offset()), batch.max_timestamp())
 }
 
 fn base_of(batch: &Batch) -> Offset {
@@ -179,6 +233,9 @@ impl Keys {
             let keyed = records.filter_map(|r| Some((hash(r.key?), r.offset as u64)));
             self.found.extend(keyed.filter(|(_, offset)| *offset >= range.start.0));
         }
+        if batch.attributes().control() && range.contains(&base_of(batch)) {
+            self.found.push((marker_key(batch.producer_id()), base_of(batch).0));
+        }
         self.batches.push((next_of(batch), (self.found.len() - before) as u64));
     }
 }
@@ -187,7 +244,13 @@ impl Rules {
     /// A number that stands for them where runs are compared.
     pub fn digest(&self) -> u64 {
         let points = self.through.0.rotate_left(32) ^ self.horizon.0;
-        points ^ self.aborted.digest() ^ self.newest.digest().rotate_left(7)
+        let Preserved { producers, recent, markers_from } = &self.preserved;
+        let mix = |sum: u64, number: &i64| sum.rotate_left(5) ^ *number as u64;
+        let preserved = producers.iter().chain(recent.0.keys()).fold(markers_from.0, mix);
+        points
+            ^ preserved.rotate_left(16)
+            ^ self.aborted.digest()
+            ^ self.newest.digest().rotate_left(7)
     }
 
     /// What is left of a batch, if anything is. `writers`: see [`Carry`].
@@ -200,8 +263,14 @@ impl Rules {
         if batch.attributes().control() {
             return self.keeps_marker(&batch, writers).then_some(batch);
         }
-        if self.aborted.has(&batch) {
-            return None;
+        if batch.attributes().transactional()
+            && let Err(at) = writers.binary_search(&producer_id)
+        {
+            writers.insert(at, producer_id);
+        }
+        if let Some((first, marker)) = self.aborted.transaction_of(&batch) {
+            // Every replica must know of the abort while a repair can bring its records back.
+            return (base == first && marker >= self.horizon).then(|| transaction_start(&batch));
         }
         let kept = match batch.retain(OPENED_BYTES_MAX, |record| self.keeps(record)) {
             Ok(Retained::Some(left)) => left,
@@ -209,12 +278,9 @@ impl Rules {
             // One that cannot be opened stays: nobody knows what is in it.
             Ok(Retained::All) | Err(_) => batch,
         };
-        if kept.attributes().transactional()
-            && let Err(at) = writers.binary_search(&producer_id)
-        {
-            writers.insert(at, producer_id);
-        }
-        Some(kept)
+        // A new replica must not take an older batch of an expired producer for its last one.
+        let has_expired = producer_id >= 0 && !self.preserved.producers.contains(&producer_id);
+        Some(if has_expired { kept.with_base_sequence(NO_SEQUENCE) } else { kept })
     }
 
     /// A record without a key was written before the topic was compacted; nothing says that it may
@@ -226,14 +292,17 @@ impl Rules {
         is_newest && (record.value.is_some() || offset >= self.horizon.0)
     }
 
-    /// What was aborted is gone when its marker has served its time. The marker of what was
-    /// committed stays as long as any record of it does: whoever builds the state of producers from
-    /// the log would wait for it.
+    /// A marker outlives the last batch of its transaction by one cleaning. Otherwise a replica
+    /// could copy the batch before the cleaning, miss the marker after it, and wait for it forever.
     fn keeps_marker(&self, batch: &Batch, writers: &mut Vec<i64>) -> bool {
         let wrote = writers.binary_search(&batch.producer_id()).map(|at| writers.remove(at));
         let record = batch.records(OPENED_BYTES_MAX).ok();
         let marker = record.and_then(|r| Marker::of(&r.views().next()?.ok()?));
-        let served = mutant!(K08, base_of(batch) < self.horizon, true);
-        marker.is_none() || !served || wrote.is_ok()
+        let (producer_id, base) = (batch.producer_id(), base_of(batch));
+        let is_last = self.preserved.producers.contains(&producer_id)
+            && self.newest.get(marker_key(producer_id)).is_none_or(|newest| newest <= base.0);
+        let is_young = base >= self.horizon.min(self.preserved.markers_from);
+        let is_needed = is_young || is_last || wrote.is_ok();
+        marker.is_none() || mutant!(K08, is_needed, wrote.is_ok() && marker != Some(Marker::Abort))
     }
 }

@@ -1,3 +1,4 @@
+use super::gaps::BATCH_OFFSETS_MAX;
 use super::*;
 use crate::disk::Data;
 use crate::id::LogId;
@@ -41,6 +42,10 @@ struct Rig {
     undecided: BTreeMap<i64, Vec<(u64, u8, Option<u8>)>>,
     /// Base of a segment that cannot be read.
     damaged: Option<Offset>,
+    /// What is known of producers.
+    preserved: Preserved,
+    /// Whether there is space for only one segment at a time.
+    is_short_of_space: bool,
 }
 
 fn dir() -> LogDir {
@@ -60,7 +65,10 @@ impl Rig {
     }
 
     fn append(&mut self, builder: BatchBuilder) {
-        let batch = builder.base_offset(self.end.wire()).build_batch();
+        self.append_batch(builder.base_offset(self.end.wire()).build_batch());
+    }
+
+    fn append_batch(&mut self, batch: Batch) {
         let head = Head::of(&batch).expect("its offsets are in order");
         if self.segments.last().is_none_or(|s| s.is_full_for(&head, &CONFIG, Wall(0))) {
             self.segments.push(Segment::new(self.end, Wall(0)));
@@ -146,14 +154,37 @@ impl Rig {
                 Step::Work(task) => {
                     cleaning.worked(task.run().expect("sound")).expect("whole batches")
                 }
-                Step::Decide { through } => cleaning.decided(horizon.min(through)),
+                Step::Decide { through } => {
+                    let preserved = Preserved { markers_from: through, ..self.preserved.clone() };
+                    cleaning.decided(horizon, preserved)
+                }
+                Step::Space { .. } if self.is_short_of_space => cleaning.end_stage(),
+                Step::Space { .. } => cleaning.go_on(),
+                Step::Stage { sources, segments } => {
+                    assert_eq!(sources.len(), 1);
+                    let table = self.table();
+                    self.replace(&sources, segments);
+                    assert_eq!(self.table(), table, "a crash here changes no key");
+                    self.round += 1;
+                    cleaning.begin_stage(self.round)
+                }
                 Step::Done(cleaned) => break cleaned,
             };
         };
-        self.segments.retain(|s| !cleaned.sources.contains(&s.name()));
-        self.segments.extend(cleaned.segments);
-        self.segments.sort_by_key(|s| s.base);
+        self.replace(&cleaned.sources, cleaned.segments);
         self.clean = cleaned.point;
+    }
+
+    fn replace(&mut self, sources: &[SegmentName], segments: Vec<Segment>) {
+        self.segments.retain(|s| !sources.contains(&s.name()));
+        self.segments.extend(segments);
+        self.segments.sort_by_key(|s| s.base);
+    }
+
+    /// The value of each key that has one.
+    fn table(&self) -> BTreeMap<u8, u8> {
+        let last: BTreeMap<_, _> = self.read().into_iter().map(|r| (r.1, r.2)).collect();
+        last.into_iter().filter_map(|(key, value)| Some((key, value?))).collect()
     }
 
     fn perform(&mut self, op: OpKind) -> Option<Bytes> {
@@ -276,8 +307,14 @@ proptest! {
             rig.clean(horizon, keys_max, piece_bytes);
             prop_assert_eq!(rig.read(), rig.expected());
         }
+        let mut staged = Rig { is_short_of_space: true, ..once.clone() };
+        staged.clean(horizon, usize::MAX, 5000);
         once.clean(horizon, usize::MAX, 5000);
         prop_assert_eq!(once.read(), once.expected());
+        prop_assert_eq!(staged.read(), once.read());
+        // Markers go one cleaning after their records.
+        once.clean(horizon, usize::MAX, 5000);
+        rig.clean(horizon, keys_max, piece_bytes);
         if once.clean == rig.clean {
             prop_assert_eq!(rig.batches(), once.batches());
         }
@@ -305,9 +342,17 @@ fn a_marker_goes_when_nothing_needs_it() {
     rig.clean(Offset(0), 100, 1000);
     assert_eq!((markers(&rig), rig.read().first().map(|r| r.1)), (2, Some(1)));
     rig.clean(rig.clean.through, 100, 1000);
+    assert_eq!(markers(&rig), 2, "a replica may just have copied the start of what was aborted");
+    rig.clean(rig.clean.through, 100, 1000);
     assert_eq!(markers(&rig), 1, "a record of what was committed is there");
     rig.put(&write(1, false));
     (0..40).for_each(|_| rig.put(&write(2, false)));
+    rig.clean(rig.clean.through, 100, 1000);
+    assert_eq!(markers(&rig), 1, "a replica may just have copied that record");
+    rig.preserved.producers.insert(1);
+    rig.clean(rig.clean.through, 100, 1000);
+    assert_eq!(markers(&rig), 1, "it carries the epoch of a live producer");
+    rig.preserved.producers.clear();
     rig.clean(rig.clean.through, 100, 1000);
     assert_eq!(markers(&rig), 0);
 }
@@ -330,4 +375,64 @@ fn a_segment_that_cannot_be_read_stays_where_it_is() {
     let before = at.checked_sub(1).map(|before| rig.segments[before].next);
     assert!(before.is_none_or(|next| next == damaged.base), "readers go on there");
     rig.batches();
+}
+
+fn update(producer: i64, key: u8) -> Item {
+    Item::Records {
+        producer,
+        pairs: vec![(key, Some(7)); 2],
+        transactional: false,
+        codec: Codec::None,
+    }
+}
+
+#[test]
+fn a_gap_may_exceed_the_offsets_of_a_batch() {
+    for (count, offsets) in [(1, BATCH_OFFSETS_MAX - 50), (1, BATCH_OFFSETS_MAX), (40, 1 << 30)] {
+        let mut rig = Rig::default();
+        rig.put(&update(0, 1));
+        for _ in 0..count {
+            let empty = BatchBuilder::new(Codec::None).base_offset(rig.end.wire()).build_batch();
+            rig.append_batch(empty.reaching(rig.end.wire() + offsets));
+        }
+        for _ in 0..2 {
+            (0..40).for_each(|_| rig.put(&update(0, 2)));
+            rig.clean(Offset(0), 100, 1000);
+            assert_eq!(rig.read(), rig.expected());
+            assert!(rig.segments.len() <= 4, "{:?}", rig.segments);
+        }
+    }
+}
+
+#[test]
+fn recent_batches_keep_or_regain_their_headers() {
+    for were_dropped in [false, true] {
+        let mut rig = Rig::default();
+        for (producer, key) in [(1, 2), (1, 1), (0, 2), (1, 2)] {
+            rig.put(&update(producer, key));
+        }
+        (0..40).for_each(|_| rig.put(&update(0, 2)));
+        if were_dropped {
+            rig.clean(Offset(0), 100, 1000);
+        }
+        rig.preserved.producers.insert(1);
+        for (base, base_sequence) in [(0, 0), (2, 2), (6, 4)] {
+            let recent = RecentBatch {
+                next: base + 2,
+                producer_id: 1,
+                producer_epoch: 0,
+                base_sequence,
+                timestamp: 1,
+                leader_epoch: 0,
+            };
+            rig.preserved.recent.0.insert(base, recent);
+        }
+        rig.clean(Offset(0), 100, 1000);
+        assert_eq!(rig.read(), rig.expected());
+        let own = rig.batches().into_iter().filter(|batch| batch.producer_id() == 1);
+        let headers = own.map(|b| (b.base_offset(), b.header().last_sequence(), b.records_count()));
+        // A hole at the start of the log is filled only when it is sent to a replica.
+        let expected = &[(0, 1, 0), (2, 3, 1), (6, 5, 0)][usize::from(were_dropped)..];
+        assert_eq!(headers.collect::<Vec<_>>(), expected);
+    }
 }

@@ -26,7 +26,7 @@ const ENTRIES_NEAR: u64 = 16;
 /// Where the index names no batch, so many bytes of one batch after another are proof enough.
 const CONFIRMED_BYTES: u64 = 16 << 10;
 /// The most that the records of one batch may come to when opened to look for a time.
-pub(crate) const OPENED_BYTES_MAX: usize = 64 << 20;
+pub const OPENED_BYTES_MAX: usize = 64 << 20;
 
 /// Answers `query` over the first `len` bytes of the segment file `base` with the help of its indexes (an empty
 /// file where one is missing). [`DiskErrorKind::Corrupt`] if the file is not what was written.
@@ -48,6 +48,10 @@ pub fn locate(
         Query::Range { offset, until, bytes_max, epoch } => {
             let (at, due) = indexes.place(&mut walker, offset)?;
             range(&mut walker, (at, due), (offset, until, epoch), bytes_max)
+        }
+        Query::Records { offset, until, bytes_max, epoch } => {
+            let place = indexes.place(&mut walker, offset)?;
+            records(&mut walker, place, (offset, until, epoch), bytes_max)
         }
         Query::Time { timestamp, from, until } => {
             walker.begins_with(base)?;
@@ -102,6 +106,8 @@ pub(super) struct Head {
     pub next: u64,
     pub max_timestamp: i64,
     epoch: i32,
+    is_sparse: bool,
+    is_empty: bool,
 }
 
 impl Head {
@@ -154,8 +160,10 @@ impl Walker<'_> {
             size,
             base: base as u64,
             next: next as u64,
-            max_timestamp: header.max_timestamp(),
+            max_timestamp: header.max_record_timestamp(),
             epoch: header.partition_leader_epoch(),
+            is_sparse: header.is_sparse(),
+            is_empty: header.records_count() == 0,
         }))
     }
 
@@ -367,6 +375,27 @@ fn backwards(
     Ok(0)
 }
 
+/// Like [`range`], but skips leading batches that have no record at or after `offset`.
+fn records(
+    walker: &mut Walker,
+    (mut at, mut due): (u64, u64),
+    (offset, until, epoch): (Offset, Offset, Option<u32>),
+    bytes_max: u32,
+) -> Result<Found, DiskError> {
+    let mut next = offset;
+    while next < until
+        && let Some(head) = walker.holding(at, due, next)?.filter(|head| head.next <= until.0)
+    {
+        let may_have_none = head.is_empty || head.is_sparse && head.base < next.0;
+        let from = next.0.max(head.base) as i64;
+        if !may_have_none || walker.batch(&head)?.records_end(OPENED_BYTES_MAX) > from {
+            return range_from(walker, head, (until, epoch), bytes_max);
+        }
+        (at, due, next) = (head.end(), head.next, Offset(head.next));
+    }
+    Ok(if next > offset { Found::Gap { next } } else { Found::Nothing })
+}
+
 fn range(
     walker: &mut Walker,
     (at, due): (u64, u64),
@@ -376,6 +405,15 @@ fn range(
     let Some(first) = walker.holding(at, due, offset)?.filter(|h| h.next <= until.0) else {
         return Ok(Found::Nothing);
     };
+    range_from(walker, first, (until, epoch), bytes_max)
+}
+
+fn range_from(
+    walker: &mut Walker,
+    first: Head,
+    (until, epoch): (Offset, Option<u32>),
+    bytes_max: u32,
+) -> Result<Found, DiskError> {
     if !first.is_of(epoch) {
         return Err(corrupt(first.at, format!("a batch of epoch {}", first.epoch)));
     }
@@ -452,7 +490,10 @@ fn latest(walker: &mut Walker, at: u64, from: Offset, until: Offset) -> Result<F
         if h.base < from.0 && h.next > from.0 {
             // Its header speaks of records in front of `from` too.
             first = latest_of(&walker.batch(&h)?, from);
-        } else if h.base >= from.0 && best.is_none_or(|b| h.max_timestamp > b.max_timestamp) {
+        } else if h.base >= from.0
+            && !h.is_empty
+            && best.is_none_or(|b| h.max_timestamp > b.max_timestamp)
+        {
             best = Some(h);
         }
         head = walker.after(&h)?;

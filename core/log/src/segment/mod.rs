@@ -13,8 +13,7 @@ mod whole;
 
 pub use dump::{dump_index, dump_log, dump_timeindex, dump_txnindex};
 pub use index::{INDEX_ENTRY_BYTES, IndexEntry, TIME_ENTRY_BYTES, TimeEntry};
-pub(crate) use locate::OPENED_BYTES_MAX;
-pub use locate::{check_range, locate};
+pub use locate::{OPENED_BYTES_MAX, check_range, locate};
 pub(crate) use locate::{later, latest_of, record_at};
 pub use whole::Whole;
 
@@ -93,7 +92,7 @@ impl Head {
             base: Offset(base as u64),
             next: Offset(next as u64),
             bytes: batch.size() as u32,
-            max_timestamp: batch.max_timestamp(),
+            max_timestamp: batch.header().max_record_timestamp(),
         })
     }
 

@@ -30,7 +30,7 @@ impl Whole {
         let fits = u64::try_from(base).is_ok_and(|base| base == self.segment.next.0) && next > base;
         if fits {
             let (base, next) = (Offset(base as u64), Offset(next as u64));
-            let (bytes, max_timestamp) = (batch.size() as u32, batch.max_timestamp());
+            let (bytes, max_timestamp) = (batch.size() as u32, batch.max_record_timestamp());
             let head = Head { base, next, bytes, max_timestamp };
             // What was in one file stays together, as long as its places can be expressed.
             let (segment_bytes, segment_ms) = (u32::MAX, u64::MAX);

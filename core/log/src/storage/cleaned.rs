@@ -22,6 +22,7 @@ use crate::span::{Span, Spans};
 use crate::time::Now;
 use crate::writer::{DirectoryOwner, DirectoryState};
 use sordini_marks::Mark;
+use sordini_mutant::mutant;
 
 /// How long replaced files are kept.
 const LINGER_MS: u64 = 5000;
@@ -79,6 +80,19 @@ impl Log {
         if let Some(unnamed) = &mut self.cleaned {
             unnamed.checkpoint = Some(number);
         }
+        mutant!(R13, self.mend_sources(), ());
+    }
+
+    /// Damage that was found in a source after it had been copied is not in the new files, and its
+    /// mark would not match their batch boundaries.
+    fn mend_sources(&mut self) {
+        let Some(Unnamed { cleaned, .. }) = &mut self.cleaned else { return };
+        let is_source = |s: &&Segment| cleaned.sources.binary_search(&s.name()).is_ok();
+        for source in self.segments.iter().filter(is_source) {
+            for mark in self.faulty.iter().filter(|m| m.from < source.next && source.base < m.to) {
+                cleaned.mended.add(mark.from.max(source.base), mark.to.min(source.next));
+            }
+        }
     }
 }
 
@@ -107,6 +121,11 @@ impl Storage {
     pub fn has_cleaned(&self) -> bool {
         let waits = |log: &Log| log.cleaned.is_some() || !log.replaced.is_empty();
         self.logs.values().any(waits) && self.replaced.is_empty()
+    }
+
+    /// Whether files that a cleaning of this log made obsolete still take up space.
+    pub fn has_replaced(&self, log: LogId) -> bool {
+        self.needs_checkpoint(log) || !self.log(log).replaced.is_empty()
     }
 
     /// Whether so many bytes may be written though nobody needs them now.
@@ -157,6 +176,11 @@ impl Storage {
             self.replaced.extend(old.into_iter().map(|name| (goes, *id, name)));
             if log.cleaned.as_ref().is_none_or(|unnamed| unnamed.checkpoint != Some(number)) {
                 continue;
+            }
+            let named = log.faulty_then();
+            mutant!(R13, log.mend_sources(), ());
+            if log.faulty_then() != named {
+                notes.push(Note::CheckpointWanted); // a restart would replay the obsolete marks
             }
             let (segments, clean) = log.renewed();
             let unnamed = log.cleaned.take().expect("just seen");

@@ -74,6 +74,11 @@ fn all() -> Vec<Frame> {
         Frame::Rests { log, epoch: 5, end: Offset(7) },
         Frame::Alive { groups: 71 },
         Frame::Forgotten { process: 9, groups: 72 },
+        Frame::Cleaned {
+            log,
+            life: 2,
+            point: CleanPoint { through: Offset(9), horizon: Offset(4) },
+        },
         Frame::Draft { record: Bytes::from_static(b"record") },
         Frame::Confirm { log, epoch: 5, round: 8 },
         Frame::Confirmed { log, epoch: 5, round: 9 },

@@ -72,7 +72,7 @@ impl Batch {
     }
 
     /// The same records, and behind them the offsets up to `next`, whose records are gone. Such a
-    /// batch does not tell any more how far its producer has counted.
+    /// batch does not tell any more how far its producer has counted. Panics as [`reach`] does.
     pub fn reaching(self, next: i64) -> Batch {
         if self.next_offset() == next {
             return self;
@@ -80,6 +80,50 @@ impl Batch {
         let mut bytes = own(self);
         reach(&mut bytes, next);
         Batch::trusted(bytes.freeze())
+    }
+
+    /// The same batch with another base sequence.
+    pub fn with_base_sequence(self, sequence: i32) -> Batch {
+        if self.base_sequence() == sequence {
+            return self;
+        }
+        let mut bytes = own(self);
+        put(&mut bytes, at::BASE_SEQUENCE, sequence.to_be_bytes());
+        seal(&mut bytes);
+        Batch::trusted(bytes.freeze())
+    }
+
+    /// The same batch with another leader epoch, which the CRC does not cover.
+    pub fn with_leader_epoch(self, epoch: i32) -> Batch {
+        if self.partition_leader_epoch() == epoch {
+            return self;
+        }
+        let mut bytes = own(self);
+        put(&mut bytes, at::LEADER_EPOCH, epoch.to_be_bytes());
+        Batch::trusted(bytes.freeze())
+    }
+
+    /// The offset after its last record: its base offset if it is empty, and the end of the batch
+    /// if the records cannot be read. Only a compacted batch is decompressed for this.
+    pub fn records_end(&self, bytes_max: usize) -> i64 {
+        if self.records_count() == 0 {
+            return self.base_offset();
+        }
+        let records = self.header().is_sparse().then(|| self.records(bytes_max).ok()).flatten();
+        let last = records.and_then(|records| Some(records.views().last()?.ok()?.offset));
+        last.map_or(self.next_offset(), |last| last + 1)
+    }
+}
+
+impl Header<'_> {
+    /// Whether some of the batch's offsets have no record.
+    pub fn is_sparse(&self) -> bool {
+        self.records_count() <= self.last_offset_delta()
+    }
+
+    /// The largest timestamp of its records. An empty batch has one only for its producer's state.
+    pub fn max_record_timestamp(&self) -> i64 {
+        if self.records_count() == 0 { NO_TIMESTAMP } else { self.max_timestamp() }
     }
 }
 
