@@ -5,6 +5,7 @@
 
 mod aborted;
 mod admin;
+mod admission;
 mod age;
 mod boot;
 mod catch_up;
@@ -13,10 +14,12 @@ mod compaction;
 mod confirming;
 pub mod coordinators;
 pub mod damage;
+pub mod fencing;
 pub mod groups;
 mod log_reader;
 mod members;
 mod notes;
+pub mod owner;
 pub mod parts;
 mod post;
 mod repair;
@@ -48,6 +51,7 @@ use crate::session::RequestId;
 use crate::txn::Transactions;
 use crate::waits::{Need, Needs, Served, Wait, Waits};
 use aborted::AbortedFiles;
+use admission::Admission;
 use cluster::Cluster;
 use compaction::Compactor;
 use damage::Suspicion;
@@ -178,6 +182,8 @@ pub struct Node {
     post: Post,
     /// Connections to the other nodes.
     pub peers: Peers,
+    /// The checks of this data directory and of theirs.
+    admission: Admission,
     /// What is known of the others.
     pub cluster: Cluster,
     /// What waits for workers.
@@ -230,6 +236,7 @@ impl Node {
         let others = config.members.iter().copied().filter(|node| *node != config.node_id);
         Node {
             peers: Peers::new(others),
+            admission: Admission::default(),
             cluster: Cluster::default(),
             accounts: Accounts::new(&config, seed),
             confidence: Confidence::default(),

@@ -77,6 +77,7 @@ pub const FORMATS: &[Format] = &[
         (Part::Record(9), 0), (Part::Record(10), 0), (Part::Record(11), 0), (Part::Record(12), 0),
     ] },
     Format { released: None, parts: &[
+        (Part::HardState, 2),
     ] },
 ];
 

@@ -169,10 +169,16 @@ impl Node {
         self.metadata.catch_up(|metadata, newer| {
             metadata.become_newer(newer, config, &mut effects);
         });
+        let mut applied = Ok(());
         self.metadata.commit(end, |metadata, at, record| {
-            let carried = metadata.carry_out(at, record, config, &mut effects);
-            carried.expect("it was applied when it was drafted");
+            if applied.is_ok() {
+                applied = metadata.carry_out(at, record, config, &mut effects);
+            }
         });
+        if let Err(why) = applied {
+            ctx.facts.push(super::fencing::diverged_metadata(&why));
+            return false;
+        }
         let any = |kind: fn(&Effect) -> bool| effects.iter().any(kind);
         let made = any(|effect| matches!(effect, Effect::Members { .. }));
         let gone = any(|effect| matches!(effect, Effect::DeleteLog { .. }));

@@ -10,6 +10,7 @@
 //! start, as far as the storage does not show it. A log that an earlier change made and that is not
 //! there was lost, and the start is refused.
 
+use super::owner::{NEEDS_PEERS, other_cluster, other_node};
 use super::{Node, Stage, TurnContext};
 use crate::config::topic::TopicConfig;
 use crate::metadata::members::{STAY_BITS, directory};
@@ -17,6 +18,7 @@ use crate::metadata::{Committed, Fold, Metadata, MetadataRecord, TopicId};
 use crate::partition::hard_state::Kept;
 use crate::partition::replica::{Replicated, is_shared};
 use crate::partition::{About, Partition, Saved, log_config};
+use crate::peers::history::History;
 use crate::peers::memory::Beginning;
 use crate::seam::Fact;
 use rand_core::Rng;
@@ -170,6 +172,14 @@ impl Node {
     fn check_membership(&mut self, saved: &mut BTreeMap<LogId, Saved>) -> Result<(), String> {
         let is_new = !self.storage.contains(LogId::METADATA);
         let kept = &mut saved.entry(LogId::METADATA).or_default().kept;
+        if self.is_clustered() {
+            let mut history = History::decode(kept.history.clone()).unwrap_or_default();
+            history.node = self.me();
+            history.peers.retain(|peer| self.config.members.contains(&peer.node));
+            history.begin(self.peers.memory.own);
+            kept.history = history.encode();
+            self.admission.history = history;
+        }
         match (self.is_clustered(), is_new || kept.life > 0) {
             (true, true) => {
                 if is_new {
@@ -182,9 +192,7 @@ impl Node {
             // It was alone so far, and begins a cluster with what it has.
             (true, false) => Ok(()),
             (false, _) if kept.life > 0 || self.drafted.nodes().len() > 1 => {
-                Err("the data directory belongs to a node of a cluster: \
-                                                give the same --peers again"
-                    .into())
+                Err(NEEDS_PEERS.into())
             }
             (false, _) => Ok(()),
         }
@@ -195,23 +203,16 @@ impl Node {
         if let (Some(wanted), Some(found)) = (&self.config.cluster_id, self.drafted.cluster_id())
             && wanted != found
         {
-            return Err(format!(
-                "the data directory belongs to cluster {found}, and cluster.id={wanted} was given: choose another \
-                 directory, or leave cluster.id out"
-            ));
+            return Err(other_cluster(found, wanted));
         }
         let me = self.config.node_id;
-        if self.is_clustered() {
+        if self.is_clustered() && !self.drafted.nodes().is_empty() {
             return Ok(());
         }
         let mut partitions = self.drafted.topics().flat_map(|topic| &topic.partitions);
         match partitions.find(|partition| !partition.replicas.contains(&me)) {
             None => Ok(()),
-            Some(partition) => Err(format!(
-                "the data directory belongs to node {}, and node.id={} was given: choose another directory, or give \
-                 the node's own id",
-                partition.replicas[0].0, me.0
-            )),
+            Some(partition) => Err(other_node(partition.replicas[0], me)),
         }
     }
 
@@ -333,6 +334,7 @@ impl Node {
     /// Clients are served from now on.
     pub(super) fn serve(&mut self, ctx: &mut TurnContext<'_>) {
         self.stage = Stage::Serving;
+        self.record_missed_peers();
         self.upkeep_at = ctx.now.mono;
         self.groups_begin(ctx);
         self.transactions_begin(ctx);

@@ -191,8 +191,8 @@ impl Node {
             return self.want_state(ctx.now.mono, from, log);
         }
         let is_good = match log {
-            LogId::METADATA => Metadata::given(&coming.bytes).is_ok(),
-            _ => Saved::given(&coming.bytes).is_some(),
+            LogId::METADATA => Metadata::given(&coming.bytes).is_ok_and(|given| given.end() == end),
+            _ => Saved::given(&coming.bytes).is_some_and(|given| given.end == end),
         };
         if !is_good {
             self.cluster.states.coming.remove(&log);

@@ -18,15 +18,15 @@ use crate::metadata::members::directory;
 use crate::partition::Partition;
 use crate::partition::replica::TICK_MS;
 use crate::peers::Peers;
-use crate::peers::frame::{Frame, Hello};
-use crate::seam::{ConnId, Fact, Lane, ListenerId};
+use crate::peers::frame::Frame;
+use crate::seam::{ConnId, Fact, ListenerId};
 use crate::session::RequestId;
 use crate::waits::Need;
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use rand_core::Rng;
 use sordini_log::{Epoch, LogId, Mono, Offset};
 use sordini_raft::NodeId;
-use sordini_raft::consensus::{Cause, Configuration, Message, ReplicaId};
+use sordini_raft::consensus::{Cause, Message, ReplicaId};
 use std::collections::{BTreeMap, VecDeque};
 
 /// How long an answer waits for other nodes to know of a change of the metadata, ms.
@@ -202,21 +202,6 @@ impl Node {
         dials.into_iter().chain([self.cluster.tick_at]).min()
     }
 
-    /// This node as others are told.
-    fn hello(&self) -> Hello {
-        let replica = &self.partition(LogId::METADATA).replicated.replica;
-        Hello {
-            node: self.me(),
-            life: replica.me().life,
-            cluster: self.metadata.cluster_id().map(str::to_owned),
-            members: replica.hard().configuration.version,
-            endpoints: self.config.endpoints.clone(),
-            rack: self.config.rack.clone(),
-            has_words: true,
-            began: self.peers.memory.own,
-        }
-    }
-
     /// Time goes on for all replicas.
     pub(super) fn cluster_tick(&mut self, ctx: &mut TurnContext<'_>) {
         let now = ctx.now.mono;
@@ -225,7 +210,11 @@ impl Node {
         }
         self.cluster.tick_at = now.after_ms(TICK_MS);
         self.cluster.ticks += 1;
-        self.peers.tick(self.storage.durable().0);
+        self.peers.tick();
+        self.admission_tick(self.cluster.ticks);
+        if !self.peers.is_admitted {
+            return;
+        }
         self.see_nodes(ctx);
         self.ask_majorities_again();
         for log in self.cluster.wakeful.logs() {
@@ -269,19 +258,10 @@ impl Node {
             && follower.is_some_and(|f| f.ack.held >= Some(replica.high_watermark()))
     }
 
-    /// Another node was dialled.
-    pub fn dialled(&mut self, ctx: &TurnContext<'_>, to: (NodeId, Lane), conn: Option<ConnId>) {
-        let hello = self.hello();
-        self.peers.dialled(ctx.now.mono, to, conn, hello);
-        if to.1 == Lane::Words && conn.is_some() {
-            let metadata = &self.partition(LogId::METADATA).replicated.replica;
-            let members = metadata.hard().configuration.clone();
-            if members.version > 0 {
-                self.peers.say(to.0, &Frame::Members(members), &[]);
-            }
-            for (log, epoch) in &self.cluster.leading {
-                self.peers.say(to.0, &Frame::Leads { log: *log, epoch: epoch.0 }, &[]);
-            }
+    /// Tells a peer which logs this node leads.
+    pub(super) fn announce_leaders(&mut self, to: NodeId) {
+        for (log, epoch) in &self.cluster.leading {
+            self.peers.say(to, &Frame::Leads { log: *log, epoch: epoch.0 }, &[]);
         }
     }
 
@@ -301,63 +281,21 @@ impl Node {
         self.give_up_passed_on(|node, _, peers| !peers.is_alive(node));
     }
 
-    /// Bytes of another node have come.
-    pub fn peer_sent(&mut self, ctx: &mut TurnContext<'_>, conn: ConnId, bytes: BytesMut) {
-        for frame in self.peers.receive(conn, bytes) {
-            match (frame, self.peers.speaker(conn)) {
-                (Frame::Hello(hello), _) => self.greeted(ctx, conn, hello),
-                (frame, Some(from)) => self.told_by(ctx, conn, from, frame),
-                (_, None) => {} // it is no member, or speaks before it has said who it is
-            }
-        }
-    }
-
-    fn greeted(&mut self, ctx: &mut TurnContext<'_>, conn: ConnId, hello: Hello) {
-        let (own, other) = (self.metadata.cluster_id(), hello.cluster.as_deref());
-        if let (Some(own), Some(other)) = (own, other)
-            && own != other
-        {
-            let what =
-                format!("node {} belongs to cluster {other}, this one to {own}", hello.node.0);
-            return ctx.facts.push(Fact::Warning(what));
-        }
-        self.peers.greeted(conn, hello);
-        self.found(ctx);
-    }
-
-    /// Names the members of a new cluster, if this node is to do that and knows them all.
-    fn found(&mut self, ctx: &mut TurnContext<'_>) {
-        let replica = &self.partition(LogId::METADATA).replicated.replica;
-        let is_first = self.config.members.iter().min() == Some(&self.me());
-        if !is_first || replica.hard().configuration.version > 0 {
-            return;
-        }
-        let mut voters = vec![replica.me()];
-        for node in self.peers.nodes() {
-            let Some(hello) = self.peers.hello(node).filter(|hello| hello.members == 0) else {
-                return;
-            };
-            voters.push(ReplicaId { node, life: hello.life });
-        }
-        voters.sort_unstable();
-        let members = Configuration { version: 1, voters, ..Configuration::default() };
-        self.peers.say_all(&Frame::Members(members.clone()));
-        self.learn_members(ctx, members);
-    }
-
-    fn learn_members(&mut self, ctx: &mut TurnContext<'_>, members: Configuration) {
-        let partition = self.partitions.get_mut(&LogId::METADATA).expect("there from the start");
-        if members.members().contains(&partition.replicated.replica.me()) {
-            partition.step(Cause::Configure(members), &mut self.storage);
-            self.follow_up(ctx, LogId::METADATA);
-        }
-    }
-
     /// Another node has said something.
-    fn told_by(&mut self, ctx: &mut TurnContext<'_>, conn: ConnId, from: NodeId, frame: Frame) {
+    pub(super) fn told_by(
+        &mut self,
+        ctx: &mut TurnContext<'_>,
+        conn: ConnId,
+        from: NodeId,
+        frame: Frame,
+    ) {
         match frame {
-            Frame::Hello(_) => unreachable!("the caller has taken it"),
-            Frame::Members(members) => self.learn_members(ctx, members),
+            // These belong to the handshake.
+            Frame::Hello(_)
+            | Frame::Handshake(_)
+            | Frame::Members(_)
+            | Frame::Alive { .. }
+            | Frame::Forgotten { .. } => {}
             Frame::Log { log, lives, message, batches } => {
                 self.replica_said(ctx, (from, lives), log, message, batches);
             }
@@ -371,7 +309,9 @@ impl Node {
             Frame::Request { number, listener, host, principal, request } => {
                 let id = RequestId { conn, seq: number };
                 let asked = PassedOn { id, listener, host, principal, request };
-                self.cluster.asked.push(asked);
+                if self.peers.is_new_request(conn, number) {
+                    self.cluster.asked.push(asked);
+                }
             }
             Frame::Cleaned { log, life, point } => {
                 self.clean_point_reported(ReplicaId { node: from, life }, log, point);
@@ -382,14 +322,6 @@ impl Node {
                 self.state_came(ctx, from, log, Piece { end, at, len, bytes });
             }
             Frame::Rests { log, epoch, end } => self.leader_rests(from, log, epoch, end),
-            Frame::Alive { groups } => self.peers.is_there(from, groups),
-            // It may have been said to a process before this one.
-            Frame::Forgotten { process, groups } if process == self.peers.memory.own.process => {
-                if let Some(why) = self.peers.memory.is_older(from, groups) {
-                    ctx.facts.push(Fact::Fatal(why));
-                }
-            }
-            Frame::Forgotten { .. } => {}
             Frame::Confirm { log, epoch, round } => self.confirm(from, (log, epoch, round)),
             Frame::Confirmed { log, epoch, round } => self.confirmed(from, (log, epoch, round)),
             Frame::Knows { end } => {
@@ -400,7 +332,7 @@ impl Node {
             Frame::Transaction(message) => self.deliver(ctx, message),
             Frame::WantProducerIds => self.give_producer_ids(ctx, from),
             Frame::ProducerIds(ids) => {
-                if self.producer_ids.is_empty() {
+                if self.producer_ids.is_empty() && ids.start >= 0 {
                     self.producer_ids = ids;
                 }
                 self.cluster.asked_ids_at = None;
@@ -466,7 +398,7 @@ impl Node {
     fn begin_to_control(&mut self, ctx: &mut TurnContext<'_>) {
         match self.metadata.drafted_state() {
             Ok(drafted) => self.drafted = drafted,
-            Err(why) => return ctx.facts.push(Fact::Fatal(why.to_string())),
+            Err(why) => return ctx.facts.push(super::fencing::diverged_metadata(&why)),
         }
         self.name_cluster(ctx);
     }
@@ -474,7 +406,8 @@ impl Node {
     /// Whether the metadata here are as new as those of their leader when it was heard first.
     fn knows_cluster(&self) -> bool {
         let replica = &self.partition(LogId::METADATA).replicated.replica;
-        self.metadata.cluster_id().is_some()
+        self.peers.is_admitted
+            && self.metadata.cluster_id().is_some()
             && replica.standing().leader.is_some()
             && replica.high_watermark() >= self.cluster.metadata_committed
     }

@@ -8,6 +8,8 @@ use sordini_marks::Mark;
 impl Node {
     /// What the storage reports.
     pub(super) fn handle_notes(&mut self, ctx: &mut TurnContext<'_>, notes: &mut Vec<Note>) {
+        self.check_owner(ctx);
+        self.peers.durable = self.storage.durable().0;
         for note in notes.drain(..) {
             match note {
                 Note::Recovered(found) => self.recovered(ctx, *found),
@@ -15,6 +17,7 @@ impl Node {
                     if matches!(self.stage, Stage::Starting(group) if group <= through) {
                         self.open(ctx);
                     }
+                    self.finish_admission(ctx, through);
                 }
                 // An earlier note may have committed a reassignment, which has since reset this log
                 // or written another hard state.

@@ -2,7 +2,7 @@
 
 use super::log_reader::Piece;
 use super::{Node, Reply, Ticket, TurnContext};
-use crate::metadata::Metadata;
+use crate::metadata::{Metadata, MetadataRecord};
 use crate::partition::replica::Came;
 use crate::peers::frame::{Frame, Lives};
 use crate::seam::{DiskResult, Fact};
@@ -84,11 +84,16 @@ impl Node {
         if partition.replicated.replica.hard().configuration.version == 0 {
             return; // it has not heard yet that it is a member, and of whom else
         }
+        let sender = ReplicaId { node: from, life: lives.from };
+        if let Err(how) = partition.replicated.replica.check(sender, &message) {
+            return self.contradicted(ctx, from, log, how);
+        }
         // The leader sends them again, as long as it takes.
         if !batches.is_empty() && self.storage.room() != Room::Free {
             return;
         }
-        let Some(mut batches) = whole(&message.body, batches) else {
+        let is_valid = |all: &Vec<Batch>| log != LogId::METADATA || all.iter().all(is_metadata);
+        let Some(mut batches) = whole(&message.body, batches).filter(is_valid) else {
             let what = format!("node {} has sent damaged batches of {log}", from.0);
             return ctx.facts.push(Fact::Warning(what));
         };
@@ -114,10 +119,13 @@ impl Node {
             _ => None,
         };
         let partition = self.partitions.get_mut(&log).expect("as above");
+        // The message may have been shortened since it was checked.
+        if let Err(how) = partition.replicated.replica.check(sender, &message) {
+            return self.contradicted(ctx, from, log, how);
+        }
         let producers_max = self.limits.producers_per_partition_max;
         let came = Came { now: ctx.now, batches, producers_max, state };
-        let from = ReplicaId { node: from, life: lives.from };
-        let changed = partition.receive(from, message, came, &mut self.storage);
+        let changed = partition.receive(sender, message, came, &mut self.storage);
         if log == LogId::METADATA {
             if let Some(given) = changed.given {
                 let newer = Metadata::given(&given).expect("it was read when it came");
@@ -323,7 +331,8 @@ fn whole(body: &Body, batches: Bytes) -> Option<Vec<Batch>> {
     for batch in &batches {
         let header = batch.header();
         let base = u64::try_from(header.base_offset()).ok()?;
-        let follows = next.map_or(base <= from, |next| next == base);
+        let follows = next.map_or(base <= from, |next| next == base)
+            && batch.next_offset() > header.base_offset();
         if !follows || header.partition_leader_epoch() as u32 != epoch || batch.check_crc().is_err()
         {
             return None;
@@ -331,6 +340,16 @@ fn whole(body: &Body, batches: Bytes) -> Option<Vec<Batch>> {
         next = Some(batch.next_offset() as u64);
     }
     (next == Some(to)).then(|| batches.into_vec())
+}
+
+/// Whether a batch has a metadata record at each offset. Once stored, any other stops every start.
+fn is_metadata(batch: &Batch) -> bool {
+    let Ok(mut records) = batch.records(batch.bytes().len()) else { return false };
+    let is_dense = (batch.base_offset()..batch.next_offset()).all(|_| {
+        let value = records.next().and_then(|record| record.ok()?.value);
+        value.is_some_and(|value| MetadataRecord::decode(&value).is_ok())
+    });
+    is_dense && records.next().is_none()
 }
 
 #[cfg(test)]

@@ -72,6 +72,14 @@ impl Node {
             partition.save(&mut bytes);
             sections.push(Section::new(section::PARTITION, Some(*log), Bytes::from(bytes)));
         }
+        // Metadata that are not applied yet may still claim these logs.
+        for (log, saved) in &self.found {
+            let is_unclaimed = self.storage.contains(*log) && !self.partitions.contains_key(log);
+            let has_records = is_unclaimed && self.storage.start(*log) < self.storage.end(*log);
+            if has_records {
+                sections.push(Section::new(section::PARTITION, Some(*log), saved.save().into()));
+            }
+        }
         self.metadata_saved = self.metadata.end();
         self.storage.checkpoint(ctx.now, sections, ctx.disk);
     }

@@ -6,11 +6,13 @@
 //! voters and learners, each a count u16 and so many nodes i32 with their lives u64; and the offset
 //! below which records are not shown any more, u64.
 //!
+//! Version 2 appends the history of the directory: a length u32 and so many bytes.
+//!
 //! Version 0 was that of logs with one replica: version u16, epoch u32, whom it voted for i32,
 //! log_epoch u32.
 
 use super::Offset;
-use bytes::BufMut;
+use bytes::{BufMut, Bytes};
 use sordini_log::format::{self, Part};
 use sordini_raft::NodeId;
 use sordini_raft::consensus::{Configuration, HardState, ReplicaId};
@@ -24,6 +26,8 @@ pub struct Kept {
     pub hard: HardState,
     /// What is committed below was acted on, and what that led to was written before this.
     pub committed: Offset,
+    /// The encoded [`History`](crate::peers::history::History) in the metadata log of a cluster.
+    pub history: Bytes,
 }
 
 impl Kept {
@@ -35,7 +39,7 @@ impl Kept {
 
     /// Its bytes.
     pub fn encode(&self) -> Vec<u8> {
-        let Kept { life, hard, committed } = self;
+        let Kept { life, hard, committed, history } = self;
         let version = u16::try_from(format::version(Part::HardState)).expect("it fits");
         let mut out = version.to_be_bytes().to_vec();
         out.extend(life.to_be_bytes());
@@ -45,6 +49,8 @@ impl Kept {
         out.extend(committed.0.to_be_bytes());
         put_configuration(&mut out, &hard.configuration);
         out.extend(hard.floor.to_be_bytes());
+        out.put_u32(history.len() as u32);
+        out.put_slice(history);
         out
     }
 
@@ -59,7 +65,7 @@ impl Kept {
                 let hard = HardState { epoch, voted_for, log_epoch, ..HardState::default() };
                 Kept { hard, ..Kept::default() }
             }
-            1 => {
+            version @ (1 | 2) => {
                 let life = u64::from_be_bytes(take(bytes)?);
                 let epoch = u32::from_be_bytes(take(bytes)?);
                 let voted_for = replica(bytes, take_life)?;
@@ -67,7 +73,10 @@ impl Kept {
                 let committed = Offset(u64::from_be_bytes(take(bytes)?));
                 let configuration = configuration(bytes)?;
                 let floor = u64::from_be_bytes(take(bytes)?);
+                let len = if version == 1 { 0 } else { u32::from_be_bytes(take(bytes)?) };
+                let history = Bytes::copy_from_slice(bytes.split_off(..len as usize)?);
                 Kept {
+                    history,
                     life,
                     hard: HardState { epoch, voted_for, log_epoch, floor, configuration },
                     committed,
@@ -141,7 +150,7 @@ mod tests {
         };
         let (voted_for, floor) = (Some(id(3)), 1 << 32);
         let hard = HardState { epoch: 9, voted_for, log_epoch: 8, floor, configuration };
-        let kept = Kept { life: 5, hard, committed: Offset(1 << 33) };
+        let kept = Kept { life: 5, hard, committed: Offset(1 << 33), history: "runs".into() };
         let bytes = kept.encode();
         assert_eq!(Kept::decode(&bytes), Some(kept.clone()));
         let hard = HardState { voted_for: None, ..kept.hard.clone() };
@@ -150,7 +159,7 @@ mod tests {
         for len in 0..bytes.len() {
             assert_eq!(Kept::decode(&bytes[..len]), None);
         }
-        assert_eq!(Kept::decode(&[&[0, 2], &bytes[2..]].concat()), None);
+        assert_eq!(Kept::decode(&[&[0, 3], &bytes[2..]].concat()), None);
     }
 
     #[test]

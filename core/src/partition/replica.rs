@@ -8,7 +8,7 @@ use super::check::DECOMPRESSED_BYTES_MAX;
 use super::hard_state::Kept;
 use super::{Partition, Saved, remember};
 use bytes::Bytes;
-use sordini_log::{Epoch, LogId, Now, Offset, Storage};
+use sordini_log::{Epoch, GroupSeq, LogId, Now, Offset, Storage};
 use sordini_marks::Mark as Rare;
 use sordini_mutant::mutant;
 use sordini_raft::EpochHistory;
@@ -64,6 +64,8 @@ pub struct Replicated {
     is_hard_durable: bool,
     /// Counts the steps of the replica.
     steps: u64,
+    /// See [`Kept::history`].
+    history: Bytes,
     /// Kept for its memory.
     effects: Vec<Effect>,
 }
@@ -141,6 +143,7 @@ impl Replicated {
         let mut replicated = Replicated::new(replica, end);
         replicated.is_hard_durable = true;
         replicated.acted = saved.kept.committed;
+        replicated.history = saved.kept.history.clone();
         if is_alone {
             replicated.step(log, Cause::Tick { chance: 0 }, storage);
         }
@@ -155,6 +158,7 @@ impl Replicated {
             synced,
             is_hard_durable: false,
             steps: 0,
+            history: Bytes::new(),
             effects: Vec::new(),
         }
     }
@@ -201,13 +205,14 @@ impl Replicated {
         self.keep(log, storage);
     }
 
-    fn keep(&self, log: LogId, storage: &mut Storage) {
+    fn keep(&self, log: LogId, storage: &mut Storage) -> GroupSeq {
         let kept = Kept {
             life: self.replica.me().life,
             hard: self.replica.hard().clone(),
             committed: self.acted,
+            history: self.history.clone(),
         };
-        storage.hard_state(log, Bytes::from(kept.encode()));
+        storage.hard_state(log, Bytes::from(kept.encode()))
     }
 
     /// What the storage has said, in the words of the replica. The end is that of the log as it is
@@ -391,6 +396,12 @@ impl Partition {
         if keeps {
             self.replicated.keep(self.log, storage);
         }
+    }
+
+    /// Stores the directory's history, which is durable with the returned group.
+    pub fn store_history(&mut self, history: Bytes, storage: &mut Storage) -> GroupSeq {
+        self.replicated.history = history;
+        self.replicated.keep(self.log, storage)
     }
 
     /// The log is durable up to `end` on this node.

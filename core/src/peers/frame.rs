@@ -3,7 +3,7 @@
 //! A frame is `u32 length | u8 kind | fields`, all integers big endian. A string is `u16 length |
 //! UTF-8`; a replica and a configuration are those of hard states ([`hard_state`]). Record batches
 //! are the last field and run to the end of the frame, so that they are never copied into it. The
-//! first frame of a connection is a [`Hello`], whose first field is the version of all this.
+//! [`Hello`] at the start of a connection carries the version of all this.
 //!
 //! The layout of a released frame never changes. New frames are *extensions*, which a node skips if
 //! it does not know them, so that releases can be mixed during a rolling upgrade.
@@ -23,9 +23,12 @@ use sordini_wire::primitive::Str;
 use std::net::IpAddr;
 use std::ops::Range;
 
+mod handshake;
 mod replica;
 mod transaction;
 
+pub use handshake::{Directory, Handshake};
+use handshake::{handshake, put_handshake};
 use replica::{body, put_body};
 use transaction::{put_transaction, transaction};
 
@@ -72,6 +75,8 @@ pub struct Lives {
 pub enum Frame {
     /// The first word of a connection.
     Hello(Hello),
+    /// About the data directories of the two nodes.
+    Handshake(Handshake),
     /// These are the members of the metadata log.
     Members(Configuration),
     /// From one replica of a log to another; with the batches that it speaks of.
@@ -154,6 +159,7 @@ impl Frame {
                 out.put_u8(0);
                 put_hello(out, hello);
             }
+            Frame::Handshake(frame) => put_handshake(out, frame),
             Frame::Members(members) => {
                 out.put_u8(1);
                 hard_state::put_configuration(out, members);
@@ -267,6 +273,7 @@ impl Frame {
 fn read(bytes: &mut Bytes) -> Option<Frame> {
     let frame = match bytes.try_get_u8().ok()? {
         0 => Frame::Hello(hello(bytes)?),
+        kind @ 20..=22 => Frame::Handshake(handshake(kind, bytes)?),
         1 => Frame::Members(members(bytes)?),
         2 => {
             let log = LogId(bytes.try_get_u64().ok()?);

@@ -6,16 +6,19 @@
 //! answer asks again.
 
 pub mod frame;
+pub mod history;
 pub mod memory;
 
 use crate::metadata::draft::Broker;
 use crate::seam::{Body, CloseReason, ConnId, Fact, Lane, ListenerId, NetOp, Outbox, Part};
 use bytes::{Bytes, BytesMut};
-use frame::{Frame, Hello, Malformed};
+use frame::{Directory, Frame, Handshake, Hello, Malformed};
+use history::Position;
 use memory::Memory;
 use smallvec::SmallVec;
 use sordini_log::Mono;
 use sordini_raft::NodeId;
+use sordini_raft::consensus::Configuration;
 use sordini_wire::frame::FrameSplitter;
 use std::collections::BTreeMap;
 
@@ -36,12 +39,16 @@ pub struct Peers {
     all: BTreeMap<NodeId, Peer>,
     /// Connections that others have dialled.
     accepted: BTreeMap<ConnId, Accepted>,
-    /// Connections over which something came that is no word of this protocol, and what is wrong.
-    refused: Vec<(ConnId, String)>,
+    /// Connections to close, each with the reason to log, if any.
+    refused: Vec<(ConnId, Option<String>)>,
     /// What was said of them: each comes back many times a second.
     complaints: Vec<String>,
     /// What they have told of their data directories.
     pub memory: Memory,
+    /// Whether this node was admitted to the cluster. Until then it sends only handshake frames.
+    pub is_admitted: bool,
+    /// The sequence number up to which this node's journal is durable.
+    pub durable: u64,
 }
 
 /// One of them.
@@ -50,6 +57,10 @@ struct Peer {
     lanes: [Way; 2],
     /// What it has said of itself.
     hello: Option<Hello>,
+    /// The replica set of its metadata log when it connected.
+    members: Configuration,
+    /// Whether the last attempt to dial it failed.
+    is_down: bool,
     /// The connection on which it says short words, if there is one.
     heard_on: Option<ConnId>,
     /// Ticks since it has said anything.
@@ -66,6 +77,8 @@ struct Way {
     small: BytesMut,
     /// Bytes of both, and of what the kernel has not taken yet.
     waiting: u64,
+    /// The journal sequence number last reported on it.
+    reported: u64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -86,6 +99,12 @@ struct Accepted {
     splitter: FrameSplitter,
     /// Who is at the other end, once it has said so.
     from: Option<NodeId>,
+    /// Whether it is the control connection.
+    has_words: bool,
+    /// What came ahead of the hello.
+    directory: Option<Directory>,
+    /// The number of the last request that was forwarded on it.
+    last_request: Option<u64>,
 }
 
 impl Peers {
@@ -127,18 +146,40 @@ impl Peers {
 
     /// Time goes on: everybody is told that this node is there, and how many groups of its journal
     /// are durable.
-    pub fn tick(&mut self, groups: u64) {
+    pub fn tick(&mut self) {
         for peer in self.all.values_mut() {
             peer.silent = peer.silent.saturating_add(1);
         }
-        self.say_all(&Frame::Alive { groups });
+        self.say_all(&Frame::Alive { groups: self.durable });
     }
 
-    /// A node is there, with so many groups of its journal durable.
-    pub fn is_there(&mut self, node: NodeId, groups: u64) {
-        if let Some(life) = self.hello(node).map(|hello| hello.life) {
-            self.memory.told(node, life, groups);
+    /// A peer has reported its position. Only admitted nodes do, so it counts as alive from now on.
+    pub fn is_there(&mut self, conn: ConnId, groups: u64) -> Option<Position> {
+        let accepted = self.accepted.get(&conn)?;
+        let peer = self.all.get_mut(&accepted.from?)?;
+        let Hello { node, life, began, .. } = *peer.hello.as_ref()?;
+        if accepted.has_words {
+            (peer.heard_on, peer.silent) = (Some(conn), 0);
         }
+        let position = Position { node, life, process: began.process, groups };
+        self.memory.record(position);
+        Some(position)
+    }
+
+    /// Whether a peer cannot be dialled and has not connected either.
+    pub fn is_down(&self, node: NodeId) -> bool {
+        self.all.get(&node).is_some_and(|peer| peer.is_down && peer.hello.is_none())
+    }
+
+    /// The replica set of the metadata log with which each peer connected.
+    pub fn replica_sets(&self) -> Vec<(NodeId, Configuration)> {
+        self.all.iter().map(|(node, peer)| (*node, peer.members.clone())).collect()
+    }
+
+    /// Whether a forwarded request has a higher number than all before it on its connection.
+    pub fn is_new_request(&mut self, conn: ConnId, number: u64) -> bool {
+        let accepted = self.accepted.get_mut(&conn).filter(|a| a.last_request < Some(number));
+        accepted.map(|accepted| accepted.last_request = Some(number)).is_some()
     }
 
     /// What a node has said of itself.
@@ -178,25 +219,31 @@ impl Peers {
     /// Somebody has dialled this node.
     pub fn accept(&mut self, conn: ConnId, frame_bytes_max: u32) {
         let splitter = FrameSplitter::new(frame_bytes_max);
-        self.accepted.insert(conn, Accepted { splitter, from: None });
+        let accepted = Accepted {
+            splitter,
+            from: None,
+            has_words: false,
+            directory: None,
+            last_request: None,
+        };
+        self.accepted.insert(conn, accepted);
     }
 
-    /// A node that was dialled has answered, or has not. The first word is `hello`.
+    /// A node that was dialled has answered, or has not. A connection begins with these frames.
     pub fn dialled(
         &mut self,
         now: Mono,
         (node, lane): (NodeId, Lane),
-        conn: Option<ConnId>,
-        mut hello: Hello,
+        opened: Option<(ConnId, [Frame; 2])>,
     ) {
-        hello.has_words = lane == Lane::Words;
         let Some(peer) = self.all.get_mut(&node) else { return };
+        peer.is_down = opened.is_none();
         let way = &mut peer.lanes[lane as usize];
         *way = Way::default();
-        match conn {
-            Some(conn) => {
+        match opened {
+            Some((conn, introduction)) => {
                 way.state = State::Open(conn);
-                way.say(&Frame::Hello(hello), &[]);
+                introduction.iter().for_each(|frame| way.say(frame, &[]));
             }
             None => way.state = State::Resting { until: now.after_ms(REDIAL_MS) },
         }
@@ -221,33 +268,57 @@ impl Peers {
                 Err(why) => break why.to_string(),
             }
         };
-        self.refused.push((conn, why));
+        self.refuse(conn, why);
         frames
     }
 
-    /// The first word of a connection. As long as a node lives, no other process is taken for it.
-    pub fn greeted(&mut self, conn: ConnId, hello: Hello) {
+    /// Keeps the description of a peer's directory until its hello arrives.
+    pub fn introduced(&mut self, conn: ConnId, directory: Directory) {
+        if let Some(accepted) = self.accepted.get_mut(&conn) {
+            accepted.directory = Some(directory);
+        }
+    }
+
+    /// Takes what [`Peers::introduced`] kept.
+    pub fn take_directory(&mut self, conn: ConnId) -> Option<Directory> {
+        self.accepted.get_mut(&conn)?.directory.take()
+    }
+
+    /// Accepts a connection. Frames of the peer's previous process that are still in flight are
+    /// dropped: they may acknowledge what the new process was not checked for.
+    pub fn greeted(&mut self, conn: ConnId, hello: Hello, members: Configuration) {
         let node = hello.node;
-        let is_other = self.hello(node).is_some_and(|known| known.life != hello.life);
-        if is_other && self.is_alive(node) {
-            let what = format!("node {} is here already, with another data directory", node.0);
-            return self.refused.push((conn, what));
+        if self.hello(node).is_some_and(|known| known.began != hello.began) {
+            self.disconnect(node);
         }
-        if let Some(groups) = self.memory.greeted(node, hello.life, hello.began) {
-            self.say(node, &Frame::Forgotten { process: hello.began.process, groups }, &[]);
-            let what = format!("node {} has come back with an older copy of its directory", node.0);
-            return self.refused.push((conn, what));
+        if let (Some(accepted), Some(peer)) =
+            (self.accepted.get_mut(&conn), self.all.get_mut(&node))
+        {
+            (accepted.from, accepted.has_words) = (Some(node), hello.has_words);
+            (peer.hello, peer.members) = (Some(hello), members);
         }
-        let (Some(accepted), Some(peer)) = (self.accepted.get_mut(&conn), self.all.get_mut(&node))
-        else {
-            return;
-        };
-        accepted.from = Some(node);
-        if hello.has_words {
-            peer.heard_on = Some(conn);
-            peer.silent = 0;
+    }
+
+    /// Closes the connections that a peer has dialled, and sends it nothing until it is accepted.
+    pub fn disconnect(&mut self, node: NodeId) {
+        for (conn, accepted) in &mut self.accepted {
+            if accepted.from.take_if(|from| *from == node).is_some() {
+                self.refused.push((*conn, None));
+            }
         }
-        peer.hello = Some(hello);
+        if let Some(peer) = self.all.get_mut(&node) {
+            (peer.hello, peer.heard_on) = (None, None);
+        }
+    }
+
+    /// Closes a connection, and logs the reason once.
+    pub fn refuse(&mut self, conn: ConnId, why: String) {
+        self.refused.push((conn, Some(why)));
+    }
+
+    /// Closes a connection without logging.
+    pub fn close(&mut self, conn: ConnId) {
+        self.refused.push((conn, None));
     }
 
     /// A connection is gone.
@@ -277,15 +348,35 @@ impl Peers {
     /// Says something to a node, if it can hear it.
     pub fn say(&mut self, to: NodeId, frame: &Frame, batches: &[Bytes]) {
         let lane = if batches.is_empty() { Lane::Words } else { Lane::Records };
-        if let Some(peer) = self.all.get_mut(&to) {
-            peer.lanes[lane as usize].say(frame, batches);
+        if let Some(peer) = self.all.get_mut(&to).filter(|_| self.is_admitted) {
+            peer.send(lane, self.durable, frame, batches);
         }
     }
 
     /// Says something to all others.
     pub fn say_all(&mut self, frame: &Frame) {
-        for peer in self.all.values_mut() {
+        for peer in self.all.values_mut().filter(|_| self.is_admitted) {
+            peer.send(Lane::Words, self.durable, frame, &[]);
+        }
+    }
+
+    /// Sends a heartbeat ahead of the next tick.
+    pub fn send_alive(&mut self, to: NodeId) {
+        self.say(to, &Frame::Alive { groups: self.durable }, &[]);
+    }
+
+    /// Sends a frame whether or not the two nodes have accepted each other.
+    pub fn send_handshake(&mut self, to: NodeId, frame: &Frame) {
+        if let Some(peer) = self.all.get_mut(&to) {
             peer.lanes[Lane::Words as usize].say(frame, &[]);
+        }
+    }
+
+    /// Tells an accepted peer so, and passes on all known positions.
+    pub fn send_accepted(&mut self, to: NodeId) {
+        if let Some(process) = self.hello(to).map(|hello| hello.began.process) {
+            let accepted = Handshake::Accepted { process, positions: self.memory.all() };
+            self.send_handshake(to, &Frame::Handshake(accepted));
         }
     }
 
@@ -293,11 +384,12 @@ impl Peers {
     pub fn flush(&mut self, now: Mono, out: &mut Outbox) {
         let net = &mut out.net;
         for (conn, why) in self.refused.drain(..) {
-            if !self.complaints.contains(&why) {
+            if let Some(why) = why.as_ref().filter(|why| !self.complaints.contains(why)) {
                 out.facts.push(Fact::Warning(format!("another node is not heard: {why}")));
                 self.complaints.truncate(COMPLAINTS_MAX - 1);
                 self.complaints.insert(0, why.clone());
             }
+            let why = why.unwrap_or_else(|| "rejected peer connection".into());
             net.push(NetOp::Close { conn, why: CloseReason::Refused(why) });
         }
         for (node, peer) in &mut self.all {
@@ -318,6 +410,22 @@ impl Peers {
                 }
             }
         }
+    }
+}
+
+impl Peer {
+    /// Sends a frame to an accepted peer. The journal position goes first, so that whoever has a
+    /// vote or an acknowledgement also recognises a directory that has lost it.
+    fn send(&mut self, lane: Lane, groups: u64, frame: &Frame, batches: &[Bytes]) {
+        let way = &mut self.lanes[lane as usize];
+        if self.hello.is_none() || way.waiting > WAITING_BYTES_MAX {
+            return;
+        }
+        if way.reported < groups && !matches!(frame, Frame::Alive { .. }) {
+            way.say(&Frame::Alive { groups }, &[]);
+        }
+        way.reported = groups;
+        way.say(frame, batches);
     }
 }
 

@@ -1,11 +1,14 @@
 //! Stories of one broker on a simulated disk, told operation by operation.
 
 mod broker;
+mod contradictions;
 mod damage;
+mod directories;
 mod halves;
 mod many;
 mod relaxed;
 mod stuck;
+mod trio;
 
 use sordini_log::journal::JournalConfig;
 use sordini_log::storage::StorageConfig;

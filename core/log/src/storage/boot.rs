@@ -153,6 +153,12 @@ impl Boot {
         Boot { stage: Stage::Listing(Listing::default()) }
     }
 
+    /// What was read, while the checkpoint is being renamed.
+    pub fn recovered(&self) -> Option<&super::Recovered> {
+        let Stage::Naming { restored, .. } = &self.stage else { return None };
+        Some(&restored.as_ref()?.rebuilt.recovered)
+    }
+
     /// A step was done. One that was to make something ([`BootStep::Made`]) did not fail.
     pub fn done(&mut self, step: BootStep, result: DiskResult, lent: &mut Lent<'_>) -> Progress {
         match &mut self.stage {

@@ -40,6 +40,16 @@ impl Storage {
         self.stage = Stage::Booting(Boot::start(out));
     }
 
+    /// What recovery has read, from the call that issues its first write to an existing directory
+    /// until [`Note::Recovered`].
+    pub fn recovering(&self) -> Option<&Recovered> {
+        match &self.stage {
+            Stage::Booting(boot) => boot.recovered(),
+            Stage::Sealing { recovered, .. } => Some(recovered),
+            _ => None,
+        }
+    }
+
     pub(super) fn is_serving(&self) -> bool {
         matches!(self.stage, Stage::Serving)
     }

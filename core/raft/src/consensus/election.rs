@@ -83,6 +83,9 @@ impl Replica {
     /// Asks who would vote for this replica.
     fn stand(&mut self, out: &mut Vec<Effect>) {
         self.heard();
+        if self.epoch() == Epoch::MAX {
+            return; // no epoch is left to stand in
+        }
         if clause!(self, LeadOnAfterRestart, false, self.led_before()) {
             return self.win(out);
         }
@@ -157,7 +160,8 @@ impl Replica {
 
     /// The leader wants this replica to lead.
     pub(super) fn take_over(&mut self, out: &mut Vec<Effect>) {
-        if matches!(self.role, Role::Follower { .. }) && self.configuration().is_voter(self.me) {
+        let may_stand = matches!(self.role, Role::Follower { .. }) && self.epoch() < Epoch::MAX;
+        if may_stand && self.configuration().is_voter(self.me) {
             self.campaign(out);
         }
     }

@@ -32,6 +32,7 @@
 mod clause;
 mod append;
 mod configuration;
+mod contradiction;
 mod election;
 mod log;
 mod message;

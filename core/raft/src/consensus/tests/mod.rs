@@ -1,6 +1,7 @@
 //! The replicas of production in a world that a model checker can enumerate.
 
 mod clauses;
+mod contradictions;
 mod play;
 mod traces;
 mod walks;

@@ -473,7 +473,7 @@ impl World {
         let node = Arc::make_mut(&mut state.nodes[n]);
         let committed = node.replica.high_watermark();
         let mut effects = Vec::new();
-        if catch_unwind(AssertUnwindSafe(|| node.replica.step(cause, &mut effects))).is_err() {
+        if catch_unwind(AssertUnwindSafe(|| node.replica.checked(cause, &mut effects))).is_err() {
             state.broken = Some(Broken::Asserted);
             return effects;
         }

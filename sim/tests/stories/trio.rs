@@ -1,0 +1,241 @@
+//! Three nodes with one cluster id, driven by hand, on disks and links without latency.
+
+use super::broker::{PRODUCE, produce};
+use bytes::{BufMut, Bytes, BytesMut};
+use sordini_core::config::broker::BrokerConfig;
+use sordini_core::limits::Limits;
+use sordini_core::node::{Node, Stage};
+use sordini_core::partition::Partition;
+use sordini_core::seam::{self, Adapters, CloseReason, ConnId, Event, Fact, Job, ListenerId};
+use sordini_core::seam::{NetOp, NodeId, Outbox};
+use sordini_core::shard::Shard;
+use sordini_log::{Mono, Now, Wall};
+use sordini_sim::platter::Platter;
+use sordini_wire::api::{ApiKey, request_header_version};
+use sordini_wire::message::Message;
+use sordini_wire::message::create_topics::{CreatableTopic, CreateTopicsRequest};
+use sordini_wire::message::header::RequestHeader;
+use std::collections::{BTreeMap, VecDeque};
+use std::net::{Ipv4Addr, SocketAddr};
+
+#[derive(Clone, Default)]
+pub struct Trio {
+    pub disks: [Platter; 3],
+    /// Why the last process of each node stopped by itself, if it did.
+    pub fatal: [Option<String>; 3],
+    pub warnings: Vec<String>,
+    /// A node whose peer traffic is held back.
+    pub isolated: Option<usize>,
+    shards: [Option<Shard>; 3],
+    /// Sender and receiver of each peer connection.
+    conns: BTreeMap<ConnId, [usize; 2]>,
+    events: VecDeque<(usize, Event)>,
+    held: Vec<(usize, Event)>,
+    ms: u64,
+    serial: u64,
+}
+
+#[derive(Default)]
+struct Collected(Vec<NetOp>);
+
+impl seam::Net for Collected {
+    fn submit(&mut self, ops: &mut Vec<NetOp>) {
+        self.0.append(ops);
+    }
+}
+
+impl seam::Workers for Collected {
+    fn submit(&mut self, jobs: &mut Vec<Job>) {
+        assert!(jobs.is_empty(), "no story has long work");
+    }
+}
+
+impl Trio {
+    /// A running cluster with one record in topic `t`.
+    pub fn founded() -> Trio {
+        let mut trio = Trio::default();
+        trio.start(&[0, 1, 2]);
+        trio.create(0, "t", 3);
+        trio.write();
+        trio
+    }
+
+    /// Starts nodes together, and lets them settle.
+    pub fn start(&mut self, nodes: &[usize]) {
+        nodes.iter().for_each(|n| self.boot(*n, true));
+        self.run(8000);
+    }
+
+    pub fn boot(&mut self, n: usize, is_clustered: bool) {
+        let given = [
+            ("node.id".into(), n.to_string()),
+            ("cluster.id".into(), "same".into()),
+            ("transaction.state.log.num.partitions".into(), "1".into()),
+        ];
+        let mut config = BrokerConfig::new(given.into()).expect("valid");
+        config.members = (0..3).filter(|_| is_clustered).map(NodeId).collect();
+        self.serial += 1;
+        let seed = std::array::from_fn(|i| self.serial.to_le_bytes()[i % 8]);
+        self.shards[n] = Some(Shard::new(config, Limits::default(), super::cold(), seed));
+        self.fatal[n] = None;
+        self.turn(n, Event::Boot);
+    }
+
+    pub fn kill(&mut self, nodes: &[usize]) {
+        for &n in nodes {
+            self.shards[n] = None;
+            self.disks[n].kill();
+            for (conn, ends) in self.conns.clone() {
+                if ends.contains(&n) {
+                    self.close(conn);
+                }
+            }
+            self.events.retain(|(to, _)| *to != n);
+        }
+    }
+
+    /// A snapshot of a node's disk.
+    pub fn copy(&self, n: usize) -> Platter {
+        let mut copy = self.disks[n].clone();
+        copy.kill();
+        copy
+    }
+
+    pub fn node(&self, n: usize) -> Option<&Node> {
+        self.shards[n].as_ref().map(Shard::node)
+    }
+
+    pub fn serving(&self) -> [bool; 3] {
+        [0, 1, 2].map(|n| self.node(n).is_some_and(|node| node.stage == Stage::Serving))
+    }
+
+    /// A node's replica of `t`.
+    pub fn replica(&self, n: usize) -> Option<&Partition> {
+        self.node(n)?.partitions.values().find(|partition| &*partition.name == "t")
+    }
+
+    pub fn create(&mut self, n: usize, name: &'static str, replication_factor: i16) {
+        self.request(n, create(name, replication_factor));
+        assert!(self.node(n).expect("it runs").metadata.topic(name).is_some());
+    }
+
+    /// Commits a record to `t`, and returns the high watermark.
+    pub fn write(&mut self) -> u64 {
+        let leads = |n: &usize| self.replica(*n).is_some_and(|p| p.leads().is_some());
+        let n = (0..3).find(leads).expect("a leader");
+        let end = self.replica(n).expect("it leads").end().0 + 1;
+        self.request(n, encode(&produce("t", b"value", -1, 1000), PRODUCE));
+        assert_eq!(self.replica(n).expect("it runs").high_watermark().0, end);
+        end
+    }
+
+    /// Delivers bytes as if node `from` had sent them.
+    pub fn inject(&mut self, from: usize, to: usize, bytes: BytesMut) {
+        if let Some((&conn, _)) = self.conns.iter().find(|(_, ends)| **ends == [from, to]) {
+            self.turn(to, Event::Bytes { conn, bytes });
+        }
+    }
+
+    /// Sends a client's request, and lets it take effect.
+    pub fn request(&mut self, n: usize, request: Bytes) {
+        let conn = self.open(n, ListenerId(0));
+        let mut bytes = BytesMut::new();
+        bytes.put_u32(request.len() as u32);
+        bytes.put(request);
+        self.events.push_back((n, Event::Bytes { conn, bytes }));
+        self.run(1500);
+    }
+
+    pub fn run(&mut self, ms: u64) {
+        self.events.extend(self.held.drain(..));
+        for _ in 0..ms / 50 {
+            self.ms += 50;
+            self.events.extend((0..3).map(|n| (n, Event::Tick)));
+            // Without latency, an endless exchange would keep time from advancing.
+            for _ in 0..2000 {
+                let Some((n, event)) = self.events.pop_front() else { break };
+                self.turn(n, event);
+                while let Some(completion) = self.disks[n].step(0) {
+                    self.turn(n, Event::Disk(completion));
+                }
+            }
+        }
+    }
+
+    fn open(&mut self, n: usize, listener: ListenerId) -> ConnId {
+        self.serial += 1;
+        let (conn, peer) = (ConnId(self.serial), SocketAddr::from((Ipv4Addr::LOCALHOST, 1)));
+        self.events.push_back((n, Event::Opened { conn, listener, peer }));
+        conn
+    }
+
+    fn close(&mut self, conn: ConnId) {
+        let ends = self.conns.remove(&conn).into_iter().flatten();
+        self.events.extend(ends.map(|n| (n, Event::Closed { conn, why: CloseReason::Peer })));
+    }
+
+    fn turn(&mut self, n: usize, event: Event) {
+        let Some(shard) = &mut self.shards[n] else { return };
+        if let (Event::Bytes { conn, .. }, Some(isolated)) = (&event, self.isolated)
+            && self.conns.get(conn).is_some_and(|ends| ends.contains(&isolated))
+        {
+            return self.held.push((n, event));
+        }
+        let wall = Wall(1_700_000_000_000 + self.ms as i64);
+        let now = Now { mono: Mono(0).after_ms(self.ms), wall, disk_free: 1 << 50 };
+        let (mut net, mut out) = (Collected::default(), Outbox::default());
+        let workers = &mut Collected::default();
+        let adapters = Adapters { net: &mut net, disk: &mut self.disks[n], workers };
+        seam::turn(shard, now, &mut [event].into_iter(), false, adapters, &mut out);
+        for fact in out.facts {
+            match fact {
+                Fact::Warning(what) => self.warnings.push(what),
+                Fact::Fatal(why) => {
+                    self.fatal[n] = Some(why);
+                    return self.kill(&[n]);
+                }
+                _ => {}
+            }
+        }
+        net.0.into_iter().for_each(|op| self.perform(n, op));
+    }
+
+    fn perform(&mut self, n: usize, op: NetOp) {
+        match op {
+            NetOp::Dial { node, lane } => {
+                let to = node.0 as usize;
+                let listens = self.node(to).is_some_and(Node::speaks_to_peers);
+                let conn = listens.then(|| self.open(to, ListenerId::PEERS));
+                self.conns.extend(conn.map(|conn| (conn, [n, to])));
+                self.events.push_back((n, Event::Dialled { node, lane, conn }));
+            }
+            NetOp::Send { conn, body } => {
+                let Some(&[_, to]) = self.conns.get(&conn) else { return };
+                let bytes = BytesMut::from(body.joined().expect("peers send no files"));
+                self.events.push_back((n, Event::Sent { conn, bytes: bytes.len() as u64 }));
+                self.events.push_back((to, Event::Bytes { conn, bytes }));
+            }
+            NetOp::Close { conn, .. } => self.close(conn),
+            _ => {}
+        }
+    }
+}
+
+/// A CreateTopics request.
+pub fn create(name: &'static str, replication_factor: i16) -> Bytes {
+    let name = name.into();
+    let topic =
+        CreatableTopic { name, num_partitions: 1, replication_factor, ..Default::default() };
+    encode(&CreateTopicsRequest { topics: vec![topic], ..Default::default() }, 5)
+}
+
+/// A request with its header.
+pub fn encode<M: Message>(request: &M, version: i16) -> Bytes {
+    let header = RequestHeader {
+        request_api_key: M::API_KEY,
+        request_api_version: version,
+        ..RequestHeader::default()
+    };
+    let head = request_header_version(ApiKey(M::API_KEY), version).expect("a known API");
+    [&header.to_bytes(head)[..], &request.to_bytes(version)].concat().into()
+}
