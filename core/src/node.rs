@@ -14,14 +14,17 @@ mod compaction;
 mod confirming;
 pub mod coordinators;
 pub mod damage;
+mod epochs;
 pub mod fencing;
 pub mod groups;
 mod log_reader;
 mod members;
 mod notes;
+mod orphans;
 pub mod owner;
 pub mod parts;
 mod post;
+mod queries;
 mod repair;
 mod replication;
 mod resting;
@@ -54,9 +57,12 @@ use aborted::AbortedFiles;
 use admission::Admission;
 use cluster::Cluster;
 use compaction::Compactor;
+use confirming::LeaderRead;
 use damage::Suspicion;
+use epochs::Scope;
 use groups::GroupCoordinators;
 use post::Post;
+use queries::Queries;
 use rand_chacha::ChaCha8Rng;
 use rand_core::SeedableRng;
 use repair::Repairs;
@@ -91,6 +97,8 @@ pub struct TurnContext<'a> {
     pub asks: Asks,
     /// Where it came in.
     pub listener: ListenerId,
+    /// Leader state that it has read, to be confirmed before the response leaves.
+    pub reads: Vec<LeaderRead>,
 }
 
 /// Where the node is in its life.
@@ -180,6 +188,8 @@ pub struct Node {
     pub transactions: TransactionCoordinators,
     /// Messages between the machines of transactions.
     post: Post,
+    /// Reads of other nodes' state.
+    queries: Queries,
     /// Connections to the other nodes.
     pub peers: Peers,
     /// The checks of this data directory and of theirs.
@@ -202,14 +212,14 @@ pub struct Node {
     pub stage: Stage,
     /// The next producer id to give out, and the end of the block that the metadata log has set aside.
     pub producer_ids: std::ops::Range<i64>,
-    /// End of the metadata log that has that block.
+    /// End of the metadata log that has that block. In a cluster, blocks arrive committed.
     pub producer_ids_end: Offset,
     /// Answers that may leave.
     replies: Vec<(RequestId, Reply)>,
     /// Connections whose request has waited long enough for room.
     impatient: Vec<ConnId>,
     /// Reads under way.
-    tickets: BTreeMap<u64, Ticket>,
+    tickets: BTreeMap<u64, (Ticket, Scope)>,
     ticket_next: u64,
     /// End of the metadata log as of the last checkpoint that was begun.
     metadata_saved: Offset,
@@ -254,6 +264,7 @@ impl Node {
             groups: GroupCoordinators::default(),
             transactions: TransactionCoordinators::default(),
             post: Post::default(),
+            queries: Queries::default(),
             work: Work::default(),
             compactor: Compactor::default(),
             repairs: Repairs::default(),
@@ -282,8 +293,8 @@ impl Node {
     /// A disk operation was answered.
     pub fn disk(&mut self, ctx: &mut TurnContext<'_>, completion: Completion) {
         if let Done::Ticket(number) = completion.done {
-            // A request whose connection is gone has taken its tickets along.
-            match self.tickets.remove(&number) {
+            let live = self.tickets.remove(&number).filter(|(_, scope)| self.is_live(*scope));
+            match live.map(|(ticket, _)| ticket) {
                 Some(Ticket::Request { id, slot }) => {
                     self.request_read(ctx, id, slot, completion.result);
                 }
@@ -376,6 +387,9 @@ impl Node {
     /// request begins to wait.
     pub fn settle(&mut self, call: Call, served: Served) {
         match served {
+            Served::Answer { answer, needs, .. } if mutant!(R01, self.is_void(&needs), false) => {
+                self.replies.push((call.id, epochs::deposed(call, answer)));
+            }
             Served::Answer { answer, needs, due } => {
                 let needs = needs.into_iter().map(|need| self.lasting(need));
                 let missing: Needs = needs.filter(|need| !self.holds(*need)).collect();
@@ -399,13 +413,10 @@ impl Node {
         }
     }
 
-    /// Whether what an answer needs is true already.
-    pub fn holds(&self, need: Need) -> bool {
+    /// Whether a need is met. One from an earlier step must first pass [`Node::is_void`].
+    fn holds(&self, need: Need) -> bool {
         if let Need::Spread { end } = need {
             return self.is_spread(end);
-        }
-        if let Need::Led { log, round } = need {
-            return self.has_confirmed(log, round);
         }
         let true_now =
             self.partitions.get(&need.log()).is_none_or(|partition| partition.holds(need));
@@ -502,8 +513,8 @@ impl Node {
     /// How many reads of the disk are under way for somebody.
     pub fn reads(&self) -> usize {
         let is_for_nobody =
-            |ticket: &&Ticket| matches!(ticket, Ticket::Scrub(_) | Ticket::Damage(_));
-        self.tickets.values().filter(|ticket| !is_for_nobody(ticket)).count()
+            |ticket: &Ticket| matches!(ticket, Ticket::Scrub(_) | Ticket::Damage(_));
+        self.tickets.values().filter(|(ticket, _)| !is_for_nobody(ticket)).count()
     }
 
     /// Takes the answers that may leave.
@@ -526,7 +537,7 @@ impl Node {
     ) {
         let number = self.ticket_next;
         self.ticket_next += 1;
-        self.tickets.insert(number, ticket);
+        self.tickets.insert(number, (ticket, self.scope_of(ticket)));
         ctx.disk.push(DiskOp { kind, done: Done::Ticket(number) });
     }
 

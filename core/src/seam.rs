@@ -87,7 +87,7 @@ pub enum Event {
     /// A disk operation was answered.
     Disk(Completion),
     /// A [`Job::Check`] is done: the batch as its log is to have it.
-    Checked { log: LogId, result: Result<Batch, Unfit> },
+    Checked { log: LogId, epoch: u32, result: Result<Batch, Unfit> },
     /// A [`Job::Compact`] is done.
     Compacted { number: u64, output: Result<Output, DiskError> },
     /// Somebody wants a checkpoint that has all that came before, however empty the journal is.
@@ -221,8 +221,8 @@ pub enum NetOp {
 #[derive(Clone, Debug)]
 #[allow(missing_docs, clippy::large_enum_variant)] // a variant says what its fields are; moved once
 pub enum Job {
-    /// A look at the records of a batch for this log, which has one at a time.
-    Check { log: LogId, check: Check },
+    /// A look at the records of a batch for this log, which has one at a time per leader epoch.
+    Check { log: LogId, epoch: u32, check: Check },
     /// A piece of a segment, for the cleaning with this number.
     Compact { number: u64, task: Task },
 }
@@ -231,7 +231,7 @@ impl Job {
     /// Does it, which takes up to some seconds.
     pub fn run(self) -> Event {
         match self {
-            Job::Check { log, check } => Event::Checked { log, result: check.run() },
+            Job::Check { log, epoch, check } => Event::Checked { log, epoch, result: check.run() },
             Job::Compact { number, task } => Event::Compacted { number, output: task.run() },
         }
     }

@@ -362,6 +362,7 @@ fn context(now: Now, out: &mut Outbox) -> TurnContext<'_> {
         client: Client::default(),
         principal: Principal::default(),
         asks: &[],
+        reads: Vec::new(),
         listener: ListenerId::default(),
     }
 }
@@ -397,7 +398,11 @@ fn request(
     let header = request_header_version(ApiKey(key), version).expect("a row of the table");
     ctx.client.id = RequestHeader::decode(&mut body, header)?.client_id.unwrap_or_default();
     ctx.asks = row.asks;
-    Ok((call, (row.serve)(node, ctx, call, body)?))
+    let mut served = (row.serve)(node, ctx, call, body)?;
+    if let Served::Answer { needs, .. } = &mut served {
+        node.confirm_reads(ctx, needs);
+    }
+    Ok((call, served))
 }
 
 impl Machine for Shard {
@@ -406,7 +411,9 @@ impl Machine for Shard {
         match event {
             Event::Boot => self.node.boot(&mut ctx),
             Event::Disk(completion) => self.node.disk(&mut ctx, completion),
-            Event::Checked { log, result } => self.node.checked(&mut ctx, log, result),
+            Event::Checked { log, epoch, result } => {
+                self.node.checked(&mut ctx, (log, epoch), result)
+            }
             Event::Compacted { number, output } => self.node.compacted(&mut ctx, number, output),
             Event::Tick => self.node.tick(&mut ctx),
             Event::Checkpoint => self.node.want_checkpoint(),

@@ -14,26 +14,32 @@ use crate::partition_answers::Call;
 use crate::seam::ConnId;
 use crate::session::RequestId;
 use smallvec::SmallVec;
-use sordini_log::{LogId, Mono, Offset};
+use sordini_log::{Epoch, LogId, Mono, Offset};
 use sordini_mutant::mutant;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-/// A position of a log that an answer tells of.
+/// A position of a log that a response depends on. One with an epoch can be met only while this
+/// node leads the log in that epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[allow(missing_docs)] // a variant says what its fields are
 pub enum Need {
+    /// Always met.
+    Nothing,
     /// All records below this offset are committed.
-    Committed { log: LogId, end: Offset },
+    Committed { log: LogId, epoch: Epoch, end: Offset },
     /// All records below this offset are on as many disks as their topic wants.
-    Copied { log: LogId, end: Offset },
+    Copied { log: LogId, epoch: Epoch, end: Offset },
+    /// A quorum has all records below this offset, synced or not. With `min_isr`, so have
+    /// `min.insync.replicas` voters.
+    Received { log: LogId, epoch: Epoch, end: Offset, min_isr: bool },
     /// The log starts here, durably.
-    Started { log: LogId, start: Offset },
+    Started { log: LogId, epoch: Epoch, start: Offset },
     /// A coordinator has said something of a transaction that wants to write to the log. For
     /// requests that are held: it is never true, but it comes to pass.
     Told { log: LogId },
     /// A majority has said that this node leads the log still, in a round that began after the
     /// request came.
-    Led { log: LogId, round: u64 },
+    Led { log: LogId, epoch: Epoch, round: u64 },
     /// Every node that lives knows the metadata up to here, or was waited for long enough.
     Spread { end: Offset },
 }
@@ -44,10 +50,23 @@ impl Need {
         match self {
             Need::Committed { log, .. }
             | Need::Copied { log, .. }
+            | Need::Received { log, .. }
             | Need::Started { log, .. }
             | Need::Led { log, .. }
             | Need::Told { log } => log,
-            Need::Spread { .. } => LogId::METADATA,
+            Need::Nothing | Need::Spread { .. } => LogId::METADATA,
+        }
+    }
+
+    /// The leader epoch that it belongs to.
+    pub fn epoch(self) -> Option<Epoch> {
+        match self {
+            Need::Committed { epoch, .. }
+            | Need::Copied { epoch, .. }
+            | Need::Received { epoch, .. }
+            | Need::Started { epoch, .. }
+            | Need::Led { epoch, .. } => Some(epoch),
+            Need::Nothing | Need::Told { .. } | Need::Spread { .. } => None,
         }
     }
 }
@@ -68,6 +87,11 @@ impl Needs {
     /// Whether nothing is needed.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
+    }
+
+    /// Each need.
+    pub fn iter(&self) -> impl Iterator<Item = Need> {
+        self.0.iter().copied()
     }
 
     /// Adds what another part of the same answer needs. Parts of one log follow each other, so the same need comes again at
@@ -185,9 +209,8 @@ impl Wait {
 struct OfLog {
     /// Answers by the end that they need, lowest first.
     ends: VecDeque<(Offset, RequestId)>,
-    /// Answers by the end that so many disks must have as their topic wants, if that is more than a
-    /// majority.
-    copies: Vec<(Offset, RequestId)>,
+    /// Responses that wait for replication other than a commit.
+    copies: Vec<(Need, RequestId)>,
     /// Answers by the start that they need, in no order: there are few.
     starts: Vec<(Offset, RequestId)>,
     /// Answers by the round in which a majority is to confirm the leader.
@@ -202,7 +225,8 @@ impl OfLog {
     /// All but the fetches.
     fn into_answers(self) -> impl Iterator<Item = RequestId> {
         let OfLog { ends, copies, starts, rounds, told, watching: _ } = self;
-        let at_offsets = ends.into_iter().chain(copies).chain(starts).map(|(_, id)| id);
+        let at_offsets = ends.into_iter().chain(starts).map(|(_, id)| id);
+        let at_offsets = at_offsets.chain(copies.into_iter().map(|(_, id)| id));
         at_offsets.chain(rounds.into_iter().map(|(_, id)| id)).chain(told)
     }
 }
@@ -250,19 +274,20 @@ impl Waits {
 
     fn need(&mut self, need: Need, id: RequestId) {
         match need {
-            Need::Committed { log, end } => {
+            Need::Nothing => unreachable!("only unmet needs are kept"),
+            Need::Committed { log, end, .. } => {
                 let ends = &mut self.logs.entry(log).or_default().ends;
                 // Nearly always the end of the log as it is now, which is the last.
                 let behind = ends.iter().rev().take_while(|(other, _)| *other > end).count();
                 ends.insert(ends.len() - behind, (end, id));
             }
-            Need::Copied { log, end } => {
-                self.logs.entry(log).or_default().copies.push((end, id));
+            Need::Copied { log, .. } | Need::Received { log, .. } => {
+                self.logs.entry(log).or_default().copies.push((need, id));
             }
-            Need::Started { log, start } => {
+            Need::Started { log, start, .. } => {
                 self.logs.entry(log).or_default().starts.push((start, id));
             }
-            Need::Led { log, round } => {
+            Need::Led { log, round, .. } => {
                 self.logs.entry(log).or_default().rounds.push((round, id));
             }
             Need::Told { log } => self.logs.entry(log).or_default().told.push(id),
@@ -343,16 +368,15 @@ impl Waits {
         }
     }
 
-    /// Whether anybody waits for more copies of a log than a majority has.
-    pub fn lack_copies(&self, log: LogId) -> bool {
-        self.logs.get(&log).is_some_and(|of_log| !of_log.copies.is_empty())
-    }
-
-    /// So many disks have a log up to `end` as its topic wants. Takes out the answers that lack
-    /// nothing any more.
-    pub fn copied(&mut self, log: LogId, end: Offset, free: &mut impl FnMut(Call, Answer)) {
+    /// The replicas of a log may have progressed. Releases the responses whose needs all hold.
+    pub fn copied(
+        &mut self,
+        log: LogId,
+        holds: impl Fn(Need) -> bool,
+        free: &mut impl FnMut(Call, Answer),
+    ) {
         let Some(of_log) = self.logs.get_mut(&log) else { return };
-        let met: Vec<_> = of_log.copies.extract_if(.., |(need, _)| *need <= end).collect();
+        let met: Vec<_> = of_log.copies.extract_if(.., |(need, _)| holds(*need)).collect();
         met.into_iter().for_each(|(_, id)| self.met(id, free));
     }
 
@@ -428,10 +452,8 @@ impl Waits {
         }
     }
 
-    /// This node leads a log no more: nobody here will ever say that what an answer needs of it is
-    /// true. Such answers leave with the word that their time is up; `None` where there is no such
-    /// word.
-    pub fn deposed(&mut self, log: LogId, free: &mut impl FnMut(Call, Option<Answer>)) {
+    /// This node no longer leads a log. Takes out the responses that needed something of it.
+    pub fn deposed(&mut self, log: LogId, free: &mut impl FnMut(Call, Answer)) {
         let of_log = self.logs.remove(&log).unwrap_or_default();
         self.moved.extend(&of_log.watching);
         let spreads = match log {
@@ -442,10 +464,9 @@ impl Waits {
         for id in of_log.into_answers().chain(spreads).collect::<Vec<_>>() {
             if !self.goes_on(id)
                 && let Some(Wait::Answer { .. }) = self.get_mut(id)
-                && let Some(Wait::Answer { call, mut answer, .. }) = self.take(id)
+                && let Some(Wait::Answer { call, answer, .. }) = self.take(id)
             {
-                let says_so = answer.time_out();
-                free(call, says_so.then_some(answer));
+                free(call, answer);
             }
         }
     }

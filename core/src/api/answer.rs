@@ -134,11 +134,17 @@ answers! {
         let partitions = a.responses.iter_mut().flat_map(|t| &mut t.partition_responses);
         late(partitions.map(|p| &mut p.error_code));
     };
-    ListOffsets(ListOffsetsResponse);
+    ListOffsets(ListOffsetsResponse) late |a| {
+        let partitions = a.topics.iter_mut().flat_map(|t| &mut t.partitions);
+        for p in partitions.filter(|p| p.error_code == 0) {
+            p.error_code = ErrorCode::NOT_LEADER_OR_FOLLOWER.0;
+            (p.offset, p.timestamp, p.leader_epoch) = (-1, -1, -1);
+        }
+    };
     Metadata(MetadataResponse);
     OffsetCommit(OffsetCommitResponse);
     OffsetFetch(OffsetFetchResponse);
-    Heartbeat(HeartbeatResponse);
+    Heartbeat(HeartbeatResponse) late |a| a.error_code = ErrorCode::NOT_COORDINATOR.0;
     LeaveGroup(LeaveGroupResponse);
     SyncGroup(SyncGroupResponse);
     DescribeGroups(DescribeGroupsResponse);

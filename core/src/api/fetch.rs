@@ -167,6 +167,11 @@ pub fn answer(node: &mut Node, fetch: Fetch) -> Served {
         }
         needs.add(node.started(read.log.map(|(log, _)| log)));
         let log = read.log.map(|(log, _)| log);
+        if matches!(read.outcome, Outcome::Error(ReadError::OutOfRange) | Outcome::Diverging { .. })
+        {
+            // The consumer will reset its position, which a replaced leader must not cause.
+            needs.add(log.and_then(|log| node.still_leads(log)));
+        }
         let aborted = match options.read_committed {
             true => aborted(node, target, &read),
             false => Vec::new(),

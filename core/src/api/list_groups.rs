@@ -27,7 +27,7 @@ pub fn handle(
     let wanted = |filter: &[Str], word: &str| {
         filter.is_empty() || filter.iter().any(|wanted| wanted.eq_ignore_ascii_case(word))
     };
-    let (listed, needs, complete) = node.groups_listed();
+    let (listed, needs, complete) = node.groups_listed(ctx);
     let rights = node.rights(ctx);
     let may_see_all = rights.may_cluster(Operation::Describe);
     let fits = |group: &Listed| {

@@ -81,6 +81,8 @@ pub fn handle(
             }
             let log = node.log_of(&TopicRef::Name(&topic.name), partition);
             shape.needs.add(node.started(log));
+            // A replaced leader would show an end offset below one that its successor has shown.
+            shape.needs.add(log.filter(|_| may_see).and_then(|log| node.still_leads(log)));
             let ready = match (twice, request.isolation_level) {
                 _ if !may_see => Err(failed(ErrorCode::TOPIC_AUTHORIZATION_FAILED)),
                 (true, _) => Err(failed(ErrorCode::INVALID_REQUEST)),

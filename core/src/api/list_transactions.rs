@@ -40,6 +40,7 @@ pub fn handle(
     let Ok(pattern) = pattern.transpose() else {
         return failed(ErrorCode::INVALID_REGULAR_EXPRESSION);
     };
+    let (all, needs) = node.transactions_listed(ctx);
     let named = |name: &Str| Status::ALL.into_iter().find(|status| status.name() == &**name);
     let (known, unknown): (Vec<Str>, Vec<Str>) =
         request.state_filters.into_iter().partition(|name| named(name).is_some());
@@ -56,7 +57,6 @@ pub fn handle(
     };
     let matches = |id: &Str| pattern.as_ref().is_none_or(|pattern| pattern.is_match(id));
     let rights = node.rights(ctx);
-    let (all, needs) = node.transactions_listed();
     let listed = all.into_iter().filter(|(id, saved)| {
         let fits = of_state(saved) && of_producer(saved) && is_long(saved) && matches(id);
         fits && rights.may(Operation::Describe, Kind::TransactionalId, id)

@@ -15,7 +15,6 @@ use crate::metadata::{Metadata, TopicId};
 use crate::node::{Node, TurnContext};
 use crate::partition_answers::Call;
 use crate::waits::{Need, Needs, Served};
-use sordini_log::LogId;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics, OffsetFetchResponse,
@@ -51,8 +50,6 @@ pub fn handle(
         },
         _ => before_groups(call.version, answer(node, one_group(request))),
     };
-    let logs: Vec<LogId> = needs.clone().into_iter().map(Need::log).collect();
-    needs.add(logs.into_iter().filter_map(|log| node.still_leads(log)));
     Ok(Served::after(needs, answer))
 }
 

@@ -46,6 +46,8 @@ pub fn handle(
             // Where the log starts may be the end that was told.
             let log = node.log_of(&TopicRef::Name(&result.topic), asked.partition);
             needs.add(node.started(log));
+            // A client would take a replaced leader's end offset for a truncation.
+            needs.add(log.filter(|_| may_see).and_then(|log| node.still_leads(log)));
             result.partitions.push(end);
         }
         answer.topics.push(result);

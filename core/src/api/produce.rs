@@ -3,8 +3,8 @@
 //! 5: log start offset (KIP-107). 7: zstd (KIP-110). 8: which records are to blame (KIP-467). 9: flexible. 10: the
 //! leader, when the wrong broker was asked (KIP-951). 12: the broker adds partitions to transactions itself (KIP-890). 13: topic ids (KIP-516).
 //!
-//! acks -1 and 1 are answered once the batches are durable on a quorum (at once on topics with
-//! `flush=relaxed`, and then a crash may take them); 0 is not answered, and an error then closes
+//! acks -1 and 1 are answered once the batches are durable on a quorum (with `flush=relaxed`, once
+//! a quorum has them in memory); 0 is not answered, and an error then closes
 //! the connection. One batch per partition: if one is named twice, the last batch counts, and there
 //! is one answer.
 //!
@@ -117,7 +117,10 @@ impl Produce {
         let (answers, mut needs) = self.answers.finish();
         if self.wants_copies {
             let copied = |need| match need {
-                Need::Committed { log, end } => Some(Need::Copied { log, end }),
+                Need::Committed { log, epoch, end } => Some(Need::Copied { log, epoch, end }),
+                Need::Received { log, epoch, end, .. } => {
+                    Some(Need::Received { log, epoch, end, min_isr: true })
+                }
                 _ => None,
             };
             needs.add(needs.clone().into_iter().filter_map(copied).collect::<Needs>());

@@ -139,6 +139,20 @@ impl Groups {
         done.unwrap_or(Err(Refusal::NotFound))
     }
 
+    /// Whether every topic that the groups refer to is in `topics` as they recorded it.
+    pub fn agrees_with(&self, topics: &Metadata) -> bool {
+        // An offset without a topic id may belong to a later topic of the same name.
+        let is_known = |topic: &Str, committed: &OffsetCommitValue| {
+            !committed.topic_id.is_zero() && !is_gone(topics, topic, committed)
+        };
+        self.pending.offsets().all(|(topic, committed)| is_known(topic, committed))
+            && self.groups.values().all(|Group { saved, .. }| {
+                let mut offsets = saved.offsets.iter();
+                saved.consumer.agrees_with(topics)
+                    && offsets.all(|(topic, all)| all.values().all(|c| is_known(topic, c)))
+            })
+    }
+
     /// Forgets the offsets of topics that are gone: one of the same name has other records.
     pub fn forget_topics(&mut self, turn: &mut Turn<'_>) {
         let topics = turn.topics;

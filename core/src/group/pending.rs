@@ -12,6 +12,7 @@ use super::{Groups, Refusal, Turn};
 use crate::txn::Producer;
 use sordini_mutant::mutant;
 use sordini_wire::primitive::{Bytes, Str};
+use sordini_wire::record::group::OffsetCommitValue;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A group, and a partition that it reads.
@@ -71,6 +72,14 @@ impl Pending {
             }
         }
         counts
+    }
+
+    /// All pending offsets, with their topics.
+    pub fn offsets(&self) -> impl Iterator<Item = (&Str, &OffsetCommitValue)> {
+        self.all.values().flatten().filter_map(|wanted| match &wanted.change {
+            Some(Change::Offset { topic, committed, .. }) => Some((topic, committed.as_ref()?)),
+            _ => None,
+        })
     }
 
     /// Whether anything is on its way for a group.
@@ -146,7 +155,6 @@ mod tests {
     use super::super::saved::{Record, Saved};
     use super::*;
     use proptest::prelude::*;
-    use sordini_wire::record::group::OffsetCommitValue;
 
     /// What the log says.
     #[derive(Clone, Copy, Debug)]

@@ -3,8 +3,8 @@
 //! They are written behind a checkpoint, for the segments that it names, and the next checkpoint
 //! vouches for them ([`crate::partition::aborted`]). After a start each is read when somebody wants
 //! to know. One that is lost or is not what was written is made again from the records that it
-//! spoke of. If some of those cannot be read either, nobody is told that a record there is
-//! committed.
+//! spoke of. If some of those cannot be read either, the list comes from another replica. Without
+//! one, nobody is told that a record there is committed.
 //!
 //! A log that is compacted has none: its segments take the place of each other, and what was
 //! aborted does not stay there for long.
@@ -182,6 +182,17 @@ impl Node {
                 Piece::Lost { from, to } => {
                     let partition = self.partitions.get_mut(&log).expect("it is read");
                     partition.transactions.aborted.lose(file.segment);
+                    if !partition.is_sole_voter() {
+                        ctx.facts.push(Fact::Warning(format!(
+                            "{}-{}: records {from} to {to} cannot be read: this replica serves no \
+                             clients until it has the aborted transactions from another one",
+                            partition.name, partition.index
+                        )));
+                        partition.doubt(to);
+                        self.cluster.wakeful.rouse(log);
+                        self.waits.look_again(log);
+                        return self.follow_up(ctx, log);
+                    }
                     // Repair waits for this list, so it must come from another replica's snapshot.
                     partition.doubt(to.max(partition.lacks().unwrap_or(to)));
                     ctx.facts.push(Fact::Warning(format!(

@@ -80,6 +80,7 @@ impl Node {
         ctx: &mut TurnContext<'_>,
         change: impl FnOnce(&mut Admin<'_>) -> R,
     ) -> (R, Need) {
+        self.note_read(ctx, LogId::METADATA);
         let (answer, drafted, _) = self.lend_metadata(ctx, true, change);
         if !drafted.is_empty() {
             self.append_metadata(ctx.now, &drafted);
@@ -219,7 +220,11 @@ impl Node {
                 if let Some(gone) = self.partitions.remove(&log) {
                     self.deleted_traffic.add(&gone.traffic);
                 }
-                let deletion = Need::Committed { log: LogId::METADATA, end: committed };
+                if self.is_clustered() {
+                    // Another leader may have assigned the offsets that responses here wait for.
+                    self.lost_lead(log);
+                }
+                let deletion = self.partition(LogId::METADATA).committed_to(committed);
                 self.waits.deleted(log, deletion);
                 if self.storage.contains(log) {
                     self.storage.delete(log);

@@ -169,6 +169,7 @@ impl Node {
             return;
         }
         self.peers.greeted(conn, hello, directory.members);
+        self.queries.note_release(node, is_legacy);
         // Releases without this handshake send no response.
         if is_legacy {
             self.admission.accepted_by.insert(node);

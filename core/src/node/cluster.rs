@@ -16,6 +16,7 @@ use crate::auth::Principal;
 use crate::config::broker::Endpoint;
 use crate::metadata::members::directory;
 use crate::partition::Partition;
+use crate::partition::leadership::Leadership;
 use crate::partition::replica::TICK_MS;
 use crate::peers::Peers;
 use crate::peers::frame::Frame;
@@ -71,8 +72,6 @@ pub struct Cluster {
     /// Requests of clients that another node serves, which one, and until when.
     passed_on: BTreeMap<u64, (RequestId, NodeId, Mono)>,
     passed_next: u64,
-    /// Who waits for producer ids, as the end of the metadata log says when they are set aside.
-    wants_ids: Vec<(NodeId, Offset, std::ops::Range<i64>)>,
     /// When producer ids were asked for last.
     asked_ids_at: Option<Mono>,
     /// Requests that came from other nodes and are to be served.
@@ -104,6 +103,12 @@ impl Cluster {
         self.confirming.remove(&log);
         self.reads.retain(|(of, _), _| *of != log);
         self.states.forget(log);
+    }
+
+    /// This node is no longer the controller.
+    pub(super) fn resign_control(&mut self) {
+        self.spreading.clear();
+        self.changing.forget();
     }
 
     /// Takes the requests that came from other nodes.
@@ -217,6 +222,7 @@ impl Node {
         }
         self.see_nodes(ctx);
         self.ask_majorities_again();
+        self.barriers_tick(ctx);
         for log in self.cluster.wakeful.logs() {
             let chance = self.rng.next_u32();
             if let Some(partition) = self.partitions.get_mut(&log) {
@@ -227,6 +233,7 @@ impl Node {
         }
         if self.cluster.ticks.is_multiple_of(PREFERENCE_TICKS) {
             self.prefer_leaders(ctx);
+            self.orphans_tick(ctx);
         }
         if self.cluster.ticks.is_multiple_of(MEMBERS_TICKS) {
             self.members_tick(ctx);
@@ -331,13 +338,8 @@ impl Node {
             Frame::Answer { number, answer } => self.was_answered(number, answer),
             Frame::Transaction(message) => self.deliver(ctx, message),
             Frame::WantProducerIds => self.give_producer_ids(ctx, from),
-            Frame::ProducerIds(ids) => {
-                if self.producer_ids.is_empty() && ids.start >= 0 {
-                    self.producer_ids = ids;
-                }
-                self.cluster.asked_ids_at = None;
-                self.waits.told(LogId::METADATA);
-            }
+            Frame::ProducerIds(ids) => self.take_producer_ids(ids),
+            Frame::Query(query) => self.handle_query(ctx, from, query),
         }
     }
 
@@ -370,29 +372,6 @@ impl Node {
         if log == LogId::METADATA && self.stage == Stage::Joining && self.knows_cluster() {
             self.serve(ctx);
         }
-    }
-
-    /// Whoever waits here for a log to be committed will not hear of it.
-    pub(super) fn lost_lead(&mut self, log: LogId) {
-        if log == LogId::METADATA {
-            // What set them aside may never be committed, and then somebody else gives them out.
-            if !self.holds(self.producer_ids_last()) {
-                self.producer_ids = 0..0;
-            }
-            self.producer_ids_end = Offset(0);
-            self.cluster.wants_ids.clear();
-            self.cluster.spreading.clear();
-            self.cluster.changing.forget();
-        }
-        self.cluster.confirming.remove(&log);
-        let replies = &mut self.replies;
-        self.waits.deposed(log, &mut |call, answer| {
-            let reply = match answer {
-                Some(answer) => Reply::Answer(answer.encode(call)),
-                None => Reply::Close("another node leads the partition now".into()),
-            };
-            replies.push((call.id, reply));
-        });
     }
 
     fn begin_to_control(&mut self, ctx: &mut TurnContext<'_>) {
@@ -455,9 +434,11 @@ impl Node {
     }
 
     /// Asks for producer ids, and says what must come true before it makes sense to look again.
-    pub(super) fn want_producer_ids(&mut self, ctx: &TurnContext<'_>) -> Need {
+    pub(super) fn want_producer_ids(&mut self, ctx: &mut TurnContext<'_>) -> Need {
         let now = ctx.now.mono;
-        if self.cluster.asked_ids_at.is_none_or(|at| at.after_ms(10 * TICK_MS) <= now)
+        if self.is_controller() {
+            self.give_producer_ids(ctx, self.me());
+        } else if self.cluster.asked_ids_at.is_none_or(|at| at.after_ms(10 * TICK_MS) <= now)
             && let Some((to, _)) = self.leader_of(LogId::METADATA)
         {
             self.cluster.asked_ids_at = Some(now);
@@ -467,11 +448,24 @@ impl Node {
     }
 
     fn give_producer_ids(&mut self, ctx: &mut TurnContext<'_>, to: NodeId) {
-        if self.is_controller() {
+        if self.control().is_some_and(|led| led.id_blocks.iter().all(|(node, ..)| *node != to)) {
             let ids = self.set_producer_ids_aside(ctx);
             let end = self.partition(LogId::METADATA).end();
-            self.cluster.wants_ids.push((to, end, ids));
+            self.control().expect("checked above").id_blocks.push((to, end, ids));
         }
+    }
+
+    fn take_producer_ids(&mut self, ids: std::ops::Range<i64>) {
+        if self.producer_ids.is_empty() {
+            self.producer_ids = ids;
+        }
+        self.cluster.asked_ids_at = None;
+        self.waits.told(LogId::METADATA);
+    }
+
+    /// The leadership of the metadata log, if this node is the controller.
+    fn control(&mut self) -> Option<&mut Leadership> {
+        self.partitions.get_mut(&LogId::METADATA)?.leadership_mut()
     }
 
     /// The metadata are committed up to `end`, and done here: others are told.
@@ -521,8 +515,13 @@ impl Node {
 
     /// Producer ids that the metadata set aside may be used.
     fn producer_ids_committed(&mut self, end: Offset) {
-        for (to, _, ids) in self.cluster.wants_ids.extract_if(.., |(_, at, _)| *at <= end) {
-            self.peers.say(to, &Frame::ProducerIds(ids), &[]);
+        let Some(led) = self.control() else { return };
+        let blocks: Vec<_> = led.id_blocks.extract_if(.., |(_, at, _)| *at <= end).collect();
+        for (to, _, ids) in blocks {
+            match to == self.me() {
+                true => self.take_producer_ids(ids),
+                false => self.peers.say(to, &Frame::ProducerIds(ids), &[]),
+            }
         }
     }
 

@@ -1,107 +1,139 @@
-//! Whether a leader is one still, as a majority says.
+//! Leadership confirmation for reads (ReadIndex, Ongaro's dissertation, 6.4).
 //!
-//! A leader that was cut off leads on, as far as it knows, until it misses the others; meanwhile
-//! they may have another one. What it answers to a write needs their word anyway. What a coordinator
-//! answers from memory waits for a round of questions that began after the request came
-//! (Ongaro's dissertation, 6.4): a majority that has not heard of a later epoch by then has elected
-//! nobody in one before.
+//! A leader that is cut off does not know at once that it was replaced. A write needs a quorum
+//! anyway. A response from memory waits for a round that began after the request arrived: a quorum
+//! that knows no later epoch by then had not elected another leader before.
+//!
+//! Access to a coordinator notes a [`LeaderRead`], so no handler can forget the confirmation.
 
-use super::{Node, Reply};
+use super::{Node, Reply, TurnContext};
+use crate::partition::Partition;
 use crate::peers::frame::Frame;
-use crate::waits::Need;
-use sordini_log::LogId;
+use crate::waits::{Need, Needs};
+use sordini_log::{LogId, Offset};
 use sordini_raft::NodeId;
-use sordini_raft::consensus::Configuration;
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
-/// The rounds of one log, of which one is under way at most.
-#[derive(Clone, Debug, Default)]
-pub struct Rounds {
-    /// The last one that has ended well.
-    done: u64,
-    /// Who has agreed in the next one, if it is under way.
-    agreed: Option<Vec<NodeId>>,
-    /// Whether somebody waits for the one behind that.
-    is_wanted: bool,
+/// The logs that may have a round in flight.
+pub type Confirming = BTreeSet<LogId>;
+
+/// A request has read state that only the leader of a log has.
+#[derive(Clone, Copy, Debug)]
+pub struct LeaderRead {
+    log: LogId,
+    /// The end of the log before the request.
+    end: Offset,
+    /// The response, even an error, shows what the log says below this offset.
+    shown: Offset,
 }
 
-/// The rounds of the logs whose coordinators were asked something, by log.
-pub type Confirming = BTreeMap<LogId, Rounds>;
-
 impl Node {
-    /// What an answer needs that tells what the leader of this log remembers, if others could lead
-    /// it by now.
-    pub fn still_leads(&mut self, log: LogId) -> Option<Need> {
-        self.partitions.get(&log).filter(|partition| partition.replicated.is_shared())?;
-        let rounds = self.cluster.confirming.entry(log).or_default();
-        if rounds.agreed.is_some() {
-            rounds.is_wanted = true;
-            return Some(Need::Led { log, round: rounds.done + 2 });
+    /// Notes that the current request reads the leader's state of a log.
+    pub fn note_read(&self, ctx: &mut TurnContext<'_>, log: LogId) {
+        self.note_read_through(ctx, log, Offset(0));
+    }
+
+    /// The same, where the log must also be committed up to `shown`.
+    pub(super) fn note_read_through(&self, ctx: &mut TurnContext<'_>, log: LogId, shown: Offset) {
+        if let Some(partition) = self.partitions.get(&log)
+            && partition.leads().is_some()
+            && !partition.is_sole_voter()
+        {
+            ctx.reads.push(LeaderRead { log, end: partition.end(), shown });
         }
-        rounds.agreed = Some(Vec::new());
-        let round = rounds.done + 1;
-        self.ask_majority(log);
-        Some(Need::Led { log, round })
     }
 
-    /// Whether a round of questions has ended well.
-    pub(super) fn has_confirmed(&self, log: LogId, round: u64) -> bool {
-        self.cluster.confirming.get(&log).is_some_and(|rounds| rounds.done >= round)
+    /// Adds the confirmation of all noted reads to the needs of a response.
+    pub fn confirm_reads(&mut self, ctx: &mut TurnContext<'_>, needs: &mut Needs) {
+        for LeaderRead { log, end, shown } in std::mem::take(&mut ctx.reads) {
+            let Some(partition) = self.partitions.get(&log) else { continue };
+            // The commit of the request's own write is a confirmation.
+            if partition.end() > end && needs.iter().any(|need| need == partition.all_committed()) {
+                continue;
+            }
+            needs.add([partition.committed_to(shown)]);
+            needs.add(self.still_leads(log));
+        }
     }
 
-    /// Asks all members of a log, again if need be.
+    /// Requests a confirmation of this node's leadership. `None` if it does not lead the log, or if
+    /// no other node could.
+    pub fn still_leads(&mut self, log: LogId) -> Option<Need> {
+        let partition = self.partitions.get_mut(&log).filter(|p| !p.is_sole_voter())?;
+        let epoch = partition.epoch();
+        let rounds = &mut partition.leadership_mut()?.rounds;
+        let is_idle = rounds.wanted == rounds.done;
+        // A round in flight began before this request.
+        let round = rounds.done + if is_idle { 1 } else { 2 };
+        rounds.wanted = round;
+        if is_idle {
+            self.ask_majority(log);
+        }
+        Some(Need::Led { log, epoch, round })
+    }
+
+    /// Sends the next round to all replicas, if anything waits for it.
     fn ask_majority(&mut self, log: LogId) {
-        let Some(rounds) = self.cluster.confirming.get(&log) else { return };
         let Some(partition) = self.partitions.get(&log) else { return };
+        let rounds = partition.leadership().map(|led| &led.rounds);
+        let Some(rounds) = rounds.filter(|rounds| rounds.wanted > rounds.done) else { return };
+        self.cluster.confirming.insert(log);
         let replica = &partition.replicated.replica;
         let frame = Frame::Confirm { log, epoch: replica.epoch(), round: rounds.done + 1 };
         let members = replica.hard().configuration.members();
         members.into_iter().for_each(|id| self.peers.say(id.node, &frame, &[]));
     }
 
-    /// Time goes on: questions and answers may have been lost.
+    /// Repeats the rounds in flight, whose messages may have been lost.
     pub(super) fn ask_majorities_again(&mut self) {
-        let asked = self.cluster.confirming.iter().filter(|(_, rounds)| rounds.agreed.is_some());
-        let asked: Vec<LogId> = asked.map(|(log, _)| *log).collect();
-        asked.into_iter().for_each(|log| self.ask_majority(log));
+        for log in std::mem::take(&mut self.cluster.confirming) {
+            self.ask_majority(log);
+        }
     }
 
-    /// Another node asks whether it leads a log still.
+    /// Another node asks whether it still leads a log.
     pub(super) fn confirm(&mut self, from: NodeId, (log, epoch, round): (LogId, u32, u64)) {
         let Some(partition) = self.partitions.get(&log) else { return };
         let replica = &partition.replicated.replica;
-        let Configuration { voters, incoming, .. } = &replica.hard().configuration;
-        // Who is new does not know what the one promised whose place it takes.
-        let votes = voters.contains(&replica.me()) || incoming.contains(&replica.me());
-        if votes && replica.epoch() <= epoch {
+        // A learner does not know the votes of the replica that it replaces.
+        if replica.hard().configuration.is_voter(replica.me()) && replica.epoch() <= epoch {
             self.peers.say(from, &Frame::Confirmed { log, epoch, round }, &[]);
         }
     }
 
-    /// Another node knows of no later leader.
+    /// Another node knows of no later epoch.
     pub(super) fn confirmed(&mut self, from: NodeId, (log, epoch, round): (LogId, u32, u64)) {
-        let Some(rounds) = self.cluster.confirming.get_mut(&log) else { return };
-        let Some(partition) = self.partitions.get(&log) else { return };
-        let replica = &partition.replicated.replica;
-        if !replica.serves() || replica.epoch() != epoch || round != rounds.done + 1 {
-            return;
+        let partition = self.partitions.get_mut(&log).filter(|p| p.epoch().0 == epoch);
+        if let Some(led) = partition.and_then(Partition::leadership_mut)
+            && round == led.rounds.done + 1
+            && round <= led.rounds.wanted
+        {
+            led.rounds.agreed.insert(from);
+            self.complete_rounds(log);
         }
-        let Some(agreed) = &mut rounds.agreed else { return };
-        agreed.push(from);
-        let me = replica.me();
-        let members = &replica.hard().configuration;
-        if !members.is_quorum(|id| id == me || agreed.contains(&id.node)) {
-            return;
-        }
-        rounds.done = round;
-        rounds.agreed = None;
-        if std::mem::take(&mut rounds.is_wanted) {
-            rounds.agreed = Some(Vec::new());
+    }
+
+    /// Completes the rounds that have a quorum, and releases their responses.
+    pub(super) fn complete_rounds(&mut self, log: LogId) {
+        while let Some(partition) = self.partitions.get_mut(&log).filter(|p| has_quorum(p)) {
+            let rounds = &mut partition.leadership_mut().expect("it has a round").rounds;
+            rounds.done += 1;
+            rounds.agreed.clear();
+            let replies = &mut self.replies;
+            self.waits.led(log, rounds.done, &mut |call, answer| {
+                replies.push((call.id, Reply::Answer(answer.encode(call))));
+            });
             self.ask_majority(log);
         }
-        let replies = &mut self.replies;
-        self.waits.led(log, round, &mut |call, answer| {
-            replies.push((call.id, Reply::Answer(answer.encode(call))));
-        });
     }
+}
+
+/// Whether a round is in flight and a quorum has confirmed it.
+fn has_quorum(partition: &Partition) -> bool {
+    let Some(rounds) = partition.leadership().map(|led| &led.rounds) else { return false };
+    let replica = &partition.replicated.replica;
+    let members = &replica.hard().configuration;
+    rounds.wanted > rounds.done
+        && members.is_quorum(|id| id == replica.me() || rounds.agreed.contains(&id.node))
+        && partition.is_epoch_adopted()
 }

@@ -5,10 +5,11 @@
 //! leave when it is committed.
 
 use super::log_reader::{LogReader, Piece};
+use super::queries::Barrier;
 use super::{Node, Ticket, TurnContext};
 use crate::group::saved::Record;
+use crate::metadata::Metadata;
 use crate::metadata::topics::{Size, TopicError};
-use crate::partition::Partition;
 use crate::seam::{DiskResult, Fact};
 use crate::txn::Producer;
 use crate::waits::Need;
@@ -43,6 +44,10 @@ pub trait Fold: Clone + Debug + Default {
     fn replay(&mut self, batch: &Batch);
     /// Batches of the log cannot be read: whatever they said is unknown.
     fn lost(&mut self) {}
+    /// Whether it can open with these metadata even if they lag.
+    fn agrees_with(&self, _metadata: &Metadata) -> bool {
+        true
+    }
     /// The log was read to its end.
     fn opened(node: &mut Node, ctx: &mut TurnContext<'_>, index: i32);
     /// When something is to be done.
@@ -91,6 +96,10 @@ struct Load {
     reader: LogReader,
     /// When it goes on; none while the disk reads.
     due: Option<Mono>,
+    /// The unreadable offset whose repair it waited for last.
+    damaged: Option<Offset>,
+    /// What it waits for if the log refers to topics that the metadata lack.
+    barrier: Option<Barrier>,
 }
 
 impl<F> Default for Coordinators<F> {
@@ -195,7 +204,12 @@ impl Node {
     pub(super) fn lead_own<F: Fold>(&mut self, ctx: &mut TurnContext<'_>) {
         for (index, (log, epoch)) in self.led_of::<F>() {
             if !F::all(self).all.contains_key(&index) {
-                let load = Load { reader: self.log_reader(log), due: Some(ctx.now.mono) };
+                let load = Load {
+                    reader: self.log_reader(log),
+                    due: Some(ctx.now.mono),
+                    damaged: None,
+                    barrier: None,
+                };
                 let coordinator = Coordinator {
                     log,
                     epoch,
@@ -230,7 +244,6 @@ impl Node {
         (index, log): (i32, LogId),
         result: DiskResult,
     ) {
-        // Another log may have taken the place of the one that was read.
         let reads = |c: &&Coordinator<F>| c.log == log && c.load.is_some();
         if F::all(self).all.get(&index).filter(reads).is_none() {
             return;
@@ -271,6 +284,17 @@ impl Node {
                     }
                     load.due = Some(ctx.now.mono);
                 }
+                Piece::Lost { from, to } if self.can_be_repaired(coordinator.log) => {
+                    if load.damaged.replace(from) != Some(from) {
+                        ctx.facts.push(Fact::Warning(format!(
+                            "{}-{index}: records {from} to {to} cannot be read: the coordinator \
+                             is unavailable until they are repaired from another replica",
+                            F::TOPIC
+                        )));
+                    }
+                    load.reader.skip_to(from);
+                    load.due = Some(ctx.now.mono.after_ms(RETRY_MS));
+                }
                 Piece::Lost { from, to } => {
                     coordinator.state.lost();
                     let (topic, loss) = (F::TOPIC, F::LOSS);
@@ -279,6 +303,9 @@ impl Node {
                     )));
                     piece = self.read_on(ctx, &mut load.reader, ticket);
                     continue;
+                }
+                Piece::End if self.awaits_metadata(&coordinator.state, &mut load.barrier) => {
+                    load.due = Some(ctx.now.mono.after_ms(RETRY_MS));
                 }
                 Piece::End => {
                     coordinator.load = None;
@@ -292,6 +319,20 @@ impl Node {
         }
         F::all(self).all.insert(index, coordinator);
         F::all(self).schedule(index);
+    }
+
+    /// Whether other replicas have the committed records of a log that this node leads.
+    fn can_be_repaired(&self, log: LogId) -> bool {
+        mutant!(R08, !self.partition(log).is_sole_voter(), false)
+    }
+
+    /// Whether an earlier coordinator may have known topics that this node has yet to learn of.
+    fn awaits_metadata<F: Fold>(&mut self, state: &F, barrier: &mut Option<Barrier>) -> bool {
+        if !self.is_clustered() || state.agrees_with(&self.metadata) {
+            return false;
+        }
+        let barrier = *barrier.get_or_insert_with(|| self.metadata_barrier());
+        mutant!(R09, !self.has_passed(barrier), false)
     }
 
     /// The partition whose coordinator answers for a key.
@@ -314,15 +355,14 @@ impl Node {
         producer: Option<Producer>,
     ) -> Need {
         let coordinator = F::all(self).get_mut(index).expect("it has drafted");
-        let log = coordinator.log;
+        let (log, epoch) = (coordinator.log, coordinator.epoch);
         F::all(self).schedule(index);
         if !records.is_empty() {
             self.append_records(now, log, records, producer);
             self.end_long_segment::<F>(now, index);
         }
-        // A log that was deleted has nothing to wait for.
-        let gone = Need::Committed { log, end: Offset(0) };
-        self.partitions.get(&log).map_or(gone, Partition::all_committed)
+        let end = self.partitions.get(&log).map_or(Offset(0), |partition| partition.end());
+        Need::Committed { log, epoch, end }
     }
 
     /// Compaction keeps such a log short, but for its last segment. So one ends as soon as it is much
@@ -397,7 +437,7 @@ impl Node {
         segment_bytes: i64,
     ) -> Result<Need, TopicError> {
         if self.metadata.topic(name).is_some() {
-            return Ok(Need::Committed { log: LogId::METADATA, end: Offset(0) });
+            return Ok(Need::Nothing);
         }
         let (made, need) = self.admin(ctx, |admin| {
             if admin.metadata().topic(name).is_some() {

@@ -11,22 +11,19 @@ use crate::api;
 use crate::digest;
 use crate::group::describe::Listed;
 use crate::group::{Answer, Groups, Leaves, Refusal, Reply, Turn};
+use crate::metadata::Metadata;
 use crate::metadata::topics::TopicError;
 use crate::partition::marker_of;
 use crate::partition_answers::Call;
 use crate::seam::ConnId;
 use crate::waits::{Need, Needs, Served, Wait};
-use sordini_log::{LogId, Mono, Offset};
+use sordini_log::{LogId, Mono};
 use sordini_mutant::mutant;
 use sordini_wire::batch::{Batch, HEADER_SIZE, Marker};
 use sordini_wire::primitive::Str;
 
 /// Kafka's name for the topic that holds groups.
 pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
-
-/// A need that is always true.
-#[allow(dead_code)] // for a mutant
-const NOTHING: Need = Need::Committed { log: LogId::METADATA, end: Offset(0) };
 
 /// Most bytes that a batch of our own opens to.
 const FOLD_BYTES_MAX: usize = 64 << 20;
@@ -74,6 +71,10 @@ impl Fold for Groups {
                 false => Groups::replay(self, record.key, record.value),
             }
         }
+    }
+
+    fn agrees_with(&self, metadata: &Metadata) -> bool {
+        Groups::agrees_with(self, metadata)
     }
 
     fn opened(node: &mut Node, ctx: &mut TurnContext<'_>, index: i32) {
@@ -153,14 +154,13 @@ impl Node {
 
     /// Topics have come or gone, and perhaps `__consumer_offsets`.
     pub(super) fn groups_follow(&mut self, ctx: &mut TurnContext<'_>) {
-        if self.stage != Stage::Serving {
-            return;
-        }
         for index in self.gone::<Groups>() {
             self.lend(ctx, index, |groups, turn| groups.close(turn));
             self.forget_coordinator::<Groups>(index);
         }
-        self.lead_own::<Groups>(ctx);
+        if self.stage == Stage::Serving {
+            self.lead_own::<Groups>(ctx);
+        }
     }
 
     /// Does what is due.
@@ -201,8 +201,9 @@ impl Node {
 
     /// All groups, sorted by id, what an answer that shows them waits for, and whether the logs of
     /// all were read.
-    pub fn groups_listed(&self) -> (Vec<Listed>, Needs, bool) {
+    pub fn groups_listed(&self, ctx: &mut TurnContext<'_>) -> (Vec<Listed>, Needs, bool) {
         let read = self.groups.all.loaded();
+        read.clone().for_each(|(log, _)| self.note_read(ctx, log));
         let mut listed: Vec<Listed> = read.clone().flat_map(|(_, groups)| groups.list()).collect();
         listed.sort_by(|a, b| a.id.cmp(&b.id));
         let needs = read.map(|(log, _)| self.partition(log).all_committed()).collect();
@@ -227,8 +228,15 @@ impl Node {
         group: &str,
         act: impl FnOnce(&mut Groups, &mut Turn<'_>) -> R,
     ) -> Result<(R, Need), Refusal> {
-        let index = self.coordinator_of::<Groups>(group)?;
+        let index = self.read_group(ctx, group)?;
         Ok(self.lend(ctx, index, act).expect("it was read"))
+    }
+
+    /// The coordinator that serves a request. The response waits until it is confirmed.
+    fn read_group(&mut self, ctx: &mut TurnContext<'_>, group: &str) -> Result<i32, Refusal> {
+        let log = self.offsets_log(group)?;
+        self.note_read(ctx, log);
+        Ok(self.partition(log).index)
     }
 
     /// The same for a request that may have to wait for other members of its group.
@@ -242,7 +250,7 @@ impl Node {
         group: &str,
         act: impl FnOnce(&mut Groups, &mut Turn<'_>),
     ) -> Result<Served, Refusal> {
-        let index = self.coordinator_of::<Groups>(group)?;
+        let index = self.read_group(ctx, group)?;
         let ((), need, mut answers) = self.act(ctx, index, act).expect("it was read");
         let own = answers.extract_if(.., |answer| answer.call.id == call.id).next();
         self.tell(need, answers);
@@ -266,7 +274,11 @@ impl Node {
         for answer in answers {
             let call = answer.call;
             if self.waits.take(call.id).is_some() {
-                self.settle(call, served(answer, need));
+                let mut served = served(answer, need);
+                if let Served::Answer { needs, .. } = &mut served {
+                    needs.add(self.still_leads(need.log()));
+                }
+                self.settle(call, served);
             }
         }
     }
@@ -293,7 +305,7 @@ impl Node {
         let done = act(&mut coordinator.state, &mut turn);
         let Turn { records, answers, producer, .. } = turn;
         let all = self.append_drafted::<Groups>(ctx.now, index, &records, producer);
-        Some((done, mutant!(G02, all, NOTHING), answers))
+        Some((done, mutant!(G02, all, Need::Nothing), answers))
     }
 
     /// The partition of `__consumer_offsets` that a group lives in, if there is one.

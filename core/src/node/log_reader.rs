@@ -82,6 +82,7 @@ impl Node {
         ticket: Ticket,
     ) -> Piece {
         let log = reader.log;
+        reader.generation = self.storage.generation(log);
         let (start, end) = (self.storage.start(log), self.storage.end(log));
         reader.next = reader.next.max(start);
         if reader.next >= end {
@@ -118,6 +119,9 @@ impl Node {
         result: DiskResult,
     ) -> Piece {
         let asked = reader.asked.take().expect("the disk answers what it was asked");
+        if self.storage.generation(reader.log) != reader.generation {
+            return Piece::Again; // the log was truncated during the read
+        }
         let (Asked::Place { segment } | Asked::Batches { segment, .. }) = asked;
         match (asked, result) {
             (Asked::Place { .. }, Ok(DiskOk::Found(found))) => {

@@ -2,15 +2,16 @@
 //! they are sent and delivered.
 //!
 //! Some are for this node, some for others. None relies on the journal's order: a message tells only
-//! of what is committed, and waits here until it is.
+//! of what is committed, and waits here until it is. It is dropped if its sender is deposed first.
 
 use super::coordinators::partition_of;
 use super::groups::OFFSETS_TOPIC;
+use super::queries::Barrier;
 use super::transactions::TRANSACTION_TOPIC;
 use super::{Node, TurnContext};
 use crate::partition::Partition;
 use crate::partition::produce::Stale;
-use crate::peers::frame::Frame;
+use crate::peers::frame::{Frame, Query};
 use crate::txn::Transactions;
 use crate::txn::messages::{End, Join, Message, Place};
 use crate::txn::{OWN_EPOCHS, Producer, Refusal};
@@ -18,6 +19,7 @@ use crate::waits::Needs;
 use rand_core::Rng;
 use sordini_log::{LogId, Mono};
 use sordini_marks::Mark;
+use sordini_mutant::mutant;
 use sordini_raft::NodeId;
 use sordini_wire::primitive::Str;
 use std::collections::{BTreeMap, VecDeque};
@@ -31,11 +33,20 @@ pub(super) struct Post {
     /// On their way.
     sent: VecDeque<Message>,
     /// To be sent once what they tell of is committed.
-    written: Vec<(Needs, Message)>,
+    written: Vec<(Needs, Outgoing)>,
+    /// Markers for partitions that the metadata lack, until it is known that they were deleted.
+    unplaced: Vec<(Barrier, End)>,
     /// Those that come late, by when they do.
     late: BTreeMap<(Mono, u64), Message>,
     /// Number of the next question.
     number: u64,
+}
+
+/// What is sent once its needs are met.
+#[derive(Clone, Debug)]
+enum Outgoing {
+    Message(Message),
+    Response(NodeId, Query),
 }
 
 impl Post {
@@ -44,7 +55,17 @@ impl Post {
         self.late.first_key_value().map(|((at, _), _)| *at)
     }
 
-    fn next_number(&mut self) -> u64 {
+    /// Sends the response to a query once its needs are met.
+    pub fn respond(&mut self, needs: Needs, to: NodeId, response: Query) {
+        self.written.push((needs, Outgoing::Response(to, response)));
+    }
+
+    /// Starts at a random number, so that a response to an earlier process matches no request.
+    pub fn start_numbers(&mut self, random: u64) {
+        self.number = random >> 1;
+    }
+
+    pub fn next_number(&mut self) -> u64 {
         self.number += 1;
         self.number
     }
@@ -56,8 +77,8 @@ enum Receiver {
     Here,
     /// Another one.
     Node(NodeId),
-    /// The partition that is to be told of this end was deleted.
-    Gone(End),
+    /// The metadata here lack the partition of this marker.
+    Missing(End),
     /// Nobody knows.
     Unknown,
 }
@@ -74,11 +95,17 @@ impl Node {
         producer: Producer,
         adds: bool,
     ) -> Option<Result<(), Refusal>> {
+        // The marker of a new transaction would also decide an earlier one that is still open.
+        let inherited = self.inherited_transaction(log, producer.id);
+        if inherited.is_some_and(|writer| writer.epoch < producer.epoch) {
+            return None;
+        }
         let partition = self.partitions.get_mut(&log).expect("checked by the caller");
-        let answer = partition.joined.answer(producer);
+        let joined = &mut partition.leadership_mut()?.joined;
+        let answer = joined.answer(producer);
         if answer.is_none() {
             let number = self.post.next_number();
-            if partition.joined.ask(producer, number, ctx.now.mono) {
+            if joined.ask(producer, number, ctx.now.mono) {
                 let place = (Str::from(&*partition.name), partition.index);
                 let join = Join { id: id.detached(), producer, place, adds, number };
                 self.post.sent.push_back(Message::Join(join));
@@ -109,15 +136,31 @@ impl Node {
                 self.deliver(ctx, message);
                 continue;
             }
-            let written = std::mem::take(&mut self.post.written);
-            let holds = |needs: &Needs| needs.clone().into_iter().all(|need| self.holds(need));
-            let (true_now, written): (Vec<_>, Vec<_>) =
-                written.into_iter().partition(|(needs, _)| holds(needs));
+            let mut written = std::mem::take(&mut self.post.written);
+            written.retain(|(needs, _)| mutant!(R02, !self.is_void(needs), true));
+            let holds = |needs: &Needs| needs.iter().all(|need| self.holds(need));
+            let ready: Vec<_> = written.extract_if(.., |(needs, _)| holds(needs)).collect();
             self.post.written = written;
-            if true_now.is_empty() {
+            if ready.is_empty() {
                 return;
             }
-            self.post.sent.extend(true_now.into_iter().map(|(_, message)| message));
+            for (_, outgoing) in ready {
+                match outgoing {
+                    Outgoing::Message(message) => self.post.sent.push_back(message),
+                    Outgoing::Response(to, response) => self.send_query(ctx, to, response),
+                }
+            }
+        }
+    }
+
+    /// A metadata barrier was passed: partitions that are still missing need no marker.
+    pub(super) fn retry_unplaced_ends(&mut self) {
+        for (barrier, end) in std::mem::take(&mut self.post.unplaced) {
+            if !self.has_passed(barrier) {
+                self.post.unplaced.push((barrier, end));
+            } else if self.log_at(&end.place).is_none() {
+                self.post.sent.push_back(Message::Marked(end));
+            } // otherwise the coordinator's next attempt finds the partition
         }
     }
 
@@ -140,7 +183,15 @@ impl Node {
         match self.receiver(&message) {
             Receiver::Here => self.deliver(ctx, message),
             Receiver::Node(node) => self.peers.say(node, &Frame::Transaction(message), &[]),
-            Receiver::Gone(end) => self.post.sent.push_back(Message::Marked(end)),
+            Receiver::Missing(end) if mutant!(R10, false, true) => {
+                self.post.sent.push_back(Message::Marked(end));
+            }
+            Receiver::Missing(end) => {
+                if self.post.unplaced.iter().all(|(_, other)| *other != end) {
+                    let barrier = self.metadata_barrier();
+                    self.post.unplaced.push((barrier, end));
+                }
+            }
             Receiver::Unknown => {} // whoever wants an answer asks again
         }
     }
@@ -152,13 +203,11 @@ impl Node {
         }
         let log = match message {
             Message::Join(Join { id, .. }) | Message::Marked(End { id, .. }) => {
-                let topic = self.metadata.topic(TRANSACTION_TOPIC);
-                topic.map(|t| t.partitions[partition_of(id, t.partitions.len()) as usize].log)
+                self.transaction_log(id)
             }
             Message::Joined { join, .. } => self.log_at(&join.place),
-            // The coordinator knew the partition, so it was deleted since.
             Message::End(end) if self.log_at(&end.place).is_none() => {
-                return Receiver::Gone(end.clone());
+                return Receiver::Missing(end.clone());
             }
             Message::End(end) => self.log_at(&end.place),
         };
@@ -169,7 +218,12 @@ impl Node {
         }
     }
 
-    fn log_at(&self, (topic, index): &Place) -> Option<LogId> {
+    fn transaction_log(&self, id: &str) -> Option<LogId> {
+        let partitions = &self.metadata.topic(TRANSACTION_TOPIC)?.partitions;
+        Some(partitions[partition_of(id, partitions.len()) as usize].log)
+    }
+
+    pub(super) fn log_at(&self, (topic, index): &Place) -> Option<LogId> {
         Some(self.metadata.topic(topic)?.partition(*index)?.log)
     }
 
@@ -179,8 +233,8 @@ impl Node {
             Message::Join(join) => self.asked_to_join(ctx, join),
             Message::Joined { join, done } => {
                 if let Some(partition) = self.partition_at(&join.place) {
-                    let (log, is_news) = (partition.log, partition.joined.said(&join, done));
-                    if is_news {
+                    let log = partition.log;
+                    if partition.leadership_mut().is_some_and(|led| led.joined.said(&join, done)) {
                         self.waits.told(log);
                     }
                 }
@@ -202,41 +256,67 @@ impl Node {
         if self.is_clustered() && self.coordinator_of::<Transactions>(id).is_err() {
             return; // it is another node's by now, which will be asked
         }
+        ctx.reads.clear();
         let done = self.transact(ctx, id, |all, turn| match adds {
             true => all.add(turn, id, *producer, [place.clone()], OWN_EPOCHS),
             false => all.has(id, *producer, place),
         });
-        let (needs, message) = match done {
+        let (mut needs, message) = match done {
             Ok(((), needs)) => {
                 let since = self.transaction_through(id);
                 (needs, Message::Joined { join, done: Ok(since) })
             }
             // The last one still ends, which takes a moment: then it is asked again.
             Err(Refusal::Ending) if let Some(need) = self.transaction_moves(id) => {
-                let is_other = |message: &Message| match message {
-                    Message::Join(other) => other.producer != *producer || other.place != *place,
+                let is_other = |message: &Outgoing| match message {
+                    Outgoing::Message(Message::Join(other)) => {
+                        other.producer != *producer || other.place != *place
+                    }
                     _ => true,
                 };
                 self.post.written.retain(|(_, message)| is_other(message));
+                ctx.reads.clear();
                 (Needs::from(need), Message::Join(join))
             }
             Err(why) => (Needs::none(), Message::Joined { join, done: Err(why) }),
         };
-        self.post.written.push((needs, message));
+        self.confirm_reads(ctx, &mut needs);
+        self.post.written.push((needs, Outgoing::Message(message)));
     }
 
     /// A partition is told how a transaction ended.
     fn told_of_end(&mut self, ctx: &mut TurnContext<'_>, end: End) {
-        let log = self.partition_at(&end.place).map(|partition| partition.log);
-        log.into_iter().for_each(|log| self.note_append(log));
-        let Some(partition) = log.and_then(|log| self.partitions.get_mut(&log)) else {
+        let Some(log) = self.partition_at(&end.place).map(|partition| partition.log) else {
             // It was deleted, with all that was in it; or another node leads it by now.
             if !self.is_clustered() {
                 self.post.sent.push_back(Message::Marked(end));
             }
             return;
         };
-        let is_late = !partition.joined.ended(end.marker.producer.id, end.decided);
+        let Some(writer) = self.inherited_transaction(log, end.marker.producer.id) else {
+            return self.write_marker(ctx, log, end);
+        };
+        if !end.marker.can_end(writer) {
+            // It is for another transaction, which has nothing open here.
+            return self.acknowledge_marker(log, end, false);
+        }
+        // Before KIP-890 a producer's transactions share an epoch, so this may be a delayed
+        // duplicate of an earlier marker. Only the coordinator can tell.
+        let coordinator = self.transaction_log(&end.id).and_then(|log| self.leader_of(log));
+        let can_ask = !coordinator.is_some_and(|(node, _)| self.predates_queries(node));
+        match end.marker.producer == writer && can_ask {
+            true => self.request_outcome(ctx, log, writer.id),
+            false => self.write_marker(ctx, log, end),
+        }
+    }
+
+    /// Ends a transaction in a partition that this node leads.
+    pub(super) fn write_marker(&mut self, ctx: &mut TurnContext<'_>, log: LogId, end: End) {
+        self.note_append(log);
+        let partition = self.partitions.get_mut(&log).expect("it leads");
+        let before = partition.end();
+        let joined = &mut partition.leadership_mut().expect("it leads").joined;
+        let is_late = !joined.ended(end.marker.producer.id, end.decided);
         let done = match is_late {
             true => Err(Stale::Producer),
             false => {
@@ -247,10 +327,21 @@ impl Node {
         if done == Err(Stale::Coordinator) {
             return; // it has been replaced, and will find out
         }
-        let (need, index) = (partition.all_committed(), partition.index);
+        let (is_appended, index) = (partition.end() > before, partition.index);
         if done.is_ok() && *end.place.0 == *OFFSETS_TOPIC {
             self.offsets_ended(ctx, index, end.marker.producer.id, end.marker.commits);
         }
-        self.post.written.push((Needs::from(need), Message::Marked(end)));
+        self.acknowledge_marker(log, end, is_appended);
+    }
+
+    /// Tells the coordinator that the transaction is not open here, once that is certain.
+    fn acknowledge_marker(&mut self, log: LogId, end: End, is_appended: bool) {
+        let mut needs = Needs::from(self.partition(log).all_committed());
+        if !is_appended {
+            // It could be open under a later leader.
+            needs.add(self.still_leads(log));
+        }
+        let needs = mutant!(R14, needs, Needs::none());
+        self.post.written.push((needs, Outgoing::Message(Message::Marked(end))));
     }
 }

@@ -18,6 +18,11 @@ const APPEND_BYTES: u32 = 1 << 20;
 impl Node {
     /// Does what the replica of a log has said since the last time.
     pub(super) fn follow_up(&mut self, ctx: &mut TurnContext<'_>, log: LogId) {
+        // Step down first: the message that deposes a leader can also commit other records at the
+        // offsets that its responses wait for.
+        if self.cluster.leading.contains_key(&log) && !self.leads(log) {
+            self.see_leader(ctx, log);
+        }
         let Some(partition) = self.partitions.get_mut(&log) else { return };
         let mut said = std::mem::take(&mut partition.replicated.said);
         if !said.is_empty() && partition.replicated.is_shared() {
@@ -37,14 +42,13 @@ impl Node {
         }
         if let Some(partition) = self.partitions.get_mut(&log) {
             partition.replicated.said = said;
-            if self.waits.lack_copies(log) {
-                let (end, replies) = (partition.copied(), &mut self.replies);
-                self.waits.copied(log, end, &mut |call, answer| {
-                    replies.push((call.id, Reply::Answer(answer.encode(call))));
-                });
-            }
+            let replies = &mut self.replies;
+            self.waits.copied(log, |need| partition.holds(need), &mut |call, answer| {
+                replies.push((call.id, Reply::Answer(answer.encode(call))));
+            });
         }
         if self.is_clustered() {
+            self.complete_rounds(log);
             self.see_leader(ctx, log);
         }
     }

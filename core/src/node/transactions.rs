@@ -14,6 +14,7 @@ use crate::txn::messages::{End, Marker};
 use crate::txn::saved::Saved;
 use crate::txn::{OWN_EPOCHS, Producer, Refusal, Status, Transactions, Turn};
 use crate::waits::{Need, Needs};
+use rand_core::Rng;
 use sordini_log::{LogId, Mono, Offset};
 use sordini_wire::batch::Batch;
 use sordini_wire::primitive::Str;
@@ -115,20 +116,22 @@ impl Node {
     /// The node is open: it reads the logs of its transactions.
     pub(super) fn transactions_begin(&mut self, ctx: &mut TurnContext<'_>) {
         self.transactions.expire_at = ctx.now.mono.after_ms(EXPIRE_MS);
+        if self.is_clustered() {
+            self.post.start_numbers(self.rng.next_u64());
+        }
         self.transactions_follow(ctx);
     }
 
     /// Topics have come or gone, and perhaps `__transaction_state`.
     pub(super) fn transactions_follow(&mut self, ctx: &mut TurnContext<'_>) {
-        if self.stage != Stage::Serving {
-            return;
-        }
         for index in self.gone::<Transactions>() {
             self.transactions.is_swept = false;
             self.transactions.ending.remove(&index);
             self.forget_coordinator::<Transactions>(index);
         }
-        self.lead_own::<Transactions>(ctx);
+        if self.stage == Stage::Serving {
+            self.lead_own::<Transactions>(ctx);
+        }
     }
 
     /// Does what is due.
@@ -177,7 +180,7 @@ impl Node {
     /// Once all coordinators have read their logs: ends what is open in partitions and of which none
     /// of them knows. The record that said it was lost, or the marker.
     fn sweep_transactions(&mut self, ctx: &mut TurnContext<'_>) {
-        // Where others coordinate too, nobody knows all transactions.
+        // In a cluster no node knows all transactions: see `orphans`.
         if !self.transactions.is_loaded() || self.is_clustered() {
             return;
         }
@@ -234,10 +237,13 @@ impl Node {
         act: impl FnOnce(&mut Transactions, &mut Turn<'_>) -> Result<R, Refusal>,
     ) -> Result<(R, Needs), Refusal> {
         let index = self.coordinator_of::<Transactions>(id)?;
+        let coordinator = self.transactions.all.get_mut(index).expect("it was found");
+        let (log, shown) = (coordinator.log, coordinator.state.through(id));
+        // A producer must not be fenced by an epoch bump that is never committed.
+        self.note_read_through(ctx, log, shown);
         let done = self.lend_transactions(ctx, index, act).expect("its log was read")?;
-        let coordinator = self.transactions.all.get_mut(index).expect("as above");
-        let end = coordinator.state.through(id);
-        let saved = Need::Committed { log: coordinator.log, end };
+        let end = self.transaction_through(id);
+        let saved = self.partition(log).committed_to(end);
         Ok((done, [saved, self.producer_ids_last()].into_iter().collect()))
     }
 
@@ -248,7 +254,7 @@ impl Node {
         let log = self.transactions.all.get_mut(index)?.log;
         let partition = self.partitions.get(&log)?;
         let end = partition.high_watermark().max(partition.end()).0 + 1;
-        Some(Need::Committed { log, end: sordini_log::Offset(end) })
+        Some(partition.committed_to(Offset(end)))
     }
 
     /// Lends a coordinator whose log was read, and appends what it has drafted.
@@ -286,8 +292,9 @@ impl Node {
     }
 
     /// All transactional ids, sorted, and what an answer that shows them needs.
-    pub fn transactions_listed(&self) -> (Vec<(&Str, &Saved)>, Needs) {
+    pub fn transactions_listed(&self, ctx: &mut TurnContext<'_>) -> (Vec<(&Str, &Saved)>, Needs) {
         let read = self.transactions.all.loaded();
+        read.clone().for_each(|(log, _)| self.note_read(ctx, log));
         let mut listed: Vec<(&Str, &Saved)> = read.clone().flat_map(|(_, all)| all.all()).collect();
         listed.sort_by_key(|(id, _)| *id);
         (listed, read.map(|(log, _)| self.partition(log).all_committed()).collect())
@@ -312,6 +319,7 @@ impl Node {
         marker: &Marker,
         coordinator_epoch: i32,
     ) -> Result<Need, Stale> {
+        self.note_read(ctx, log);
         self.note_append(log);
         let partition = self.partitions.get_mut(&log).expect("checked by the caller");
         partition.end_transaction(ctx.now, marker, coordinator_epoch, &mut self.storage)?;
@@ -343,7 +351,9 @@ impl Node {
         if !self.producer_ids.is_empty() {
             return Ok(true);
         }
-        if !self.is_controller() {
+        // Even the controller waits for the commit: a coordinator's log could keep an id whose block
+        // is truncated from the metadata log.
+        if self.is_clustered() {
             let need = self.want_producer_ids(ctx);
             // The controller may have gone, or be another one, before it has answered.
             let wait_ms = ctx.stalled_ms + IDS_ASK_AGAIN_MS;
@@ -369,6 +379,9 @@ impl Node {
 
     /// An id of a block that is not set aside durably yet must not be heard of.
     pub fn producer_ids_last(&self) -> Need {
-        Need::Committed { log: LogId::METADATA, end: self.producer_ids_end }
+        match self.is_clustered() {
+            true => Need::Nothing,
+            false => self.partition(LogId::METADATA).committed_to(self.producer_ids_end),
+        }
     }
 }

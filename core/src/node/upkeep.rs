@@ -23,7 +23,9 @@ impl Node {
         for log in logs {
             let partition = self.partitions.get_mut(&log).expect("listed above");
             partition.producers.expire(now, expiry_ms);
-            partition.joined.expire(ctx.now.mono);
+            if let Some(led) = partition.leadership_mut() {
+                led.joined.expire(ctx.now.mono);
+            }
             if log != LogId::METADATA && self.leads(log) {
                 self.retain(log, now);
             }

@@ -5,6 +5,7 @@
 //! appended also if nobody waits for its answer any more: a client that is gone, or whose time is
 //! up, does not know what became of its batch, as with a disk that hangs.
 
+use super::epochs::Scope;
 use super::{Node, TurnContext};
 use crate::partition::check::Unfit;
 use crate::partition::produce::Taken;
@@ -13,7 +14,7 @@ use crate::partition_answers::PartDone;
 use crate::seam::Job;
 use crate::waits::Wait;
 use bytes::Bytes;
-use sordini_log::{LogId, Now, Room};
+use sordini_log::{Epoch, LogId, Now, Room};
 use sordini_marks::Mark;
 use sordini_wire::batch::Batch;
 use std::collections::{BTreeMap, VecDeque};
@@ -25,8 +26,8 @@ pub struct Work {
     batches: usize,
     /// Their bytes, and those of batches that workers have though their log is gone.
     bytes: u64,
-    /// Bytes of each batch that a worker has.
-    away: BTreeMap<LogId, u64>,
+    /// Bytes of each batch that a worker has, by log and leader epoch.
+    away: BTreeMap<(LogId, u32), u64>,
     /// Logs whose next batch could be appended if there were room, in the order in which they came.
     held: VecDeque<LogId>,
 }
@@ -73,8 +74,9 @@ impl Node {
                 let bytes = check.batch.size() as u64;
                 self.work.batches += 1;
                 self.work.bytes += bytes;
-                self.work.away.insert(log, bytes);
-                ctx.jobs.push(Job::Check { log, check });
+                let epoch = partition.epoch().0;
+                self.work.away.insert((log, epoch), bytes);
+                ctx.jobs.push(Job::Check { log, epoch, check });
                 PartDone::Later
             }
         }
@@ -98,12 +100,19 @@ impl Node {
     }
 
     /// A worker is done with a batch.
-    pub fn checked(&mut self, ctx: &mut TurnContext<'_>, log: LogId, result: Result<Batch, Unfit>) {
-        self.work.bytes -= self.work.away.remove(&log).expect("a log has one batch away at a time");
-        let Some(partition) = self.partitions.get_mut(&log) else {
+    pub fn checked(
+        &mut self,
+        ctx: &mut TurnContext<'_>,
+        job: (LogId, u32),
+        result: Result<Batch, Unfit>,
+    ) {
+        self.work.bytes -= self.work.away.remove(&job).expect("a leader has one job at a time");
+        let (log, epoch) = job;
+        if !self.is_live(Scope::Leadership(log, Epoch(epoch))) {
             self.storage.marks.mark(Mark::WorkOutlived);
             return;
-        };
+        }
+        let partition = self.partitions.get_mut(&log).expect("it leads");
         match result {
             Ok(batch) => {
                 self.work.bytes += batch.size() as u64;
@@ -170,13 +179,18 @@ impl Node {
 
     /// A partition is deleted, and with it all that waits there.
     pub(super) fn forget_queue(&mut self, log: LogId) {
+        self.fail_queue(log, &PartDone::Deleted);
+    }
+
+    /// Fails all batches that wait for a partition, including one that a worker has.
+    pub(super) fn fail_queue(&mut self, log: LogId, why: &PartDone) {
         let Some(partition) = self.partitions.get_mut(&log) else { return };
         let queued: Vec<_> = partition.queue.drain().collect();
         self.work.held.retain(|held| *held != log);
         for queued in queued {
             self.work.batches -= 1;
             self.work.bytes -= queued.batch.map_or(0, |batch| batch.size() as u64);
-            self.tell_asker(queued.asker, PartDone::Deleted);
+            self.tell_asker(queued.asker, why.clone());
         }
     }
 

@@ -10,6 +10,7 @@ pub mod check;
 pub mod compaction;
 pub mod hard_state;
 pub mod joined;
+pub mod leadership;
 pub mod produce;
 pub mod producers;
 pub mod queue;
@@ -22,7 +23,7 @@ use crate::config::topic::TopicConfig;
 use crate::counts::Traffic;
 use crate::metadata::TopicId;
 use crate::waits::Need;
-use joined::Joined;
+use leadership::Leadership;
 use producers::{Producers, Sequenced};
 use queue::Queue;
 use replica::{Replicated, first_shown};
@@ -57,8 +58,8 @@ pub struct Partition {
     pub queue: Queue,
     /// Transactions that write here.
     pub transactions: Transactions,
-    /// The transactions of which this partition is part, as their coordinators say.
-    pub joined: Joined,
+    /// What it has only while it leads.
+    leadership: Option<Box<Leadership>>,
     /// What it has taken and given since this process began.
     pub traffic: Traffic,
     /// What is below came from another replica, but for the records: they say nothing new.
@@ -93,7 +94,9 @@ impl Partition {
     /// A partition whose log the storage has just created.
     pub fn create(about: About, replicated: Replicated) -> Partition {
         let start = first_shown(&replicated.replica);
-        Partition::with(about, replicated, start, Wall(0))
+        let mut partition = Partition::with(about, replicated, start, Wall(0));
+        partition.update_leadership();
+        partition
     }
 
     /// A partition whose log was recovered; see [`Replicated::recover`]. Where nobody knows when it
@@ -125,7 +128,7 @@ impl Partition {
             producers: Producers::default(),
             queue: Queue::default(),
             transactions: Transactions::default(),
-            joined: Joined::default(),
+            leadership: None,
             traffic: Traffic::default(),
             inherited: Offset(0),
             lacks: None,
@@ -180,12 +183,17 @@ impl Partition {
 
     /// What an answer needs that tells of all that was appended so far.
     pub fn all_committed(&self) -> Need {
-        Need::Committed { log: self.log, end: self.end() }
+        self.committed_to(self.end())
+    }
+
+    /// What a response needs that depends on the records below `end`.
+    pub fn committed_to(&self, end: Offset) -> Need {
+        Need::Committed { log: self.log, epoch: self.epoch(), end }
     }
 
     /// What an answer needs that shows where the log starts, or that something lies below.
     pub fn started(&self) -> Need {
-        Need::Started { log: self.log, start: self.start }
+        Need::Started { log: self.log, epoch: self.epoch(), start: self.start }
     }
 
     /// Whether a need of this log is true.
@@ -197,7 +205,12 @@ impl Partition {
             }
             Need::Copied { end, .. } => end <= self.copied(),
             Need::Started { start, .. } => start <= self.start_durable,
-            Need::Told { .. } | Need::Led { .. } | Need::Spread { .. } => false,
+            Need::Received { end, min_isr, .. } => end <= self.received(min_isr),
+            Need::Led { round, .. } => {
+                self.leadership().is_some_and(|led| round <= led.rounds.done)
+            }
+            Need::Nothing => true,
+            Need::Told { .. } | Need::Spread { .. } => false,
         }
     }
 
@@ -211,8 +224,9 @@ impl Partition {
         self.step(cause, storage);
     }
 
-    /// The high watermark may have moved.
+    /// The high watermark may have moved, or the leader changed.
     fn committed(&mut self) {
+        self.update_leadership();
         let high_watermark = self.high_watermark();
         self.transactions.committed(high_watermark);
         self.producers.committed(high_watermark);

@@ -34,8 +34,7 @@ pub struct Appended {
     pub base: Offset,
     /// The time that the broker gave its records, ms; -1 if they keep their own.
     pub append_time: i64,
-    /// What the answer needs. Nothing on a topic whose `flush` is `relaxed`: there a crash of any kind
-    /// may take what was acknowledged a moment ago, since it is in memory until it is written.
+    /// What the response needs: a commit, or only replication with `flush=relaxed`.
     pub needs: Needs,
 }
 
@@ -177,7 +176,9 @@ impl Partition {
     fn check_transaction(&self, batch: &Batch) -> Result<(), Refusal> {
         let (producer_id, epoch) = (batch.producer_id(), batch.producer_epoch());
         let fits = match batch.attributes().transactional() {
-            true => self.joined.has(txn::Producer { id: producer_id, epoch }),
+            true => self
+                .leadership()
+                .is_some_and(|led| led.joined.has(txn::Producer { id: producer_id, epoch })),
             false => !self.transactions.is_open(producer_id),
         };
         if fits { Ok(()) } else { Err(Refusal::Transaction { producer_id }) }
@@ -229,7 +230,8 @@ impl Partition {
             Verdict::Duplicate { base, timestamp } => {
                 marks.mark(Mark::DuplicateKnown);
                 let observed = [self.all_committed(), self.started()];
-                let needs = mutant!(B11, self.needs(observed), Needs::none());
+                let is_transactional = batch.attributes().transactional();
+                let needs = mutant!(B11, self.needs(observed, is_transactional), Needs::none());
                 Ok(Some(Appended { base, append_time: timestamp, needs }))
             }
             Verdict::OutOfOrder { expected } => {
@@ -262,10 +264,11 @@ impl Partition {
         let next = Offset(batch.next_offset() as u64);
         self.traffic.bytes_in += batch.size() as u64;
         self.traffic.records_in += next.0 - base.0;
+        let is_transactional = batch.attributes().transactional();
         storage.append(now, self.log, self.epoch(), batch);
         self.step(Cause::Propose { records: next.0 - base.0 }, storage);
         let append_time = append_time.unwrap_or(-1);
-        Appended { base, append_time, needs: self.needs([self.all_committed()]) }
+        Appended { base, append_time, needs: self.needs([self.all_committed()], is_transactional) }
     }
 
     /// Notes what the batch that comes next says of its producer.
@@ -304,10 +307,15 @@ impl Partition {
     }
 
     /// What the answer to a producer needs that tells of `observed`.
-    fn needs<const N: usize>(&self, observed: [Need; N]) -> Needs {
-        match self.config.flush {
-            Flush::Durable => observed.into_iter().collect(),
-            Flush::Relaxed => Needs::none(),
+    fn needs<const N: usize>(&self, observed: [Need; N], is_transactional: bool) -> Needs {
+        // A durable commit decision must not outlast the records of its transaction.
+        if self.config.flush == Flush::Durable || is_transactional {
+            return observed.into_iter().collect();
         }
+        if mutant!(R11, !self.replicated.is_shared(), true) {
+            return Needs::none();
+        }
+        Need::Received { log: self.log, epoch: self.epoch(), end: self.end(), min_isr: false }
+            .into()
     }
 }

@@ -24,11 +24,14 @@ use std::net::IpAddr;
 use std::ops::Range;
 
 mod handshake;
+mod query;
 mod replica;
 mod transaction;
 
 pub use handshake::{Directory, Handshake};
 use handshake::{handshake, put_handshake};
+pub use query::Query;
+use query::{put_query, query};
 use replica::{body, put_body};
 use transaction::{put_transaction, transaction};
 
@@ -119,6 +122,8 @@ pub enum Frame {
     Answer { number: u64, answer: Option<Bytes> },
     /// Between a coordinator of transactions and the leader of a partition.
     Transaction(TransactionMessage),
+    /// A confirmed read of another node's state, or its result.
+    Query(Query),
     /// The sender has no producer ids left.
     WantProducerIds,
     /// These ids are the receiver's.
@@ -245,6 +250,11 @@ impl Frame {
                 let ready = Configuration { version, learners, ..Configuration::default() };
                 hard_state::put_configuration(out, &ready);
             }
+            Frame::Query(query) => {
+                out.put_slice(&EXTENSION);
+                out.put_u8(30);
+                put_query(out, query);
+            }
             Frame::WantProducerIds => out.put_u8(7),
             Frame::ProducerIds(ids) => {
                 out.put_u8(8);
@@ -299,6 +309,7 @@ fn read(bytes: &mut Bytes) -> Option<Frame> {
             Frame::Answer { number, answer }
         }
         6 => Frame::Transaction(transaction(bytes)?),
+        30 => Frame::Query(query(bytes)?),
         7 => Frame::WantProducerIds,
         8 => Frame::ProducerIds(bytes.try_get_i64().ok()?..bytes.try_get_i64().ok()?),
         kind @ 12..=14 => {

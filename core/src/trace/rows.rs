@@ -128,7 +128,7 @@ variants!(Event {
     6 Disk(completion),
     7 Shutdown,
     8 Tick,
-    9 Checked { log, result },
+    9 Checked { log, epoch, result },
     10 Compacted { number, output },
     11 Dialled { node, lane, conn },
     12 Certified { conn, subject },
@@ -137,7 +137,7 @@ variants!(Event {
 });
 
 variants!(Job {
-    0 Check { log, check },
+    0 Check { log, epoch, check },
     1 Compact { number, task },
 });
 

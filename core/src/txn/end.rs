@@ -1,6 +1,6 @@
 //! How transactions end.
 
-use super::messages::{End, Marker};
+use super::messages::End;
 use super::saved::{self, NONE, Saved};
 use super::{OWN_EPOCHS, Producer, Refusal, Status, Transaction, Transactions, Turn};
 use sordini_log::Offset;
@@ -105,8 +105,8 @@ impl Transactions {
         let now = turn.now.mono;
         for id in &self.ending {
             let transaction = self.by_id.get_mut(id).expect("it is ending");
-            let (marker, decided) = (transaction.marker(), transaction.through);
-            if decided > committed {
+            let (marker, decided) = (transaction.saved.marker(), transaction.through);
+            if mutant!(R15, decided > committed, false) {
                 continue;
             }
             if transaction.unmarked.is_empty() {
@@ -143,6 +143,7 @@ impl Transactions {
         let mut transaction = self.by_id[id].clone();
         if transaction.is_doubtful {
             self.by_id.remove(id);
+            self.decisions.forget(id);
             turn.records.push(saved::forgotten(id));
             return;
         }
@@ -152,14 +153,6 @@ impl Transactions {
 }
 
 impl Transaction {
-    fn marker(&self) -> Marker {
-        Marker {
-            producer: self.saved.producer,
-            commits: self.saved.status == Status::PrepareCommit,
-            version: self.saved.version,
-        }
-    }
-
     /// Every partition has its marker.
     fn complete(&mut self) {
         let saved = &mut self.saved;

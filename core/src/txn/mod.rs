@@ -17,6 +17,7 @@
 
 pub mod end;
 pub mod messages;
+pub mod outcomes;
 pub mod saved;
 pub mod settings;
 
@@ -25,6 +26,7 @@ mod tests;
 
 use crate::group::saved::Record;
 use messages::Place;
+use outcomes::Decisions;
 use saved::{NONE, Saved};
 use settings::TransactionSettings;
 use sordini_log::{Mono, Now, Offset, Wall};
@@ -179,6 +181,8 @@ pub struct Transactions {
     ending: BTreeSet<Str>,
     /// Those that have changed in this step.
     changed: Vec<Str>,
+    /// For partitions that have lost their marker.
+    decisions: Decisions,
 }
 
 impl Transactions {
@@ -186,13 +190,20 @@ impl Transactions {
     pub fn replay(&mut self, key: Option<Bytes>, value: Option<Bytes>) {
         let Some((id, saved)) = key.and_then(|key| saved::read(key, value)) else { return };
         match saved {
-            None => drop(self.by_id.remove(&id)),
-            Some(saved) => drop(self.by_id.insert(id, Transaction::new(saved))),
+            None => {
+                self.decisions.forget(&id);
+                self.by_id.remove(&id);
+            }
+            Some(saved) => {
+                self.decisions.note(&id, &saved);
+                self.by_id.insert(id, Transaction::new(saved));
+            }
         }
     }
 
     /// Records of the log are lost.
     pub fn lost(&mut self) {
+        self.decisions = Decisions::default();
         self.by_id.values_mut().for_each(|transaction| transaction.is_doubtful = true);
     }
 
@@ -350,6 +361,7 @@ impl Transactions {
         transaction.saved.updated_ms = turn.wall_ms();
         turn.records.push(transaction.saved.record(id));
         let id = id.detached();
+        self.decisions.note(&id, &transaction.saved);
         self.changed.push(id.clone());
         self.by_id.insert(id, transaction);
     }
@@ -377,7 +389,10 @@ impl Transactions {
         let is_old =
             |saved: &Saved| saved.is_at_rest() && now.0.saturating_sub(saved.updated_ms) >= id_ms;
         let old = self.by_id.extract_if(.., |_, transaction| is_old(&transaction.saved));
-        turn.records.extend(old.map(|(id, _)| saved::forgotten(&id)));
+        for (id, _) in old {
+            self.decisions.forget(&id);
+            turn.records.push(saved::forgotten(&id));
+        }
     }
 
     /// What is known of an id.

@@ -207,7 +207,7 @@ pub fn show_event(event: &Event) -> String {
         Event::Opened { conn, .. } => format!("accepts {conn}"),
         Event::Closed { conn, why } => format!("loses {conn}: {why:?}"),
         Event::Disk(completion) => format!("hears of {:?}", completion.done),
-        Event::Checked { log, result: Ok(_) } => format!("has a batch of {log} back"),
+        Event::Checked { log, result: Ok(_), .. } => format!("has a batch of {log} back"),
         Event::Compacted { number, output: Ok(_) } => format!("has a piece of cleaning {number}"),
         other => format!("takes {other:?}"),
     }

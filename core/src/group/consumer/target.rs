@@ -72,6 +72,14 @@ impl Consumers {
     }
 }
 
+impl Saved {
+    /// Whether the subscribed topics are as they were when the group's epoch began.
+    pub fn agrees_with(&self, metadata: &Metadata) -> bool {
+        let hash = self.group.as_ref().map(|group| group.metadata_hash);
+        self.members.is_empty() || hash == Some(topics_hash(self, metadata))
+    }
+}
+
 /// The assignor that most members ask for; where they are equal, the one that the broker names
 /// first.
 pub(super) fn preferred(saved: &Saved, assignors: &[Assignor]) -> Assignor {

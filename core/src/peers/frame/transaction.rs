@@ -17,12 +17,12 @@ const REFUSALS: [Refusal; 8] = [
     Refusal::NotAdded,
 ];
 
-fn put_producer(out: &mut BytesMut, producer: Producer) {
+pub(super) fn put_producer(out: &mut BytesMut, producer: Producer) {
     out.put_i64(producer.id);
     out.put_i16(producer.epoch);
 }
 
-fn producer(bytes: &mut Bytes) -> Option<Producer> {
+pub(super) fn producer(bytes: &mut Bytes) -> Option<Producer> {
     Some(Producer { id: bytes.try_get_i64().ok()?, epoch: bytes.try_get_i16().ok()? })
 }
 
@@ -90,7 +90,7 @@ fn join(bytes: &mut Bytes) -> Option<Join> {
     })
 }
 
-fn put_end(out: &mut BytesMut, end: &End) {
+pub(super) fn put_end(out: &mut BytesMut, end: &End) {
     put_text(out, &end.id);
     put_text(out, &end.place.0);
     out.put_i32(end.place.1);
@@ -101,7 +101,7 @@ fn put_end(out: &mut BytesMut, end: &End) {
     out.put_u64(end.decided.0);
 }
 
-fn end(bytes: &mut Bytes) -> Option<End> {
+pub(super) fn end(bytes: &mut Bytes) -> Option<End> {
     Some(End {
         id: name(bytes)?,
         place: (name(bytes)?, bytes.try_get_i32().ok()?),
