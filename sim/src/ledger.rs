@@ -8,13 +8,18 @@ pub mod admin;
 pub mod configs;
 pub mod epochs;
 mod extent;
+pub mod fleet;
 pub mod groups;
 pub mod incarnations;
+pub mod propagation;
+mod record_id;
 pub mod relaxed;
+pub mod replicas;
 pub mod tables;
 mod weight;
 
 pub use extent::{Extent, Known, Retention};
+pub use record_id::RecordId;
 use relaxed::{Lives, Relaxed};
 
 use crate::failure::Failure;
@@ -27,10 +32,6 @@ use std::ops::Range;
 
 /// Bytes of one entry of the diary, about: a fetch may bring hundreds of records.
 const DIARY_BYTES_MAX: usize = 200;
-
-/// Number of a record, unique in a run: its client in the upper half, a count from 1 in the lower.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct RecordId(pub u64);
 
 /// Number of a topic in the ledger. A topic that is deleted and made again has another number.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -179,6 +180,10 @@ impl RestartSnapshots {
 pub struct Ledger {
     /// Whether the brokers are one cluster.
     pub is_cluster: bool,
+    /// The nodes, as their operator sees them.
+    pub fleet: fleet::Fleet,
+    /// The replicas of each partition at rest, with its name.
+    pub replicas: Vec<(String, Vec<replicas::ReplicaState>)>,
     /// Whether followers serve readers: they may not know yet where a log ends.
     pub reads_nearby: bool,
     /// The topics by their numbers.
@@ -564,37 +569,8 @@ impl Ledger {
     }
 }
 
-impl fmt::Debug for RecordId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "record {}/{}", self.client(), self.0 as u32)
-    }
-}
-
 impl fmt::Debug for Part {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "topic {} partition {}", self.topic.0, self.partition)
-    }
-}
-
-impl RecordId {
-    /// Who sent it.
-    pub fn client(self) -> u32 {
-        (self.0 >> 32) as u32
-    }
-
-    /// The value that goes with this number, `len` bytes and eight more, appended to `out`.
-    pub fn value(self, len: usize, out: &mut Vec<u8>) {
-        out.extend_from_slice(&self.0.to_le_bytes());
-        let first = (self.0 as u8).wrapping_mul(31);
-        out.extend((0..len).map(|at| first.wrapping_add(at as u8)));
-    }
-
-    /// The number of a value, if it is one of ours, whole.
-    pub fn of(value: &[u8]) -> Option<RecordId> {
-        let (number, filler) = value.split_first_chunk()?;
-        let id = RecordId(u64::from_le_bytes(*number));
-        let first = (id.0 as u8).wrapping_mul(31);
-        let ours = filler.iter().enumerate().all(|(at, b)| *b == first.wrapping_add(at as u8));
-        ours.then_some(id)
     }
 }

@@ -12,6 +12,7 @@
 //! | [`requests`] | what clients ask for: every field, and the load that varies it |
 //! | [`ledger`] | what clients were promised and saw: all that checks may look at |
 //! | [`platter`], [`link`], [`clock`], [`chance`] | disk, connection, clock and randomness as values |
+//! | [`routing`] | which broker of a cluster a client sends a request to |
 //! | [`image`] | a real data directory under a simulated disk |
 //! | [`shrink`] | of a run that fails, what is needed for it to fail |
 //! | [`explain`] | a run as one page with a lane for each node and client |
@@ -40,6 +41,7 @@ pub mod marks;
 pub mod platter;
 pub mod progress;
 pub mod requests;
+pub mod routing;
 pub mod run;
 pub mod scenario;
 pub mod shrink;

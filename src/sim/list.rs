@@ -7,6 +7,7 @@ use sordini_sim::check::{CHECKS, OF_THE_RUN};
 use sordini_sim::fault::FAULTS;
 use sordini_sim::load::LOADS;
 use sordini_sim::run::Report;
+use sordini_sim::scenario::EXCLUSIONS;
 
 /// Runs the command.
 pub fn run() -> Result<Verdict> {
@@ -20,12 +21,16 @@ pub fn run() -> Result<Verdict> {
     let of_the_run: Vec<_> = OF_THE_RUN.iter().map(|(name, about)| line(name, about)).collect();
     let marks: Vec<_> =
         Report::default().reaches().map(|(name, about, _)| line(&name, about)).collect();
+    let excluded = EXCLUSIONS
+        .iter()
+        .map(|row| line(row.runs.name(), &format!("{}: {}", row.names.join(", "), row.reason)));
     let all = [
         ("FAULT", faults),
         ("LOAD", loads),
         ("CHECK", checks),
         ("CHECK OF THE RUN", of_the_run),
         ("MARK", marks),
+        ("EXCLUDED FROM", excluded.collect()),
     ];
     let text: Vec<String> = all.iter().map(|(name, rows)| table(&[name, ""], rows)).collect();
     print(&text.join("\n"))?;

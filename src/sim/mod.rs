@@ -101,9 +101,12 @@ pub struct SwarmArgs {
     /// Also print how often each rare state was reached
     #[arg(long)]
     marks: bool,
-    /// Several nodes that are one cluster, in each run
+    /// Draw only clusters; without it, half of the seeds draw a single node
     #[arg(long)]
     clusters: bool,
+    /// Report every failing seed instead of stopping at the first
+    #[arg(long)]
+    keep_going: bool,
 }
 
 /// `sordini sim replay`

@@ -36,8 +36,14 @@ pub fn run(args: &NightlyArgs) -> Result<Verdict> {
         let time = args.time / 2;
         print(&format!("\na swarm of {of_what}, {} s; seeds from {from} on\n", time.as_secs()))?;
         let seeds = Seeds { from, to: FIRST_CLUSTER };
-        let (failed, summary) =
-            swarm::hunt(&SwarmArgs { seeds, time: Some(time), jobs, marks: false, clusters })?;
+        let (failed, summary) = swarm::hunt(&SwarmArgs {
+            seeds,
+            time: Some(time),
+            jobs,
+            marks: false,
+            clusters,
+            keep_going: false,
+        })?;
         if let Some(file) = &args.evidence {
             summary.evidence(from, failed).write(Evidence::before(file)?, file)?;
         }

@@ -31,7 +31,7 @@ pub fn all(args: &RunArgs) -> Result<(Verdict, Report)> {
         print(&format!("{}: {}\n", file.display(), scenario.title))?;
         let mut summary = Summary::begin();
         let image = args.image.as_deref();
-        let crew = Workers { file, image, seeds, time: None, jobs: args.jobs };
+        let crew = Workers { file, image, seeds, time: None, jobs: args.jobs, keep_going: false };
         let failed = crew.work(&|_| scenario.clone(), &mut summary)?;
         let report = summary.report();
         let did_harm = scenario.faults.is_empty() || report.struck.iter().sum::<u64>() > 0;

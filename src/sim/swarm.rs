@@ -12,6 +12,9 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
+/// In so many runs, every check must have judged something.
+const CAMPAIGN_RUNS: u64 = 500;
+
 /// Runs the command.
 pub fn run(args: &SwarmArgs) -> Result<Verdict> {
     let (failed, _) = hunt(args)?;
@@ -24,8 +27,22 @@ pub fn hunt(args: &SwarmArgs) -> Result<(bool, Summary)> {
     let file = Path::new(SWARM);
     let first = if args.clusters { FIRST_CLUSTER } else { 0 };
     let seeds = Seeds { from: first + args.seeds.from, to: first + args.seeds.to };
-    let crew = Workers { file, image: None, seeds, time: args.time, jobs: args.jobs };
-    let failed = crew.work(&|seed| Arc::new(draw(seed)), &mut summary)?;
+    let crew = Workers {
+        file,
+        image: None,
+        seeds,
+        time: args.time,
+        jobs: args.jobs,
+        keep_going: args.keep_going,
+    };
+    let mut failed = crew.work(&|seed| Arc::new(draw(seed)), &mut summary)?;
+    let report = summary.report();
+    let idle = sordini_sim::check::idle(&report.looks, seeds.from >= FIRST_CLUSTER);
+    if report.runs >= CAMPAIGN_RUNS && !idle.is_empty() {
+        failed = true;
+        let (checks, runs) = (idle.join(", "), report.runs);
+        super::failed(format_args!("harness: {checks} judged nothing in {runs} runs"))?;
+    }
     let verdict = if failed { Verdict::Failed } else { Verdict::Held };
     print(&summary.show(&verdict, args.marks))?;
     Ok((failed, summary))
@@ -43,6 +60,8 @@ pub struct Workers<'a> {
     pub time: Option<Duration>,
     /// How many threads.
     pub jobs: usize,
+    /// Whether the remaining seeds run after a failure.
+    pub keep_going: bool,
 }
 
 impl Workers<'_> {
@@ -63,7 +82,7 @@ impl Workers<'_> {
                     "seed {seed} at {at} ms: {failure}\n  repeat it: {again}"
                 ))?;
             }
-            Ok(!failed)
+            Ok(!failed || self.keep_going)
         })?;
         Ok(failed)
     }

@@ -32,6 +32,15 @@ fn check(ledger: &Ledger, views: &Views, looks: &mut Looks) -> Result<(), String
         }
         let there = view.at(offset);
         match sent.relaxed {
+            // A majority had it in memory: only a crash before its commit can take it.
+            Some(_) if ledger.is_cluster => {
+                if there != Some(id) && !ledger.may_have_gone(sent) {
+                    return Err(format!(
+                        "{id:?} was acknowledged at {offset} of {part:?} and is gone, though no \
+                         node crashed before that offset was committed"
+                    ));
+                }
+            }
             Some(relaxed) => {
                 let tail = tails.entry((part, ledger.life_of(part, relaxed.accepted))).or_default();
                 if let Some((other, ..)) = tail.insert(offset, (id, relaxed, there == Some(id))) {

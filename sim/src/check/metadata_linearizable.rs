@@ -55,9 +55,7 @@ impl UnderWay {
 /// Whether each topic's history fits one order.
 fn check(ledger: &Ledger, _: &Views, looks: &mut Looks) -> Result<(), String> {
     let mut histories: BTreeMap<Name, Vec<Op>> = BTreeMap::new();
-    // A node of a cluster tells what it knows, and one that was cut off knows what was.
-    let counts = |op: &&Op| !ledger.is_cluster || !matches!(op.act, Act::Describe);
-    for op in ledger.admin.ops.iter().filter(counts) {
+    for op in &ledger.admin.ops {
         histories.entry(op.name).or_default().push(*op);
     }
     histories.iter().try_for_each(|(name, ops)| {

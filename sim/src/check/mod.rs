@@ -21,13 +21,14 @@ mod metadata_linearizable;
 mod no_invention;
 mod over_budget;
 mod recovery_idempotent;
+mod replicas_equal;
 mod resources;
 mod retention;
 
 use crate::failure::Failure;
 use crate::heap::{Nanos, SECOND};
 use crate::ledger::{Ledger, Sent, Views};
-use crate::scenario::{BadInput, Params};
+use crate::scenario::{BadInput, EXCLUSIONS, Params, Runs};
 use std::collections::BTreeMap;
 
 /// A check.
@@ -79,6 +80,7 @@ pub const CHECKS: &[Check] = &[
     acked_durability::ROW,
     image_kept::ROW,
     agreement::ROW,
+    replicas_equal::ROW,
     dense_offsets::ROW,
     no_invention::ROW,
     idempotence::ROW,
@@ -158,6 +160,15 @@ impl Wanted {
         }
         Ok(wanted)
     }
+}
+
+/// The checks that judged nothing in a swarm campaign, though they apply to its runs.
+pub fn idle(looks: &AllLooks, only_clusters: bool) -> Vec<&'static str> {
+    let applies = |runs| runs == Runs::All || only_clusters && runs == Runs::Clusters;
+    let is_excluded = |name| EXCLUSIONS.iter().any(|e| applies(e.runs) && e.names.contains(&name));
+    let names = CHECKS.iter().map(|check| check.name).chain(["answered_in_time", "disk_remembers"]);
+    let is_idle = |name| looks.get(name).is_none_or(|looks: &Looks| looks.judged == 0);
+    names.filter(|name| !is_excluded(*name) && is_idle(*name)).collect()
 }
 
 /// Whether anything is missing that was acknowledged before it was durable.

@@ -68,7 +68,8 @@ fn same(
     if a.metadata != b.metadata {
         return Err("the metadata are others".into());
     }
-    if a.groups != b.groups && !ledger.groups.damaged {
+    // In a cluster, groups move to other coordinators.
+    if a.groups != b.groups && !ledger.is_cluster && !ledger.groups.damaged {
         return Err("its groups know something else".into());
     }
     if !a.logs.keys().eq(b.logs.keys()) {

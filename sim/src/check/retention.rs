@@ -8,7 +8,7 @@
 //! older too.
 
 use super::{Check, Looks};
-use crate::ledger::{Extent, Ledger, Part, RecordId, View, Views};
+use crate::ledger::{Extent, Ledger, Part, RecordId, Sent, View, Views};
 use std::collections::BTreeMap;
 
 /// Its row.
@@ -111,10 +111,13 @@ impl<'a> Log<'a> {
     /// Whether every record that is gone, and that nobody asked to delete, was old or had enough
     /// behind it when somebody was told.
     fn check(&self, ledger: &Ledger, looks: &mut Looks) -> Result<(), String> {
-        // A leader counts bytes that the next one may cut off, and its start may be that of another.
-        if looks.excuses(ledger.is_cluster) {
-            return Ok(());
-        }
+        // A leader also counts batches that its successor truncates. No producer saw those succeed.
+        let unsure =
+            |(_, sent): &(RecordId, &Sent)| sent.part == self.part && sent.sure().is_none();
+        let truncated = match ledger.is_cluster {
+            true => ledger.sent().filter(unsure).count() as i64 + ledger.tally.unknown as i64,
+            false => 0,
+        };
         let part = self.part;
         let (mut starts, mut before) = (self.extent.starts.iter().peekable(), 0);
         let gone = self.records.range(..self.view.start);
@@ -130,7 +133,8 @@ impl<'a> Log<'a> {
                 continue;
             };
             let unheard = self.view.end - offset - 1 - (self.records.len() as i64 - n);
-            let behind = self.sent_by(told_ms) - before + unheard.max(0) * self.longest;
+            let behind =
+                self.sent_by(told_ms) - before + (unheard.max(0) + truncated) * self.longest;
             let limits = ledger.retention(part.topic, sent.sent_ms, told_ms);
             if limits.bytes.is_some_and(|limit| behind >= limit) {
                 continue;

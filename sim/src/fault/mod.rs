@@ -15,6 +15,7 @@ mod clock_step;
 mod conn_reset;
 mod crash_at;
 mod crash_storm;
+mod depose;
 mod disk_full;
 mod disk_lost;
 mod disk_old;
@@ -33,11 +34,13 @@ mod net_hold;
 mod net_slow;
 mod net_tiny;
 mod pause;
+mod peer_link;
 mod power_loss;
 mod process_crash;
 mod process_stop;
 mod stale_lap;
 mod sync_lies;
+pub mod target;
 mod timers;
 mod torn_tail;
 
@@ -48,6 +51,7 @@ use crate::world::World;
 use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
+use target::{Target, Trigger};
 
 /// What goes wrong.
 pub trait Fault: fmt::Debug + Send + Sync {
@@ -58,6 +62,10 @@ pub trait Fault: fmt::Debug + Send + Sync {
     /// Whether a strike only lies in wait, for an operation say: then the fault counts when it bites, and not before.
     fn lies_in_wait(&self) -> bool {
         false
+    }
+    /// The second node that it names, if any.
+    fn peer(&self) -> Option<&Target> {
+        None
     }
 }
 
@@ -102,8 +110,10 @@ pub struct Spec {
     pub row: usize,
     /// Number of its first strike in all streams of chance; stays when other faults are removed.
     pub stream: u32,
-    /// Which node; drawn for each strike if none.
-    pub node: Option<u32>,
+    /// Which node.
+    pub target: Target,
+    /// What it waits for there.
+    pub trigger: Option<Trigger>,
     /// When it strikes.
     pub when: Range<Nanos>,
     /// How long it lasts.
@@ -137,6 +147,7 @@ pub const FAULTS: &[Row] = &[
     conn_reset::ROW,
     crash_at::ROW,
     crash_storm::ROW,
+    depose::ROW,
     disk_full::ROW,
     disk_lost::ROW,
     disk_old::ROW,
@@ -155,6 +166,7 @@ pub const FAULTS: &[Row] = &[
     net_slow::ROW,
     net_tiny::ROW,
     pause::ROW,
+    peer_link::ROW,
     power_loss::ROW,
     process_crash::ROW,
     process_stop::ROW,
@@ -162,17 +174,6 @@ pub const FAULTS: &[Row] = &[
     sync_lies::ROW,
     timers::ROW,
     torn_tail::ROW,
-];
-
-/// Those that destroy what was durable, which nobody can give back on a single node.
-pub const OVER_BUDGET: &[&str] = &[
-    "bit_rot",
-    "latent_error",
-    "lost_write",
-    "misdirected_read",
-    "misdirected_write",
-    "stale_lap",
-    "sync_lies",
 ];
 
 /// Those that wait for something of the disk, and do no harm unless they can wait for a while.
@@ -201,36 +202,39 @@ impl Spec {
         let row = FAULTS.iter().position(|row| row.name == kind);
         let names = || FAULTS.iter().map(|row| row.name).collect::<Vec<_>>();
         let row = row.ok_or_else(|| params.wrong_choice("kind", &names()))?;
-        let node = match params.text("where")?.as_deref() {
-            None | Some("any") => None,
-            Some(text) => {
-                let number = text.strip_prefix("node ").and_then(|n| n.parse().ok());
-                let expected = || params.wrong_choice("where", &["any", "node 0 and so on"]);
-                Some(number.filter(|n| *n < nodes).ok_or_else(expected)?)
-            }
-        };
+        let (target, trigger) = (Target::read(params, "where")?, Trigger::read(params)?);
+        target.check(params, "where", nodes)?;
         let when = params.time_range("when")?.unwrap_or(span / 20..span);
         if when.start >= span {
             return Err(params.bad("`when` begins after the scenario's `span`"));
         }
-        Ok(Spec {
+        let spec = Spec {
             row,
             stream: params
                 .number("stream", 0..4000)?
                 .unwrap_or(u64::from(TIMES_MAX) * number as u64) as u32,
-            node,
+            target,
+            trigger,
             when: when.start..when.end.min(span),
             mend: params.time_range("mend")?.unwrap_or(50 * MS..2000 * MS),
             times: params.number("times", 1..u64::from(TIMES_MAX) + 1)?.unwrap_or(1) as u32,
             fault: (FAULTS[row].make)(params)?,
-        })
+        };
+        spec.fault.peer().map_or(Ok(()), |peer| peer.check(params, "peer", nodes))?;
+        Ok(spec)
+    }
+
+    /// Whether its node is chosen only when it strikes.
+    pub fn is_aimed(&self) -> bool {
+        self.target.is_role() || self.trigger.is_some()
     }
 
     /// The strikes that a seed draws.
     pub fn strikes(&self, seed: u64, spec: usize, nodes: u32) -> Vec<Strike> {
         let strike = |n| {
             let mut chance = Chance::of(seed, Entity::Fault(self.stream + n), Purpose::Timing);
-            let node = self.node.unwrap_or(chance.below(u64::from(nodes)) as u32);
+            let drawn = chance.below(u64::from(nodes)) as u32;
+            let node = if let Target::Node(node) = self.target { node } else { drawn };
             let (at, lasts) = (chance.within(self.when.clone()), chance.within(self.mend.clone()));
             Strike { at, lasts, node, stream: self.stream + n, spec, hit: None }
         };

@@ -60,6 +60,9 @@ fn draw(chance: &mut Chance) -> String {
 
 impl Fault for SyncLies {
     fn strike(&self, world: &mut World, hit: &mut Hit) -> bool {
+        if !world.may_damage(hit.node) {
+            return false;
+        }
         let harm = Harm::SyncLies { forgets: self.forgets };
         let node = &mut world.nodes[hit.node as usize];
         for role in files(self.role) {

@@ -64,6 +64,11 @@ impl Admin {
         self.ops.len() - 1
     }
 
+    /// An operation changed nothing, and its response may be stale: it is not judged.
+    pub fn discard(&mut self, number: usize) {
+        self.ops[number].act = Act::Describe;
+    }
+
     /// An operation is answered.
     pub fn end(&mut self, number: usize, told: Told) {
         self.moment += 1;

@@ -4,6 +4,7 @@
 //! asked for after the first was answered. One that was never answered may have been made at any time since, and never ends.
 //! So whoever was told something between two moments knows every value that the broker can have gone by.
 
+use super::propagation::Propagation;
 use super::{Extent, Ledger, Part, Retention, TopicNo};
 use std::collections::BTreeMap;
 
@@ -21,6 +22,8 @@ type Ms = i64;
 pub struct Configs {
     settings: BTreeMap<Setting, Changes>,
     next: u64,
+    /// How long an old value may still hold on some node.
+    pub propagation: Propagation,
 }
 
 /// All changes of a setting.
@@ -93,6 +96,7 @@ impl Configs {
 
     /// Every value that the setting may have had at some moment of these.
     pub fn within(&self, setting: Setting, from: Ms, until: Ms) -> impl Iterator<Item = Value> {
+        let from = self.propagation.as_of(from);
         let changes = self.settings.get(&setting);
         let untouched = changes.is_none().then_some(None);
         let ended = changes.into_iter().flat_map(move |changes| {

@@ -53,6 +53,10 @@ impl Epochs {
 impl Ledger {
     /// Somebody who asked when `newest` was the newest epoch of a log is told that `epoch` leads.
     pub fn told_leader(&mut self, part: Part, newest: i32, epoch: i32) -> Result<(), Failure> {
+        // Metadata shows what the broker has heard; clients ignore older epochs (KIP-320).
+        if self.is_cluster && epoch < newest.max(0) {
+            return Ok(());
+        }
         if epoch < newest {
             let what = format!("epoch {epoch} leads {part:?}, and {newest} did before");
             return Err(Failure::new("leader_epochs", what));

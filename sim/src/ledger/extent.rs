@@ -98,8 +98,8 @@ impl Ledger {
         wall_ms: i64,
     ) -> Result<(), Failure> {
         let start_max = self.start_max(part);
-        // The leader of a cluster may be lost before the others know what it has let go.
-        let went_back = start < known.floor && !self.is_cluster;
+        // A follower learns the log start offset later than its leader.
+        let went_back = start < known.floor && !self.reads_nearby;
         if went_back || start > start_max {
             let what = format!(
                 "{part:?} starts at {start}; expected {} at least, which somebody was told, and \

@@ -256,6 +256,7 @@ impl Load for Configs {
             }
         };
         let (topic, now) = (ctx.topic, ctx.wall_ms);
+        let is_retriable = code.is_some_and(|code| ctx.is_retriable(asked, code));
         let configs = &mut ctx.ledger.configs;
         let outcome = match code {
             Some(0) => {
@@ -269,7 +270,7 @@ impl Load for Configs {
                 sent.iter().for_each(refused);
                 Outcome::Refused(40)
             }
-            Some(code @ (7 | 56)) => {
+            Some(code) if matches!(code, 7 | 56) || is_retriable => {
                 let lost = |(key, n): &(_, u64)| configs.lost((topic, *key), *n);
                 sent.iter().for_each(lost);
                 Outcome::Unknown(code)

@@ -6,11 +6,13 @@
 //!
 //! Parameters: `wait` ("5ms"), how long the broker may wait for data.
 
+use super::transactional::fetched;
 use super::{Ask, Asked, ClientContext, Load, Outcome, Row, wire};
 use crate::chance::Chance;
 use crate::failure::Failure;
 use crate::heap::{MS, Nanos};
 use crate::ledger::{Known, Ledger, Part, Place, TopicNo};
+use crate::routing::Destination;
 use crate::scenario::{BadInput, Params, rack};
 use sordini_wire::message::Message;
 use sordini_wire::message::list_offsets::{ListOffsetsRequest, ListOffsetsResponse};
@@ -93,6 +95,9 @@ impl Load for Consume {
             wire::fetch(&topic.name, fetch.partition, at, fetch.bytes_max, self.wait_ms);
         request.rack_id = Str::from(rack(0));
         let mut ask = ctx.ask(&request, version, i64::from(fetch.partition));
+        if ctx.ledger.is_cluster && version >= 11 {
+            ask.to = read_replica(ctx, part);
+        }
         ask.asked.patience = self.wait_ms as u64 * MS;
         Some(ask)
     }
@@ -109,7 +114,12 @@ impl Load for Consume {
             return self.found(ctx, asked, answer, part, known);
         }
         let position = &mut self.positions[asked.tag as usize];
-        let view = match wire::fetched(answer, asked.version, part)? {
+        let data = fetched(asked, answer)?;
+        if let Ok(node) = u32::try_from(data.preferred_read_replica) {
+            let to = read_replica(ctx, part);
+            ctx.routes.redirect(to, node);
+        }
+        let view = match wire::brought(&data, part, wire::by_value)? {
             Ok(view) => view,
             Err(56) if ctx.ledger.is_damaged(Place { part, offset: *position }) => {
                 ctx.ledger.refuse_read(Place { part, offset: *position });
@@ -118,6 +128,7 @@ impl Load for Consume {
                 return Ok(Outcome::Refused(56));
             }
             Err(code @ (6 | 56)) => return Ok(Outcome::Unknown(code)),
+            Err(code) if ctx.is_retriable(asked, code) => return Ok(Outcome::Unknown(code)),
             // Deleted meanwhile.
             Err(1) if *position < ctx.ledger.start_max(part) => {
                 (self.astray, self.waiting) = (true, None);
@@ -162,6 +173,11 @@ impl Load for Consume {
     }
 }
 
+fn read_replica(ctx: &ClientContext<'_>, part: Part) -> Destination {
+    let topic = &ctx.ledger.topics[usize::from(part.topic.0)];
+    Destination::ReadReplica(topic.name.clone(), part.partition)
+}
+
 impl Consume {
     /// The partition starts somewhere else: there it goes on.
     fn found(
@@ -179,6 +195,7 @@ impl Consume {
         match found.error_code {
             0 if found.offset > *position => {}
             code @ (6 | 7 | 56) => return Ok(Outcome::Unknown(code)),
+            code if ctx.is_retriable(asked, code) => return Ok(Outcome::Unknown(code)),
             code => {
                 let what = format!(
                     "{part:?} does not have {position} any more, its start was answered {code}, {}",

@@ -118,7 +118,7 @@ impl Load for DeleteRecords {
                 let what = format!("{wishes:?} were answered {answer:?}");
                 return Err(Failure::new("legal_answers", what));
             };
-            match (granted(ctx, *wish, *known, found)?, all) {
+            match (granted(ctx, asked, *wish, *known, found)?, all) {
                 (Outcome::Success, _) | (_, Outcome::Unknown(_)) => {}
                 (outcome, _) => all = outcome,
             }
@@ -141,6 +141,7 @@ impl Load for DeleteRecords {
 /// What one partition's answer says.
 fn granted(
     ctx: &mut ClientContext<'_>,
+    asked: &Asked,
     Wish { part, offset }: Wish,
     known: Known,
     found: &DeleteRecordsPartitionResult,
@@ -159,6 +160,7 @@ fn granted(
         // No offset of a log that was shorter than anybody knew: only beyond the end.
         1 if offset >= known.end && offset >= 0 => Ok(Outcome::Refused(1)),
         code @ (6 | 7 | 56) => Ok(Outcome::Unknown(code)),
+        code if ctx.is_retriable(asked, code) => Ok(Outcome::Unknown(code)),
         code => {
             let what = format!("{part:?} to {offset}, {known:?}: answered {code}, start {low}");
             Err(Failure::new("legal_answers", what))

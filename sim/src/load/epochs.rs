@@ -135,7 +135,7 @@ impl Load for Epochs {
     ) -> Result<Outcome, Failure> {
         let (wish, known) = self.at_hand.asked()?;
         let outcome = match wish {
-            Wish::Leaders => leaders(ctx, known, &wire::decoded(answer, asked.version)?)?,
+            Wish::Leaders => leaders(ctx, asked, known, &wire::decoded(answer, asked.version)?)?,
             Wish::Ends(questions) => {
                 let answer: OffsetForLeaderEpochResponse = wire::decoded(answer, asked.version)?;
                 let told = answer.topics.first().map_or(&[][..], |topic| &topic.partitions);
@@ -144,6 +144,9 @@ impl Load for Epochs {
                     return Err(Failure::new("legal_answers", what));
                 }
                 for ((question, known), told) in questions.iter().zip(known).zip(told) {
+                    if ctx.is_retriable(asked, told.error_code) {
+                        return Ok(Outcome::Unknown(told.error_code));
+                    }
                     let found =
                         (told.end_offset >= 0).then_some((told.leader_epoch, told.end_offset));
                     let is_its = told.partition == question.part.partition;
@@ -173,9 +176,13 @@ impl Load for Epochs {
 /// Who leads each partition.
 fn leaders(
     ctx: &mut ClientContext<'_>,
+    asked: &Asked,
     known: &[(i32, Known)],
     answer: &MetadataResponse,
 ) -> Result<Outcome, Failure> {
+    if let Some(topic) = answer.topics.iter().find(|t| ctx.is_retriable(asked, t.error_code)) {
+        return Ok(Outcome::Unknown(topic.error_code));
+    }
     let topic = answer.topics.first().filter(|topic| topic.error_code == 0);
     let topic = topic.ok_or_else(|| Failure::new("legal_answers", format!("{answer:?}")))?;
     for partition in &topic.partitions {
@@ -198,7 +205,7 @@ fn end(
         // An epoch below what led before is old for certain, and nobody else leads but a later one.
         0 if leader == -1 || leader >= newest => {}
         FENCED if leader != -1 => return Some(()),
-        UNKNOWN if leader > newest => return Some(()),
+        UNKNOWN if leader > newest || ctx.ledger.is_cluster && leader != -1 => return Some(()),
         _ => return None,
     }
     if ctx.ledger.epochs.ends.len() < ENDS_MAX {

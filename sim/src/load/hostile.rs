@@ -9,6 +9,7 @@
 use super::{Ask, Asked, ClientContext, Load, Outcome, Row, no_parameters, wire};
 use crate::chance::Chance;
 use crate::failure::Failure;
+use crate::routing::Destination;
 use crate::scenario::{BadInput, Params};
 use bytes::BytesMut;
 use sordini_wire::message::Message;
@@ -57,7 +58,7 @@ impl Load for Hostile {
         self.wanted = self.wanted.checked_sub(1)?;
         let frame = spoiled(honest(ctx), ctx.chance);
         let asked = Asked::new(-1, 0, 0, 0, ctx.now);
-        Some(Ask { asked, frame })
+        Some(Ask { asked, frame, to: Destination::Any })
     }
 
     fn classify(

@@ -143,7 +143,10 @@ impl Load for Look {
                 let shown = shown.filter(|topic| *topic.name == *mine).flat_map(|t| &t.partitions);
                 let shown = shown.filter(|p| p.partition_size >= 0).count();
                 let wanted = if parts.is_empty() { newest.len() } else { parts.len() };
-                (shown == wanted).then_some(None).ok_or_else(|| wrong(&answer))?
+                // A node of a cluster shows only its own replicas.
+                (shown == wanted || ctx.ledger.is_cluster && shown < wanted)
+                    .then_some(None)
+                    .ok_or_else(|| wrong(&answer))?
             }
             Act::Pages { most, all, seen, .. } => {
                 let answer: DescribeTopicPartitionsResponse = wire::decoded(answer, asked.version)?;
@@ -165,6 +168,9 @@ impl Load for Look {
                 let cursor = answer.next_cursor.as_ref();
                 let cursor = cursor.map(|next| (next.topic_name.detached(), next.partition_index));
                 let is_whole = seen.iter().copied().eq(0..newest.len() as i32);
+                if !is_whole && ctx.may_be_stale(asked) && seen.is_empty() {
+                    return Ok(Outcome::Unknown(3));
+                }
                 if shown > *most as usize || cursor.is_none() && !is_whole {
                     return Err(wrong(&(seen, answer)));
                 }

@@ -18,6 +18,7 @@ mod groups;
 mod hostile;
 mod look;
 mod moves;
+mod operator;
 mod poll;
 mod produce;
 mod producer_ids;
@@ -38,9 +39,11 @@ use crate::chance::Chance;
 use crate::failure::Failure;
 use crate::heap::{MS, Nanos, SECOND};
 use crate::ledger::{Ledger, Part, RecordId, TopicNo};
+use crate::routing::{Destination, Routes};
 use crate::scenario::{BadInput, Params};
 use crate::world::client::BACKOFF_MAX;
 use bytes::BytesMut;
+use sordini_wire::error::ErrorCode;
 use sordini_wire::message::Message;
 use sordini_wire::primitive::Reader;
 use std::fmt;
@@ -96,6 +99,8 @@ pub struct ClientContext<'a> {
     pub ledger: &'a mut Ledger,
     /// Number of the last request of this client.
     pub correlation: &'a mut i32,
+    /// Its metadata cache.
+    pub routes: &'a mut Routes,
 }
 
 /// A request to be sent.
@@ -105,6 +110,8 @@ pub struct Ask {
     pub asked: Asked,
     /// The whole frame.
     pub frame: BytesMut,
+    /// The broker that it is for.
+    pub to: Destination,
 }
 
 /// A request without an answer.
@@ -201,6 +208,7 @@ pub const LOADS: &[Row] = &[
     hostile::ROW,
     look::ROW,
     moves::ROW,
+    operator::ROW,
     poll::ROW,
     produce::ROW,
     producer_ids::ROW,
@@ -259,12 +267,40 @@ fn no_parameters(_: &mut Chance) -> String {
 
 impl ClientContext<'_> {
     /// A request with the next number.
-    pub fn ask<M: Message>(&mut self, request: &M, version: i16, tag: i64) -> Ask {
+    pub fn ask<M: Message + 'static>(&mut self, request: &M, version: i16, tag: i64) -> Ask {
         *self.correlation = self.correlation.wrapping_add(1);
         let correlation = *self.correlation;
         let frame = wire::framed(request, version, correlation);
         let asked = Asked::new(M::API_KEY, version, correlation, tag, self.now);
-        Ask { asked, frame }
+        let to = if self.ledger.is_cluster { Destination::of(request) } else { Destination::Any };
+        Ask { asked, frame, to }
+    }
+
+    /// Whether the client last saw the same leader for both partitions of a topic.
+    pub fn share_leader(&self, a: Part, b: Part) -> bool {
+        let topic = &self.ledger.topics[usize::from(a.topic.0)].name;
+        self.routes.last_leader(topic, a.partition) == self.routes.last_leader(topic, b.partition)
+    }
+
+    /// Whether the broker may have answered `asked` from stale metadata.
+    pub fn may_be_stale(&self, asked: &Asked) -> bool {
+        self.ledger.configs.propagation.lagged(self.asked_ms(asked))
+    }
+
+    /// Whether `code` is a retriable error that only a cluster may return.
+    pub fn is_retriable(&self, asked: &Asked, code: i16) -> bool {
+        match ErrorCode(code) {
+            ErrorCode::UNKNOWN_TOPIC_OR_PARTITION | ErrorCode::UNKNOWN_TOPIC_ID => {
+                self.may_be_stale(asked)
+            }
+            ErrorCode::NOT_LEADER_OR_FOLLOWER
+            | ErrorCode::REQUEST_TIMED_OUT
+            | ErrorCode::NOT_ENOUGH_REPLICAS
+            | ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND
+            | ErrorCode::NOT_CONTROLLER
+            | ErrorCode::OFFSET_NOT_AVAILABLE => self.ledger.is_cluster,
+            _ => false,
+        }
     }
 
     /// Every partition of its topic.
@@ -282,17 +318,26 @@ impl ClientContext<'_> {
         vec![*self.chance.pick(&all)]
     }
 
-    /// One or more partitions, each once and in any order: a request may name them all.
+    /// One or more partitions of one leader, in any order: a request may name them all.
     pub fn some_partitions(&mut self) -> Vec<Part> {
         let mut all: Vec<Part> = self.partitions().collect();
         let count = 1 + self.chance.index(all.len());
-        (0..count).map(|_| all.swap_remove(self.chance.index(all.len()))).collect()
+        let mut some: Vec<Part> =
+            (0..count).map(|_| all.swap_remove(self.chance.index(all.len()))).collect();
+        let first = some[0];
+        some.retain(|part| self.share_leader(first, *part));
+        some
     }
 
     /// The answer to `asked` says that a record is at `offset`.
     pub fn ack(&mut self, asked: &Asked, id: RecordId, offset: i64) {
         let within = (self.asked_ms(asked), self.wall_ms);
-        self.ledger.ack(id, offset, asked.accepted, within);
+        // A follower's crash counts from the first attempt on, which a retry may only repeat.
+        let since = match self.ledger.of(id).filter(|_| self.ledger.is_cluster) {
+            Some(sent) => self.now.saturating_sub((self.wall_ms - sent.sent_ms + 1) as u64 * MS),
+            None => asked.accepted,
+        };
+        self.ledger.ack(id, offset, since, within);
     }
 
     /// What the client's wall clock showed when it asked.

@@ -13,6 +13,7 @@ use crate::chance::Chance;
 use crate::failure::Failure;
 use crate::heap::{MS, Nanos};
 use crate::ledger::{Known, Ledger, Part, Place, TopicNo};
+use crate::routing::Destination;
 use crate::scenario::{BadInput, Params};
 use sordini_wire::message::Message;
 use sordini_wire::message::fetch::{
@@ -33,6 +34,8 @@ pub const ROW: Row = Row {
 
 /// The broker's leader epoch is newer than the one that the client named.
 const FENCED: i16 = 74;
+/// It is older: the broker has not heard of an election.
+const UNKNOWN_EPOCH: i16 = 75;
 
 #[derive(Clone, Debug)]
 struct Poll {
@@ -46,6 +49,9 @@ struct Poll {
     paused: BTreeSet<Part>,
     /// Those of which it must ask where they start before it can go on.
     astray: BTreeSet<Part>,
+    /// In a cluster it polls the leader of this partition, which was that broker last time.
+    polled: Option<Part>,
+    broker: Option<u32>,
     /// Its session: id, and the epoch of the next request.
     session: (i32, i32),
     /// What the session knows: the offset of each partition.
@@ -69,6 +75,8 @@ fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
         positions: BTreeMap::new(),
         paused: BTreeSet::new(),
         astray: BTreeSet::new(),
+        polled: None,
+        broker: None,
         session: (0, 0),
         told: BTreeMap::new(),
         names_leader: false,
@@ -131,7 +139,7 @@ impl Load for Poll {
         let waiting = self.waiting.take();
         let (known, _) = waiting.ok_or_else(|| Failure::new("wire", "nobody waits for this"))?;
         if asked.key == ListOffsetsRequest::API_KEY {
-            return self.found(ctx, &known, &wire::decoded(answer, asked.version)?);
+            return self.found(ctx, asked, &known, &wire::decoded(answer, asked.version)?);
         }
         let answer: FetchResponse = wire::decoded(answer, asked.version)?;
         if answer.error_code != 0 {
@@ -192,12 +200,31 @@ impl Poll {
         !self.astray.contains(part) && self.positions[part] < known.end
     }
 
+    /// Picks the broker for the next fetch. A session does not carry over to another one.
+    fn choose_broker(&mut self, ctx: &mut ClientContext<'_>, name: &str) -> Destination {
+        if !ctx.ledger.is_cluster {
+            return Destination::Any;
+        }
+        let active: Vec<Part> = ctx.partitions().filter(|p| !self.paused.contains(p)).collect();
+        let same = self.polled.filter(|part| active.contains(part) && ctx.chance.odds(3, 4));
+        let part = *self.polled.insert(same.unwrap_or_else(|| *ctx.chance.pick(&active)));
+        let to = Destination::Leader(name.to_owned(), part.partition);
+        let broker = ctx.routes.resolve(&to);
+        if broker.is_none() || broker != self.broker {
+            (self.session, self.broker) = ((0, 0), broker);
+        }
+        to
+    }
+
     fn fetch(&mut self, ctx: &mut ClientContext<'_>, name: &str) -> Ask {
+        let to = self.choose_broker(ctx, name);
         let is_full = !self.uses_sessions || self.session.1 == 0;
         if is_full {
             self.told.clear();
         }
         let wanted = self.positions.iter().filter(|(part, _)| !self.paused.contains(part));
+        let wanted = wanted
+            .filter(|(part, _)| self.polled.is_none_or(|polled| ctx.share_leader(polled, **part)));
         let wanted: BTreeMap<Part, i64> = wanted.map(|(part, at)| (*part, *at)).collect();
         let forgotten = self.told.keys().filter(|part| !wanted.contains_key(part));
         let forgotten: Vec<i32> = forgotten.map(|part| part.partition).collect();
@@ -246,6 +273,7 @@ impl Poll {
         self.told = if self.uses_sessions { wanted } else { BTreeMap::new() };
         let version = *ctx.chance.pick(&[7, 9, 11, 12]);
         let mut ask = ctx.ask(&request, version, 0);
+        ask.to = to;
         ask.asked.patience = self.wait_ms as u64 * MS;
         ask
     }
@@ -270,6 +298,10 @@ impl Poll {
             Err(FENCED) if asked.version >= 9 && self.named.contains(&part) => {
                 self.told.insert(part, -1); // it is named again, with a newer epoch or none
                 return Ok(Outcome::Refused(FENCED));
+            }
+            Err(code) if ctx.is_retriable(asked, code) => return Ok(Outcome::Unknown(code)),
+            Err(UNKNOWN_EPOCH) if ctx.ledger.is_cluster && self.named.contains(&part) => {
+                return Ok(Outcome::Unknown(UNKNOWN_EPOCH));
             }
             // Deleted meanwhile.
             Err(1) if *position < ctx.ledger.start_max(part) => {
@@ -300,6 +332,7 @@ impl Poll {
     fn found(
         &mut self,
         ctx: &mut ClientContext<'_>,
+        asked: &Asked,
         known: &BTreeMap<Part, Known>,
         answer: &ListOffsetsResponse,
     ) -> Result<Outcome, Failure> {
@@ -314,6 +347,7 @@ impl Poll {
                     self.astray.remove(&part);
                 }
                 code @ (6 | 7 | 56) => outcome = Outcome::Unknown(code),
+                code if ctx.is_retriable(asked, code) => outcome = Outcome::Unknown(code),
                 code => {
                     let what = format!(
                         "{part:?} does not have {position} any more, its start was answered {code}, {}",

@@ -424,6 +424,7 @@ impl Produce {
             }
             // Damaged on its way, not leader, timed out, storage error: trying again is harmless to who may try again.
             code @ (2 | 6 | 7 | 56) => return Ok(Outcome::Unknown(code)),
+            code if ctx.is_retriable(asked, code) => return Ok(Outcome::Unknown(code)),
             // Too large, bad timestamp, bad record, or the topic is not there: never appended.
             code @ (3 | 10 | 32 | 87) if may_refuse => {
                 // What refuses this copy says nothing of an earlier one: not even a stray timestamp matters to a topic that

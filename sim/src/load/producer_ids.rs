@@ -70,6 +70,8 @@ impl Load for ProducerIds {
                 self.last = Some((answer.producer_id, answer.producer_epoch));
                 Outcome::Success
             }
+            // The node cannot get a block of ids from the controller.
+            code @ (14 | 15) if ctx.ledger.is_cluster => Outcome::Unknown(code),
             _ => {
                 let what = format!("a question for a producer id was answered {answer:?}");
                 return Err(Failure::new("legal_answers", what));

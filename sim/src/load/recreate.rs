@@ -153,7 +153,8 @@ impl Load for Recreate {
         answer: &mut Reader,
     ) -> Result<Outcome, Failure> {
         let (&Wish { name, act }, &known) = self.at_hand.asked()?;
-        let (asked_ms, now) = (ctx.asked_ms(asked), ctx.wall_ms);
+        let (asked_ms, now) =
+            (ctx.ledger.configs.propagation.as_of(ctx.asked_ms(asked)), ctx.wall_ms);
         let told = |ctx: &mut ClientContext<'_>, id: Uuid| {
             let told = ctx.ledger.told_incarnation(name, id.0, asked_ms, now);
             told.map(|_| Outcome::Success)
@@ -193,7 +194,7 @@ impl Load for Recreate {
                         ctx.ledger.told_deletion(name, id, true, now);
                         Ok(Outcome::Success)
                     }
-                    Some(code) if code == missing => {
+                    Some(code) if code == missing && !ctx.may_be_stale(asked) => {
                         ctx.ledger.told_deletion(name, id, false, now);
                         Ok(Outcome::Refused(code))
                     }
@@ -229,6 +230,7 @@ impl Load for Recreate {
             Ok(outcome) => Ok(outcome),
             // Damaged on its way, no leader yet, no time, no room on the disk.
             Err(Some(code @ (2 | 5 | 6 | 7 | 56))) => Ok(Outcome::Unknown(code)),
+            Err(Some(code)) if ctx.is_retriable(asked, code) => Ok(Outcome::Unknown(code)),
             Err(code) => {
                 let newest = ctx.ledger.incarnations.newest(name);
                 let what = format!("{act:?} of {name:?} was answered {code:?}; newest: {newest:?}");
@@ -271,7 +273,7 @@ fn written(
     (code, base): (Option<i16>, i64),
 ) -> Result<Result<Outcome, Option<i16>>, Failure> {
     let incarnations = &ctx.ledger.incarnations;
-    let asked_ms = ctx.asked_ms(asked);
+    let asked_ms = ctx.ledger.configs.propagation.as_of(ctx.asked_ms(asked));
     let sure = incarnations.sure(name, asked_ms).copied();
     let to = match id {
         Some(id) => Some(*incarnations.find(id).expect("somebody was told of it")),

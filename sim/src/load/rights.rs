@@ -112,6 +112,9 @@ impl Load for Rights {
                 answer.filter_results.first().map(|result| result.error_code)
             }
         };
+        if let Some(code) = code.filter(|code| ctx.is_retriable(asked, *code)) {
+            return Ok(Outcome::Unknown(code));
+        }
         let (setting, configs) = ((ctx.topic, RIGHT), &mut ctx.ledger.configs);
         let outcome = match code {
             Some(0) => {

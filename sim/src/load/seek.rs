@@ -128,11 +128,11 @@ impl Load for Seek {
         match (std::mem::replace(&mut self.step, Step::Idle), asked.key) {
             (Step::Look { wanted, sent: Some(known) }, ListOffsetsRequest::API_KEY) => {
                 let answer: ListOffsetsResponse = wire::decoded(answer, asked.version)?;
-                self.looked(ctx, &wanted, &known, &answer)
+                self.looked(ctx, asked, &wanted, &known, &answer)
             }
             (Step::Read { part, offset, sent: Some(known) }, _) => {
                 let answer = wire::fetched(answer, asked.version, part)?;
-                read(ctx, part, offset, known, answer)
+                read(ctx, asked, part, offset, known, answer)
             }
             _ => Err(Failure::new("wire", "an answer that nobody waits for")),
         }
@@ -157,6 +157,7 @@ impl Seek {
     fn looked(
         &mut self,
         ctx: &mut ClientContext<'_>,
+        asked: &Asked,
         wanted: &[(Part, i64)],
         known: &[Known],
         answer: &ListOffsetsResponse,
@@ -170,7 +171,7 @@ impl Seek {
         for ((&(part, timestamp), known), found) in wanted.iter().zip(known).zip(found) {
             match found.error_code {
                 0 if found.partition_index == part.partition => {}
-                code @ (6 | 7 | 56) => {
+                code if matches!(code, 6 | 7 | 56) || ctx.is_retriable(asked, code) => {
                     outcome = Outcome::Unknown(code);
                     continue;
                 }
@@ -206,6 +207,7 @@ impl Seek {
 /// What is at an offset that was looked up.
 fn read(
     ctx: &mut ClientContext<'_>,
+    asked: &Asked,
     part: Part,
     offset: i64,
     known: Known,
@@ -215,6 +217,7 @@ fn read(
         Ok(view) => view,
         Err(1) if offset < ctx.ledger.start_max(part) => return Ok(Outcome::Refused(1)),
         Err(code @ (6 | 56)) => return Ok(Outcome::Unknown(code)),
+        Err(code) if ctx.is_retriable(asked, code) => return Ok(Outcome::Unknown(code)),
         Err(code) => {
             let what = format!("a fetch of {part:?} at {offset} was answered {code}");
             return Err(Failure::new("legal_answers", what));

@@ -179,6 +179,7 @@ fn written(
             Ok(Outcome::Success)
         }
         code @ (2 | 6 | 7 | 56) => Ok(Outcome::Unknown(code)),
+        code if ctx.is_retriable(asked, code) => Ok(Outcome::Unknown(code)),
         code @ (10 | 32 | 87)
             if ctx.ledger.may_refuse(topic, code, bytes, within)
                 || code == 10 && ctx.ledger.may_outgrow(topic, bytes_max, within) =>

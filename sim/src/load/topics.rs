@@ -188,7 +188,7 @@ impl Load for Topics {
                 (Act::Delete | Act::Grow(_) | Act::TryGrow(_), Some((3, _))) => Told::Missing,
                 (Act::Grow(_) | Act::TryGrow(_), Some((37, _))) => Told::NotMore,
                 // No time, no room on the disk or in the node, or partitions without a leader yet.
-                (_, Some((code @ (5 | 7 | 44 | 56), _))) => {
+                (_, Some((code @ (5 | 7 | 41 | 44 | 56), _))) => {
                     all = Outcome::Unknown(code);
                     continue;
                 }
@@ -197,7 +197,11 @@ impl Load for Topics {
                     return Err(Failure::new("legal_answers", what));
                 }
             };
-            ctx.ledger.admin.end(*number, told);
+            let changes = told == Told::Done && !matches!(act, Act::TryCreate(_) | Act::TryGrow(_));
+            match !changes && ctx.may_be_stale(asked) {
+                true => ctx.ledger.admin.discard(*number),
+                false => ctx.ledger.admin.end(*number, told),
+            }
             if let (Some((code @ 1.., _)), Outcome::Success) = (found, all) {
                 all = Outcome::Refused(code);
             }

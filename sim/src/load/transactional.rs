@@ -27,6 +27,16 @@ pub fn create_topic(name: &str, partitions: i32) -> CreateTopicsRequest {
     request
 }
 
+/// Makes the topic of [`create_topic`] delete records after `ms`.
+pub fn retain_for(request: &mut CreateTopicsRequest, ms: u64) {
+    let configs = &mut request.topics[0].configs;
+    configs.retain(|config| &*config.name != "retention.ms");
+    configs.extend([("retention.ms", ms), ("segment.ms", ms / 3 + 1)].map(|(name, ms)| {
+        let value = Some(Str::from(ms.to_string()));
+        CreatableTopicConfig { name: Str::of(name), value, ..Default::default() }
+    }));
+}
+
 /// Asks who answers for a transactional id.
 pub fn ask_coordinator(ctx: &mut ClientContext<'_>, id: Str) -> Ask {
     let request = FindCoordinatorRequest { key: id, key_type: 1, ..Default::default() };
@@ -49,7 +59,7 @@ pub fn patient(mut ask: Ask, patience: Nanos) -> Ask {
 
 /// Codes that mean: not now, or ask somebody else.
 pub fn is_passing(code: i16) -> bool {
-    matches!(code, 2 | 3 | 5 | 6 | 7 | 14 | 15 | 16 | 19 | 51 | 56 | 88)
+    matches!(code, 2 | 3 | 5 | 6 | 7 | 14 | 15 | 16 | 19 | 20 | 51 | 56 | 88)
 }
 
 /// Codes of a producer that somebody has shut out.

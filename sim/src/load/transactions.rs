@@ -15,11 +15,15 @@
 //!
 //! Parameters: `partitions` (3), `expires` ("3s", after which the broker aborts), `patience` ("6s",
 //! how much longer than for others the client waits for answers that the broker may hold back),
-//! `own_epochs` (true): each transaction has its own, and the broker adds partitions (KIP-890).
+//! `own_epochs` (true): each transaction has its own, and the broker adds partitions (KIP-890);
+//! `retention` (none), after which the topic deletes records, those of open transactions too.
+
+mod state;
 
 use super::committed::{committed, value};
 use super::transactional::{
-    PATIENCE, ask_coordinator, create_topic, fetched, is_passing, is_shut_out, patient, step,
+    PATIENCE, ask_coordinator, create_topic, fetched, is_passing, is_shut_out, patient, retain_for,
+    step,
 };
 use super::{Ask, Asked, ClientContext, Load, Outcome, Row, wire};
 use crate::chance::Chance;
@@ -37,8 +41,10 @@ use sordini_wire::message::create_topics::{CreateTopicsRequest, CreateTopicsResp
 use sordini_wire::message::end_txn::{EndTxnRequest, EndTxnResponse};
 use sordini_wire::message::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
 use sordini_wire::message::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
+use sordini_wire::message::list_offsets::{ListOffsetsRequest, ListOffsetsResponse};
 use sordini_wire::message::produce::ProduceRequest;
 use sordini_wire::primitive::{Reader, Str, Uuid};
+use state::{End, Transaction, Write};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -50,56 +56,15 @@ pub const ROW: Row = Row {
     draw,
 };
 
-/// What is known of how a transaction ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum End {
-    /// It is open.
-    Open,
-    /// The client asked for this, and has no answer.
-    Asked { commits: bool },
-    /// For good.
-    Decided { commits: bool },
-    /// One or the other.
-    Unknown,
-}
-
-/// A batch of a transaction.
-#[derive(Clone, Copy, Debug)]
-struct Write {
-    partition: i32,
-    records: u8,
-    /// Whether the broker may have it.
-    sent: bool,
-}
-
-#[derive(Clone, Debug)]
-struct Transaction {
-    /// Its number: every value names it.
-    number: u32,
-    writes: Vec<Write>,
-    /// What the client wants; none leaves it behind.
-    wish: Option<bool>,
-    /// Whether the coordinator was told of its partitions.
-    added: bool,
-    end: End,
-    /// How far each partition is to be read before it is judged.
-    until: BTreeMap<i32, i64>,
-    /// Records that were read of it, by partition.
-    seen: BTreeMap<i32, u32>,
-    /// When the broker may have heard of it first.
-    begun: Option<Nanos>,
-    /// A partition and an offset where the client looks before the end: it has written there.
-    look: Option<(i32, i64)>,
-    /// Whether the client asks again for the end.
-    again: bool,
-}
-
 #[derive(Clone, Debug, Default)]
 struct Transactor {
     partitions: i32,
     timeout_ms: i32,
     patience: Nanos,
     own_epochs: bool,
+    retention_ms: Option<u64>,
+    /// A partition whose log start offset it must look up before it reads on.
+    out_of_range: Option<i32>,
     topic_there: bool,
     coordinator_there: bool,
     /// Whether an answer is waited for.
@@ -124,6 +89,7 @@ fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
         timeout_ms: (params.time("expires")?.unwrap_or(3 * SECOND) / MS) as i32,
         patience: params.time("patience")?.unwrap_or(PATIENCE),
         own_epochs: params.flag("own_epochs")?.unwrap_or(true),
+        retention_ms: params.time("retention")?.map(|time| time / MS),
         ..Transactor::default()
     }))
 }
@@ -132,9 +98,10 @@ fn draw(chance: &mut Chance) -> String {
     let (partitions, own_epochs) = (chance.pick(&[2, 2, 5]), chance.odds(2, 3));
     let (expires, patience) =
         (chance.pick(&["200ms", "1s", "3s"]), chance.pick(&["100ms", "6s", "6s"]));
+    let retention = chance.pick(&["", "", "retention = \"300ms\"\n"]);
     format!(
         "partitions = {partitions}\nexpires = \"{expires}\"\npatience = \"{patience}\"\n\
-         own_epochs = {own_epochs}\n"
+         own_epochs = {own_epochs}\n{retention}"
     )
 }
 
@@ -171,6 +138,7 @@ impl Load for Transactor {
             begun: None,
             look: None,
             again: false,
+            is_trimmed: false,
         });
     }
 
@@ -181,7 +149,10 @@ impl Load for Transactor {
         let transaction = self.transaction.as_mut()?;
         self.asked = true;
         if !self.topic_there {
-            let request = create_topic(&self.topic(), self.partitions);
+            let mut request = create_topic(&self.topic(), self.partitions);
+            if let Some(ms) = self.retention_ms {
+                retain_for(&mut request, ms);
+            }
             return Some(ctx.ask(&request, 7, 0));
         }
         if !self.coordinator_there {
@@ -244,6 +215,7 @@ impl Load for Transactor {
             AddPartitionsToTxnRequest::API_KEY => self.added(ctx, asked, answer),
             ProduceRequest::API_KEY => self.produced(ctx, asked, answer),
             EndTxnRequest::API_KEY => self.ended(ctx, asked, answer),
+            ListOffsetsRequest::API_KEY => self.found_start(asked, answer),
             _ if asked.tag == LOOKS => self.looked(ctx, asked, answer),
             _ => self.read(ctx, asked, answer),
         }
@@ -282,7 +254,8 @@ fn wrong(what: String) -> Failure {
 
 impl Transactor {
     fn topic(&self) -> Str {
-        Str::from(format!("{TRANSACTIONS}{}", self.partitions))
+        let retention = self.retention_ms.map(|ms| format!("-{ms}ms")).unwrap_or_default();
+        Str::from(format!("{TRANSACTIONS}{}{retention}", self.partitions))
     }
 
     fn id(&self, ctx: &ClientContext<'_>) -> Str {
@@ -377,6 +350,9 @@ impl Transactor {
 
     /// The next partition that is not read as far as it must be.
     fn ask_records(&self, ctx: &mut ClientContext<'_>) -> Ask {
+        if let Some(partition) = self.out_of_range {
+            return ctx.ask(&wire::list_offsets(&self.topic(), &[(partition, -2)]), 7, 0);
+        }
         let transaction = self.transaction.as_ref().expect("the caller has looked");
         let floor = |partition| self.floors.get(&partition).copied().unwrap_or(0);
         let is_behind = |p: &i32| transaction.until.get(p).is_none_or(|until| floor(*p) < *until);
@@ -523,6 +499,22 @@ impl Transactor {
         }
     }
 
+    /// Retention has overtaken the reader, which continues at the log start offset.
+    fn found_start(&mut self, asked: &Asked, answer: &mut Reader) -> Result<Outcome, Failure> {
+        let response: ListOffsetsResponse = wire::decoded(answer, asked.version)?;
+        let found = response.topics.first().and_then(|topic| topic.partitions.first());
+        let found = found.ok_or_else(|| Failure::new("wire", "a response without partition"))?;
+        if found.error_code == 0 {
+            let floor = self.floors.entry(found.partition_index).or_default();
+            *floor = found.offset.max(*floor);
+            self.out_of_range = None;
+            let transaction = self.transaction.as_mut().expect("it asked");
+            transaction.is_trimmed = true;
+            transaction.until.remove(&found.partition_index);
+        }
+        Ok(step(found.error_code, found.error_code == 0))
+    }
+
     /// Records came, as a reader of committed ones gets them.
     fn read(
         &mut self,
@@ -537,6 +529,10 @@ impl Transactor {
         }
         if is_passing(data.error_code) {
             return Ok(Outcome::Unknown(data.error_code));
+        }
+        if data.error_code == 1 && self.retention_ms.is_some() {
+            self.out_of_range = Some(asked.tag as i32);
+            return Ok(Outcome::Step);
         }
         if data.error_code != 0 {
             return Err(wrong(format!("a fetch was refused: {}", data.error_code)));
@@ -570,26 +566,6 @@ impl Transactor {
             // Its end may be lost, but it must have one: else nobody would read on.
             true => Ok(Outcome::Success),
             false => transaction.judge(ctx.client),
-        }
-    }
-}
-
-impl Transaction {
-    /// Whether what was read is what the end was.
-    fn judge(&self, client: u32) -> Result<Outcome, Failure> {
-        let mut sent: BTreeMap<i32, u32> = BTreeMap::new();
-        for write in &self.writes {
-            *sent.entry(write.partition).or_default() += u32::from(write.records);
-        }
-        let (all, none) = (self.seen == sent, self.seen.is_empty());
-        let right = match self.end {
-            End::Decided { commits: true } => all,
-            End::Decided { commits: false } => none,
-            _ => all || none,
-        };
-        match right {
-            true => Ok(Outcome::Success),
-            false => Err(wrong(format!("client {client} read {:?} of {self:?}", self.seen))),
         }
     }
 }

@@ -166,6 +166,7 @@ impl Load for Zombie {
                 return Err(Failure::new("idempotence", what));
             }
             (_, code @ (2 | 6 | 7 | 56)) => return Ok(Outcome::Unknown(code)),
+            (_, code) if ctx.is_retriable(asked, code) => return Ok(Outcome::Unknown(code)),
             // What its producer had sent before it is gone.
             (Step::Live(_), 45) if left.gap => return Ok(Outcome::Unknown(45)),
             (step, code) => {

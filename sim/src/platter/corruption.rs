@@ -330,6 +330,12 @@ impl Platter {
         self.files.values().any(File::has_lies)
     }
 
+    /// Whether a sync has lied, or one still may.
+    pub fn may_lie(&self) -> bool {
+        let lies = |f: &super::Fault| matches!(f.harm, super::Harm::SyncLies { .. });
+        self.has_lies() || self.faults.iter().any(lies)
+    }
+
     /// Whether nothing that it holds is damaged.
     pub fn is_sound(&self) -> bool {
         self.files.values().all(|file| file.veiled().next().is_none())

@@ -4,46 +4,58 @@
 //! one. So a seed first draws what exists, then its rates. What is drawn is text, and is read like any other
 //! scenario: what a swarm runs can be written down, run again and shrunk.
 
-use super::{Scenario, cluster};
+use super::Scenario;
+use super::shape::{DESTRUCTIVE, Shape};
 use crate::chance::{Chance, Entity, Purpose};
-use crate::fault::{FAULTS, KINDS, OVER_BUDGET, PATIENT};
-use crate::load::LOADS;
+use crate::fault::target::Trigger;
+use crate::fault::{FAULTS, KINDS, PATIENT};
+use crate::load::{LOADS, Row};
 use std::fmt::Write;
 
 /// The scenario of a seed.
 pub fn draw(seed: u64) -> Scenario {
-    let text = cluster::text(seed).unwrap_or_else(|| text(seed));
+    let text = text(seed);
     Scenario::parse(&format!("swarm seed {seed}"), &text)
         .unwrap_or_else(|e| panic!("the swarm draws scenarios that can be read: {e}\n{text}"))
 }
 
 fn text(seed: u64) -> String {
     let mut chance = Chance::of(seed, Entity::World, Purpose::Scenario);
-    let span_s = *chance.pick(&[10, 20, 20, 40]);
+    let shape = &Shape::draw(seed, &mut chance);
+    let Shape { nodes, founders, replicas, span_s, .. } = *shape;
     let mut out = format!("title = \"swarm seed {seed}\"\nspan = \"{span_s}s\"\n");
+    if shape.is_cluster() {
+        let _ = writeln!(out, "cluster = true\nnodes = {nodes}");
+        let _ = writeln!(out, "founders = {founders}\nreplicas = {replicas}");
+    }
     let partitions = chance.pick(&[1, 2, 2, 5]);
     let _ = writeln!(out, "topic = {{ name = \"t\", partitions = {partitions} }}");
-    storage(&mut chance, &mut out);
-    // In some runs only, since what is lost for good ends the story of its records.
-    let over_budget = chance.odds(1, 4);
-    broker(&mut chance, &mut out, over_budget);
+    storage(&mut chance, &mut out, shape);
+    broker(&mut chance, &mut out, shape.is_destructive);
+    replication(&mut chance, &mut out, shape);
     pace(&mut chance, &mut out);
     limits(&mut chance, &mut out);
-    loads(&mut chance, &mut out);
+    loads(&mut chance, &mut out, shape);
     if out.contains("message.max.bytes") {
         // Of those who write everything may be refused.
         out += "[[load]]\nkind = \"consume\"\nrate = \"5/s\"\n";
     }
-    faults(&mut chance, &mut out, span_s, over_budget);
-    if !over_budget && chance.odds(1, 4) {
+    faults(&mut chance, &mut out, shape);
+    if shape.is_cluster() {
+        failovers(&mut chance, &mut out, shape);
+    }
+    if !shape.is_destructive && !shape.is_small && chance.odds(1, 4) {
         sequels(&mut chance, &mut out, span_s);
     }
     out
 }
 
 /// Sizes of the storage.
-pub(super) fn storage(chance: &mut Chance, out: &mut String) {
-    let size = *chance.pick(&["tiny", "tiny", "small", "small", "default"]);
+fn storage(chance: &mut Chance, out: &mut String, shape: &Shape) {
+    let size = *chance.pick(match shape.is_small {
+        true => &["tiny", "tiny", "tiny", "tiny", "small"],
+        false => &["tiny", "tiny", "small", "small", "default"],
+    });
     let _ = writeln!(out, "[storage]\nsize = \"{size}\"");
     if size == "default" && !chance.odds(1, 8) {
         // No run is long enough to fill the whole ring once, and every start reads it.
@@ -131,6 +143,36 @@ fn broker(chance: &mut Chance, out: &mut String, over_budget: bool) {
     }
 }
 
+/// Broker settings that matter to replication and repair.
+fn replication(chance: &mut Chance, out: &mut String, shape: &Shape) {
+    let partitions = chance.pick(if shape.is_small { &[1, 1, 2] } else { &[1, 3, 7] });
+    let _ = writeln!(out, "\"transaction.state.log.num.partitions\" = {partitions}");
+    if !shape.is_cluster() {
+        return;
+    }
+    if chance.odds(1, 4) {
+        let _ = writeln!(out, "\"min.insync.replicas\" = {}", 1 + chance.below(shape.replicas));
+    }
+    if chance.odds(1, 4) {
+        // A cleaning lasts long enough for its leader to be deposed.
+        let _ = writeln!(
+            out,
+            "\"log.cleaner.io.max.bytes.per.second\" = {}",
+            chance.pick(&[5000, 20_000])
+        );
+    }
+    if chance.odds(1, 6) {
+        let class = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
+        let _ = writeln!(out, "\"replica.selector.class\" = \"{class}\"");
+    }
+    if chance.odds(1, if shape.is_destructive { 2 } else { 10 }) {
+        let _ = writeln!(out, "\"log.scrub.interval.ms\" = {}", chance.pick(&[500, 5000]));
+    }
+    if chance.odds(1, 2) {
+        let _ = writeln!(out, "\"broker.session.timeout.ms\" = 500");
+    }
+}
+
 fn pace(chance: &mut Chance, out: &mut String) {
     let _ = writeln!(out, "[pace]");
     let _ = writeln!(out, "net = \"{}\"", chance.pick(&["20us", "100us", "1ms", "10ms"]));
@@ -150,6 +192,7 @@ fn limits(chance: &mut Chance, out: &mut String) {
         ("unsent_bytes_max", &[1, 1000, 50_000]),
         ("fetch_bytes_max", &[1, 1000, 50_000]),
         ("group_log_bytes_min", &[1, 3000]),
+        ("state_piece_bytes", &[100, 1000]),
         ("messages_astray", &[2, 10, 10]),
         ("aborted_filed_min", &[1, 1, 10]),
         ("compaction_keys_max", &[10, 100]),
@@ -166,13 +209,28 @@ fn limits(chance: &mut Chance, out: &mut String) {
     }
 }
 
-/// Always a producer; every other load in some runs. Few clients are enough for most bugs, and leave time for more runs.
-fn loads(chance: &mut Chance, out: &mut String) {
-    for row in LOADS {
-        let exists = row.name == "produce" || chance.odds(1, 2);
-        let rows = if exists { 1 + u64::from(chance.odds(1, 4)) } else { 0 };
+/// Loads that small runs draw more often: their state spans several logs or replica sets.
+const STATEFUL: &[&str] =
+    &["delete_records", "exactly_once", "groups", "moves", "spread", "tables", "transactions"];
+
+/// Always a producer; every other load in some runs.
+fn loads(chance: &mut Chance, out: &mut String, shape: &Shape) {
+    for row in LOADS.iter().filter(|row| shape.allows(row.name)) {
+        let one_in = match row.name {
+            "produce" => 1,
+            "operator" if shape.founders < shape.nodes => 1,
+            "operator" if shape.nodes > 3 => 3,
+            _ if !shape.is_small => 2 + u64::from(shape.is_cluster()),
+            name if STATEFUL.contains(&name) => 4,
+            _ => 10,
+        };
+        let is_twice = !shape.is_small && chance.odds(1, 4);
+        let rows = if chance.odds(1, one_in) { 1 + u64::from(is_twice) } else { 0 };
         for _ in 0..rows {
-            load(chance, out, row.name);
+            load(chance, out, row, shape);
+            if row.name == "moves" && shape.is_cluster() && shape.allows("disk_lost") {
+                *out += "replicas_min = 3\n";
+            }
             if chance.odds(1, 10) {
                 // A client that reads slowly.
                 let reads = chance.pick(&[5_000, 50_000, 500_000]);
@@ -183,10 +241,17 @@ fn loads(chance: &mut Chance, out: &mut String) {
 }
 
 /// One load.
-pub(super) fn load(chance: &mut Chance, out: &mut String, kind: &str) {
-    let row = LOADS.iter().find(|row| row.name == kind).expect("it is in the table");
-    let rate = chance.pick(&[5, 20, 60, 200]);
-    let clients = chance.pick(&[1, 1, 2, 3]);
+fn load(chance: &mut Chance, out: &mut String, row: &Row, shape: &Shape) {
+    let kind = row.name;
+    let rate = chance.pick(match kind {
+        // A reassignment takes most of a second, and a new one replaces it.
+        "moves" => &[1, 2, 3, 10],
+        "operator" => &[10; 4],
+        _ if shape.is_small => &[5, 10, 20, 40],
+        _ if shape.is_cluster() => &[5, 20, 20, 100],
+        _ => &[5, 20, 60, 200],
+    });
+    let clients = chance.pick(if shape.is_small { &[1, 1, 1, 2] } else { &[1, 1, 2, 3] });
     let timeout = chance.pick(&["500ms", "2s", "5s"]);
     // A client that is patient learns little of a life that is short.
     let backoff = chance.pick(&["1ms", "20ms", "400ms"]);
@@ -199,32 +264,31 @@ pub(super) fn load(chance: &mut Chance, out: &mut String, kind: &str) {
 }
 
 /// What a fault has beyond the keys that all have.
-pub(super) fn own(chance: &mut Chance, kind: &str) -> String {
+fn own(chance: &mut Chance, kind: &str) -> String {
     let row = FAULTS.iter().find(|row| row.name == kind).expect("it is in the table");
     (row.draw)(chance)
 }
 
 /// Some of them; at least one. In half of the runs mostly such as happen together, and more of them: but not where durable bytes are lost
 /// too, since there is not much left then that must hold.
-fn faults(chance: &mut Chance, out: &mut String, span_s: u64, over_budget: bool) {
-    let share = *chance.pick(&[2, 3, 5]);
-    let sure = chance.index(FAULTS.len());
-    let allowed = over_budget;
-    let over_budget = over_budget || OVER_BUDGET.contains(&FAULTS[sure].name);
+fn faults(chance: &mut Chance, out: &mut String, shape: &Shape) {
+    let (span_s, over_budget) = (shape.span_s, shape.is_destructive);
+    let share = *chance.pick(if shape.is_small { &[8, 15, 30] } else { &[2, 3, 5] });
+    let allowed: Vec<_> = FAULTS.iter().filter(|row| shape.allows(row.name)).collect();
+    let sure = chance.index(allowed.len());
     let kind = chance.odds(2, 3).then(|| *chance.pick(KINDS)).filter(|_| !over_budget);
-    let mut finds_something = false;
-    for (n, row) in FAULTS.iter().enumerate() {
+    let kind = kind.filter(|_| !shape.is_small);
+    for (n, row) in allowed.into_iter().enumerate() {
         let akin = kind.is_some_and(|kind| kind.contains(&row.name));
-        let drawn = match kind {
+        let exists = match kind {
             Some(_) if akin => chance.odds(3, 4),
             Some(_) => chance.odds(1, 8),
+            None if DESTRUCTIVE.contains(&row.name) => chance.odds(1, share.min(5)),
             None => chance.odds(1, share),
         };
-        let exists = drawn && (allowed || !OVER_BUDGET.contains(&row.name));
         if n != sure && !exists {
             continue;
         }
-        finds_something |= !OVER_BUDGET.contains(&row.name);
         // Some twice, each in its own way.
         for _ in 0..1 + u64::from(chance.odds(1, if akin { 2 } else { 4 })) {
             let own = loop {
@@ -233,7 +297,9 @@ fn faults(chance: &mut Chance, out: &mut String, span_s: u64, over_budget: bool)
                     break own;
                 }
             };
-            let times = 1 + chance.below(if akin { 16 } else { 8 });
+            let own = aimed(chance, shape, own);
+            let most = if akin { 16 } else { 8 };
+            let times = 1 + chance.below(if shape.is_small { 3 } else { most });
             let mends = match PATIENT.contains(&row.name) && !over_budget {
                 true => ["20ms..500ms", "100ms..3s", "1s..6s"],
                 false => ["1ms..20ms", "20ms..500ms", "100ms..3s"],
@@ -243,13 +309,35 @@ fn faults(chance: &mut Chance, out: &mut String, span_s: u64, over_budget: bool)
             write_fault(out, row.name, times, (from, span_s), mend, &own);
         }
     }
-    if !finds_something {
-        // What waits to be read may never be.
-        write_fault(out, "net_delay", 8, (0, span_s), "100ms..3s", "");
+    // Every other fault may find nothing to harm.
+    write_fault(out, "net_delay", 1, (0, span_s), "20ms..500ms", "");
+}
+
+/// Aims some of a cluster's faults at a role, and some of those at a moment.
+fn aimed(chance: &mut Chance, shape: &Shape, mut own: String) -> String {
+    if shape.is_cluster() && !own.contains("where =") && chance.odds(1, 2) {
+        let role = chance.pick(&["leader", "leader", "controller", "coordinator", "follower"]);
+        let _ = writeln!(own, "where = \"{role}\"");
+        if chance.odds(1, 3) {
+            let _ = writeln!(own, "while = \"{}\"", chance.pick(Trigger::NAMES));
+        }
+    }
+    own
+}
+
+/// Faults that outlast an election timeout, early enough for the old leader to lead again.
+fn failovers(chance: &mut Chance, out: &mut String, shape: &Shape) {
+    for _ in 0..1 + chance.below(3) {
+        let kind = *chance.pick(&["depose", "depose", "peer_link", "peer_link", "power_loss"]);
+        let own = own(chance, kind);
+        let own = aimed(chance, shape, own);
+        let times = 1 + chance.below(shape.span_s / 3);
+        let from = *chance.pick(&[100, 500]);
+        write_fault(out, kind, times, (from, shape.span_s - 1), "700ms..2s", &own);
     }
 }
 
-pub(super) fn write_fault(
+fn write_fault(
     out: &mut String,
     kind: &str,
     times: u64,

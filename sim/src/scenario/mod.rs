@@ -7,7 +7,9 @@
 //! # Why: what this is about.   Seen: where such a thing happened.
 //! title = "power fails while two clients append"
 //! nodes = 1
-//! cluster = false                    # whether several are one cluster, with every partition on each
+//! cluster = false                    # whether several are one cluster
+//! founders = 1                       # nodes that found it (all); an operator may add the others
+//! replicas = 1                       # default replication factor (all founders)
 //! seeds = 20                         # how many a plain run takes; or `seed = 7`, this one and no other
 //! span  = "60s"                      # the safety phase; then all faults end and everything must converge
 //! topic = { name = "t", partitions = 2 }
@@ -28,14 +30,14 @@
 //! within = "30s"
 //! ```
 
-mod cluster;
 mod draw;
 mod params;
+mod shape;
 mod sizes;
 
-pub use cluster::FIRST as FIRST_CLUSTER;
 pub use draw::draw;
 pub use params::{BadInput, Params, Source, show};
+pub use shape::{EXCLUSIONS, Exclusion, FIRST_CLUSTER, Runs};
 
 use crate::check;
 use crate::fault;
@@ -66,6 +68,10 @@ pub struct Scenario {
     pub nodes: u32,
     /// Whether the brokers are one cluster.
     pub cluster: bool,
+    /// How many of them run from the beginning.
+    pub founders: u32,
+    /// The default replication factor of a cluster.
+    pub replicas: u32,
     /// How many seeds a plain `sim run` takes.
     pub seeds: u64,
     /// The one seed that it is about, where it is about one.
@@ -131,15 +137,11 @@ impl Default for Pace {
 impl Scenario {
     /// What a node is started with.
     pub fn settings_of(&self, node: u32) -> (BrokerConfig, Limits) {
-        let (mut broker, mut limits) = (self.broker.clone(), self.limits.clone());
+        let (mut broker, limits) = (self.broker.clone(), self.limits.clone());
         if self.cluster {
             broker.node_id = NodeId(node as i32);
-            broker.members = (0..self.nodes as i32).map(NodeId).collect();
-            // A scenario may want fewer replicas than there are nodes.
-            if broker.replication_factor == 1 {
-                broker.replication_factor = self.nodes as i16;
-            }
-            limits.leaders_together = true;
+            broker.members = (0..self.founders as i32).map(NodeId).collect();
+            broker.replication_factor = self.replicas as i16;
             if broker.reads_nearby {
                 broker.rack = Some(rack(node % RACKS));
             }
@@ -150,12 +152,17 @@ impl Scenario {
     /// The topics that loads work on, by node and name, as the ledger numbers them.
     pub fn ledger_topics(&self) -> Vec<(u32, &str)> {
         let mut topics = Vec::new();
-        for key in self.loads.iter().map(|load| (load.node, load.topic.as_str())) {
+        for key in self.loads.iter().map(|load| self.topic_of(load)) {
             if !topics.contains(&key) {
                 topics.push(key);
             }
         }
         topics
+    }
+
+    /// A load's topic as the ledger knows it. The topics of a cluster are filed under node 0.
+    pub fn topic_of<'a>(&self, load: &'a load::Spec) -> (u32, &'a str) {
+        (if self.cluster { 0 } else { load.node }, &load.topic)
     }
 
     /// The seeds that a plain run takes.
@@ -213,17 +220,30 @@ impl Scenario {
             faults.push(fault::Spec::read(&mut params, number, nodes, span)?);
             params.finish()?;
         }
+        let cluster = root.flag("cluster")?.unwrap_or(false);
+        let broker = broker(root, topics[0].1)?;
+        let of_cluster = |key, most: u32| match root.number(key, 1..u64::from(most) + 1)? {
+            Some(_) if !cluster => {
+                Err(root.bad_at(key, format_args!("{key} needs cluster = true")))
+            }
+            number => Ok(number.map(|number| number as u32)),
+        };
+        let founders = of_cluster("founders", nodes)?.unwrap_or(nodes);
+        let configured = Some(broker.replication_factor as u32).filter(|factor| *factor > 1);
+        let replicas = of_cluster("replicas", founders)?.or(configured).unwrap_or(founders);
         Ok(Scenario {
             file: file.to_owned(),
             text: text.to_owned(),
             title: root.required("title")?,
             nodes,
-            cluster: root.flag("cluster")?.unwrap_or(false),
+            cluster,
+            founders,
+            replicas,
             seeds: root.number("seeds", 1..1 << 32)?.unwrap_or(20),
             seed: root.number("seed", 0..u64::MAX)?,
             span,
             storage: sizes::storage(root)?,
-            broker: broker(root, topics[0].1)?,
+            broker,
             limits: sizes::limits(root)?,
             pace: pace(root)?,
             topics,

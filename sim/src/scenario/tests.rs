@@ -46,7 +46,7 @@ fn mistakes_are_named_with_file_line_and_what_was_expected() {
     mistake(
         "times = 2",
         "tines = 2",
-        "x.toml:13: fault: no key is called tines; known here: kind, where, when, stream, mend, times, torn",
+        "x.toml:13: fault: no key is called tines; known here: kind, where, while, when, stream, mend, times, torn",
     );
     mistake(
         "rate = \"50/s\"",
@@ -86,4 +86,25 @@ fn what_is_no_toml_is_refused_where_it_breaks() {
 fn every_seed_of_the_swarm_draws_a_scenario_that_can_be_read() {
     let drawn: Vec<Scenario> = (0..300).map(draw).collect();
     assert!(drawn.iter().all(|s| !s.faults.is_empty() && !s.loads.is_empty()));
+}
+
+#[test]
+fn clusters_draw_every_load_fault_and_replication_factor() {
+    let drawn: Vec<Scenario> = (0..3000).map(draw).filter(|scenario| scenario.cluster).collect();
+    assert!((1000..2000).contains(&drawn.len()), "plain seeds draw both topologies");
+    let loads = crate::load::LOADS.iter().map(|row| row.name);
+    for name in loads.chain(crate::fault::FAULTS.iter().map(|row| row.name)) {
+        let line = format!("kind = \"{name}\"");
+        assert!(drawn.iter().any(|scenario| scenario.text.contains(&line)), "{name}");
+    }
+    assert!((1..=5).all(|factor| drawn.iter().any(|scenario| scenario.replicas == factor)));
+}
+
+#[test]
+fn a_fault_cannot_name_a_node_that_does_not_exist() {
+    mistake(
+        "times = 2",
+        "where = \"node 1\"",
+        "x.toml:13: fault: where: expected a node below 1; got node 1",
+    );
 }

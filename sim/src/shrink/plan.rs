@@ -82,7 +82,12 @@ impl Plan {
         }
         let mut blows = Vec::new();
         for (n, (spec, params)) in scenario.faults.iter().zip(faults).enumerate() {
-            let params = without(&params, &["kind", "stream", "where", "when", "mend", "times"]);
+            let mut params = without(&params, &["kind", "stream", "when", "mend", "times"]);
+            if spec.is_aimed() {
+                params.entry("where").or_insert("any".into());
+            } else {
+                params.remove("where");
+            }
             blows.extend(spec.strikes(seed, n, scenario.nodes).into_iter().map(|strike| {
                 FaultStrike {
                     kind: spec.name().to_owned(),
@@ -134,11 +139,10 @@ impl Plan {
         for blow in &self.blows {
             let (when, mend) = (show(blow.at), show(blow.lasts));
             let _ = writeln!(out, "[[fault]]\nkind = \"{}\"\nstream = {}", blow.kind, blow.stream);
-            let _ = writeln!(
-                out,
-                "where = \"node {}\"\nwhen = \"{when}\"\nmend = \"{mend}\"",
-                blow.node
-            );
+            if !blow.params.contains_key("where") {
+                let _ = writeln!(out, "where = \"node {}\"", blow.node);
+            }
+            let _ = writeln!(out, "when = \"{when}\"\nmend = \"{mend}\"");
             blow.params.iter().for_each(|(name, value)| pair(&mut out, name, value));
         }
         out

@@ -12,6 +12,7 @@ use crate::load::Asked;
 use crate::load::wire::{self, Names};
 use crate::marks::Mark;
 use bytes::{Bytes, BytesMut};
+use sordini_core::partition::Partition;
 use sordini_core::seam::ConnId;
 use sordini_wire::frame::FrameSplitter;
 use sordini_wire::message::Message;
@@ -68,11 +69,10 @@ impl World {
         });
         self.audit_image()?;
         self.come_to_rest()?;
+        self.audit_replicas()?;
         // A node that dies from now on has nothing left to lose: that excuses nothing.
         let lives = self.ledger.lives.clone();
-        if !self.scenario.cluster {
-            self.be_reborn()?;
-        }
+        self.be_reborn()?;
         self.ledger.lives = lives;
         if !self.ledger.births.is_empty() {
             self.ledger.reread = self.views(Some(&views))?;
@@ -183,11 +183,22 @@ impl World {
                 return Err(Failure::new("liveness", what));
             }
             let request = wire::fetch(topic, part.partition, at, 100_000, 0);
-            let node = self.home(self.ledger.topics[usize::from(part.topic.0)].node);
+            let home = self.home(self.ledger.topics[usize::from(part.topic.0)].node);
+            let node = self.links.find(*conn).map_or(home, |link| link.node);
             let bites = self.nodes[node as usize].platter.counts.bites;
             let asked = self.ask(*conn, &request, 12, FetchRequest::API_KEY);
             if asked.as_ref().is_err_and(|e| e.check == CLOSED) {
-                *conn = self.connect(None, self.home(node));
+                *conn = self.connect(None, node);
+                if self.scenario.cluster
+                    && !self.nodes[node as usize]
+                        .shard
+                        .node()
+                        .partitions
+                        .values()
+                        .any(|p| leads(p, topic, part))
+                {
+                    continue; // a deposed leader closes connections that wait for it
+                }
                 if self.nodes[node as usize].platter.counts.bites > bites {
                     continue; // bytes were found to be bad when they were about to be sent
                 }
@@ -274,15 +285,11 @@ impl World {
     /// Another node may have taken over: the auditor goes on there.
     fn find_leader(&mut self, conn: &mut ConnId, part: Part) -> Result<(), Failure> {
         self.hang_up(*conn);
-        let leads = |world: &World| world.is_led();
-        self.run_until(PATIENCE, "liveness", "a leader of everything", leads)?;
+        self.run_until(PATIENCE, "liveness", "the election of all leaders", World::is_led)?;
         let topic = &self.ledger.topics[usize::from(part.topic.0)];
-        // Who leads all that it has need not have this partition.
         let leads = |node: &&Node| {
-            node.up
-                && node.shard.node().partitions.values().any(|p| {
-                    (&*p.name, p.index) == (&*topic.name, part.partition) && p.leads().is_some()
-                })
+            node.listening
+                && node.shard.node().partitions.values().any(|p| leads(p, &topic.name, part))
         };
         let node = self.nodes.iter().find(leads).map(|node| node.id);
         *conn = self.connect(None, node.unwrap_or_else(|| self.home(topic.node)));
@@ -309,6 +316,10 @@ impl World {
             None => Err(Failure::new(CLOSED, "the auditor's connection was closed")),
         }
     }
+}
+
+fn leads(replica: &Partition, topic: &str, part: Part) -> bool {
+    (&*replica.name, replica.index) == (topic, part.partition) && replica.leads().is_some()
 }
 
 /// Where reading begins: at the last records of what is known already.

@@ -1,5 +1,8 @@
 //! The body of a client: it connects, finds or makes its topic, sends what its load wants, waits so long and no longer,
 //! and connects again.
+//!
+//! In a cluster it keeps a connection per broker and routes by [`Routes`]. The load gets responses
+//! in the order of its requests, whichever broker answers first.
 
 use super::owed::Owed;
 use super::{Actor, Kind, World, WorldEvent};
@@ -8,6 +11,7 @@ use crate::failure::Failure;
 use crate::heap::{MS, Nanos};
 use crate::ledger::{Ledger, TopicNo};
 use crate::load::{Ask, Asked, ClientContext, Load, Outcome, Spec, wire};
+use crate::routing::{Destination, Routes};
 use bytes::{Bytes, BytesMut};
 use sordini_core::seam::ConnId;
 use sordini_wire::frame::FrameSplitter;
@@ -15,11 +19,23 @@ use sordini_wire::message::Message;
 use sordini_wire::message::create_topics::{CreateTopicsRequest, CreateTopicsResponse};
 use sordini_wire::message::metadata::{MetadataRequest, MetadataResponse};
 use sordini_wire::primitive::Reader;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 
 /// Longest time that a client waits before it connects again, but for a millisecond.
 pub const BACKOFF_MAX: Nanos = 400 * MS;
+
+/// A request whose response the load has not seen yet.
+#[derive(Clone, Debug)]
+struct Pending {
+    asked: Asked,
+    conn: ConnId,
+    /// When it was sent, or the last bytes of its response came.
+    since: Nanos,
+    response: Option<Bytes>,
+    /// Of a route lookup: the request that waits for it.
+    unrouted: Option<Box<Ask>>,
+}
 
 /// A client.
 #[derive(Debug)]
@@ -31,15 +47,16 @@ pub struct Client {
     /// Its number in all streams of chance.
     stream: u32,
     spec: Spec,
-    /// The node that it connects to; in a cluster it tries one after the other.
+    /// Its bootstrap node; in a cluster it tries the next one after each failure.
     at: u32,
     load: Box<dyn Load>,
     topic: TopicNo,
-    conn: Option<ConnId>,
-    splitter: FrameSplitter,
+    /// By node; empty while it backs off.
+    conns: BTreeMap<u32, (ConnId, FrameSplitter)>,
+    routes: Routes,
     correlation: i32,
-    /// Requests without an answer, in order, and when they were sent.
-    waiting: VecDeque<(Nanos, Asked)>,
+    /// Requests without an answer, in order.
+    waiting: VecDeque<Pending>,
     /// Whether the topic is known to be there.
     ready: bool,
     /// Whether the broker said that the topic is not there.
@@ -75,8 +92,8 @@ impl Client {
             at: spec.node,
             load: spec.load.fork(),
             topic,
-            conn: None,
-            splitter: FrameSplitter::default(),
+            conns: BTreeMap::new(),
+            routes: Routes::default(),
             correlation: 0,
             waiting: VecDeque::new(),
             // Whoever may not see the topic does not wait until it does.
@@ -121,8 +138,7 @@ impl Client {
 
     /// The connection is gone; the client rests for a moment.
     fn disconnected(&mut self, now: Nanos) {
-        self.conn = None;
-        self.splitter = FrameSplitter::default();
+        self.routes.invalidate();
         self.waiting.clear();
         let backoff = (self.spec.backoff << self.losses.min(20)).min(BACKOFF_MAX);
         self.losses += 1;
@@ -131,22 +147,23 @@ impl Client {
 
     /// When it has waited long enough for the first answer that is due.
     fn patience_ends(&self) -> Option<Nanos> {
-        let (sent, asked) = self.waiting.front()?;
-        Some(sent + self.spec.timeout + asked.patience)
+        let Pending { since, asked, .. } = self.waiting.front()?;
+        Some(since + self.spec.timeout + asked.patience)
     }
 
     /// The request whose answer lacks nothing any more, by what clients know, and the connection.
     pub(super) fn due(&self, ledger: &Ledger, now: Nanos) -> Option<(ConnId, Asked)> {
-        let (_, asked) = self.waiting.front().filter(|_| self.ready && self.load.listens())?;
-        let is_due = self.load.is_due(ledger, self.topic, asked, now);
-        self.conn.filter(|_| is_due).map(|conn| (conn, *asked))
+        let first = self.waiting.front().filter(|_| self.ready && self.load.listens())?;
+        let is_due =
+            first.unrouted.is_some() || self.load.is_due(ledger, self.topic, &first.asked, now);
+        is_due.then_some((first.conn, first.asked))
     }
 
     /// When it wants to be woken, if nothing else happens.
     fn wants(&self) -> Option<Nanos> {
         let operation = self.making.then_some(self.next.1);
         let timeout = self.patience_ends();
-        let connect = self.conn.is_none().then_some(self.connect_at);
+        let connect = self.conns.is_empty().then_some(self.connect_at);
         [operation, timeout, connect].into_iter().flatten().min()
     }
 
@@ -163,13 +180,17 @@ impl Client {
             let frame = wire::framed(&request, version, correlation);
             let key = CreateTopicsRequest::API_KEY;
             let asked = Asked::new(key, version, correlation, 0, at);
-            return Some(Ask { asked, frame });
+            return Some(Ask { asked, frame, to: Destination::Any });
         }
         let request = wire::describe_topic(world_topic, self.content.odds(1, 4));
         let version = *self.content.pick(&[4, 8, 9, 12]);
         let frame = wire::framed(&request, version, correlation);
         let key = MetadataRequest::API_KEY;
-        Some(Ask { asked: Asked::new(key, version, correlation, 0, at), frame })
+        Some(Ask {
+            asked: Asked::new(key, version, correlation, 0, at),
+            frame,
+            to: Destination::Any,
+        })
     }
 
     fn opened(
@@ -197,7 +218,7 @@ impl Client {
         match code {
             // Done, not there yet, no leader yet, there already: the next step tells.
             Some(0 | 3 | 5 | 36) => Ok(Outcome::Step),
-            Some(code @ (7 | 56)) => Ok(Outcome::Unknown(code)),
+            Some(code @ (7 | 41 | 56)) => Ok(Outcome::Unknown(code)),
             code => Err(Failure::new("legal_answers", format!("{asked:?} was answered {code:?}"))),
         }
     }
@@ -208,7 +229,8 @@ impl Clone for Client {
         Client {
             load: self.load.fork(),
             spec: self.spec.clone(),
-            splitter: self.splitter.clone(),
+            conns: self.conns.clone(),
+            routes: self.routes.clone(),
             waiting: self.waiting.clone(),
             arrivals: self.arrivals.clone(),
             content: self.content.clone(),
@@ -221,7 +243,7 @@ impl Clone for Client {
 impl fmt::Display for Client {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (id, waiting) = (self.id, self.waiting.len());
-        let connected = if self.conn.is_some() { "connected" } else { "not connected" };
+        let connected = if self.conns.is_empty() { "not connected" } else { "connected" };
         write!(f, "client {id} is {connected}, waits for {waiting} answers and is not finished")
     }
 }
@@ -242,10 +264,9 @@ impl World {
             return; // it woke before, or has gone to sleep for good
         }
         client.wake_at = Nanos::MAX;
-        if client.conn.is_none() && client.connect_at <= self.now {
+        if client.conns.is_empty() && client.connect_at <= self.now {
             let node = client.at;
-            let conn = self.connect(Some(id), node);
-            self.clients[id as usize].conn = Some(conn);
+            self.connection(id, node);
         }
         self.begin_operations(id);
         self.send_requests(id);
@@ -271,6 +292,7 @@ impl World {
                     &mut chance,
                     &mut self.ledger,
                     &mut client.correlation,
+                    &mut client.routes,
                     (client.id, client.topic, now, wall_ms),
                 );
                 client.load.sample(&mut desk);
@@ -283,12 +305,16 @@ impl World {
         let wall_ms = self.wall_ms();
         loop {
             let client = &mut self.clients[id as usize];
-            let Some(conn) = client.conn else { return };
+            let is_routing = client.waiting.back().is_some_and(|last| last.unrouted.is_some());
+            if client.conns.is_empty() || is_routing {
+                return;
+            }
             let ask = if client.ready {
                 let mut desk = desk(
                     &mut client.content,
                     &mut self.ledger,
                     &mut client.correlation,
+                    &mut client.routes,
                     (client.id, client.topic, self.now, wall_ms),
                 );
                 client.load.send(&mut desk)
@@ -296,56 +322,104 @@ impl World {
                 let topic = &self.ledger.topics[usize::from(client.topic.0)];
                 client.opening(&topic.name, topic.partitions, self.now)
             };
-            let Some(Ask { asked, frame }) = ask else { return };
-            if let Some(said) = self.said.as_mut().filter(|_| asked.key >= 0) {
-                said.hear(&frame);
+            let Some(ask) = ask else { return };
+            if let Some(said) = self.said.as_mut().filter(|_| ask.asked.key >= 0) {
+                said.hear(&ask.frame);
             }
-            if !asked.is_silent {
-                client.waiting.push_back((self.now, asked));
+            if client.routes.resolve(&ask.to).is_none()
+                && let Some(lookup) = ask.to.lookup(client.correlation.wrapping_add(1), self.now)
+            {
+                client.correlation = lookup.asked.correlation;
+                self.send_request(id, lookup, Some(Box::new(ask)));
+            } else {
+                self.send_request(id, ask, None);
             }
-            self.tell_as(Kind::Ask, Actor::Client(id), || {
-                let Asked { key, version, correlation, .. } = asked;
-                format!("asks {} v{version} #{correlation}, {} bytes", api(key), frame.len())
-            });
-            self.transmit(conn, frame);
         }
     }
 
+    /// Without a route, a request goes to the bootstrap node, which must refuse it properly.
+    fn send_request(&mut self, id: u32, ask: Ask, unrouted: Option<Box<Ask>>) {
+        let Ask { asked, frame, to } = ask;
+        let client = &self.clients[id as usize];
+        let conn = self.connection(id, client.routes.resolve(&to).unwrap_or(client.at));
+        if !asked.is_silent {
+            let pending = Pending { asked, conn, since: self.now, response: None, unrouted };
+            self.clients[id as usize].waiting.push_back(pending);
+        }
+        self.tell_as(Kind::Ask, Actor::Client(id), || {
+            let Asked { key, version, correlation, .. } = asked;
+            let to = if to == Destination::Any { String::new() } else { format!(", of {to:?}") };
+            format!("asks {} v{version} #{correlation}, {} bytes{to}", api(key), frame.len())
+        });
+        self.transmit(conn, frame);
+    }
+
+    /// The client's connection to a node, opened if need be.
+    fn connection(&mut self, id: u32, node: u32) -> ConnId {
+        if let Some((conn, _)) = self.clients[id as usize].conns.get(&node) {
+            return *conn;
+        }
+        let conn = self.connect(Some(id), node);
+        self.clients[id as usize].conns.insert(node, (conn, FrameSplitter::default()));
+        conn
+    }
+
     /// Bytes arrived.
-    pub(super) fn client_receives(&mut self, id: u32, bytes: Bytes) -> Result<(), Failure> {
+    pub(super) fn client_receives(
+        &mut self,
+        id: u32,
+        conn: ConnId,
+        bytes: Bytes,
+    ) -> Result<(), Failure> {
         if !self.lively {
             return Ok(());
         }
         let client = &mut self.clients[id as usize];
-        client.losses = 0;
+        // In a cluster, lookups succeed throughout an election: only progress ends the backoff.
+        if !self.scenario.cluster {
+            client.losses = 0;
+        }
         if client.ready && !client.load.listens() {
             client.waiting.clear();
             return Ok(());
         }
+        let link = self.links.find(conn).expect("bytes came over it");
+        let (_, splitter) = client.conns.get_mut(&link.node).expect("the client holds it");
+        splitter.push(bytes.try_into_mut().unwrap_or_else(|bytes| BytesMut::from(&bytes[..])));
+        let open = client.waiting.iter_mut().filter(|p| p.conn == conn && p.response.is_none());
+        let mut open = open.peekable();
         // An answer that trickles through a narrow window is not one that does not come.
-        if let Some((since, _)) = client.waiting.front_mut() {
-            *since = self.now;
+        if let Some(first) = open.peek_mut() {
+            first.since = self.now;
         }
-        let piece = bytes.try_into_mut().unwrap_or_else(|bytes| BytesMut::from(&bytes[..]));
-        client.splitter.push(piece);
-        let accepted = client.conn.and_then(|conn| self.links.find(conn)).map_or(0, |l| l.accepted);
         let broken = |e: &dyn fmt::Display| Failure::new("wire", format!("client {id}: {e}"));
-        loop {
-            let client = &mut self.clients[id as usize];
-            let Some(frame) = client.splitter.next_frame().map_err(|e| broken(&e))? else { break };
-            let waiting = client.waiting.pop_front();
-            let (_, mut asked) =
-                waiting.ok_or_else(|| broken(&"an answer that nobody waits for"))?;
-            asked.accepted = accepted;
-            let mut body = wire::opened(frame.freeze(), &asked)?;
-            let outcome = self.understand(id, &asked, &mut body)?;
-            if let Outcome::Unknown(_) = outcome {
-                self.give_up(id);
-                break;
-            }
+        while let Some(frame) = splitter.next_frame().map_err(|e| broken(&e))? {
+            let pending = open.next().ok_or_else(|| broken(&"an answer that nobody waits for"))?;
+            pending.asked.accepted = link.accepted;
+            pending.response = Some(frame.freeze());
         }
+        self.handle_responses(id)?;
         self.send_requests(id);
         self.rest(id);
+        Ok(())
+    }
+
+    fn handle_responses(&mut self, id: u32) -> Result<(), Failure> {
+        while let Some(Pending { asked, response: Some(frame), unrouted, .. }) =
+            self.clients[id as usize].waiting.pop_front_if(|first| first.response.is_some())
+        {
+            let mut body = wire::opened(frame, &asked)?;
+            if let Some(ask) = unrouted {
+                self.clients[id as usize].routes.update(&ask.to, &asked, &mut body)?;
+                self.send_request(id, *ask, None);
+                continue;
+            }
+            match self.understand(id, &asked, &mut body)? {
+                Outcome::Unknown(_) => self.give_up(id),
+                Outcome::Success | Outcome::Refused(_) => self.clients[id as usize].losses = 0,
+                Outcome::Step => {}
+            }
+        }
         Ok(())
     }
 
@@ -367,6 +441,7 @@ impl World {
             &mut client.content,
             &mut self.ledger,
             &mut client.correlation,
+            &mut client.routes,
             (client.id, client.topic, self.now, wall_ms),
         );
         let outcome = client.load.classify(&mut desk, asked, body)?;
@@ -389,16 +464,21 @@ impl World {
         Ok(outcome)
     }
 
-    /// The client closes its connection, and does not know what became of what it had asked.
-    fn give_up(&mut self, id: u32) {
-        if let Some(conn) = self.clients[id as usize].conn {
-            self.hang_up(conn);
-            self.client_loses(id);
+    /// One of the client's connections is gone. An idle one does not disturb requests on others.
+    pub(super) fn connection_lost(&mut self, id: u32, conn: ConnId) {
+        let client = &mut self.clients[id as usize];
+        client.conns.retain(|_, (held, _)| *held != conn);
+        let matters = |pending: &Pending| pending.conn == conn || pending.unrouted.is_some();
+        if client.waiting.is_empty() || client.waiting.iter().any(matters) {
+            self.give_up(id);
         }
     }
 
-    /// The client's connection is gone.
-    pub(super) fn client_loses(&mut self, id: u32) {
+    /// The client closes its connections, and does not know what became of what it had asked.
+    fn give_up(&mut self, id: u32) {
+        for (conn, _) in std::mem::take(&mut self.clients[id as usize].conns).into_values() {
+            self.hang_up(conn);
+        }
         let wall_ms = self.wall_ms();
         let nodes = self.scenario.nodes;
         let client = &mut self.clients[id as usize];
@@ -410,6 +490,7 @@ impl World {
             &mut client.content,
             &mut self.ledger,
             &mut client.correlation,
+            &mut client.routes,
             (client.id, client.topic, self.now, wall_ms),
         );
         client.load.lost(&mut desk);
@@ -433,7 +514,8 @@ fn desk<'a>(
     chance: &'a mut Chance,
     ledger: &'a mut Ledger,
     correlation: &'a mut i32,
+    routes: &'a mut Routes,
     (client, topic, now, wall_ms): (u32, TopicNo, Nanos, i64),
 ) -> ClientContext<'a> {
-    ClientContext { client, topic, now, wall_ms, chance, ledger, correlation }
+    ClientContext { client, topic, now, wall_ms, chance, ledger, correlation, routes }
 }

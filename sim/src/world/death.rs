@@ -130,8 +130,12 @@ impl World {
     /// What was durable when a process ended.
     fn note_death(&mut self, id: u32) {
         let mut durable = BTreeMap::new();
-        for ((_, log), part) in self.logs.range((id, LogId(0))..=(id, LogId(u64::MAX))) {
-            let offset = self.watermarks.get(&(id, *log)).copied().unwrap_or(0);
+        // A cluster's topics are filed under node 0, and any node's watermark counts.
+        let (id, last) =
+            if self.scenario.cluster { (0, self.scenario.nodes - 1) } else { (id, id) };
+        for ((_, log), part) in self.logs.range((id, LogId(0))..=(last, LogId(u64::MAX))) {
+            let watermarks = (id..=last).filter_map(|node| self.watermarks.get(&(node, *log)));
+            let offset = watermarks.max().copied().unwrap_or(0);
             let least = durable.entry(part.clone()).or_insert(offset);
             *least = offset.min(*least);
         }

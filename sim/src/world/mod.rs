@@ -9,7 +9,8 @@
 //! | file | what |
 //! |---|---|
 //! | `mod` | the state, and what each event does |
-//! | `node` | a node's turn, its disk, its deaths and births |
+//! | `node` | a node's turn, its deaths and births |
+//! | `disk` | its disk operations |
 //! | `net` | links: pieces on their way, resets, the kernel's windows |
 //! | `scheduled_crashes` | ends that wait for a process: storms of crashes, crashes at an operation |
 //! | `client` | the body of a client: connecting, timeouts, frames |
@@ -19,6 +20,10 @@
 //! | `audit` | an auditor who reads everything through the wire |
 //! | `rest` | everybody leaves, and what is left is written down |
 //! | `restart_audit` | processes die and others begin, and what each knows is written down |
+//! | `strikes` | faults begin and end, aimed at roles and moments |
+//! | `health` | who leads, and whether a cluster has converged |
+//! | `fleet` | the operator's commands on machines |
+//! | `replica_audit` | what each replica holds at rest |
 //! | `wires` | connections between nodes |
 //! | `work` | what workers do for a node |
 //! | `replicas` | what replicas of a cluster promise each other |
@@ -30,6 +35,9 @@
 mod audit;
 pub mod client;
 mod death;
+mod disk;
+mod fleet;
+mod health;
 mod held;
 mod net;
 mod node;
@@ -37,12 +45,14 @@ mod old_disks;
 mod owed;
 mod quiesce;
 mod recorded;
+mod replica_audit;
 mod replicas;
 mod restart_audit;
 pub mod scheduled_crashes;
 pub mod stands;
+mod strikes;
 pub mod trace;
-mod wires;
+pub mod wires;
 mod work;
 
 pub use client::Client;
@@ -56,8 +66,9 @@ use crate::check::AllLooks;
 use crate::clock::EPOCH_MS;
 use crate::digest::Digest;
 use crate::failure::Failure;
-use crate::fault::{FAULTS, Hit, Strike};
+use crate::fault::{FAULTS, Strike};
 use crate::heap::{Heap, MS, Nanos};
+use crate::ledger::fleet::Fleet;
 use crate::ledger::{Ledger, Retention, TopicNo};
 use crate::marks::Marks;
 use crate::progress::Progress;
@@ -136,6 +147,8 @@ pub struct World {
     old_disks: Vec<old_disks::OldDisk>,
     /// The schedule of faults.
     pub strikes: Vec<Strike>,
+    /// Aimed strikes that are due and wait for their target.
+    aimed: Vec<u32>,
     /// How many did harm, by row of [`FAULTS`].
     pub struck: Vec<u64>,
     /// Strikes that did harm or lay in wait for something to harm.
@@ -179,8 +192,14 @@ impl World {
         ledger.reads_nearby = scenario.broker.reads_nearby;
         ledger.retention = retention(&scenario.broker);
         ledger.message_bytes_max = message_bytes_max(&scenario.broker);
-        // A node of a cluster may be late to hear of a change.
-        ledger.checks_rights = scenario.broker.authorizer.is_some() && !scenario.cluster;
+        ledger.checks_rights = scenario.broker.authorizer.is_some();
+        ledger.fleet = Fleet {
+            machines: scenario.nodes,
+            replicas: scenario.replicas,
+            members: (0..scenario.founders).collect(),
+            parked: (scenario.founders..scenario.nodes).collect(),
+            ..Fleet::default()
+        };
         ledger.batch_bytes_max = scenario.storage.journal.batch_bytes_max() as i64;
         ledger.relaxed = is_relaxed(&scenario.broker);
         ledger.syncs_max = syncs_max(&scenario.storage.journal);
@@ -202,6 +221,7 @@ impl World {
             watermarks: BTreeMap::new(),
             old_disks: Vec::new(),
             strikes,
+            aimed: Vec::new(),
             struck: vec![0; FAULTS.len()],
             armed: 0,
             upsets: 0,
@@ -264,7 +284,11 @@ impl World {
         self.progress.count(at, self.scenario.span)?;
         self.trace(what);
         match what {
-            WorldEvent::Turn { node, life } => self.turn(node, life)?,
+            WorldEvent::Turn { node, life } => {
+                self.turn(node, life)?;
+                self.track_metadata();
+                self.strike_aimed(node);
+            }
             WorldEvent::Timer { node, life } => self.timer(node, life),
             WorldEvent::Disk { node, life, lane } => self.disk_done(node, life, lane),
             WorldEvent::Work { node, life } => self.work_done(node, life),
@@ -274,6 +298,7 @@ impl World {
             WorldEvent::Outward { conn } => self.outward(conn)?,
             WorldEvent::Client { client } => {
                 self.client_wakes(client);
+                self.run_commands();
                 self.look_at_owed(client)?;
             }
             WorldEvent::Restart { node, life } => {
@@ -282,7 +307,7 @@ impl World {
                 }
             }
             WorldEvent::Doom { node, life } => self.scheduled_crashes(node, life),
-            WorldEvent::Strike { n } => self.strike(n),
+            WorldEvent::Strike { n } => self.strike_due(n),
             WorldEvent::Mend { n } => self.mend(n),
         }
         Ok(true)
@@ -319,6 +344,8 @@ impl World {
     pub fn heal(&mut self) {
         self.stormy = false;
         (0..self.strikes.len()).for_each(|n| self.mend(n as u32));
+        self.aimed.clear();
+        self.finish_commands();
         for node in 0..self.nodes.len() as u32 {
             self.nodes[node as usize].refusals = 0;
             if !self.nodes[node as usize].up {
@@ -327,95 +354,6 @@ impl World {
         }
         self.clients.iter_mut().for_each(|client| client.making = false);
         self.links.iter_mut().for_each(|link| link.byte_ns = 0);
-    }
-
-    /// Whether every node listens and every client has finished what it began.
-    pub fn is_converged(&self) -> bool {
-        self.nodes.iter().all(|n| n.listening || n.is_lost())
-            && self.is_led()
-            && (!self.scenario.cluster || self.is_whole())
-            && self
-                .clients
-                .iter()
-                .all(|c| c.is_finished() || self.nodes[c.node() as usize].is_lost())
-    }
-
-    /// Whether all nodes of the cluster serve, and each log has the replicas that it is to have.
-    pub fn is_whole(&self) -> bool {
-        self.nodes.iter().all(|node| node.up && node.listening && node.shard.node().is_whole())
-    }
-
-    /// Whether what this node's disk holds may be destroyed: alone, it answers for that itself; in
-    /// a cluster each record must be left on enough other disks.
-    pub fn may_damage(&self, node: u32) -> bool {
-        let others = self.nodes.iter().filter(|other| other.id != node);
-        !self.scenario.cluster
-            || self.is_whole() && others.into_iter().all(|other| other.platter.is_sound())
-    }
-
-    /// Whether one node leads everything, where several could.
-    pub(super) fn is_led(&self) -> bool {
-        !self.scenario.cluster || self.leader().is_some()
-    }
-
-    /// The node that leads everything, as it comes to be in a cluster whose leaders stay together.
-    fn leader(&self) -> Option<u32> {
-        self.nodes.iter().find(|node| node.up && node.shard.node().leads_all()).map(|node| node.id)
-    }
-
-    /// The node that answers for what a client of this one works on.
-    pub(super) fn home(&self, node: u32) -> u32 {
-        match self.scenario.cluster {
-            true => self.leader().unwrap_or(node),
-            false => node,
-        }
-    }
-
-    /// What is not as [`World::is_converged`] wants it.
-    fn stuck(&self) -> String {
-        let nodes = self.nodes.iter().filter(|n| !n.listening).map(|n| n.to_string());
-        let clients = self.clients.iter().filter(|c| !c.is_finished()).map(|c| c.to_string());
-        let is_changing = |n: &&Node| self.scenario.cluster && !n.shard.node().is_whole();
-        let changing = self.nodes.iter().filter(is_changing);
-        let changing = changing.map(|n| {
-            let logs = n.shard.node().metadata.changing().into_iter().map(|(_, _, log)| log);
-            format!("node {} waits for members of {:?}", n.id, logs.collect::<Vec<_>>())
-        });
-        nodes.chain(clients).chain(changing).collect::<Vec<_>>().join("; ")
-    }
-
-    fn strike(&mut self, n: u32) {
-        if !self.stormy {
-            return;
-        }
-        let strike = &self.strikes[n as usize];
-        let (node, lasts, spec) = (strike.node, strike.lasts, strike.spec);
-        let chance = Chance::of(self.seed, Entity::Fault(strike.stream), Purpose::Effect);
-        let scenario = Arc::clone(&self.scenario);
-        let fault = &scenario.faults[spec];
-        let until = self.now + lasts;
-        let mut hit = Hit { node, until, n, row: fault.row, chance, memo: 0 };
-        let harmed = fault.fault.strike(self, &mut hit);
-        self.upsets += 1;
-        let kind = if harmed { Kind::Fault } else { Kind::Note };
-        self.tell_as(kind, Actor::Node(node), || {
-            format!("FAULT {} {}", fault.name(), if harmed { "" } else { "finds nothing to harm" })
-        });
-        if harmed {
-            self.struck[fault.row] += u64::from(!fault.fault.lies_in_wait());
-            self.armed += 1;
-            self.heap.push(hit.until, WorldEvent::Mend { n });
-            self.strikes[n as usize].hit = Some(hit);
-        }
-    }
-
-    fn mend(&mut self, n: u32) {
-        let Some(mut hit) = self.strikes[n as usize].hit.take() else { return };
-        let scenario = Arc::clone(&self.scenario);
-        let fault = &scenario.faults[self.strikes[n as usize].spec];
-        self.tell_as(Kind::Mended, Actor::Node(hit.node), || format!("MENDED {}", fault.name()));
-        fault.fault.mend(self, &mut hit);
-        self.upsets += 1;
     }
 }
 
@@ -457,7 +395,7 @@ fn clients(seed: u64, scenario: &Scenario, ledger: &mut Ledger) -> Vec<Client> {
     }
     let mut clients = Vec::new();
     for spec in &scenario.loads {
-        let number = topics.iter().position(|t| *t == (spec.node, spec.topic.as_str()));
+        let number = topics.iter().position(|t| *t == scenario.topic_of(spec));
         let number = number.expect("every load has its topic");
         for n in 0..spec.clients {
             let id = clients.len() as u32;

@@ -3,10 +3,13 @@
 use super::{Actor, Kind, World, WorldEvent};
 use crate::failure::Failure;
 use crate::heap::Nanos;
+use crate::ledger::groups::TRANSACTIONS;
 use crate::link::{Link, Piece};
 use crate::marks::Mark;
 use bytes::{Bytes, BytesMut};
 use sordini_core::seam::{CloseReason, ConnId, DiskErrorKind, Event, FileName, ListenerId, NetOp};
+use sordini_log::disk::LogFile;
+use sordini_log::segment::Segment;
 use std::net::{Ipv4Addr, SocketAddr};
 
 /// A write is not shorter than this, however small the client's window is: each is an event.
@@ -139,7 +142,7 @@ impl World {
         link.outward.pieces.clear();
         // Nobody says that anything has arrived: the window never opens again.
         link.in_flight = u64::MAX / 2;
-        self.client_loses(client);
+        self.connection_lost(client, conn);
         true
     }
 
@@ -189,6 +192,7 @@ impl World {
 
     /// What a clogged network held back comes now.
     pub fn unclog(&mut self, id: u32) {
+        self.resume_wires();
         let node = &self.nodes[id as usize];
         let (inward, outward) = (node.clogged_in == 0, node.clogged_out == 0);
         let links: Vec<_> = self.links.iter().filter(|l| l.node == id).collect();
@@ -296,7 +300,7 @@ impl World {
     /// What a node asks of the network.
     pub(super) fn obey(&mut self, id: u32, op: NetOp) {
         match op {
-            NetOp::Send { conn, body } if self.is_wire(conn) => self.say(id, conn, body),
+            NetOp::Send { conn, body } if self.is_wire(conn) => self.say(conn, body),
             NetOp::Close { conn, .. } if self.is_wire(conn) => self.cut_wire(id, conn),
             NetOp::Dial { node, lane } => self.dial(id, node, lane),
             NetOp::ListenToPeers => self.nodes[id as usize].listening_to_peers = true,
@@ -414,10 +418,15 @@ impl World {
         }
     }
 
-    /// Whether a file is gone with its log, whose topic somebody asked to delete.
+    /// Whether a file is gone by topic deletion, reassignment, repair or its load's cleanup policy.
     fn is_deleted(&self, id: u32, file: &FileName) -> bool {
-        let FileName::Log(dir, _) = file else { return false };
+        let FileName::Log(dir, kind) = file else { return false };
         let topic = dir.name.rsplit_once('-').map_or("", |(topic, _)| topic);
+        if topic.starts_with(TRANSACTIONS) || self.scenario.cluster {
+            let storage = &self.nodes[id as usize].shard.node().storage;
+            let is_it = |s: &Segment| *kind == LogFile::Segment(s.name());
+            return !storage.contains(dir.log) || !storage.segments(dir.log).iter().any(is_it);
+        }
         self.ledger.may_be_deleted(id, topic) && !self.nodes[id as usize].platter.has_log(dir)
     }
 
@@ -447,7 +456,7 @@ impl World {
         }
         match (piece, client) {
             _ if !held => Ok(()),
-            (Piece::Bytes(bytes), Some(client)) => self.client_receives(client, bytes),
+            (Piece::Bytes(bytes), Some(client)) => self.client_receives(client, conn, bytes),
             (Piece::Bytes(bytes), None) => {
                 self.audit.receive(bytes);
                 Ok(())
@@ -461,7 +470,7 @@ impl World {
                 }
                 self.links.retire(conn);
                 match client {
-                    Some(client) => self.client_loses(client),
+                    Some(client) => self.connection_lost(client, conn),
                     None => self.audit.lose(),
                 }
                 Ok(())

@@ -9,13 +9,14 @@ use crate::clock::Clock;
 use crate::digest::Digest;
 use crate::failure::Failure;
 use crate::heap::{MS, Nanos};
+use crate::ledger::fleet::Fleet;
 use crate::link::Piece;
-use crate::platter::{Damaged, Platter, Role, classify};
+use crate::platter::{Platter, Role};
 use crate::scenario::Scenario;
 use sordini_core::limits::EVENTS_PER_TURN_MAX;
 use sordini_core::peers::memory::OLDER_COPY;
 use sordini_core::seam::{
-    self, Adapters, CloseReason, ConnId, Done, Event, Fact, Job, Machine, Now, Outbox,
+    self, Adapters, CloseReason, ConnId, Event, Fact, Job, Machine, Now, Outbox,
 };
 use sordini_core::shard::Shard;
 use sordini_log::disk::Lane;
@@ -69,9 +70,11 @@ pub struct Node {
     /// How many times longer the disk takes; 1 if nothing is wrong.
     pub disk_factor: u64,
     /// Until then the disk is busy with what it began while it was slow.
-    slow_until: Nanos,
+    pub(super) slow_until: Nanos,
     /// How many faults hold each lane.
     pub stuck: [u32; 3],
+    /// How many faults keep workers from completing jobs.
+    pub workers_stuck: u32,
     /// Files of these roles hold what is asked of them, and with it all that must wait behind it.
     pub stuck_roles: Vec<Role>,
     /// Mean time by which timers come too late.
@@ -99,9 +102,9 @@ pub struct Node {
     /// Disk operations left to this life.
     pub(super) ops_left: Option<u64>,
     /// Operations of each lane that are under way.
-    working: [u32; 3],
+    pub(super) working: [u32; 3],
     /// Operations of each lane that would be done if it were not stuck.
-    held: [u32; 3],
+    pub(super) held: [u32; 3],
     /// Faults of the disk when this process began: if there are more, an end of the process is excused.
     faults_at_boot: u64,
     /// Times that the disk was too full, when this process began.
@@ -119,15 +122,11 @@ pub struct Node {
     /// The earliest timer in the heap.
     timer_at: Nanos,
     pub(super) turns: Chance,
-    disk: Chance,
+    pub(super) disk: Chance,
     seeds: Chance,
     timers: Chance,
     pub(super) work: Chance,
 }
-
-/// Overlapping strikes of a slow disk add up. One that is slower than this is stuck, which is another fault: what it has begun would
-/// last for minutes after it is ordinary again.
-const SLOWEST: Nanos = 5000 * MS;
 
 /// So often a process tries to start on a damaged disk before whoever watches over it gives up.
 pub(super) const REFUSALS_MAX: u32 = 3;
@@ -160,6 +159,7 @@ impl Node {
             disk_factor: 1,
             slow_until: 0,
             stuck: [0; 3],
+            workers_stuck: 0,
             stuck_roles: Vec::new(),
             timers_late: 0,
             timers_early: 0,
@@ -178,7 +178,7 @@ impl Node {
             faults_at_boot: 0,
             full_at_boot: 0,
             founded: false,
-            shard: shard(scenario, id, [0; 32]),
+            shard: shard(scenario, id, &Fleet::default(), [0; 32]),
             out: Outbox::default(),
             inbox: Vec::new(),
             jobs: Vec::new(),
@@ -266,8 +266,11 @@ impl fmt::Display for Node {
     }
 }
 
-fn shard(scenario: &Scenario, id: u32, seed: [u8; 32]) -> Shard {
-    let (broker, limits) = scenario.settings_of(id);
+fn shard(scenario: &Scenario, id: u32, fleet: &Fleet, seed: [u8; 32]) -> Shard {
+    let (mut broker, limits) = scenario.settings_of(id);
+    if scenario.cluster {
+        broker.members = fleet.members.iter().map(|id| seam::NodeId(*id as i32)).collect();
+    }
     Shard::new(broker, limits, scenario.storage.clone(), seed)
 }
 
@@ -279,12 +282,12 @@ impl World {
     /// A process begins on the node's disk as it is. Nothing happens if one is running.
     pub fn boot(&mut self, id: u32) {
         let node = &mut self.nodes[id as usize];
-        if node.up {
+        if node.up || self.ledger.fleet.parked.contains(&id) {
             return;
         }
         let mut seed = [0; 32];
         seed.as_chunks_mut::<8>().0.iter_mut().for_each(|b| *b = node.seeds.bits().to_le_bytes());
-        node.shard = shard(&self.scenario, id, seed);
+        node.shard = shard(&self.scenario, id, &self.ledger.fleet, seed);
         node.life += 1;
         node.ruined = node.built_on_ruins;
         node.may_refuse = node.built_on_ruins && node.platter.counts.lifted > 0;
@@ -475,102 +478,6 @@ impl World {
             let at = node.timer(at, self.now);
             node.timer_at = at;
             self.heap.push(at, WorldEvent::Timer { node: id, life });
-        }
-    }
-
-    /// Operations of a lane get under way as far as its order allows.
-    fn start_disk(&mut self, id: u32, lane: Lane) {
-        let node = &mut self.nodes[id as usize];
-        let wanted = node.platter.ready_in(lane) as u32;
-        while node.working[lane as usize] < wanted {
-            node.working[lane as usize] += 1;
-            let mean = match lane {
-                Lane::Journal => self.scenario.pace.sync,
-                _ => self.scenario.pace.disk,
-            };
-            let mean = mean.saturating_mul(node.disk_factor).min(SLOWEST.max(mean));
-            let lasts = mean / 2 + node.disk.exponential(mean / 2);
-            if node.disk_factor > 1 {
-                node.slow_until = node.slow_until.max(self.now + lasts);
-            }
-            let what = WorldEvent::Disk { node: id, life: node.life, lane };
-            self.heap.push(self.now + lasts, what);
-        }
-    }
-
-    /// A disk operation is done.
-    pub(super) fn disk_done(&mut self, id: u32, life: u32, lane: Lane) {
-        let node = &mut self.nodes[id as usize];
-        if !node.up || node.life != life {
-            return;
-        }
-        let choice = match node.platter.ready_in(lane) {
-            0 | 1 => 0,
-            ready => node.disk.index(ready),
-        };
-        let next = node.platter.peek_in(lane, choice).map(|op| classify(&op.kind));
-        if node.stuck[lane as usize] > 0
-            || next.is_some_and(|(role, _)| node.stuck_roles.contains(&role))
-        {
-            node.held[lane as usize] += 1;
-            return;
-        }
-        node.working[lane as usize] -= 1;
-        if next.is_some_and(|(role, verb)| self.is_trapped(id, role, verb)) {
-            return;
-        }
-        let node = &mut self.nodes[id as usize];
-        let next = match (&self.story, lane) {
-            (Some(_), Lane::Journal | Lane::Store) => node.platter.peek_in(lane, choice),
-            _ => None,
-        };
-        let durable = next.is_some_and(trace::makes_durable);
-        let told = || next.map_or_else(|| "read or sync".to_owned(), trace::operation);
-        let op = self.story.is_some().then(told).unwrap_or_default();
-        let Some(completion) = node.platter.step_lane(lane, choice) else { return };
-        let kind = if durable && completion.result.is_ok() { Kind::Sync } else { Kind::Disk };
-        self.tell_as(kind, Actor::Node(id), || {
-            format!("disk: {op} -> {}", trace::result(&completion.result))
-        });
-        let is_group = matches!(completion.done, Done::Group(_)) && completion.result.is_ok();
-        let waits = self.nodes[id as usize].platter.ready_in(Lane::Store) > 0;
-        self.ledger.lives(id).syncs += u64::from(is_group && !waits);
-        self.bitten(id);
-        self.deliver(id, Event::Disk(completion));
-        self.start_disk(id, lane);
-        self.wear(id);
-    }
-
-    /// Faults that lay in wait in the disk have struck: they count.
-    pub(super) fn bitten(&mut self, id: u32) {
-        for n in self.nodes[id as usize].platter.struck.drain(..) {
-            let spec = self.strikes[n as usize].spec;
-            self.struck[self.scenario.faults[spec].row] += 1;
-        }
-        let harmed = self.nodes[id as usize].platter.take_damage();
-        self.nodes[id as usize].ruined |= harmed.vital;
-        self.nodes[id as usize].may_refuse |= harmed.fatal;
-        for Damaged { log, from, to } in harmed.batches {
-            self.nodes[id as usize].damaged.entry(log).or_default().push((from, to));
-            // In a cluster others have them, and nothing is lost.
-            if let Some((topic, partition)) = self.logs.get(&(id, log))
-                && !self.scenario.cluster
-            {
-                self.ledger.damage(topic, *partition, id, from..to);
-            }
-        }
-    }
-
-    /// A lane is not stuck any more.
-    pub fn unstick(&mut self, id: u32, lane: Lane) {
-        let node = &mut self.nodes[id as usize];
-        if node.stuck[lane as usize] > 0 {
-            return;
-        }
-        for _ in 0..std::mem::take(&mut node.held[lane as usize]) {
-            let delay = 1 + node.disk.below(MS);
-            let what = WorldEvent::Disk { node: id, life: node.life, lane };
-            self.heap.push(self.now + delay, what);
         }
     }
 

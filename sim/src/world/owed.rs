@@ -38,12 +38,15 @@ impl World {
             self.clients[id as usize].owed = None;
             return Ok(());
         };
-        let node = &self.nodes[client.node() as usize];
+        let node = self.links.find(conn).map_or(client.node(), |link| link.node);
+        let node = &self.nodes[node as usize];
         let is_with_broker = self.links.find(conn).is_some_and(Link::is_with_node);
         // Several nodes have to agree, and first find out who leads.
         let (is_well, owed_max) = match self.scenario.cluster {
             true => {
-                let are_well = self.nodes.iter().all(|n| n.is_well(asked.at, self.now));
+                let are_well = self
+                    .members()
+                    .all(|n| n.is_well(asked.at, self.now) && n.clogged_in + n.clogged_out == 0);
                 (are_well && !self.wires.are_late(self.now + MS * 100), 4 * OWED_MAX)
             }
             false => (node.is_well(asked.at, self.now), OWED_MAX),

@@ -2,7 +2,7 @@
 //!
 //! Twice a process is killed and the next one recovers. Then one ends within its recovery: it is killed, or the power fails.
 
-use super::{Death, World};
+use super::{Death, Node, World};
 use crate::chance::{Chance, Entity, Purpose};
 use crate::failure::Failure;
 use crate::ledger::RestartSnapshots;
@@ -18,7 +18,7 @@ impl World {
         // What happens here says nothing of where the run went.
         let marks = self.marks;
         self.ledger.births.clear();
-        for id in 0..self.nodes.len() as u32 {
+        for id in self.nodes_to_restart() {
             let node = &self.nodes[id as usize];
             let ring =
                 node.platter.list().into_iter().filter(|(path, _)| path.starts_with("journal/"));
@@ -28,7 +28,23 @@ impl World {
             }
         }
         self.marks = marks;
+        if self.scenario.cluster {
+            self.run_until(super::audit::PATIENCE, "converged", "convergence", |world| {
+                world.is_led() && world.is_whole()
+            })?;
+        }
         Ok(())
+    }
+
+    /// Every single node. Of a cluster one node, for speed; a damaged one might be replaced.
+    fn nodes_to_restart(&self) -> Vec<u32> {
+        if !self.scenario.cluster {
+            return (0..self.scenario.nodes).collect();
+        }
+        let is_intact = |node: &&Node| node.platter.is_sound() && !node.ruined;
+        let intact: Vec<u32> = self.members().filter(is_intact).map(|node| node.id).collect();
+        let mut chance = Chance::of(self.seed, Entity::World, Purpose::Audit);
+        (!intact.is_empty()).then(|| *chance.pick(&intact)).into_iter().collect()
     }
 
     fn births(&mut self, id: u32) -> Result<RestartSnapshots, Failure> {

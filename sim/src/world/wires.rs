@@ -6,7 +6,7 @@
 
 use super::trace::{Actor, Kind};
 use super::{World, WorldEvent};
-use crate::heap::{MS, Nanos};
+use crate::heap::Nanos;
 use bytes::BytesMut;
 use sordini_core::seam::{Body, CloseReason, ConnId, Event, Lane, ListenerId, NodeId, Part};
 use std::collections::{BTreeMap, VecDeque};
@@ -14,14 +14,50 @@ use std::net::{Ipv4Addr, SocketAddr};
 
 /// Numbers of wires' ends begin here: those of links are far below.
 const FIRST: u64 = 1 << 62;
-/// How soon a piece tries again that a clogged network holds.
-const HELD: Nanos = 5 * MS;
+/// Bytes that the kernel takes before the receiver has them.
+const SEND_BUFFER_BYTES: u64 = 16 << 10;
+
+/// What a fault does to a link.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Effect {
+    /// Connections close, and dials are refused.
+    Cut,
+    /// Nothing arrives and nobody is told. Connections that lost bytes reset when it heals.
+    Drop,
+    /// Nothing arrives until it heals; then everything does.
+    Stall,
+    /// Connections close once, in the middle of a frame if one is in flight.
+    Reset,
+    /// Each byte takes this long, and the sender's buffer fills.
+    Slow(Nanos),
+}
+
+/// A fault on links between nodes.
+#[derive(Clone, Debug)]
+pub struct LinkFault {
+    /// The strike that caused it.
+    pub strike: u32,
+    /// Sender and receiver of each link.
+    pub links: Vec<(u32, u32)>,
+    /// Which connection of each link; both if none.
+    pub lane: Option<Lane>,
+    /// What happens there.
+    pub effect: Effect,
+}
+
+impl LinkFault {
+    fn covers(&self, wire: &Wire) -> bool {
+        self.lane.is_none_or(|lane| lane == wire.lane)
+            && self.links.contains(&(wire.from.0, wire.to.0))
+    }
+}
 
 /// All connections between nodes, by the number of the speaker's end. The hearer's is one more.
 #[derive(Clone, Debug, Default)]
 pub struct Wires {
     all: BTreeMap<u64, Wire>,
     next: u64,
+    faults: Vec<LinkFault>,
 }
 
 #[derive(Clone, Debug)]
@@ -32,6 +68,16 @@ struct Wire {
     lane: Lane,
     pieces: VecDeque<(Nanos, Piece)>,
     last: Nanos,
+    /// Bytes of `pieces`.
+    queued: u64,
+    /// How many of them the kernel has not taken yet.
+    unsent: u64,
+}
+
+impl Wire {
+    fn is_dialling(&self) -> bool {
+        matches!(self.pieces.front(), Some((_, Piece::Open)))
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -44,11 +90,92 @@ enum Piece {
 impl Wires {
     /// Whether anything that a node has said will arrive later than that.
     pub fn are_late(&self, than: Nanos) -> bool {
-        self.all.values().any(|wire| wire.last > than)
+        !self.faults.is_empty() || self.all.values().any(|wire| wire.last > than)
+    }
+
+    fn effects(&self, wire: &Wire) -> impl Iterator<Item = Effect> {
+        self.faults.iter().filter(|fault| fault.covers(wire)).map(|fault| fault.effect)
+    }
+
+    /// The established connections that a fault covers.
+    fn under(&self, fault: &LinkFault) -> Vec<u64> {
+        let covered = self.all.iter().filter(|(_, wire)| fault.covers(wire) && !wire.is_dialling());
+        covered.map(|(conn, _)| *conn).collect()
     }
 }
 
 impl World {
+    /// A link fault begins. False if there is no such link.
+    pub fn break_links(&mut self, fault: LinkFault) -> bool {
+        if !self.scenario.cluster || fault.links.is_empty() {
+            return false;
+        }
+        let LinkFault { links, lane, effect, .. } = &fault;
+        self.tell_as(Kind::Note, Actor::World, || {
+            let lane = lane.map(|lane| format!(", connection {lane:?}")).unwrap_or_default();
+            format!("links {links:?}{lane}: {effect:?}")
+        });
+        if matches!(effect, Effect::Cut | Effect::Reset) {
+            self.wires.under(&fault).into_iter().for_each(|conn| self.reset_wire(conn));
+        }
+        if *effect != Effect::Reset {
+            self.wires.faults.push(fault);
+        }
+        true
+    }
+
+    /// The link fault of a strike ends.
+    pub fn heal_links(&mut self, strike: u32) {
+        let Some(index) = self.wires.faults.iter().position(|f| f.strike == strike) else { return };
+        let fault = self.wires.faults.remove(index);
+        for conn in self.wires.under(&fault) {
+            let wire = self.wires.all.get_mut(&conn).expect("just seen");
+            match fault.effect {
+                Effect::Drop if wire.queued > 0 => self.end_wire(conn),
+                Effect::Slow(_) => {
+                    wire.pieces.iter_mut().for_each(|(at, _)| *at = self.now);
+                    wire.last = self.now;
+                }
+                _ => {}
+            }
+        }
+        self.resume_wires();
+    }
+
+    /// Pieces that were held back try again.
+    pub(super) fn resume_wires(&mut self) {
+        for (conn, wire) in &self.wires.all {
+            for _ in wire.pieces.iter().take_while(|(at, _)| *at <= self.now) {
+                let at = self.now + self.net.below(self.scenario.pace.net + 1);
+                self.heap.push(at, WorldEvent::Wire { conn: ConnId(*conn) });
+            }
+        }
+    }
+
+    fn reset_wire(&mut self, conn: u64) {
+        let wire = self.wires.all.get_mut(&conn).expect("the caller found it");
+        let (node, life) = wire.to;
+        if let Some((_, Piece::Bytes(mut bytes))) = wire.pieces.pop_front()
+            && bytes.len() > 1
+            && life == Some(self.nodes[node as usize].life)
+        {
+            bytes.truncate(1 + self.net.index(bytes.len() - 1));
+            self.deliver(node, Event::Bytes { conn: ConnId(conn + 1), bytes });
+        }
+        self.end_wire(conn);
+    }
+
+    /// The sender's kernel takes what its buffer has room for.
+    fn fill_send_buffer(&mut self, conn: u64) {
+        let Some(wire) = self.wires.all.get_mut(&conn) else { return };
+        let unsent = wire.queued.saturating_sub(SEND_BUFFER_BYTES);
+        let bytes = std::mem::replace(&mut wire.unsent, unsent) - unsent;
+        let (node, life) = wire.from;
+        if bytes > 0 && life == Some(self.nodes[node as usize].life) {
+            self.deliver(node, Event::Sent { conn: ConnId(conn), bytes });
+        }
+    }
+
     /// A node dials another one.
     pub(super) fn dial(&mut self, id: u32, node: NodeId, lane: Lane) {
         let conn = FIRST + 2 * self.wires.next;
@@ -56,7 +183,7 @@ impl World {
         let from = (id, Some(self.nodes[id as usize].life));
         let to = (node.0 as u32, None);
         let (pieces, last) = (VecDeque::new(), self.now);
-        self.wires.all.insert(conn, Wire { from, to, lane, pieces, last });
+        self.wires.all.insert(conn, Wire { from, to, lane, pieces, last, queued: 0, unsent: 0 });
         self.push_piece(conn, Piece::Open);
     }
 
@@ -66,15 +193,14 @@ impl World {
     }
 
     /// A node sends something to another one.
-    pub(super) fn say(&mut self, id: u32, conn: ConnId, body: Body) {
+    pub(super) fn say(&mut self, conn: ConnId, body: Body) {
         let mut bytes = BytesMut::new();
         for part in body.parts {
             let Part::Memory(part) = part else { unreachable!("nodes send each other no files") };
             bytes.extend_from_slice(&part);
         }
-        let sent = bytes.len() as u64;
-        self.deliver(id, Event::Sent { conn, bytes: sent });
         self.push_piece(conn.0, Piece::Bytes(bytes));
+        self.fill_send_buffer(conn.0);
     }
 
     /// A node closes a connection with another one.
@@ -128,33 +254,43 @@ impl World {
     fn push_piece(&mut self, conn: u64, piece: Piece) {
         let Some(wire) = self.wires.all.get(&conn) else { return };
         let (from, to) = (wire.from.0, wire.to.0);
+        let pace = |effect| if let Effect::Slow(byte_ns) = effect { byte_ns } else { 0 };
+        let byte_ns = self.wires.effects(wire).map(pace).max().unwrap_or(0);
+        let len = if let Piece::Bytes(bytes) = &piece { bytes.len() as u64 } else { 0 };
         let delay = self.latency(from) / 2 + self.latency(to) / 2;
         let wire = self.wires.all.get_mut(&conn).expect("just seen");
-        wire.last = wire.last.max(self.now + delay);
+        wire.last = wire.last.max(self.now + delay) + len * byte_ns;
+        wire.queued += len;
+        wire.unsent += len;
         let at = wire.last;
-        let text = match &piece {
-            Piece::Bytes(bytes) => format!("{} bytes", bytes.len()),
+        let text = self.story.is_some().then(|| match &piece {
+            Piece::Bytes(_) => format!("{len} bytes"),
             other => format!("{other:?}"),
-        };
+        });
         wire.pieces.push_back((at, piece));
         self.heap.push(at, WorldEvent::Wire { conn: ConnId(conn) });
         let (from, to) = (Actor::Node(from), Actor::Node(to));
-        self.tell_as(Kind::Send { to, arrives: at }, from, || text);
+        self.tell_as(Kind::Send { to, arrives: at }, from, || text.unwrap_or_default());
     }
 
     /// A piece arrives.
     pub(super) fn wire(&mut self, conn: ConnId) {
         let conn = conn.0;
-        let Some(wire) = self.wires.all.get_mut(&conn) else { return };
+        let Some(wire) = self.wires.all.get(&conn) else { return };
         let (from, to) = (wire.from, wire.to);
-        let is_held =
-            self.nodes[from.0 as usize].clogged_out > 0 || self.nodes[to.0 as usize].clogged_in > 0;
-        let opens = matches!(wire.pieces.front(), Some((_, Piece::Open)));
-        if is_held && !opens {
-            self.heap.push(self.now + HELD, WorldEvent::Wire { conn: ConnId(conn) });
-            return;
+        let has = |effect| self.wires.effects(wire).any(|active| active == effect);
+        let is_held = self.nodes[from.0 as usize].clogged_out > 0
+            || self.nodes[to.0 as usize].clogged_in > 0
+            || has(Effect::Cut)
+            || has(Effect::Drop);
+        if has(Effect::Stall) || is_held && !wire.is_dialling() {
+            return; // `resume_wires` schedules it again
         }
+        let wire = self.wires.all.get_mut(&conn).expect("just seen");
         let Some((_, piece)) = wire.pieces.pop_front_if(|(at, _)| *at <= self.now) else { return };
+        if let Piece::Bytes(bytes) = &piece {
+            wire.queued -= bytes.len() as u64;
+        }
         let hearer = &self.nodes[to.0 as usize];
         match piece {
             Piece::Open => {
@@ -181,5 +317,6 @@ impl World {
             Piece::Bytes(_) => {}
             Piece::Close => self.end_wire(conn),
         }
+        self.fill_send_buffer(conn);
     }
 }

@@ -9,10 +9,13 @@ const CALM: Nanos = MS / 5;
 
 impl World {
     /// Workers begin what they were given.
-    pub(super) fn start_work(&mut self, id: u32) {
+    pub fn start_work(&mut self, id: u32) {
         let pace = self.scenario.pace.work;
         let mean = if self.stormy { pace } else { pace.min(CALM) };
         let node = &mut self.nodes[id as usize];
+        if node.workers_stuck > 0 {
+            return;
+        }
         for _ in node.jobs_due..node.jobs.len() {
             let lasts = 1 + node.work.exponential(mean);
             let what = WorldEvent::Work { node: id, life: node.life };
@@ -27,9 +30,12 @@ impl World {
         if !node.up || node.life != life {
             return;
         }
+        node.jobs_due -= 1;
+        if node.workers_stuck > 0 {
+            return; // `start_work` schedules it again
+        }
         let choice = node.work.index(node.jobs.len());
         let job = node.jobs.swap_remove(choice);
-        node.jobs_due -= 1;
         self.deliver(id, job.run());
     }
 }

@@ -1,0 +1,56 @@
+//! How stale the metadata of a cluster's nodes may be.
+//!
+//! As in Kafka, a broker answers from the metadata that it has applied. A response is therefore
+//! judged against every state since the oldest change that some serving node still lacked.
+
+/// Metadata changes in log order. Times are wall clock, ms.
+#[derive(Clone, Debug, Default)]
+pub struct Propagation {
+    /// The end offset of each change, and when the first node applied it.
+    committed: Vec<(u64, i64)>,
+    /// When every serving node had applied it.
+    applied: Vec<i64>,
+}
+
+impl Propagation {
+    /// Nodes have applied the metadata log up to offsets between `oldest` and `newest`.
+    pub fn observe(&mut self, oldest: u64, newest: u64, now: i64) {
+        if self.committed.last().is_none_or(|(end, _)| *end < newest) {
+            self.committed.push((newest, now));
+        }
+        while self.committed.get(self.applied.len()).is_some_and(|(end, _)| *end <= oldest) {
+            self.applied.push(now);
+        }
+    }
+
+    /// At time `at`, every serving node had all changes from before the returned time.
+    pub fn as_of(&self, at: i64) -> i64 {
+        self.oldest_missing(at).map_or(at, |committed| committed.min(at))
+    }
+
+    /// Whether some serving node lacked a committed change at time `at`.
+    pub fn lagged(&self, at: i64) -> bool {
+        self.oldest_missing(at).is_some_and(|committed| committed <= at)
+    }
+
+    fn oldest_missing(&self, at: i64) -> Option<i64> {
+        let index = self.applied.partition_point(|applied| *applied < at);
+        self.committed.get(index).map(|(_, committed)| *committed)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn metadata_may_be_stale_only_while_a_node_lags() {
+        let mut propagation = Propagation::default();
+        propagation.observe(0, 5, 100);
+        propagation.observe(0, 9, 200);
+        propagation.observe(5, 9, 300);
+        propagation.observe(9, 9, 400);
+        assert_eq!([50, 250, 350, 450].map(|at| propagation.as_of(at)), [50, 100, 200, 450]);
+        assert_eq!([50, 100, 401].map(|at| propagation.lagged(at)), [false, true, false]);
+    }
+}

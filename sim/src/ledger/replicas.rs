@@ -1,0 +1,24 @@
+//! What each replica of a log holds once the cluster is at rest.
+
+use bytes::Bytes;
+use std::collections::BTreeMap;
+
+/// One replica. Records that some replica has deleted or compacted are left out of `batches` and
+/// `aborted`, since replicas do that at their own pace.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ReplicaState {
+    /// The node that has it.
+    pub node: u32,
+    /// Leader epoch and CRC of each batch, by base offset.
+    pub batches: BTreeMap<i64, (i32, u32)>,
+    /// Of a compacted log: the offset of each live key's last committed record.
+    pub table: BTreeMap<Bytes, i64>,
+    /// A digest of each producer's epoch and last batches.
+    pub producers: BTreeMap<i64, u32>,
+    /// The first offset of each producer's open transaction.
+    pub open: BTreeMap<i64, u64>,
+    /// Producer and first offset of each aborted transaction, by the offset of its marker.
+    pub aborted: BTreeMap<u64, (i64, u64)>,
+    /// Of the metadata log: a digest of the applied state.
+    pub metadata: Option<u64>,
+}

@@ -1,0 +1,130 @@
+//! The shape of a swarm run, and the only table of what some runs leave out.
+
+use crate::chance::Chance;
+
+/// Every seed from this one on draws a cluster; half of the lower seeds do.
+pub const FIRST_CLUSTER: u64 = 1 << 60;
+
+/// Topology and size of a run.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Shape {
+    /// Machines.
+    pub nodes: u64,
+    /// How many of them found the cluster.
+    pub founders: u64,
+    /// The default replication factor.
+    pub replicas: u64,
+    /// Length of the safety phase, seconds.
+    pub span_s: u64,
+    /// Few clients and faults: most bugs need no more, and such a run is far cheaper.
+    pub is_small: bool,
+    /// Whether faults may destroy durable bytes.
+    pub is_destructive: bool,
+}
+
+impl Shape {
+    pub fn draw(seed: u64, chance: &mut Chance) -> Shape {
+        let is_cluster = chance.odds(1, 2) || seed >= FIRST_CLUSTER;
+        let nodes = if is_cluster { *chance.pick(&[2, 3, 3, 3, 3, 3, 3, 4, 4, 5]) } else { 1 };
+        let founders = nodes - u64::from(nodes > 3 && chance.odds(1, 4));
+        let replicas = if chance.odds(2, 3) { founders.min(3) } else { 1 + chance.below(founders) };
+        // A long run of a single node costs a fraction of a cluster's.
+        let is_small = !chance.odds(1, if is_cluster { 60 } else { 3 });
+        let span_s = *chance.pick(match (is_small, is_cluster) {
+            (true, _) => &[3, 3, 4, 6],
+            (false, true) => &[10, 10, 10, 20],
+            (false, false) => &[10, 20, 20, 40],
+        });
+        let is_destructive = chance.odds(1, 4);
+        Shape { nodes, founders, replicas, span_s, is_small, is_destructive }
+    }
+
+    pub fn is_cluster(&self) -> bool {
+        self.nodes > 1
+    }
+
+    /// Whether a load or fault may be drawn.
+    pub fn allows(&self, name: &str) -> bool {
+        let applies = |runs| match runs {
+            Runs::All => true,
+            Runs::SingleNodes => !self.is_cluster(),
+            Runs::Clusters => self.is_cluster(),
+            Runs::FewReplicas => self.is_cluster() && self.replicas < 3,
+        };
+        (self.is_destructive || !DESTRUCTIVE.contains(&name))
+            && !EXCLUSIONS.iter().any(|row| applies(row.runs) && row.names.contains(&name))
+    }
+}
+
+/// The runs that an exclusion applies to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Runs {
+    /// Every run of the swarm.
+    All,
+    /// Runs of one node.
+    SingleNodes,
+    /// Runs of a cluster.
+    Clusters,
+    /// Clusters in which a partition with records may have fewer than three replicas.
+    FewReplicas,
+}
+
+impl Runs {
+    /// For `sim list`.
+    pub fn name(self) -> &'static str {
+        match self {
+            Runs::All => "the swarm",
+            Runs::SingleNodes => "single nodes",
+            Runs::Clusters => "clusters",
+            Runs::FewReplicas => "clusters with fewer than three replicas",
+        }
+    }
+}
+
+/// Loads, faults or checks that some runs of the swarm leave out.
+#[derive(Debug)]
+pub struct Exclusion {
+    /// What is left out.
+    pub names: &'static [&'static str],
+    /// Of which runs.
+    pub runs: Runs,
+    /// Why. That the broker fails under it is no reason.
+    pub reason: &'static str,
+}
+
+/// Faults that destroy durable bytes.
+pub(super) const DESTRUCTIVE: &[&str] = &[
+    "bit_rot",
+    "disk_lost",
+    "disk_old",
+    "latent_error",
+    "lost_write",
+    "misdirected_read",
+    "misdirected_write",
+    "stale_lap",
+    "sync_lies",
+];
+
+/// Every exclusion.
+pub const EXCLUSIONS: &[Exclusion] = &[
+    Exclusion {
+        names: &["depose", "disk_lost", "disk_old", "operator", "peer_link", "replicas_equal"],
+        runs: Runs::SingleNodes,
+        reason: "they need a second node",
+    },
+    Exclusion {
+        names: DESTRUCTIVE,
+        runs: Runs::FewReplicas,
+        reason: "no intact majority remains; single nodes cover damage that cannot be repaired",
+    },
+    Exclusion {
+        names: &["over_budget"],
+        runs: Runs::Clusters,
+        reason: "a cluster must repair all damage, which acked_durability demands",
+    },
+    Exclusion {
+        names: &["image_kept"],
+        runs: Runs::All,
+        reason: "it needs a real data directory (--image)",
+    },
+];

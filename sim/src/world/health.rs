@@ -1,0 +1,92 @@
+//! The true state of a cluster: who leads, whether it has converged, and what may be damaged.
+
+use super::{Node, World};
+use sordini_core::metadata::Partition;
+use sordini_log::LogId;
+
+impl World {
+    /// Whether every node listens and every client has finished what it began.
+    pub fn is_converged(&self) -> bool {
+        let is_lost = |node: u32| self.nodes[node as usize].is_lost();
+        self.members().all(|node| node.listening || node.is_lost())
+            && self.clients.iter().all(|client| client.is_finished() || is_lost(client.node()))
+            && (!self.scenario.cluster || self.is_led() && self.is_whole())
+    }
+
+    /// The nodes that the operator has in the cluster.
+    pub(super) fn members(&self) -> impl Iterator<Item = &Node> {
+        self.ledger.fleet.members.iter().map(|id| &self.nodes[*id as usize])
+    }
+
+    /// Whether all nodes of the cluster serve, and each log has the replicas that it is to have.
+    pub fn is_whole(&self) -> bool {
+        self.members().all(|node| node.up && node.listening && node.shard.node().is_whole())
+    }
+
+    /// Whether this node's disk may be damaged. In a cluster the other disks must be intact.
+    pub fn may_damage(&self, node: u32) -> bool {
+        let is_intact = |other: &Node| other.platter.is_sound() && !other.platter.may_lie();
+        !self.scenario.cluster
+            || self.is_whole() && self.members().filter(|other| other.id != node).all(is_intact)
+    }
+
+    /// The node that leads a log in the highest epoch.
+    pub(super) fn leader(&self, log: LogId) -> Option<&Node> {
+        let epoch = |node: &Node| node.shard.node().partitions.get(&log)?.leads();
+        let serving = self.nodes.iter().filter(|node| node.listening);
+        serving.filter(|node| epoch(node).is_some()).max_by_key(|node| epoch(node))
+    }
+
+    /// Logs without a leader, except those that lost the disks of a majority.
+    fn leaderless(&self) -> Vec<LogId> {
+        let Some(controller) = self.leader(LogId::METADATA) else { return vec![LogId::METADATA] };
+        let metadata = &controller.shard.node().metadata;
+        let can_elect = |p: &&Partition| p.members.is_quorum(|id| metadata.has_replica(p, id.node));
+        let partitions = metadata.topics().flat_map(|topic| &topic.partitions);
+        let leaderless = partitions.filter(|partition| self.leader(partition.log).is_none());
+        leaderless.filter(can_elect).map(|partition| partition.log).collect()
+    }
+
+    /// Whether every log has a leader.
+    pub(super) fn is_led(&self) -> bool {
+        !self.scenario.cluster || self.leaderless().is_empty()
+    }
+
+    /// Where the auditor begins: at the controller of a cluster, else at `node`.
+    pub(super) fn home(&self, node: u32) -> u32 {
+        let controller = self.leader(LogId::METADATA).filter(|_| self.scenario.cluster);
+        controller.map_or(node, |controller| controller.id)
+    }
+
+    /// Tells the ledger how far the serving nodes have applied the metadata log.
+    pub(super) fn track_metadata(&mut self) {
+        if !self.scenario.cluster {
+            return;
+        }
+        let applied = |node: &Node| node.shard.node().metadata.end().0;
+        let newest = self.nodes.iter().filter(|node| node.up).map(applied).max();
+        let serves = |node: &&Node| node.up && (node.listening || node.stopping);
+        let oldest = self.nodes.iter().filter(serves).map(applied).min();
+        let now = self.wall_ms();
+        self.ledger.configs.propagation.observe(oldest.unwrap_or(0), newest.unwrap_or(0), now);
+    }
+
+    /// What keeps the world from converging.
+    pub(super) fn stuck(&self) -> String {
+        let nodes = self.members().filter(|n| !n.listening).map(|n| n.to_string());
+        let clients = self.clients.iter().filter(|c| !c.is_finished()).map(|c| c.to_string());
+        let mut causes: Vec<String> = nodes.chain(clients).collect();
+        if self.scenario.cluster {
+            causes.extend(self.leaderless().iter().map(|log| format!("{log} has no leader")));
+            for node in self.members().filter(|n| n.listening && !n.shard.node().is_whole()) {
+                let changing = node.shard.node().metadata.changing();
+                let logs: Vec<LogId> = changing.into_iter().map(|(_, _, log)| log).collect();
+                causes.push(match logs.is_empty() {
+                    true => format!("node {} awaits a repair", node.id),
+                    false => format!("node {} awaits the reassignment of {logs:?}", node.id),
+                });
+            }
+        }
+        causes.join("; ")
+    }
+}

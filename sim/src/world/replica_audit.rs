@@ -1,0 +1,125 @@
+//! Reads every replica's segment files and derived state, for the check `replicas_equal`.
+
+use super::audit::PATIENCE;
+use super::{Node, World};
+use crate::failure::Failure;
+use crate::ledger::replicas::ReplicaState;
+use sordini_core::partition::Partition;
+use sordini_log::disk::{FileName, LogFile};
+use sordini_log::{LogId, Offset};
+use sordini_wire::batch::{Batch, split};
+use std::collections::BTreeMap;
+
+type Replicas<'a> = Vec<(&'a Node, &'a Partition)>;
+
+impl World {
+    /// Waits until the replicas of every log are level, and records what they hold.
+    pub(super) fn audit_replicas(&mut self) -> Result<(), Failure> {
+        if !self.scenario.cluster {
+            return Ok(());
+        }
+        self.run_until(PATIENCE, "liveness", "the catch-up of all replicas", World::is_level)?;
+        let mut all = Vec::new();
+        for (log, replicas) in self.replicas_by_log() {
+            let name = format!("{}-{}", replicas[0].1.name, replicas[0].1.index);
+            let (mut start, mut dirty) = (Offset(0), Offset(0));
+            for (node, partition) in &replicas {
+                start = start.max(partition.start());
+                dirty = dirty.max(start).max(node.shard.node().storage.clean_point(log).through);
+            }
+            let state = |(node, partition): &(&Node, &Partition)| {
+                state(node, partition, start, dirty).map_err(|what| {
+                    Failure::new("replicas_equal", format!("{name} on node {}: {what}", node.id))
+                })
+            };
+            let states = replicas.iter().map(state).collect::<Result<_, _>>()?;
+            all.push((name, states));
+        }
+        self.ledger.replicas = all;
+        Ok(())
+    }
+
+    fn replicas_by_log(&self) -> BTreeMap<LogId, Replicas<'_>> {
+        let mut logs = BTreeMap::<LogId, Replicas<'_>>::new();
+        for node in self.members() {
+            for (log, partition) in &node.shard.node().partitions {
+                logs.entry(*log).or_default().push((node, partition));
+            }
+        }
+        logs.retain(|log, replicas| replicas.len() > 1 && self.leader(*log).is_some());
+        logs
+    }
+
+    fn is_level(&self) -> bool {
+        let is_level = |replicas: &Replicas<'_>| {
+            let end = replicas[0].1.end();
+            replicas.iter().all(|(_, p)| p.end() == end && p.high_watermark() == end)
+        };
+        let is_written = |node: &Node| node.shard.node().storage.holdings().unwritten_bytes == 0;
+        self.is_whole()
+            && self.is_led()
+            && self.replicas_by_log().values().all(is_level)
+            && self.members().all(is_written)
+    }
+}
+
+/// Every replica has the log from `start` on, and none has compacted it from `dirty` on.
+fn state(
+    node: &Node,
+    partition: &Partition,
+    start: Offset,
+    dirty: Offset,
+) -> Result<ReplicaState, String> {
+    let transactions = &partition.transactions;
+    let first = |id| Some((id, transactions.first_of(id)?.max(start).0));
+    let aborted = transactions.aborted.between(dirty, partition.end());
+    let mut state = ReplicaState {
+        node: node.id,
+        producers: partition.producers.windows().collect(),
+        open: transactions.open().filter_map(first).collect(),
+        aborted: aborted.map(|a| (a.marker.0, (a.producer_id, a.first.max(dirty).0))).collect(),
+        metadata: (partition.log == LogId::METADATA).then(|| node.shard.node().metadata.digest()),
+        ..ReplicaState::default()
+    };
+    for batch in batches(node, partition.log, start)? {
+        let header = batch.header();
+        // A new replica stores only the rest of a batch that contains the log start offset.
+        if dirty.0 == 0 || batch.base_offset() as u64 > dirty.0 {
+            let identity = (header.partition_leader_epoch(), header.crc());
+            state.batches.insert(batch.base_offset(), identity);
+        }
+        if start < dirty && is_visible(partition, &batch) {
+            for record in batch.records(1 << 24).map_err(|e| e.to_string())? {
+                let record = record.map_err(|e| e.to_string())?;
+                match (record.key.filter(|_| record.offset as u64 >= start.0), record.value) {
+                    (Some(key), Some(_)) => state.table.insert(key, record.offset),
+                    (Some(key), None) => state.table.remove(&key),
+                    (None, _) => None,
+                };
+            }
+        }
+    }
+    Ok(state)
+}
+
+/// Whether a `read_committed` consumer of this replica would get the batch's records.
+fn is_visible(partition: &Partition, batch: &Batch) -> bool {
+    let base = Offset(batch.base_offset() as u64);
+    let mut aborted = partition.transactions.aborted.between(base, Offset(base.0 + 1));
+    !batch.attributes().control()
+        && base < partition.last_stable_offset()
+        && !aborted.any(|aborted| aborted.producer_id == batch.producer_id())
+}
+
+/// The batches as they were written: damage that nobody has read yet does not count.
+fn batches(node: &Node, log: LogId, start: Offset) -> Result<Vec<Batch>, String> {
+    let storage = &node.shard.node().storage;
+    let mut all = Vec::new();
+    for segment in storage.segments(log).iter().filter(|s| s.bytes > 0 && s.next > start) {
+        let path = FileName::Log(storage.dir(log).clone(), LogFile::Segment(segment.name())).path();
+        let mut bytes = node.platter.content(&path).ok_or_else(|| format!("{path} is missing"))?;
+        bytes.truncate(segment.bytes as usize);
+        all.extend(split(bytes.into()).map_err(|e| format!("{path}: {e}"))?);
+    }
+    Ok(all)
+}
