@@ -166,8 +166,6 @@ pub struct Admin<'a> {
     pub read_only: bool,
     /// All nodes of the cluster, sorted.
     pub nodes: Vec<NodeId>,
-    /// Whether new partitions prefer different leaders.
-    pub spreads_leaders: bool,
     /// Whether the handler may put something. If not, it sees what is committed.
     pub may_change: bool,
     /// Whether it found something to put, though it may not: it is asked again then.

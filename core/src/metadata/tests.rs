@@ -81,7 +81,6 @@ impl Node {
             partitions_left: 100_000,
             read_only: self.read_only,
             nodes: vec![self.config.node_id],
-            spreads_leaders: true,
             may_change: true,
             wants_change: false,
         };

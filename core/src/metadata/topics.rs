@@ -219,15 +219,11 @@ impl Admin<'_> {
             return Err(TopicError::TooFewNodes { wanted: replicas, nodes: self.nodes.len() });
         }
         self.check_number(partitions)?;
-        let first = match self.spreads_leaders {
-            true => self.metadata().log_next().0 as usize,
-            false => 0,
-        };
-        let step = usize::from(self.spreads_leaders);
+        let first = self.metadata().log_next().0 as usize;
         let mut sites = self.sites(&self.nodes);
         let of = |n: usize| {
             let mut nodes = Vec::new();
-            sites.fill(&mut nodes, replicas as usize, first + n * step);
+            sites.fill(&mut nodes, replicas as usize, first + n);
             nodes
         };
         Ok((0..partitions).map(of).collect())

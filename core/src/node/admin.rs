@@ -136,7 +136,6 @@ impl Node {
             partitions_left: self.limits.partitions_max.saturating_sub(held),
             read_only,
             nodes,
-            spreads_leaders: !self.limits.leaders_together,
             may_change,
             wants_change: false,
         };

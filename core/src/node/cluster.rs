@@ -183,11 +183,6 @@ impl Node {
         able.max_by_key(|follower| follower.ack.held).map(|follower| follower.id.node)
     }
 
-    /// Whether it leads all logs that it has.
-    pub fn leads_all(&self) -> bool {
-        self.partitions.values().all(|partition| partition.leads().is_some())
-    }
-
     /// Whether this node decides about the metadata.
     pub fn is_controller(&self) -> bool {
         self.leads(LogId::METADATA)

@@ -346,7 +346,6 @@ fields!(Limits {
     check_bytes_max,
     state_piece_bytes,
     messages_astray,
-    leaders_together,
     first_offset,
     first_leader_epoch,
     first_producer_epoch,

@@ -103,7 +103,7 @@ const LEGAL: &[(i16, &[i16])] = &[
     // DescribeProducers.
     (61, &[3, 6, 17, 29, 42, 56]),
     // UnregisterBroker.
-    (64, &[31, 41, 42, 102]),
+    (64, &[7, 31, 41, 42, 102]),
     // DescribeTransactions.
     (65, &[14, 15, 16, 42, 53, 105]),
     // ListTransactions.
@@ -113,7 +113,7 @@ const LEGAL: &[(i16, &[i16])] = &[
     // ConsumerGroupDescribe.
     (69, &[14, 15, 16, 24, 29, 30, 42, 69]),
     // DescribeTopicPartitions.
-    (75, &[3, 17, 29, 42, 100]),
+    (75, &[3, 5, 17, 29, 42, 100]),
 ];
 
 /// Whether an API may answer with this code.
