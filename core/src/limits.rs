@@ -35,6 +35,13 @@ pub struct Limits {
     /// Of so many messages between machines one is lost, comes twice or late; 0: none is. Only the
     /// simulator sets it.
     pub messages_astray: u64,
+    /// Offset of the first record of a new partition. Only the simulator sets this and the next
+    /// two, to reach the boundaries of integer types.
+    pub first_offset: u64,
+    /// Leader epoch of a new partition.
+    pub first_leader_epoch: u32,
+    /// Producer epoch of a new transactional id.
+    pub first_producer_epoch: u16,
     /// Aborted transactions that make a file; of fewer the checkpoint says each.
     pub aborted_filed_min: usize,
     /// Keys that a cleaning has in memory, however many fit there; with more, it goes less far.
