@@ -21,6 +21,7 @@ pub struct Committed {
 /// A record.
 pub struct Record {
     /// Its key; empty if it has none.
+    #[allow(dead_code)] // used by the interop target
     pub key: Bytes,
     /// Its value; empty if it has none.
     pub value: Bytes,

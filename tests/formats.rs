@@ -4,9 +4,12 @@
 //! A directory of a newer format is refused instead, and left as it is. docs/formats.md has the
 //! rules, and says how the next directories are made.
 
-use crate::broker::Broker;
-use crate::wire::Wire;
+mod nodes;
+mod state;
+
+use crate::process::until;
 use bytes::Bytes;
+use nodes::Nodes;
 use serde::Deserialize;
 use sordini_log::Section;
 use sordini_log::checkpoint::Checkpoint;
@@ -22,15 +25,15 @@ use sordini_wire::message::produce::{
     PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData,
 };
 use sordini_wire::primitive::Records;
+use state::State;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{SystemTime, UNIX_EPOCH};
 use tempfile::TempDir;
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_sordini");
-const PATIENCE: Duration = Duration::from_secs(20);
 const OUT_OF_ORDER_SEQUENCE_NUMBER: i16 = 45;
 
 /// What must be read back of a directory; `make.py` wrote it.
@@ -39,6 +42,7 @@ struct Manifest {
     release: String,
     topics: BTreeMap<String, Topic>,
     deleted: Vec<String>,
+    state: Option<State>,
 }
 
 #[derive(Deserialize)]
@@ -88,7 +92,7 @@ fn says(args: &[&str], path: &Path) -> String {
 }
 
 /// All batches of a partition from an offset on.
-fn batches(wire: &mut Wire, topic: &str, partition: i32, from: i64) -> Vec<Batch> {
+fn batches(nodes: &Nodes, topic: &str, partition: i32, from: i64) -> Vec<Batch> {
     let mut all: Vec<Batch> = Vec::new();
     loop {
         let fetch_offset = all.last().map_or(from, Batch::next_offset);
@@ -104,7 +108,9 @@ fn batches(wire: &mut Wire, topic: &str, partition: i32, from: i64) -> Vec<Batch
             ..Default::default()
         }];
         let request = FetchRequest { topics, ..FetchRequest::default() };
-        let mut answer: FetchResponse = wire.ask(&request, 11).expect("an answer");
+        // Only the leader serves this version.
+        let mut answer =
+            nodes.ask(&request, 10, |r: &FetchResponse| r.responses[0].partitions[0].error_code);
         let part = answer.responses.remove(0).partitions.remove(0);
         assert_eq!(part.error_code, 0, "{topic}-{partition} at {fetch_offset}");
         if fetch_offset >= part.high_watermark {
@@ -146,20 +152,29 @@ fn crc(batches: &[Batch], start: i64, end: i64) -> u32 {
 }
 
 /// Everything that the manifest names is there, and nothing else.
-fn verify(wire: &mut Wire, manifest: &Manifest) {
+fn verify(nodes: &Nodes, manifest: &Manifest) {
     let request = MetadataRequest { topics: None, ..Default::default() };
-    let answer: MetadataResponse = wire.ask(&request, 12).expect("an answer");
+    let answer: MetadataResponse = nodes.ask(&request, 12, |_| 0);
     let there: BTreeMap<_, _> = answer
         .topics
         .iter()
         .map(|topic| (topic.name.as_deref().unwrap_or_default(), topic.partitions.len()))
         .collect();
     let wanted = manifest.topics.iter().map(|(name, topic)| (&**name, topic.partitions.len()));
+    let more = manifest.state.iter().flat_map(|state| &state.topics);
+    let wanted = wanted.chain(more.map(|(name, partitions)| (&**name, *partitions)));
     assert_eq!(there, wanted.collect(), "{:?} are deleted", manifest.deleted);
+    verify_records(nodes, manifest);
+    if let Some(state) = &manifest.state {
+        state.verify(nodes);
+    }
+}
+
+fn verify_records(nodes: &Nodes, manifest: &Manifest) {
     for (name, topic) in &manifest.topics {
-        assert_eq!(settings(wire, name), topic.settings, "{name}");
+        assert_eq!(settings(nodes, name), topic.settings, "{name}");
         for (partition, wanted) in (0..).zip(&topic.partitions) {
-            let found = batches(wire, name, partition, wanted.start);
+            let found = batches(nodes, name, partition, wanted.start);
             let end = found.last().map_or(wanted.start, Batch::next_offset);
             assert!(end == wanted.end || wanted.open_end && end > wanted.end, "{name} to {end}");
             let crc = crc(&found, wanted.start, wanted.end);
@@ -169,7 +184,7 @@ fn verify(wire: &mut Wire, manifest: &Manifest) {
 }
 
 /// What is set on a topic itself.
-fn settings(wire: &mut Wire, topic: &str) -> BTreeMap<String, String> {
+fn settings(nodes: &Nodes, topic: &str) -> BTreeMap<String, String> {
     const TOPIC: i8 = 2;
     const SET_ON_TOPIC: i8 = 1;
     let resource = DescribeConfigsResource {
@@ -179,14 +194,14 @@ fn settings(wire: &mut Wire, topic: &str) -> BTreeMap<String, String> {
         ..Default::default()
     };
     let request = DescribeConfigsRequest { resources: vec![resource], ..Default::default() };
-    let mut answer: DescribeConfigsResponse = wire.ask(&request, 4).expect("an answer");
+    let mut answer: DescribeConfigsResponse = nodes.ask(&request, 4, |_| 0);
     let configs = answer.results.remove(0).configs;
     let own = configs.into_iter().filter(|config| config.config_source == SET_ON_TOPIC);
     own.map(|c| (c.name.to_string(), c.value.unwrap_or_default().to_string())).collect()
 }
 
 /// Sends a batch; its error and its offset.
-fn produce(wire: &mut Wire, topic: &str, index: i32, batch: Bytes) -> (i16, i64) {
+fn produce(nodes: &Nodes, topic: &str, index: i32, batch: Bytes) -> (i16, i64) {
     let data =
         PartitionProduceData { index, records: Some(Records::from(batch)), ..Default::default() };
     let topic_data = vec![TopicProduceData {
@@ -195,8 +210,9 @@ fn produce(wire: &mut Wire, topic: &str, index: i32, batch: Bytes) -> (i16, i64)
         ..Default::default()
     }];
     let request =
-        ProduceRequest { acks: -1, timeout_ms: 10_000, topic_data, ..ProduceRequest::default() };
-    let mut answer: ProduceResponse = wire.ask(&request, 9).expect("an answer");
+        ProduceRequest { acks: -1, timeout_ms: 50_000, topic_data, ..ProduceRequest::default() };
+    let mut answer = nodes
+        .ask(&request, 9, |r: &ProduceResponse| r.responses[0].partition_responses[0].error_code);
     let part = answer.responses.remove(0).partition_responses.remove(0);
     (part.error_code, part.base_offset)
 }
@@ -213,8 +229,8 @@ fn record(producer: Option<(i64, i16, i32)>) -> Bytes {
 }
 
 /// The last idempotent producer of a partition goes on where it was.
-fn go_on(wire: &mut Wire, topic: &str, partition: i32) {
-    let found = batches(wire, topic, partition, 0);
+fn go_on(nodes: &Nodes, topic: &str, partition: i32) {
+    let found = batches(nodes, topic, partition, 0);
     let end = found.last().expect("records").next_offset();
     let last = found.iter().rfind(|b| b.header().producer_id() >= 0).expect("idempotent");
     let header = last.header();
@@ -222,20 +238,29 @@ fn go_on(wire: &mut Wire, topic: &str, partition: i32) {
     let next = header.last_sequence() + 1;
     let mut again = last.bytes().to_vec();
     again[..8].fill(0); // its base offset
-    let known = produce(wire, topic, partition, again.into());
+    let known = produce(nodes, topic, partition, again.into());
     assert_eq!(known, (0, header.base_offset()), "the batch that was sent twice is known");
     let gap = record(Some((producer.0, producer.1, next + 7)));
-    assert_eq!(produce(wire, topic, partition, gap).0, OUT_OF_ORDER_SEQUENCE_NUMBER);
+    assert_eq!(produce(nodes, topic, partition, gap).0, OUT_OF_ORDER_SEQUENCE_NUMBER);
     let following = record(Some((producer.0, producer.1, next)));
-    assert_eq!(produce(wire, topic, partition, following), (0, end));
+    assert_eq!(produce(nodes, topic, partition, following), (0, end));
 }
 
 /// Writes one more record to every partition, which the manifest then knows.
-fn write_on(wire: &mut Wire, manifest: &mut Manifest) {
+fn write_on(nodes: &Nodes, manifest: &mut Manifest) {
+    if let Some(state) = &mut manifest.state {
+        state.write_on(nodes);
+    }
     for (name, topic) in &mut manifest.topics {
         for (index, partition) in (0..).zip(&mut topic.partitions) {
-            assert_eq!(produce(wire, name, index, record(None)).0, 0, "{name}-{index}");
-            let found = batches(wire, name, index, partition.start);
+            let (error, offset) = produce(nodes, name, index, record(None));
+            assert_eq!(error, 0, "{name}-{index}");
+            // With `flush=relaxed` a record is acknowledged before it can be read.
+            let mut found = Vec::new();
+            until("the new record", || {
+                found = batches(nodes, name, index, partition.start);
+                found.last().is_some_and(|batch| batch.next_offset() > offset)
+            });
             partition.end = found.last().expect("what was just written").next_offset();
             partition.crc = crc(&found, partition.start, partition.end);
             partition.open_end = false;
@@ -250,45 +275,74 @@ fn goes_on(format: u32, name: &str) {
     println!("format {format} of {}, {name}", manifest.release);
     let (_scratch, data) = unpacked(format, name);
 
-    says(&["check"], &data);
+    let dirs = match name.starts_with("cluster-") {
+        true => ["1", "2", "3"].map(|node| data.join(node)).to_vec(),
+        false => vec![data],
+    };
+    let check = || dirs.iter().for_each(|dir| _ = says(&["check"], dir));
+
+    check();
     for (file, said) in [
         ("checkpoint/current", "section 2 of log 3"),
         ("journal/00000001.journal", "frames, synced through group"),
         ("orders-0/00000000000000000000.log", "offset"),
         ("orders-0/partition.metadata", "log_id: "),
     ] {
-        let dumped = says(&["dump"], &data.join(file));
+        let dumped = says(&["dump"], &dirs[0].join(file));
         assert!(dumped.contains(said), "{file}: {dumped}");
     }
 
-    let broker = Broker::start(&data, &[]);
-    let mut wire = Wire::connect(broker.addr, PATIENCE).expect("a connection");
-    verify(&mut wire, &manifest);
-    go_on(&mut wire, "orders", 0);
-    write_on(&mut wire, &mut manifest);
-    verify(&mut wire, &manifest);
-    broker.kill();
-    let broker = Broker::start(&data, &[]);
-    let mut wire = Wire::connect(broker.addr, PATIENCE).expect("a connection");
-    verify(&mut wire, &manifest);
-    write_on(&mut wire, &mut manifest);
-    broker.stop();
-    says(&["check"], &data);
-    let broker = Broker::start(&data, &[]);
-    verify(&mut Wire::connect(broker.addr, PATIENCE).expect("a connection"), &manifest);
-    broker.stop();
-    let number = fs::read_to_string(data.join(".sordini")).expect("a format");
-    assert_eq!(number, format!("format {NEWEST}\n"));
+    let nodes = Nodes::start(&dirs);
+    if manifest.state.is_some() {
+        state::fence_open_transaction(&nodes);
+    }
+    verify(&nodes, &manifest);
+    go_on(&nodes, "orders", 0);
+    write_on(&nodes, &mut manifest);
+    verify(&nodes, &manifest);
+    drop(nodes); // kill -9
+    let nodes = Nodes::start(&dirs);
+    verify(&nodes, &manifest);
+    write_on(&nodes, &mut manifest);
+    nodes.stop();
+    check();
+    let mut nodes = Nodes::start(&dirs);
+    verify(&nodes, &manifest);
+    if dirs.len() > 1 {
+        // Other replicas serve what this node led.
+        nodes.0.remove(0).kill();
+        verify_records(&nodes, &manifest);
+    }
+    nodes.stop();
+    if let Some(state) = &manifest.state {
+        state.verify_logins(&dirs);
+    }
+    for dir in &dirs {
+        let number = fs::read_to_string(dir.join(".sordini")).expect("a format");
+        assert_eq!(number.lines().next(), Some(&*format!("format {NEWEST}")));
+    }
+}
+
+/// The number of the last released format.
+fn released() -> u32 {
+    FORMATS.iter().take_while(|format| format.released.is_some()).count() as u32
 }
 
 #[test]
 fn every_directory_that_a_release_wrote_opens_and_goes_on() {
-    for (format, number) in FORMATS.iter().zip(1..) {
-        let is_there = archives(number).is_dir();
-        assert_eq!(is_there, format.released.is_some(), "format {number}: see docs/formats.md");
-        for name in ["stopped", "killed"].into_iter().filter(|_| is_there) {
-            goes_on(number, name);
-        }
+    assert!(!archives(released() + 1).exists(), "it is not released: see docs/formats.md");
+    for format in 1..=released() {
+        goes_on(format, "stopped");
+        goes_on(format, "killed");
+    }
+}
+
+#[test]
+fn every_cluster_that_a_release_wrote_opens_and_goes_on() {
+    // Format 1 had no clusters.
+    for format in 2..=released() {
+        goes_on(format, "cluster-stopped");
+        goes_on(format, "cluster-killed");
     }
 }
 
@@ -297,10 +351,10 @@ fn every_directory_that_a_release_wrote_opens_and_goes_on() {
 fn an_old_directory_survives_power_failures_in_the_simulator() {
     let scenario = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios/storage/power_loss.toml");
     let scenario = scenario.to_str().expect("a path of text");
-    for name in ["stopped", "killed"] {
-        let (_scratch, data) = unpacked(1, name);
+    for (format, name) in (1..=released()).flat_map(|n| [(n, "stopped"), (n, "killed")]) {
+        let (_scratch, data) = unpacked(format, name);
         let before = contents(&data);
-        says(&["sim", "run", scenario, "--image"], &data);
+        says(&["sim", "run", scenario, "--seed", "0", "--image"], &data);
         assert!(contents(&data) == before, "the simulator only reads");
     }
 }
@@ -348,8 +402,7 @@ fn is_refused(data: &Path, named: &str) {
 /// As `core/log` tests it for records of the metadata log and frames of the journal.
 #[test]
 fn a_directory_of_a_newer_program_is_refused_and_left_as_it_is() {
-    let released = FORMATS.iter().take_while(|format| format.released.is_some()).count();
-    let stopped = || unpacked(released as u32, "stopped");
+    let stopped = || unpacked(released(), "stopped");
 
     let (_scratch, data) = stopped();
     fs::write(data.join(".sordini"), "format 99\n").expect("written");

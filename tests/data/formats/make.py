@@ -5,9 +5,9 @@
 
 runs the released PROGRAM (`sordini`) and writes, into the folder NUMBER beside this file,
 `stopped.tar.gz` (a broker that was stopped in order) and `killed.tar.gz` (one that was killed with
-`kill -9` under load), each with a `.json` that says what must be read back. RELEASE is the commit or
-version of the program. It needs kafka-python, which `tests/clients/setup.sh DIR` installs;
-docs/formats.md has the commands.
+`kill -9` under load), and the same of three nodes as `cluster-stopped` and `cluster-killed`. Each
+has a `.json` that says what must be read back. RELEASE is the commit or version of the program. It
+needs the Python clients of `tests/clients/setup.sh`; docs/formats.md has the commands.
 
 The CRC-32 of a partition covers its records in order: offset, timestamp, key, value, the number of
 headers, and key and value of each. Numbers are big-endian (8, 8 and 4 bytes); bytes follow their
@@ -17,8 +17,10 @@ length (4 bytes; -1 for null).
 # mypy: disable-error-code="import-untyped"
 
 import atexit
+import itertools
 import json
 import signal
+import socket
 import struct
 import subprocess
 import sys
@@ -34,12 +36,13 @@ from typing import Any
 from kafka import KafkaAdminClient, KafkaProducer, TopicPartition
 from kafka.admin import NewPartitions, NewTopic
 from kafka.errors import KafkaTimeoutError
+from state import SETTINGS, TOKEN, State
 
 # Small, so that a few megabytes make the journal go round.
 JOURNAL = ["--set", "journal.bytes=4194304", "--set", "journal.file.bytes=1048576"]
 KEPT = {"retention.ms": "-1"}
-BULK_BYTES = 24 << 20
-LOAD_SECONDS = 1.0
+BULK_BYTES = 10 << 20
+LOAD_SECONDS = 0.5
 
 Header = tuple[str, bytes]
 
@@ -91,35 +94,57 @@ class Topic:
     settings: dict[str, str]
 
 
-class Broker:
-    """The released program on a data directory."""
+def reserve() -> str:
+    """A loopback address that only a listener with SO_REUSEADDR can take."""
+    held = socket.socket()
+    held.bind(("127.0.0.1", 0))
+    held.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    atexit.register(held.close)
+    return f"127.0.0.1:{held.getsockname()[1]}"
 
-    def __init__(self, program: str, data: Path) -> None:
-        command = [program, "serve", "--listen", "127.0.0.1:0", "--data", str(data), *JOURNAL]
-        self.process = subprocess.Popen(command, stdout=subprocess.PIPE, text=True)
-        atexit.register(self.process.kill)
-        assert self.process.stdout is not None
-        said = self.process.stdout.readline()
-        if "listening on " not in said:
-            sys.exit(f"expected {program} to say where it listens, it said {said!r}")
-        self.address = said.split("listening on ")[1].split()[0]
+
+class Broker:
+    """The released program on a data directory, or several nodes on directories below it."""
+
+    def __init__(self, program: str, data: Path, nodes: int) -> None:
+        listen = {node: reserve() for node in range(1, nodes + 1)}
+        peers = ",".join(f"{node}@{reserve()}" for node in listen)
+        self.address, self.http = listen[1], reserve()
+        self.processes = []
+        for node, address in listen.items():
+            command = [program, "serve", "--listen", address, "--log", "error", *JOURNAL]
+            command += [f"--set={setting}" for setting in SETTINGS]
+            command += ["--data", str(data / str(node) if nodes > 1 else data)]
+            command += ["--node", str(node), "--peers", peers] if nodes > 1 else []
+            command += ["--http", self.http, "--http-token", TOKEN] if node == 1 else []
+            self.processes.append(subprocess.Popen(command, stdout=subprocess.PIPE, text=True))
+            atexit.register(self.processes[-1].kill)
+        for process in self.processes:
+            assert process.stdout is not None
+            said = process.stdout.readline()
+            if "listening on " not in said:
+                sys.exit(f"expected {program} to say where it listens, it said {said!r}")
 
     def end(self, how: signal.Signals) -> None:
-        self.process.send_signal(how)
-        self.process.wait(30)
+        for process in self.processes:
+            process.send_signal(how)
+        for process in self.processes:
+            if process.wait(60) != 0 and how != signal.SIGKILL:
+                sys.exit(f"a broker exited with {process.returncode}")
 
 
 class Writer:
     """Fills a data directory, and remembers what was acknowledged."""
 
-    def __init__(self, program: str, data: Path) -> None:
-        self.program, self.data = program, data
+    def __init__(self, program: str, data: Path, nodes: int) -> None:
+        self.program, self.data, self.nodes = program, data, nodes
+        self.state = State(program, nodes)
         self.topics: dict[str, Topic] = {}
         self.deleted: list[str] = []
         self.start()
 
     def start(self) -> None:
-        self.broker = Broker(self.program, self.data)
+        self.broker = Broker(self.program, self.data, self.nodes)
         self.admin = KafkaAdminClient(bootstrap_servers=self.broker.address)
 
     def end(self, how: signal.Signals) -> None:
@@ -131,7 +156,7 @@ class Writer:
 
     def create(self, name: str, partitions: int, settings: dict[str, str] | None = None) -> None:
         settings = KEPT | (settings or {})
-        self.admin.create_topics([NewTopic(name, partitions, 1, topic_configs=settings)])
+        self.admin.create_topics([NewTopic(name, partitions, self.nodes, topic_configs=settings)])
         self.topics[name] = Topic([Partition() for _ in range(partitions)], settings)
 
     def delete(self, name: str) -> None:
@@ -184,7 +209,7 @@ class Writer:
             producer.send("bulk", b"bulk" * (1 << 14), partition=n % 2)
         producer.close()
         self.delete("bulk")
-        while any(self.data.glob("bulk-*")):
+        while any(self.data.glob("*/bulk-*" if self.nodes > 1 else "bulk-*")):
             time.sleep(0.05)
 
     def load(self) -> None:
@@ -207,7 +232,7 @@ class Writer:
         partition.open_end = True
         producer = self.producer(request_timeout_ms=1000, delivery_timeout_ms=1500, **settings)
         sent: list[tuple[Any, Record]] = []
-        while self.broker.process.poll() is None:
+        while self.broker.processes[0].poll() is None:
             record = Record(int(time.time() * 1000), None, f"load {len(sent)}".encode(), [])
             sent.append((send(producer, "load", index, record), record))
             time.sleep(0.001)
@@ -231,9 +256,9 @@ def send(producer: KafkaProducer, topic: str, partition: int, record: Record) ->
     )
 
 
-def fill(program: str, data: Path, killed: bool) -> Writer:
-    """Two processes, so that the second finds a checkpoint and writes everything behind it again."""
-    writer = Writer(program, data)
+def fill(program: str, data: Path, nodes: int, killed: bool) -> Writer:
+    """Two starts, so that the second finds a checkpoint and writes everything behind it again."""
+    writer = Writer(program, data, nodes)
     writer.create("orders", 3)
     compact = {"cleanup.policy": "compact", "max.message.bytes": "2000000", "segment.ms": "9999999"}
     writer.create("settings", 1, compact)
@@ -242,6 +267,7 @@ def fill(program: str, data: Path, killed: bool) -> Writer:
     writer.produce("settings", 10, enable_idempotence=False)
     writer.produce("trimmed", 200)
     writer.trim("trimmed", 0, 20)
+    writer.state.write(writer.broker.address, writer.broker.http)
     writer.go_round()
     writer.end(signal.SIGTERM)
 
@@ -255,6 +281,8 @@ def fill(program: str, data: Path, killed: bool) -> Writer:
     writer.produce("orders", 20)
     writer.produce("late", 15, compression_type="lz4")
     writer.trim("trimmed", 0, 133)
+    writer.state.write(writer.broker.address, writer.broker.http)
+    writer.state.leave_transaction_open()
     if killed:
         writer.load()
     else:
@@ -280,10 +308,11 @@ def main() -> None:
     program, number, release = sys.argv[1:]
     into = Path(__file__).parent / number
     into.mkdir(exist_ok=True)
-    for name in ["stopped", "killed"]:
+    for nodes, end in itertools.product([1, 3], ["stopped", "killed"]):
+        name = f"cluster-{end}" if nodes > 1 else end
         with tempfile.TemporaryDirectory() as scratch:
             data = Path(scratch) / "data"
-            writer = fill(program, data, name == "killed")
+            writer = fill(program, data, nodes, end == "killed")
             pack(data, into / f"{name}.tar.gz")
         topics = {
             name: {
@@ -293,6 +322,7 @@ def main() -> None:
             for name, topic in writer.topics.items()
         }
         manifest = {"release": release, "topics": topics, "deleted": writer.deleted}
+        manifest["state"] = writer.state.expected
         (into / f"{name}.json").write_text(json.dumps(manifest, indent=1) + "\n")
 
 

@@ -1,0 +1,84 @@
+//! Brokers on the directories of a fixture: one alone, or a cluster.
+
+use crate::broker::Broker;
+use crate::certificates::AUTHORIZER;
+use crate::cluster::{client, wait_until_whole};
+use crate::ports::reserve;
+use crate::process::{DEADLINE, until};
+use crate::wire::Wire;
+use sordini_wire::message::Message;
+use std::path::PathBuf;
+
+/// Errors of a node that is not the leader or the coordinator, or not yet.
+const RETRIABLE: [i16; 8] = [5, 6, 14, 15, 16, 51, 78, 88];
+
+/// Nothing may expire during a test, however old the fixture is.
+const SETTINGS: [&str; 4] = [
+    "log.retention.check.interval.ms=86400000",
+    "offsets.retention.check.interval.ms=86400000",
+    AUTHORIZER,
+    "super.users=User:ANONYMOUS",
+];
+
+/// The running brokers; killed when dropped.
+pub struct Nodes(pub Vec<Broker>);
+
+impl Nodes {
+    /// Starts a broker on each directory, and waits until all replicas are in sync.
+    pub fn start(dirs: &[PathBuf]) -> Nodes {
+        let nodes = Nodes::start_with(dirs, &[]);
+        if dirs.len() > 1 {
+            wait_until_whole(&nodes.addresses());
+        }
+        nodes
+    }
+
+    /// Starts them with more settings.
+    pub fn start_with(dirs: &[PathBuf], settings: &[&str]) -> Nodes {
+        let peers: Vec<_> = (1..=dirs.len()).map(|id| format!("{id}@{}", reserve())).collect();
+        let peers = peers.join(",");
+        let start = |index: usize| {
+            let id = (index + 1).to_string();
+            let mut args = vec!["--http", "127.0.0.1:0"];
+            args.extend(SETTINGS.iter().chain(settings).flat_map(|setting| ["--set", setting]));
+            if dirs.len() > 1 {
+                args.extend(["--node", &id, "--peers", &peers]);
+            }
+            Broker::start(&dirs[index], &args)
+        };
+        std::thread::scope(|scope| {
+            let all: Vec<_> = (0..dirs.len()).map(|n| scope.spawn(move || start(n))).collect();
+            Nodes(all.into_iter().map(|one| one.join().expect("it starts")).collect())
+        })
+    }
+
+    /// The value of `--broker`.
+    pub fn addresses(&self) -> String {
+        self.0.iter().map(|node| node.addr.to_string()).collect::<Vec<_>>().join(",")
+    }
+
+    /// What a command prints.
+    pub fn run(&self, words: &str, input: &str) -> String {
+        let words = format!("{words} --broker {}", self.addresses());
+        client(&words.split(' ').collect::<Vec<_>>(), input)
+    }
+
+    /// Sends a request to one node after the other, until its error `code` is final.
+    #[track_caller]
+    pub fn ask<Q: Message, A: Message>(&self, request: &Q, version: i16, code: fn(&A) -> i16) -> A {
+        let ask = |node: &Broker| Wire::connect(node.addr, DEADLINE)?.ask(request, version);
+        let mut found = None;
+        until("a node that serves the request", || {
+            let mut responses = self.0.iter().map(|node| ask(node).expect("a response"));
+            found = responses.find(|response| !RETRIABLE.contains(&code(response)));
+            found.is_some()
+        });
+        found.expect("waited for")
+    }
+
+    /// Stops all in order.
+    pub fn stop(self) {
+        self.0.iter().for_each(|node| node.signal("-TERM"));
+        self.0.into_iter().for_each(Broker::wait);
+    }
+}
