@@ -1,0 +1,1 @@
+"""Three real nodes under kills, link cuts and reassignments. `soak.sh` runs it."""
