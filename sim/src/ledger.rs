@@ -186,6 +186,10 @@ pub struct Ledger {
     pub replicas: Vec<(String, Vec<replicas::ReplicaState>)>,
     /// Whether followers serve readers: they may not know yet where a log ends.
     pub reads_nearby: bool,
+    /// Offset of the first record of every partition.
+    pub first_offset: i64,
+    /// Where producer epochs start.
+    pub first_producer_epoch: i16,
     /// The topics by their numbers.
     pub topics: Vec<Topic>,
     /// What clients did, in numbers.

@@ -32,7 +32,7 @@ fn check(ledger: &Ledger, views: &Views, looks: &mut Looks) -> Result<(), String
             return Err(format!("{part:?} started at {floor}, and starts at {start} now"));
         }
         // Whoever asks that everything be deleted, and is not answered, explains any start.
-        if view.start <= extent.ceiling || looks.excuses(extent.open > 0) {
+        if view.start <= extent.ceiling.max(ledger.first_offset) || looks.excuses(extent.open > 0) {
             continue;
         }
         if !ledger.may_expire(part.topic) {

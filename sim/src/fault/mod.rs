@@ -38,6 +38,7 @@ mod peer_link;
 mod power_loss;
 mod process_crash;
 mod process_stop;
+mod segment_missing;
 mod stale_lap;
 mod sync_lies;
 pub mod target;
@@ -170,6 +171,7 @@ pub const FAULTS: &[Row] = &[
     power_loss::ROW,
     process_crash::ROW,
     process_stop::ROW,
+    segment_missing::ROW,
     stale_lap::ROW,
     sync_lies::ROW,
     timers::ROW,

@@ -62,14 +62,15 @@ impl Ledger {
     /// What is known now, for a request that is being sent.
     pub fn known(&self, part: Part) -> Known {
         let extent = self.extents.get(&part);
-        extent.map_or(Known::default(), |e| Known { floor: e.floor, end: e.end })
+        let (floor, end) = extent.map_or((0, 0), |e| (e.floor, e.end));
+        Known { floor: floor.max(self.first_offset), end: end.max(self.first_offset) }
     }
 
     /// The largest start that the log of `part` may have now.
     pub fn start_max(&self, part: Part) -> i64 {
         match self.may_expire(part.topic) {
             true => i64::MAX,
-            false => self.extents.get(&part).map_or(0, Extent::start_max),
+            false => self.extents.get(&part).map_or(0, Extent::start_max).max(self.first_offset),
         }
     }
 

@@ -71,7 +71,7 @@ impl Load for Consume {
             return; // slower than the rate that was asked for
         }
         let partitions = ctx.ledger.topics[usize::from(ctx.topic.0)].partitions;
-        self.positions.resize(partitions as usize, 0);
+        self.positions.resize(partitions as usize, ctx.ledger.first_offset);
         ctx.ledger.tally.begun += 1;
         self.next = Some(Fetch {
             partition: ctx.chance.below(partitions as u64) as i32,

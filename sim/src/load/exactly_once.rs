@@ -176,7 +176,8 @@ impl Load for Copier {
         let ask = if self.prepared < 4 {
             self.ask_preparation(ctx)
         } else if work.next == Next::Check {
-            let (floor, _) = self.read.get(&work.partition).copied().unwrap_or_default();
+            let first = ctx.ledger.first_offset;
+            let (floor, _) = *self.read.entry(work.partition).or_insert((first, first));
             let mut request = wire::fetch(&self.copies(), work.partition, floor, 10_000, 50);
             request.isolation_level = 1;
             ctx.ask(&request, 12, 0)
@@ -202,7 +203,7 @@ impl Load for Copier {
         if self.prepared < 4 {
             return self.prepare(asked, answer);
         }
-        let (code, data) = self.heard(asked, answer)?;
+        let (code, data) = self.heard(ctx.ledger.first_offset, asked, answer)?;
         if ctx.ledger.transactions_damaged || ctx.ledger.groups.damaged {
             (self.work, self.seat) = (None, None);
             return Ok(Outcome::Unknown(code));
@@ -461,6 +462,7 @@ impl Copier {
     /// Takes an answer: its code, and what a fetch brought.
     fn heard(
         &mut self,
+        first_offset: i64,
         asked: &Asked,
         answer: &mut Reader,
     ) -> Result<(i16, Option<PartitionData>), Failure> {
@@ -482,7 +484,7 @@ impl Copier {
                 match (found.error_code, part) {
                     (0, Some(part)) => {
                         let seat = self.seat.as_mut().expect("it asked");
-                        seat.position = Some(part.committed_offset.max(0));
+                        seat.position = Some(part.committed_offset.max(first_offset));
                         part.error_code
                     }
                     (0, None) => return Err(missing()),
@@ -537,8 +539,9 @@ impl Copier {
         let partition = work.partition;
         let (floor, next) = self.read.entry(partition).or_default();
         for (offset, of, original) in committed(data, floor)? {
-            if (of, i64::from(original)) != (partition as u32, *next) {
-                let what = if i64::from(original) < *next { "twice" } else { "not all" };
+            // A copy holds the low 32 bits of its original's offset.
+            if (of, original) != (partition as u32, *next as u32) {
+                let what = if original < *next as u32 { "twice" } else { "not all" };
                 return Err(wrong(format!(
                     "records of partition {partition} were copied {what}: expected {next}, found \
                      {original} at {offset}"

@@ -102,7 +102,7 @@ impl Load for Poll {
         self.wants = true;
         ctx.ledger.tally.begun += 1;
         for part in ctx.partitions() {
-            self.positions.entry(part).or_insert(0);
+            self.positions.entry(part).or_insert(ctx.ledger.first_offset);
         }
         match ctx.chance.below(16) {
             0 => {

@@ -190,7 +190,7 @@ fn draw(chance: &mut Chance) -> String {
     let asides = chance.pick(&[0, 0, 3]);
     let within = chance.pick(&["30s", "30s", "100ms"]);
     let anew = chance.pick(&[0, 0, 0, 3, 30]);
-    let sequence = chance.pick(&[0, 0, i32::MAX - 5, i32::MAX - 100]);
+    let sequence = chance.pick(&[0, 0, (1 << 15) - 5, i32::MAX - 5, i32::MAX - 100]);
     format!(
         "sequence = {sequence}\nheader = \"{header}\"\nwithin = \"{within}\"\nasides = {asides}\nanew = {anew}\nstray = {stray}\njitter = \"{jitter}\"\nidempotent = {idempotent}\nretries = {retries}\nin_flight = {in_flight}\nrecords = \"{records}\"\n\
          bytes = \"{bytes}\"\n"

@@ -90,7 +90,8 @@ impl Load for Recreate {
             (10..18, Some(one)) => {
                 let part = Part { topic: one.topic, partition };
                 let end = ctx.ledger.known(part).end;
-                let offset = *ctx.chance.pick(&[0, 0, end, end / 2]);
+                let first = ctx.ledger.first_offset;
+                let offset = *ctx.chance.pick(&[first, first, end, first.midpoint(end)]);
                 Act::Read(one.id, part, offset)
             }
             (18..21, Some(one)) => Act::Delete(Some(one.id)),

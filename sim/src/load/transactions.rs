@@ -354,7 +354,8 @@ impl Transactor {
             return ctx.ask(&wire::list_offsets(&self.topic(), &[(partition, -2)]), 7, 0);
         }
         let transaction = self.transaction.as_ref().expect("the caller has looked");
-        let floor = |partition| self.floors.get(&partition).copied().unwrap_or(0);
+        let first = ctx.ledger.first_offset;
+        let floor = |partition| self.floors.get(&partition).copied().unwrap_or(first);
         let is_behind = |p: &i32| transaction.until.get(p).is_none_or(|until| floor(*p) < *until);
         let mut partitions = transaction.writes.iter().map(|write| write.partition);
         let partition = partitions.find(is_behind).expect("else it would be judged");
@@ -538,7 +539,7 @@ impl Transactor {
             return Err(wrong(format!("a fetch was refused: {}", data.error_code)));
         }
         let partition = asked.tag as i32;
-        let floor = self.floors.entry(partition).or_insert(0);
+        let floor = self.floors.entry(partition).or_insert(ctx.ledger.first_offset);
         let transaction = self.transaction.as_mut().expect("it asked");
         transaction.until.entry(partition).or_insert(data.high_watermark);
         for (offset, client, number) in committed(&data, floor)? {

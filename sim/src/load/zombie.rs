@@ -69,7 +69,7 @@ impl Load for Zombie {
         self.step = match epoch > 0 && !self.fence.is_empty() && ctx.chance.odds(1, 3) {
             true => Step::Dead(ctx.ledger.send(ctx.client, part, false)),
             false => {
-                if !self.fence.is_empty() && ctx.chance.odds(1, 4) && epoch < 30_000 {
+                if !self.fence.is_empty() && ctx.chance.odds(1, 4) && epoch < i16::MAX {
                     self.raise();
                 }
                 Step::Live(ctx.ledger.send(ctx.client, part, true))
@@ -120,7 +120,9 @@ impl Load for Zombie {
                 return Ok(Outcome::Unknown(answer.error_code));
             }
             ctx.ledger.producer(ctx.topic, answer.producer_id, ctx.client)?;
-            self.producer = Some((answer.producer_id, answer.producer_epoch));
+            // An idempotent producer raises its epoch itself, by any amount.
+            let epoch = answer.producer_epoch.max(ctx.ledger.first_producer_epoch);
+            self.producer = Some((answer.producer_id, epoch));
             self.waiting = false;
             return Ok(Outcome::Step);
         }

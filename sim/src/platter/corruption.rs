@@ -338,7 +338,7 @@ impl Platter {
 
     /// Whether nothing that it holds is damaged.
     pub fn is_sound(&self) -> bool {
-        self.files.values().all(|file| file.veiled().next().is_none())
+        !self.has_lost_files && self.files.values().all(|file| file.veiled().next().is_none())
     }
 
     /// What was read of damage since this was asked last.

@@ -16,6 +16,7 @@ mod file;
 mod image;
 mod names;
 mod perform;
+mod removal;
 
 pub use corruption::{Damaged, Harmed, Shown, Spot};
 pub use fates::{Fates, Tail};
@@ -112,6 +113,10 @@ pub struct Platter {
     bitten: BTreeSet<LogId>,
     /// Logs whose directory was found not to say whose it is, ever, because its owner file is damaged.
     nameless: BTreeSet<LogId>,
+    /// Whether records were removed from outside, ever.
+    has_lost_files: bool,
+    /// Files that were truncated from outside.
+    shortened: BTreeSet<String>,
     /// Bytes that files may take together.
     pub capacity: u64,
     /// What happened so far.
@@ -135,6 +140,8 @@ impl Default for Platter {
             harmed: Harmed::default(),
             bitten: BTreeSet::new(),
             nameless: BTreeSet::new(),
+            has_lost_files: false,
+            shortened: BTreeSet::new(),
             capacity: u64::MAX,
             counts: Counts::default(),
         }

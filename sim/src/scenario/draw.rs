@@ -35,6 +35,7 @@ fn text(seed: u64) -> String {
     replication(&mut chance, &mut out, shape);
     pace(&mut chance, &mut out);
     limits(&mut chance, &mut out);
+    boundaries(&mut chance, &mut out);
     loads(&mut chance, &mut out, shape);
     if out.contains("message.max.bytes") {
         // Of those who write everything may be refused.
@@ -206,6 +207,22 @@ fn limits(chance: &mut Chance, out: &mut String) {
         // Every batch goes to a worker.
         let _ = writeln!(out, "check_ns_max = 1");
         let _ = writeln!(out, "check_bytes_max = {}", chance.pick(&[1, 1000, 1 << 20, 1 << 20]));
+    }
+}
+
+/// In some runs offsets and epochs start so close below a power of two that they cross it.
+fn boundaries(chance: &mut Chance, out: &mut String) {
+    for (key, limits, distances) in [
+        ("first_offset", &[1_u64 << 15, 1 << 31, 1 << 32][..], [3, 30, 300]),
+        // The protocol has no leader epoch from 2^31 on, so that limit is only approached.
+        ("first_leader_epoch", &[1 << 15, (1 << 31) - 10_000], [1, 2, 5]),
+        // After the last producer epoch, a transactional id gets a new producer id.
+        ("first_producer_epoch", &[i16::MAX as u64], [1, 4, 15]),
+    ] {
+        if chance.odds(1, 4) {
+            let (limit, distance) = (*chance.pick(limits), *chance.pick(&distances));
+            let _ = writeln!(out, "{key} = {}", limit - 1 - chance.below(distance));
+        }
     }
 }
 

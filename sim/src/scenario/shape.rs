@@ -101,6 +101,7 @@ pub(super) const DESTRUCTIVE: &[&str] = &[
     "lost_write",
     "misdirected_read",
     "misdirected_write",
+    "segment_missing",
     "stale_lap",
     "sync_lies",
 ];

@@ -189,6 +189,8 @@ impl World {
     pub fn new(seed: u64, scenario: Arc<Scenario>) -> World {
         let mut ledger = Ledger::default();
         ledger.is_cluster = scenario.cluster;
+        ledger.first_offset = scenario.limits.first_offset as i64;
+        ledger.first_producer_epoch = scenario.limits.first_producer_epoch as i16;
         ledger.reads_nearby = scenario.broker.reads_nearby;
         ledger.retention = retention(&scenario.broker);
         ledger.message_bytes_max = message_bytes_max(&scenario.broker);

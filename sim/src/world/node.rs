@@ -111,7 +111,7 @@ pub struct Node {
     full_at_boot: u64,
     /// Whether a process ever listened: from then on a full disk is no reason to end.
     pub founded: bool,
-    pub(super) shard: Shard,
+    pub(crate) shard: Shard,
     out: Outbox,
     pub(super) inbox: Vec<Event>,
     /// What its workers have not done yet.

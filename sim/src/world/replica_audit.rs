@@ -32,7 +32,8 @@ impl World {
                     Failure::new("replicas_equal", format!("{name} on node {}: {what}", node.id))
                 })
             };
-            let states = replicas.iter().map(state).collect::<Result<_, _>>()?;
+            let readable = replicas.iter().filter(|(node, _)| !has_unread_hole(node, log));
+            let states = readable.map(state).collect::<Result<_, _>>()?;
             all.push((name, states));
         }
         self.ledger.replicas = all;
@@ -109,6 +110,17 @@ fn is_visible(partition: &Partition, batch: &Batch) -> bool {
     !batch.attributes().control()
         && base < partition.last_stable_offset()
         && !aborted.any(|aborted| aborted.producer_id == batch.producer_id())
+}
+
+/// Whether a truncated segment was written to again before its length was checked. The hole is
+/// latent damage, which the next read or scrub finds.
+fn has_unread_hole(node: &Node, log: LogId) -> bool {
+    let storage = &node.shard.node().storage;
+    storage.segments(log).iter().any(|segment| {
+        let path = FileName::Log(storage.dir(log).clone(), LogFile::Segment(segment.name())).path();
+        node.platter.was_shortened(&path)
+            && node.platter.content(&path).is_some_and(|bytes| bytes.len() as u64 >= segment.bytes)
+    })
 }
 
 /// The batches as they were written: damage that nobody has read yet does not count.
