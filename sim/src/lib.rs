@@ -20,7 +20,8 @@
 //! | [`storage`] | the storage of a shard alone, for the same |
 //! | [`contract`] | every promise of `sordini_log::disk` as a test, for platter and real files alike |
 //!
-//! The world is a value: it can be forked at any event. Nothing here knows real time, files, sockets or threads.
+//! The world is a value: it can be forked at any event. Nothing here knows real time, files,
+//! sockets or threads, except the [`watchdog`], which ends a run that loops.
 
 pub mod chance;
 pub mod check;
