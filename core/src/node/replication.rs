@@ -145,6 +145,10 @@ impl Node {
             }
         }
         self.follow_up(ctx, log);
+        // A snapshot is applied even if it did not move the high watermark.
+        if self.metadata.newer().is_some() {
+            self.carry_out(ctx, self.partition(LogId::METADATA).high_watermark());
+        }
     }
 
     /// Sends what a replica says to another one, with the batches that it speaks of.

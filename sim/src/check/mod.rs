@@ -109,6 +109,8 @@ pub const OF_THE_RUN: &[(&str, &str)] = &[
     ("logs_match", "an epoch begins at the same offset in all logs of a partition (of check 3)"),
     ("majority_holds", "what is committed is on the disks of a majority (of check 5)"),
     ("disk_remembers", "a process knows what was durable in the one before (of check 5)"),
+    ("no_conflict", "no node finds a peer's directory or messages in conflict with its own state"),
+    ("wrong_disk_refused", "another node's disk is refused unchanged, and a stale copy is fenced"),
     ("served_bytes", "every served byte passes its CRC and is what was sent (of check 16)"),
     ("wire", "every frame parses with an independent codec at its version (check 19)"),
     ("legal_answers", "every answer is one that Kafka gives to what was asked (check 19)"),

@@ -2,8 +2,7 @@
 //! snapshot, or a data directory from a copy. The strike takes the copy, of a disk whose power
 //! fails at this moment; when it is mended, the node's process is killed and begins on the copy.
 //!
-//! That is a lost disk, to be given back by the others: so it happens only while these are whole,
-//! and remember.
+//! That is a lost disk, to be given back by the others: so it happens only while these are whole.
 
 use super::{Fault, Hit, Row};
 use crate::chance::Chance;
@@ -29,7 +28,7 @@ fn make(_: &Params<'_>) -> Result<Arc<dyn Fault>, BadInput> {
 
 impl Fault for DiskOld {
     fn strike(&self, world: &mut World, hit: &mut Hit) -> bool {
-        if !world.scenario.cluster || !world.may_damage(hit.node) {
+        if !world.nodes[hit.node as usize].listening_to_peers || !world.may_damage(hit.node) {
             return false;
         }
         let mut fates = Fates::draw(Chance::new(hit.chance.bits(), 4), false);

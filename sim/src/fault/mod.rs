@@ -21,6 +21,7 @@ mod disk_lost;
 mod disk_old;
 mod disk_slow;
 mod disk_stuck;
+mod disk_swapped;
 mod eio;
 mod half_open;
 mod latent_error;
@@ -154,6 +155,7 @@ pub const FAULTS: &[Row] = &[
     disk_old::ROW,
     disk_slow::ROW,
     disk_stuck::ROW,
+    disk_swapped::ROW,
     eio::ROW,
     half_open::ROW,
     latent_error::ROW,

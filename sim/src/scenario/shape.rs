@@ -109,7 +109,15 @@ pub(super) const DESTRUCTIVE: &[&str] = &[
 /// Every exclusion.
 pub const EXCLUSIONS: &[Exclusion] = &[
     Exclusion {
-        names: &["depose", "disk_lost", "disk_old", "operator", "peer_link", "replicas_equal"],
+        names: &[
+            "depose",
+            "disk_lost",
+            "disk_old",
+            "disk_swapped",
+            "operator",
+            "peer_link",
+            "replicas_equal",
+        ],
         runs: Runs::SingleNodes,
         reason: "they need a second node",
     },

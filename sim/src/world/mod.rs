@@ -14,7 +14,7 @@
 //! | `net` | links: pieces on their way, resets, the kernel's windows |
 //! | `scheduled_crashes` | ends that wait for a process: storms of crashes, crashes at an operation |
 //! | `client` | the body of a client: connecting, timeouts, frames |
-//! | `old_disks` | copies of disks, and nodes that come back with one |
+//! | `old_disks` | nodes that start on an old copy of their disk, or on another node's |
 //! | `owed` | answers that come too late |
 //! | `held` | what the data directory holds that a run began on |
 //! | `audit` | an auditor who reads everything through the wire |
@@ -144,7 +144,7 @@ pub struct World {
     /// By node and log: how much of it is durable, by what the broker reported.
     pub(super) watermarks: BTreeMap<(u32, LogId), u64>,
     /// Copies of disks that may come back.
-    old_disks: Vec<old_disks::OldDisk>,
+    old_disks: old_disks::OldDisks,
     /// The schedule of faults.
     pub strikes: Vec<Strike>,
     /// Aimed strikes that are due and wait for their target.
@@ -221,7 +221,7 @@ impl World {
             facts: Vec::new(),
             logs: BTreeMap::new(),
             watermarks: BTreeMap::new(),
-            old_disks: Vec::new(),
+            old_disks: old_disks::OldDisks::default(),
             strikes,
             aimed: Vec::new(),
             struck: vec![0; FAULTS.len()],

@@ -14,6 +14,7 @@ use crate::link::Piece;
 use crate::platter::{Platter, Role};
 use crate::scenario::Scenario;
 use sordini_core::limits::EVENTS_PER_TURN_MAX;
+use sordini_core::node::fencing::CONFLICT;
 use sordini_core::peers::memory::OLDER_COPY;
 use sordini_core::seam::{
     self, Adapters, CloseReason, ConnId, Event, Fact, Job, Machine, Now, Outbox,
@@ -266,7 +267,7 @@ impl fmt::Display for Node {
     }
 }
 
-fn shard(scenario: &Scenario, id: u32, fleet: &Fleet, seed: [u8; 32]) -> Shard {
+pub(super) fn shard(scenario: &Scenario, id: u32, fleet: &Fleet, seed: [u8; 32]) -> Shard {
     let (mut broker, limits) = scenario.settings_of(id);
     if scenario.cluster {
         broker.members = fleet.members.iter().map(|id| seam::NodeId(*id as i32)).collect();
@@ -383,6 +384,7 @@ impl World {
             self.effects(id);
         }
         self.tell_stands(id);
+        self.check_wrong_disks(id)?;
         self.look_at_replicas(id)
     }
 
@@ -417,7 +419,16 @@ impl World {
                     let why = format!("node {id} ended itself without a fault of its disk: {why}");
                     return Err(Failure::new("never_fatal", why));
                 }
-                Fact::Fatal(_) => fatal = Some(()),
+                Fact::Fatal(why) => {
+                    if why.contains(OLDER_COPY) {
+                        self.count_refusal();
+                    }
+                    fatal = Some(());
+                }
+                // No wrong disk is ever admitted here, so only a bug explains a conflict.
+                Fact::Warning(what) if what.contains(CONFLICT) => {
+                    return Err(Failure::new("no_conflict", format!("node {id}: {what}")));
+                }
                 Fact::Drained => drained = true,
                 Fact::Faulty { log, from, to } if !node.is_damaged(*log, *from, *to) => {
                     let what =

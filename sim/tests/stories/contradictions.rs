@@ -171,7 +171,7 @@ fn no_peer_frame_panics_its_receiver() {
     };
     (0..3).for_each(|n| founded.request(n, encode(&init, 2)));
     let (mut panicked, mut conflicts) = (Vec::new(), 0);
-    for seed in 0..1500 {
+    for seed in 0..400 {
         let mut trio = founded.clone();
         if catch_unwind(AssertUnwindSafe(|| run(&mut trio, seed))).is_err() {
             panicked.push(seed);

@@ -1,6 +1,8 @@
 //! Encoding and decoding of peer frames.
 
 use super::*;
+use crate::metadata::TopicId;
+use crate::peers::history::Position;
 use crate::txn::messages::{End, Join, Marker};
 use crate::txn::{Producer, Refusal};
 use sordini_raft::consensus::ReplicaId;
@@ -73,6 +75,17 @@ fn all() -> Vec<Frame> {
         Frame::State { log, end: Offset(6), at: 7, len: 9, bytes: Bytes::from_static(b"st") },
         Frame::Rests { log, epoch: 5, end: Offset(7) },
         Frame::Alive { groups: 71 },
+        Frame::Handshake(Handshake::Directory(Directory {
+            runs: vec![Beginning { process: 1, groups: 2 }],
+            missed_receiver: true,
+            members: Configuration::default(),
+            topics: vec![(log, TopicId::METADATA)],
+        })),
+        Frame::Handshake(Handshake::Accepted {
+            process: 1,
+            positions: vec![Position { node: NodeId(2), life: 3, process: 4, groups: 5 }],
+        }),
+        Frame::Handshake(Handshake::Conflict { process: 1, log, has_quorum: true }),
         Frame::Forgotten { process: 9, groups: 72 },
         Frame::Cleaned {
             log,
@@ -117,4 +130,11 @@ fn a_node_that_speaks_another_version_is_told_from_one_that_speaks_nonsense() {
     let why = Frame::read(bytes.freeze()).expect_err("nobody speaks it yet");
     assert_eq!(why, Malformed::Version(7));
     assert!(why.to_string().contains("version 7"), "{why}");
+}
+
+#[test]
+fn an_unknown_extension_is_skipped_by_this_release_and_by_those_without_extensions() {
+    let mut bytes = Bytes::from([&EXTENSION[..], &[255, 1, 2]].concat());
+    assert_eq!(Frame::read(bytes.clone()), Err(Malformed::UnknownExtension));
+    assert!(matches!(read(&mut bytes), Some(Frame::Answer { number: u64::MAX, .. })));
 }
