@@ -204,8 +204,9 @@ impl Node {
             for node in self.peers.nodes().collect::<Vec<_>>() {
                 self.peers.send_accepted(node);
             }
-            // Only after other writes, so that an idle node writes nothing.
-            if self.storage.durable() > self.admission.stored_in && self.room() == Room::Free {
+            // Only after other writes, so that an idle node writes nothing. A seal follows each.
+            let has_written = self.storage.durable().0 > self.admission.stored_in.0 + 1;
+            if has_written && self.room() == Room::Free {
                 self.store_history();
             }
         }

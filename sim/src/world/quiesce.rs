@@ -50,7 +50,7 @@ impl World {
     /// Time passes until nothing is under way. After a start that found thousands of deleted logs the disk may need longer than
     /// [`REST`], and what waits behind them in its queue is not written before.
     fn settle(&mut self) -> Result<(), Failure> {
-        let last = self.now + LINGER;
+        let last = self.now + if self.scenario.cluster { LINGER / 30 } else { LINGER };
         let mut end = self.now + REST;
         while self.next().is_some_and(|(at, _)| at <= end) {
             self.step()?;
