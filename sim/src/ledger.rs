@@ -457,7 +457,7 @@ impl Ledger {
 
     /// A reader was given this record at this place; it must be the one that was first read there.
     pub fn see(&mut self, place: Place, id: RecordId) -> Result<(), Failure> {
-        let at = usize::try_from(place.offset)
+        let at = usize::try_from(place.offset - self.first_offset)
             .map_err(|_| Failure::new("dense_offsets", format!("{id:?} was read at {place:?}")))?;
         let seen = self.seen.entry(place.part).or_default();
         if seen.len() <= at {
@@ -554,7 +554,7 @@ impl Ledger {
     /// What readers were given first, by place.
     pub fn seen(&self) -> impl Iterator<Item = (Place, RecordId)> {
         self.seen.iter().flat_map(|(part, seen)| {
-            let place = |at: usize| Place { part: *part, offset: at as i64 };
+            let place = |at: usize| Place { part: *part, offset: self.first_offset + at as i64 };
             let known = seen.iter().enumerate();
             known.filter_map(move |(at, id)| id.map(|id| (place(at), id)))
         })
@@ -562,7 +562,7 @@ impl Ledger {
 
     /// What readers were given first at `place`, if anybody read there.
     pub fn first_seen(&self, place: Place) -> Option<RecordId> {
-        let at = usize::try_from(place.offset).ok()?;
+        let at = usize::try_from(place.offset - self.first_offset).ok()?;
         *self.seen.get(&place.part)?.get(at)?
     }
 

@@ -28,6 +28,9 @@ pub const ROW: Row = Row {
     draw,
 };
 
+/// No log of a run reaches this offset.
+const BEYOND: i64 = 1 << 62;
+
 #[derive(Clone, Debug)]
 struct DeleteRecords {
     most: u64,
@@ -68,7 +71,7 @@ impl Load for DeleteRecords {
             let Known { floor, end } = ctx.ledger.known(part);
             let offset = match ctx.chance.below(16) {
                 0 => -1,
-                1 => end + 1_000_000,
+                1 => end + BEYOND,
                 _ => (floor + ctx.chance.below(self.most) as i64).min(end),
             };
             Wish { part, offset }
@@ -171,6 +174,6 @@ fn granted(
 impl Wish {
     /// Whether no log of a run is as long.
     fn is_beyond(offset: i64) -> bool {
-        offset >= 1_000_000
+        offset >= BEYOND
     }
 }

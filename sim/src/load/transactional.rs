@@ -64,7 +64,7 @@ pub fn is_passing(code: i16) -> bool {
 
 /// Codes of a producer that somebody has shut out.
 pub fn is_shut_out(code: i16) -> bool {
-    matches!(code, 47 | 48 | 90 | 120)
+    matches!(code, 47 | 48 | 49 | 90 | 120)
 }
 
 /// What a fetch of one partition brought.

@@ -126,6 +126,8 @@ pub fn limits(root: &Params<'_>) -> Result<Limits, BadInput> {
     let first = |key, end: u64| Ok(table.number(key, 0..end)?.unwrap_or(0));
     limits.first_offset = first("first_offset", 1 << 62)?;
     limits.first_leader_epoch = first("first_leader_epoch", 1 << 31)? as u32;
+    // An empty replica counts as a prefix of epoch 0, which must therefore begin at offset 0.
+    limits.first_leader_epoch = limits.first_leader_epoch.max((limits.first_offset > 0).into());
     limits.first_producer_epoch = first("first_producer_epoch", i16::MAX as u64)? as u16;
     table.finish()?;
     Ok(limits)

@@ -131,7 +131,9 @@ fn batches(node: &Node, log: LogId, start: Offset) -> Result<Vec<Batch>, String>
         let path = FileName::Log(storage.dir(log).clone(), LogFile::Segment(segment.name())).path();
         let mut bytes = node.platter.content(&path).ok_or_else(|| format!("{path} is missing"))?;
         bytes.truncate(segment.bytes as usize);
-        all.extend(split(bytes.into()).map_err(|e| format!("{path}: {e}"))?);
+        let batches = split(bytes.into()).map_err(|e| format!("{path}: {e}"))?.into_iter();
+        // A truncation leaves its batches in the file and starts a new segment.
+        all.extend(batches.filter(|batch| (batch.base_offset() as u64) < segment.next.0));
     }
     Ok(all)
 }
