@@ -11,7 +11,7 @@ pub const NO_HANG: &str = "no_hang";
 /// More events within one virtual millisecond are a livelock.
 const EVENTS_PER_MS_MAX: u64 = 1_000_000;
 /// What any run may have in all phases together.
-const EVENTS_BASE: u64 = 20_000_000;
+const EVENTS_BASE: u64 = 5_000_000;
 /// What it may have on top for each second of its span.
 const EVENTS_PER_SECOND: u64 = 500_000;
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs the third-party clients of the interop tests, pinned, into target/clients or the directory
+# Installs the third-party clients of the interop tests, pinned, in target/clients or the directory
 # named. kcat, Node, Java, Maven and Chromium come from apt if they are missing, which needs root.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
