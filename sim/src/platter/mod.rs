@@ -351,6 +351,7 @@ impl Platter {
 
     /// Bytes of a file as a reader thread beside the lanes would see them now.
     pub fn read(&mut self, file: &FileName, at: u64, len: u64) -> Result<Bytes, DiskError> {
+        self.counts.bites += u64::from(self.has_lost_files && self.was_shortened(&file.path()));
         match self.perform(OpKind::Read { file: file.clone(), at, len }, true)? {
             DiskOk::Bytes(bytes) => Ok(bytes),
             other => panic!("a read brings bytes, not {other:?}"),

@@ -27,13 +27,17 @@ impl World {
                 start = start.max(partition.start());
                 dirty = dirty.max(start).max(node.shard.node().storage.clean_point(log).through);
             }
+            // After a restart, a transaction index is read only when somebody needs it.
+            let unread = replicas.iter().filter_map(|(_, p)| p.transactions.aborted.unread());
+            let known = unread.map(|file| file.last.0 + 1).max().unwrap_or(0);
             let state = |(node, partition): &(&Node, &Partition)| {
                 state(node, partition, start, dirty).map_err(|what| {
                     Failure::new("replicas_equal", format!("{name} on node {}: {what}", node.id))
                 })
             };
             let readable = replicas.iter().filter(|(node, _)| !has_unread_hole(node, log));
-            let states = readable.map(state).collect::<Result<_, _>>()?;
+            let mut states: Vec<ReplicaState> = readable.map(state).collect::<Result<_, _>>()?;
+            states.iter_mut().for_each(|state| state.aborted.retain(|marker, _| *marker >= known));
             all.push((name, states));
         }
         self.ledger.replicas = all;
