@@ -149,6 +149,7 @@ struct Rig {
     jobs: Vec<Job>,
     /// Connections that the shard ended.
     closed: Vec<ConnId>,
+    warnings: Vec<String>,
 }
 
 impl Rig {
@@ -165,7 +166,8 @@ impl Rig {
         let now = Now { mono: Mono(0), wall: Wall(1_700_000_000_000), disk_free: 1 << 50 };
         let (files, told, answers) = (Files::default(), Vec::new(), VecDeque::new());
         let (slow, jobs, closed) = (false, Vec::new(), Vec::new());
-        let mut rig = Rig { shard, files, now, told, answers, slow, jobs, closed };
+        let mut rig =
+            Rig { shard, files, now, told, answers, slow, jobs, closed, warnings: Vec::new() };
         rig.turn(Event::Boot);
         rig.turn(opened(CONN));
         rig
@@ -184,6 +186,11 @@ impl Rig {
                 let result = self.files.run(&kind);
                 events.push_back(Event::Disk(Completion { done, result }));
             }
+            for fact in out.facts.drain(..) {
+                if let crate::seam::Fact::Warning(what) = fact {
+                    self.warnings.push(what);
+                }
+            }
             match self.slow {
                 true => self.jobs.append(&mut out.jobs),
                 false => events.extend(out.jobs.drain(..).map(Job::run)),
@@ -193,10 +200,13 @@ impl Rig {
                     NetOp::Send { conn, body } => {
                         let mut frame = BytesMut::new();
                         for part in &body.parts {
-                            let (Part::Memory(bytes) | Part::Secret(Hidden(bytes))) = part else {
-                                panic!("all is in memory")
-                            };
-                            frame.extend_from_slice(bytes);
+                            frame.extend_from_slice(match part {
+                                Part::Memory(bytes) | Part::Secret(Hidden(bytes)) => bytes,
+                                Part::File { slice, .. } => {
+                                    let file = &self.files.files[&slice.file.path()];
+                                    &file[slice.at as usize..][..slice.len as usize]
+                                }
+                            });
                         }
                         self.answers.push_back((conn, frame.freeze().slice(4..)));
                     }

@@ -5,8 +5,13 @@
 //! records does that builds the table anew. What it comes to goes into the ledger, beside what it
 //! should be. Clients of a load write to the same partition, each to keys of its own.
 //!
+//! Each client also has idempotent producers that overwrite one shared key and go quiet, so that
+//! compaction removes their last batches. Later they continue, or retry one of those batches.
+//!
 //! Parameters: `keys` (5), `expires` ("1s", after which the broker aborts), `tombstones` ("2s", for
-//! which they stay), `segment` ("100ms").
+//! which they stay), `segment` ("100ms"), `idempotent` (0, percent of the operations),
+//! `fetch_bytes` (10000), `by_record` (0, percent of the fetches after which the reader continues
+//! behind the last record instead of the last batch, as kafkajs does).
 
 use super::committed::{CommittedRecord, committed_records};
 use super::{Ask, Asked, ClientContext, Load, Outcome, Row, wire};
@@ -16,19 +21,20 @@ use crate::heap::{MS, Nanos, SECOND};
 use crate::ledger::groups::TRANSACTIONS;
 use crate::ledger::tables::{KeyRead, Value};
 use crate::scenario::{BadInput, Params};
-use sordini_wire::batch::BatchBuilder;
+use sordini_wire::batch::{BatchBuilder, split};
 use sordini_wire::codec::Codec;
 use sordini_wire::message::Message;
 use sordini_wire::message::create_topics::{
     CreatableTopicConfig, CreateTopicsRequest, CreateTopicsResponse,
 };
 use sordini_wire::message::end_txn::{EndTxnRequest, EndTxnResponse};
-use sordini_wire::message::fetch::{FetchRequest, FetchResponse};
+use sordini_wire::message::fetch::{FetchRequest, FetchResponse, PartitionData};
 use sordini_wire::message::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
 use sordini_wire::message::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
 use sordini_wire::message::produce::ProduceRequest;
-use sordini_wire::primitive::{Reader, Str, Uuid};
+use sordini_wire::primitive::{Reader, Records, Str, Uuid};
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 
 /// Its row.
@@ -55,7 +61,22 @@ enum Work {
     },
     /// The log is read from its start.
     Read { floor: i64, until: Option<i64>, begun: Nanos, found: BTreeMap<u8, Value> },
+    /// An idempotent producer sends this sequence number until it is acknowledged.
+    Idempotent { producer: usize, sequence: usize },
 }
+
+/// A producer without transactions. Each of its batches has one record.
+#[derive(Clone, Debug, Default)]
+struct Idempotent {
+    id: Option<(i64, i16)>,
+    /// The acknowledged offset of each sequence number.
+    offsets: Vec<i64>,
+}
+
+/// Batches of a producer that a broker recognises.
+const WINDOW: u64 = 5;
+/// With clocks this far off, a producer may have expired, ms.
+const EXPIRY_MS: i64 = 3_600_000;
 
 #[derive(Clone, Debug)]
 struct Table {
@@ -63,6 +84,12 @@ struct Table {
     timeout_ms: i32,
     tombstone_ms: i64,
     segment_ms: i64,
+    idempotent_percent: u64,
+    by_record_percent: u64,
+    fetch_bytes: i32,
+    idempotent: [Idempotent; 3],
+    /// Readable offsets of which the last response had batches, but no record.
+    gap: Option<Range<i64>>,
     topic_there: bool,
     coordinator_there: bool,
     /// Whether an answer is waited for.
@@ -83,6 +110,11 @@ fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
         timeout_ms: ms(params.time("expires")?.unwrap_or(SECOND)) as i32,
         tombstone_ms: ms(params.time("tombstones")?.unwrap_or(2 * SECOND)),
         segment_ms: ms(params.time("segment")?.unwrap_or(100 * MS)).max(1),
+        idempotent_percent: params.number("idempotent", 0..101)?.unwrap_or(0),
+        by_record_percent: params.number("by_record", 0..101)?.unwrap_or(0),
+        fetch_bytes: params.number("fetch_bytes", 1..1 << 30)?.unwrap_or(10_000) as i32,
+        idempotent: Default::default(),
+        gap: None,
         topic_there: false,
         coordinator_there: false,
         asked: false,
@@ -97,17 +129,20 @@ fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
 fn draw(chance: &mut Chance) -> String {
     let (keys, expires) = (chance.pick(&[1, 5, 20]), chance.pick(&["200ms", "1s"]));
     let (tombstones, segment) =
-        (chance.pick(&["0ms", "500ms", "2s"]), chance.pick(&["1ms", "100ms"]));
+        (chance.pick(&["0ms", "0ms", "100ms", "500ms", "2s"]), chance.pick(&["1ms", "100ms"]));
+    let (idempotent, fetch_bytes) =
+        (chance.pick(&[0, 20, 60]), chance.pick(&[200, 10_000, 10_000]));
     format!(
         "keys = {keys}\nexpires = \"{expires}\"\ntombstones = \"{tombstones}\"\n\
-         segment = \"{segment}\"\n"
+         segment = \"{segment}\"\nidempotent = {idempotent}\nfetch_bytes = {fetch_bytes}\n\
+         by_record = 50\n"
     )
 }
 
 /// Codes that mean: not now, ask somebody else, or somebody has shut this producer out, which here
 /// is the broker when time was up.
 fn is_passing(code: i16) -> bool {
-    matches!(code, 2 | 3 | 5 | 6 | 7 | 14 | 15 | 16 | 19 | 47 | 48 | 51 | 56 | 90 | 120)
+    matches!(code, 2 | 3 | 5 | 6 | 7 | 14 | 15 | 16 | 19 | 20 | 47 | 48 | 51 | 56 | 90 | 120)
 }
 
 fn wrong(what: String) -> Failure {
@@ -130,6 +165,14 @@ impl Load for Table {
             return; // slower than the rate that was asked for
         }
         ctx.ledger.tally.begun += 1;
+        self.gap = None;
+        if happens(ctx, self.idempotent_percent) {
+            let producer = *ctx.chance.pick(&[0, 0, 0, 0, 0, 1, 1, 2]);
+            let back = if ctx.chance.odds(1, 3) { 1 + ctx.chance.below(WINDOW) } else { 0 };
+            let sequence = self.idempotent[producer].offsets.len().saturating_sub(back as usize);
+            self.work = Some(Work::Idempotent { producer, sequence });
+            return;
+        }
         if self.number > 0 && ctx.chance.odds(1, 3) {
             let (floor, until, begun) = (0, None, ctx.now);
             self.work = Some(Work::Read { floor, until, begun, found: BTreeMap::new() });
@@ -159,6 +202,9 @@ impl Load for Table {
         if !self.topic_there {
             return Some(self.ask_topic(ctx));
         }
+        if let Some(Work::Idempotent { producer, sequence }) = self.work {
+            return Some(self.ask_idempotent(ctx, producer, sequence));
+        }
         if !self.coordinator_there {
             let request =
                 FindCoordinatorRequest { key: id(ctx), key_type: 1, ..Default::default() };
@@ -174,8 +220,9 @@ impl Load for Table {
         }
         let topic = self.topic();
         match self.work.as_mut().expect("just seen") {
+            Work::Idempotent { .. } => unreachable!("sent above"),
             Work::Read { floor, .. } => {
-                let mut request = wire::fetch(&topic, 0, *floor, 10_000, 50);
+                let mut request = wire::fetch(&topic, 0, *floor, self.fetch_bytes, 50);
                 request.isolation_level = 1;
                 Some(ctx.ask(&request, 12, 0))
             }
@@ -220,6 +267,16 @@ impl Load for Table {
         answer: &mut Reader,
     ) -> Result<Outcome, Failure> {
         self.asked = false;
+        if let Some(Work::Idempotent { producer, sequence }) = self.work
+            && self.topic_there
+        {
+            return self.idempotent[producer].classify(ctx, sequence, asked, answer).inspect(
+                |outcome| {
+                    self.work
+                        .take_if(|_| matches!(outcome, Outcome::Success | Outcome::Refused(_)));
+                },
+            );
+        }
         let code = match asked.key {
             CreateTopicsRequest::API_KEY => {
                 let made: CreateTopicsResponse = wire::decoded(answer, asked.version)?;
@@ -265,6 +322,7 @@ impl Load for Table {
     }
 
     fn lost(&mut self, ctx: &mut ClientContext<'_>) {
+        self.gap = None;
         if std::mem::take(&mut self.asked) {
             ctx.ledger.tally.unknown += 1;
             // Whatever was under way arrives before the next identity is given out, or is refused.
@@ -281,7 +339,69 @@ fn id(ctx: &ClientContext<'_>) -> Str {
     Str::from(format!("table-{}", ctx.client))
 }
 
+/// Draws nothing for 0 percent, so that scenarios without the parameter keep their course.
+fn happens(ctx: &mut ClientContext<'_>, percent: u64) -> bool {
+    percent > 0 && ctx.chance.below(100) < percent
+}
+
+/// The offsets of a response's records from `from` on, markers and aborted records included.
+fn record_offsets(data: &PartitionData, from: i64) -> Vec<i64> {
+    let bytes = data.records.as_ref().and_then(Records::contiguous).unwrap_or_default();
+    let batches = split(bytes).unwrap_or_default();
+    let records = batches.iter().flat_map(|batch| batch.records(1 << 20)).flatten().flatten();
+    records.map(|record| record.offset).filter(|offset| *offset >= from).collect()
+}
+
+impl Idempotent {
+    fn classify(
+        &mut self,
+        ctx: &ClientContext<'_>,
+        sequence: usize,
+        asked: &Asked,
+        answer: &mut Reader,
+    ) -> Result<Outcome, Failure> {
+        let Some((id, _)) = self.id else {
+            let named: InitProducerIdResponse = wire::decoded(answer, asked.version)?;
+            if named.error_code != 0 {
+                return Ok(Outcome::Unknown(named.error_code));
+            }
+            self.id = Some((named.producer_id, named.producer_epoch));
+            return Ok(Outcome::Step);
+        };
+        let produced = wire::produced(answer, asked.version)?;
+        let (code, offset) = (produced.error_code, produced.base_offset);
+        let first = self.offsets.get(sequence).copied();
+        let ledger = &ctx.ledger;
+        match (code, first) {
+            (0, None) => self.offsets.push(offset),
+            (0, Some(first)) if first == offset => {}
+            _ if is_passing(code) => return Ok(Outcome::Unknown(code)),
+            _ if ledger.transactions_damaged || ledger.ahead_ms + ledger.behind_ms >= EXPIRY_MS => {
+                *self = Idempotent::default();
+                return Ok(Outcome::Refused(code));
+            }
+            _ => {
+                return Err(wrong(format!(
+                    "sequence {sequence} of producer {id} got error {code} and offset {offset}; \
+                     acknowledged before: {first:?}"
+                )));
+            }
+        }
+        Ok(Outcome::Success)
+    }
+}
+
 impl Table {
+    fn ask_idempotent(&self, ctx: &mut ClientContext<'_>, producer: usize, sequence: usize) -> Ask {
+        let Some((id, epoch)) = self.idempotent[producer].id else {
+            return patient(ctx.ask(&wire::producer_id(), 5, 0));
+        };
+        let mut builder = BatchBuilder::new(Codec::None).producer(id, epoch, sequence as i32);
+        let value = super::committed::value(ctx.client, sequence as u32);
+        builder.push(ctx.wall_ms, Some(b"shared"), Some(&value), &[]);
+        patient(ctx.ask(&wire::produce(self.topic(), Uuid::ZERO, 0, builder.build()), 12, 0))
+    }
+
     fn topic(&self) -> Str {
         let Table { tombstone_ms, segment_ms, .. } = self;
         Str::from(format!("{TRANSACTIONS}tables-{segment_ms}-{tombstone_ms}"))
@@ -360,6 +480,7 @@ impl Table {
         let Some(Work::Read { floor, until, begun, found }) = &mut self.work else {
             return Ok(Outcome::Step);
         };
+        let (from, gap) = (*floor, self.gap.take());
         match data.error_code {
             0 => {}
             code if is_passing(code) => return Ok(Outcome::Unknown(code)),
@@ -372,6 +493,20 @@ impl Table {
             if client == ctx.client.to_be_bytes() {
                 found.insert(*key, value.map(|(_, number)| number));
             }
+        }
+        let offsets = record_offsets(&data, from);
+        if let Some((gap, first)) = gap.zip(offsets.first())
+            && gap.contains(first)
+        {
+            let from = gap.start;
+            return Err(wrong(format!(
+                "a fetch from {from} brought no record, though {first} was readable"
+            )));
+        }
+        match offsets.last() {
+            Some(last) if happens(ctx, self.by_record_percent) => *floor = last + 1,
+            None if *floor > from => self.gap = Some(from..data.last_stable_offset),
+            _ => {}
         }
         if *floor < until {
             return Ok(Outcome::Step);

@@ -5,6 +5,8 @@
 //! all that was ever committed; it begins at the same offset everywhere; what is committed is on the
 //! disks of a majority; and a process knows what the one before had durably.
 
+mod horizons;
+
 use super::{Node, World};
 use crate::failure::Failure;
 use sordini_core::partition::Partition;
@@ -19,6 +21,7 @@ type Broken = (&'static str, String);
 #[derive(Clone, Debug, Default)]
 pub struct Replicas {
     logs: BTreeMap<LogId, Log>,
+    horizons: horizons::Horizons,
     /// What the disk of a node has of a log, as its process has said last.
     disks: BTreeMap<(u32, LogId), Disk>,
     /// The replicas of each node at the last check, in the order of their logs.
@@ -81,6 +84,7 @@ impl World {
             Err(Failure::new(check, format!("node {id}, {name}: {what}")))
         };
         let partitions = &node.shard.node().partitions;
+        replicas.horizons.observe(node);
         let mut checked = std::mem::take(replicas.checked.entry(id).or_default());
         checked.resize(partitions.len(), Revision::default());
         for ((log, partition), last) in partitions.iter().zip(&mut checked) {
@@ -94,6 +98,9 @@ impl World {
             };
             if std::mem::replace(last, revision) == revision {
                 continue;
+            }
+            if *log == LogId::METADATA {
+                replicas.horizons.check(node)?;
             }
             let synced = node.shard.node().storage.synced(*log).0;
             let disk =

@@ -2,6 +2,8 @@
 
 use super::*;
 use sordini_log::LogId;
+use sordini_wire::batch::split;
+use sordini_wire::message::fetch::FetchResponse;
 use sordini_wire::message::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
     IncrementalAlterConfigsResponse,
@@ -106,4 +108,54 @@ fn compactions_read_and_write_as_much_as_they_may() {
     rig.set("log.cleaner.io.max.bytes.per.second", "1e9");
     rig.pass(WHILE_MS);
     assert_eq!(rig.clean(1), 4);
+}
+
+#[test]
+fn a_fetch_in_a_gap_begins_with_the_next_record() {
+    let mut rig = Rig::new();
+    rig.table("table");
+    rig.set("log.segment.bytes", "1048576");
+    for (sequence, key) in (0..).zip(["a", "b", "c"]) {
+        rig.put("table", key, 600_000);
+        rig.put("table", "hot", 1);
+        // Its header stays, as an empty batch.
+        let mut builder = BatchBuilder::new(Codec::None).producer(5, 0, sequence);
+        builder.push(rig.now.wall.0, Some(b"hot"), Some(b"v"), &[]);
+        assert_eq!(rig.produce("table", builder.build()), 0);
+        rig.wait(10);
+    }
+    (0..2).for_each(|_| rig.put("table", "hot", 1));
+    rig.pass(5 * WHILE_MS);
+    assert_eq!(rig.clean(1), 10);
+    let firsts = (0..10).map(|offset| {
+        let answer: FetchResponse = rig.ask(&fetch("table", offset), FETCH);
+        let records = answer.responses[0].partitions[0].records.as_ref();
+        split(records.and_then(Records::contiguous).unwrap()).unwrap()[0].base_offset()
+    });
+    assert_eq!(firsts.collect::<Vec<_>>(), [0, 3, 3, 3, 6, 6, 6, 9, 9, 9]);
+}
+
+#[test]
+fn a_cleaning_needs_space_for_a_few_segments_and_warns_without_it() {
+    const SEGMENT: u64 = 10_000;
+    let used = |rig: &Rig| -> u64 {
+        let files = rig.files.files.iter().filter(|(path, _)| path.starts_with("table-0/"));
+        files.map(|(_, bytes)| bytes.len() as u64).sum()
+    };
+    let mut rig = Rig::new();
+    rig.table("table");
+    for n in 0..21 {
+        rig.put("table", &format!("key {}", n % 15), SEGMENT as usize);
+    }
+    let reserve = StorageConfig::default().reserve_bytes / 4 * 5;
+    rig.now.disk_free = reserve + SEGMENT / 2;
+    rig.pass(5 * WHILE_MS);
+    let warned = rig.warnings.iter().filter(|what| what.starts_with("cannot compact table-0"));
+    assert_eq!((rig.clean(1), warned.count()), (0, 1));
+    let capacity = used(&rig) + 3 * SEGMENT;
+    for _ in 0..1500 {
+        rig.now.disk_free = reserve + capacity.checked_sub(used(&rig)).expect("within the disk");
+        rig.wait(100);
+    }
+    assert_eq!((rig.clean(1), used(&rig) / SEGMENT), (20, 16));
 }
