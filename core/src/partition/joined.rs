@@ -28,6 +28,8 @@ struct Question {
     /// When it was asked last.
     at: Mono,
     said: Said,
+    /// Whether each transaction of the producer has its own epoch (KIP-890).
+    has_own_epoch: bool,
 }
 
 /// Questions and answers, by id and epoch of the producer: one that was shut out may ask beside the
@@ -39,6 +41,11 @@ impl Joined {
     /// Whether the partition is part of the producer's transaction.
     pub fn has(&self, Producer { id, epoch }: Producer) -> bool {
         self.0.get(&(id, epoch)).is_some_and(|question| matches!(question.said, Said::Part(_)))
+    }
+
+    /// Whether the sequence numbers of the producer's transaction are known to start at 0.
+    pub fn starts_at_zero(&self, Producer { id, epoch }: Producer) -> bool {
+        self.0.get(&(id, epoch)).is_some_and(|question| question.has_own_epoch)
     }
 
     /// What the coordinator has said of a producer; `None` if it must answer first. A refusal is
@@ -61,7 +68,10 @@ impl Joined {
         if self.0.get(&(id, epoch)).is_some_and(is_asked) {
             return false;
         }
-        self.0.insert((id, epoch), Question { number, at: now, said: Said::Nothing });
+        self.0.insert(
+            (id, epoch),
+            Question { number, at: now, said: Said::Nothing, has_own_epoch: false },
+        );
         true
     }
 
@@ -74,6 +84,7 @@ impl Joined {
         let is_last = question.is_some();
         if let Some(question) = question {
             question.said = done.map_or_else(Said::Refused, Said::Part);
+            question.has_own_epoch = join.adds;
         }
         is_last
     }

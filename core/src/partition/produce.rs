@@ -224,7 +224,16 @@ impl Partition {
     fn judge(&self, batch: &Batch, marks: &mut MarkCounts) -> Result<Option<Appended>, Refusal> {
         let Some(came) = sequenced(batch) else { return Ok(None) };
         let producer_id = came.producer_id;
-        match self.producers.judge(came) {
+        // An unknown producer may start anywhere, unless this is the start of its epoch.
+        let producer = txn::Producer { id: producer_id, epoch: came.epoch };
+        let skips_first = came.first != 0
+            && self.leadership().is_some_and(|led| led.joined.starts_at_zero(producer))
+            && self.producers.seen(producer_id).is_none();
+        let verdict = match skips_first {
+            true => Verdict::OutOfOrder { expected: 0 },
+            false => self.producers.judge(came),
+        };
+        match verdict {
             Verdict::Append => Ok(None),
             // What is answered is what was observed: it must be durable first, like the original.
             Verdict::Duplicate { base, timestamp } => {

@@ -6,6 +6,7 @@ mod entry;
 mod quotas;
 mod report;
 mod rights;
+mod sequences;
 mod work;
 
 use super::Shard;

@@ -174,7 +174,7 @@ impl Load for Table {
             return;
         }
         if self.number > 0 && ctx.chance.odds(1, 3) {
-            let (floor, until, begun) = (0, None, ctx.now);
+            let (floor, until, begun) = (ctx.ledger.first_offset, None, ctx.now);
             self.work = Some(Work::Read { floor, until, begun, found: BTreeMap::new() });
             return;
         }
