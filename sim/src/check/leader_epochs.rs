@@ -55,6 +55,8 @@ impl Log<'_> {
                 false => Ok(()),
             };
         };
+        // An epoch that committed no record may be missing from its successor's history.
+        let led = led && (!ledger.is_cluster || self.epochs.iter().any(|(_, of)| *of == epoch));
         if named > epoch || led && named != epoch {
             return Err("another epoch was named".to_owned());
         }
