@@ -142,7 +142,7 @@ fn draw(chance: &mut Chance) -> String {
 /// Codes that mean: not now, ask somebody else, or somebody has shut this producer out, which here
 /// is the broker when time was up.
 fn is_passing(code: i16) -> bool {
-    matches!(code, 2 | 3 | 5 | 6 | 7 | 14 | 15 | 16 | 19 | 20 | 47 | 48 | 51 | 56 | 90 | 120)
+    matches!(code, 2 | 3 | 5 | 6 | 7 | 14 | 15 | 16 | 19 | 20 | 47 | 48 | 49 | 51 | 56 | 90 | 120)
 }
 
 fn wrong(what: String) -> Failure {
