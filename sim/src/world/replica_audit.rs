@@ -26,6 +26,11 @@ impl World {
             for (node, partition) in &replicas {
                 start = start.max(partition.start());
                 dirty = dirty.max(start).max(node.shard.node().storage.clean_point(log).through);
+                // A repair or an unfinished cleaning leaves segments ahead of the clean point.
+                let topic = node.shard.node().metadata.topic_by_id(partition.topic);
+                if let Some(decided) = topic.and_then(|topic| topic.partition(partition.index)) {
+                    dirty = dirty.max(decided.compaction.point.through);
+                }
             }
             // After a restart, a transaction index is read only when somebody needs it.
             let unread = replicas.iter().filter_map(|(_, p)| p.transactions.aborted.unread());
