@@ -224,11 +224,13 @@ impl Node {
             }
             self.let_go(log);
         }
+        if self.storage.contains(log) {
+            self.empty(log);
+        }
         let Some(me) = me else { return };
         let (topic, index) = (about.name.to_string(), about.index);
         let config = log_config(&about.config);
         if self.storage.contains(log) {
-            self.empty(log);
             self.storage.configure(log, config);
         } else {
             self.storage.create(dir, about.topic.0, index as u32, config);
@@ -280,12 +282,12 @@ impl Node {
         self.empty(log);
     }
 
-    /// How many logs are kept though no replica has them here.
+    /// How many logs of removed replicas are kept, reset.
     pub fn left_logs(&self) -> usize {
         let logs = self.metadata.topics().flat_map(|topic| &topic.partitions).map(|p| p.log);
         let is_left =
             |log: &LogId| self.storage.contains(*log) && !self.partitions.contains_key(log);
-        logs.filter(is_left).count()
+        logs.filter(is_left).filter(|log| self.storage.end(*log) == Offset(0)).count()
     }
 
     /// Resets a log that no replica has here. Segments, start offset, epochs, producers and the

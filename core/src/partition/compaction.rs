@@ -97,6 +97,13 @@ impl Partition {
     /// with the headers of the producers' last batches, whatever compaction did to them.
     pub fn for_replica(&self, batches: Vec<Batch>, span: Span) -> Vec<Batch> {
         let (mut at, end, epoch) = (span.from as i64, span.to as i64, span.epoch as i32);
+        mutant!(R06, (), {
+            if span.from == self.replicated.replica.log().start()
+                && batches.first().is_some_and(|first| first.base_offset() < at)
+            {
+                return batches.into_iter().filter(|batch| batch.base_offset() < end).collect();
+            }
+        });
         let batches: Vec<_> = batches
             .into_iter()
             .filter_map(|batch| clip(batch, span.from..span.to))

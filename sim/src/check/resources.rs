@@ -57,7 +57,7 @@ fn memory(remains: &Leftovers) -> Result<(), String> {
     let (there, known) = (snapshot.storage.logs, snapshot.logs.len() + snapshot.left_logs);
     if there != known {
         return Err(format!(
-            "the storage has {there} logs, and {known} of them are some partition's"
+            "the storage has {there} logs, and only {known} belong to a replica or were reset"
         ));
     }
     let (held, most) = (snapshot.storage.cached_bytes, remains.sizes.cache_bytes_max);
