@@ -425,3 +425,19 @@ fn a_directory_of_a_newer_program_is_refused_and_left_as_it_is() {
     change(&data.join("journal/00000001.journal"), 8, 99, |_| 32);
     is_refused(&data, "the journal file has version 99");
 }
+
+#[test]
+fn an_old_directory_of_another_node_is_refused_and_left_as_it_is() {
+    let peers = [1, 2, 3].map(|id| format!("{id}@{}", crate::ports::reserve())).join(",");
+    let args = ["serve", "--node", "2", "--peers", &peers, "--listen", "127.0.0.1:0", "--data"];
+    let single = [(1, "killed", ""), (2, "stopped", "")];
+    let clustered = [(2, "cluster-stopped", "1"), (2, "cluster-killed", "1")];
+    for (format, name, node) in single.into_iter().chain(clustered) {
+        let (_scratch, data) = unpacked(format, name);
+        let before = contents(&data);
+        let out = sordini(&args, &data.join(node));
+        let said = String::from_utf8_lossy(&out.stderr);
+        assert!(!out.status.success() && said.contains("belongs to node 1"), "{name}: {said}");
+        assert!(contents(&data) == before, "{name} of format {format} was changed");
+    }
+}

@@ -192,12 +192,15 @@ impl Node {
     }
 
     /// A tick of the cluster; `ticks` counts them.
-    pub(super) fn admission_tick(&mut self, ticks: u64) {
+    pub(super) fn admission_tick(&mut self, ctx: &mut TurnContext<'_>, ticks: u64) {
         self.age_conflicts();
         if !self.peers.is_admitted {
             let is_quorum = self.metadata_replicas().is_quorum(|id| id.node == self.me());
             let counts = is_quorum || !self.admission.accepted_by.is_empty();
             self.admission.waited = self.admission.waited.saturating_add(counts.into());
+            if self.is_rejected() && self.admission.waited >= SILENT_TICKS {
+                ctx.facts.push(self.fenced());
+            }
             return self.try_admission();
         }
         if ticks.is_multiple_of(POSITION_TICKS) {
@@ -212,7 +215,16 @@ impl Node {
         }
     }
 
+    /// Whether all peers met so far conflict with this node. A former single broker is its own
+    /// quorum, and would otherwise serve beside them under the same cluster id.
+    fn is_rejected(&self) -> bool {
+        self.admission.accepted_by.is_empty() && !self.admission.conflicts.is_empty()
+    }
+
     fn try_admission(&mut self) {
+        if self.is_rejected() {
+            return;
+        }
         let Admission { admitted_in: None, accepted_by, waited, is_intact, .. } = &self.admission
         else {
             return;

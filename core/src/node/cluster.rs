@@ -211,7 +211,7 @@ impl Node {
         self.cluster.tick_at = now.after_ms(TICK_MS);
         self.cluster.ticks += 1;
         self.peers.tick();
-        self.admission_tick(self.cluster.ticks);
+        self.admission_tick(ctx, self.cluster.ticks);
         if !self.peers.is_admitted {
             return;
         }

@@ -236,17 +236,25 @@ impl Node {
         // Two restored nodes may be a quorum of some partition.
         let restored = conflicts.values().filter(|(c, _)| *c == Conflict::Restored).count();
         ctx.facts.push(if conflicts.len() > self.config.members.len() / 2 || restored > 1 {
-            let nodes: Vec<i32> = conflicts.keys().map(|node| node.0).collect();
-            Fact::Fatal(format!(
-                "the data directory conflicts with those of nodes {nodes:?}: {what}. {REMEDY}. If \
-                 this directory is the right one, stop those nodes and correct theirs"
-            ))
+            self.fenced()
         } else {
             Fact::Warning(format!(
                 "{CONFLICT}: {what}. Its messages are rejected. Start whichever node has the wrong \
                  directory with the right one, or with an empty one"
             ))
         });
+    }
+
+    /// Stops this node because of its conflicts.
+    pub(super) fn fenced(&self) -> Fact {
+        let all = self.admission.conflicts.iter();
+        let all: Vec<String> =
+            all.map(|(node, (how, _))| format!("node {} {how}", node.0)).collect();
+        Fact::Fatal(format!(
+            "the data directory conflicts with those of its peers: {}. {REMEDY}. If this directory \
+             is the right one, stop those nodes and correct theirs",
+            all.join("; ")
+        ))
     }
 
     pub(super) fn age_conflicts(&mut self) {

@@ -141,5 +141,5 @@ fn single_brokers_with_one_cluster_id_are_not_merged() {
     trio.kill(ALL);
     trio.start(ALL);
     assert!(trio.fatal.iter().flatten().any(|why| why.contains("founded separately")));
-    assert!((0..3).filter_map(|n| trio.node(n)).all(|node| node.metadata.nodes().len() <= 1));
+    assert!(trio.fatal.iter().flatten().count() >= 2, "{:?}", trio.fatal);
 }
