@@ -1,6 +1,6 @@
 //! The handshake between nodes, and the admission of a starting node to its cluster.
 //!
-//! A connection begins with the sender's [`Directory`] and [`Hello`], which the receiver checks
+//! A connection begins with the sender's [`Hello`] and [`Directory`], which the receiver checks
 //! ([`super::fencing`]). A starting node neither votes nor replicates until its peers have accepted
 //! it, since any one of them may be the only one to know that its directory is stale. Peers that
 //! do not respond are waited for only briefly, or no node could restart while another is down.
@@ -88,7 +88,7 @@ impl Node {
             has_words: lane == Lane::Words,
             began: self.peers.memory.own,
         };
-        [Frame::Handshake(Handshake::Directory(directory)), Frame::Hello(hello)]
+        [Frame::Hello(hello), Frame::Handshake(Handshake::Directory(directory))]
     }
 
     /// Sends a peer what it may have missed while the two could not talk.
@@ -105,11 +105,16 @@ impl Node {
     /// Bytes of another node have come.
     pub fn peer_sent(&mut self, ctx: &mut TurnContext<'_>, conn: ConnId, bytes: BytesMut) {
         for frame in self.peers.receive(conn, bytes) {
+            // A hello is judged with the next frame, since older releases send no directory.
+            if let Some(hello) = self.peers.take_hello(conn) {
+                let directory = match &frame {
+                    Frame::Handshake(Handshake::Directory(directory)) => Some(directory.clone()),
+                    _ => None,
+                };
+                self.greeted(ctx, conn, hello, directory);
+            }
             match (frame, self.peers.speaker(conn)) {
-                (Frame::Handshake(Handshake::Directory(directory)), None) => {
-                    self.peers.introduced(conn, directory);
-                }
-                (Frame::Hello(hello), None) => self.greeted(ctx, conn, hello),
+                (Frame::Hello(hello), None) => self.peers.introduced(conn, hello),
                 (frame, Some(from)) => self.handle_frame(ctx, conn, from, frame),
                 (_, None) => {} // it was rejected, or has not said who it is
             }
@@ -159,9 +164,14 @@ impl Node {
         }
     }
 
-    fn greeted(&mut self, ctx: &mut TurnContext<'_>, conn: ConnId, hello: Hello) {
+    fn greeted(
+        &mut self,
+        ctx: &mut TurnContext<'_>,
+        conn: ConnId,
+        hello: Hello,
+        sent: Option<Directory>,
+    ) {
         let (node, has_words) = (hello.node, hello.has_words);
-        let sent = self.peers.take_directory(conn);
         let is_legacy = sent.is_none();
         let directory =
             sent.unwrap_or_else(|| Directory { runs: vec![hello.began], ..Directory::default() });

@@ -12,7 +12,7 @@ pub mod memory;
 use crate::metadata::draft::Broker;
 use crate::seam::{Body, CloseReason, ConnId, Fact, Lane, ListenerId, NetOp, Outbox, Part};
 use bytes::{Bytes, BytesMut};
-use frame::{Directory, Frame, Handshake, Hello, Malformed};
+use frame::{Frame, Handshake, Hello, Malformed};
 use history::Position;
 use memory::Memory;
 use smallvec::SmallVec;
@@ -101,8 +101,8 @@ struct Accepted {
     from: Option<NodeId>,
     /// Whether it is the control connection.
     has_words: bool,
-    /// What came ahead of the hello.
-    directory: Option<Directory>,
+    /// Its hello, until that is judged.
+    hello: Option<Hello>,
     /// The number of the last request that was forwarded on it.
     last_request: Option<u64>,
 }
@@ -219,13 +219,8 @@ impl Peers {
     /// Somebody has dialled this node.
     pub fn accept(&mut self, conn: ConnId, frame_bytes_max: u32) {
         let splitter = FrameSplitter::new(frame_bytes_max);
-        let accepted = Accepted {
-            splitter,
-            from: None,
-            has_words: false,
-            directory: None,
-            last_request: None,
-        };
+        let accepted =
+            Accepted { splitter, from: None, has_words: false, hello: None, last_request: None };
         self.accepted.insert(conn, accepted);
     }
 
@@ -272,16 +267,16 @@ impl Peers {
         frames
     }
 
-    /// Keeps the description of a peer's directory until its hello arrives.
-    pub fn introduced(&mut self, conn: ConnId, directory: Directory) {
+    /// Keeps a peer's hello until its next frame arrives.
+    pub fn introduced(&mut self, conn: ConnId, hello: Hello) {
         if let Some(accepted) = self.accepted.get_mut(&conn) {
-            accepted.directory = Some(directory);
+            accepted.hello = Some(hello);
         }
     }
 
     /// Takes what [`Peers::introduced`] kept.
-    pub fn take_directory(&mut self, conn: ConnId) -> Option<Directory> {
-        self.accepted.get_mut(&conn)?.directory.take()
+    pub fn take_hello(&mut self, conn: ConnId) -> Option<Hello> {
+        self.accepted.get_mut(&conn)?.hello.take()
     }
 
     /// Accepts a connection. Frames of the peer's previous process that are still in flight are

@@ -26,7 +26,7 @@ pub struct Directory {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[allow(missing_docs)] // a variant says what its fields are
 pub enum Handshake {
-    /// Precedes the [`Hello`](super::Hello) of a connection.
+    /// Follows the [`Hello`](super::Hello) of a connection.
     Directory(Directory),
     /// The sender has accepted this process, and knows these positions.
     Accepted { process: u64, positions: Vec<Position> },
