@@ -18,6 +18,7 @@ mod groups;
 mod hostile;
 mod look;
 mod moves;
+mod new_topics;
 mod operator;
 mod poll;
 mod produce;
@@ -208,6 +209,7 @@ pub const LOADS: &[Row] = &[
     hostile::ROW,
     look::ROW,
     moves::ROW,
+    new_topics::ROW,
     operator::ROW,
     poll::ROW,
     produce::ROW,

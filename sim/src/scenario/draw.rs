@@ -235,6 +235,7 @@ fn loads(chance: &mut Chance, out: &mut String, shape: &Shape) {
     for row in LOADS.iter().filter(|row| shape.allows(row.name)) {
         let one_in = match row.name {
             "produce" => 1,
+            "new_topics" => 6,
             "operator" if shape.founders < shape.nodes => 1,
             "operator" if shape.nodes > 3 => 3,
             _ if !shape.is_small => 2 + u64::from(shape.is_cluster()),
@@ -351,6 +352,12 @@ fn failovers(chance: &mut Chance, out: &mut String, shape: &Shape) {
         let times = 1 + chance.below(shape.span_s / 3);
         let from = *chance.pick(&[100, 500]);
         write_fault(out, kind, times, (from, shape.span_s - 1), "700ms..2s", &own);
+    }
+    if out.contains("new_topics") && chance.odds(1, 2) {
+        // One node's metadata lag, while it still hears the controller and can be elected.
+        let own = "where = \"controller\"\nshape = \"pair\"\neffect = \"stall\"\n\
+                   way = \"out\"\nconnection = \"records\"\n";
+        write_fault(out, "peer_link", 1, (300, 1), "2s..4s", own);
     }
 }
 

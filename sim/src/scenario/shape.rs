@@ -114,6 +114,7 @@ pub const EXCLUSIONS: &[Exclusion] = &[
             "disk_lost",
             "disk_old",
             "disk_swapped",
+            "new_topics",
             "operator",
             "peer_link",
             "replicas_equal",

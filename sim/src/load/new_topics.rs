@@ -1,0 +1,329 @@
+//! Topics that are used at once, while some nodes' metadata may still lack them.
+//!
+//! For each new topic the client commits an offset and one transaction. It then keeps probing:
+//! the offset must stay, the transaction must stay ended, and a late batch of it must be refused.
+//!
+//! It has no parameters.
+
+use super::committed::value;
+use super::transactional::{PATIENCE, create_topic, is_passing, is_shut_out, patient};
+use super::{Ask, Asked, ClientContext, Load, Outcome, Row, no_parameters, wire};
+use crate::failure::Failure;
+use crate::heap::{MS, Nanos};
+use crate::ledger::groups::TRANSACTIONS;
+use sordini_wire::batch::BatchBuilder;
+use sordini_wire::codec::Codec;
+use sordini_wire::message::add_partitions_to_txn::{
+    AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, AddPartitionsToTxnTopic,
+};
+use sordini_wire::message::create_topics::CreateTopicsResponse;
+use sordini_wire::message::end_txn::{EndTxnRequest, EndTxnResponse};
+use sordini_wire::message::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
+use sordini_wire::message::list_offsets::ListOffsetsResponse;
+use sordini_wire::message::offset_commit::{
+    OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+    OffsetCommitResponse,
+};
+use sordini_wire::message::offset_fetch::{
+    OffsetFetchRequest, OffsetFetchRequestTopic, OffsetFetchResponse,
+};
+use sordini_wire::primitive::{Reader, Str, Uuid};
+use std::sync::Arc;
+
+/// Its row.
+pub const ROW: Row = Row {
+    name: "new_topics",
+    about: "offsets and transactions on topics that were just created, and late batches",
+    make: |_| Ok(Arc::new(NewTopics::default())),
+    draw: no_parameters,
+};
+
+/// Topics of one client.
+const TOPICS_MAX: usize = 10;
+/// The longest pause between two topics, and before a commit.
+const PAUSE: Nanos = 600 * MS;
+/// The offset that is committed.
+const OFFSET: i64 = 42;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Step {
+    Create,
+    CommitOffset,
+    Init,
+    AddPartition,
+    Produce,
+    End,
+    /// A repeated EndTxn succeeds only once all markers are written.
+    AwaitMarkers,
+    ProbeOffset,
+    ProbeStable,
+    ProbeLateBatch,
+}
+
+#[derive(Clone, Debug, Default)]
+struct Topic {
+    /// Also the group id and the transactional id.
+    name: Str,
+    own_epochs: bool,
+    producer: (i64, i16),
+    /// The offset of the transaction's record.
+    record: i64,
+    /// The steps that remain, last first.
+    script: Vec<Step>,
+    /// The script goes on then.
+    resume_at: Nanos,
+}
+
+#[derive(Clone, Debug, Default)]
+struct NewTopics {
+    topics: Vec<Topic>,
+    next_topic_at: Nanos,
+    /// What was acknowledged and can be checked, by topic.
+    probes: Vec<(usize, Step)>,
+    current: Option<(usize, Step)>,
+    is_sent: bool,
+}
+
+impl Load for NewTopics {
+    fn fork(&self) -> Box<dyn Load> {
+        Box::new(self.clone())
+    }
+
+    fn sample(&mut self, ctx: &mut ClientContext<'_>) {
+        if self.current.is_some() {
+            return;
+        }
+        if self.topics.len() < TOPICS_MAX && self.next_topic_at <= ctx.now {
+            self.next_topic_at = ctx.now + ctx.chance.below(PAUSE);
+            self.topics.push(Topic::new(ctx, self.topics.len()));
+        }
+        let due = (0..self.topics.len()).filter_map(|index| self.next_step(index, ctx.now));
+        let due: Vec<_> = due.collect();
+        let choices = if due.is_empty() { &self.probes } else { &due };
+        if !choices.is_empty() {
+            self.current = Some(*ctx.chance.pick(choices));
+            ctx.ledger.tally.begun += 1;
+        }
+    }
+
+    fn send(&mut self, ctx: &mut ClientContext<'_>) -> Option<Ask> {
+        let (index, step) = self.current.filter(|_| !self.is_sent)?;
+        self.is_sent = true;
+        Some(patient(self.topics[index].request(ctx, step), PATIENCE))
+    }
+
+    fn classify(
+        &mut self,
+        ctx: &mut ClientContext<'_>,
+        asked: &Asked,
+        answer: &mut Reader,
+    ) -> Result<Outcome, Failure> {
+        self.is_sent = false;
+        let (index, step) = self.current.expect("a request was sent");
+        let topic = &mut self.topics[index];
+        let (code, offset) = topic.response(step, asked.version, answer)?;
+        if is_passing(code) || ctx.is_retriable(asked, code) {
+            return Ok(Outcome::Unknown(code));
+        }
+        self.current = None;
+        let is_legal = match step {
+            // A clock step may expire the offset.
+            Step::ProbeOffset => code == 0 && offset == OFFSET || ctx.ledger.wall_jumped.is_some(),
+            Step::ProbeStable => code == 0 && offset > topic.record,
+            Step::ProbeLateBatch => code != 0,
+            // The cluster may have too few nodes, or too many partitions.
+            Step::Create => true,
+            _ => code == 0 || is_shut_out(code),
+        };
+        if !is_legal {
+            let check = if step == Step::ProbeOffset { "groups" } else { "transactions" };
+            let what = format!("{step:?} returned error {code} and offset {offset} for {topic:?}");
+            return Err(Failure::new(check, what));
+        }
+        if topic.script.pop_if(|next| *next == step).is_none() {
+            return Ok(Outcome::Success);
+        }
+        match step {
+            _ if code != 0 => topic.script.clear(),
+            Step::CommitOffset => self.probes.push((index, Step::ProbeOffset)),
+            Step::Produce => {
+                (topic.record, topic.resume_at) = (offset, ctx.now + ctx.chance.below(PAUSE));
+            }
+            Step::AwaitMarkers => {
+                self.probes.extend([(index, Step::ProbeStable), (index, Step::ProbeLateBatch)]);
+            }
+            _ => {}
+        }
+        self.current = self.next_step(index, ctx.now);
+        Ok(if self.current.is_some() { Outcome::Step } else { Outcome::Success })
+    }
+
+    fn lost(&mut self, ctx: &mut ClientContext<'_>) {
+        if std::mem::take(&mut self.is_sent) {
+            ctx.ledger.tally.unknown += 1;
+            // It could arrive after the commit, and legally begin another transaction.
+            if let Some((index, _)) = self.current.take_if(|(_, step)| *step == Step::AddPartition)
+            {
+                self.topics[index].script.clear();
+            }
+        }
+    }
+
+    fn is_finished(&self) -> bool {
+        self.current.is_none()
+    }
+}
+
+impl NewTopics {
+    fn next_step(&self, index: usize, now: Nanos) -> Option<(usize, Step)> {
+        let topic = &self.topics[index];
+        topic.script.last().filter(|_| topic.resume_at <= now).map(|step| (index, *step))
+    }
+}
+
+impl Topic {
+    fn new(ctx: &mut ClientContext<'_>, number: usize) -> Topic {
+        use Step::{AddPartition, AwaitMarkers, CommitOffset, Create, End, Init, Produce};
+        let own_epochs = ctx.chance.odds(1, 2);
+        let mut script = vec![Create, CommitOffset, Init, AddPartition, Produce, End, AwaitMarkers];
+        script.retain(|step| *step != AddPartition || !own_epochs);
+        script.push(Step::ProbeStable);
+        script.reverse();
+        let name = Str::from(format!("{TRANSACTIONS}new-{}-{number}", ctx.client));
+        Topic { name, own_epochs, script, ..Topic::default() }
+    }
+
+    fn request(&self, ctx: &mut ClientContext<'_>, step: Step) -> Ask {
+        let (name, id) = (self.name.clone(), self.name.clone());
+        let (producer_id, producer_epoch) = self.producer;
+        match step {
+            Step::Create => ctx.ask(&create_topic(&name, 1), 7, 0),
+            Step::CommitOffset => {
+                let partition =
+                    OffsetCommitRequestPartition { committed_offset: OFFSET, ..Default::default() };
+                let topic = OffsetCommitRequestTopic {
+                    name,
+                    partitions: vec![partition],
+                    ..Default::default()
+                };
+                let request = OffsetCommitRequest {
+                    group_id: id,
+                    generation_id_or_member_epoch: -1,
+                    topics: vec![topic],
+                    ..Default::default()
+                };
+                ctx.ask(&request, 8, 0)
+            }
+            Step::Init => {
+                let request = InitProducerIdRequest {
+                    transactional_id: Some(id),
+                    transaction_timeout_ms: 3000,
+                    ..Default::default()
+                };
+                ctx.ask(&request, 4, 0)
+            }
+            Step::AddPartition => {
+                let topic =
+                    AddPartitionsToTxnTopic { name, partitions: vec![0], ..Default::default() };
+                let request = AddPartitionsToTxnRequest {
+                    v3_and_below_transactional_id: id,
+                    v3_and_below_producer_id: producer_id,
+                    v3_and_below_producer_epoch: producer_epoch,
+                    v3_and_below_topics: vec![topic],
+                    ..Default::default()
+                };
+                ctx.ask(&request, 3, 0)
+            }
+            Step::Produce | Step::ProbeLateBatch => {
+                let sequence = i32::from(step == Step::ProbeLateBatch);
+                let mut batch = BatchBuilder::new(Codec::None)
+                    .producer(producer_id, producer_epoch, sequence)
+                    .transactional();
+                batch.push(ctx.wall_ms, None, Some(&value(ctx.client, 0)), &[]);
+                let mut request = wire::produce(name, Uuid::ZERO, 0, batch.build());
+                request.transactional_id = Some(id);
+                ctx.ask(&request, if self.own_epochs { 12 } else { 11 }, 0)
+            }
+            Step::End | Step::AwaitMarkers => {
+                let request = EndTxnRequest {
+                    transactional_id: id,
+                    producer_id,
+                    producer_epoch,
+                    committed: true,
+                    ..Default::default()
+                };
+                ctx.ask(&request, if self.own_epochs { 5 } else { 4 }, 0)
+            }
+            Step::ProbeOffset => {
+                let topic = OffsetFetchRequestTopic {
+                    name,
+                    partition_indexes: vec![0],
+                    ..Default::default()
+                };
+                let topics = Some(vec![topic]);
+                ctx.ask(&OffsetFetchRequest { group_id: id, topics, ..Default::default() }, 7, 0)
+            }
+            Step::ProbeStable => {
+                let mut request = wire::list_offsets(&name, &[(0, -1)]);
+                request.isolation_level = 1;
+                ctx.ask(&request, 7, 0)
+            }
+        }
+    }
+
+    /// The error code of a response, and its offset if it has one.
+    fn response(
+        &mut self,
+        step: Step,
+        version: i16,
+        body: &mut Reader,
+    ) -> Result<(i16, i64), Failure> {
+        let found = match step {
+            Step::Create => {
+                let response: CreateTopicsResponse = wire::decoded(body, version)?;
+                // TOPIC_ALREADY_EXISTS follows an attempt whose response was lost.
+                response
+                    .topics
+                    .first()
+                    .map(|t| (if t.error_code == 36 { 0 } else { t.error_code }, -1))
+            }
+            Step::CommitOffset => {
+                let response: OffsetCommitResponse = wire::decoded(body, version)?;
+                let partition = response.topics.first().and_then(|t| t.partitions.first());
+                partition.map(|p| (p.error_code, -1))
+            }
+            Step::Init => {
+                let response: InitProducerIdResponse = wire::decoded(body, version)?;
+                self.producer = (response.producer_id, response.producer_epoch);
+                Some((response.error_code, -1))
+            }
+            Step::AddPartition => {
+                let response: AddPartitionsToTxnResponse = wire::decoded(body, version)?;
+                let topic = response.results_by_topic_v3_and_below.first();
+                let partition = topic.and_then(|t| t.results_by_partition.first());
+                partition.map(|p| (p.partition_error_code, -1))
+            }
+            Step::Produce | Step::ProbeLateBatch => {
+                let partition = wire::produced(body, version)?;
+                Some((partition.error_code, partition.base_offset))
+            }
+            Step::End | Step::AwaitMarkers => {
+                Some((wire::decoded::<EndTxnResponse>(body, version)?.error_code, -1))
+            }
+            Step::ProbeOffset => {
+                let response: OffsetFetchResponse = wire::decoded(body, version)?;
+                let partition = response.topics.first().and_then(|t| t.partitions.first());
+                match response.error_code {
+                    0 => partition.map(|p| (p.error_code, p.committed_offset)),
+                    code => Some((code, -1)),
+                }
+            }
+            Step::ProbeStable => {
+                let response: ListOffsetsResponse = wire::decoded(body, version)?;
+                let partition = response.topics.first().and_then(|t| t.partitions.first());
+                partition.map(|p| (p.error_code, p.offset))
+            }
+        };
+        found.ok_or_else(|| Failure::new("wire", format!("the response to {step:?} is empty")))
+    }
+}
