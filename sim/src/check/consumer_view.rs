@@ -18,7 +18,7 @@ pub const ROW: Check = Check {
 };
 
 /// Timestamps by offset, as far as they are known.
-type Times = Vec<Option<i64>>;
+type Times = BTreeMap<i64, Option<i64>>;
 
 /// Whether every offset that was looked up was right.
 fn check(ledger: &Ledger, views: &Views, looks: &mut Looks) -> Result<(), String> {
@@ -34,12 +34,8 @@ fn check(ledger: &Ledger, views: &Views, looks: &mut Looks) -> Result<(), String
         if looks.excuses(ledger.is_damaged(Place { part, offset })) {
             continue; // it may be passed by
         }
-        let times = times.entry(part).or_default();
-        let at = offset.max(0) as usize;
-        if times.len() <= at {
-            times.resize(at + 1, None);
-        }
-        times[at] = Some(sent.at_ms).filter(|_| !looks.excuses(!ledger.is_dated(sent, offset)));
+        let time = Some(sent.at_ms).filter(|_| !looks.excuses(!ledger.is_dated(sent, offset)));
+        times.entry(part).or_default().insert(offset, time);
     }
     let none = Times::new();
     for lookup in &ledger.lookups {
@@ -53,7 +49,7 @@ fn check(ledger: &Ledger, views: &Views, looks: &mut Looks) -> Result<(), String
 fn right(lookup: &Lookup, times: &Times) -> Result<(), String> {
     let Lookup { timestamp, known, start_max, found, .. } = *lookup;
     if let Some((offset, at_ms)) = found {
-        let there = times.get(offset as usize).copied().flatten();
+        let there = times.get(&offset).copied().flatten();
         if offset < known.floor {
             return Err(format!("the log had started at {} before", known.floor));
         }
@@ -63,11 +59,10 @@ fn right(lookup: &Lookup, times: &Times) -> Result<(), String> {
     }
     // What was there from before the question until after the answer.
     let until = found.filter(|_| timestamp >= 0).map_or(known.end, |f| f.0.min(known.end));
-    let from = usize::try_from(start_max).unwrap_or(usize::MAX).min(times.len());
-    let sure = &times[from..(until.max(0) as usize).clamp(from, times.len())];
+    let mut sure = times.range(start_max..until.max(start_max));
     let bound = if timestamp >= 0 { timestamp } else { found.map_or(i64::MIN, |f| f.1 + 1) };
-    match sure.iter().position(|there| there.is_some_and(|there| there >= bound)) {
-        Some(at) => Err(format!("passed by offset {}, of {:?}", from + at, sure[at])),
+    match sure.find(|(_, there)| there.is_some_and(|there| there >= bound)) {
+        Some((at, time)) => Err(format!("passed by offset {at}, of {time:?}")),
         None => Ok(()),
     }
 }

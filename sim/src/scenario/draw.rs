@@ -31,7 +31,7 @@ fn text(seed: u64) -> String {
     let partitions = chance.pick(&[1, 2, 2, 5]);
     let _ = writeln!(out, "topic = {{ name = \"t\", partitions = {partitions} }}");
     storage(&mut chance, &mut out, shape);
-    broker(&mut chance, &mut out, shape.is_destructive);
+    broker(&mut chance, &mut out, shape);
     replication(&mut chance, &mut out, shape);
     pace(&mut chance, &mut out);
     limits(&mut chance, &mut out);
@@ -96,7 +96,10 @@ const BROKER: &[(&str, &[u64])] = &[
     ("message.max.bytes", &[300, 2000]),
 ];
 
-fn broker(chance: &mut Chance, out: &mut String, over_budget: bool) {
+fn broker(chance: &mut Chance, out: &mut String, shape: &Shape) {
+    let over_budget = shape.is_destructive;
+    // Idle timers of a millisecond would be most of the events of a small run or a cluster.
+    let shortest = if shape.is_small || shape.is_cluster() { 100 } else { 1 };
     let _ = writeln!(out, "[broker]");
     if chance.odds(2, 3) {
         // Kafka's smallest.
@@ -104,13 +107,13 @@ fn broker(chance: &mut Chance, out: &mut String, over_budget: bool) {
     }
     if chance.odds(1, 2) {
         // No run is as long as what is usual.
-        let often = chance.pick(&[1, 50, 50, 500, 5000]);
+        let often = *chance.pick(&[shortest, 50, 50, 500, 5000]);
         let _ = writeln!(out, "\"log.retention.check.interval.ms\" = {often}");
     }
     if chance.odds(1, 4) {
         let _ = writeln!(out, "\"log.flush\" = \"relaxed\"");
     }
-    let _ = writeln!(out, "\"log.cleaner.backoff.ms\" = {}", chance.pick(&[1, 50, 1000]));
+    let _ = writeln!(out, "\"log.cleaner.backoff.ms\" = {}", chance.pick(&[shortest, 50, 1000]));
     if chance.odds(3, 4) {
         let class = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
         let _ = writeln!(out, "\"authorizer.class.name\" = \"{class}\"");
