@@ -29,7 +29,7 @@ mod seek;
 mod single;
 mod spread;
 mod stranger;
-mod tables;
+pub(crate) mod tables;
 mod topics;
 mod transactional;
 mod transactions;

@@ -335,6 +335,11 @@ impl Load for Table {
     }
 }
 
+/// The topic of the clients with these parameters.
+pub fn topic(segment_ms: i64, tombstone_ms: i64) -> String {
+    format!("{TRANSACTIONS}tables-{segment_ms}-{tombstone_ms}")
+}
+
 fn id(ctx: &ClientContext<'_>) -> Str {
     Str::from(format!("table-{}", ctx.client))
 }
@@ -403,8 +408,7 @@ impl Table {
     }
 
     fn topic(&self) -> Str {
-        let Table { tombstone_ms, segment_ms, .. } = self;
-        Str::from(format!("{TRANSACTIONS}tables-{segment_ms}-{tombstone_ms}"))
+        Str::from(topic(self.segment_ms, self.tombstone_ms))
     }
 
     fn ask_topic(&self, ctx: &mut ClientContext<'_>) -> Ask {

@@ -48,7 +48,30 @@ fn text(seed: u64) -> String {
     if !shape.is_destructive && !shape.is_small && chance.odds(1, 4) {
         sequels(&mut chance, &mut out, span_s);
     }
+    if shape.replicas > 1 && chance.odds(1, if shape.allows("bit_rot") { 4 } else { 12 }) {
+        cleanings(&mut chance, &mut out, shape);
+    }
     out
+}
+
+/// A busy compacted topic, and faults aimed at its cleanings, which are too short to hit by chance.
+fn cleanings(chance: &mut Chance, out: &mut String, shape: &Shape) {
+    *out += "[[load]]\nkind = \"tables\"\nrate = \"40/s\"\nbackoff = \"20ms\"\nsegment = \"50ms\"\n\
+             tombstones = \"0ms\"\nexpires = \"500ms\"\nidempotent = 30\nby_record = 50\n";
+    let aim = |role| format!("where = \"{role}({}/0)\"\n", crate::load::tables::topic(50, 0));
+    let cleaner = aim("leader") + "while = \"worker\"\n";
+    if shape.allows("bit_rot") && chance.odds(3, 4) {
+        let throttle = "log.cleaner.io.max.bytes.per.second";
+        if !out.contains(throttle) {
+            *out = out.replacen("[broker]\n", &format!("[broker]\n\"{throttle}\" = 10000\n"), 1);
+        }
+        let own = cleaner + "role = \"segment\"\nspots = 10\neven = true\n";
+        write_fault(out, "bit_rot", 6, (500, shape.span_s), "20ms..500ms", &own);
+    } else {
+        write_fault(out, "process_crash", 1, (300, 1), "3s..5s", &aim("follower"));
+        let own = cleaner + "holds = \"workers\"\nlinger = \"100ms..1s\"\n";
+        write_fault(out, "depose", 1, (1200, shape.span_s / 2 + 1), "1s..1500ms", &own);
+    }
 }
 
 /// Sizes of the storage.
