@@ -107,6 +107,15 @@ impl Node {
             let same = own.agrees(Span { from: span.from.max(own.start()), ..span });
             keep_what_joins(&mut batches, &mut append.span, same);
         }
+        // A lost range may span several segments. The replica must learn of the repaired prefix,
+        // or it would keep asking for the first segment.
+        if let Body::Answer { span, holding: Holding::Have { to } } = &mut message.body
+            && !self.repairs.awaits(log, Offset(span.from))
+            && let Some(mark) = self.storage.faulty(log).first_from(Offset(span.from))
+            && mark.from.0 > span.from
+        {
+            *to = mark.from.0.min(*to);
+        }
         if let Body::Answer { span, holding: Holding::Have { to } } = message.body
             && (self.storage.faulty(log).touches(Offset(span.from), Offset(to))
                 || self.repairs.awaits(log, Offset(span.from)))
