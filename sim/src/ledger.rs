@@ -186,6 +186,8 @@ pub struct Ledger {
     pub replicas: Vec<(String, Vec<replicas::ReplicaState>)>,
     /// Whether followers serve readers: they may not know yet where a log ends.
     pub reads_nearby: bool,
+    /// Whether the response at hand is a Fetch from a follower or a deposed leader.
+    pub is_stale_fetch: bool,
     /// Offset of the first record of every partition.
     pub first_offset: i64,
     /// Where producer epochs start.
@@ -202,6 +204,8 @@ pub struct Ledger {
     seen: BTreeMap<Part, Vec<Option<RecordId>>>,
     /// What clients know of where logs start and end.
     extents: BTreeMap<Part, Extent>,
+    /// Topics that a load has created with a retention of their own.
+    pub expiring: BTreeSet<String>,
     /// When records may go by themselves.
     pub retention: Retention,
     /// How far a broker's wall clock was ever ahead of the right one, ms.

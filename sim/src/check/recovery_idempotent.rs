@@ -100,7 +100,9 @@ fn known(
         return Err(format!("ended at {}, and ends at {}", a.end, b.end));
     }
     // Time goes on, and retention with it.
-    let may_expire = is_internal || ledger.named(name).any(|topic| ledger.may_expire(topic));
+    let may_expire = is_internal
+        || ledger.expiring.contains(name)
+        || ledger.named(name).any(|topic| ledger.may_expire(topic));
     if a.durable_start > b.start || a.start < b.start && !may_expire {
         return Err(format!("started at {}, and starts at {}", a.durable_start, b.start));
     }

@@ -100,7 +100,7 @@ impl Ledger {
     ) -> Result<(), Failure> {
         let start_max = self.start_max(part);
         // A follower learns the log start offset later than its leader.
-        let went_back = start < known.floor && !self.reads_nearby;
+        let went_back = start < known.floor && !self.is_stale_fetch;
         if went_back || start > start_max {
             let what = format!(
                 "{part:?} starts at {start}; expected {} at least, which somebody was told, and \
@@ -128,7 +128,7 @@ impl Ledger {
 
     /// A client is told where a log ends: its high watermark.
     pub fn told_end(&mut self, part: Part, known: Known, end: i64) -> Result<(), Failure> {
-        if end < known.end && !self.reads_nearby {
+        if end < known.end && !self.is_stale_fetch {
             let what = format!("{part:?} ends at {end}, and ended at {} before", known.end);
             return Err(Failure::new("consumer_view", what));
         }

@@ -134,12 +134,25 @@ pub struct Asked {
     pub at: Nanos,
     /// When the process that answered it had accepted the connection; live once it is answered.
     pub accepted: Nanos,
+    /// A Fetch that went to a follower or a deposed leader. As in Kafka, it returns only committed
+    /// records, but the high watermark and the log start offset may be stale.
+    pub is_stale_fetch: bool,
 }
 
 impl Asked {
     /// A request that is sent at `at`.
     pub fn new(key: i16, version: i16, correlation: i32, tag: i64, at: Nanos) -> Asked {
-        Asked { key, version, correlation, tag, patience: 0, is_silent: false, at, accepted: 0 }
+        Asked {
+            key,
+            version,
+            correlation,
+            tag,
+            patience: 0,
+            is_silent: false,
+            at,
+            accepted: 0,
+            is_stale_fetch: false,
+        }
     }
 }
 

@@ -166,7 +166,7 @@ impl Load for Poll {
         if answer.session_id == 0 {
             self.told.clear();
         }
-        let hides = is_empty && !ctx.ledger.reads_nearby;
+        let hides = is_empty && !ctx.ledger.is_stale_fetch;
         if hides && let Some(hidden) = known.iter().find(|(part, known)| self.lacks(part, known)) {
             let what = format!("nothing was brought, though {hidden:?} goes on");
             return Err(Failure::new("consumer_view", what));

@@ -233,7 +233,7 @@ fn read(
         ctx.ledger.see(Place { part, offset: at }, id)?;
         due += 1;
     }
-    if due == offset && offset < known.end {
+    if due == offset && offset < known.end && !asked.is_stale_fetch {
         let what = format!("{part:?} has nothing at {offset}, and ended at {} before", known.end);
         return Err(Failure::new("consumer_view", what));
     }

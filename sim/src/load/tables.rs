@@ -481,6 +481,9 @@ impl Table {
             self.work = None;
             return Ok(Outcome::Unknown(data.error_code));
         }
+        if asked.is_stale_fetch {
+            return Ok(Outcome::Unknown(6)); // its high watermark does not tell how far to read
+        }
         let Some(Work::Read { floor, until, begun, found }) = &mut self.work else {
             return Ok(Outcome::Step);
         };

@@ -152,6 +152,7 @@ impl Load for Transactor {
             let mut request = create_topic(&self.topic(), self.partitions);
             if let Some(ms) = self.retention_ms {
                 retain_for(&mut request, ms);
+                ctx.ledger.expiring.insert(self.topic().to_string());
             }
             return Some(ctx.ask(&request, 7, 0));
         }
@@ -527,6 +528,9 @@ impl Transactor {
         if ctx.ledger.transactions_unreadable {
             self.transaction = None;
             return Ok(Outcome::Unknown(data.error_code));
+        }
+        if asked.is_stale_fetch {
+            return Ok(Outcome::Unknown(6)); // its high watermark does not tell how far to read
         }
         if is_passing(data.error_code) {
             return Ok(Outcome::Unknown(data.error_code));

@@ -17,6 +17,7 @@ use sordini_core::seam::ConnId;
 use sordini_wire::frame::FrameSplitter;
 use sordini_wire::message::Message;
 use sordini_wire::message::create_topics::{CreateTopicsRequest, CreateTopicsResponse};
+use sordini_wire::message::fetch::FetchRequest;
 use sordini_wire::message::metadata::{MetadataRequest, MetadataResponse};
 use sordini_wire::primitive::Reader;
 use std::collections::{BTreeMap, VecDeque};
@@ -339,9 +340,14 @@ impl World {
 
     /// Without a route, a request goes to the bootstrap node, which must refuse it properly.
     fn send_request(&mut self, id: u32, ask: Ask, unrouted: Option<Box<Ask>>) {
-        let Ask { asked, frame, to } = ask;
+        let Ask { mut asked, frame, to } = ask;
         let client = &self.clients[id as usize];
-        let conn = self.connection(id, client.routes.resolve(&to).unwrap_or(client.at));
+        let node = client.routes.resolve(&to).unwrap_or(client.at);
+        if let Destination::Leader(topic, index) | Destination::ReadReplica(topic, index) = &to {
+            asked.is_stale_fetch =
+                asked.key == FetchRequest::API_KEY && !self.is_current_leader(node, topic, *index);
+        }
+        let conn = self.connection(id, node);
         if !asked.is_silent {
             let pending = Pending { asked, conn, since: self.now, response: None, unrouted };
             self.clients[id as usize].waiting.push_back(pending);
@@ -437,6 +443,8 @@ impl World {
             topic.known |= client.ready;
             return Ok(outcome);
         }
+        let is_nearby = self.ledger.reads_nearby && asked.key == FetchRequest::API_KEY;
+        self.ledger.is_stale_fetch = asked.is_stale_fetch || is_nearby;
         let mut desk = desk(
             &mut client.content,
             &mut self.ledger,

@@ -37,6 +37,14 @@ impl World {
         serving.filter(|node| epoch(node).is_some()).max_by_key(|node| epoch(node))
     }
 
+    /// Whether a node is the current leader of a partition, and no deposed leader in its topic.
+    pub(super) fn is_current_leader(&self, node: u32, topic: &str, index: i32) -> bool {
+        let replicas = self.nodes[node as usize].shard.node().partitions.values();
+        let mut led = replicas.filter(|p| &*p.name == topic && p.leads().is_some());
+        led.clone().any(|p| p.index == index)
+            && led.all(|p| Some(p.epoch().0) >= self.replicas.newest_epoch(p.log))
+    }
+
     /// Logs without a leader, except those that lost the disks of a majority.
     fn leaderless(&self) -> Vec<LogId> {
         let Some(controller) = self.leader(LogId::METADATA) else { return vec![LogId::METADATA] };

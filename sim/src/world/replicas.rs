@@ -105,7 +105,9 @@ impl World {
             let synced = node.shard.node().storage.synced(*log).0;
             let disk =
                 Disk { me: replica.me(), life: node.life, hard: replica.durable().clone(), synced };
-            let before = replicas.disks.get(&(id, *log));
+            // Without a durable replica set, the creation of the log was not durable yet.
+            let was_created = |disk: &&Disk| disk.hard.configuration.version > 0;
+            let before = replicas.disks.get(&(id, *log)).filter(was_created);
             if let Some(before) = before.filter(|b| b.me == disk.me && b.life != disk.life) {
                 let looks = looks.entry("disk_remembers").or_default();
                 if !looks.excuses(!node.keeps_its_word())
@@ -140,6 +142,11 @@ impl Node {
 }
 
 impl Replicas {
+    /// The highest epoch in which any node has led a log.
+    pub(super) fn newest_epoch(&self, log: LogId) -> Option<Epoch> {
+        self.logs.get(&log)?.elected
+    }
+
     /// The node has another disk.
     pub(super) fn lose_disk(&mut self, id: u32) {
         self.disks.retain(|(node, _), _| *node != id);
