@@ -2,11 +2,12 @@
 //!
 //! For each new topic the client commits an offset and one transaction. It then keeps probing:
 //! the offset must stay, the transaction must stay ended, and a late batch of it must be refused.
+//! If the response to the commit is lost it tries to abort, and then the record must stay hidden.
 //!
 //! It has no parameters.
 
-use super::committed::value;
-use super::transactional::{PATIENCE, create_topic, is_passing, is_shut_out, patient};
+use super::committed::{committed, value};
+use super::transactional::{PATIENCE, create_topic, fetched, is_passing, is_shut_out, patient};
 use super::{Ask, Asked, ClientContext, Load, Outcome, Row, no_parameters, wire};
 use crate::failure::Failure;
 use crate::heap::{MS, Nanos};
@@ -40,8 +41,10 @@ pub const ROW: Row = Row {
 
 /// Topics of one client.
 const TOPICS_MAX: usize = 10;
-/// The longest pause between two topics, and before a commit.
+/// The longest pause between two topics.
 const PAUSE: Nanos = 600 * MS;
+/// The longest pause before a commit: enough for a failover.
+const OPEN: Nanos = 2000 * MS;
 /// The offset that is committed.
 const OFFSET: i64 = 42;
 
@@ -55,6 +58,8 @@ enum Step {
     End,
     /// A repeated EndTxn succeeds only once all markers are written.
     AwaitMarkers,
+    Abort,
+    ProbeAborted,
     ProbeOffset,
     ProbeStable,
     ProbeLateBatch,
@@ -121,8 +126,10 @@ impl Load for NewTopics {
         self.is_sent = false;
         let (index, step) = self.current.expect("a request was sent");
         let topic = &mut self.topics[index];
-        let (code, offset) = topic.response(step, asked.version, answer)?;
+        let (code, offset) = topic.response(step, asked, answer)?;
         if is_passing(code) || ctx.is_retriable(asked, code) {
+            // The step is repeated later: one lagging node must not hold up the other topics.
+            self.current.take_if(|_| !matches!(step, Step::Abort | Step::AwaitMarkers));
             return Ok(Outcome::Unknown(code));
         }
         self.current = None;
@@ -131,6 +138,7 @@ impl Load for NewTopics {
             Step::ProbeOffset => code == 0 && offset == OFFSET || ctx.ledger.wall_jumped.is_some(),
             Step::ProbeStable => code == 0 && offset > topic.record,
             Step::ProbeLateBatch => code != 0,
+            Step::ProbeAborted => offset < 0,
             // The cluster may have too few nodes, or too many partitions.
             Step::Create => true,
             _ => code == 0 || is_shut_out(code),
@@ -147,8 +155,9 @@ impl Load for NewTopics {
             _ if code != 0 => topic.script.clear(),
             Step::CommitOffset => self.probes.push((index, Step::ProbeOffset)),
             Step::Produce => {
-                (topic.record, topic.resume_at) = (offset, ctx.now + ctx.chance.below(PAUSE));
+                (topic.record, topic.resume_at) = (offset, ctx.now + ctx.chance.below(OPEN));
             }
+            Step::Abort => self.probes.push((index, Step::ProbeAborted)),
             Step::AwaitMarkers => {
                 self.probes.extend([(index, Step::ProbeStable), (index, Step::ProbeLateBatch)]);
             }
@@ -161,10 +170,17 @@ impl Load for NewTopics {
     fn lost(&mut self, ctx: &mut ClientContext<'_>) {
         if std::mem::take(&mut self.is_sent) {
             ctx.ledger.tally.unknown += 1;
-            // It could arrive after the commit, and legally begin another transaction.
-            if let Some((index, _)) = self.current.take_if(|(_, step)| *step == Step::AddPartition)
-            {
-                self.topics[index].script.clear();
+            match self.current {
+                // It could arrive after the commit, and legally begin another transaction.
+                Some((index, Step::AddPartition)) => {
+                    self.topics[index].script.clear();
+                    self.current = None;
+                }
+                Some((index, Step::End)) if ctx.chance.odds(2, 3) => {
+                    self.topics[index].script = vec![Step::ProbeAborted, Step::Abort];
+                    self.current = Some((index, Step::Abort));
+                }
+                _ => {}
             }
         }
     }
@@ -244,12 +260,12 @@ impl Topic {
                 request.transactional_id = Some(id);
                 ctx.ask(&request, if self.own_epochs { 12 } else { 11 }, 0)
             }
-            Step::End | Step::AwaitMarkers => {
+            Step::End | Step::AwaitMarkers | Step::Abort => {
                 let request = EndTxnRequest {
                     transactional_id: id,
                     producer_id,
                     producer_epoch,
-                    committed: true,
+                    committed: step != Step::Abort,
                     ..Default::default()
                 };
                 ctx.ask(&request, if self.own_epochs { 5 } else { 4 }, 0)
@@ -263,6 +279,11 @@ impl Topic {
                 let topics = Some(vec![topic]);
                 ctx.ask(&OffsetFetchRequest { group_id: id, topics, ..Default::default() }, 7, 0)
             }
+            Step::ProbeAborted => {
+                let mut request = wire::fetch(&name, 0, self.record, 10_000, 0);
+                request.isolation_level = 1;
+                ctx.ask(&request, 12, 0)
+            }
             Step::ProbeStable => {
                 let mut request = wire::list_offsets(&name, &[(0, -1)]);
                 request.isolation_level = 1;
@@ -275,9 +296,10 @@ impl Topic {
     fn response(
         &mut self,
         step: Step,
-        version: i16,
+        asked: &Asked,
         body: &mut Reader,
     ) -> Result<(i16, i64), Failure> {
+        let version = asked.version;
         let found = match step {
             Step::Create => {
                 let response: CreateTopicsResponse = wire::decoded(body, version)?;
@@ -307,7 +329,7 @@ impl Topic {
                 let partition = wire::produced(body, version)?;
                 Some((partition.error_code, partition.base_offset))
             }
-            Step::End | Step::AwaitMarkers => {
+            Step::End | Step::AwaitMarkers | Step::Abort => {
                 Some((wire::decoded::<EndTxnResponse>(body, version)?.error_code, -1))
             }
             Step::ProbeOffset => {
@@ -317,6 +339,11 @@ impl Topic {
                     0 => partition.map(|p| (p.error_code, p.committed_offset)),
                     code => Some((code, -1)),
                 }
+            }
+            Step::ProbeAborted => {
+                let data = fetched(asked, body)?;
+                let visible = committed(&data, &mut 0)?.first().map(|(offset, ..)| *offset);
+                Some((data.error_code, visible.unwrap_or(-1)))
             }
             Step::ProbeStable => {
                 let response: ListOffsetsResponse = wire::decoded(body, version)?;

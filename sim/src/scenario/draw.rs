@@ -379,11 +379,36 @@ fn failovers(chance: &mut Chance, out: &mut String, shape: &Shape) {
         let from = *chance.pick(&[100, 500]);
         write_fault(out, kind, times, (from, shape.span_s - 1), "700ms..2s", &own);
     }
-    if out.contains("new_topics") && chance.odds(1, 2) {
-        // One node's metadata lag, while it still hears the controller and can be elected.
-        let own = "where = \"controller\"\nshape = \"pair\"\neffect = \"stall\"\n\
-                   way = \"out\"\nconnection = \"records\"\n";
-        write_fault(out, "peer_link", 1, (300, 1), "2s..4s", own);
+    if out.contains("new_topics") || out.contains("kind = \"transactions\"") {
+        coordinator_failover(chance, out, shape);
+    }
+}
+
+/// Failovers in which control messages overtake replication.
+fn coordinator_failover(chance: &mut Chance, out: &mut String, shape: &Shape) {
+    let stall = "effect = \"stall\"\nway = \"out\"\nconnection = \"records\"\n";
+    let node = format!("\"node {}\"\n", 1 + chance.below(shape.nodes - 1));
+    let target = format!("where = {node}");
+    match chance.below(4) {
+        // A node leads again while its metadata lag. Node 0 is the preferred controller.
+        0 => {
+            let lag = format!("where = \"node 0\"\nshape = \"pair\"\npeer = {node}{stall}");
+            write_fault(out, "peer_link", 1, (500, 1), "3s..4s", &lag);
+            write_fault(out, "depose", 1, (500, 1), "1s..2s", &target);
+        }
+        // A node acts on records that it loses afterwards.
+        1 => {
+            let own = format!("{target}shape = \"isolated\"\n{stall}");
+            write_fault(out, "peer_link", 1, (500, 1), "1500ms..2s", &own);
+            write_fault(out, "process_crash", 1, (1500, 2), "700ms..1s", &target);
+        }
+        // A leader is replaced, and is back before the coordinator repeats its marker.
+        2 => {
+            let own = "where = \"leader\"\nwhile = \"marker\"\nshape = \"isolated\"\n\
+                       effect = \"cut\"\n";
+            write_fault(out, "peer_link", 4, (500, shape.span_s), "150ms..350ms", own);
+        }
+        _ => {}
     }
 }
 
