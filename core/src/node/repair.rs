@@ -199,8 +199,8 @@ impl Node {
         }
     }
 
-    /// Asks the other replicas for everything up to the end of the next damage mark. Any of them may
-    /// be damaged there too.
+    /// Asks the other replicas for everything up to the end of the next damage mark. Any of them
+    /// may be damaged there too.
     fn request_piece(&mut self, ctx: &mut TurnContext<'_>) {
         let work = self.repairs.work.as_mut().expect("the caller has it");
         work.waits = Waits::Answer(ctx.now.mono);

@@ -62,7 +62,7 @@ pub struct Partition {
     leadership: Option<Box<Leadership>>,
     /// What it has taken and given since this process began.
     pub traffic: Traffic,
-    /// What is below came from another replica, but for the records: they say nothing new.
+    /// Records below are committed, and were in the snapshot or checkpoint that the state is from.
     inherited: Offset,
     /// Some records below this offset could not be read when this process began, so what is derived
     /// from them may lack something that other replicas know.

@@ -27,7 +27,7 @@ pub struct Saved {
     pub transactions: Transactions,
     /// End of the log that the rest of this was true for.
     pub end: Offset,
-    /// What is below came from another replica with the rest: its records say nothing new.
+    /// Records below are committed and part of this state already, as after a snapshot.
     pub inherited: Offset,
     /// When it was last appended to; `None` where an older program saved it, which did not know.
     pub last_append: Option<Wall>,
@@ -43,11 +43,18 @@ impl Partition {
         self.save_derived(out);
     }
 
+    /// The derived state includes all records below this offset, and cannot be rolled back further.
+    /// After a restart the high watermark may be lower for a while.
+    fn applied(&self) -> Offset {
+        self.inherited.max(self.high_watermark())
+    }
+
     /// What is derived from the records.
     fn save_derived(&self, out: &mut Vec<u8>) {
         mutant!(B07, self.producers.save(out), Producers::default().save(out));
         out.extend(self.last_append.0.to_be_bytes());
-        out.extend(self.inherited.0.to_be_bytes());
+        let applied = if self.replicated.is_shared() { self.applied() } else { self.inherited };
+        out.extend(applied.0.to_be_bytes());
         self.transactions.save(out);
     }
 
@@ -55,7 +62,7 @@ impl Partition {
     /// [`Saved::given`]; and where that ends. `None` if files must be read first that say what was
     /// aborted.
     pub fn give(&self) -> Option<(Offset, Bytes)> {
-        let end = self.high_watermark();
+        let end = self.applied();
         let mut committed = self.clone();
         committed.producers.truncate(end);
         committed.transactions.truncate(end);

@@ -76,9 +76,12 @@ fn disk(remains: &Leftovers, looks: &mut Looks) -> Result<(), String> {
                 true
             }
             Some(("checkpoint", name)) => ["current", "next", "previous"].contains(&name),
-            Some((dir, _)) => {
+            Some((dir, name)) => {
+                // A throttled cleaning may still be under way.
+                let round = remains.snapshot.storage.rewrites.get(dir);
                 let files = remains.snapshot.storage.files.get(dir);
                 files.is_some_and(|files| files.contains(path))
+                    || round.is_some_and(|round| name.contains(&format!(".{round}.")))
             }
             None => false,
         };

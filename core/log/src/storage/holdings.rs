@@ -19,6 +19,8 @@ pub struct Holdings {
     pub logs: usize,
     /// The same logs, by the name of their directory, each with the names of the files in it that it knows.
     pub files: BTreeMap<String, Vec<String>>,
+    /// Directories in which a cleaning or repair is writing files, with the round in their names.
+    pub rewrites: BTreeMap<String, u32>,
 }
 
 /// How full things are, in bytes.
@@ -56,7 +58,9 @@ impl Storage {
             files.chain([LogFile::Metadata]).map(name).collect()
         };
         let path = |log: &crate::log::Log| DirName::Log(log.dir.clone()).path();
+        let rewritten = self.logs.values().filter(|log| log.is_cleaned);
         Holdings {
+            rewrites: rewritten.map(|log| (path(log), log.round)).collect(),
             cached_bytes: self.cached_bytes,
             unwritten_bytes: self.space.unwritten_bytes,
             removals: self.removals.len(),
