@@ -40,8 +40,8 @@ pub enum PartOp {
 pub enum PartDone {
     /// Appended (or known already), with the log's start offset.
     Appended { done: Appended, log_start: Offset },
-    /// The batch was refused, with the log's start offset.
-    Refused { why: Refusal, log_start: Offset },
+    /// The batch was refused, with the log's start offset and what the response needs.
+    Refused { why: Refusal, log_start: Offset, need: Option<Need> },
     /// Nothing yet: the asker will be told.
     Later,
     /// The batch waited for a worker, and its log was deleted meanwhile.

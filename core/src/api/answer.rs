@@ -62,9 +62,10 @@ use sordini_wire::message::unregister_broker::UnregisterBrokerResponse;
 use sordini_wire::message::write_txn_markers::WriteTxnMarkersResponse;
 use sordini_wire::primitive::{self, Writer};
 
-/// Turns success into REQUEST_TIMED_OUT, and leaves what was refused as it is.
-fn late<'a>(codes: impl Iterator<Item = &'a mut i16>) {
-    codes.filter(|code| **code == 0).for_each(|code| *code = ErrorCode::REQUEST_TIMED_OUT.0);
+/// Turns success, and the error that only a confirmed leader may return, into REQUEST_TIMED_OUT.
+fn late<'a>(codes: impl Iterator<Item = &'a mut i16>, unconfirmed: ErrorCode) {
+    let codes = codes.filter(|code| [0, unconfirmed.0].contains(code));
+    codes.for_each(|code| *code = ErrorCode::REQUEST_TIMED_OUT.0);
 }
 
 /// The same for answers about topics: also a refusal that tells whether there is a topic, or how many
@@ -132,7 +133,7 @@ macro_rules! answers {
 answers! {
     Produce(ProduceResponse) late |a| {
         let partitions = a.responses.iter_mut().flat_map(|t| &mut t.partition_responses);
-        late(partitions.map(|p| &mut p.error_code));
+        late(partitions.map(|p| &mut p.error_code), ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER);
     };
     ListOffsets(ListOffsetsResponse) late |a| {
         let partitions = a.topics.iter_mut().flat_map(|t| &mut t.partitions);
@@ -158,7 +159,7 @@ answers! {
     };
     DeleteRecords(DeleteRecordsResponse) late |a| {
         let partitions = a.topics.iter_mut().flat_map(|t| &mut t.partitions);
-        late(partitions.map(|p| &mut p.error_code));
+        late(partitions.map(|p| &mut p.error_code), ErrorCode::OFFSET_OUT_OF_RANGE);
     };
     InitProducerId(InitProducerIdResponse);
     OffsetForLeaderEpoch(OffsetForLeaderEpochResponse);

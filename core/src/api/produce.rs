@@ -436,11 +436,12 @@ fn told(done: PartDone, version: i16) -> Option<Answer> {
             };
             (answer, done.needs)
         }
-        PartDone::Refused { why, log_start } => {
+        PartDone::Refused { why, log_start, need } => {
             let mut answer = failed(refusal_code(&why));
             if !matches!(why, Refusal::Batch(BatchError::TooLarge { .. })) {
                 answer.0.log_start_offset = log_start.wire();
             }
+            answer.1.add(need);
             answer.0.record_errors = record_errors(&why);
             with_message(answer, &why)
         }

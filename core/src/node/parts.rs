@@ -76,7 +76,10 @@ impl Node {
                     false => self.queue(ctx, log, batch, asker),
                 }
             }
-            PartOp::DeleteRecords { log, to } => self.delete_records(log, to),
+            PartOp::DeleteRecords { log, to } => {
+                self.note_read(ctx, log);
+                self.delete_records(log, to)
+            }
         }
     }
 

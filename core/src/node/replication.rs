@@ -92,6 +92,10 @@ impl Node {
         if let Err(how) = partition.replicated.replica.check(sender, &message) {
             return self.contradicted(ctx, from, log, how);
         }
+        if matches!(message.body, Body::PreVote(_)) {
+            // A quiescent leader ignores the request, and the sender would never hear of it again.
+            self.cluster.wakeful.rouse(log);
+        }
         // The leader sends them again, as long as it takes.
         if !batches.is_empty() && self.storage.room() != Room::Free {
             return;

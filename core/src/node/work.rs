@@ -8,7 +8,7 @@
 use super::epochs::Scope;
 use super::{Node, TurnContext};
 use crate::partition::check::Unfit;
-use crate::partition::produce::Taken;
+use crate::partition::produce::{Refusal, Taken};
 use crate::partition::queue::Asker;
 use crate::partition_answers::PartDone;
 use crate::seam::Job;
@@ -66,7 +66,7 @@ impl Node {
         partition.invariants();
         match done {
             Ok(Taken::Appended(done)) => PartDone::Appended { done, log_start },
-            Err(why) => PartDone::Refused { why, log_start },
+            Err(why) => self.refused(log, why),
             Ok(Taken::Long(mut check)) => {
                 self.storage.marks.mark(Mark::BatchAway);
                 check.batch = own(ctx, check.batch);
@@ -123,7 +123,10 @@ impl Node {
                 let (asker, log_start) = (partition.queue.give_up(), partition.start());
                 self.work.batches -= 1;
                 self.storage.marks.mark(Mark::BatchRefused);
-                self.tell_asker(asker, PartDone::Refused { why: why.into(), log_start });
+                self.tell_asker(
+                    asker,
+                    PartDone::Refused { why: why.into(), log_start, need: None },
+                );
             }
         }
         self.take_up(ctx, log);
@@ -173,8 +176,15 @@ impl Node {
         partition.invariants();
         match done {
             Ok(done) => PartDone::Appended { done, log_start },
-            Err(why) => PartDone::Refused { why, log_start },
+            Err(why) => self.refused(log, why),
         }
+    }
+
+    fn refused(&mut self, log: LogId, why: Refusal) -> PartDone {
+        // A replaced leader sees a gap where the producer has written to its successor.
+        let is_gap = matches!(why, Refusal::OutOfOrder { .. });
+        let need = if is_gap { self.still_leads(log) } else { None };
+        PartDone::Refused { why, log_start: self.partition(log).start(), need }
     }
 
     /// A partition is deleted, and with it all that waits there.

@@ -21,6 +21,9 @@ impl Transactions {
         version: i16,
     ) -> Result<Producer, Refusal> {
         let saved = &self.by_id.get(id).ok_or(Refusal::OtherProducer)?.saved;
+        if saved.is_next(producer) {
+            return Err(Refusal::Ending);
+        }
         // Who cannot be told its new epoch must ask for another identity.
         let again = version >= OWN_EPOCHS && saved.was_ended_by(producer);
         if saved.producer.id != producer.id && !again {
@@ -170,6 +173,11 @@ impl Transaction {
 }
 
 impl Saved {
+    /// Whether this is the rotated producer id, which EndTxn returns before the markers are written.
+    pub(super) fn is_next(&self, producer: Producer) -> bool {
+        self.status.is_ending() && producer.id >= 0 && producer.id == self.next_id
+    }
+
     /// Who has the transactional id once the transaction is over.
     fn next_producer(&self) -> Producer {
         match self.next_id {

@@ -330,6 +330,9 @@ impl Transactions {
     /// The transaction of a producer that may write.
     fn of(&self, id: &Str, producer: Producer) -> Result<&Transaction, Refusal> {
         let known = self.by_id.get(id).ok_or(Refusal::OtherProducer)?;
+        if known.saved.is_next(producer) {
+            return Err(Refusal::Ending);
+        }
         if known.saved.producer.id != producer.id {
             return Err(Refusal::OtherProducer);
         }
