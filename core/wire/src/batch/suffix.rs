@@ -10,7 +10,7 @@ impl Batch {
     /// The records from `offset` on, in a batch with that base offset. They keep their offsets,
     /// timestamps and sequence numbers. `None` if there are none.
     ///
-    /// `offset` must be above the base offset. Decompressed, the records may have `bytes_max` bytes.
+    /// `offset` must be above the base offset. `bytes_max` limits the decompressed records.
     pub fn starting_at(
         &self,
         offset: i64,
