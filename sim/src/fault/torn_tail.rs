@@ -4,7 +4,8 @@
 //! It is a crash and destroys nothing that was synced: every promise must hold.
 //!
 //! Parameters: `garbage` (true): what the device held before, else zeroes; `over` (false): garbage also where the journal was being written
-//! over when the power failed.
+//! over when the power failed. A node of a cluster cannot tell that from damage to acknowledged
+//! records and may refuse to start, so it happens only while the other disks are intact.
 
 use super::{Fault, Hit, Row};
 use crate::chance::Chance;
@@ -44,7 +45,14 @@ fn draw(chance: &mut Chance) -> String {
 impl Fault for TornTail {
     fn strike(&self, world: &mut World, hit: &mut Hit) -> bool {
         let midway = hit.chance.odds(1, 2);
-        let mut fates = Fates::tail(Chance::new(hit.chance.bits(), 4), self.tail);
+        let mut tail = self.tail;
+        if matches!(tail, Tail::GarbageAnywhere) && world.scenario.cluster {
+            match world.may_damage(hit.node) {
+                true => world.nodes[hit.node as usize].has_garbled_journal = true,
+                false => tail = Tail::Garbage,
+            }
+        }
+        let mut fates = Fates::tail(Chance::new(hit.chance.bits(), 4), tail);
         world.down(hit.node, Death::Power { midway, fate: &mut |what| fates.fate(what) })
     }
 

@@ -5,7 +5,7 @@
 //! scenario: what a swarm runs can be written down, run again and shrunk.
 
 use super::Scenario;
-use super::shape::{DESTRUCTIVE, Shape};
+use super::shape::{DESTRUCTIVE, GARBLED_JOURNAL, Shape};
 use crate::chance::{Chance, Entity, Purpose};
 use crate::fault::target::Trigger;
 use crate::fault::{FAULTS, KINDS, PATIENT};
@@ -337,6 +337,10 @@ fn faults(chance: &mut Chance, out: &mut String, shape: &Shape) {
         for _ in 0..1 + u64::from(chance.odds(1, if akin { 2 } else { 4 })) {
             let own = loop {
                 let own = (row.draw)(chance);
+                let garbles = shape.is_cluster() && own.contains("over = true");
+                if garbles && !shape.allows(GARBLED_JOURNAL) {
+                    continue;
+                }
                 if !over_budget || !own.contains("drawn") {
                     break own;
                 }

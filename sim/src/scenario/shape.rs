@@ -104,7 +104,11 @@ pub(super) const DESTRUCTIVE: &[&str] = &[
     "segment_missing",
     "stale_lap",
     "sync_lies",
+    GARBLED_JOURNAL,
 ];
+
+/// Garbage in the journal may cost a node of a cluster its disk.
+pub(super) const GARBLED_JOURNAL: &str = "torn_tail with over = true";
 
 /// Every exclusion.
 pub const EXCLUSIONS: &[Exclusion] = &[

@@ -333,6 +333,7 @@ impl World {
             NetOp::Listen => {
                 let node = &mut self.nodes[id as usize];
                 (node.listening, node.founded) = (true, true);
+                node.has_garbled_journal = false;
                 node.built_on_ruins |= node.ruined;
             }
             NetOp::Deafen => self.nodes[id as usize].listening = false,

@@ -92,6 +92,8 @@ pub struct Node {
     pub ruined: bool,
     /// Whether it may have to give up over it.
     pub may_refuse: bool,
+    /// Whether a power loss may have left garbage at the end of its journal.
+    pub has_garbled_journal: bool,
     /// Whether a process served after it had read such damage: what it wrote does not fit what comes back when that is mended.
     pub(super) built_on_ruins: bool,
     /// Whether its disk is an older copy of itself, and nobody may believe what it says.
@@ -169,6 +171,7 @@ impl Node {
             knows_the_time: false,
             ruined: false,
             may_refuse: false,
+            has_garbled_journal: false,
             built_on_ruins: false,
             is_older_copy: false,
             refusals: 0,
@@ -278,6 +281,9 @@ pub(super) fn shard(scenario: &Scenario, id: u32, fleet: &Fleet, seed: [u8; 32])
 /// A start is refused with these words where both checkpoints are of no use. Damage that was read
 /// before explains it, also if it was not fatal then: the older one needs more of the journal.
 const OLDER_CHECKPOINT: &str = "the newest checkpoint is damaged";
+
+/// A node of a cluster refuses to start with these words if its journal ends in garbage.
+const DAMAGED_END: &str = "the last group of the journal is damaged";
 
 impl World {
     /// A process begins on the node's disk as it is. Nothing happens if one is running.
@@ -406,6 +412,12 @@ impl World {
                 Fact::HighWatermark { log, offset } => {
                     self.watermarks.insert((id, *log), *offset);
                     continue;
+                }
+                Fact::Fatal(why) if node.has_garbled_journal && why.contains(DAMAGED_END) => {
+                    self.looks.entry("never_fatal").or_default().excuses(true);
+                    // The operator replaces the disk, as the message says.
+                    (node.ruined, node.refusals) = (true, REFUSALS_MAX - 1);
+                    fatal = Some(());
                 }
                 Fact::Fatal(why)
                     if !self.looks.entry("never_fatal").or_default().excuses(
