@@ -3,6 +3,7 @@
 use sordini_mutant::{MUTANTS, NONDETERMINISM, activate};
 use sordini_sim::run::{Watch, run};
 use sordini_sim::scenario::Scenario;
+use sordini_sim::world::World;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -38,6 +39,58 @@ kind = "produce"
 rate = "20/s"
 "#;
 
+/// With R14, leaves transactions that are complete for their coordinator and open in the partition.
+const LOST_MARKERS: &str = r#"
+title = "markers are lost"
+nodes = 3
+cluster = true
+span = "3s"
+seeds = 8
+topic = { name = "t", partitions = 1 }
+[broker]
+"transaction.state.log.num.partitions" = 3
+[[load]]
+kind = "transactions"
+clients = 3
+rate = "100/s"
+partitions = 1
+expires = "100ms"
+backoff = "20ms"
+[[fault]]
+kind = "peer_link"
+where = "leader(transactions-1/0)"
+while = "marker"
+shape = "isolated"
+effect = "stall"
+way = "out"
+connection = "records"
+when = "600ms..700ms"
+mend = "1s..1100ms"
+[[fault]]
+kind = "process_crash"
+where = "leader(transactions-1/0)"
+when = "1s..1100ms"
+mend = "1s..1100ms"
+"#;
+
+/// Loses markers with R14 and goes on without it, as after an upgrade. Clients must then read what
+/// they committed and nothing else. Returns whether an orphaned transaction was resolved.
+fn resolves_orphans(scenario: &Arc<Scenario>, seed: u64) -> bool {
+    assert!(activate(Some("R14")));
+    let mut world = World::new(seed, Arc::clone(scenario));
+    while world.now < scenario.span {
+        world.step().expect("a lost marker only blocks readers");
+    }
+    assert!(activate(None));
+    world.begin_story();
+    world.heal();
+    let within = scenario.checks.converged_within;
+    world.run_until(within, "converged", "convergence", World::is_converged).expect("no hang");
+    let story = world.story.take().expect("it was begun");
+    world.audit().expect("all checks hold");
+    story.iter().any(|line| line.text.contains("had no marker"))
+}
+
 /// One test, because a process has one active mutant.
 #[test]
 fn every_mutant_is_killed_by_its_own_scenario() {
@@ -69,5 +122,7 @@ fn every_mutant_is_killed_by_its_own_scenario() {
     }
     assert!(activate(None));
     let _ = std::panic::take_hook();
+    let lost = Arc::new(Scenario::parse("lost markers", LOST_MARKERS).expect("a scenario"));
+    assert!(lost.all_seeds().any(|seed| resolves_orphans(&lost, seed)), "no orphan was resolved");
     assert!(wrong.is_empty(), "{wrong:?}");
 }
