@@ -397,6 +397,8 @@ impl Log {
         assert!(to <= self.told, "{}: cut at {to} before the journal was told", self.dir.log);
         let mut gone = Truncated::default();
         let first = self.cache.from(to).next().filter(|first| first.base == to);
+        // If the cache does not know the place, the file still ends before unwritten batches.
+        let first = first.or(self.cache.from(self.written).next().filter(|next| next.base > to));
         let at = first.map(|first| (first.segment, first.at));
         for entry in self.cache.cut(to) {
             let bytes = entry.bytes.len() as u64;

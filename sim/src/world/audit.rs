@@ -13,7 +13,7 @@ use crate::load::wire::{self, Names};
 use crate::marks::Mark;
 use bytes::{Bytes, BytesMut};
 use sordini_core::partition::Partition;
-use sordini_core::seam::ConnId;
+use sordini_core::seam::{ConnId, Fact};
 use sordini_wire::frame::FrameSplitter;
 use sordini_wire::message::Message;
 use sordini_wire::message::fetch::FetchRequest;
@@ -120,7 +120,7 @@ impl World {
             }
             let mut conn = self.connect(None, self.home(name.0));
             let text = shared_name(name);
-            let there = self.id_of(conn, &text)?;
+            let there = self.id_of(&mut conn, &text)?;
             for one in all.iter().filter(|one| one.name == name) {
                 let wrong = match there == Some(one.id) {
                     true => one.gone_ms.map(|_| "was deleted, and is there"),
@@ -134,7 +134,9 @@ impl World {
                     let from = tail(known, part);
                     let view = self.view(&mut conn, &text, part, wire::by_value, from);
                     // What was on its way when nobody asked any more may have deleted it.
-                    if view.is_err() && one.may_be_gone && self.id_of(conn, &text)? != Some(one.id)
+                    if view.is_err()
+                        && one.may_be_gone
+                        && self.id_of(&mut conn, &text)? != Some(one.id)
                     {
                         break;
                     }
@@ -147,9 +149,9 @@ impl World {
     }
 
     /// The id of the topic with this name, if there is one.
-    fn id_of(&mut self, conn: ConnId, name: &str) -> Result<Option<Id>, Failure> {
+    fn id_of(&mut self, conn: &mut ConnId, name: &str) -> Result<Option<Id>, Failure> {
         let request = wire::describe_topic(name, false);
-        let mut body = self.ask(conn, &request, 12, MetadataRequest::API_KEY)?;
+        let mut body = self.ask_across_elections(conn, &request, 12, MetadataRequest::API_KEY)?;
         let answer: MetadataResponse = wire::decoded(&mut body, 12)?;
         match answer.topics.first().map(|topic| (topic.error_code, topic.topic_id)) {
             Some((0, id)) => Ok(Some(id.0)),
@@ -186,7 +188,7 @@ impl World {
             let home = self.home(self.ledger.topics[usize::from(part.topic.0)].node);
             let node = self.links.find(*conn).map_or(home, |link| link.node);
             let bites = self.nodes[node as usize].platter.counts.bites;
-            let asked = self.ask(*conn, &request, 12, FetchRequest::API_KEY);
+            let asked = self.ask_across_elections(conn, &request, 12, FetchRequest::API_KEY);
             if asked.as_ref().is_err_and(|e| e.check == CLOSED) {
                 *conn = self.connect(None, node);
                 if self.scenario.cluster
@@ -265,7 +267,8 @@ impl World {
     fn log_start(&mut self, conn: &mut ConnId, topic: &str, part: Part) -> Result<i64, Failure> {
         let request = wire::list_offsets(topic, &[(part.partition, -2)]);
         for _ in 0..TRIES_MAX {
-            let mut body = self.ask(*conn, &request, 7, ListOffsetsRequest::API_KEY)?;
+            let mut body =
+                self.ask_across_elections(conn, &request, 7, ListOffsetsRequest::API_KEY)?;
             let answer: ListOffsetsResponse = wire::decoded(&mut body, 7)?;
             let found = answer.topics.first().and_then(|t| t.partitions.first());
             match found {
@@ -294,6 +297,30 @@ impl World {
         let node = self.nodes.iter().find(leads).map(|node| node.id);
         *conn = self.connect(None, node.unwrap_or_else(|| self.home(topic.node)));
         Ok(())
+    }
+
+    /// Like [`World::ask`], but retries if the connection closed while a leader was deposed: that
+    /// is how a node fails waiting requests that have no error code for it.
+    fn ask_across_elections<M: Message>(
+        &mut self,
+        conn: &mut ConnId,
+        request: &M,
+        version: i16,
+        key: i16,
+    ) -> Result<Reader, Failure> {
+        for _ in 0..TRIES_MAX {
+            let (node, facts) = (self.links.find(*conn).map(|link| link.node), self.facts.len());
+            let response = self.ask(*conn, request, version, key);
+            let is_closed = response.as_ref().is_err_and(|e| e.check == CLOSED);
+            let deposed = self.facts[facts..]
+                .iter()
+                .any(|(.., fact)| matches!(fact, Fact::Leads { epoch: None, .. }));
+            match node {
+                Some(node) if is_closed && deposed => *conn = self.connect(None, node),
+                _ => return response,
+            }
+        }
+        Err(Failure::new("liveness", "leaders keep changing during the audit"))
     }
 
     /// Sends a request and waits for its answer.

@@ -7,7 +7,7 @@ use crate::ledger::replicas::ReplicaState;
 use sordini_core::partition::Partition;
 use sordini_log::disk::{FileName, LogFile};
 use sordini_log::{LogId, Offset};
-use sordini_wire::batch::{Batch, split};
+use sordini_wire::batch::{Batch, split, walk};
 use std::collections::BTreeMap;
 
 type Replicas<'a> = Vec<(&'a Node, &'a Partition)>;
@@ -140,9 +140,12 @@ fn batches(node: &Node, log: LogId, start: Offset) -> Result<Vec<Batch>, String>
         let path = FileName::Log(storage.dir(log).clone(), LogFile::Segment(segment.name())).path();
         let mut bytes = node.platter.content(&path).ok_or_else(|| format!("{path} is missing"))?;
         bytes.truncate(segment.bytes as usize);
-        let batches = split(bytes.into()).map_err(|e| format!("{path}: {e}"))?.into_iter();
-        // A truncation leaves its batches in the file and starts a new segment.
-        all.extend(batches.filter(|batch| (batch.base_offset() as u64) < segment.next.0));
+        // A truncation leaves its batches in the file, the last one perhaps half written.
+        let mut placed = walk(&bytes).map_while(Result::ok);
+        if let Some(last) = placed.find(|p| p.batch.next_offset() as u64 >= segment.next.0) {
+            bytes.truncate(last.position + last.batch.size());
+        }
+        all.extend(split(bytes.into()).map_err(|e| format!("{path}: {e}"))?);
     }
     Ok(all)
 }

@@ -257,6 +257,9 @@ impl Check<'_> {
                 self.checked.batches += 1;
             }
             let done = batches.position() as u64;
+            if next >= segment.next.0 && got < piece.len() {
+                break; // only truncated batches are missing
+            }
             // One batch may be larger than a piece; what is short twice is cut off.
             if done == 0 && (got as u64) < segment.bytes - at && want < u64::from(u32::MAX) {
                 want *= 2;

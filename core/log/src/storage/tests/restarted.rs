@@ -59,3 +59,18 @@ fn a_crash_leaves_the_log_as_it_was_or_with_its_state() {
         }
     }
 }
+
+#[test]
+fn a_truncation_below_the_cache_counts_no_bytes_that_were_never_written() {
+    let mut rig = Rig::booted(Mem::default());
+    let log = rig.create("orders-0", 1);
+    (0..2).for_each(|_| _ = rig.append(log, 2, 10));
+    rig.run();
+    rig.checkpoint();
+    rig.run();
+    let mut rig = Rig::booted(rig.disk);
+    let written = rig.storage.size(log);
+    rig.append(log, 2, 10);
+    rig.storage.truncate(log, Offset(2));
+    assert_eq!(rig.storage.size(log), written);
+}
