@@ -52,7 +52,12 @@ impl World {
     fn settle(&mut self) -> Result<(), Failure> {
         let last = self.now + if self.scenario.cluster { LINGER / 30 } else { LINGER };
         let mut end = self.now + REST;
-        while self.next().is_some_and(|(at, _)| at <= end) {
+        // A read of the cleaner or the scrubber gets time to complete; a leaked one never does.
+        let grace = |world: &World| {
+            let is_reading = world.nodes.iter().any(|n| n.up && n.shard.node().reads() > 0);
+            if is_reading { QUIET } else { 0 }
+        };
+        while self.next().is_some_and(|(at, _)| at <= end || at <= end + grace(self)) {
             self.step()?;
             // Reads for nobody go on for ever: old records are looked through again and again.
             let writes = |lane| self.nodes.iter().any(|node| node.platter.ready_in(lane) > 0);
