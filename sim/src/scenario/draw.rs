@@ -5,6 +5,7 @@
 //! scenario: what a swarm runs can be written down, run again and shrunk.
 
 use super::Scenario;
+use super::focus::Focus;
 use super::shape::{DESTRUCTIVE, GARBLED_JOURNAL, Shape};
 use crate::chance::{Chance, Entity, Purpose};
 use crate::fault::target::Trigger;
@@ -21,7 +22,8 @@ pub fn draw(seed: u64) -> Scenario {
 
 fn text(seed: u64) -> String {
     let mut chance = Chance::of(seed, Entity::World, Purpose::Scenario);
-    let shape = &Shape::draw(seed, &mut chance);
+    let shape = &mut Shape::draw(seed, &mut chance);
+    let focus = Focus::draw(&mut chance, shape);
     let Shape { nodes, founders, replicas, span_s, .. } = *shape;
     let mut out = format!("title = \"swarm seed {seed}\"\nspan = \"{span_s}s\"\n");
     if shape.is_cluster() {
@@ -33,9 +35,20 @@ fn text(seed: u64) -> String {
     storage(&mut chance, &mut out, shape);
     broker(&mut chance, &mut out, shape);
     replication(&mut chance, &mut out, shape);
-    pace(&mut chance, &mut out);
+    // The timing of a focus suits the default pace.
+    if focus.is_none() {
+        pace(&mut chance, &mut out);
+    }
     limits(&mut chance, &mut out);
     boundaries(&mut chance, &mut out);
+    if let Some(focus) = focus {
+        out += "[[load]]\nkind = \"consume\"\nrate = \"5/s\"\n";
+        match chance.odds(1, 3) {
+            true => faults(&mut chance, &mut out, shape),
+            false => write_fault(&mut out, "net_delay", 1, (0, span_s), "1ms..20ms", ""),
+        }
+        return focus.apply(&mut chance, &out);
+    }
     loads(&mut chance, &mut out, shape);
     if out.contains("message.max.bytes") {
         // Of those who write everything may be refused.
@@ -382,37 +395,6 @@ fn failovers(chance: &mut Chance, out: &mut String, shape: &Shape) {
         let times = 1 + chance.below(shape.span_s / 3);
         let from = *chance.pick(&[100, 500]);
         write_fault(out, kind, times, (from, shape.span_s - 1), "700ms..2s", &own);
-    }
-    if out.contains("new_topics") || out.contains("kind = \"transactions\"") {
-        coordinator_failover(chance, out, shape);
-    }
-}
-
-/// Failovers in which control messages overtake replication.
-fn coordinator_failover(chance: &mut Chance, out: &mut String, shape: &Shape) {
-    let stall = "effect = \"stall\"\nway = \"out\"\nconnection = \"records\"\n";
-    let node = format!("\"node {}\"\n", 1 + chance.below(shape.nodes - 1));
-    let target = format!("where = {node}");
-    match chance.below(4) {
-        // A node leads again while its metadata lag. Node 0 is the preferred controller.
-        0 => {
-            let lag = format!("where = \"node 0\"\nshape = \"pair\"\npeer = {node}{stall}");
-            write_fault(out, "peer_link", 1, (500, 1), "3s..4s", &lag);
-            write_fault(out, "depose", 1, (500, 1), "1s..2s", &target);
-        }
-        // A node acts on records that it loses afterwards.
-        1 => {
-            let own = format!("{target}shape = \"isolated\"\n{stall}");
-            write_fault(out, "peer_link", 1, (500, 1), "1500ms..2s", &own);
-            write_fault(out, "process_crash", 1, (1500, 2), "700ms..1s", &target);
-        }
-        // A leader is replaced, and is back before the coordinator repeats its marker.
-        2 => {
-            let own = "where = \"leader\"\nwhile = \"marker\"\nshape = \"isolated\"\n\
-                       effect = \"cut\"\n";
-            write_fault(out, "peer_link", 4, (500, shape.span_s), "150ms..350ms", own);
-        }
-        _ => {}
     }
 }
 

@@ -31,6 +31,7 @@
 //! ```
 
 mod draw;
+mod focus;
 mod params;
 mod shape;
 mod sizes;
