@@ -275,7 +275,11 @@ fn every_fault_load_and_check_has_a_row_and_a_file() {
         names.map(str::to_owned).collect()
     };
     let faults = names(&mut FAULTS.iter().map(|row| row.name));
-    assert_eq!(faults, files("sim/src/fault", &["aim"]), "rows and files of sim/src/fault");
+    assert_eq!(
+        faults,
+        files("sim/src/fault", &["aim", "target"]),
+        "rows and files of sim/src/fault"
+    );
     let loads = names(&mut LOADS.iter().map(|row| row.name));
     assert_eq!(
         loads,

@@ -304,7 +304,7 @@ impl Node {
                     piece = self.read_on(ctx, &mut load.reader, ticket);
                     continue;
                 }
-                Piece::End if self.awaits_metadata(&coordinator.state, &mut load.barrier) => {
+                Piece::End if self.waits_for_metadata(&coordinator.state, &mut load.barrier) => {
                     load.due = Some(ctx.now.mono.after_ms(RETRY_MS));
                 }
                 Piece::End => {
@@ -327,7 +327,7 @@ impl Node {
     }
 
     /// Whether an earlier coordinator may have known topics that this node has yet to learn of.
-    fn awaits_metadata<F: Fold>(&mut self, state: &F, barrier: &mut Option<Barrier>) -> bool {
+    fn waits_for_metadata<F: Fold>(&mut self, state: &F, barrier: &mut Option<Barrier>) -> bool {
         if !self.is_clustered() || state.agrees_with(&self.metadata) {
             return false;
         }

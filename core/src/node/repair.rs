@@ -79,7 +79,7 @@ impl Repairs {
     }
 
     /// Whether a repair waits for another replica's batches from this offset on.
-    pub fn awaits(&self, log: LogId, from: Offset) -> bool {
+    pub fn waits_for(&self, log: LogId, from: Offset) -> bool {
         let work = self.work.as_ref().filter(|work| matches!(work.waits, Waits::Answer(_)));
         work.is_some_and(|work| (work.log.0, work.next) == (log, from))
     }
@@ -137,7 +137,7 @@ impl Node {
         if self.can_repair(log, at) && !self.begin_repair(ctx, log, (from, at)) {
             return;
         }
-        if self.repairs.awaits(log, at) && self.repair_stands(ctx) {
+        if self.repairs.waits_for(log, at) && self.repair_stands(ctx) {
             self.write_mended(ctx, batches);
         }
     }

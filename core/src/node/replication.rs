@@ -114,7 +114,7 @@ impl Node {
         // A lost range may span several segments. The replica must learn of the repaired prefix,
         // or it would keep asking for the first segment.
         if let Body::Answer { span, holding: Holding::Have { to } } = &mut message.body
-            && !self.repairs.awaits(log, Offset(span.from))
+            && !self.repairs.waits_for(log, Offset(span.from))
             && let Some(mark) = self.storage.faulty(log).first_from(Offset(span.from))
             && mark.from.0 > span.from
         {
@@ -122,7 +122,7 @@ impl Node {
         }
         if let Body::Answer { span, holding: Holding::Have { to } } = message.body
             && (self.storage.faulty(log).touches(Offset(span.from), Offset(to))
-                || self.repairs.awaits(log, Offset(span.from)))
+                || self.repairs.waits_for(log, Offset(span.from)))
         {
             let from = ReplicaId { node: from, life: lives.from };
             return self.mend(ctx, log, (from, Span { to, ..span }), batches);

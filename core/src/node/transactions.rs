@@ -351,8 +351,8 @@ impl Node {
         if !self.producer_ids.is_empty() {
             return Ok(true);
         }
-        // Even the controller waits for the commit: a coordinator's log could keep an id whose block
-        // is truncated from the metadata log.
+        // Even the controller waits for the commit: a coordinator's log could keep an id whose
+        // block is truncated from the metadata log.
         if self.is_clustered() {
             let need = self.want_producer_ids(ctx);
             // The controller may have gone, or be another one, before it has answered.

@@ -173,7 +173,8 @@ impl Transaction {
 }
 
 impl Saved {
-    /// Whether this is the rotated producer id, which EndTxn returns before the markers are written.
+    /// Whether this is the rotated producer id, which EndTxn returns before the markers are
+    /// written.
     pub(super) fn is_next(&self, producer: Producer) -> bool {
         self.status.is_ending() && producer.id >= 0 && producer.id == self.next_id
     }

@@ -1,6 +1,6 @@
 //! Two nodes are killed and started with each other's data directory, as when volumes are attached
-//! to the wrong machines. Both must refuse without writing. They stay down until the fault ends, and
-//! then start with their own.
+//! to the wrong machines. Both must refuse without writing. They stay down until the fault ends,
+//! and then start with their own.
 
 use super::{Fault, Hit, Row};
 use crate::scenario::{BadInput, Params};

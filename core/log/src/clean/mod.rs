@@ -176,9 +176,12 @@ impl Cleaning {
             return Step::Stage { sources: self.stage_sources(), segments: self.new.take() };
         }
         if let Some(source) = self.source().copied() {
-            if matches!(self.pass, Pass::Sifting { .. }) && self.space_for < self.source {
+            if let Pass::Sifting { carry, .. } = &self.pass
+                && self.space_for < self.source
+            {
                 self.space_for = self.source;
-                return Step::Space { bytes: source.bytes, written: self.new.bytes() };
+                let held = carry.held.as_ref().map_or(0, |batch| batch.size() as u64);
+                return Step::Space { bytes: source.bytes, written: self.new.bytes() + held };
             }
             let file = self.file(LogFile::Segment(source.name()));
             let len = self.piece_bytes.min(source.bytes - self.at.0);
