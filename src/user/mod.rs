@@ -17,6 +17,7 @@ use sordini_wire::message::alter_user_scram_credentials::{
 use sordini_wire::message::describe_user_scram_credentials::DescribeUserScramCredentialsRequest;
 use std::fs::File;
 use std::io::{self, BufRead, IsTerminal, Read};
+use std::time::Duration;
 
 /// What to do with users.
 #[derive(Debug, Subcommand)]
@@ -150,7 +151,9 @@ fn delete(args: &DeleteArgs) -> Result<()> {
 }
 
 fn alter(broker: &BrokerArg, request: AlterUserScramCredentialsRequest) -> Result<()> {
-    let answer = broker.connect()?.call_controller(&request)?;
+    // A deposed controller closes the connection. Setting a password is safe to repeat.
+    let wait = if request.deletions.is_empty() { broker.timeout() } else { Duration::ZERO };
+    let answer = broker.connect()?.patiently(wait, |cluster| cluster.call_controller(&request))?;
     for result in &answer.results {
         accepted(result.error_code, result.error_message.as_deref(), || {
             format!("change the user {}", result.user)

@@ -44,7 +44,7 @@ fn lanes_of_a_cluster_have_who_leads_each_log_and_how_far_it_is_committed() {
     let outcome = run(&scenario, 3, Watch { story: true, until, ..Watch::default() });
     let page = html(&scenario, 3, &outcome.story, outcome.failure.as_ref());
     assert!(page.contains(r#""logs":["__"#) && page.contains(r#""topics":["t"]"#));
-    for word in ["leads t-0 in epoch 0, from 0 on", "follows node 0 in t-0, epoch 0"] {
+    for word in ["leads t-0 in epoch 0, from 0 on", "follows node 1 in t-0, epoch 0"] {
         assert!(page.contains(word), "{word}");
     }
     let way = outcome.story.iter().filter(|line| matches!(line.kind, Kind::Extent(_)));
