@@ -302,6 +302,7 @@ impl Node {
                 self.replica_said(ctx, (from, lives), log, message, batches);
             }
             Frame::Progress { log, progress } => self.cluster.changing.told(log, progress),
+            Frame::Leads { epoch, .. } if i32::try_from(epoch).is_err() => {} // no such epoch
             Frame::Leads { log, epoch } => {
                 let told = self.cluster.told.entry(log).or_insert((epoch, from));
                 if told.0 <= epoch {

@@ -140,6 +140,14 @@ impl Node {
         if let Err(how) = partition.replicated.replica.check(sender, &message) {
             return self.contradicted(ctx, from, log, how);
         }
+        if let Some(to) = partition.replicated.replica.truncation(&message)
+            && let Read::Hot { batches, .. } =
+                self.storage.read(log, Offset(to), partition.end(), 1)
+            && let Some(Ok(batch)) = batches.into_iter().next().map(Batch::parse)
+            && (batch.base_offset() as u64) < to
+        {
+            return self.contradicted(ctx, from, log, "its log diverges inside a batch");
+        }
         let producers_max = self.limits.producers_per_partition_max;
         let came = Came { now: ctx.now, batches, producers_max, state };
         let changed = partition.receive(sender, message, came, &mut self.storage);

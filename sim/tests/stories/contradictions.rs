@@ -8,9 +8,10 @@ use sordini_core::metadata::{MetadataRecord, TopicId};
 use sordini_core::node::Node;
 use sordini_core::node::fencing::CONFLICT;
 use sordini_core::partition::Partition;
-use sordini_core::peers::frame::{Frame, Lives};
+use sordini_core::peers::frame::{Frame, Lives, Query};
 use sordini_core::txn::Producer;
 use sordini_core::txn::messages::{End, Join, Marker, Message as Transaction};
+use sordini_core::txn::outcomes::{Outcome, Question};
 use sordini_log::{LogId, Offset};
 use sordini_raft::NodeId;
 use sordini_raft::consensus::{Ack, Append, Body, Candidacy, Holding, Message, Span};
@@ -99,6 +100,22 @@ fn transaction(chance: &mut Chance, partition: &Partition) -> Transaction {
     }
 }
 
+fn query(chance: &mut Chance, partition: &Partition) -> Query {
+    let number = near(chance, 0);
+    match transaction(chance, partition) {
+        Transaction::Join(Join { producer, place, .. }) => {
+            Query::OutcomeRequest(Question { producer, place, number })
+        }
+        Transaction::End(end) => {
+            let question =
+                Question { producer: end.marker.producer, place: end.place.clone(), number };
+            Query::OutcomeResponse(question, Outcome::Decided { end, is_complete: true })
+        }
+        Transaction::Joined { .. } => Query::MetadataEndRequest { number },
+        Transaction::Marked(end) => Query::MetadataEndResponse { number, end: end.decided },
+    }
+}
+
 /// A frame with values near the receiver's, and its payload.
 fn frame(chance: &mut Chance, sender: &Node, receiver: &Node) -> (Frame, Bytes) {
     let partition = *chance.pick(&receiver.partitions.values().collect::<Vec<_>>());
@@ -132,7 +149,8 @@ fn frame(chance: &mut Chance, sender: &Node, receiver: &Node) -> (Frame, Bytes) 
             let len = near(chance, state.len() as u64);
             return (Frame::State { log, end, at: number, len, bytes: Bytes::new() }, state);
         }
-        15..20 => Frame::Transaction(transaction(chance, partition)),
+        19 => Frame::Query(query(chance, partition)),
+        15..19 => Frame::Transaction(transaction(chance, partition)),
         _ => return replication(chance, sender, partition),
     };
     (frame, Bytes::new())

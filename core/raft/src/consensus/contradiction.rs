@@ -5,7 +5,9 @@
 //! network is checked here first. A contradictory one is dropped whole, its epoch included.
 
 use super::replica::Role;
-use super::{Ack, Append, Body, Epoch, Holding, Message, Offset, Replica, ReplicaId, Span};
+use super::{
+    Ack, Append, Body, EPOCH_MAX, Epoch, Holding, Message, Offset, Replica, ReplicaId, Span,
+};
 
 /// Offsets are signed on the wire; the margin keeps sums of them from overflowing.
 const OFFSET_MAX: Offset = 1 << 62;
@@ -42,6 +44,7 @@ impl Replica {
         if message.epoch < self.epoch() {
             return Ok(());
         }
+        require(message.epoch <= EPOCH_MAX, INVALID)?;
         require(from != self.me, "it has the identity of this replica")?;
         let is_current = message.epoch == self.epoch();
         let leader = self.standing().leader.filter(|_| is_current);
@@ -63,6 +66,17 @@ impl Replica {
             Body::Voted { floor } if is_current => self.check_vote(from, floor),
             _ => Ok(()),
         }
+    }
+
+    /// Where a checked message would truncate the log. Only the caller knows whether a batch
+    /// begins there.
+    pub fn truncation(&self, message: &Message) -> Option<Offset> {
+        let Body::Append(append) = &message.body else { return None };
+        if message.epoch < self.epoch() || !self.continues(append) {
+            return None;
+        }
+        let (agreed, truncates) = self.agreement(message.epoch, append);
+        truncates.then_some(agreed)
     }
 
     /// Whether this replica leads, and a quorum without `node` has adopted its log.
@@ -88,7 +102,7 @@ impl Replica {
 
     /// Follows the steps of [`Replica::append_received`] without taking them.
     fn check_append(&self, epoch: Epoch, append: &Append) -> Checked {
-        let Append { start, previous, span, first, .. } = *append;
+        let Append { previous, span, first, .. } = *append;
         let (log, committed) = (self.log(), self.high_watermark);
         let is_ordered = span.from == span.to || (previous..=epoch).contains(&span.epoch);
         require(is_ordered && previous <= epoch && (span.from > 0 || previous == 0), INVALID)?;
@@ -99,6 +113,17 @@ impl Replica {
             };
             return require(keeps_committed, LACKS_COMMITTED);
         }
+        let (agreed, truncates) = self.agreement(epoch, append);
+        if truncates {
+            require(agreed >= committed, LACKS_COMMITTED)?;
+            require(self.hard().log_epoch != epoch, TWO_LEADERS)?;
+        }
+        require(agreed >= span.to || log.epoch_before(agreed) <= Some(span.epoch), INVALID)
+    }
+
+    /// Up to where the log agrees with an append that continues it, and whether the rest goes.
+    fn agreement(&self, epoch: Epoch, append: &Append) -> (Offset, bool) {
+        let (log, Append { start, span, .. }) = (self.log(), *append);
         let from = span.from.max(log.start());
         let verified = span.to.max(from);
         let was_adopted = self.hard().log_epoch == epoch;
@@ -107,10 +132,6 @@ impl Replica {
             false => log.agrees(Span { from, to: verified, ..span }),
         };
         let appends = agreed < verified;
-        if agreed < log.end() && (appends || !was_adopted && verified >= start) {
-            require(agreed >= committed, LACKS_COMMITTED)?;
-            require(!was_adopted, TWO_LEADERS)?;
-        }
-        require(!appends || log.epoch_before(agreed) <= Some(span.epoch), INVALID)
+        (agreed, agreed < log.end() && (appends || !was_adopted && verified >= start))
     }
 }

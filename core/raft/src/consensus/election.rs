@@ -1,7 +1,7 @@
 //! Who leads: silence, pre-votes, votes, the beginning of an epoch, and its end.
 
 use super::replica::{Leader, Role, Stage};
-use super::{Body, Candidacy, Effect, Epoch, Offset, Replica, ReplicaId};
+use super::{Body, Candidacy, EPOCH_MAX, Effect, Epoch, Offset, Replica, ReplicaId};
 
 impl Replica {
     /// Time passed.
@@ -83,7 +83,7 @@ impl Replica {
     /// Asks who would vote for this replica.
     fn stand(&mut self, out: &mut Vec<Effect>) {
         self.heard();
-        if self.epoch() == Epoch::MAX {
+        if self.epoch() >= EPOCH_MAX {
             return; // no epoch is left to stand in
         }
         if clause!(self, LeadOnAfterRestart, false, self.led_before()) {
@@ -160,7 +160,7 @@ impl Replica {
 
     /// The leader wants this replica to lead.
     pub(super) fn take_over(&mut self, out: &mut Vec<Effect>) {
-        let may_stand = matches!(self.role, Role::Follower { .. }) && self.epoch() < Epoch::MAX;
+        let may_stand = matches!(self.role, Role::Follower { .. }) && self.epoch() < EPOCH_MAX;
         if may_stand && self.configuration().is_voter(self.me) {
             self.campaign(out);
         }

@@ -49,6 +49,9 @@ pub use replica::{Follower, Image, Replica, Standing, Timing};
 /// A leader epoch: at most one replica leads in it, ever.
 pub type Epoch = u32;
 
+/// The last epoch: record batches and clients hold it in a signed field.
+const EPOCH_MAX: Epoch = i32::MAX as Epoch;
+
 /// The position of a record in its log.
 pub type Offset = u64;
 

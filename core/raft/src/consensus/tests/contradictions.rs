@@ -73,7 +73,10 @@ fn a_checked_message_never_panics_its_receiver() {
                 0 => Cause::Tick { chance: 0 },
                 1..5 => Cause::Durable(replica.mark()),
                 5 if replica.serves() => Cause::Propose { records: 2 },
-                6 => Cause::Unreadable(replica.log().run(draw.below(replica.log().end() + 1))),
+                6 => {
+                    let log = replica.log();
+                    Cause::Unreadable(log.run(draw.below(log.end() + 1).max(log.start())))
+                }
                 _ => {
                     let (from, message) = (id(draw.below(4) as usize), draw.message(&replica));
                     if replica.check(from, &message).is_err() {
