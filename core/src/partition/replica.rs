@@ -316,6 +316,7 @@ impl Partition {
         storage: &mut Storage,
     ) -> Changed {
         let (log, mut changed) = (self.log, Changed::default());
+        let mut repaired = false;
         let mut effects = std::mem::take(&mut self.replicated.effects);
         self.replicated.steps += 1;
         self.replicated.replica.step(cause, &mut effects);
@@ -356,10 +357,15 @@ impl Partition {
                 Write::Repair { span } => {
                     let (from, to) = (Offset(span.from), Offset(span.to));
                     assert!(!storage.faulty(log).touches(from, to), "{log}: {span} is not mended");
+                    repaired = true;
                 }
             }
         }
         self.replicated.effects = effects;
+        if repaired {
+            // The repair is durable already, and on an idle log no later sync would say so.
+            self.step(self.replicated.durable(), storage);
+        }
         let start = self.start;
         self.follow();
         if self.start > start && self.gives_up() {
