@@ -37,6 +37,15 @@ fn a_partition_directory_is_repaired_from_other_replicas() {
 }
 
 #[test]
+fn a_missing_checkpoint_directory_is_created_again() {
+    let scratch = tempfile::tempdir().expect("a scratch directory");
+    Broker::start(scratch.path(), &[]).stop();
+    fs::remove_dir_all(scratch.path().join("checkpoint")).expect("it exists");
+    Broker::start(scratch.path(), &[]).stop();
+    assert!(scratch.path().join("checkpoint/current").exists());
+}
+
+#[test]
 fn a_single_node_returns_a_storage_error_until_the_file_is_restored() {
     let scratch = tempfile::tempdir().expect("a scratch directory");
     let (data, aside) = (scratch.path().join("data"), scratch.path().join("aside"));

@@ -250,7 +250,14 @@ impl Boot {
             mutant!(B20, &[DirName::Root, DirName::Journal, DirName::Checkpoint], &[]);
         let settle =
             |dir| DiskOp { kind: OpKind::SyncDir { dir }, done: Done::Boot(BootStep::Settled) };
-        let left = (reads.len() + named.len()) as u32;
+        let mut left = (reads.len() + named.len()) as u32;
+        if !root.iter().any(|entry| entry.name == DirName::Checkpoint.path()) {
+            let what = "checkpoint/ is missing: creating it, and recovering from the journal alone";
+            lent.notes.push(Note::Warning(what.into()));
+            let kind = OpKind::MakeDir { dir: DirName::Checkpoint };
+            lent.out.push(DiskOp { kind, done: Done::Boot(BootStep::Settled) });
+            left += 1;
+        }
         lent.out.extend(named.iter().cloned().map(settle));
         lent.out.extend(reads.into_iter().map(|(step, file, len)| DiskOp {
             kind: OpKind::Read { file, at: 0, len },
