@@ -59,10 +59,13 @@ const FOCUSES: &[Focus] = &[
     // A coordinator loads a damaged log.
     Focus { span_s: 6, is_destructive: true, fragment: r#"
         broker = { "offsets.topic.num.partitions" = 1, "transaction.state.log.num.partitions" = 1 }
-        load = [{ kind = "new_topics", backoff = "20ms", clients = <1|2> }]
+        load = [
+            { kind = "new_topics", backoff = "20ms", clients = <1|2> },
+            { kind = "exactly_once", rate = "40/s", backoff = "20ms", expires = "200ms" },
+        ]
         fault = [
             { kind = "process_stop", where = "group coordinator", when = "1500ms..1600ms", mend = "50ms..60ms" },
-            { kind = "<bit_rot|bit_rot|latent_error>", where = "<group|group|group|transaction> coordinator", when = "3200ms..3400ms", spots = 30, even = true, restart = true },
+            { kind = "<bit_rot|bit_rot|latent_error>", where = "<group|group|group|transaction> coordinator", when = "3200ms..3400ms", spots = 200, even = true, restart = true },
         ]
     "# },
     // A node becomes a coordinator while its metadata lag.
