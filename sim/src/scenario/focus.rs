@@ -88,9 +88,10 @@ const FOCUSES: &[Focus] = &[
     "# },
     // Damage is found while a slow cleaning replaces the segment.
     Focus { span_s: 3, is_destructive: true, fragment: r#"
-        broker = { "log.cleaner.backoff.ms" = 100, "log.cleaner.io.max.bytes.per.second" = <5000|10000|20000> }
-        load = [{ kind = "tables", clients = 2, rate = "30/s", backoff = "20ms", expires = "500ms", tombstones = "0ms", by_record = 50, idempotent = 20 }]
-        fault = [{ kind = "bit_rot", where = "<leader|leader|follower>(transactions-tables-100-0/0)", spots = 3, even = true, when = "500ms..3s", times = 8 }]
+        broker = { "log.cleaner.backoff.ms" = 100, "log.cleaner.io.max.bytes.per.second" = <2000|3000|3000>, "log.scrub.interval.ms" = 100 }
+        limits = { compaction_keys_max = 1000, compaction_piece_bytes = 262144 }
+        load = [{ kind = "tables", segment = "500ms", clients = 2, rate = "30/s", backoff = "20ms", expires = "500ms", tombstones = "0ms", by_record = 50, idempotent = 20 }]
+        fault = [{ kind = "bit_rot", where = "leader(transactions-tables-500-0/0)", spots = <10|20>, even = true, stays = true, when = "<2000|2500>ms..3s" }]
     "# },
 ];
 
