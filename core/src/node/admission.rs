@@ -153,7 +153,8 @@ impl Node {
                 self.stop_if_stale(ctx, from, groups);
             }
             Frame::Members(members) => {
-                if self.check_lineage(ctx, from, &members) {
+                let is_same_cluster = self.check_lineage(ctx, from, &members);
+                if is_same_cluster {
                     self.learn_members(ctx, members);
                 }
             }
