@@ -109,7 +109,7 @@ fn announced_sizes_are_not_believed() {
                     for filling in [0, 1] {
                         let mut bomb = bytes[..at].to_vec();
                         bomb.extend_from_slice(lie);
-                        bomb.resize(1 << 18, filling);
+                        bomb.append(&mut vec![filling; (1 << 18) - bomb.len()]);
                         lies_cost_little(message, version, bomb.into());
                     }
                 }
