@@ -179,7 +179,9 @@ fn whole(bytes: bytes::Bytes, (from, next): (Offset, Offset)) -> Result<Vec<Batc
     let first = batches.first().map(Batch::next_offset);
     let last = batches.last().map(Batch::next_offset);
     let follows = first.is_some_and(|first| first > from.wire()) && last == Some(next.wire());
-    match follows {
+    // No CRC covers base offsets, and a gap would be taken for the work of compaction.
+    let is_dense = batches.is_sorted_by(|a, b| a.next_offset() == b.base_offset());
+    match follows && is_dense {
         true => Ok(batches.into_vec()),
         false => Err(format!("expected batches from offset {from} to {next}, came others")),
     }

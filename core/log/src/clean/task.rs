@@ -140,15 +140,18 @@ impl Task {
         let (mut batches, rest) = split_prefix(self.bytes).map_err(|e| damaged(&e))?;
         let consumed = len - rest.len() as u64;
         let mut next = self.due;
-        batches.retain(|batch| base_of(batch) < self.end);
-        for batch in &batches {
+        // A truncated tail is told by its position: no CRC covers a batch's own base offset.
+        let mut count = 0;
+        while let Some(batch) = batches.get(count).filter(|_| next < self.end) {
+            count += 1;
             batch.check_crc().map_err(|e| damaged(&e))?;
-            if base_of(batch) != next || batch.next_offset() <= batch.base_offset() {
+            if batch.base_offset() != next.wire() || batch.next_offset() <= batch.base_offset() {
                 let base = batch.base_offset();
                 return Err(damaged(&format!("offset {base} where {next} should be")));
             }
             next = next_of(batch);
         }
+        batches.truncate(count);
         Ok(match self.aim {
             Aim::Keys { range, aborted } => {
                 let mut keys = Keys::default();

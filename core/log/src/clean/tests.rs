@@ -436,3 +436,14 @@ fn recent_batches_keep_or_regain_their_headers() {
         assert_eq!(headers.collect::<Vec<_>>(), expected);
     }
 }
+
+#[test]
+fn a_damaged_base_offset_is_not_taken_for_a_truncated_tail() {
+    for base in [1, 1 << 40, i64::MIN] {
+        let mut builder = BatchBuilder::new(Codec::None).base_offset(base);
+        builder.push(0, Some(b"key"), Some(b"value"), &[]);
+        let aim = Aim::Sift { rules: Arc::default(), carry: Box::default(), until: None };
+        let task = Task { bytes: builder.build(), due: Offset(0), end: Offset(1), aim };
+        assert!(task.run().is_err_and(|error| error.kind == DiskErrorKind::Corrupt), "{base}");
+    }
+}
