@@ -47,6 +47,14 @@ impl Transactions {
         };
         match (ended == commits, saved.status.is_ending()) {
             (true, true) => Err(Refusal::Ending),
+            // A timeout took the last epoch, in which no transaction could get its marker.
+            (true, false) if again && saved.producer.epoch == i16::MAX => {
+                let mut transaction = self.by_id[id].clone();
+                let next = Producer { id: turn.producer_id(), epoch: 0 };
+                (transaction.saved.previous_id, transaction.saved.producer) = (producer.id, next);
+                self.put(turn, id, transaction);
+                Ok(next)
+            }
             (true, false) => Ok(saved.producer),
             (false, _) => Err(Refusal::State),
         }

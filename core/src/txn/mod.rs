@@ -336,7 +336,7 @@ impl Transactions {
         if known.saved.producer.id != producer.id {
             return Err(Refusal::OtherProducer);
         }
-        if known.saved.producer.epoch != producer.epoch {
+        if known.saved.producer.epoch != producer.epoch || producer.epoch == i16::MAX {
             return Err(Refusal::Fenced);
         }
         if known.saved.status.is_ending() {
