@@ -69,6 +69,10 @@ struct Disk {
     hard: HardState,
     /// All below is durable.
     synced: Offset,
+    /// The end of the log, durable or not.
+    end: Offset,
+    /// It can have acknowledged no more than this.
+    acked: Offset,
 }
 
 impl World {
@@ -86,6 +90,14 @@ impl World {
         let partitions = &node.shard.node().partitions;
         replicas.horizons.observe(node);
         let mut checked = std::mem::take(replicas.checked.entry(id).or_default());
+        // A replica may sync, acknowledge and be removed in one turn, which hides that last sync.
+        if !checked.iter().map(|last| &last.log).eq(partitions.keys()) {
+            let is_removed =
+                |last: &&Revision| last.process == node.life && !partitions.contains_key(&last.log);
+            for last in checked.iter().filter(is_removed) {
+                replicas.disks.entry((id, last.log)).and_modify(|disk| disk.acked = disk.end);
+            }
+        }
         checked.resize(partitions.len(), Revision::default());
         for ((log, partition), last) in partitions.iter().zip(&mut checked) {
             let replica = &partition.replicated.replica;
@@ -103,8 +115,14 @@ impl World {
                 replicas.horizons.check(node)?;
             }
             let synced = node.shard.node().storage.synced(*log).0;
-            let disk =
-                Disk { me: replica.me(), life: node.life, hard: replica.durable().clone(), synced };
+            let disk = Disk {
+                me: replica.me(),
+                life: node.life,
+                hard: replica.durable().clone(),
+                synced,
+                acked: synced,
+                end: replica.log().end(),
+            };
             // Without a durable replica set, the creation of the log was not durable yet.
             let was_created = |disk: &&Disk| disk.hard.configuration.version > 0;
             let before = replicas.disks.get(&(id, *log)).filter(was_created);
@@ -251,7 +269,7 @@ impl Log {
         self.committed = committed;
         self.epoch = replica.log().epoch_before(committed).unwrap_or(0);
         let holds = |id: ReplicaId| {
-            disk(id).is_none_or(|d| d.hard.log_epoch >= epoch && d.synced >= committed)
+            disk(id).is_none_or(|d| d.hard.log_epoch >= epoch && d.acked >= committed)
         };
         if replica.speaks() && !members.iter().any(|members| members.is_quorum(holds)) {
             let what = format!("and not on the disks of a majority of {:?}", members[1]);
