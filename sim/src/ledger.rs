@@ -70,6 +70,8 @@ pub struct Sent {
     pub refused: bool,
     /// Its timestamp, ms.
     pub at_ms: i64,
+    /// The timestamp that its producer gave it, which an unacknowledged copy may have kept.
+    pub created_ms: i64,
     /// Whether the broker may have given it another one.
     pub vague: bool,
     /// The largest timestamp that the header of its batch tells, ms, where that is not the truth.
@@ -344,6 +346,7 @@ impl Ledger {
             relaxed: None,
             refused: false,
             at_ms: -1,
+            created_ms: -1,
             vague: false,
             header_ms: None,
             sent_ms: 0,
@@ -434,7 +437,7 @@ impl Ledger {
     pub fn date(&mut self, id: RecordId, at_ms: i64, sent_ms: i64) {
         let sent = self.of_mut(id);
         let first = if sent.sent_ms == 0 { sent_ms } else { sent.sent_ms.min(sent_ms) };
-        (sent.at_ms, sent.sent_ms) = (at_ms, first);
+        (sent.at_ms, sent.created_ms, sent.sent_ms) = (at_ms, at_ms, first);
     }
 
     /// It is known now which topic a record that was sent to a name went to.

@@ -141,6 +141,7 @@ impl<'a> Log<'a> {
             }
             let dated = match ledger.is_dated(sent, offset) {
                 true if sent.at_ms >= 0 => sent.at_ms,
+                false if sent.created_ms >= 0 => sent.created_ms.min(sent.sent_ms),
                 // Its topic may have dated it when it was appended.
                 _ => sent.sent_ms,
             };
