@@ -381,8 +381,12 @@ impl Node {
     /// Whether the metadata here are as new as those of their leader when it was heard first.
     fn knows_cluster(&self) -> bool {
         let replica = &self.partition(LogId::METADATA).replicated.replica;
+        // A new leader's high watermark is stale until it reaches the start of its epoch.
+        let epoch_start = replica.log().history().entries().last().map_or(0, |last| last.1);
         self.peers.is_admitted
             && self.metadata.cluster_id().is_some()
+            && replica.hard().log_epoch == replica.epoch()
+            && replica.high_watermark() >= epoch_start
             && replica.standing().leader.is_some()
             && replica.high_watermark() >= self.cluster.metadata_committed
     }
