@@ -284,6 +284,15 @@ impl Node {
         {
             return;
         }
+        // A mark made from a damaged header may end inside a batch. Splitting the batch there
+        // would hide its producer's sequence numbers from later replicas.
+        if let Body::Answer { span: requested, .. } = &mut message.body
+            && let Some(last) = batches.iter().rfind(|batch| (batch.base_offset() as u64) < span.to)
+            && i64::from(last.records_count()) == last.next_offset() - last.base_offset()
+        {
+            span.to = span.to.max(own.agrees(Span { to: last.next_offset() as u64, ..span }));
+            requested.to = requested.to.max(span.to);
+        }
         let lent = self.batches_to_send(log, batches, span);
         speak_until(&mut message.body, span.to);
         self.say_of_log(log, to, message, &lent);
