@@ -1,13 +1,18 @@
 //! Offsets of partitions: by time, first and last.
 
 use super::start::Start;
-use crate::client::{Cluster, Topic, accepted};
+use crate::client::{Cluster, Refusal, Topic, accepted};
 use anyhow::{Context, Result};
+use sordini_wire::error::ErrorCode;
 use sordini_wire::message::list_offsets::{
     ListOffsetsPartition, ListOffsetsPartitionResponse, ListOffsetsRequest, ListOffsetsTopic,
 };
 use sordini_wire::primitive::Str;
 use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// How long a lookup waits for a new leader.
+const ELECTION_WAIT: Duration = Duration::from_secs(10);
 
 /// Asks for the first offset that is still there.
 pub const EARLIEST: i64 = -2;
@@ -55,7 +60,28 @@ pub fn places(
 }
 
 /// What the leaders say of a timestamp (ms since 1970, [`EARLIEST`] or [`LATEST`]), by partition.
+/// Follows leaders that have moved since `topic` was described.
 pub fn list(
+    cluster: &mut Cluster,
+    topic: &Topic,
+    indexes: &[i32],
+    timestamp: i64,
+) -> Result<BTreeMap<i32, ListOffsetsPartitionResponse>> {
+    match list_once(cluster, topic, indexes, timestamp) {
+        Err(error) if has_moved(&error) => cluster.patiently(ELECTION_WAIT, |cluster| {
+            let topic = cluster.topic(&topic.name, false, ELECTION_WAIT)?;
+            list_once(cluster, &topic, indexes, timestamp)
+        }),
+        result => result,
+    }
+}
+
+fn has_moved(error: &anyhow::Error) -> bool {
+    let code = error.downcast_ref::<Refusal>().map(|refusal| refusal.code);
+    code == Some(ErrorCode::NOT_LEADER_OR_FOLLOWER)
+}
+
+fn list_once(
     cluster: &mut Cluster,
     topic: &Topic,
     indexes: &[i32],
