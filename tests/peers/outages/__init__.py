@@ -1,0 +1,1 @@
+"""How long real clients cannot write when a node fails. `failover.sh` runs it."""
