@@ -36,6 +36,7 @@ struct Revision {
     replica: u64,
     steps: u64,
     is_older_copy: bool,
+    is_hidden: bool,
 }
 
 /// What was seen of a log.
@@ -107,6 +108,7 @@ impl World {
                 replica: replica.me().life,
                 steps: partition.replicated.steps(),
                 is_older_copy: node.is_older_copy,
+                is_hidden: node.is_older_copy && node.is_hidden(),
             };
             if std::mem::replace(last, revision) == revision {
                 continue;
@@ -134,6 +136,11 @@ impl World {
                     return broken("disk_remembers", partition, what);
                 }
             }
+            // On an older copy of its disk, a sole replica repeats an epoch as soon as it is
+            // recovered. Nobody can see that before the node is admitted.
+            if revision.is_hidden {
+                continue;
+            }
             // Nobody counts on an older copy of a disk.
             let before = match node.is_older_copy {
                 true => None,
@@ -153,6 +160,11 @@ impl World {
 }
 
 impl Node {
+    /// Whether no client can connect, and peers are sent nothing but the handshake.
+    fn is_hidden(&self) -> bool {
+        !self.listening && !self.shard.node().peers.is_admitted
+    }
+
     /// Whether nothing that its disk said was durable may be gone.
     fn keeps_its_word(&self) -> bool {
         self.platter.is_sound() && !self.platter.has_lies() && self.platter.counts.bites == 0
