@@ -71,6 +71,13 @@ impl Cache {
         gone
     }
 
+    /// Ends its last batch at `to` if it reaches beyond, and returns it then. Its bytes stay.
+    pub fn shorten(&mut self, to: Offset) -> Option<&Cached> {
+        let last = self.entries.back_mut().filter(|last| last.next > to)?;
+        last.next = to;
+        Some(last)
+    }
+
     /// Number of the batch that holds `offset`, or of the first one behind it.
     fn position(&self, offset: Offset) -> usize {
         // Consumers and the writer ask near the end: look there first.

@@ -392,6 +392,9 @@ impl Log {
     /// Removes everything from `to` on, which is where a batch begins, and returns the bytes that the cache
     /// lost, the bytes of them that were not written, and the segments that are gone. Files are cut by the
     /// next piece: it carries what was appended behind the cut, so the cut is durable before it.
+    ///
+    /// Only a leader with another history cuts inside a batch, which shows if the batch is cached,
+    /// as in a recovery. The records before `to` are lost then, until a replica repairs them.
     pub fn truncate(&mut self, seq: GroupSeq, to: Offset) -> Truncated {
         assert!(self.start <= to && to <= self.end, "{}: cut at {to}", self.dir.log);
         assert!(to <= self.told, "{}: cut at {to} before the journal was told", self.dir.log);
@@ -399,13 +402,20 @@ impl Log {
         let first = self.cache.from(to).next().filter(|first| first.base == to);
         // If the cache does not know the place, the file still ends before unwritten batches.
         let first = first.or(self.cache.from(self.written).next().filter(|next| next.base > to));
-        let at = first.map(|first| (first.segment, first.at));
+        let mut at = first.map(|first| (first.segment, first.at));
         for entry in self.cache.cut(to) {
             let bytes = entry.bytes.len() as u64;
             gone.cached_bytes += bytes;
             if entry.base >= self.written {
                 gone.unwritten_bytes += bytes;
             }
+        }
+        // A log that is emptied at its start offset is restarted next.
+        if self.start < to
+            && let Some(split) = self.cache.shorten(to)
+        {
+            at = Some((split.segment, split.at + split.bytes.len() as u64));
+            self.faulty.add(split.base.max(self.start), to);
         }
         self.appended_bytes -= gone.unwritten_bytes;
         if self.synced >= to {

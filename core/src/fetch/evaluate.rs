@@ -98,6 +98,11 @@ impl Node {
                 read.gap_end = next;
                 Outcome::Gap
             }
+            Ok(DiskOk::Found(Found::Nothing)) => {
+                let from = Offset(fetch.targets[slot].offset.max(0) as u64).max(read.gap_end);
+                self.look_for_split_batch(ctx, log, segment, from);
+                Outcome::Error(ReadError::NotLeader)
+            }
             Ok(DiskOk::Found(found)) => match (self.storage.cold(log, segment, &found), found) {
                 (Some((file, at, len)), Found::Range { base, next, .. }) => {
                     Outcome::Cold { slice: FileSlice { file, at, len, base, next }, allowed }

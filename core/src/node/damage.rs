@@ -10,7 +10,7 @@
 use super::{Node, Ticket, TurnContext};
 use crate::seam::{DiskError, DiskErrorKind, DiskResult, Fact, FileName, FileSlice};
 use sordini_log::disk::{DiskOk, Found, LogFile, OpKind};
-use sordini_log::{Generation, LogId, Offset, SegmentName};
+use sordini_log::{Generation, LogId, Offset, Read, SegmentName};
 use sordini_marks::Mark;
 use sordini_raft::consensus::Span;
 
@@ -81,6 +81,27 @@ impl Node {
         self.look_again(ctx, Suspicion { log, segment, from, until, bytes });
     }
 
+    /// A segment has no whole batch at `from`. A leader with another history may have truncated the
+    /// log inside it, which nothing shows at the time if the batch is not cached.
+    pub(crate) fn look_for_split_batch(
+        &mut self,
+        ctx: &mut TurnContext<'_>,
+        log: LogId,
+        segment: SegmentName,
+        from: Offset,
+    ) {
+        if self.partitions.get(&log).is_some_and(|partition| partition.replicated.is_shared())
+            && let Some(until) = self.storage.segment_end(log, segment)
+            && let Read::Cold { segment: found, mut op } = self.storage.read(log, from, until, 1)
+            && let Some((_, limit, _)) = op.batches_mut().filter(|_| found == segment)
+        {
+            // The batch is located wherever it ends.
+            *limit = Offset(u64::MAX);
+            let log = (log, self.storage.generation(log));
+            self.read(ctx, op, Ticket::Damage(Suspicion { log, segment, from, until, bytes: 1 }));
+        }
+    }
+
     /// Logs a missing segment file, and starts its repair if there are other replicas.
     fn segment_not_found(&mut self, ctx: &mut TurnContext<'_>, log: LogId, segment: SegmentName) {
         let Some(partition) = self.partitions.get(&log) else { return };
@@ -129,7 +150,15 @@ impl Node {
             return;
         }
         match result {
-            Ok(DiskOk::Found(Found::Damage { from, to })) => {
+            // The batch is not split.
+            Ok(DiskOk::Found(Found::Range { next, .. }))
+                if self
+                    .storage
+                    .segment_end(log, suspicion.segment)
+                    .is_none_or(|end| next <= end) => {}
+            Ok(DiskOk::Found(
+                Found::Damage { from, to } | Found::Range { base: from, next: to, .. },
+            )) => {
                 // A page of a later segment may lie where this one should: what its batches are called says nothing of those.
                 let segment_end = self.storage.segment_end(log, suspicion.segment);
                 let end = self.storage.synced(log).min(segment_end.unwrap_or(from));

@@ -127,7 +127,8 @@ impl Node {
             (Asked::Place { .. }, Ok(DiskOk::Found(found))) => {
                 let place = self.storage.cold(reader.log, segment, &found);
                 let (Some((file, at, len)), Found::Range { next, .. }) = (place, found) else {
-                    return Piece::Again; // the segment went away between the two
+                    self.look_for_split_batch(ctx, reader.log, segment, reader.next);
+                    return Piece::Again; // or the segment went away between the two
                 };
                 reader.asked = Some(Asked::Batches { segment, next });
                 self.read(ctx, OpKind::Read { file, at, len: u64::from(len) }, ticket);

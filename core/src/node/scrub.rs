@@ -81,7 +81,7 @@ impl Node {
                 (next, len) = (until.min(piece.until), bytes);
                 self.look_again(ctx, Suspicion { until: next, bytes: u64::from(bytes), ..piece });
             }
-            Ok(_) => {}
+            Ok(_) => self.look_for_split_batch(ctx, piece.log.0, piece.segment, piece.from),
             Err(error) => self.suspect(ctx, piece, error),
         }
         let at = Some(ctx.now.mono.after_ms(self.scrub_rest(len)));

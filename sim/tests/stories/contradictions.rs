@@ -189,7 +189,8 @@ fn no_peer_frame_panics_its_receiver() {
     };
     (0..3).for_each(|n| founded.request(n, encode(&init, 2)));
     let (mut panicked, mut conflicts) = (Vec::new(), 0);
-    for seed in 0..400 {
+    // Seed 1851 truncates inside a batch that is not cached.
+    for seed in (0..400).chain([1851]) {
         let mut trio = founded.clone();
         if catch_unwind(AssertUnwindSafe(|| run(&mut trio, seed))).is_err() {
             panicked.push(seed);

@@ -74,3 +74,31 @@ fn a_truncation_below_the_cache_counts_no_bytes_that_were_never_written() {
     rig.storage.truncate(log, Offset(2));
     assert_eq!(rig.storage.size(log), written);
 }
+
+#[test]
+fn a_truncation_inside_a_batch_loses_that_batch_and_no_more() {
+    let mut rig = Rig::booted(Mem::default());
+    let log = rig.create("orders-0", 1);
+    (0..3).for_each(|_| _ = rig.append(log, 4, 10));
+    rig.run();
+    rig.wait(20);
+    rig.storage.truncate(log, Offset(6));
+    rig.append(log, 2, 10);
+    rig.run();
+    // From the journal first, then from a checkpoint.
+    for _ in 0..2 {
+        rig = Rig::on(rig.disk);
+        rig.fuel = 1000;
+        rig.boot();
+        rig.run();
+        rig.wait(50);
+        rig.checkpoint();
+        rig.run();
+        assert!(rig.done < 1000, "the segment writer never ends");
+        let lost: Vec<_> = rig.storage.faulty(log).iter().map(|s| (s.from.0, s.to.0)).collect();
+        assert_eq!(lost, [(4, 6)]);
+        for (from, next) in [(0, 4), (6, 8)] {
+            assert_eq!(rig.read(log, Offset(from), 4096).map(|read| read.1), Some(Offset(next)));
+        }
+    }
+}
