@@ -78,6 +78,7 @@ pub const FORMATS: &[Format] = &[
     ] },
     Format { released: None, parts: &[
         (Part::HardState, 2),
+        (Part::Section(section::PARTITION), 2),
     ] },
 ];
 

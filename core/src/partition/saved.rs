@@ -5,7 +5,6 @@ use super::producers::Producers;
 use super::transactions::Transactions;
 use super::{Partition, remember};
 use bytes::Bytes;
-use sordini_log::format::{self, Part, section};
 use sordini_log::{LogId, Now, Offset, Read, Storage, Wall};
 use sordini_mutant::mutant;
 use sordini_raft::EpochHistory;
@@ -13,6 +12,9 @@ use sordini_wire::batch::Batch;
 
 /// Bytes of the copy of the hard state that the first version of the section had.
 const HARD_STATE_0_BYTES: usize = 14;
+/// The version of the section that a snapshot has. Version 2 adds nothing that another replica
+/// needs, and older releases could not read it.
+const SNAPSHOT_VERSION: u16 = 1;
 
 /// What a partition was before this boot.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -33,6 +35,8 @@ pub struct Saved {
     pub last_append: Option<Wall>,
     /// Whether what is replayed may be cut off again.
     pub may_be_cut: bool,
+    /// See [`Partition::lacks`]. A repair brings back the records, but not what they said.
+    pub lacks: Option<Offset>,
 }
 
 impl Partition {
@@ -41,6 +45,7 @@ impl Partition {
     pub fn save(&self, out: &mut Vec<u8>) {
         save_history(self.end(), self.replicated.replica.log().history(), out);
         self.save_derived(out);
+        save_lacks(self.lacks, out);
     }
 
     /// The derived state includes all records below this offset, and cannot be rolled back further.
@@ -69,8 +74,7 @@ impl Partition {
         if !committed.transactions.aborted.unfile() {
             return None;
         }
-        let version = format::version(Part::Section(section::PARTITION)) as u16;
-        let mut out = version.to_be_bytes().to_vec();
+        let mut out = SNAPSHOT_VERSION.to_be_bytes().to_vec();
         out.extend(end.0.to_be_bytes());
         out.extend(0_u32.to_be_bytes()); // its epochs come with its records
         committed.save_derived(&mut out);
@@ -83,6 +87,10 @@ impl Partition {
         self.transactions = given.transactions;
         self.inherited = given.end;
     }
+}
+
+fn save_lacks(lacks: Option<Offset>, out: &mut Vec<u8>) {
+    out.extend(lacks.map_or(0, |to| to.0).to_be_bytes());
 }
 
 /// Where a log ends, and its epochs.
@@ -99,7 +107,7 @@ impl Partition {
     /// Records of this log could not be read when this process began, the last of them before `to`.
     pub fn doubt(&mut self, to: Offset) {
         if self.replicated.is_shared() && self.log != LogId::METADATA {
-            self.lacks = Some(to);
+            self.lacks = self.lacks.max(Some(to));
         }
     }
 
@@ -116,7 +124,8 @@ impl Partition {
         (now, producers_max): (Now, usize),
         storage: &mut Storage,
     ) -> bool {
-        if self.lacks.is_none_or(|lacks| given.end < lacks) {
+        // The lost records may have been truncated since, and the leader may never get so far.
+        if self.lacks.is_none_or(|lacks| given.end < lacks.min(self.end())) {
             return self.lacks.is_none();
         }
         let (from, end, mut behind) = (given.end, self.end(), Vec::new());
@@ -148,12 +157,17 @@ impl Saved {
     /// The same as [`Partition::save`] appends, for a log that no broker has had yet.
     pub fn save(&self) -> Vec<u8> {
         let mut out = Vec::new();
-        save_history(self.end, &self.history, &mut out);
-        self.producers.save(&mut out);
+        self.save_snapshot(&mut out);
+        save_lacks(self.lacks, &mut out);
+        out
+    }
+
+    fn save_snapshot(&self, out: &mut Vec<u8>) {
+        save_history(self.end, &self.history, out);
+        self.producers.save(out);
         out.extend(self.last_append.unwrap_or_default().0.to_be_bytes());
         out.extend(self.inherited.0.to_be_bytes());
-        self.transactions.save(&mut out);
-        out
+        self.transactions.save(out);
     }
 
     /// Reads the checkpoint's section in this version, as [`Partition::save`] writes it or an earlier
@@ -161,7 +175,8 @@ impl Saved {
     ///
     /// Version 0: end u64, a copy of the hard state (14 bytes), count u32, per epoch (epoch u32,
     /// start u64), producers. Version 1: without that copy, then when it was last appended to, i64,
-    /// what is inherited, u64, and transactions.
+    /// what is inherited, u64, and transactions. Version 2: then up to where the state is
+    /// incomplete, u64, or 0.
     pub fn load(version: u16, mut bytes: &[u8]) -> Option<Saved> {
         let (end, mut rest) = bytes.split_first_chunk::<8>()?;
         let end = Offset(u64::from_be_bytes(*end));
@@ -181,7 +196,7 @@ impl Saved {
         let mut producers = Producers::load(version, &mut bytes)?;
         let (last_append, inherited, transactions) = match version {
             0 => (None, Offset(0), Transactions::default()),
-            1 => {
+            1 | 2 => {
                 let (at, rest) = bytes.split_first_chunk::<8>()?;
                 let (inherited, rest) = rest.split_first_chunk::<8>()?;
                 bytes = rest;
@@ -190,6 +205,11 @@ impl Saved {
             }
             _ => return None,
         };
+        let mut lacks = None;
+        if version >= 2 {
+            let (to, rest) = bytes.split_first_chunk::<8>()?;
+            (lacks, bytes) = (Some(Offset(u64::from_be_bytes(*to))).filter(|to| to.0 > 0), rest);
+        }
         transactions.open().for_each(|producer_id| producers.begun(producer_id));
         let found = Saved {
             history,
@@ -198,6 +218,7 @@ impl Saved {
             end,
             inherited,
             last_append,
+            lacks,
             ..Saved::default()
         };
         bytes.is_empty().then_some(found)
@@ -205,8 +226,9 @@ impl Saved {
 
     /// The snapshot of a log without records, as [`Partition::give`] would write it.
     pub fn empty_snapshot() -> Bytes {
-        let version = format::version(Part::Section(section::PARTITION)) as u16;
-        [&version.to_be_bytes()[..], &Saved::default().save()].concat().into()
+        let mut out = SNAPSHOT_VERSION.to_be_bytes().to_vec();
+        Saved::default().save_snapshot(&mut out);
+        out.into()
     }
 
     /// Reads what [`Partition::give`] has written.
@@ -256,6 +278,7 @@ impl Saved {
             self.begin(epoch, from);
         }
         self.end = to;
+        self.lacks = self.lacks.max(Some(to));
     }
 
     /// Replays a cut.
@@ -328,6 +351,15 @@ mod tests {
         saved
     }
 
+    #[test]
+    fn lost_records_leave_the_state_incomplete_across_checkpoints() {
+        let mut saved = Saved::default();
+        saved.lose(1, Offset(0), Offset(7));
+        assert_eq!(Saved::load(2, &saved.save()).expect("just saved").lacks, Some(Offset(7)));
+        saved.restart(Offset(9), 1);
+        assert_eq!(Saved::load(2, &saved.save()).expect("just saved").lacks, None);
+    }
+
     proptest! {
         #![proptest_config(ProptestConfig { cases: 100, ..ProptestConfig::default() })]
 
@@ -345,7 +377,7 @@ mod tests {
             let last_append = whole.last_append;
             prop_assert_eq!(&whole, &Saved { last_append, ..replayed(&batches[..cut]) });
             whole.may_be_cut = false;
-            let loaded = Saved::load(1, &whole.save()).expect("what was just saved");
+            let loaded = Saved::load(2, &whole.save()).expect("what was just saved");
             prop_assert_eq!(loaded.save(), whole.save());
         }
     }
