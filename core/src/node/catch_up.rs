@@ -7,16 +7,20 @@
 //!
 //! What is given is as of some offset at or behind the leader's start, and committed. So the records
 //! between the two say nothing new when they come.
+//!
+//! A leader whose own state is incomplete gives none: another voter has it all, and takes over.
+//! Only if no such voter is left does the partition go on with what there is.
 
 use super::{Node, TurnContext};
 use crate::metadata::Metadata;
+use crate::metadata::members::directory;
 use crate::partition::Saved;
 use crate::peers::frame::Frame;
 use crate::seam::Fact;
 use bytes::{Bytes, BytesMut};
-use sordini_log::{LogId, Mono, Now, Offset, Room};
+use sordini_log::{Epoch, LogId, Mono, Now, Offset, Room};
 use sordini_raft::NodeId;
-use sordini_raft::consensus::Append;
+use sordini_raft::consensus::{Append, ReplicaId};
 use std::collections::BTreeMap;
 
 /// After so long without a piece it is asked for again, ms.
@@ -29,6 +33,9 @@ pub(super) struct States {
     lent: BTreeMap<(LogId, NodeId), (Offset, Bytes)>,
     /// Those that this node fetches.
     coming: BTreeMap<LogId, Coming>,
+    /// Replicas that have no complete state either: they asked this leader, in this epoch, while
+    /// its own was incomplete.
+    lacking: BTreeMap<(LogId, NodeId), Epoch>,
 }
 
 /// A state that is fetched.
@@ -68,6 +75,7 @@ impl States {
     pub fn forget(&mut self, log: LogId) {
         self.lent.retain(|(of, _), _| *of != log);
         self.coming.remove(&log);
+        self.lacking.retain(|(of, _), _| *of != log);
     }
 
     /// A node is not heard any more.
@@ -87,6 +95,11 @@ impl Node {
         append: &mut Append,
     ) -> Option<Bytes> {
         let partition = &self.partitions[&log];
+        if partition.replicated.replica.standing().leader.is_none_or(|id| id.node != leader)
+            && let Some(coming) = self.cluster.states.coming.get_mut(&log)
+        {
+            coming.asked_at = None; // a new leader must know before it picks a successor
+        }
         if partition.replicated.replica.continues(append) {
             match partition.lacks() {
                 Some(_) => self.learn_again(now, leader, log),
@@ -102,7 +115,8 @@ impl Node {
         if coming.is_whole() && coming.end.0 < append.span.from {
             *coming = Coming::default(); // the leader has let go of more since
         }
-        if coming.is_whole() && self.storage.room() == Room::Free {
+        // A full disk takes a snapshot, which frees the space of the log that it replaces.
+        if coming.is_whole() && self.storage.room() != Room::Full {
             return states.coming.remove(&log).map(|coming| coming.bytes.freeze());
         }
         append.first = false;
@@ -123,7 +137,8 @@ impl Node {
             let partition = self.partitions.get_mut(&log).expect("the caller has it");
             if partition.learn_again(given, (now, producers_max), &mut self.storage) {
                 self.cluster.states.coming.remove(&log);
-                return;
+                // Until then, a restart finds the incomplete state again.
+                return self.want_checkpoint();
             }
         }
         let coming = self.cluster.states.coming.entry(log).or_default();
@@ -139,6 +154,18 @@ impl Node {
         self.peers.say(leader, &Frame::WantState { log, end, at }, &[]);
     }
 
+    /// The other voters of a log that may have complete state, as far as its leader knows. One that
+    /// is down counts until its directory is replaced.
+    pub(super) fn complete_voters(&self, log: LogId) -> impl Iterator<Item = ReplicaId> {
+        let partition = self.partition(log);
+        let replica = &partition.replicated.replica;
+        replica.hard().configuration.voters.iter().copied().filter(move |id| {
+            *id != replica.me()
+                && directory(id.life) == self.metadata.life_of(id.node)
+                && self.cluster.states.lacking.get(&(log, id.node)) != Some(&partition.epoch())
+        })
+    }
+
     /// Another replica wants to know what the records amount to that this leader has let go.
     pub(super) fn give_state(
         &mut self,
@@ -147,9 +174,18 @@ impl Node {
         log: LogId,
         (end, at): (Offset, u64),
     ) {
+        let Some(partition) = self.partitions.get(&log) else { return };
+        let is_incomplete = partition.lacks().is_some();
+        if is_incomplete {
+            self.cluster.states.lacking.insert((log, to), partition.epoch());
+        }
+        // A follower asks again only as long as it gets appends.
+        self.cluster.wakeful.rouse(log);
         // It need not have committed anything itself: what is given was committed before. And it may
         // need this very replica to commit.
-        if !self.partitions.get(&log).is_some_and(|p| p.replicated.replica.serves()) {
+        if !partition.replicated.replica.serves()
+            || is_incomplete && self.complete_voters(log).next().is_some()
+        {
             return;
         }
         let lent = &mut self.cluster.states.lent;
@@ -166,6 +202,15 @@ impl Node {
         let (at, len) = (at as u64, bytes.len() as u64);
         if at + (piece.len() as u64) < len {
             lent.insert((log, to), (end, bytes));
+        } else if is_incomplete {
+            // From now on it has all that there is, and takes over.
+            self.cluster.states.lacking.remove(&(log, to));
+            let partition = self.partition(log);
+            ctx.facts.push(Fact::Warning(format!(
+                "{}-{}: no replica has the complete state of producers and transactions: a retried \
+                 batch may be written twice, and records of an aborted transaction may be read",
+                partition.name, partition.index
+            )));
         }
         self.peers.say(to, &Frame::State { log, end, at, len, bytes: Bytes::new() }, &[piece]);
     }

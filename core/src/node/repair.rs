@@ -326,9 +326,8 @@ impl Node {
             partition.lacks().is_some() && partition.replicated.replica.knows_committed()
         });
         for log in lacking.map(|(log, _)| *log).collect::<Vec<_>>() {
-            let replica = &self.partition(log).replicated.replica;
-            let mut voters = replica.hard().configuration.voters.iter().copied();
-            if let Some(to) = voters.find(|id| self.may_take_over(log, *id)) {
+            let successor = self.complete_voters(log).find(|id| self.may_take_over(log, *id));
+            if let Some(to) = successor {
                 let partition = self.partitions.get_mut(&log).expect("listed above");
                 partition.step(Cause::HandOver { to }, &mut self.storage);
                 self.follow_up(ctx, log);

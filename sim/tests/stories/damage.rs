@@ -1,5 +1,7 @@
 //! What cannot be read is marked batch by batch, after a second look, and nothing else is.
 
+mod replicas;
+
 use super::broker::{Broker, Fetched, PRODUCE, error, produce, produce_at};
 use super::cold;
 use sordini_core::seam::{DiskErrorKind, Event, Fact, FileSlice, Offset};
