@@ -4,8 +4,9 @@
 //! (KIP-320). 7: static members (KIP-345). 8: flexible. 9: members of the new protocol (KIP-848).
 //! GROUP_ID_NOT_FOUND. 10: topics by id.
 //!
-//! Answered when the offsets are durable. Refused: all of a request whose member, generation or
-//! epoch is not the group's; per partition an unknown topic or partition, and too much metadata
+//! Answered when the offsets are durable, and topics that were given by name are known to be the
+//! current ones of that name. Refused: all of a request whose member, generation or epoch is not
+//! the group's; per partition an unknown topic or partition, and too much metadata
 //! (OFFSET_METADATA_TOO_LARGE). On a full disk nothing is committed (COORDINATOR_NOT_AVAILABLE):
 //! clients try again.
 
@@ -80,6 +81,7 @@ pub fn handle(
             ..Default::default()
         });
     }
+    let mut named = named_topics(by_id, &commits);
     let (done, needs) = match (request.group_id.is_empty(), commits.is_empty()) {
         (true, _) => (Err(ErrorCode::INVALID_GROUP_ID), Needs::none()),
         (false, true) => (Ok(()), Needs::none()),
@@ -89,8 +91,17 @@ pub fn handle(
         // What was wrong with single partitions is told; all others were not committed.
         let partitions = answer.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
         partitions.filter(|p| p.error_code == 0).for_each(|p| p.error_code = code.0);
+        named.clear();
     }
-    Ok(Served::after(needs, answer))
+    Ok(node.respond_by_name(ctx, call, named, needs, answer))
+}
+
+/// The topics that this node has taken the names in a request for.
+pub(super) fn named_topics(by_id: bool, commits: &[Commit]) -> Vec<TopicId> {
+    let named = commits.iter().filter(|_| !by_id);
+    let mut topics: Vec<TopicId> = named.map(|commit| commit.topic_id.into()).collect();
+    topics.dedup();
+    topics
 }
 
 fn commit(

@@ -38,9 +38,17 @@ pub fn handle(
     request: OffsetFetchRequest,
 ) -> Result<Served, Stop> {
     let (mut needs, stable) = (Needs::none(), request.require_stable);
+    let mut named = Vec::new();
     let mut answer = |node: &mut Node, asked: OffsetFetchRequestGroup| {
         let (answer, need) = fetch(node, ctx, call.version, stable, asked);
         needs.add(need);
+        if call.version < BY_ID {
+            let has_offset = |topic: &&OffsetFetchResponseTopics| {
+                topic.partitions.iter().any(|partition| partition.committed_offset >= 0)
+            };
+            let topics = answer.topics.iter().filter(has_offset);
+            named.extend(topics.filter_map(|topic| Some(node.metadata.topic(&topic.name)?.id)));
+        }
         answer
     };
     let answer = match call.version {
@@ -50,7 +58,7 @@ pub fn handle(
         },
         _ => before_groups(call.version, answer(node, one_group(request))),
     };
-    Ok(Served::after(needs, answer))
+    Ok(node.respond_by_name(ctx, call, named, needs, answer))
 }
 
 /// The group of a request that has only one.

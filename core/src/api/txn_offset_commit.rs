@@ -7,7 +7,7 @@
 //! Answered when they are durable. Refused: all of a request whose producer or member has been
 //! replaced; per partition an unknown one, and too much metadata.
 
-use super::offset_commit::check;
+use super::offset_commit::{check, named_topics};
 use super::transactions::{Knows, join};
 use super::{Stop, wait_for_room};
 use crate::acl::{Kind, Operation};
@@ -94,12 +94,13 @@ pub fn handle(
         });
     }
     let mut answer = TxnOffsetCommitResponse { topics, ..Default::default() };
+    let named = named_topics(by_id, &commits);
     let done = match commits.is_empty() {
         true => Ok(Needs::none()),
         false => commit(node, ctx, call.version, &request, commits)?,
     };
     match done {
-        Ok(needs) => Ok(Served::after(needs, answer)),
+        Ok(needs) => Ok(node.respond_by_name(ctx, call, named, needs, answer)),
         Err(code) => {
             let partitions = answer.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
             partitions.filter(|p| p.error_code == 0).for_each(|p| p.error_code = code.0);

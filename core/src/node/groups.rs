@@ -4,6 +4,8 @@
 //! partition reads its log from the start and is the group's coordinator then. What a coordinator
 //! changes goes to the log as one batch, and answers that show it leave when it is committed.
 
+pub(super) mod by_name;
+
 use super::coordinators::{Absent, Coordinators, Fold, partition_of};
 use super::{Node, Stage, Ticket, TurnContext};
 use crate::acl::Rights;
@@ -45,6 +47,8 @@ pub struct GroupCoordinators {
     patient_until: Mono,
     /// When old offsets are looked for next.
     expire_at: Mono,
+    /// Responses that wait until the metadata here are known to be current.
+    by_name: by_name::ByName,
 }
 
 impl Fold for Groups {
@@ -105,7 +109,7 @@ impl GroupCoordinators {
     pub fn deadline(&self) -> Option<Mono> {
         let expire = (!self.all.is_empty()).then_some(self.expire_at);
         let first = self.all.deadline().map(|at| at.max(self.patient_until));
-        expire.into_iter().chain(first).min()
+        expire.into_iter().chain(first).chain(self.by_name.deadline()).min()
     }
 
     /// A connection has ended.
@@ -197,6 +201,7 @@ impl Node {
                 self.lend(ctx, index, |groups, turn| groups.forget(turn, conn));
             }
         }
+        self.by_name_flush(ctx.now.mono);
     }
 
     /// All groups, sorted by id, what an answer that shows them waits for, and whether the logs of

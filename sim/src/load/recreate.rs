@@ -3,7 +3,10 @@
 //! A record that goes to an id is in that topic or nowhere; one that goes to a name is in one of those that were there. What is
 //! deleted stays so, with all its records, and its id is refused; what nobody asked to delete is there.
 //!
-//! Parameters: `names` (2), how many names there are.
+//! Parameters: `names` (2), how many names there are; `commits` (false), whether each client of a
+//! cluster also commits and fetches offsets of these topics.
+
+mod offsets;
 
 use super::single::Single;
 use super::{Ask, Asked, ClientContext, Load, Outcome, Row, wire};
@@ -14,6 +17,7 @@ use crate::ledger::admin::Name;
 use crate::ledger::incarnations::{Id, PARTITIONS, shared_name};
 use crate::ledger::{Known, Part, Place, RecordId, View};
 use crate::scenario::{BadInput, Params};
+use offsets::Offsets;
 use sordini_wire::batch::BatchBuilder;
 use sordini_wire::codec::Codec;
 use sordini_wire::message::create_topics::CreateTopicsResponse;
@@ -36,6 +40,8 @@ pub const ROW: Row = Row {
 #[derive(Clone, Debug)]
 struct Recreate {
     names: u64,
+    commits: bool,
+    offsets: Offsets,
     /// With what was known of the partition when it was sent.
     at_hand: Single<Wish, Known>,
 }
@@ -53,15 +59,24 @@ enum Act {
     Delete(Option<Id>),
     Write(Option<Id>, RecordId),
     Read(Id, Part, i64),
+    CommitOffset,
+    FetchOffset,
 }
 
 fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
     let names = params.number("names", 1..100)?.unwrap_or(2);
-    Ok(Arc::new(Recreate { names, at_hand: Single::default() }))
+    let commits = params.flag("commits")?.unwrap_or(false);
+    Ok(Arc::new(Recreate {
+        names,
+        commits,
+        offsets: Offsets::default(),
+        at_hand: Single::default(),
+    }))
 }
 
 fn draw(chance: &mut Chance) -> String {
-    format!("names = {}\n", chance.pick(&[1, 2, 5]))
+    let (names, commits) = chance.pick(&[(1, true), (2, true), (5, false)]);
+    format!("names = {names}\ncommits = {commits}\n")
 }
 
 impl Load for Recreate {
@@ -77,7 +92,7 @@ impl Load for Recreate {
         let name = (node, ctx.chance.below(self.names) as u16);
         let newest = ctx.ledger.incarnations.newest(name).copied();
         let partition = ctx.chance.below(PARTITIONS as u64) as i32;
-        let what = ctx.chance.below(32);
+        let what = ctx.chance.below(if self.commits && ctx.ledger.is_cluster { 48 } else { 32 });
         let act = match (what, newest) {
             (0..6, Some(one)) => {
                 let part = Part { topic: one.topic, partition };
@@ -97,6 +112,8 @@ impl Load for Recreate {
             (18..21, Some(one)) => Act::Delete(Some(one.id)),
             (21, _) => Act::Delete(None),
             (22..27, _) => Act::Create,
+            (32..38, _) => Act::CommitOffset,
+            (38.., _) => Act::FetchOffset,
             _ => Act::Look,
         };
         self.at_hand.want(Wish { name, act });
@@ -130,6 +147,8 @@ impl Load for Recreate {
                 };
                 ctx.ask(&request, 6, 0)
             }
+            Act::CommitOffset => self.offsets.commit(ctx, name),
+            Act::FetchOffset => Offsets::fetch(ctx, name),
             Act::Write(id, record) => write(ctx, &text, id, record),
             Act::Read(id, part, offset) => {
                 known = ctx.ledger.known(part);
@@ -161,6 +180,8 @@ impl Load for Recreate {
             told.map(|_| Outcome::Success)
         };
         let code = match act {
+            Act::CommitOffset => self.offsets.committed(ctx, name, asked, answer)?,
+            Act::FetchOffset => self.offsets.fetched(ctx, name, asked, answer)?,
             Act::Look => {
                 let answer: MetadataResponse = wire::decoded(answer, asked.version)?;
                 let topic = answer.topics.first();

@@ -1,0 +1,175 @@
+//! Responses about the offsets of topics that a request names without their ids.
+//!
+//! A coordinator resolves a name in its own metadata. If these lag, the topic may have been deleted
+//! and created again: a commit would be deleted with the old topic, and a fetch would return the
+//! old topic's offset. Nothing in the request shows this, so the response waits for a quorum read.
+//!
+//! A round begins after the request arrived, and asks the voters of the metadata log where their
+//! logs end. Every quorum has a voter with all that was committed by then. So once this node has
+//! applied as much as each voter of a quorum had, it knows every earlier deletion. A change of the
+//! voters is such a record too, and the quorum is counted among the current ones.
+//!
+//! The round runs beside the replication of the commit, serves all requests that wait, and involves
+//! neither a disk nor the controller.
+
+use crate::api::answer::Answer;
+use crate::metadata::TopicId;
+use crate::node::{Node, TurnContext};
+use crate::partition_answers::Call;
+use crate::peers::frame::Frame;
+use crate::waits::{Needs, Served, Wait};
+use sordini_log::{LogId, Mono, Offset};
+use sordini_raft::NodeId;
+use sordini_raft::consensus::ReplicaId;
+use std::collections::BTreeMap;
+
+/// No log has this id. A `Confirm` frame with it asks for the end of the metadata log: `epoch`
+/// numbers the round, and the response has the end in `round`.
+pub const METADATA_END: LogId = LogId(u64::MAX);
+
+/// How often a round is repeated, ms. A message may be lost, or a log's tail truncated.
+const REPEAT_MS: u64 = 100;
+/// How long a response waits at most, ms: Kafka's `offsets.commit.timeout.ms`.
+const WAIT_MS: u64 = 5000;
+
+/// The responses that wait.
+#[derive(Clone, Debug, Default)]
+pub(super) struct ByName {
+    round: Option<Round>,
+    /// Those whose requests arrived after that round began.
+    next: Vec<Held>,
+}
+
+#[derive(Clone, Debug)]
+struct Round {
+    number: u32,
+    held: Vec<Held>,
+    /// Where the metadata log of each replica ended, at some time since the round began.
+    ends: BTreeMap<ReplicaId, Offset>,
+    ask_at: Mono,
+}
+
+#[derive(Clone, Debug)]
+struct Held {
+    call: Call,
+    answer: Answer,
+    needs: Needs,
+    /// What the names were resolved to.
+    topics: Vec<TopicId>,
+    due: Mono,
+}
+
+impl ByName {
+    /// When [`Node::by_name_flush`] is wanted.
+    pub fn deadline(&self) -> Option<Mono> {
+        self.round.as_ref().map(|round| round.ask_at)
+    }
+}
+
+impl Node {
+    /// A coordinator's response that is right only if the names in its request still mean `topics`.
+    pub fn respond_by_name(
+        &mut self,
+        ctx: &mut TurnContext<'_>,
+        call: Call,
+        topics: Vec<TopicId>,
+        mut needs: Needs,
+        answer: impl Into<Answer>,
+    ) -> Served {
+        if topics.is_empty() || !self.is_clustered() {
+            return Served::after(needs, answer);
+        }
+        self.confirm_reads(ctx, &mut needs);
+        let (answer, due) = (answer.into(), ctx.now.mono.after_ms(WAIT_MS));
+        self.groups.by_name.next.push(Held { call, answer, needs, topics, due });
+        Served::Waits(Wait::Members)
+    }
+
+    /// End of a turn: completes the round if it has a quorum, and begins or repeats one.
+    pub(super) fn by_name_flush(&mut self, now: Mono) {
+        while let Some(mut round) = self.groups.by_name.round.take().or_else(|| self.begin(now)) {
+            if round.ask_at <= now {
+                self.ask_voters(now, &mut round);
+            }
+            let applied = self.metadata.end();
+            let is_applied = |id| round.ends.get(&id).is_some_and(|end| *end <= applied);
+            if !round.held.is_empty() && !self.metadata_replicas().is_quorum(is_applied) {
+                self.groups.by_name.round = Some(round);
+                return;
+            }
+            for held in round.held {
+                let exists = |id: &TopicId| self.metadata.topic_by_id(*id).is_some();
+                match held.topics.iter().all(exists) {
+                    true => self.release(held.call, Served::after(held.needs, held.answer)),
+                    false => self.abandon(held, "a topic was deleted during the request"),
+                }
+            }
+        }
+    }
+
+    fn begin(&mut self, now: Mono) -> Option<Round> {
+        let held = std::mem::take(&mut self.groups.by_name.next);
+        (!held.is_empty()).then(|| Round {
+            number: self.post.next_number() as u32,
+            held,
+            ends: BTreeMap::new(),
+            ask_at: now,
+        })
+    }
+
+    fn ask_voters(&mut self, now: Mono, round: &mut Round) {
+        let mut next = std::mem::take(&mut self.groups.by_name.next);
+        for all in [&mut round.held, &mut next] {
+            let is_over = |held: &mut Held| held.due <= now || self.is_void(&held.needs);
+            for held in all.extract_if(.., is_over).collect::<Vec<_>>() {
+                self.abandon(held, "the coordinator cannot confirm that its metadata are current");
+            }
+        }
+        self.groups.by_name.next = next;
+        round.ask_at = now.after_ms(REPEAT_MS);
+        let frame = Frame::Confirm { log: METADATA_END, epoch: round.number, round: 0 };
+        for id in self.metadata_replicas().members() {
+            if id.node == self.me() && id.life == self.life() {
+                round.ends.insert(id, self.partition(LogId::METADATA).end());
+            } else if self.predates_queries(id.node) {
+                // It would never respond, and commits must go on during a rolling upgrade.
+                round.ends.insert(id, Offset(0));
+            } else {
+                self.peers.say(id.node, &frame, &[]);
+            }
+        }
+    }
+
+    /// No error code says that the outcome of a commit is unknown. Clients reconnect and retry.
+    fn abandon(&mut self, held: Held, why: &str) {
+        self.release(held.call, Served::Close(why.into()));
+    }
+
+    fn release(&mut self, call: Call, served: Served) {
+        // The request may have gone with its connection.
+        if self.waits.take(call.id).is_some() {
+            self.settle(call, served);
+        }
+    }
+
+    /// A peer asks where the metadata log ends here.
+    pub(in crate::node) fn metadata_end_requested(&mut self, from: NodeId, number: u32) {
+        let end = self.partition(LogId::METADATA).end();
+        let frame = Frame::Confirmed { log: METADATA_END, epoch: number, round: end.0 };
+        self.peers.say(from, &frame, &[]);
+    }
+
+    /// A peer says where the metadata log ends there.
+    pub(in crate::node) fn metadata_end_received(
+        &mut self,
+        from: NodeId,
+        number: u32,
+        end: Offset,
+    ) {
+        if let Some(round) = self.groups.by_name.round.as_mut().filter(|r| r.number == number)
+            && let Some(hello) = self.peers.hello(from)
+        {
+            round.ends.insert(ReplicaId { node: from, life: hello.life }, end);
+        }
+    }
+}
