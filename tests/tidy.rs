@@ -336,7 +336,7 @@ fn every_field_of_a_request_is_varied_by_a_load_or_has_a_reason() {
 
 #[test]
 fn every_mutant_has_a_row_and_a_place_and_is_in_no_ordinary_build() {
-    let table = read("core/mutant/src/lib.rs");
+    let table = read("core/mutant/src/table.rs");
     let quoted = |key: &str| -> BTreeSet<String> {
         let rows = table.split(key).skip(1);
         rows.filter_map(|row| Some(row.split_once('"')?.0.to_owned())).collect()

@@ -32,6 +32,9 @@ pub struct Limits {
     pub check_bytes_max: u64,
     /// Bytes that a replica is told at a time of what records amount to which it cannot have.
     pub state_piece_bytes: usize,
+    /// How long a node must have been healthy before its preferred leaderships return, ms. Clients
+    /// back off from a broker that was down for up to 10 s.
+    pub preferred_wait_ms: u64,
     /// Of so many messages between machines one is lost, comes twice or late; 0: none is. Only the
     /// simulator sets it.
     pub messages_astray: u64,
@@ -66,6 +69,7 @@ pub const DEFAULT: Limits = Limits {
     check_ns_max: 200_000,
     check_bytes_max: 64 * 1024 * 1024,
     state_piece_bytes: 512 * 1024,
+    preferred_wait_ms: 10_000,
     messages_astray: 0,
     first_offset: 0,
     first_leader_epoch: 0,

@@ -14,9 +14,13 @@ mod compaction;
 mod confirming;
 pub mod coordinators;
 pub mod damage;
+mod elections;
 mod epochs;
 pub mod fencing;
+mod forwarding;
 pub mod groups;
+mod health;
+mod leaders;
 mod log_reader;
 mod members;
 mod notes;
@@ -25,11 +29,13 @@ pub mod owner;
 pub mod parts;
 mod post;
 mod queries;
+mod rebuild;
 mod repair;
 mod replication;
 mod resting;
 mod scrub;
 pub mod transactions;
+mod transfer;
 mod upkeep;
 pub mod work;
 
@@ -245,7 +251,7 @@ impl Node {
         };
         let others = config.members.iter().copied().filter(|node| *node != config.node_id);
         Node {
-            peers: Peers::new(others),
+            peers: Peers::new(config.node_id, others),
             admission: Admission::default(),
             cluster: Cluster::default(),
             accounts: Accounts::new(&config, seed),
@@ -355,6 +361,7 @@ impl Node {
         self.deliver_messages(ctx);
         self.compact(ctx);
         self.replicate(ctx);
+        self.advance_transfers(ctx);
         if self.checkpoint_wanted && !self.storage.is_checkpointing() {
             self.checkpoint_wanted = false;
             self.checkpoint(ctx);

@@ -40,6 +40,9 @@ use std::time::Duration;
 /// How long a request waits that nobody can decide about, ms, and how often it is tried.
 const LEADERLESS_MS_MAX: u64 = 10_000;
 const LEADERLESS_MS: u64 = 100;
+/// How long it waits on a node that has long been without a controller, ms.
+const CUT_OFF_MS_MAX: u64 = 2000;
+const CUT_OFF: &str = "this node is cut off from the controller: another one may know the leaders";
 
 /// One shard of the broker.
 #[derive(Clone, Debug)]
@@ -58,6 +61,8 @@ pub struct Shard {
     listening: bool,
     /// Whether it was told to listen to other nodes.
     listening_to_peers: bool,
+    /// Whether it was told to stop listening.
+    deaf: bool,
     /// Whether the end was reported.
     drained: bool,
 }
@@ -79,6 +84,7 @@ impl Shard {
             requests: Requests::default(),
             listening: false,
             listening_to_peers: false,
+            deaf: false,
             drained: false,
         }
     }
@@ -176,7 +182,16 @@ impl Shard {
                 Ok((call, served)) => {
                     session.stalled_since = None;
                     session.meet(&frame);
+                    let is_futile = self.node.is_cut_off()
+                        && matches!(&served, Served::Answer { answer, .. } if answer.lacks_leader());
                     self.node.settle(call, served);
+                    if is_futile {
+                        // Clients prefer a connected broker, and would keep asking this one.
+                        self.answer(now, out);
+                        let session = self.sessions.get_mut(&conn).expect("still there");
+                        session.close(CloseReason::Refused(CUT_OFF.into()), &mut out.net);
+                        break;
+                    }
                 }
                 Err(Stop::Stalled { scarce, wait_ms }) => {
                     let marks = &mut self.node.storage.marks;
@@ -199,7 +214,9 @@ impl Shard {
                     let ctx = TurnContext { client, principal, listener, ..context(now, out) };
                     if self.node.pass_on(&ctx, id, &frame) {
                         session.stalled_since = None;
-                    } else if stalled_ms > LEADERLESS_MS_MAX {
+                    } else if stalled_ms > LEADERLESS_MS_MAX
+                        || self.node.is_cut_off() && stalled_ms > CUT_OFF_MS_MAX
+                    {
                         let why = "the cluster has no leader now, and this must be decided by it";
                         refuse(session, Some(&frame), why.into(), out);
                         break;
@@ -249,7 +266,7 @@ impl Shard {
     /// Serves the requests that other nodes have passed on.
     fn serve_peers(&mut self, now: Now, out: &mut Outbox) {
         for asked in self.node.cluster.asked() {
-            let PassedOn { id, listener, host, principal, request: frame } = asked;
+            let PassedOn { id, listener, host, principal, request: frame, .. } = asked.clone();
             let mut ctx = TurnContext {
                 request_bytes: frame.len(),
                 client: Client { host, ..Client::default() },
@@ -259,7 +276,8 @@ impl Shard {
             };
             match request(&mut self.node, &mut ctx, id, &frame) {
                 Ok((call, served)) => self.node.settle(call, served),
-                Err(_) => self.node.answer_peer(id, Reply::Silence),
+                Err(Stop::Close(why)) => self.node.reject(id, why),
+                Err(_) => self.node.decline(asked),
             }
         }
     }
@@ -318,6 +336,10 @@ impl Shard {
         if !self.listening && self.node.stage == Stage::Serving {
             self.listening = true;
             out.net.push(NetOp::Listen);
+        }
+        if !self.deaf && self.node.stage == Stage::Draining {
+            self.deaf = true;
+            out.net.push(NetOp::Deafen);
         }
         self.report_end(out);
     }
@@ -412,6 +434,7 @@ impl Machine for Shard {
             Event::Boot => self.node.boot(&mut ctx),
             Event::Disk(completion) => self.node.disk(&mut ctx, completion),
             Event::Checked { log, epoch, result } => {
+                self.node.cluster.health.checked += 1;
                 self.node.checked(&mut ctx, (log, epoch), result)
             }
             Event::Compacted { number, output } => self.node.compacted(&mut ctx, number, output),
@@ -420,10 +443,7 @@ impl Machine for Shard {
             Event::FileFailed { log, generation, slice, error } => {
                 self.node.file_failed(&mut ctx, (log, generation), &slice, error);
             }
-            Event::Shutdown => {
-                self.node.drain(&mut ctx);
-                out.net.push(NetOp::Deafen);
-            }
+            Event::Shutdown => self.node.shut_down(&mut ctx),
             Event::Opened { conn, listener: ListenerId::PEERS, .. } => {
                 self.node.peer_accepted(conn)
             }

@@ -34,7 +34,7 @@ pub enum Need {
     Received { log: LogId, epoch: Epoch, end: Offset, min_isr: bool },
     /// The log starts here, durably.
     Started { log: LogId, epoch: Epoch, start: Offset },
-    /// A coordinator has said something of a transaction that wants to write to the log. For
+    /// A coordinator has verified a transaction, or a transfer of the log has ended. For
     /// requests that are held: it is never true, but it comes to pass.
     Told { log: LogId },
     /// A majority has said that this node leads the log still, in a round that began after the
@@ -456,12 +456,7 @@ impl Waits {
     pub fn deposed(&mut self, log: LogId, free: &mut impl FnMut(Call, Answer)) {
         let of_log = self.logs.remove(&log).unwrap_or_default();
         self.moved.extend(&of_log.watching);
-        let spreads = match log {
-            LogId::METADATA => std::mem::take(&mut self.spreads),
-            _ => Vec::new(),
-        };
-        let spreads = spreads.into_iter().map(|(_, id)| id);
-        for id in of_log.into_answers().chain(spreads).collect::<Vec<_>>() {
+        for id in of_log.into_answers() {
             if !self.goes_on(id)
                 && let Some(Wait::Answer { .. }) = self.get_mut(id)
                 && let Some(Wait::Answer { call, answer, .. }) = self.take(id)
@@ -469,6 +464,25 @@ impl Waits {
                 free(call, answer);
             }
         }
+    }
+
+    /// Has the requests that wait for room or workers served again: they may be for another node.
+    pub fn retry_stalled(&mut self) {
+        for id in std::mem::take(&mut self.stalled).into_iter().flatten() {
+            self.take(id);
+            self.again.push(id.conn);
+        }
+    }
+
+    /// Whether a response waits for something of this log.
+    pub fn has_answers_for(&self, log: LogId) -> bool {
+        let Some(OfLog { ends, copies, starts, rounds, .. }) = self.logs.get(&log) else {
+            return false;
+        };
+        let at_offsets = ends.iter().chain(starts).map(|(_, id)| id);
+        let others = copies.iter().map(|(_, id)| id).chain(rounds.iter().map(|(_, id)| id));
+        let is_answer = |id| matches!(self.waits.get(id), Some((_, Wait::Answer { .. })));
+        at_offsets.chain(others).any(is_answer)
     }
 
     /// Takes the fetches to look at again.

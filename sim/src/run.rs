@@ -1,6 +1,7 @@
 //! A run: the safety phase, the liveness phase, the audit; and what it came to.
 //!
-//! In the safety phase faults strike and clients work. Then all faults end for good, clients begin nothing new, and within a
+//! In the safety phase faults strike and clients work. A cluster must then serve with only a majority
+//! healed. Then all faults end for good, clients begin nothing new, and within a
 //! bound everything must have converged: every broker listens, every operation is answered. Then an auditor reads
 //! everything and every check looks at it. A run in which nothing was acknowledged, or whose scenario has faults
 //! of which none did harm, proves nothing and is a failure of the harness.
@@ -8,7 +9,7 @@
 use crate::check::{AllLooks, Looks};
 use crate::failure::Failure;
 use crate::fault::FAULTS;
-use crate::heap::{Nanos, SECOND};
+use crate::heap::{MS, Nanos, SECOND};
 use crate::ledger::Tally;
 use crate::marks::{MARKS, Marks};
 use crate::scenario::{Scenario, show};
@@ -39,6 +40,8 @@ pub struct Report {
     pub reached: MarkCounts,
     /// How often each check judged, and looked away.
     pub looks: AllLooks,
+    /// The longest time that an operation took while a majority of a cluster was healthy.
+    pub longest_outage: Option<Nanos>,
     /// Hash of the trace; of several runs, the sum of theirs.
     pub hash: u64,
 }
@@ -97,6 +100,7 @@ fn live(world: &mut World, watch: Watch) -> Result<(), Failure> {
         return Ok(());
     }
     world.now = world.now.max(span);
+    world.check_availability()?;
     world.heal();
     let within = world.scenario.checks.converged_within;
     world.run_until(within, "converged", "convergence", World::is_converged)?;
@@ -136,6 +140,7 @@ impl Report {
             marks: world.marks,
             reached: world.all_marks(),
             looks: world.looks.clone(),
+            longest_outage: world.longest_outage,
             hash: world.hash.finish(),
         }
     }
@@ -154,6 +159,7 @@ impl Report {
         for (check, looks) in &other.looks {
             self.looks.entry(check).or_default().add(*looks);
         }
+        self.longest_outage = self.longest_outage.max(other.longest_outage);
         self.hash = self.hash.wrapping_add(other.hash);
     }
 
@@ -198,6 +204,9 @@ impl fmt::Display for Report {
              unknown; records: {} sent, {} acknowledged, {} read",
             records[0], records[1], records[2]
         )?;
+        if let Some(outage) = self.longest_outage {
+            write!(f, "\nlongest outage with a healthy majority: {} ms", outage / MS)?;
+        }
         self.blind().try_for_each(|(check, Looks { judged, excused })| {
             write!(f, "\n{check} looked away {excused} times, and judged {judged} times")
         })

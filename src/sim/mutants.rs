@@ -162,7 +162,7 @@ fn page(args: &MutantsArgs, rows: &[Row]) -> String {
     let mut out = format!(
         "# Known bugs that the simulator must find\n\n\
          Written by `cargo run --profile quick --features mutants -- sim mutants --bases {bases} --time {seconds}s --evidence FILE`.\n\
-         Sources: {}. Each mutant is one small change (`core/mutant/src/lib.rs`). It is killed by a scenario of its own\n\
+         Sources: {}. Each mutant is one small change (`core/mutant/src/table.rs`). It is killed by a scenario of its own\n\
          (`scenarios/mutants`), which holds without it: the check that fails, the events of the run that fails and what it takes.\n\
          And by the swarm, from {bases} first seeds that are {BASES_APART} apart: after how many seeds, and how many seconds of one core. A seed\n\
          that fails without any mutant kills nothing.\n\n{}\n",

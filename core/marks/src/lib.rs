@@ -70,6 +70,9 @@ table! {
     CleaningGivenUp "a cleaning was given up";
     LogRested "a log whose followers have everything fell silent";
     LogWoken "a log that was silent woke, because a node came or went";
+    LeaderResigned "a leader stepped down and asked a follower to take over";
+    TransferTimedOut "a leadership transfer was given up";
+    HardStateLost "a node started though the hard state of a replica was unreadable";
 }
 
 /// How often each was reached.

@@ -62,15 +62,32 @@ use sordini_wire::message::unregister_broker::UnregisterBrokerResponse;
 use sordini_wire::message::write_txn_markers::WriteTxnMarkersResponse;
 use sordini_wire::primitive::{self, Writer};
 
-/// Turns success, and the error that only a confirmed leader may return, into REQUEST_TIMED_OUT.
-fn late<'a>(codes: impl Iterator<Item = &'a mut i16>, unconfirmed: ErrorCode) {
+/// Why the outcome of a request stays unknown.
+#[derive(Clone, Copy)]
+enum Unknown {
+    TimedOut,
+    Deposed,
+}
+
+impl Unknown {
+    /// The error to return. Clients retry after `moved`, at the new leader.
+    fn code(self, moved: ErrorCode) -> i16 {
+        match self {
+            Unknown::TimedOut => ErrorCode::REQUEST_TIMED_OUT.0,
+            Unknown::Deposed => moved.0,
+        }
+    }
+}
+
+/// Takes back success, and the error that only a confirmed leader may return.
+fn late<'a>(codes: impl Iterator<Item = &'a mut i16>, unconfirmed: ErrorCode, why: Unknown) {
     let codes = codes.filter(|code| [0, unconfirmed.0].contains(code));
-    codes.for_each(|code| *code = ErrorCode::REQUEST_TIMED_OUT.0);
+    codes.for_each(|code| *code = why.code(ErrorCode::NOT_LEADER_OR_FOLLOWER));
 }
 
 /// The same for answers about topics: also a refusal that tells whether there is a topic, or how many
 /// partitions it has, speaks of what is not committed and may never have been.
-fn late_topics<'a>(codes: impl Iterator<Item = &'a mut i16>) {
+fn late_topics<'a>(codes: impl Iterator<Item = &'a mut i16>, why: Unknown) {
     let tells = [
         ErrorCode::NONE,
         ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
@@ -79,7 +96,7 @@ fn late_topics<'a>(codes: impl Iterator<Item = &'a mut i16>) {
         ErrorCode::UNKNOWN_TOPIC_ID,
     ];
     let telling = codes.filter(|code| tells.iter().any(|tells| tells.0 == **code));
-    telling.for_each(|code| *code = ErrorCode::REQUEST_TIMED_OUT.0);
+    telling.for_each(|code| *code = why.code(ErrorCode::NOT_CONTROLLER));
 }
 
 macro_rules! answers {
@@ -114,13 +131,22 @@ macro_rules! answers {
                 }
             }
 
-            /// The request's own time is up before what it was granted was committed, or nobody here
-            /// will ever know whether it was. False: the API has no word for it.
+            /// The request's own time is up before what it was granted was committed. False: the
+            /// API has no error for it.
             pub fn time_out(&mut self) -> bool {
+                self.take_back(Unknown::TimedOut)
+            }
+
+            /// The same where this node has lost the leadership, and will never know the outcome.
+            pub fn depose(&mut self) -> bool {
+                self.take_back(Unknown::Deposed)
+            }
+
+            fn take_back(&mut self, why: Unknown) -> bool {
                 match self {
                     $($(Answer::$name(answer) => {
-                        let codes: fn(&mut $type) = $codes;
-                        codes(answer);
+                        let codes: fn(&mut $type, Unknown) = $codes;
+                        codes(answer, why);
                         true
                     })?)*
                     _ => false,
@@ -131,11 +157,11 @@ macro_rules! answers {
 }
 
 answers! {
-    Produce(ProduceResponse) late |a| {
+    Produce(ProduceResponse) late |a, why| {
         let partitions = a.responses.iter_mut().flat_map(|t| &mut t.partition_responses);
-        late(partitions.map(|p| &mut p.error_code), ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER);
+        late(partitions.map(|p| &mut p.error_code), ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER, why);
     };
-    ListOffsets(ListOffsetsResponse) late |a| {
+    ListOffsets(ListOffsetsResponse) late |a, _| {
         let partitions = a.topics.iter_mut().flat_map(|t| &mut t.partitions);
         for p in partitions.filter(|p| p.error_code == 0) {
             p.error_code = ErrorCode::NOT_LEADER_OR_FOLLOWER.0;
@@ -145,21 +171,21 @@ answers! {
     Metadata(MetadataResponse);
     OffsetCommit(OffsetCommitResponse);
     OffsetFetch(OffsetFetchResponse);
-    Heartbeat(HeartbeatResponse) late |a| a.error_code = ErrorCode::NOT_COORDINATOR.0;
+    Heartbeat(HeartbeatResponse) late |a, _| a.error_code = ErrorCode::NOT_COORDINATOR.0;
     LeaveGroup(LeaveGroupResponse);
     SyncGroup(SyncGroupResponse);
     DescribeGroups(DescribeGroupsResponse);
     ListGroups(ListGroupsResponse);
     ApiVersions(ApiVersionsResponse);
-    CreateTopics(CreateTopicsResponse) late |a| {
-        late_topics(a.topics.iter_mut().map(|t| &mut t.error_code));
+    CreateTopics(CreateTopicsResponse) late |a, why| {
+        late_topics(a.topics.iter_mut().map(|t| &mut t.error_code), why);
     };
-    DeleteTopics(DeleteTopicsResponse) late |a| {
-        late_topics(a.responses.iter_mut().map(|t| &mut t.error_code));
+    DeleteTopics(DeleteTopicsResponse) late |a, why| {
+        late_topics(a.responses.iter_mut().map(|t| &mut t.error_code), why);
     };
-    DeleteRecords(DeleteRecordsResponse) late |a| {
+    DeleteRecords(DeleteRecordsResponse) late |a, why| {
         let partitions = a.topics.iter_mut().flat_map(|t| &mut t.partitions);
-        late(partitions.map(|p| &mut p.error_code), ErrorCode::OFFSET_OUT_OF_RANGE);
+        late(partitions.map(|p| &mut p.error_code), ErrorCode::OFFSET_OUT_OF_RANGE, why);
     };
     InitProducerId(InitProducerIdResponse);
     OffsetForLeaderEpoch(OffsetForLeaderEpochResponse);
@@ -169,8 +195,8 @@ answers! {
     DescribeConfigs(DescribeConfigsResponse);
     AlterConfigs(AlterConfigsResponse);
     DescribeLogDirs(DescribeLogDirsResponse);
-    CreatePartitions(CreatePartitionsResponse) late |a| {
-        late_topics(a.results.iter_mut().map(|t| &mut t.error_code));
+    CreatePartitions(CreatePartitionsResponse) late |a, why| {
+        late_topics(a.results.iter_mut().map(|t| &mut t.error_code), why);
     };
     DeleteGroups(DeleteGroupsResponse);
     IncrementalAlterConfigs(IncrementalAlterConfigsResponse);
@@ -194,13 +220,30 @@ answers! {
     DescribeUserScramCredentials(DescribeUserScramCredentialsResponse);
     AlterUserScramCredentials(AlterUserScramCredentialsResponse);
     ElectLeaders(ElectLeadersResponse);
-    AlterPartitionReassignments(AlterPartitionReassignmentsResponse) late |a| {
+    AlterPartitionReassignments(AlterPartitionReassignmentsResponse) late |a, why| {
         let partitions = a.responses.iter_mut().flat_map(|t| &mut t.partitions);
-        late_topics(partitions.map(|p| &mut p.error_code));
+        late_topics(partitions.map(|p| &mut p.error_code), why);
     };
     ListPartitionReassignments(ListPartitionReassignmentsResponse);
     DescribeQuorum(DescribeQuorumResponse);
     UnregisterBroker(UnregisterBrokerResponse);
+}
+
+impl Answer {
+    /// Whether it is a lookup that has found no leader for something.
+    pub fn lacks_leader(&self) -> bool {
+        let absent = ErrorCode::COORDINATOR_NOT_AVAILABLE.0;
+        match self {
+            Answer::Metadata(answer) => {
+                answer.topics.iter().flat_map(|t| &t.partitions).any(|p| p.leader_id < 0)
+            }
+            Answer::FindCoordinator(answer) => {
+                answer.error_code == absent
+                    || answer.coordinators.iter().any(|one| one.error_code == absent)
+            }
+            _ => false,
+        }
+    }
 }
 
 impl From<FindCoordinatorResponse> for Answer {

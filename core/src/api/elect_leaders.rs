@@ -1,14 +1,19 @@
 //! ElectLeaders (key 43, versions 0-2): have partitions led by the replicas that are preferred
 //! (KIP-460).
 //!
-//! Leaders go back to the preferred replica by themselves, a moment after it has everything. So
-//! there is nothing to do but to say how things stand: 0 says that it is under way. An unclean
-//! election is never held, since it would give up records that were acknowledged.
+//! Each leader is asked for a transfer, and 0 says that this is under way. An unclean election is
+//! never held, since it would give up records that were acknowledged.
 
+use super::Stop;
+use super::metadata::{Led, led};
 use super::refusal::Refusal;
 use crate::acl::Operation;
+use crate::metadata::Topic;
 use crate::metadata::draft::Admin;
-use crate::metadata::{NodeId, Topic};
+use crate::node::parts::TopicRef;
+use crate::node::{Node, TurnContext};
+use crate::partition_answers::Call;
+use crate::waits::Served;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::elect_leaders::{
     ElectLeadersRequest, ElectLeadersResponse, PartitionResult, ReplicaElectionResult,
@@ -18,6 +23,25 @@ use sordini_wire::primitive::Str;
 
 const PREFERRED: i8 = 0;
 const UNCLEAN: i8 = 1;
+
+/// Serves a request.
+pub fn handle(
+    node: &mut Node,
+    ctx: &mut TurnContext<'_>,
+    _: Call,
+    request: ElectLeadersRequest,
+) -> Result<Served, Stop> {
+    let response = node.read_metadata(ctx, |admin| answer(admin, &request));
+    let response = response.expect("it changes no metadata");
+    for topic in &response.replica_election_results {
+        for granted in topic.partition_result.iter().filter(|result| result.error_code == 0) {
+            if let Some(log) = node.log_of(&TopicRef::Name(&topic.topic), granted.partition_id) {
+                node.request_preferred(log);
+            }
+        }
+    }
+    Ok(Served::now(response))
+}
 
 /// The answer to a request.
 pub fn answer(admin: &Admin<'_>, request: &ElectLeadersRequest) -> ElectLeadersResponse {
@@ -82,17 +106,15 @@ fn elect(admin: &Admin<'_>, name: &str, index: i32, wanted: i8) -> Result<(), Re
     let partition =
         partition.ok_or_else(|| unknown(format!("No such partition as {name}-{index}")))?;
     let refused = |code: ErrorCode| Err(Refusal::new(code, code.message()));
-    let leader = admin.partitions.leader(partition.log).map(|(node, _)| node);
-    let preferred = partition.replicas[0];
+    let Led { leader, isr, .. } = led(admin, &admin.partitions.brokers(admin.listener), partition);
+    let preferred = partition.replicas[0].0;
     match (wanted, leader) {
-        (UNCLEAN, None) => refused(ErrorCode::ELIGIBLE_LEADERS_NOT_AVAILABLE),
-        (UNCLEAN, Some(_)) => refused(ErrorCode::ELECTION_NOT_NEEDED),
-        (_, Some(node)) if node == preferred => refused(ErrorCode::ELECTION_NOT_NEEDED),
-        _ if !is_alive(admin, preferred) => refused(ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE),
+        (UNCLEAN, -1) => refused(ErrorCode::ELIGIBLE_LEADERS_NOT_AVAILABLE),
+        (UNCLEAN, _) => refused(ErrorCode::ELECTION_NOT_NEEDED),
+        _ if leader == preferred => refused(ErrorCode::ELECTION_NOT_NEEDED),
+        _ if leader < 0 || !isr.contains(&preferred) => {
+            refused(ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE)
+        }
         _ => Ok(()),
     }
-}
-
-fn is_alive(admin: &Admin<'_>, node: NodeId) -> bool {
-    admin.partitions.brokers(admin.listener).iter().any(|broker| broker.node == node)
 }

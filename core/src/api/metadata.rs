@@ -215,9 +215,9 @@ pub struct Led {
     pub leader: i32,
     /// The leader's epoch, or -1.
     pub epoch: i32,
-    /// Replicas that live, but for those that take the place of a lost one and lack something yet.
+    /// Replicas that are alive and in sync, as their leader reported last.
     pub isr: Vec<i32>,
-    /// Replicas that do not.
+    /// Replicas whose node is down.
     pub offline: Vec<i32>,
     /// All replicas.
     pub replicas: Vec<i32>,
@@ -227,17 +227,22 @@ pub struct Led {
 pub fn led(admin: &Admin<'_>, alive: &[Broker], partition: &Partition) -> Led {
     let is_alive = |node: NodeId| alive.iter().any(|broker| broker.node == node);
     let leader = admin.partitions.leader(partition.log).filter(|(node, _)| is_alive(*node));
-    let all = partition.replicas.iter();
-    let (alive, offline) = all.partition::<Vec<NodeId>, _>(|node| is_alive(**node));
-    let is_whole = |node: &NodeId| admin.metadata().has_replica(partition, *node);
-    let isr: Vec<NodeId> = alive.into_iter().filter(is_whole).collect();
+    let replicas = partition.assigned();
+    let (alive, offline) = replicas.iter().partition::<Vec<NodeId>, _>(|node| is_alive(**node));
+    let reported = admin.partitions.isr(partition.log);
+    let is_in_sync = |node: &NodeId| {
+        let leads = leader.is_some_and(|(leader, _)| leader == *node);
+        admin.metadata().has_replica(partition, *node)
+            && (leads || reported.is_none_or(|isr| isr.contains(node)))
+    };
+    let isr: Vec<NodeId> = alive.into_iter().filter(is_in_sync).collect();
     let numbers = |nodes: &[NodeId]| nodes.iter().map(|node| node.0).collect();
     Led {
         leader: leader.map_or(-1, |(node, _)| node.0),
         epoch: leader.map_or(-1, |(_, epoch)| epoch.wire()),
         isr: numbers(&isr),
         offline: numbers(&offline),
-        replicas: numbers(&partition.replicas),
+        replicas: numbers(&replicas),
     }
 }
 

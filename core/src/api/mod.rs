@@ -67,7 +67,7 @@ use crate::partition_answers::Call;
 use crate::session::RequestId;
 use crate::waits::{Need, Needs, Scarce, Served};
 use bytes::Bytes;
-use sordini_log::{Mono, Room};
+use sordini_log::{LogId, Mono, Room};
 use sordini_wire::api::{ApiKey, request_header_version};
 use sordini_wire::message::Message;
 use sordini_wire::message::header::RequestHeader;
@@ -184,7 +184,8 @@ fn everywhere(node: &Node, committed: Need) -> Needs {
 
 /// Only one node changes the metadata.
 pub fn needs_controller(node: &Node) -> Result<(), Stop> {
-    if node.is_controller() { Ok(()) } else { Err(Stop::Elsewhere) }
+    let is_open = node.is_controller() && !node.cluster.transfers.has(LogId::METADATA);
+    if is_open { Ok(()) } else { Err(Stop::Elsewhere) }
 }
 
 /// When a request's own time is up. What it waited for room counts.
@@ -298,7 +299,7 @@ pub const TABLE: &[Row] = rows! {
     42 "DeleteGroups" 0..=3, 0..=3, [Delete Group]
         => decoded delete_groups::handle;
     43 "ElectLeaders" 0..=2, 0..=2, [Alter Cluster]
-        => administered |a, r, _| elect_leaders::answer(a, r);
+        => decoded elect_leaders::handle;
     44 "IncrementalAlterConfigs" 0..=1, 0..=1, [AlterConfigs Topic, AlterConfigs Cluster, AlterConfigs Group]
         => changed |a, r, _| incremental_alter_configs::answer(a, r);
     45 "AlterPartitionReassignments" 0..=1, 0..=1, [Alter Cluster]

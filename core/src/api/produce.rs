@@ -31,7 +31,6 @@ use crate::txn::Producer;
 use crate::waits::{Need, Needs, Scarce, Served, Wait};
 use sordini_log::{Mono, Now, Room};
 use sordini_marks::Mark;
-use sordini_raft::consensus::ReplicaId;
 use sordini_wire::batch::validate::from_client;
 use sordini_wire::batch::{Batch, BatchError};
 use sordini_wire::error::ErrorCode;
@@ -47,6 +46,9 @@ const BY_ID: i16 = 13;
 
 /// Bytes that a record of Kafka's first formats takes at least: a batch that claims less is told so.
 const RECORD_OVERHEAD_MIN: i32 = 14;
+
+/// How long a request is held for leadership transfers, ms.
+const TRANSFER_WAIT_MS: u64 = 5000;
 
 /// What a producer is told while the disk is full.
 const DISK_FULL: &str = "the broker's disk is nearly full: records are refused until space is freed; \
@@ -152,7 +154,17 @@ pub fn handle(
     let (acks, transactional_id) = (request.acks, request.transactional_id.clone());
     let mut places = places(request, call.version);
     check_rights(node, ctx, call.version, transactional_id.as_deref(), &mut places);
-    let room = node.room();
+    hold_for_transfer(node, ctx, &places, call.version, timeout_ms)?;
+    // A node without room must still send clients on to the leaders.
+    let is_led = |place: &Place| {
+        node.log_of(&place.topic(call.version), place.index).is_some_and(|log| node.leads(log))
+    };
+    let room = match node.room() {
+        Room::Full | Room::ReadOnly if node.is_clustered() && !places.iter().any(is_led) => {
+            Room::Free
+        }
+        room => room,
+    };
     let scarce = match room {
         Room::Full => Some(Scarce::Room),
         Room::Free
@@ -216,7 +228,27 @@ pub fn handle(
     }
 }
 
-/// Whether a topic wants its records on more disks than can be reached now. Notes whether it wants
+/// Holds a request while one of its partitions changes leaders.
+fn hold_for_transfer(
+    node: &Node,
+    ctx: &TurnContext<'_>,
+    places: &[Place],
+    version: i16,
+    timeout_ms: u64,
+) -> Result<(), Stop> {
+    let (transfers, wait_ms) = (&node.cluster.transfers, timeout_ms.min(TRANSFER_WAIT_MS));
+    if !transfers.is_active() || ctx.stalled_ms >= wait_ms {
+        return Ok(());
+    }
+    let mut logs =
+        places.iter().filter_map(|place| node.log_of(&place.topic(version), place.index));
+    match logs.find(|log| transfers.has(*log)) {
+        Some(log) => Err(Stop::Until { need: Need::Told { log }, wait_ms }),
+        None => Ok(()),
+    }
+}
+
+/// Whether a topic wants its records on more replicas than are in sync. Notes whether it wants
 /// more than a majority.
 fn lacks_copies(node: &Node, place: &Place, version: i16, produce: &mut Produce) -> bool {
     if !node.is_clustered() {
@@ -226,9 +258,7 @@ fn lacks_copies(node: &Node, place: &Place, version: i16, produce: &mut Produce)
     let wanted = log.and_then(|log| Some((log, node.partition(log).copies_wanted()?)));
     let Some((log, wanted)) = wanted else { return false };
     produce.wants_copies = true;
-    let voters = &node.partition(log).replicated.replica.hard().configuration.voters;
-    let is_there = |id: &&ReplicaId| id.node == node.me() || node.peers.is_alive(id.node);
-    voters.iter().filter(is_there).count() < wanted
+    node.isr_len(log) < wanted
 }
 
 /// Who leads a partition, for a client that came to the wrong node.
@@ -407,6 +437,9 @@ fn append(
     }
     if is_internal(&node.partition(log).name) {
         return Some(failed(ErrorCode::INVALID_TOPIC_EXCEPTION));
+    }
+    if node.is_clustered() && !node.has_space(log) {
+        return Some(disk_full());
     }
     let asker = Asker { id: call.id, slot };
     told(node.run(ctx, PartOp::Append { log, batch, asker }), call.version)

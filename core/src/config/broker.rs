@@ -11,6 +11,8 @@ use crate::txn::settings::TransactionSettings;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+const REBALANCE_INTERVAL: &str = "leader.imbalance.check.interval.seconds";
+
 /// What the node was started with. What is set while it runs lives in the metadata.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BrokerConfig {
@@ -38,6 +40,14 @@ pub struct BrokerConfig {
     pub reads_nearby: bool,
     /// `broker.session.timeout.ms`.
     pub session_ms: u64,
+    /// `replica.lag.time.max.ms`.
+    pub replica_lag_ms: u64,
+    /// `auto.leader.rebalance.enable`.
+    pub rebalances_leaders: bool,
+    /// `leader.imbalance.check.interval.seconds` in ms, if it is given.
+    pub rebalance_interval_ms: Option<u64>,
+    /// `controlled.shutdown.enable`.
+    pub controlled_shutdown: bool,
     /// `log.dirs`: the data directory, as it is shown to people.
     pub log_dir: String,
     /// Size of the data directory's file system in bytes, if the program could find out; shown to people.
@@ -223,6 +233,12 @@ impl BrokerConfig {
             failed_authentication_ms: number("connection.failed.authentication.delay.ms") as u64,
             rack: text("broker.rack"),
             session_ms: number("broker.session.timeout.ms").max(0) as u64,
+            replica_lag_ms: number("replica.lag.time.max.ms").max(0) as u64,
+            rebalances_leaders: flag("auto.leader.rebalance.enable"),
+            rebalance_interval_ms: given
+                .contains_key(REBALANCE_INTERVAL)
+                .then(|| number(REBALANCE_INTERVAL).min(i32::MAX.into()) as u64 * 1000),
+            controlled_shutdown: flag("controlled.shutdown.enable"),
             reads_nearby: text(SELECTOR).as_deref() == Some(NEAREST_REPLICA),
             log_dir: dir(text("log.dirs").or(text("log.dir")))?,
             disk_bytes: None,

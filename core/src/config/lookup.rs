@@ -54,7 +54,10 @@ impl<'a> Lookup<'a> {
             Layer::Broker => set(&Resource::broker(Some(self.config.node_id))),
             Layer::Cluster => set(&Resource::broker(None)),
             Layer::Given => self.config.given.get(key).map(String::as_str),
-            Layer::Default => table::broker(key).and_then(|row| row.default),
+            Layer::Default => {
+                let default = table::broker(key).and_then(|row| row.default);
+                self.metadata.founding_default(key).or(default)
+            }
             Layer::Topic | Layer::ClientMetrics | Layer::Group => None,
         }
     }

@@ -11,6 +11,7 @@ use super::{Fold, Metadata, MetadataRecord, NodeId, TopicId};
 use crate::acl::{Asker, Rights};
 use crate::auth::confidence::Confidence;
 use crate::config::broker::{BrokerConfig, Endpoint};
+use crate::peers::status::Condition;
 use crate::quota::Purse;
 use crate::seam::ListenerId;
 use bytes::Bytes;
@@ -131,6 +132,14 @@ pub trait PartitionFacts {
     fn bytes(&self, log: LogId) -> Option<u64>;
     /// Who leads a log, and in which epoch.
     fn leader(&self, log: LogId) -> Option<(NodeId, Epoch)>;
+    /// The ISR that a log's leader reported last, if any did.
+    fn isr(&self, _log: LogId) -> Option<&[NodeId]> {
+        None
+    }
+    /// The condition of a node that is alive.
+    fn condition(&self, _node: NodeId) -> Option<Condition> {
+        Some(Condition::Healthy)
+    }
     /// The rack that a node says it is in.
     fn rack(&self, node: NodeId) -> Option<&str>;
     /// Who decides about the metadata.

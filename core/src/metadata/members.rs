@@ -22,6 +22,16 @@ pub fn directory(life: u64) -> u64 {
     life >> STAY_BITS << STAY_BITS
 }
 
+/// The version of its log's members in which a replica was added; 0 for the first ones.
+pub fn added_in(id: ReplicaId) -> u64 {
+    id.life - directory(id.life)
+}
+
+/// Whether `later` takes the place of `id`, whose state was lost though its directory was not.
+fn supersedes(later: ReplicaId, id: ReplicaId) -> bool {
+    later.node == id.node && directory(later.life) == directory(id.life) && later.life > id.life
+}
+
 /// A node of the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Member {
@@ -103,9 +113,56 @@ impl Metadata {
         directory(id.life) == self.life_of(id.node)
     }
 
-    /// Whether a voter of a partition is on the data directory that a node has.
+    /// Whether a member has lost its directory, or its own state.
+    fn is_lost(&self, members: &Configuration, id: ReplicaId) -> bool {
+        let mut later = members.learners.iter().chain(&members.incoming);
+        !self.is_there(&id) || later.any(|later| supersedes(*later, id))
+    }
+
+    /// Whether a node has a voter of a partition that is not lost.
     pub fn has_replica(&self, partition: &Partition, node: NodeId) -> bool {
-        partition.members.voters.iter().any(|id| id.node == node && self.is_there(id))
+        let members = &partition.members;
+        let mut voters = members.voters.iter().chain(&members.incoming);
+        voters.any(|id| id.node == node && !self.is_lost(members, *id))
+    }
+
+    /// The member that a node has or is to get in the next version.
+    fn replica_on(&self, now: &Configuration, node: NodeId) -> ReplicaId {
+        let is_it = |id: &ReplicaId| id.node == node && !self.is_lost(now, *id);
+        now.members().into_iter().find(is_it).unwrap_or_else(|| self.new_replica(now, node))
+    }
+
+    fn new_replica(&self, now: &Configuration, node: NodeId) -> ReplicaId {
+        ReplicaId { node, life: self.life_of(node) | (now.version + 1) & ((1 << STAY_BITS) - 1) }
+    }
+
+    /// The voter that is left of a partition's two.
+    pub fn survivor(&self, partition: &Partition) -> Option<ReplicaId> {
+        partition.members.survivor(|id| self.is_lost(&partition.members, id))
+    }
+
+    /// The members with which a partition can go on whose lost replicas leave it no quorum.
+    pub fn retirement(&self, partition: &Partition) -> Option<Configuration> {
+        let now = &partition.members;
+        now.retire(|id| self.is_lost(now, id), |id| self.replica_on(now, id.node))
+    }
+
+    /// The members with a learner in place of the replica that a node had up to `version`.
+    pub fn supersession(
+        &self,
+        partition: &Partition,
+        node: NodeId,
+        version: u64,
+    ) -> Option<Configuration> {
+        let now = &partition.members;
+        let lost = self.replica_on(now, node);
+        if !now.members().contains(&lost) || added_in(lost) > version {
+            return None;
+        }
+        let others = now.learners.iter().filter(|id| **id != lost).copied();
+        let mut learners: Vec<ReplicaId> = others.chain([self.new_replica(now, node)]).collect();
+        learners.sort_unstable();
+        Some(Configuration { version: now.version + 1, learners, ..now.clone() })
     }
 
     /// The first members of a new partition.
@@ -133,10 +190,13 @@ impl Metadata {
 
     fn changes(&self, partition: &Partition) -> bool {
         let Configuration { voters, incoming, learners, .. } = &partition.members;
-        let is_complete = voters.iter().all(|id| self.is_there(id));
+        let is_intact = |id| !self.is_lost(&partition.members, id);
+        let is_complete = voters.iter().all(|id| is_intact(*id));
         // Where a majority was lost with its disks, nobody can say what was committed: that waits
         // for one of the disks, or for people.
-        let is_lost = !is_complete && !partition.members.is_quorum(|id| self.is_there(&id));
+        let is_lost = !is_complete
+            && !partition.members.is_quorum(is_intact)
+            && self.retirement(partition).is_none();
         let moves = !partition.target.is_empty();
         !is_lost && (moves || !is_complete || !incoming.is_empty() || !learners.is_empty())
     }
@@ -160,16 +220,15 @@ impl Metadata {
 
     fn wanted_of(&self, partition: &Partition) -> Wanted {
         let now = &partition.members;
-        let replica = |node: &NodeId| {
-            let known = now.members().into_iter().find(|id| id.node == *node && self.is_there(id));
-            let life = self.life_of(*node) | (now.version + 1) & ((1 << STAY_BITS) - 1);
-            known.unwrap_or(ReplicaId { node: *node, life })
-        };
         let nodes = match &partition.target[..] {
             [] => &partition.replicas,
             target => target,
         };
-        Wanted { voters: nodes.iter().map(replica).collect(), learners: Vec::new() }
+        let voters: Vec<ReplicaId> = nodes.iter().map(|node| self.replica_on(now, *node)).collect();
+        // Only its successor marks a voter as lost, so that stays for as long as the voter does.
+        let marks = |id: &&ReplicaId| now.voters.iter().any(|voter| supersedes(**id, *voter));
+        let learners = now.learners.iter().filter(marks).filter(|id| !voters.contains(id));
+        Wanted { learners: learners.copied().collect(), voters }
     }
 
     /// Every node has the metadata; an odd number of them votes, where there are so many.
@@ -249,6 +308,21 @@ impl Metadata {
 }
 
 impl Partition {
+    /// The nodes of its voters, and of those that are becoming voters.
+    pub fn assigned(&self) -> Vec<NodeId> {
+        let incoming = self.members.incoming.iter().map(|id| id.node);
+        let added = incoming.filter(|node| !self.replicas.contains(node));
+        self.replicas.iter().copied().chain(added).collect()
+    }
+
+    /// How many replicas it has, also while one of two is being rebuilt.
+    pub fn replication_factor(&self) -> usize {
+        match self.target.is_empty() {
+            true => self.replicas.len().max(self.members.incoming.len()),
+            false => self.replicas.len(),
+        }
+    }
+
     /// One that is where it was to go does not move any more.
     fn end_move(&mut self) {
         let Configuration { incoming, learners, .. } = &self.members;

@@ -217,8 +217,28 @@ impl Admin<'_> {
         let (key, value) = (INSYNC.to_owned(), value.to_owned());
         let resource = Resource::broker(None);
         self.draft.put(MetadataRecord::ConfigSet { resource, key, value });
+        if !self.config.members.is_empty() {
+            let (key, value) = (REPLICATION_FACTOR.to_owned(), "3".to_owned());
+            self.draft.put(MetadataRecord::ConfigSet { resource: founding_defaults(), key, value });
+        }
     }
 }
+
+impl super::Metadata {
+    /// The default that this cluster was founded with, where it differs from that of older ones.
+    pub fn founding_default(&self, key: &str) -> Option<&str> {
+        let applies = key == REPLICATION_FACTOR && self.nodes().len() >= 3;
+        applies.then(|| self.configs(&founding_defaults()).get(key))?.map(String::as_str)
+    }
+}
+
+/// Holds those defaults. No request can name it, since brokers are named by number.
+fn founding_defaults() -> Resource {
+    Resource { kind: super::ResourceKind::Broker, name: "<founding defaults>".to_owned() }
+}
+
+/// The key whose default depends on how the cluster was founded.
+pub const REPLICATION_FACTOR: &str = "default.replication.factor";
 
 /// Longest value in bytes: it can be appended to, request by request.
 const VALUE_BYTES_MAX: usize = i16::MAX as usize;

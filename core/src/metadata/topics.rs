@@ -4,6 +4,7 @@
 
 use super::draft::Admin;
 use super::placement::Sites;
+use super::settings::REPLICATION_FACTOR;
 use super::{MetadataRecord, NodeId, Resource, Topic, TopicId};
 use crate::config::lookup::Lookup;
 use crate::config::topic::{self, SettingsError};
@@ -201,7 +202,13 @@ impl Admin<'_> {
 
     /// Where the replicas of a new topic of this size go.
     pub fn place(&self, size: Size) -> Result<Placement, TopicError> {
-        let replicas = i32::from(size.replicas.unwrap_or(self.config.replication_factor));
+        let default = match self.config.given.contains_key(REPLICATION_FACTOR) {
+            true => None,
+            false => self.metadata().founding_default(REPLICATION_FACTOR),
+        };
+        let default = default.and_then(|value| value.parse().ok());
+        let replicas =
+            i32::from(size.replicas.or(default).unwrap_or(self.config.replication_factor));
         if replicas <= 0 {
             return Err(TopicError::Replicas);
         }
@@ -220,10 +227,15 @@ impl Admin<'_> {
         }
         self.check_number(partitions)?;
         let first = self.metadata().log_next().0 as usize;
-        let mut sites = self.sites(&self.nodes);
+        // Healthy nodes first, then impaired ones, then those that are down.
+        let condition = |node: &&NodeId| self.partitions.condition(**node);
+        let alive = self.nodes.iter().filter(|node| condition(node).is_some());
+        let healthy =
+            alive.clone().filter(|node| condition(node).is_some_and(|c| !c.is_impaired()));
+        let mut tiers = [self.sites(healthy), self.sites(alive), self.sites(&self.nodes)];
         let of = |n: usize| {
             let mut nodes = Vec::new();
-            sites.fill(&mut nodes, replicas as usize, first + n);
+            tiers.iter_mut().for_each(|sites| sites.fill(&mut nodes, replicas as usize, first + n));
             nodes
         };
         Ok((0..partitions).map(of).collect())
@@ -326,7 +338,7 @@ impl Admin<'_> {
         }
         let more = target - now;
         let Some(assigned) = assigned else {
-            return self.place_more(more, topic.partitions[0].replicas.len() as i32);
+            return self.place_more(more, topic.partitions[0].replication_factor() as i32);
         };
         if assigned.len() != more {
             let assigned = assigned.len();

@@ -8,6 +8,7 @@ use crate::metadata::draft::{Admin, Broker, Draft, Drafted, PartitionFacts};
 use crate::partition::replica::TICK_MS;
 use crate::partition::{About, Partition, log_config};
 use crate::peers::Peers;
+use crate::peers::status::Condition;
 use crate::quota::{self, Client, Limit};
 use crate::seam::ListenerId;
 use crate::waits::Need;
@@ -24,6 +25,7 @@ struct Facts<'a> {
     cluster: &'a Cluster,
     peers: &'a Peers,
     config: &'a BrokerConfig,
+    is_cut_off: bool,
 }
 
 impl Facts<'_> {
@@ -34,7 +36,7 @@ impl Facts<'_> {
             endpoint: self.config.endpoint(listener).clone(),
             rack: self.config.rack.clone(),
         };
-        let ticks = u16::try_from(ms / TICK_MS).unwrap_or(u16::MAX);
+        let ticks = u32::try_from(ms / TICK_MS).unwrap_or(u32::MAX);
         let of = |node| self.peers.recent_broker(node, listener, ticks);
         let mut all: Vec<Broker> = self.peers.nodes().filter_map(of).chain([own]).collect();
         all.sort_by_key(|broker| broker.node);
@@ -49,6 +51,17 @@ impl PartitionFacts for Facts<'_> {
 
     fn leader(&self, log: LogId) -> Option<(NodeId, Epoch)> {
         self.cluster.leader_of(self.partitions, log)
+    }
+
+    fn isr(&self, log: LogId) -> Option<&[NodeId]> {
+        self.cluster.leaders.isr(log)
+    }
+
+    fn condition(&self, node: NodeId) -> Option<Condition> {
+        match node == self.config.node_id {
+            true => Some(self.cluster.health.condition),
+            false => self.peers.condition(node),
+        }
     }
 
     fn rack(&self, node: NodeId) -> Option<&str> {
@@ -67,7 +80,9 @@ impl PartitionFacts for Facts<'_> {
     }
 
     fn recent_brokers(&self, listener: ListenerId) -> Vec<Broker> {
-        self.heard_within(self.config.session_ms, listener)
+        // A node that is cut off cannot tell who is gone, and its clients need the others.
+        let ms = if self.is_cut_off { u64::MAX } else { self.config.session_ms };
+        self.heard_within(ms, listener)
     }
 }
 
@@ -109,12 +124,13 @@ impl Node {
     ) -> (R, Drafted, bool) {
         let client = Client { user: &ctx.principal.name, id: &ctx.client.id };
         let account = quota::account(self.metadata.quotas(), Limit::Mutations, client);
+        let is_cut_off = self.is_cut_off();
         let Node { storage, partitions, cluster, peers, config, .. } = self;
         let (batch_bytes_max, read_only) =
             (storage.batch_bytes_max(), storage.room() == Room::ReadOnly);
         // Those that were drafted have no partition yet.
         let held = partitions.len() + self.metadata.tail().len();
-        let facts = Facts { storage, partitions, cluster, peers, config };
+        let facts = Facts { storage, partitions, cluster, peers, config, is_cut_off };
         let metadata = match may_change {
             true => &mut self.drafted,
             false => self.metadata.state_mut(),
@@ -216,6 +232,8 @@ impl Node {
             Effect::DeleteLog { log } => {
                 self.forget_queue(log);
                 self.cluster.forget(log);
+                self.cluster.leaders.forget(log);
+                self.found.remove(&log);
                 if let Some(gone) = self.partitions.remove(&log) {
                     self.deleted_traffic.add(&gone.traffic);
                 }

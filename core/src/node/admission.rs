@@ -78,17 +78,21 @@ impl Node {
             members: self.metadata_replicas().clone(),
             topics,
         };
-        let hello = Hello {
+        [Frame::Hello(self.hello(lane)), Frame::Handshake(Handshake::Directory(directory))]
+    }
+
+    /// How this node introduces itself on a lane.
+    pub(super) fn hello(&self, lane: Lane) -> Hello {
+        Hello {
             node: self.me(),
             life: self.life(),
             cluster: self.metadata.cluster_id().map(str::to_owned),
-            members: directory.members.version,
+            members: self.metadata_replicas().version,
             endpoints: self.config.endpoints.clone(),
             rack: self.config.rack.clone(),
             has_words: lane == Lane::Words,
             began: self.peers.memory.own,
-        };
-        [Frame::Hello(hello), Frame::Handshake(Handshake::Directory(directory))]
+        }
     }
 
     /// Sends a peer what it may have missed while the two could not talk.
@@ -158,8 +162,10 @@ impl Node {
                     self.learn_members(ctx, members);
                 }
             }
-            // Leaders announce themselves only once.
-            Frame::Leads { .. } => self.told_by(ctx, conn, from, frame),
+            // Leaders announce themselves only once, and a status confirms this node's connections.
+            Frame::Leads { .. } | Frame::Leader(_) | Frame::Status(_) => {
+                self.told_by(ctx, conn, from, frame)
+            }
             _ if self.peers.is_admitted => self.told_by(ctx, conn, from, frame),
             _ => {}
         }
@@ -179,13 +185,16 @@ impl Node {
         if !self.check_peer(ctx, conn, &hello, &directory) {
             return;
         }
-        self.peers.greeted(conn, hello, directory.members);
+        if !self.peers.greeted(ctx.now.mono, conn, hello, directory.members) {
+            return;
+        }
         self.queries.note_release(node, is_legacy);
         // Releases without this handshake send no response.
         if is_legacy {
             self.admission.accepted_by.insert(node);
         }
         if has_words {
+            self.cluster.leaders.reset(node);
             self.announce(node);
         }
         self.try_admission();

@@ -146,6 +146,7 @@ impl Node {
         self.drafted = self.metadata.drafted_state().map_err(|e| refused(&e))?;
         self.owned()?;
         self.check_membership(&mut saved)?;
+        self.quarantine(ctx, &found.lost_hard_states, &mut saved);
         if !self.storage.contains(LogId::METADATA) {
             let dir = LogDir { name: METADATA_DIR.into(), log: LogId::METADATA };
             let config = log_config(&self.metadata_config());

@@ -8,23 +8,23 @@
 
 use super::catch_up::{Piece, States};
 use super::confirming::Confirming;
+use super::forwarding::Forwarding;
+pub use super::forwarding::PassedOn;
+use super::health::Health;
+use super::leaders::Leaders;
 use super::log_reader::LogReader;
 use super::members::Changing;
 use super::resting::Wakeful;
+use super::transfer::Transfers;
 use super::{Node, Reply, Stage, TurnContext};
-use crate::auth::Principal;
 use crate::config::broker::Endpoint;
-use crate::metadata::members::directory;
 use crate::partition::Partition;
 use crate::partition::leadership::Leadership;
 use crate::partition::replica::TICK_MS;
-use crate::peers::Peers;
-use crate::peers::frame::Frame;
+use crate::peers::frame::{Frame, LeaderReport};
 use crate::seam::{ConnId, Fact, ListenerId};
 use crate::session::RequestId;
 use crate::waits::Need;
-use bytes::Bytes;
-use rand_core::Rng;
 use sordini_log::{Epoch, LogId, Mono, Offset};
 use sordini_raft::NodeId;
 use sordini_raft::consensus::{Cause, Message, ReplicaId};
@@ -32,12 +32,10 @@ use std::collections::{BTreeMap, VecDeque};
 
 /// How long an answer waits for other nodes to know of a change of the metadata, ms.
 const SPREAD_MS_MAX: u64 = 1000;
-/// How long another node may take over a client's request, ms.
-const PASSED_ON_MS: u64 = 30_000;
 /// What a frame has beside its batches, or a request beside what a client may send.
 const FRAME_BYTES: u32 = 1 << 20;
-/// How often a leader looks whether another one is preferred, in ticks.
-const PREFERENCE_TICKS: u64 = 10;
+/// How often open transactions are looked after, in ticks.
+const ORPHANS_TICKS: u64 = 10;
 /// How often changes of members are looked after, in ticks.
 const MEMBERS_TICKS: u64 = 2;
 
@@ -48,14 +46,20 @@ pub struct Cluster {
     pub(super) leading: BTreeMap<LogId, Epoch>,
     /// Logs that have got records since the last turn, which followers may lack.
     appended: Vec<LogId>,
-    /// Who leads logs that this node does not have, as the leaders say.
-    told: BTreeMap<LogId, (u32, NodeId)>,
+    /// What leaders have reported.
+    pub leaders: Leaders,
+    /// This node's own condition.
+    pub health: Health,
+    /// Leaderships that are moving.
+    pub transfers: Transfers,
+    /// The last log without a leader that got a tick.
+    pub(super) last_election: Option<LogId>,
     /// What leaders ask who may have been deposed.
     pub(super) confirming: Confirming,
     /// Logs for which time goes on, and the nodes that are heard.
     pub(super) wakeful: Wakeful,
     /// When replicas are told that time goes on.
-    tick_at: Mono,
+    pub(super) tick_at: Mono,
     ticks: u64,
     /// The leader of the metadata log has said that they are committed up to here.
     pub(super) metadata_committed: u64,
@@ -69,30 +73,12 @@ pub struct Cluster {
     pub(super) reads: BTreeMap<(LogId, ReplicaId), (LogReader, Message)>,
     /// What records amount to that leaders have let go.
     pub(super) states: States,
-    /// Requests of clients that another node serves, which one, and until when.
-    passed_on: BTreeMap<u64, (RequestId, NodeId, Mono)>,
-    passed_next: u64,
+    /// Requests on their way to the controller.
+    pub(super) forwarding: Forwarding,
     /// When producer ids were asked for last.
     asked_ids_at: Option<Mono>,
-    /// Requests that came from other nodes and are to be served.
-    asked: Vec<PassedOn>,
     /// Logs whose members change.
     pub(super) changing: Changing,
-}
-
-/// A client's request that came from another node.
-#[derive(Clone, Debug)]
-pub struct PassedOn {
-    /// Its place among those of that node.
-    pub id: RequestId,
-    /// The listener that it came through there.
-    pub listener: u16,
-    /// Who sent it.
-    pub host: Option<std::net::IpAddr>,
-    /// In whose name.
-    pub principal: Principal,
-    /// Its frame.
-    pub request: Bytes,
 }
 
 impl Cluster {
@@ -113,7 +99,7 @@ impl Cluster {
 
     /// Takes the requests that came from other nodes.
     pub fn asked(&mut self) -> Vec<PassedOn> {
-        std::mem::take(&mut self.asked)
+        std::mem::take(&mut self.forwarding.received)
     }
 
     /// Takes the logs that have got records since the last time.
@@ -127,11 +113,7 @@ impl Cluster {
         partitions: &BTreeMap<LogId, Partition>,
         log: LogId,
     ) -> Option<(NodeId, Epoch)> {
-        if let Some(partition) = partitions.get(&log) {
-            let standing = partition.replicated.replica.standing();
-            return standing.leader.map(|leader| (leader.node, Epoch(standing.epoch)));
-        }
-        self.told.get(&log).map(|(epoch, node)| (*node, Epoch(*epoch)))
+        self.leaders.of(partitions, log)
     }
 }
 
@@ -188,11 +170,6 @@ impl Node {
         self.leads(LogId::METADATA)
     }
 
-    /// Who leads a log, as far as this node knows.
-    pub fn leader_of(&self, log: LogId) -> Option<(NodeId, Epoch)> {
-        self.cluster.leader_of(&self.partitions, log)
-    }
-
     /// When [`Node::cluster_tick`] is wanted.
     pub(super) fn cluster_deadline(&self) -> Option<Mono> {
         if !self.speaks_to_peers() {
@@ -210,24 +187,19 @@ impl Node {
         }
         self.cluster.tick_at = now.after_ms(TICK_MS);
         self.cluster.ticks += 1;
-        self.peers.tick();
+        self.health_tick(ctx);
+        self.peers.tick(now, self.cluster.ticks, self.cluster.health.condition);
         self.admission_tick(ctx, self.cluster.ticks);
         if !self.peers.is_admitted {
             return;
         }
         self.see_nodes(ctx);
+        self.relays_tick(self.cluster.ticks);
         self.ask_majorities_again();
         self.barriers_tick(ctx);
-        for log in self.cluster.wakeful.logs() {
-            let chance = self.rng.next_u32();
-            if let Some(partition) = self.partitions.get_mut(&log) {
-                partition.step(Cause::Tick { chance }, &mut self.storage);
-                self.follow_up(ctx, log);
-            }
-            self.see_rest(log);
-        }
-        if self.cluster.ticks.is_multiple_of(PREFERENCE_TICKS) {
-            self.prefer_leaders(ctx);
+        self.tick_replicas(ctx);
+        self.transfers_tick(ctx);
+        if self.cluster.ticks.is_multiple_of(ORPHANS_TICKS) {
             self.orphans_tick(ctx);
         }
         if self.cluster.ticks.is_multiple_of(MEMBERS_TICKS) {
@@ -235,36 +207,16 @@ impl Node {
             self.repairs_tick(ctx);
         }
         self.see_spread(now);
-        self.give_up_passed_on(|_, due, _| due <= now);
-    }
-
-    /// Hands leadership to the first member of a log that is alive and has all that is committed.
-    fn prefer_leaders(&mut self, ctx: &mut TurnContext<'_>) {
-        for log in self.cluster.leading.keys().copied().collect::<Vec<_>>() {
-            let replica = &self.partition(log).replicated.replica;
-            let voters = replica.hard().configuration.voters.iter().copied();
-            let mut before = voters.take_while(|id| *id != replica.me());
-            let Some(to) = before.find(|id| self.may_take_over(log, *id)) else { continue };
-            let partition = self.partitions.get_mut(&log).expect("as above");
-            partition.step(Cause::HandOver { to }, &mut self.storage);
-            self.follow_up(ctx, log);
-        }
+        self.forwarding_tick(now);
     }
 
     /// Whether a member of a log that this node leads is alive and has all that is committed.
     pub(super) fn may_take_over(&self, log: LogId, id: ReplicaId) -> bool {
         let replica = &self.partition(log).replicated.replica;
         let follower = replica.followers().iter().find(|follower| follower.id == id);
-        let hello = self.peers.hello(id.node).filter(|_| self.peers.is_alive(id.node));
-        hello.is_some_and(|hello| hello.life == directory(id.life))
+        self.is_present(id)
+            && self.peers.condition(id.node).is_some_and(|condition| !condition.is_impaired())
             && follower.is_some_and(|f| f.ack.held >= Some(replica.high_watermark()))
-    }
-
-    /// Tells a peer which logs this node leads.
-    pub(super) fn announce_leaders(&mut self, to: NodeId) {
-        for (log, epoch) in &self.cluster.leading {
-            self.peers.say(to, &Frame::Leads { log: *log, epoch: epoch.0 }, &[]);
-        }
     }
 
     /// Another node has dialled this one.
@@ -279,8 +231,10 @@ impl Node {
         }
         self.peers.closed(ctx.now.mono, conn);
         self.forget(conn);
-        self.see_nodes(ctx);
-        self.give_up_passed_on(|node, _, peers| !peers.is_alive(node));
+        if self.see_nodes(ctx) {
+            // A closed connection leaves no doubt, so elections need not wait for the next tick.
+            self.cluster.tick_at = ctx.now.mono;
+        }
     }
 
     /// Another node has said something.
@@ -302,18 +256,24 @@ impl Node {
                 self.replica_said(ctx, (from, lives), log, message, batches);
             }
             Frame::Progress { log, progress } => self.cluster.changing.told(log, progress),
-            Frame::Leads { epoch, .. } if i32::try_from(epoch).is_err() => {} // no such epoch
-            Frame::Leads { log, epoch } => {
-                let told = self.cluster.told.entry(log).or_insert((epoch, from));
-                if told.0 <= epoch {
-                    *told = (epoch, from);
-                }
+            Frame::Status(status) => self.peers.status_received(from, status),
+            Frame::Leads { log, epoch } => self.leader_reported(ctx, (from, log), (epoch, 0), None),
+            Frame::Leader(LeaderReport { log, epoch, version, isr }) => {
+                self.leader_reported(ctx, (from, log), (epoch, version), Some(isr));
+            }
+            Frame::Relay { from: origin, to, frame } => {
+                self.relayed(ctx, from, (origin, to), frame)
+            }
+            Frame::Declined { number } => self.was_declined(number),
+            Frame::Elect { log } => self.elect_preferred(log),
+            Frame::Rebuild { topic, partition, loss } => {
+                self.loss_reported(from, (topic, partition), loss);
             }
             Frame::Request { number, listener, host, principal, request } => {
                 let id = RequestId { conn, seq: number };
-                let asked = PassedOn { id, listener, host, principal, request };
+                let asked = PassedOn { id, listener, host, principal, request, due: None };
                 if self.peers.is_new_request(conn, number) {
-                    self.cluster.asked.push(asked);
+                    self.cluster.forwarding.received.push(asked);
                 }
             }
             Frame::Cleaned { log, life, point } => {
@@ -351,10 +311,17 @@ impl Node {
                 self.lost_lead(log);
             }
             match leads {
-                None => drop(self.cluster.leading.remove(&log)),
+                None => {
+                    self.cluster.leading.remove(&log);
+                    // Followers would contest the election of the successor.
+                    if !self.cluster.transfers.has(log) {
+                        self.report_resignation(log);
+                    }
+                }
                 Some(epoch) => {
                     self.cluster.leading.insert(log, epoch);
-                    self.peers.say_all(&Frame::Leads { log, epoch: epoch.0 });
+                    self.cluster.transfers.displaced.insert(log);
+                    self.update_isr(ctx.now.mono, log);
                     if log == LogId::METADATA {
                         self.begin_to_control(ctx);
                     }
@@ -389,48 +356,6 @@ impl Node {
             && replica.high_watermark() >= epoch_start
             && replica.standing().leader.is_some()
             && replica.high_watermark() >= self.cluster.metadata_committed
-    }
-
-    /// Passes a client's request on to the leader of the metadata log; false if nobody is known.
-    pub fn pass_on(&mut self, ctx: &TurnContext<'_>, id: RequestId, request: &Bytes) -> bool {
-        let leader = self.leader_of(LogId::METADATA).map(|(node, _)| node);
-        let Some(to) = leader.filter(|node| self.peers.is_alive(*node)) else { return false };
-        let number = self.cluster.passed_next;
-        self.cluster.passed_next += 1;
-        let due = ctx.now.mono.after_ms(PASSED_ON_MS);
-        self.cluster.passed_on.insert(number, (id, to, due));
-        let (listener, host) = (ctx.listener.0, ctx.client.host);
-        let (principal, request) = (ctx.principal.clone(), request.clone());
-        let frame = Frame::Request { number, listener, host, principal, request };
-        self.peers.say(to, &frame, &[]);
-        true
-    }
-
-    /// Nobody will answer these requests any more.
-    fn give_up_passed_on(&mut self, is_lost: impl Fn(NodeId, Mono, &Peers) -> bool) {
-        let all = self.cluster.passed_on.iter();
-        let lost = all.filter(|(_, (_, node, due))| is_lost(*node, *due, &self.peers));
-        let lost: Vec<u64> = lost.map(|(number, _)| *number).collect();
-        lost.into_iter().for_each(|number| self.was_answered(number, None));
-    }
-
-    fn was_answered(&mut self, number: u64, answer: Option<Bytes>) {
-        let Some((id, ..)) = self.cluster.passed_on.remove(&number) else { return };
-        let reply = match answer {
-            Some(answer) => Reply::Answer(answer.into()),
-            None => Reply::Close("the cluster's controller did not answer".into()),
-        };
-        self.replies.push((id, reply));
-    }
-
-    /// The answer to a request that another node has passed on.
-    pub fn answer_peer(&mut self, id: RequestId, reply: Reply) {
-        let Some(to) = self.peers.speaker(id.conn) else { return };
-        let answer = match reply {
-            Reply::Answer(body) => body.joined(),
-            Reply::Silence | Reply::Close(_) => None,
-        };
-        self.peers.say(to, &Frame::Answer { number: id.seq, answer }, &[]);
     }
 
     /// Asks for producer ids, and says what must come true before it makes sense to look again.

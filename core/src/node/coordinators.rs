@@ -339,7 +339,9 @@ impl Node {
     pub(super) fn coordinator_of<F: Fold>(&mut self, key: &str) -> Result<i32, Absent> {
         let topic = self.metadata.topic(F::TOPIC).ok_or(Absent::Topic)?;
         let index = partition_of(key, topic.partitions.len());
+        let is_moving = self.cluster.transfers.has(topic.partitions[index as usize].log);
         match F::all(self).all.get(&index) {
+            _ if is_moving => Err(Absent::Elsewhere),
             None => Err(Absent::Elsewhere),
             Some(Coordinator { load: Some(_), .. }) => Err(Absent::Loading),
             Some(_) => Ok(index),

@@ -7,7 +7,7 @@ use super::{Node, Reply, Ticket};
 use crate::api::answer::Answer;
 use crate::partition_answers::{Call, PartDone};
 use crate::waits::{Need, Needs};
-use sordini_log::{Epoch, LogId};
+use sordini_log::{Epoch, LogId, Offset};
 use sordini_mutant::mutant;
 
 /// What something asynchronous belongs to, and ends with.
@@ -71,13 +71,21 @@ impl Node {
         }
         let replies = &mut self.replies;
         self.waits.deposed(log, &mut |call, answer| replies.push((call.id, deposed(call, answer))));
+        if log == LogId::METADATA {
+            // Whatever still waits is committed.
+            self.waits.spread(Offset(u64::MAX), &mut |call, answer| {
+                replies.push((call.id, Reply::Answer(answer.encode(call))));
+            });
+        }
         self.fail_queue(log, &PartDone::NotLeader);
+        self.waits.retry_stalled();
+        self.abandon_stalled_reads();
     }
 }
 
 /// The response to a request whose outcome this node will never learn.
 pub(super) fn deposed(call: Call, mut answer: Answer) -> Reply {
-    match answer.time_out() {
+    match answer.depose() {
         true => Reply::Answer(answer.encode(call)),
         false => Reply::Close("another node leads the partition now".into()),
     }

@@ -7,13 +7,14 @@
 //! until the change is over.
 
 use super::coordinators::OWN_REPLICAS;
+use super::rebuild::Place;
 use super::{Node, TurnContext};
 use crate::metadata::members::{Progress, directory};
 use crate::metadata::{MetadataRecord, TopicId};
 use crate::partition::hard_state::Kept;
 use crate::partition::replica::Replicated;
 use crate::partition::{About, Partition, Saved, log_config};
-use crate::peers::frame::Frame;
+use crate::peers::frame::{Frame, Loss};
 use crate::seam::Fact;
 use sordini_log::{Epoch, LogDir, LogId, Offset};
 use sordini_mutant::mutant;
@@ -34,7 +35,11 @@ const EPOCHS: u32 = 1 << 12;
 pub(super) struct Changing {
     /// The end of the committed metadata that the rest was found in.
     seen: Offset,
-    logs: Vec<LogId>,
+    logs: Vec<(TopicId, i32, LogId)>,
+    /// This node's replicas that lost their hard state and are still members.
+    pub quarantined: Vec<(Place, LogId)>,
+    /// The losses that nodes have reported, for the controller.
+    pub losses: BTreeMap<Place, (NodeId, Loss)>,
     /// Logs of which this node's replica is no member any more, and still leads them.
     leaving: BTreeSet<LogId>,
     /// What the leaders of such logs have said, for the controller.
@@ -50,6 +55,12 @@ impl Changing {
     /// This node does not decide any more.
     pub fn forget(&mut self) {
         self.progress.clear();
+        self.losses.clear();
+    }
+
+    /// Logs that this node leads though it is no member any more.
+    pub fn leaving(&self) -> impl Iterator<Item = LogId> {
+        self.leaving.iter().copied()
     }
 }
 
@@ -70,11 +81,12 @@ impl Node {
         };
         self.metadata.life_of(self.me()) == self.life()
             && self.metadata.changing().is_empty()
+            && self.quarantined().is_empty()
             && self.partitions.values().all(is_kept)
     }
 
     /// The replica of this node's directory among the members of a log.
-    fn own_replica(&self, members: &Configuration) -> Option<ReplicaId> {
+    pub(super) fn own_replica(&self, members: &Configuration) -> Option<ReplicaId> {
         let (me, life) = (self.me(), self.life());
         let is_own = |id: &ReplicaId| id.node == me && directory(id.life) == life;
         members.members().into_iter().rfind(is_own)
@@ -84,17 +96,19 @@ impl Node {
     pub(super) fn members_tick(&mut self, ctx: &mut TurnContext<'_>) {
         let end = self.metadata.end();
         if self.cluster.changing.seen != end {
-            let changing = self.metadata.changing().into_iter().map(|(_, _, log)| log);
-            self.cluster.changing.logs = changing.collect();
+            self.cluster.changing.logs = self.metadata.changing();
+            self.cluster.changing.quarantined = self.quarantined();
             self.cluster.changing.seen = end;
         }
-        for log in self.cluster.changing.logs.clone() {
+        for (topic, index, log) in self.cluster.changing.logs.clone() {
             self.report_progress(log);
+            self.report_survival((topic, index));
         }
+        self.report_quarantined();
         for log in std::mem::take(&mut self.cluster.changing.leaving) {
             self.leave(log);
         }
-        if self.is_controller() {
+        if self.is_controller() && !self.cluster.transfers.has(LogId::METADATA) {
             self.tell_members();
             self.change_members(ctx);
         }
@@ -133,14 +147,19 @@ impl Node {
     fn change_members(&mut self, ctx: &mut TurnContext<'_>) {
         let mut records = self.newcomers(ctx);
         // What is drafted and not committed yet is looked at when it is.
-        if records.is_empty() && !self.cluster.changing.logs.is_empty() {
+        let mut losses = std::mem::take(&mut self.cluster.changing.losses);
+        if records.is_empty() && !(self.cluster.changing.logs.is_empty() && losses.is_empty()) {
             let changing = self.drafted.changing();
-            self.cluster.changing.progress.retain(|log, _| changing.iter().any(|c| c.2 == *log));
+            let logs: BTreeSet<LogId> = changing.iter().map(|(_, _, log)| *log).collect();
+            self.cluster.changing.progress.retain(|log, _| logs.contains(log));
             let progress = &self.cluster.changing.progress;
             let next = |(topic, partition, log): (TopicId, i32, LogId)| {
-                self.drafted.next_members((topic, partition), progress.get(&log)?)
+                let place = (topic, partition);
+                let rebuild = self.rebuild_step(place, losses.remove(&place));
+                rebuild.or_else(|| self.drafted.next_members(place, progress.get(&log)?))
             };
             records.extend(changing.into_iter().filter_map(next));
+            records.extend(losses.into_iter().filter_map(|(at, l)| self.rebuild_step(at, Some(l))));
         }
         if records.is_empty() {
             return;
@@ -197,9 +216,13 @@ impl Node {
         // Words about the change may be lost, and a log that rests says nothing twice.
         if self.is_clustered() {
             self.cluster.wakeful.wake(log);
+            self.cluster.transfers.displaced.insert(log);
         }
         let now = self.storage.wall(ctx.now);
         let me = self.own_replica(&members);
+        if me.is_some_and(|me| self.is_quarantined(log, me)) {
+            return;
+        }
         // A process that ended behind this may have left it.
         let found = self.found.remove(&log).filter(|_| self.storage.contains(log));
         let is_it = |saved: &Saved| match self.is_clustered() {
@@ -262,7 +285,7 @@ impl Node {
     fn leave(&mut self, log: LogId) {
         let Some(partition) = self.partitions.get(&log) else { return };
         let replica = &partition.replicated.replica;
-        if replica.standing().leader == Some(replica.me()) {
+        if replica.standing().leader == Some(replica.me()) || self.cluster.transfers.has(log) {
             self.cluster.changing.leaving.insert(log);
         } else {
             self.let_go(log);
@@ -279,6 +302,7 @@ impl Node {
             self.deleted_traffic.add(&gone.traffic);
         }
         self.lost_lead(log);
+        self.report_resignation(log);
         self.empty(log);
     }
 
@@ -303,7 +327,9 @@ impl Node {
     /// Resets the logs of replicas that were removed, if the last process did not get to it.
     pub(super) fn empty_removed(&mut self) {
         let removed = self.found.iter().filter(|(_, saved)| saved.kept.has_left(self.me()));
-        for log in removed.map(|(log, _)| *log).collect::<Vec<_>>() {
+        let kept: Vec<LogId> = self.quarantined().into_iter().map(|(_, log)| log).collect();
+        let removed = removed.map(|(log, _)| *log).filter(|log| !kept.contains(log));
+        for log in removed.collect::<Vec<_>>() {
             self.empty(log);
         }
     }

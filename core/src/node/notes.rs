@@ -58,7 +58,10 @@ impl Node {
                 Note::Fatal(why) => ctx.facts.push(Fact::Fatal(why)),
                 Note::Warning(what) => ctx.facts.push(Fact::Warning(what)),
                 Note::Faulty { log, from, to } => ctx.facts.push(Fact::Faulty { log, from, to }),
-                Note::Room(room) => ctx.facts.push(Fact::ReadOnly(room == Room::ReadOnly)),
+                Note::Room(room) => {
+                    self.cluster.health.room_changes += 1;
+                    ctx.facts.push(Fact::ReadOnly(room == Room::ReadOnly));
+                }
             }
         }
     }

@@ -46,7 +46,8 @@ impl Node {
 
     /// Who leads a log and in which epoch, for a client that came through this listener.
     pub fn leader_for(&self, log: LogId, listener: ListenerId) -> Option<(Broker, Epoch)> {
-        let (node, epoch) = self.leader_of(log)?;
+        let is_current = |(node, _): &(_, _)| *node != self.me() || self.leads(log);
+        let (node, epoch) = self.leader_of(log).filter(is_current)?;
         let own = || Broker {
             node,
             endpoint: self.config.endpoint(listener).clone(),

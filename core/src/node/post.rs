@@ -182,7 +182,7 @@ impl Node {
         }
         match self.receiver(&message) {
             Receiver::Here => self.deliver(ctx, message),
-            Receiver::Node(node) => self.peers.say(node, &Frame::Transaction(message), &[]),
+            Receiver::Node(node) => self.peers.route(node, Frame::Transaction(message)),
             Receiver::Missing(end) if mutant!(R10, false, true) => {
                 self.post.sent.push_back(Message::Marked(end));
             }

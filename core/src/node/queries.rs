@@ -52,7 +52,7 @@ impl Node {
     pub(super) fn send_query(&mut self, ctx: &mut TurnContext<'_>, to: NodeId, query: Query) {
         match to == self.me() {
             true => self.handle_query(ctx, to, query),
-            false => self.peers.say(to, &Frame::Query(query), &[]),
+            false => self.peers.route(to, Frame::Query(query)),
         }
     }
 

@@ -94,11 +94,15 @@ impl Node {
         }
         if matches!(message.body, Body::PreVote(_)) {
             // A quiescent leader ignores the request, and the sender would never hear of it again.
-            self.cluster.wakeful.rouse(log);
+            self.cluster.wakeful.nudge(log);
         }
         // The leader sends them again, as long as it takes.
-        if !batches.is_empty() && self.storage.room() != Room::Free {
+        if !batches.is_empty() && !self.has_room_for(log, &message.body) {
             return;
+        }
+        if let (Body::Append(append), Room::ReadOnly) = (&mut message.body, self.storage.room()) {
+            // Retention must free this disk too, though the replica is behind the new log start.
+            append.floor = append.floor.min(partition.high_watermark().0);
         }
         let is_valid = |all: &Vec<Batch>| log != LogId::METADATA || all.iter().all(is_metadata);
         let Some(mut batches) = whole(&message.body, batches).filter(is_valid) else {
@@ -169,6 +173,18 @@ impl Node {
         // A snapshot is applied even if it did not move the high watermark.
         if self.metadata.newer().is_some() {
             self.carry_out(ctx, self.partition(LogId::METADATA).high_watermark());
+        }
+    }
+
+    /// Whether the batches of a message can be stored. A full disk takes metadata, which deletes
+    /// topics, and records that no quorum can commit without it, so that retention can pass them.
+    fn has_room_for(&self, log: LogId, body: &Body) -> bool {
+        match self.storage.room() {
+            Room::Free => true,
+            Room::ReadOnly if matches!(body, Body::Append(_)) => {
+                log == LogId::METADATA || self.storage.has_reserve() && !self.has_space(log)
+            }
+            Room::ReadOnly | Room::Full => false,
         }
     }
 

@@ -2,28 +2,32 @@
 //!
 //! Once every follower has all that its leader has, and knows it to be committed, the leader says
 //! so once ([`Frame::Rests`]), and neither of them counts time for that log any more. The nodes go
-//! on hearing each other, whatever the number of logs. A log wakes when its replica has something
-//! to say, and when a node that has it falls silent or comes back. A follower that has missed the
-//! leader's word misses its leader next, and wakes it by asking.
+//! on hearing each other, whatever the number of logs. A leader wakes when its replica has
+//! something to say, or the node of a member comes or goes. A follower rests only while its leader's
+//! node is heard, and forgets the leader when that ends or the leader resigns. One that has missed
+//! the leader's word times out, and its pre-vote wakes the leader.
 
 use super::{Node, TurnContext};
 use crate::peers::frame::Frame;
+use crate::seam::ConnId;
 use sordini_log::{LogId, Offset};
 use sordini_marks::Mark;
 use sordini_raft::NodeId;
 use sordini_raft::consensus::Cause;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// So many ticks without anything new, and a log rests.
 const REST_TICKS: u16 = 10;
+/// A log that woke only to send heartbeats rests again after so many.
+const NUDGE_TICKS: u16 = 3;
 
 /// Which logs time goes on for, and which nodes are heard.
 #[derive(Clone, Debug, Default)]
 pub struct Wakeful {
     /// Logs that are awake, and for how many ticks nothing has happened to them.
     logs: BTreeMap<LogId, u16>,
-    /// Nodes that were heard when it was last looked.
-    heard: BTreeSet<NodeId>,
+    /// The nodes that were alive when it was last looked, with the connection of those heard.
+    nodes: BTreeMap<NodeId, Option<ConnId>>,
 }
 
 impl Wakeful {
@@ -37,7 +41,15 @@ impl Wakeful {
         self.logs.insert(log, 0);
     }
 
-    /// A log was deleted.
+    /// A log must exchange heartbeats. Returns whether it was resting.
+    pub fn nudge(&mut self, log: LogId) -> bool {
+        let was_resting = !self.logs.contains_key(&log);
+        let idle = self.logs.entry(log).or_insert(REST_TICKS);
+        *idle = (*idle).min(REST_TICKS - NUDGE_TICKS);
+        was_resting
+    }
+
+    /// A log rests, or was deleted.
     pub fn forget(&mut self, log: LogId) {
         self.logs.remove(&log);
     }
@@ -51,13 +63,14 @@ impl Wakeful {
 impl Node {
     /// A tick is over for a log: it may rest from now on.
     pub(super) fn see_rest(&mut self, log: LogId) {
-        let (peers, wakeful) = (&self.peers, &mut self.cluster.wakeful);
+        // The metadata log tells followers whose leader they have not heard yet how things stand.
+        let may_rest = log != LogId::METADATA && self.may_rest(log);
+        let wakeful = &mut self.cluster.wakeful;
         let Some(idle) = wakeful.logs.get_mut(&log) else { return };
         let Some(partition) = self.partitions.get(&log) else { return wakeful.forget(log) };
         let replica = &partition.replicated.replica;
-        // The metadata log tells followers whose leader they have not heard yet how things stand.
-        if log == LogId::METADATA || !replica.rests(|id| peers.is_alive(id.node)) {
-            *idle = 0;
+        if !may_rest {
+            *idle = (*idle).min(REST_TICKS - NUDGE_TICKS);
             return;
         }
         *idle += 1;
@@ -72,46 +85,65 @@ impl Node {
         }
     }
 
+    /// Whether this node leads a log with a quorum that it hears, and the ISR is complete.
+    fn may_rest(&self, log: LogId) -> bool {
+        let Some(partition) = self.partitions.get(&log) else { return false };
+        let (replica, led) = (&partition.replicated.replica, partition.leadership());
+        let members = &replica.hard().configuration;
+        let is_listed =
+            |id| !self.is_alive(id) || led.is_some_and(|led| led.isr.since(id).is_some());
+        replica.rests(|id| self.peers.is_alive(id.node))
+            && members.is_quorum(|id| self.is_present(id))
+            && members.voters.iter().all(|id| is_listed(*id))
+    }
+
     /// The leader of a log has nothing more to say for now.
     pub(super) fn leader_rests(&mut self, from: NodeId, log: LogId, epoch: u32, end: Offset) {
         let Some(partition) = self.partitions.get(&log) else { return };
         let replica = &partition.replicated.replica;
         let leader = replica.standing().leader.map(|id| id.node);
-        if leader == Some(from) && replica.epoch() == epoch && replica.is_whole_at(end.0) {
+        // Only the loss of a node that was heard wakes its followers.
+        let is_watched = self.cluster.wakeful.nodes.get(&from).is_some_and(Option::is_some);
+        let is_current = leader == Some(from) && replica.epoch() == epoch;
+        if is_watched && is_current && replica.is_whole_at(end.0) {
             self.cluster.wakeful.forget(log);
         }
     }
 
-    /// Looks which nodes are heard. Logs of those that come and go wake, and who has lost its
-    /// leader need not wait to find out.
-    pub(super) fn see_nodes(&mut self, ctx: &mut TurnContext<'_>) {
+    /// Wakes the logs of nodes that have come or gone. Returns whether any log lost its leader.
+    pub(super) fn see_nodes(&mut self, ctx: &mut TurnContext<'_>) -> bool {
         let peers = &self.peers;
-        let heard: BTreeSet<NodeId> = peers.nodes().filter(|node| peers.is_heard(*node)).collect();
-        let known = std::mem::replace(&mut self.cluster.wakeful.heard, heard);
-        let heard = &self.cluster.wakeful.heard;
-        let changed: Vec<NodeId> = known.symmetric_difference(heard).copied().collect();
-        if changed.is_empty() {
-            return;
+        let heard_on = |node| peers.heard_on(node).filter(|_| peers.is_heard(node));
+        let alive = peers.nodes().filter(|node| peers.is_alive(*node));
+        let nodes: BTreeMap<_, _> = alive.map(|node| (node, heard_on(node))).collect();
+        let wakeful = &mut self.cluster.wakeful;
+        if nodes == wakeful.nodes {
+            return false;
         }
+        let known = std::mem::replace(&mut wakeful.nodes, nodes.clone());
+        let has_changed = |node: NodeId| known.get(&node) != nodes.get(&node);
+        let is_lost = |node| has_changed(node) && known.get(&node).is_some_and(Option::is_some);
         let mut without_leader = Vec::new();
         for (log, partition) in &self.partitions {
             let replica = &partition.replicated.replica;
-            let members = replica.hard().configuration.members();
-            if !members.iter().any(|id| changed.contains(&id.node)) {
-                continue;
-            }
-            if self.cluster.wakeful.logs.insert(*log, 0).is_none() {
+            let wakes = match replica.standing().leader.filter(|id| *id != replica.me()) {
+                Some(leader) => {
+                    without_leader.extend(is_lost(leader.node).then_some(*log));
+                    is_lost(leader.node)
+                }
+                None => {
+                    replica.hard().configuration.members().iter().any(|id| has_changed(id.node))
+                }
+            };
+            if wakes && wakeful.nudge(*log) {
                 self.storage.marks.mark(Mark::LogWoken);
             }
-            let leader = replica.standing().leader.map(|id| id.node);
-            if leader.is_some_and(|node| changed.contains(&node) && known.contains(&node)) {
-                without_leader.push(*log);
-            }
         }
-        for log in without_leader {
-            let partition = self.partitions.get_mut(&log).expect("listed above");
+        for log in &without_leader {
+            let Some(partition) = self.partitions.get_mut(log) else { continue };
             partition.step(Cause::LeaderLost, &mut self.storage);
-            self.follow_up(ctx, log);
+            self.follow_up(ctx, *log);
         }
+        !without_leader.is_empty()
     }
 }

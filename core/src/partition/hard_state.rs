@@ -6,7 +6,8 @@
 //! voters and learners, each a count u16 and so many nodes i32 with their lives u64; and the offset
 //! below which records are not shown any more, u64.
 //!
-//! Version 2 appends the history of the directory: a length u32 and so many bytes.
+//! Version 2 appends the history of the directory: a length u32 and so many bytes. A life of all
+//! ones marks a replica whose hard state was lost.
 //!
 //! Version 0 was that of logs with one replica: version u16, epoch u32, whom it voted for i32,
 //! log_epoch u32.
@@ -31,6 +32,14 @@ pub struct Kept {
 }
 
 impl Kept {
+    /// The life that marks a replica whose hard state was lost.
+    pub const LOST: u64 = u64::MAX;
+
+    /// If it is such a mark: the last version of the members that the replica may have had.
+    pub fn lost_through(&self) -> Option<u64> {
+        (self.life == Kept::LOST).then_some(self.hard.configuration.version)
+    }
+
     /// Whether the replica on this node knew that it is no member any more.
     pub fn has_left(&self, node: NodeId) -> bool {
         let (members, me) = (&self.hard.configuration, ReplicaId { node, life: self.life });

@@ -1,6 +1,7 @@
 //! The state that a partition has only while it leads: created on election, dropped on step-down.
 
 use super::Partition;
+use super::isr::Isr;
 use super::joined::Joined;
 use sordini_log::{Epoch, Mono, Offset};
 use sordini_mutant::mutant;
@@ -15,6 +16,8 @@ pub struct Leadership {
     epoch: Epoch,
     /// Transactions that their coordinators have verified for this leader.
     pub joined: Joined,
+    /// The followers that are in sync.
+    pub isr: Isr,
     /// Rounds in which a quorum confirms this leader.
     pub rounds: Rounds,
     /// Open transactions that are checked with their coordinators, by producer id.
@@ -74,6 +77,7 @@ impl Partition {
             Box::new(Leadership {
                 epoch,
                 joined: joined.unwrap_or_default(),
+                isr: Isr::default(),
                 rounds: Rounds::default(),
                 inquiries: BTreeMap::new(),
                 id_blocks: Vec::new(),

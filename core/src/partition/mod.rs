@@ -9,6 +9,7 @@ pub mod aborted;
 pub mod check;
 pub mod compaction;
 pub mod hard_state;
+pub mod isr;
 pub mod joined;
 pub mod leadership;
 pub mod produce;

@@ -19,8 +19,9 @@ use sordini_raft::consensus::{
 use sordini_wire::batch::{Batch, BatchBuilder};
 use sordini_wire::codec::Codec;
 
-/// How long followers wait for their leader. A tick is [`TICK_MS`] long.
-const TIMING: Timing = Timing { election: 5, spread: 5 };
+/// For a replica that is alone, which leads at its first tick. In a cluster the node sets the
+/// timeouts before each tick.
+const TIMING: Timing = Timing { election: 1, spread: 0 };
 
 /// Milliseconds between two ticks of a replica that is not alone.
 pub const TICK_MS: u64 = 100;

@@ -10,9 +10,11 @@
 
 use crate::auth::Principal;
 use crate::config::broker::Endpoint;
+use crate::metadata::TopicId;
 use crate::metadata::members::Progress;
 use crate::partition::hard_state;
 use crate::peers::memory::Beginning;
+use crate::peers::status::Status;
 use crate::txn::messages::Message as TransactionMessage;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use sordini_log::clean::CleanPoint;
@@ -23,11 +25,13 @@ use sordini_wire::primitive::Str;
 use std::net::IpAddr;
 use std::ops::Range;
 
+mod cluster;
 mod handshake;
 mod query;
 mod replica;
 mod transaction;
 
+pub use cluster::{LeaderReport, Loss};
 pub use handshake::{Directory, Handshake};
 use handshake::{handshake, put_handshake};
 pub use query::Query;
@@ -128,6 +132,18 @@ pub enum Frame {
     WantProducerIds,
     /// These ids are the receiver's.
     ProducerIds(Range<i64>),
+    /// The sender's condition and links.
+    Status(Status),
+    /// The sender leads a log with this ISR, or has resigned.
+    Leader(LeaderReport),
+    /// A frame between two nodes whose own link is broken.
+    Relay { from: NodeId, to: NodeId, frame: Box<Frame> },
+    /// A forwarded request was not carried out, and may be sent again.
+    Declined { number: u64 },
+    /// An operator wants the preferred replica of this log to lead.
+    Elect { log: LogId },
+    /// To the controller: a replica of this partition must be replaced.
+    Rebuild { topic: TopicId, partition: i32, loss: Loss },
 }
 
 /// Why bytes are no frame.
@@ -261,6 +277,12 @@ impl Frame {
                 out.put_i64(ids.start);
                 out.put_i64(ids.end);
             }
+            Frame::Status(_)
+            | Frame::Leader(_)
+            | Frame::Relay { .. }
+            | Frame::Declined { .. }
+            | Frame::Elect { .. }
+            | Frame::Rebuild { .. } => cluster::put(out, self),
         }
     }
 
@@ -310,6 +332,7 @@ fn read(bytes: &mut Bytes) -> Option<Frame> {
         }
         6 => Frame::Transaction(transaction(bytes)?),
         30 => Frame::Query(query(bytes)?),
+        kind @ 50..=55 => cluster::read(kind, bytes)?,
         7 => Frame::WantProducerIds,
         8 => Frame::ProducerIds(bytes.try_get_i64().ok()?..bytes.try_get_i64().ok()?),
         kind @ 12..=14 => {

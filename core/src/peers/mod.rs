@@ -7,27 +7,29 @@
 
 pub mod frame;
 pub mod history;
+mod liveness;
 pub mod memory;
+pub mod status;
 
 use crate::metadata::draft::Broker;
 use crate::seam::{Body, CloseReason, ConnId, Fact, Lane, ListenerId, NetOp, Outbox, Part};
 use bytes::{Bytes, BytesMut};
 use frame::{Frame, Handshake, Hello, Malformed};
 use history::Position;
+use liveness::Liveness;
 use memory::Memory;
 use smallvec::SmallVec;
 use sordini_log::Mono;
 use sordini_raft::NodeId;
 use sordini_raft::consensus::Configuration;
 use sordini_wire::frame::FrameSplitter;
+use status::Condition;
 use std::collections::BTreeMap;
 
 /// How long a node rests before it dials again, ms.
 const REDIAL_MS: u64 = 100;
-/// After so many ticks without a word a node is not heard.
-const SILENT_TICKS: u16 = 5;
-/// After so many it is gone, though its connections stand.
-const GONE_TICKS: u16 = 30;
+/// When a peer restarts, connections that it has not confirmed for so many ticks are replaced.
+const OUTLIVED_TICKS: u16 = 3;
 /// Bytes that may wait for a connection; whatever more there is to say is not said.
 const WAITING_BYTES_MAX: u64 = 16 << 20;
 /// So many reasons not to hear somebody are remembered, to be said once.
@@ -36,6 +38,9 @@ const COMPLAINTS_MAX: usize = 16;
 /// All other nodes.
 #[derive(Clone, Debug, Default)]
 pub struct Peers {
+    me: NodeId,
+    /// This node's, as last reported.
+    condition: Condition,
     all: BTreeMap<NodeId, Peer>,
     /// Connections that others have dialled.
     accepted: BTreeMap<ConnId, Accepted>,
@@ -63,8 +68,9 @@ struct Peer {
     is_down: bool,
     /// The connection on which it says short words, if there is one.
     heard_on: Option<ConnId>,
-    /// Ticks since it has said anything.
-    silent: u16,
+    /// What it has said of itself through a relay, since it last connected.
+    relayed_hello: Option<Hello>,
+    liveness: Liveness,
 }
 
 /// A connection on which this node speaks.
@@ -79,6 +85,10 @@ struct Way {
     waiting: u64,
     /// The journal sequence number last reported on it.
     reported: u64,
+    /// Ticks since anything was sent on it.
+    idle: u16,
+    /// Ticks since the peer last confirmed that it receives on it.
+    unconfirmed: u16,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -109,9 +119,9 @@ struct Accepted {
 
 impl Peers {
     /// Nobody has been dialled yet.
-    pub fn new(others: impl IntoIterator<Item = NodeId>) -> Peers {
+    pub fn new(me: NodeId, others: impl IntoIterator<Item = NodeId>) -> Peers {
         let all = others.into_iter().map(|node| (node, Peer::default())).collect();
-        Peers { all, ..Peers::default() }
+        Peers { me, all, ..Peers::default() }
     }
 
     /// Whether a connection is between nodes.
@@ -126,40 +136,12 @@ impl Peers {
         self.all.keys().copied()
     }
 
-    /// Whether a node hears and is heard, or was until a moment ago.
-    pub fn is_alive(&self, node: NodeId) -> bool {
-        self.is_connected(node, GONE_TICKS)
-    }
-
-    /// Whether a node hears and is heard.
-    pub fn is_heard(&self, node: NodeId) -> bool {
-        self.is_connected(node, SILENT_TICKS)
-    }
-
-    fn is_connected(&self, node: NodeId, silent_max: u16) -> bool {
-        self.all.get(&node).is_some_and(|peer| {
-            peer.heard_on.is_some()
-                && peer.silent < silent_max
-                && matches!(peer.lanes[0].state, State::Open(_))
-        })
-    }
-
-    /// Time goes on: everybody is told that this node is there, and how many groups of its journal
-    /// are durable.
-    pub fn tick(&mut self) {
-        for peer in self.all.values_mut() {
-            peer.silent = peer.silent.saturating_add(1);
-        }
-        self.say_all(&Frame::Alive { groups: self.durable });
-    }
-
     /// A peer has reported its position. Only admitted nodes do, so it counts as alive from now on.
     pub fn is_there(&mut self, conn: ConnId, groups: u64) -> Option<Position> {
         let accepted = self.accepted.get(&conn)?;
-        let peer = self.all.get_mut(&accepted.from?)?;
-        let Hello { node, life, began, .. } = *peer.hello.as_ref()?;
+        let Hello { node, life, began, .. } = *self.hello(accepted.from?)?;
         if accepted.has_words {
-            (peer.heard_on, peer.silent) = (Some(conn), 0);
+            self.heartbeat_received(node, conn);
         }
         let position = Position { node, life, process: began.process, groups };
         self.memory.record(position);
@@ -187,15 +169,16 @@ impl Peers {
         self.all.get(&node)?.hello.as_ref()
     }
 
-    /// A node that is alive, as clients who came through this listener are told.
+    /// A node that is reachable, as clients who came through this listener are told.
     pub fn broker(&self, node: NodeId, listener: ListenerId) -> Option<Broker> {
         self.recent_broker(node, listener, 0)
     }
 
-    /// The same for a node that is alive, or was heard within so many ticks.
-    pub fn recent_broker(&self, node: NodeId, listener: ListenerId, ticks: u16) -> Option<Broker> {
-        let is_recent = self.all.get(&node)?.silent < ticks || self.is_alive(node);
-        let hello = self.hello(node).filter(|_| is_recent)?;
+    /// The same for a node that is reachable, or was heard within so many ticks.
+    pub fn recent_broker(&self, node: NodeId, listener: ListenerId, ticks: u32) -> Option<Broker> {
+        let peer = self.all.get(&node)?;
+        let is_recent = u32::from(peer.liveness.silence()) < ticks || self.is_reachable(node);
+        let hello = peer.relayed_hello.as_ref().or(peer.hello.as_ref()).filter(|_| is_recent)?;
         let all = &hello.endpoints;
         let endpoint = all.get(usize::from(listener.0)).or(all.first())?.clone();
         Some(Broker { node, endpoint, rack: hello.rack.clone() })
@@ -248,7 +231,8 @@ impl Peers {
     pub fn receive(&mut self, conn: ConnId, bytes: BytesMut) -> Vec<Frame> {
         let Some(accepted) = self.accepted.get_mut(&conn) else { return Vec::new() };
         if let Some(peer) = accepted.from.and_then(|node| self.all.get_mut(&node)) {
-            peer.silent = 0;
+            let lane = if accepted.has_words { Lane::Words } else { Lane::Records };
+            peer.liveness.received(lane, peer.heard_on == Some(conn));
         }
         accepted.splitter.push(bytes);
         let mut frames = Vec::new();
@@ -281,17 +265,43 @@ impl Peers {
 
     /// Accepts a connection. Frames of the peer's previous process that are still in flight are
     /// dropped: they may acknowledge what the new process was not checked for.
-    pub fn greeted(&mut self, conn: ConnId, hello: Hello, members: Configuration) {
+    ///
+    /// False if the same process has a newer connection on that lane.
+    pub fn greeted(
+        &mut self,
+        now: Mono,
+        conn: ConnId,
+        hello: Hello,
+        members: Configuration,
+    ) -> bool {
         let node = hello.node;
         if self.hello(node).is_some_and(|known| known.began != hello.began) {
             self.disconnect(node);
+            let peer = self.all.get_mut(&node).expect("it has a hello");
+            peer.liveness.restarted();
+            // Its previous machine may have vanished without closing them.
+            for way in peer.lanes.iter_mut().filter(|way| way.unconfirmed >= OUTLIVED_TICKS) {
+                self.refused.extend(way.abandon(now).map(|conn| (conn, None)));
+            }
+        }
+        // The close of a connection that the peer has given up may never arrive.
+        for (other, accepted) in &mut self.accepted {
+            if accepted.from == Some(node) && accepted.has_words == hello.has_words {
+                self.refused.push((conn.min(*other), None));
+                if *other > conn {
+                    return false;
+                }
+                accepted.from = None;
+            }
         }
         if let (Some(accepted), Some(peer)) =
             (self.accepted.get_mut(&conn), self.all.get_mut(&node))
         {
+            peer.heard_on.take_if(|_| hello.has_words);
             (accepted.from, accepted.has_words) = (Some(node), hello.has_words);
-            (peer.hello, peer.members) = (Some(hello), members);
+            (peer.hello, peer.relayed_hello, peer.members) = (Some(hello), None, members);
         }
+        true
     }
 
     /// Closes the connections that a peer has dialled, and sends it nothing until it is accepted.
@@ -325,8 +335,7 @@ impl Peers {
         }
         for way in self.all.values_mut().flat_map(|peer| &mut peer.lanes) {
             if way.state == State::Open(conn) {
-                *way = Way::default();
-                way.state = State::Resting { until: now.after_ms(REDIAL_MS) };
+                way.abandon(now);
             }
         }
     }
@@ -353,11 +362,6 @@ impl Peers {
         for peer in self.all.values_mut().filter(|_| self.is_admitted) {
             peer.send(Lane::Words, self.durable, frame, &[]);
         }
-    }
-
-    /// Sends a heartbeat ahead of the next tick.
-    pub fn send_alive(&mut self, to: NodeId) {
-        self.say(to, &Frame::Alive { groups: self.durable }, &[]);
     }
 
     /// Sends a frame whether or not the two nodes have accepted each other.
@@ -425,12 +429,20 @@ impl Peer {
 }
 
 impl Way {
+    /// Forgets the connection if there is one, and dials again soon.
+    fn abandon(&mut self, now: Mono) -> Option<ConnId> {
+        let State::Open(conn) = self.state else { return None };
+        *self = Way { state: State::Resting { until: now.after_ms(REDIAL_MS) }, ..Way::default() };
+        Some(conn)
+    }
+
     fn say(&mut self, frame: &Frame, batches: &[Bytes]) {
         if !matches!(self.state, State::Open(_)) || self.waiting > WAITING_BYTES_MAX {
             return;
         }
         let len = batches.iter().map(Bytes::len).sum::<usize>();
         let head = frame.head(len);
+        self.idle = 0;
         self.waiting += (head.len() + len) as u64;
         self.small.extend_from_slice(&head);
         if len > 0 {
@@ -452,7 +464,7 @@ mod tests {
 
     #[test]
     fn a_node_of_another_version_is_refused_and_that_is_said_once() {
-        let mut peers = Peers::new([NodeId(2)]);
+        let mut peers = Peers::new(NodeId(1), [NodeId(2)]);
         let said = [1, 2].map(|n| {
             let (conn, mut out) = (ConnId(n), Outbox::default());
             peers.accept(conn, 1000);

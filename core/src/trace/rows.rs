@@ -345,6 +345,7 @@ fields!(Limits {
     check_ns_max,
     check_bytes_max,
     state_piece_bytes,
+    preferred_wait_ms,
     messages_astray,
     first_offset,
     first_leader_epoch,

@@ -117,12 +117,22 @@ pub const OF_THE_RUN: &[(&str, &str)] = &[
     ("liveness", "the broker comes to an end of whatever it begins (check 17)"),
     ("nothing_hidden", "nobody is told of what he has no right to"),
     ("answered_in_time", "an answer that lacks nothing leaves the broker soon (of check 17)"),
+    (AVAILABLE, "a healthy majority serves within a bound, though all other faults stay"),
+    (ELECTIONS, "meanwhile no log has more than a few leaders"),
+    (METADATA_TRUE, "and every healthy node comes to name the real leaders and ISRs"),
     (CONVERGED, "when all faults are over every operation ends within a bound (check 17)"),
     ("harness", "a run does some work, and its faults find something to harm"),
 ];
 
 /// The name of the liveness check in scenarios: it has a parameter and no row, since the run itself is the check.
 pub const CONVERGED: &str = "converged";
+
+/// The name of the availability check, which has a parameter too.
+pub const AVAILABLE: &str = "available";
+/// The check that bounds elections meanwhile.
+pub const ELECTIONS: &str = "few_elections";
+/// The check that compares Metadata with the replicas afterwards.
+pub const METADATA_TRUE: &str = "metadata_true";
 
 /// Which checks a scenario wants.
 #[derive(Clone, Debug)]
@@ -131,16 +141,19 @@ pub struct Wanted {
     names: Vec<bool>,
     /// How long the liveness phase may take.
     pub converged_within: Nanos,
+    /// How long each operation of the availability check may take.
+    pub available_within: Nanos,
 }
 
 impl Default for Wanted {
     fn default() -> Wanted {
-        Wanted { names: vec![true; CHECKS.len()], converged_within: 60 * SECOND }
+        let names = vec![true; CHECKS.len()];
+        Wanted { names, converged_within: 60 * SECOND, available_within: 20 * SECOND }
     }
 }
 
 impl Wanted {
-    /// Reads the `[[check]]`s of a scenario. Without any, or with `converged` alone, every check runs.
+    /// Reads the `[[check]]`s of a scenario. Without any, or with only `converged` and `available`, every check runs.
     pub fn read(root: &Params<'_>) -> Result<Wanted, BadInput> {
         let mut wanted = Wanted::default();
         let mut chosen = vec![false; CHECKS.len()];
@@ -149,9 +162,12 @@ impl Wanted {
             if kind == CONVERGED {
                 let within = params.time("within")?;
                 wanted.converged_within = within.unwrap_or(wanted.converged_within);
+            } else if kind == AVAILABLE {
+                let within = params.time("within")?;
+                wanted.available_within = within.unwrap_or(wanted.available_within);
             } else {
                 let found = CHECKS.iter().position(|c| c.name == kind);
-                let names = CHECKS.iter().map(|c| c.name).chain([CONVERGED]);
+                let names = CHECKS.iter().map(|c| c.name).chain([CONVERGED, AVAILABLE]);
                 let names: Vec<&str> = names.collect();
                 chosen[found.ok_or_else(|| params.wrong_choice("kind", &names))?] = true;
             }
@@ -168,7 +184,8 @@ impl Wanted {
 pub fn idle(looks: &AllLooks, only_clusters: bool) -> Vec<&'static str> {
     let applies = |runs| runs == Runs::All || only_clusters && runs == Runs::Clusters;
     let is_excluded = |name| EXCLUSIONS.iter().any(|e| applies(e.runs) && e.names.contains(&name));
-    let names = CHECKS.iter().map(|check| check.name).chain(["answered_in_time", "disk_remembers"]);
+    let inline = ["answered_in_time", "disk_remembers", AVAILABLE, ELECTIONS, METADATA_TRUE];
+    let names = CHECKS.iter().map(|check| check.name).chain(inline);
     let is_idle = |name| looks.get(name).is_none_or(|looks: &Looks| looks.judged == 0);
     names.filter(|name| !is_excluded(*name) && is_idle(*name)).collect()
 }

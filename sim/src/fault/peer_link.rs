@@ -1,6 +1,6 @@
 //! Links between nodes fail while clients still reach every node.
 //!
-//! Parameters: `effect` ("cut", "drop", "stall", "reset", "slow"; see [`Effect`]); `shape`
+//! Parameters: `effect` ("cut", "drop", "stall", "reset", "slow", "hang"; see [`Effect`]); `shape`
 //! ("isolated": the node from all peers; "pair": from `peer`; "halves": one half of the cluster
 //! from the other; "bridge": the same, but the node reaches both halves); `peer` (a node or a role,
 //! as in `where`); `way` ("both", "out", "in", seen from the node's side); `connection` ("both",
@@ -19,12 +19,12 @@ use std::sync::Arc;
 /// Its row.
 pub const ROW: Row = Row {
     name: "peer_link",
-    about: "links between nodes are cut, drop silently, stall, reset or lose bandwidth",
+    about: "links between nodes are cut, drop silently, stall, hang, reset or lose bandwidth",
     make,
     draw,
 };
 
-const EFFECTS: &[&str] = &["cut", "drop", "stall", "reset", "slow"];
+const EFFECTS: &[&str] = &["cut", "drop", "stall", "reset", "slow", "hang"];
 const SHAPES: &[&str] = &["isolated", "pair", "halves", "bridge"];
 const WAYS: &[&str] = &["both", "out", "in"];
 const CONNECTIONS: &[&str] = &["both", "control", "records"];
@@ -52,6 +52,7 @@ fn make(params: &Params<'_>) -> Result<Arc<dyn Fault>, BadInput> {
         "drop" => Effect::Drop,
         "stall" => Effect::Stall,
         "reset" => Effect::Reset,
+        "hang" => Effect::Hang,
         _ => Effect::Slow(SECOND / params.number("rate", 1..SECOND)?.unwrap_or(20_000)),
     };
     let shape = match SHAPES[params.choice("shape", SHAPES)?.unwrap_or(0)] {

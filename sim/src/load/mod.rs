@@ -31,7 +31,7 @@ mod spread;
 mod stranger;
 pub(crate) mod tables;
 mod topics;
-mod transactional;
+pub(crate) mod transactional;
 mod transactions;
 pub mod wire;
 mod zombie;

@@ -41,6 +41,10 @@ fn text(seed: u64) -> String {
     }
     limits(&mut chance, &mut out);
     boundaries(&mut chance, &mut out);
+    // Few runs are as long as the usual wait, and many bugs need a node to lead again.
+    if focus.is_some() || !chance.odds(1, 6) {
+        let _ = writeln!(out, "preferred_wait_ms = {}", chance.pick(&[0, 0, 0, 300]));
+    }
     if let Some(focus) = focus {
         out += "[[load]]\nkind = \"consume\"\nrate = \"5/s\"\n";
         match chance.odds(1, 3) {
@@ -64,7 +68,37 @@ fn text(seed: u64) -> String {
     if shape.replicas > 1 && chance.odds(1, if shape.allows("bit_rot") { 4 } else { 12 }) {
         cleanings(&mut chance, &mut out, shape);
     }
+    if shape.nodes > 2 {
+        lasting(&mut chance, &mut out, shape);
+    }
     out
+}
+
+/// Faults that outlast the safety phase, and so stay during the availability check.
+fn lasting(chance: &mut Chance, out: &mut String, shape: &Shape) {
+    const KINDS: &[&str] = &[
+        "crash_storm",
+        "disk_full",
+        "disk_full",
+        "disk_slow",
+        "disk_stuck",
+        "disk_stuck",
+        "net_clog",
+        "net_delay",
+        "pause",
+        "peer_link",
+        "peer_link",
+        "peer_link",
+        "peer_link",
+        "power_loss",
+        "process_stop",
+    ];
+    for _ in 0..chance.below(if shape.nodes > 4 { 4 } else { 3 }) {
+        let kind = *chance.pick(KINDS);
+        let own = own(chance, kind);
+        let own = aimed(chance, shape, own);
+        write_fault(out, kind, 1, (shape.span_s * 1000 - 700, shape.span_s), "100s..101s", &own);
+    }
 }
 
 /// A busy compacted topic, and faults aimed at its cleanings, which are too short to hit by chance.
@@ -211,6 +245,14 @@ fn replication(chance: &mut Chance, out: &mut String, shape: &Shape) {
     if chance.odds(1, 2) {
         let _ = writeln!(out, "\"broker.session.timeout.ms\" = 500");
     }
+    if !chance.odds(1, 20) {
+        let _ = writeln!(out, "\"replica.lag.time.max.ms\" = {}", chance.pick(&[300, 1000]));
+    }
+    for key in ["auto.leader.rebalance.enable", "controlled.shutdown.enable"] {
+        if chance.odds(1, 12) {
+            let _ = writeln!(out, "\"{key}\" = false");
+        }
+    }
 }
 
 fn pace(chance: &mut Chance, out: &mut String) {
@@ -286,7 +328,7 @@ fn loads(chance: &mut Chance, out: &mut String, shape: &Shape) {
         for _ in 0..rows {
             load(chance, out, row, shape);
             if row.name == "moves" && shape.is_cluster() && shape.allows("disk_lost") {
-                *out += "replicas_min = 3\n";
+                let _ = writeln!(out, "replicas_min = {}", shape.replicas.min(3));
             }
             if chance.odds(1, 10) {
                 // A client that reads slowly.

@@ -47,6 +47,7 @@ use crate::image::Image;
 use crate::load;
 use sordini_core::config::broker::BrokerConfig;
 use sordini_core::limits::Limits;
+use sordini_core::metadata::settings::REPLICATION_FACTOR;
 use sordini_core::metadata::{NodeId, topics};
 use sordini_log::storage::StorageConfig;
 use std::collections::BTreeMap;
@@ -143,6 +144,7 @@ impl Scenario {
             broker.node_id = NodeId(node as i32);
             broker.members = (0..self.founders as i32).map(NodeId).collect();
             broker.replication_factor = self.replicas as i16;
+            broker.given.insert(REPLICATION_FACTOR.into(), self.replicas.to_string());
             if broker.reads_nearby {
                 broker.rack = Some(rack(node % RACKS));
             }

@@ -50,6 +50,7 @@ impl Shape {
             Runs::SingleNodes => !self.is_cluster(),
             Runs::Clusters => self.is_cluster(),
             Runs::FewReplicas => self.is_cluster() && self.replicas < 3,
+            Runs::NoSurvivor => self.is_cluster() && (self.replicas < 2 || self.founders < 3),
         };
         (self.is_destructive || !DESTRUCTIVE.contains(&name))
             && !EXCLUSIONS.iter().any(|row| applies(row.runs) && row.names.contains(&name))
@@ -67,6 +68,8 @@ pub enum Runs {
     Clusters,
     /// Clusters in which a partition with records may have fewer than three replicas.
     FewReplicas,
+    /// Clusters with single replicas, or with two voters of the metadata log.
+    NoSurvivor,
 }
 
 impl Runs {
@@ -77,6 +80,7 @@ impl Runs {
             Runs::SingleNodes => "single nodes",
             Runs::Clusters => "clusters",
             Runs::FewReplicas => "clusters with fewer than three replicas",
+            Runs::NoSurvivor => "clusters with one replica or two nodes",
         }
     }
 }
@@ -92,10 +96,10 @@ pub struct Exclusion {
     pub reason: &'static str,
 }
 
-/// Faults that destroy durable bytes.
+/// Faults that destroy durable bytes. Two replicas survive only the first.
 pub(super) const DESTRUCTIVE: &[&str] = &[
-    "bit_rot",
     "disk_lost",
+    "bit_rot",
     "disk_old",
     "latent_error",
     "lost_write",
@@ -114,10 +118,13 @@ pub(super) const GARBLED_JOURNAL: &str = "torn_tail with over = true";
 pub const EXCLUSIONS: &[Exclusion] = &[
     Exclusion {
         names: &[
+            "available",
             "depose",
             "disk_lost",
             "disk_old",
             "disk_swapped",
+            "few_elections",
+            "metadata_true",
             "new_topics",
             "operator",
             "peer_link",
@@ -127,7 +134,12 @@ pub const EXCLUSIONS: &[Exclusion] = &[
         reason: "they need a second node",
     },
     Exclusion {
-        names: DESTRUCTIVE,
+        names: DESTRUCTIVE.split_at(1).0,
+        runs: Runs::NoSurvivor,
+        reason: "the only replica, or the quorum that could replace one, would be lost",
+    },
+    Exclusion {
+        names: DESTRUCTIVE.split_at(1).1,
         runs: Runs::FewReplicas,
         reason: "no intact majority remains; single nodes cover damage that cannot be repaired",
     },

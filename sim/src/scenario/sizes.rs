@@ -124,6 +124,8 @@ pub fn limits(root: &Params<'_>) -> Result<Limits, BadInput> {
     limits.compaction_piece_bytes =
         number("compaction_piece_bytes", limits.compaction_piece_bytes)?;
     let first = |key, end: u64| Ok(table.number(key, 0..end)?.unwrap_or(0));
+    let wait_ms = table.number("preferred_wait_ms", 0..1 << 31)?;
+    limits.preferred_wait_ms = wait_ms.unwrap_or(limits.preferred_wait_ms);
     limits.first_offset = first("first_offset", 1 << 62)?;
     limits.first_leader_epoch = first("first_leader_epoch", 1 << 31)? as u32;
     // An empty replica counts as a prefix of epoch 0, which must therefore begin at offset 0.

@@ -49,6 +49,15 @@ impl Inbox {
         }
     }
 
+    /// Whether a response has come, or none will.
+    pub fn is_done(&self) -> bool {
+        self.frame.is_some() || self.broken
+    }
+
+    pub fn take_frame(&mut self) -> Option<Bytes> {
+        self.frame.take()
+    }
+
     pub fn lose(&mut self) {
         self.broken = true;
     }
@@ -333,7 +342,7 @@ impl World {
     ) -> Result<Reader, Failure> {
         self.audit = Inbox::default();
         self.transmit(conn, wire::framed(request, version, 7));
-        let done = |world: &World| world.audit.frame.is_some() || world.audit.broken;
+        let done = |world: &World| world.audit.is_done();
         self.run_until(PATIENCE, "liveness", "an answer to the auditor", done)?;
         match self.audit.frame.take() {
             Some(frame) => {

@@ -16,6 +16,7 @@
 //! | `client` | the body of a client: connecting, timeouts, frames |
 //! | `old_disks` | nodes that start on an old copy of their disk, or on another node's |
 //! | `owed` | answers that come too late |
+//! | `availability` | a healed majority must serve while all other faults stay |
 //! | `held` | what the data directory holds that a run began on |
 //! | `audit` | an auditor who reads everything through the wire |
 //! | `rest` | everybody leaves, and what is left is written down |
@@ -33,6 +34,7 @@
 //! A world is `Clone`: it can be forked at any event.
 
 mod audit;
+mod availability;
 pub mod client;
 mod death;
 mod disk;
@@ -161,6 +163,8 @@ pub struct World {
     pub looks: AllLooks,
     /// Places in the core that processes came to which are gone.
     pub reached: MarkCounts,
+    /// The longest time that an operation of the availability check took, if there was one.
+    pub longest_outage: Option<Nanos>,
     /// Hash of everything that happened.
     pub hash: Digest,
     /// With `Some`, the hash after each event, and how long the story was then.
@@ -230,6 +234,7 @@ impl World {
             marks: Marks::default(),
             looks: AllLooks::new(),
             reached: MarkCounts::default(),
+            longest_outage: None,
             hash: Digest::default(),
             hashes: None,
             story: None,

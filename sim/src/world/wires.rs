@@ -9,7 +9,7 @@ use super::{World, WorldEvent};
 use crate::heap::Nanos;
 use bytes::BytesMut;
 use sordini_core::seam::{Body, CloseReason, ConnId, Event, Lane, ListenerId, NodeId, Part};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::{Ipv4Addr, SocketAddr};
 
 /// Numbers of wires' ends begin here: those of links are far below.
@@ -28,6 +28,8 @@ pub enum Effect {
     Stall,
     /// Connections close once, in the middle of a frame if one is in flight.
     Reset,
+    /// The open connections carry nothing ever again, and nobody is told. New ones work.
+    Hang,
     /// Each byte takes this long, and the sender's buffer fills.
     Slow(Nanos),
 }
@@ -72,6 +74,8 @@ struct Wire {
     queued: u64,
     /// How many of them the kernel has not taken yet.
     unsent: u64,
+    /// See [`Effect::Hang`].
+    is_hung: bool,
 }
 
 impl Wire {
@@ -90,7 +94,7 @@ enum Piece {
 impl Wires {
     /// Whether anything that a node has said will arrive later than that.
     pub fn are_late(&self, than: Nanos) -> bool {
-        !self.faults.is_empty() || self.all.values().any(|wire| wire.last > than)
+        !self.faults.is_empty() || self.all.values().any(|wire| wire.last > than || wire.is_hung)
     }
 
     fn effects(&self, wire: &Wire) -> impl Iterator<Item = Effect> {
@@ -118,7 +122,10 @@ impl World {
         if matches!(effect, Effect::Cut | Effect::Reset) {
             self.wires.under(&fault).into_iter().for_each(|conn| self.reset_wire(conn));
         }
-        if *effect != Effect::Reset {
+        for conn in self.wires.under(&fault).into_iter().filter(|_| *effect == Effect::Hang) {
+            self.wires.all.get_mut(&conn).expect("just seen").is_hung = true;
+        }
+        if !matches!(effect, Effect::Reset | Effect::Hang) {
             self.wires.faults.push(fault);
         }
         true
@@ -140,6 +147,19 @@ impl World {
             }
         }
         self.resume_wires();
+    }
+
+    /// All faults end on the links among these nodes, and stay on the others.
+    pub(super) fn heal_links_among(&mut self, nodes: &BTreeSet<u32>) {
+        const HEALED: u32 = u32::MAX;
+        for index in 0..self.wires.faults.len() {
+            let fault = &mut self.wires.faults[index];
+            let is_among = |(a, b): &mut (u32, u32)| nodes.contains(a) && nodes.contains(b);
+            let links = fault.links.extract_if(.., is_among).collect();
+            let healed = LinkFault { strike: HEALED, links, ..fault.clone() };
+            self.wires.faults.push(healed);
+            self.heal_links(HEALED);
+        }
     }
 
     /// Pieces that were held back try again.
@@ -183,7 +203,8 @@ impl World {
         let from = (id, Some(self.nodes[id as usize].life));
         let to = (node.0 as u32, None);
         let (pieces, last) = (VecDeque::new(), self.now);
-        self.wires.all.insert(conn, Wire { from, to, lane, pieces, last, queued: 0, unsent: 0 });
+        let wire = Wire { from, to, lane, pieces, last, queued: 0, unsent: 0, is_hung: false };
+        self.wires.all.insert(conn, wire);
         self.push_piece(conn, Piece::Open);
     }
 
@@ -211,7 +232,17 @@ impl World {
             Some(wire) => wire.to.1 = None,
             None => return,
         }
-        self.end_wire(conn.0 & !1);
+        // Over a link that carries nothing, the other end does not learn of it either.
+        let wire = &self.wires.all[&(conn.0 & !1)];
+        let is_silent = |effect| matches!(effect, Effect::Drop | Effect::Stall);
+        match (wire.from.1, wire.to.1) {
+            _ if !wire.is_hung && !self.wires.effects(wire).any(is_silent) => {
+                self.end_wire(conn.0 & !1);
+            }
+            (None, None) => self.end_wire(conn.0 & !1),
+            (None, Some(_)) => self.push_piece(conn.0, Piece::Close),
+            (Some(_), _) => {}
+        }
     }
 
     /// The process of a node is gone, and all its connections. Its kernel says so, if it has power.
@@ -283,7 +314,7 @@ impl World {
             || self.nodes[to.0 as usize].clogged_in > 0
             || has(Effect::Cut)
             || has(Effect::Drop);
-        if has(Effect::Stall) || is_held && !wire.is_dialling() {
+        if wire.is_hung || has(Effect::Stall) || is_held && !wire.is_dialling() {
             return; // `resume_wires` schedules it again
         }
         let wire = self.wires.all.get_mut(&conn).expect("just seen");

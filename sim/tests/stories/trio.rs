@@ -9,14 +9,17 @@ use sordini_core::partition::Partition;
 use sordini_core::seam::{self, Adapters, CloseReason, ConnId, Event, Fact, Job, ListenerId};
 use sordini_core::seam::{NetOp, NodeId, Outbox};
 use sordini_core::shard::Shard;
-use sordini_log::{Mono, Now, Wall};
+use sordini_log::{Mono, Now, StorageConfig, Wall};
 use sordini_sim::platter::Platter;
-use sordini_wire::api::{ApiKey, request_header_version};
+use sordini_wire::api::{ApiKey, request_header_version, response_header_version};
 use sordini_wire::message::Message;
 use sordini_wire::message::create_topics::{CreatableTopic, CreateTopicsRequest};
-use sordini_wire::message::header::RequestHeader;
+use sordini_wire::message::header::{RequestHeader, ResponseHeader};
+use sordini_wire::primitive::Reader;
 use std::collections::{BTreeMap, VecDeque};
 use std::net::{Ipv4Addr, SocketAddr};
+
+const RESERVE: u64 = 1 << 20;
 
 #[derive(Clone, Default)]
 pub struct Trio {
@@ -26,6 +29,14 @@ pub struct Trio {
     pub warnings: Vec<String>,
     /// A node whose peer traffic is held back.
     pub isolated: Option<usize>,
+    /// A node that stores no records, because its disk is far below the reserve.
+    pub starved: Option<usize>,
+    /// Broker settings beyond the usual ones.
+    pub settings: Vec<(&'static str, &'static str)>,
+    /// Whether all disks are just below their reserve.
+    pub is_full: bool,
+    /// The responses to clients, and whether the connection was closed.
+    responses: BTreeMap<ConnId, (Option<Bytes>, bool)>,
     shards: [Option<Shard>; 3],
     /// Sender and receiver of each peer connection.
     conns: BTreeMap<ConnId, [usize; 2]>,
@@ -72,11 +83,13 @@ impl Trio {
             ("cluster.id".into(), "same".into()),
             ("transaction.state.log.num.partitions".into(), "1".into()),
         ];
-        let mut config = BrokerConfig::new(given.into()).expect("valid");
+        let more = self.settings.iter().map(|(key, value)| (key.to_string(), value.to_string()));
+        let mut config = BrokerConfig::new(given.into_iter().chain(more).collect()).expect("valid");
         config.members = (0..3).filter(|_| is_clustered).map(NodeId).collect();
         self.serial += 1;
         let seed = std::array::from_fn(|i| self.serial.to_le_bytes()[i % 8]);
-        self.shards[n] = Some(Shard::new(config, Limits::default(), super::cold(), seed));
+        let storage = StorageConfig { reserve_bytes: RESERVE, ..super::cold() };
+        self.shards[n] = Some(Shard::new(config, Limits::default(), storage, seed));
         self.fatal[n] = None;
         self.turn(n, Event::Boot);
     }
@@ -121,8 +134,7 @@ impl Trio {
 
     /// Commits a record to `t`, and returns the high watermark.
     pub fn write(&mut self) -> u64 {
-        let leads = |n: &usize| self.replica(*n).is_some_and(|p| p.leads().is_some());
-        let n = (0..3).find(leads).expect("a leader");
+        let n = self.leader().expect("a leader");
         let end = self.replica(n).expect("it leads").end().0 + 1;
         self.request(n, encode(&produce("t", b"value", -1, 1000), PRODUCE));
         assert_eq!(self.replica(n).expect("it runs").high_watermark().0, end);
@@ -138,12 +150,52 @@ impl Trio {
 
     /// Sends a client's request, and lets it take effect.
     pub fn request(&mut self, n: usize, request: Bytes) {
+        self.send(n, request);
+        self.run(1500);
+    }
+
+    /// Sends a client's request on a new connection.
+    pub fn send(&mut self, n: usize, request: Bytes) -> ConnId {
         let conn = self.open(n, ListenerId(0));
         let mut bytes = BytesMut::new();
         bytes.put_u32(request.len() as u32);
         bytes.put(request);
         self.events.push_back((n, Event::Bytes { conn, bytes }));
-        self.run(1500);
+        self.responses.insert(conn, (None, false));
+        conn
+    }
+
+    /// Waits for the response on a connection.
+    pub fn response<R: Message>(&mut self, conn: ConnId, version: i16) -> R {
+        for _ in 0..200 {
+            if let Some(frame) = self.responses[&conn].0.clone() {
+                let mut body = Reader::new(frame.slice(4..));
+                let head = response_header_version(ApiKey(R::API_KEY), version).expect("known");
+                ResponseHeader::decode(&mut body, head).expect("a header");
+                return R::decode(&mut body, version).expect("a response");
+            }
+            self.run(50);
+        }
+        panic!("no {} in 10 s", R::NAME)
+    }
+
+    pub fn ask<M: Message, R: Message>(&mut self, n: usize, request: &M, version: i16) -> R {
+        let conn = self.send(n, encode(request, version));
+        self.response(conn, version)
+    }
+
+    pub fn is_closed(&self, conn: ConnId) -> bool {
+        self.responses[&conn].1
+    }
+
+    /// Asks a node to stop, as SIGTERM does, after the requests sent so far.
+    pub fn terminate(&mut self, n: usize) {
+        self.events.push_back((n, Event::Shutdown));
+    }
+
+    /// The node that leads `t`.
+    pub fn leader(&self) -> Option<usize> {
+        (0..3).find(|n| self.replica(*n).is_some_and(|p| p.leads().is_some()))
     }
 
     pub fn run(&mut self, ms: u64) {
@@ -182,11 +234,17 @@ impl Trio {
             return self.held.push((n, event));
         }
         let wall = Wall(1_700_000_000_000 + self.ms as i64);
-        let now = Now { mono: Mono(0).after_ms(self.ms), wall, disk_free: 1 << 50 };
+        let disk_free = match self.is_full {
+            _ if self.starved == Some(n) => 0,
+            true => RESERVE - 1,
+            false => 1 << 50,
+        };
+        let now = Now { mono: Mono(0).after_ms(self.ms), wall, disk_free };
         let (mut net, mut out) = (Collected::default(), Outbox::default());
         let workers = &mut Collected::default();
         let adapters = Adapters { net: &mut net, disk: &mut self.disks[n], workers };
         seam::turn(shard, now, &mut [event].into_iter(), false, adapters, &mut out);
+        let is_drained = out.facts.contains(&Fact::Drained);
         for fact in out.facts {
             match fact {
                 Fact::Warning(what) => self.warnings.push(what),
@@ -198,6 +256,9 @@ impl Trio {
             }
         }
         net.0.into_iter().for_each(|op| self.perform(n, op));
+        if is_drained {
+            self.kill(&[n]);
+        }
     }
 
     fn perform(&mut self, n: usize, op: NetOp) {
@@ -208,6 +269,13 @@ impl Trio {
                 let conn = listens.then(|| self.open(to, ListenerId::PEERS));
                 self.conns.extend(conn.map(|conn| (conn, [n, to])));
                 self.events.push_back((n, Event::Dialled { node, lane, conn }));
+            }
+            NetOp::Send { conn, body } if self.responses.contains_key(&conn) => {
+                self.events.push_back((n, Event::Sent { conn, bytes: body.len() }));
+                self.responses.entry(conn).or_default().0 = body.joined();
+            }
+            NetOp::Close { conn, .. } if self.responses.contains_key(&conn) => {
+                self.responses.entry(conn).or_default().1 = true;
             }
             NetOp::Send { conn, body } => {
                 let Some(&[_, to]) = self.conns.get(&conn) else { return };

@@ -310,7 +310,7 @@ impl Boot {
             false => Journal::resume(&image, lent.config),
         };
         let number = checkpoint.as_ref().map_or(0, |c| c.number);
-        let mut rebuilt = rebuild(seen, checkpoint, image)?;
+        let mut rebuilt = rebuild(seen, checkpoint, image, lent.is_replicated)?;
         rebuilt.removals.values_mut().for_each(|removal| removal.compare(&read.names));
         lent.journal.remember(lent.now.mono, rebuilt.wall);
         let checkpointing = Checkpointing::behind(number, current || place.is_some());

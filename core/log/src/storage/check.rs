@@ -120,7 +120,7 @@ impl Check<'_> {
         {
             return self.damage("journal", boot::journal_lost(&orphan));
         }
-        let rebuilt = match rebuild(Wall::default(), checkpoint, image) {
+        let rebuilt = match rebuild(Wall::default(), checkpoint, image, false) {
             Ok(rebuilt) => rebuilt,
             Err(why) => return self.damage("journal", why),
         };

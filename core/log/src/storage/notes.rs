@@ -132,6 +132,8 @@ pub struct Recovered {
     pub logs: Vec<RecoveredLog>,
     /// What happened since the checkpoint, in journal order: to be folded on top of the sections.
     pub replay: Vec<Replay>,
+    /// Logs of a cluster's node whose last hard state is unreadable. They have the one before.
+    pub lost_hard_states: Vec<LogId>,
     /// What was wrong, for people.
     pub findings: Vec<String>,
     /// Journal groups replayed.

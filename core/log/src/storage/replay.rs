@@ -50,10 +50,12 @@ pub(super) struct Rebuilt {
 ///
 /// # Parameters
 /// - `seen`: the time as this process has seen it.
+/// - `is_replicated`: whether other nodes can replace a log whose hard state is lost.
 pub(super) fn rebuild(
     seen: Wall,
     checkpoint: Option<Checkpoint>,
     image: JournalImage,
+    is_replicated: bool,
 ) -> Result<Rebuilt, String> {
     let checkpoint = checkpoint.unwrap_or_default();
     format::check(&checkpoint, &image).map_err(|newer| newer.to_string())?;
@@ -77,7 +79,8 @@ pub(super) fn rebuild(
         states: BTreeMap::new(),
         recovered: Box::new(Recovered { sections: checkpoint.sections, ..Recovered::default() }),
     };
-    refuse_losses(&image.findings)?;
+    refuse_losses(&image.findings, is_replicated)?;
+    rebuilt.recovered.lost_hard_states = lost_hard_states(&image);
     for group in image.groups {
         // The checkpoint saw the first frames of its group. If that group is damaged they cannot be
         // counted, but each can be told by what it says.
@@ -115,7 +118,7 @@ pub(super) fn rebuild(
 
 /// Lost records can be marked; a lost statement about a log would change what the log is. And where
 /// nothing names what is lost, offsets that were acknowledged would be given out again.
-fn refuse_losses(findings: &[Finding]) -> Result<(), String> {
+fn refuse_losses(findings: &[Finding], is_replicated: bool) -> Result<(), String> {
     const REMEDY: &str = "restore the data directory from a replica or a backup";
     for finding in findings {
         let Finding::Faulty { seq, lost, unknown, .. } = finding else { continue };
@@ -126,7 +129,10 @@ fn refuse_losses(findings: &[Finding]) -> Result<(), String> {
             FrameKind::Truncate,
             FrameKind::Repair,
         ];
-        if let Some(id) = lost.iter().find(|id| kinds.contains(&id.kind)) {
+        let is_replaced = |id: &Identity| {
+            is_replicated && id.kind == FrameKind::HardState && id.log != LogId::METADATA
+        };
+        if let Some(id) = lost.iter().find(|id| kinds.contains(&id.kind) && !is_replaced(id)) {
             return Err(format!(
                 "the journal has lost {id}, which was durable, and nothing else says it: {REMEDY}"
             ));
@@ -140,6 +146,28 @@ fn refuse_losses(findings: &[Finding]) -> Result<(), String> {
         }
     }
     Ok(())
+}
+
+/// The logs that have lost a hard state, and have none in a later group.
+fn lost_hard_states(image: &JournalImage) -> Vec<LogId> {
+    let mut last = BTreeMap::new();
+    for finding in &image.findings {
+        let Finding::Faulty { seq, lost, .. } = finding else { continue };
+        for id in lost.iter().filter(|id| id.kind == FrameKind::HardState) {
+            let known = last.entry(id.log).or_insert(*seq);
+            *known = (*known).max(*seq);
+        }
+    }
+    for group in &image.groups {
+        for frame in &group.frames {
+            if let Frame::HardState { log, .. } = frame
+                && last.get(log).is_some_and(|lost| *lost < group.seq)
+            {
+                last.remove(log);
+            }
+        }
+    }
+    last.into_keys().collect()
 }
 
 /// The last start of each log that the journal says something of.
@@ -427,7 +455,7 @@ mod tests {
         let found = |unknown| {
             let (seq, lsn, lost, at) = (GroupSeq(3), Lsn(4096), vec![], Some((1, 2)));
             let damage = Default::default();
-            refuse_losses(&[Finding::Faulty { seq, lsn, at, damage, lost, unknown }])
+            refuse_losses(&[Finding::Faulty { seq, lsn, at, damage, lost, unknown }], true)
         };
         assert_eq!(found(false), Ok(()));
         let why = found(true).expect_err("offsets would be given out again");

@@ -16,6 +16,7 @@ pub(super) struct Space {
     /// Bytes of batches appended and not in their segments.
     pub unwritten_bytes: u64,
     read_only: bool,
+    has_reserve: bool,
     /// The disk said that it is full; try again then.
     retry_at: Option<Mono>,
     /// Free space comes with events: there must be one then.
@@ -64,6 +65,11 @@ impl Storage {
         }
     }
 
+    /// Whether more than half of the reserve is left, and the journal has room.
+    pub fn has_reserve(&self) -> bool {
+        self.space.has_reserve && self.room_bytes() > 0
+    }
+
     /// Bytes of batches that may be appended before there is no room any more.
     pub fn room_bytes(&self) -> u64 {
         let backlog = self.backlog_bytes_max().saturating_sub(self.space.unwritten_bytes);
@@ -98,6 +104,7 @@ impl Storage {
         self.space.full &= self.space.waits() || !self.store_rests();
         let refused = self.space.full || self.journal.is_refused();
         self.space.read_only = free < wanted || refused;
+        self.space.has_reserve = free > reserve / 2 && !refused;
         self.space.look_at.take_if(|at| *at <= now.mono || !self.space.read_only);
         if self.space.read_only {
             self.space.look_at.get_or_insert(now.mono.after_ms(self.config.retry_ms));

@@ -28,7 +28,8 @@ impl fmt::Display for ReplicaId {
 /// The members of a log, in one version.
 ///
 /// A change of voters goes through a version that has both sets (joint consensus). The next version
-/// is issued only after [`super::Effect::Settled`] has named the last.
+/// is issued only after [`super::Effect::Settled`] has named the last, unless it changes only
+/// learners or comes from [`Configuration::retire`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Configuration {
     /// Rises by one with each change.
@@ -80,6 +81,40 @@ impl Configuration {
     /// something in this version or in the one before or after it.
     pub fn may_have_been_quorum(&self, is: impl Fn(ReplicaId) -> bool) -> bool {
         self.sets().any(|set| is_majority(set, &is))
+    }
+
+    /// The only voter left of two. Every quorum included it, so it has all committed records.
+    pub fn survivor(&self, is_lost: impl Fn(ReplicaId) -> bool) -> Option<ReplicaId> {
+        match self.voters[..] {
+            [a, b] if is_lost(a) != is_lost(b) => Some(if is_lost(a) { b } else { a }),
+            _ => None,
+        }
+    }
+
+    /// The next version where lost replicas leave no quorum, if there is a safe one. It replaces
+    /// them by empty replicas, and may be issued before this version is settled.
+    ///
+    /// Every version that can still commit needs a majority of `voters`, and so does the result:
+    /// of two voters, any majority includes the survivor. The replacements are only in `incoming`,
+    /// so they add to what a quorum needs, and no record is committed on a single disk.
+    pub fn retire(
+        &self,
+        is_lost: impl Fn(ReplicaId) -> bool,
+        replacement: impl Fn(ReplicaId) -> ReplicaId,
+    ) -> Option<Configuration> {
+        let is_intact = |id| !is_lost(id);
+        let voters = match self.survivor(&is_lost) {
+            Some(survivor) => vec![survivor],
+            None if self.is_quorum(is_intact) || !is_majority(&self.voters, &is_intact) => {
+                return None;
+            }
+            None => self.voters.clone(),
+        };
+        let next = if self.incoming.is_empty() { &self.voters } else { &self.incoming };
+        let incoming: Vec<ReplicaId> =
+            next.iter().map(|id| if is_lost(*id) { replacement(*id) } else { *id }).collect();
+        let learners = self.learners.iter().filter(|id| !incoming.contains(id)).copied().collect();
+        Some(Configuration { version: self.version + 1, voters, incoming, learners })
     }
 
     /// The largest offset up to which a majority of each set holds the log; `None` if no majority

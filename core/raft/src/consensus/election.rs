@@ -17,6 +17,7 @@ impl Replica {
         }
         let spread = u32::from(self.timing.spread) + 1;
         let patience = *self.patience.get_or_insert((chance % spread) as u16);
+        let patience = patience.min(self.timing.spread);
         if self.quiet >= self.timing.election.saturating_add(patience) {
             self.stand(out);
         }
@@ -28,10 +29,9 @@ impl Replica {
         self.patience = None;
     }
 
-    /// The leader cannot be heard. Who stands first is still left to chance.
     pub(super) fn miss_leader(&mut self) {
         if matches!(self.role, Role::Follower { leader: Some(_) }) {
-            self.quiet = self.quiet.max(self.timing.election);
+            self.step_down();
         }
     }
 
@@ -131,7 +131,9 @@ impl Replica {
         out: &mut Vec<Effect>,
     ) {
         let led = match self.role {
-            Role::Follower { leader } => leader.is_some() && self.quiet < self.timing.election,
+            Role::Follower { leader } => {
+                leader.is_some_and(|id| id != from) && self.quiet < self.timing.election
+            }
             Role::Leader(_) => true,
             _ => false,
         };
@@ -296,8 +298,20 @@ impl Replica {
         }
     }
 
-    /// A leader that has no vote any more leaves once the change is settled: to the voter that has
-    /// most.
+    pub(super) fn resign(&mut self, to: ReplicaId, out: &mut Vec<Effect>) {
+        if !matches!(self.role, Role::Leader(_)) || to == self.me {
+            return;
+        }
+        if self.speaks() {
+            // With the high watermark, the successor can serve as soon as it has won.
+            self.remind_all(out);
+        }
+        self.send(to, Body::TakeOver, out);
+        self.step_down();
+    }
+
+    /// A leader that has no vote any more leaves once the change is settled, and a voter has its
+    /// whole log.
     fn leave_if_removed(&mut self, out: &mut Vec<Effect>) {
         let Role::Leader(leader) = &self.role else { return };
         let configuration = self.configuration();
@@ -305,7 +319,8 @@ impl Replica {
             return;
         }
         let voters = leader.followers.iter().filter(|f| configuration.is_voter(f.id));
-        if let Some(next) = voters.max_by_key(|f| f.ack.held) {
+        let mut ready = voters.filter(|f| f.ack.held == Some(self.image.log.end()));
+        if let Some(next) = ready.rfind(|f| f.quiet <= self.timing.election) {
             self.hand_over(next.id, out);
         }
     }

@@ -100,10 +100,16 @@ pub enum Cause {
     },
     /// These records are on disk and cannot be read; the mark that says so is durable already.
     Unreadable(Span),
-    /// The node of the leader is gone or silent: a follower need not wait to find out.
+    /// The leader is gone, silent or has resigned: a follower forgets it and restarts its timer.
     LeaderLost,
     /// Lead on, if it can: an operator or an orderly end wants this voter to take over.
     HandOver {
+        /// The next leader.
+        to: ReplicaId,
+    },
+    /// Step down, and ask this voter to stand at once. Nothing is appended in between, so a voter
+    /// that has the whole log cannot lose that election to an append.
+    Resign {
         /// The next leader.
         to: ReplicaId,
     },

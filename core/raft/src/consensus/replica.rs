@@ -251,12 +251,24 @@ impl Replica {
             Cause::Unreadable(span) => self.lost(span),
             Cause::LeaderLost => self.miss_leader(),
             Cause::HandOver { to } => self.hand_over(to, out),
+            Cause::Resign { to } => self.resign(to, out),
         }
         let standing = self.standing();
         if standing != before {
             out.push(Effect::Standing(standing));
         }
         self.invariants();
+    }
+
+    /// Changes the timeouts. Safety does not depend on them.
+    pub fn set_timing(&mut self, timing: Timing) {
+        assert!(timing.election > 0, "a leader must be heard at least once in a tick");
+        self.timing = timing;
+    }
+
+    /// Whether it is asking for pre-votes or votes.
+    pub fn is_candidate(&self) -> bool {
+        matches!(self.role, Role::PreCandidate { .. } | Role::Candidate { .. })
     }
 
     /// The highest epoch seen.

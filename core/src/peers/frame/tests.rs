@@ -3,12 +3,24 @@
 use super::*;
 use crate::metadata::TopicId;
 use crate::peers::history::Position;
+use crate::peers::status::{Condition, Link};
 use crate::txn::messages::{End, Join, Marker};
 use crate::txn::{Producer, Refusal};
 use sordini_raft::consensus::ReplicaId;
 use sordini_raft::consensus::{Ack, Append, Body, Candidacy, Holding, Span};
 
+fn relay(frame: Frame) -> Frame {
+    Frame::Relay { from: NodeId(1), to: NodeId(2), frame: Box::new(frame) }
+}
+
+#[test]
+fn a_frame_is_relayed_only_once() {
+    let bytes = relay(relay(Frame::WantProducerIds)).head(0).split_off(4);
+    assert_eq!(Frame::read(bytes.freeze()), Err(Malformed::UnknownExtension));
+}
+
 fn all() -> Vec<Frame> {
+    let link = Link { node: NodeId(2), receives: [true, false], is_up: true };
     let log = LogId(7);
     let (span, ack) =
         (Span { epoch: 3, from: 4, to: 9 }, Ack { held: Some(8), version: 2, floor: 3 });
@@ -97,6 +109,12 @@ fn all() -> Vec<Frame> {
         Frame::Confirmed { log, epoch: 5, round: 9 },
         Frame::Progress { log, progress: Progress { version: 3, ready: vec![member] } },
         Frame::ProducerIds(5..7),
+        Frame::Status(Status { condition: Condition::Stalled, links: vec![link] }),
+        Frame::Leader(LeaderReport { log, epoch: 5, version: 2, isr: vec![NodeId(1), NodeId(3)] }),
+        relay(Frame::Elect { log }),
+        Frame::Declined { number: 7 },
+        Frame::Rebuild { topic: TopicId([7; 16]), partition: 2, loss: Loss::Own(3) },
+        Frame::Rebuild { topic: TopicId([7; 16]), partition: 2, loss: Loss::Partner(3) },
     ];
     bodies.into_iter().map(of_log).chain(rest).collect()
 }

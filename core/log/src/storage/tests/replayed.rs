@@ -69,7 +69,7 @@ impl Found {
             files: vec![],
             echo: Default::default(),
         };
-        rebuild(Wall(9), Some(self.checkpoint), image)
+        rebuild(Wall(9), Some(self.checkpoint), image, false)
     }
 }
 

@@ -3,6 +3,7 @@
 mod clauses;
 mod contradictions;
 mod play;
+mod retirement;
 mod traces;
 mod walks;
 mod world;

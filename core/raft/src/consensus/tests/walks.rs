@@ -124,7 +124,7 @@ pub fn walk(world: &World, seed: u64, states: u64, depth: usize) -> Option<(u64,
     Some((taste.seed.load(Ordering::Relaxed), format!("{name} is broken by\n{story}")))
 }
 
-const USUAL: Budget = Budget {
+pub const USUAL: Budget = Budget {
     ticks: 60,
     proposals: 8,
     crashes: 5,
@@ -136,7 +136,7 @@ const USUAL: Budget = Budget {
 };
 
 /// Demands that nothing breaks in so many states, and that all of `marks` was reached.
-fn holds(world: World, marks: u16, depth: usize) {
+pub fn holds(world: World, marks: u16, depth: usize) {
     let seed = asked("SORDINI_RAFT_SEED", 1);
     let states = asked("SORDINI_RAFT_STATES", 300_000);
     println!("SORDINI_RAFT_SEED={seed} SORDINI_RAFT_STATES={states}");

@@ -58,6 +58,8 @@ pub struct World {
     pub configurations: Vec<Configuration>,
     /// The next one is issued without waiting until the last is settled.
     pub hasty: bool,
+    /// The same, for these versions only.
+    pub unsettled: Vec<u64>,
     pub weakened: Option<Clause>,
     /// Ticks without a leader until somebody stands, and by how many more they differ.
     pub election: u16,
@@ -82,6 +84,7 @@ impl World {
             budget,
             configurations,
             hasty: false,
+            unsettled: Vec::new(),
             weakened: None,
             election: 1,
             spread: 0,
@@ -273,7 +276,8 @@ impl Model for World {
         if left.repeats > 0 {
             acts.extend((0..state.net.len()).map(Act::Repeat));
         }
-        if (state.settled == state.issued as u64 || self.hasty)
+        let is_hasty = self.hasty || self.unsettled.contains(&(state.issued as u64 + 1));
+        if (state.settled == state.issued as u64 || is_hasty)
             && state.issued < self.configurations.len()
         {
             acts.push(Act::Issue);
@@ -437,7 +441,11 @@ impl World {
             }
             Act::HandOver(n, to) => {
                 left.hand_overs -= 1;
-                self.step(state, n, Cause::HandOver { to: id(to) }, &[])
+                let cause = match left.hand_overs % 2 {
+                    0 => Cause::HandOver { to: id(to) },
+                    _ => Cause::Resign { to: id(to) },
+                };
+                self.step(state, n, cause, &[])
             }
         };
         state.net.sort();

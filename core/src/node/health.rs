@@ -1,0 +1,175 @@
+//! This node's own condition: whether it should lead, and whether clients should stay.
+//!
+//! Everything is counted in ticks, so a paused process does not take its pause for a stall.
+
+use super::{Node, Reply, Stage, Ticket, TurnContext};
+use crate::metadata::members::directory;
+use crate::partition::replica::TICK_MS;
+use crate::peers::status::Condition;
+use crate::seam::Fact;
+use sordini_log::{LogId, Room};
+use sordini_mutant::mutant;
+use sordini_raft::NodeId;
+use sordini_raft::consensus::ReplicaId;
+
+/// After so many ticks without a completion the disk, or the workers, count as stalled.
+const STALL_TICKS: u16 = 50;
+/// After so many ticks without current metadata a node counts as cut off.
+const CUT_OFF_TICKS: u16 = 20;
+/// A link that only this node lacks counts after so many ticks: links come up one by one.
+const PARTIAL_TICKS: u16 = 15;
+/// The longest sync that election timeouts allow for, in ticks.
+const SYNC_TICKS_MAX: u16 = 30;
+
+/// Counts the ticks for which something has been waiting in the same position.
+#[derive(Clone, Copy, Debug, Default)]
+struct Stall {
+    position: Option<u64>,
+    ticks: u16,
+}
+
+impl Stall {
+    /// `position` is none if nothing waits. Returns the ticks of a wait that has ended.
+    fn observe(&mut self, position: Option<u64>) -> Option<u16> {
+        let before = std::mem::replace(&mut self.position, position);
+        if position.is_some() && position == before {
+            self.ticks = self.ticks.saturating_add(1);
+            return None;
+        }
+        before.map(|_| std::mem::take(&mut self.ticks))
+    }
+}
+
+/// What this node knows of itself.
+#[derive(Clone, Debug, Default)]
+pub struct Health {
+    pub(super) condition: Condition,
+    /// How long the last sync took, in ticks.
+    pub(super) sync_ticks: u16,
+    /// Counts the changes of [`Room`].
+    pub(super) room_changes: u64,
+    /// Counts the batches that workers have checked.
+    pub checked: u64,
+    journal: Stall,
+    backlog: Stall,
+    reads: Stall,
+    workers: Stall,
+    metadata: Stall,
+    links: Stall,
+}
+
+impl Node {
+    /// Assesses this node, once per tick.
+    pub(super) fn health_tick(&mut self, ctx: &mut TurnContext<'_>) {
+        let is_awaited = |ticket: &Ticket| {
+            use Ticket::{Follower, Groups, Request, Transactions};
+            matches!(ticket, Request { .. } | Groups(..) | Transactions(..) | Follower(..))
+        };
+        let oldest_read = self.tickets.iter().find(|(_, (ticket, _))| is_awaited(ticket));
+        let lags =
+            !self.has_controller() || self.metadata.end().0 < self.cluster.metadata_committed;
+        let missing = self.peers.nodes().find(|node| self.is_missing_link(*node));
+        let (health, room) = (&mut self.cluster.health, self.storage.room());
+        let unsynced = (!self.storage.is_synced()).then(|| self.storage.durable().0);
+        if let Some(ticks) = health.journal.observe(unsynced) {
+            health.sync_ticks = ticks.min(SYNC_TICKS_MAX);
+        } else if unsynced.is_none() {
+            health.sync_ticks = health.sync_ticks.saturating_sub(1);
+        }
+        health.backlog.observe((room == Room::Full).then_some(health.room_changes));
+        health.reads.observe(oldest_read.map(|(number, _)| *number));
+        health.workers.observe((self.work.batches() > 0).then_some(health.checked));
+        health.metadata.observe(lags.then(|| self.metadata.end().0));
+        health.links.observe(missing.map(|_| 0));
+        let stalls = [
+            (health.journal, "a journal sync"),
+            (health.backlog, "a segment write"),
+            (health.reads, "a disk read"),
+            (health.workers, "the validation of a batch"),
+        ];
+        let stall = stalls.into_iter().find(|(stall, _)| stall.ticks >= STALL_TICKS);
+        let condition = match self.stage {
+            Stage::Draining => Condition::Stopping,
+            _ if self.cluster.transfers.is_stopping() => Condition::Stopping,
+            Stage::Serving if mutant!(A01, false, true) => Condition::Healthy,
+            _ if room == Room::ReadOnly => Condition::DiskFull,
+            _ if stall.is_some() => Condition::Stalled,
+            Stage::Serving if health.metadata.ticks < CUT_OFF_TICKS => Condition::Healthy,
+            _ => Condition::Lagging,
+        };
+        let before = std::mem::replace(&mut health.condition, condition);
+        if let Some((_, what)) =
+            stall.filter(|_| condition == Condition::Stalled && before != condition)
+        {
+            ctx.facts.push(Fact::Warning(format!(
+                "{what} has not completed in {} s: leaderships move to healthy replicas. Check this node's \
+                 disk and CPU",
+                u64::from(STALL_TICKS) * TICK_MS / 1000
+            )));
+        }
+        if let Some(node) = missing.filter(|_| health.links.ticks == PARTIAL_TICKS) {
+            ctx.facts.push(Fact::Warning(format!(
+                "the link to node {} is down, though that node is up: leaderships move to nodes \
+                 that reach it. Check the network between the two",
+                node.0
+            )));
+        }
+    }
+
+    fn has_controller(&self) -> bool {
+        let leader = self.partition(LogId::METADATA).replicated.replica.standing().leader;
+        leader.is_some_and(|id| id.node == self.me() || self.peers.is_heard(id.node))
+    }
+
+    /// Whether a node is up, and this one's link to it is not.
+    fn is_missing_link(&self, node: NodeId) -> bool {
+        !self.peers.is_linked(node) && self.peers.is_reachable(node)
+    }
+
+    /// Whether some link of this node has been down for a while, though its other end is up.
+    pub(super) fn is_partially_connected(&self) -> bool {
+        mutant!(A06, self.cluster.health.links.ticks >= PARTIAL_TICKS, false)
+    }
+
+    /// Whether this node has been without current metadata for a while.
+    pub fn is_cut_off(&self) -> bool {
+        self.cluster.health.metadata.ticks >= CUT_OFF_TICKS
+    }
+
+    /// Whether a node in this condition should lead a log. A controller cannot lag behind itself.
+    pub(super) fn suits(condition: Condition, log: LogId) -> bool {
+        condition == Condition::Healthy || log == LogId::METADATA && !condition.is_impaired()
+    }
+
+    /// Whether a replica is this node's, or on the current directory of a node that is heard.
+    pub(super) fn is_present(&self, id: ReplicaId) -> bool {
+        let has_it =
+            self.peers.hello(id.node).is_some_and(|hello| hello.life == directory(id.life));
+        id.node == self.me() || has_it && self.peers.is_heard(id.node)
+    }
+
+    /// Whether a quorum of a log's replicas has free disk space, as far as this node knows.
+    pub fn has_space(&self, log: LogId) -> bool {
+        let is_full = |node| match node == self.me() {
+            true => self.room() == Room::ReadOnly,
+            false => self.peers.condition(node) == Some(Condition::DiskFull),
+        };
+        let members = &self.partition(log).replicated.replica.hard().configuration;
+        members.is_quorum(|id| !is_full(id.node))
+    }
+
+    /// Closes the connections that wait for a stalled read: their clients would wait until their
+    /// own timeout before they look for the new leader.
+    pub(super) fn abandon_stalled_reads(&mut self) {
+        if self.cluster.health.reads.ticks < STALL_TICKS {
+            return;
+        }
+        for (ticket, _) in self.tickets.values() {
+            if let Ticket::Request { id, .. } = ticket
+                && self.waits.take(*id).is_some()
+            {
+                self.replies.push((*id, Reply::Close("the disk does not complete a read".into())));
+            }
+        }
+    }
+}

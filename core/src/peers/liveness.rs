@@ -1,0 +1,261 @@
+//! Failure detection: which peers and connections work, and the way around a broken link.
+//!
+//! Both connections carry heartbeats, and each [`Status`] says what its sender receives. So a node
+//! learns when its own connection has stalled, closes it and dials again.
+
+use super::frame::{Frame, Hello};
+use super::status::{Condition, Link, Status};
+use super::{Peer, Peers, State};
+use crate::seam::{ConnId, Lane};
+use sordini_log::Mono;
+use sordini_mutant::mutant;
+use sordini_raft::NodeId;
+
+/// After so many silent ticks a peer is suspected, and its leaderships are contested.
+const SUSPECT_TICKS: u16 = 5;
+/// After so many it is gone, though its connections stand.
+const GONE_TICKS: u16 = 30;
+/// Each false suspicion doubles [`SUSPECT_TICKS`], up to so many more ticks.
+const MARGIN_TICKS_MAX: u16 = 35;
+/// The margin shrinks by one tick in so many.
+const MARGIN_DECAY_TICKS: u64 = 10;
+/// An idle connection for records carries a heartbeat every so many ticks.
+const PING_TICKS: u16 = 3;
+/// After so many silent ticks a connection is reported as not received.
+const STALLED_TICKS: u16 = 10;
+/// A connection that its receiver has not confirmed for so many ticks is closed, by lane.
+const REDIAL_TICKS: [u16; 2] = [GONE_TICKS, 20];
+/// That timeout doubles so often while no connection is confirmed: the link may only be slow.
+const REDIAL_DOUBLINGS_MAX: u8 = 2;
+/// A link stays up for so many ticks of trouble, which covers a reconnect.
+const LINK_GRACE_TICKS: u8 = 10;
+
+/// What is known of one peer's health.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Liveness {
+    /// Its last status; none from a release that sends none.
+    status: Option<Status>,
+    /// Ticks since bytes came from it, by lane.
+    silent: [u16; 2],
+    /// Added to all timeouts since it was suspected wrongly, as happens on starved CPUs.
+    margin: u16,
+    /// Timeouts in a row, by lane.
+    redials: [u8; 2],
+    /// Ticks for which the link still counts as up.
+    grace: u8,
+    /// Ticks for which it has been healthy and its link up.
+    healthy: u32,
+}
+
+impl Liveness {
+    /// Bytes have arrived on a lane.
+    pub fn received(&mut self, lane: Lane, is_current: bool) {
+        let silent = std::mem::take(&mut self.silent[lane as usize]);
+        if lane == Lane::Words && is_current && silent >= SUSPECT_TICKS + self.margin {
+            self.margin = (2 * self.margin + SUSPECT_TICKS).min(MARGIN_TICKS_MAX);
+        }
+    }
+
+    /// Another process of the peer has connected.
+    pub fn restarted(&mut self) {
+        *self = Liveness { margin: self.margin, ..Liveness::default() };
+    }
+
+    /// Ticks since its last message.
+    pub fn silence(&self) -> u16 {
+        self.silent[Lane::Words as usize]
+    }
+}
+
+impl Peer {
+    fn is_connected(&self, silent_max: u16) -> bool {
+        self.heard_on.is_some()
+            && self.liveness.silence() < silent_max + self.liveness.margin
+            && matches!(self.lanes[Lane::Words as usize].state, State::Open(_))
+    }
+
+    fn is_linked(&self) -> bool {
+        self.liveness.grace > 0 && self.is_connected(GONE_TICKS)
+    }
+
+    fn receives(&self) -> [bool; 2] {
+        let limit = STALLED_TICKS + self.liveness.margin;
+        self.liveness.silent.map(|silent| self.heard_on.is_some() && silent < limit)
+    }
+
+    /// Whether it says that it receives what `me` sends, by lane.
+    fn confirms(&self, me: NodeId) -> [bool; 2] {
+        let status = self.liveness.status.as_ref();
+        status.map_or([true; 2], |status| status.link(me).map_or([false; 2], |link| link.receives))
+    }
+
+    /// It has sent a heartbeat, which confirms some of this node's connections.
+    fn confirm(&mut self, me: NodeId) {
+        for (lane, is_confirmed) in self.confirms(me).into_iter().enumerate() {
+            if is_confirmed {
+                (self.lanes[lane].unconfirmed, self.liveness.redials[lane]) = (0, 0);
+            }
+        }
+    }
+
+    /// A tick has passed. Returns the connections that have timed out.
+    fn age(&mut self, me: NodeId, decays: bool) -> [bool; 2] {
+        let is_mutual = self.liveness.status.is_none() || self.receives() == [true; 2];
+        let works = self.is_connected(SUSPECT_TICKS) && is_mutual && self.confirms(me) == [true; 2];
+        let liveness = &mut self.liveness;
+        liveness.grace = if works { LINK_GRACE_TICKS } else { liveness.grace.saturating_sub(1) };
+        liveness.silent = liveness.silent.map(|silent| silent.saturating_add(1));
+        liveness.margin = liveness.margin.saturating_sub(decays.into());
+        let is_healthy = self.is_linked() && self.condition() == Condition::Healthy;
+        self.liveness.healthy =
+            if is_healthy { self.liveness.healthy.saturating_add(1) } else { 0 };
+        [0, 1].map(|lane| {
+            let (way, redials) = (&mut self.lanes[lane], &mut self.liveness.redials[lane]);
+            way.idle = way.idle.saturating_add(1);
+            way.unconfirmed += u16::from(matches!(way.state, State::Open(_)));
+            let is_over =
+                way.unconfirmed >= (REDIAL_TICKS[lane] << *redials) + self.liveness.margin;
+            *redials = (*redials + u8::from(is_over)).min(REDIAL_DOUBLINGS_MAX);
+            mutant!(A02, is_over, false)
+        })
+    }
+
+    fn condition(&self) -> Condition {
+        self.liveness.status.as_ref().map_or(Condition::Healthy, |status| status.condition)
+    }
+
+    /// Whether it is heard, and says that its link to `node` is up.
+    fn reaches(&self, node: NodeId) -> bool {
+        let status = self.liveness.status.as_ref();
+        self.is_connected(SUSPECT_TICKS) && status.is_some_and(|status| status.reaches(node))
+    }
+}
+
+impl Peers {
+    /// Whether a node hears and is heard, or was until a moment ago.
+    pub fn is_alive(&self, node: NodeId) -> bool {
+        self.all.get(&node).is_some_and(|peer| peer.is_connected(GONE_TICKS))
+    }
+
+    /// Whether a node hears and is heard.
+    pub fn is_heard(&self, node: NodeId) -> bool {
+        self.all.get(&node).is_some_and(|peer| peer.is_connected(SUSPECT_TICKS))
+    }
+
+    /// Whether both connections with a node work in both directions.
+    pub fn is_linked(&self, node: NodeId) -> bool {
+        self.all.get(&node).is_some_and(Peer::is_linked)
+    }
+
+    /// Whether peer `from` says that its link to `to` is up.
+    pub fn reaches(&self, from: NodeId, to: NodeId) -> bool {
+        self.all.get(&from).is_some_and(|peer| peer.reaches(to))
+    }
+
+    /// Whether a node is alive for this one, or for one of its peers.
+    pub fn is_reachable(&self, node: NodeId) -> bool {
+        self.is_alive(node) || self.all.values().any(|peer| peer.reaches(node))
+    }
+
+    /// The condition of a node that is alive.
+    pub fn condition(&self, node: NodeId) -> Option<Condition> {
+        self.all.get(&node).filter(|peer| peer.is_connected(GONE_TICKS)).map(Peer::condition)
+    }
+
+    /// For how many ticks a node has been healthy and linked.
+    pub fn healthy_ticks(&self, node: NodeId) -> u32 {
+        self.all.get(&node).map_or(0, |peer| peer.liveness.healthy)
+    }
+
+    /// The largest margin that false suspicions have added to a peer's timeouts, in ticks.
+    pub fn margin(&self) -> u16 {
+        self.all.values().map(|peer| peer.liveness.margin).max().unwrap_or(0)
+    }
+
+    /// The connection on which a node's control messages arrive. Some are lost when it changes.
+    pub fn heard_on(&self, node: NodeId) -> Option<ConnId> {
+        self.all.get(&node)?.heard_on
+    }
+
+    /// Closes stalled connections, and sends heartbeats. `ticks` counts the calls.
+    pub fn tick(&mut self, now: Mono, ticks: u64, condition: Condition) {
+        let decays = ticks.is_multiple_of(MARGIN_DECAY_TICKS);
+        for peer in self.all.values_mut() {
+            let timed_out = peer.age(self.me, decays);
+            for (way, _) in peer.lanes.iter_mut().zip(timed_out).filter(|(_, is_over)| *is_over) {
+                self.refused.extend(way.abandon(now).map(|conn| (conn, None)));
+            }
+        }
+        self.condition = condition;
+        let status = self.status();
+        let alive = Frame::Alive { groups: self.durable };
+        for peer in self.all.values_mut().filter(|_| self.is_admitted) {
+            peer.send(Lane::Words, self.durable, &status, &[]);
+            peer.send(Lane::Words, self.durable, &alive, &[]);
+            if peer.lanes[Lane::Records as usize].idle >= PING_TICKS {
+                peer.send(Lane::Records, self.durable, &alive, &[]);
+            }
+        }
+    }
+
+    /// Sends a heartbeat ahead of the next tick.
+    pub fn send_alive(&mut self, to: NodeId) {
+        self.say(to, &self.status(), &[]);
+        self.say(to, &Frame::Alive { groups: self.durable }, &[]);
+    }
+
+    fn status(&self) -> Frame {
+        let link = |(node, peer): (&NodeId, &Peer)| Link {
+            node: *node,
+            receives: peer.receives(),
+            is_up: peer.is_linked(),
+        };
+        Frame::Status(Status {
+            condition: self.condition,
+            links: self.all.iter().map(link).collect(),
+        })
+    }
+
+    /// A peer has sent its status.
+    pub fn status_received(&mut self, from: NodeId, status: Status) {
+        if let Some(peer) = self.all.get_mut(&from) {
+            peer.liveness.status = Some(status);
+        }
+    }
+
+    /// A peer's heartbeat has arrived on its control connection.
+    pub(super) fn heartbeat_received(&mut self, from: NodeId, conn: ConnId) {
+        if let Some(peer) = self.all.get_mut(&from) {
+            peer.heard_on = Some(conn);
+            peer.liveness.received(Lane::Words, false);
+            peer.confirm(self.me);
+        }
+    }
+
+    /// The peer that relays control messages to `to`, if the direct way is broken.
+    pub fn relay_to(&self, to: NodeId) -> Option<NodeId> {
+        let peer = self.all.get(&to)?;
+        if peer.is_connected(SUSPECT_TICKS) && peer.confirms(self.me)[Lane::Words as usize] {
+            return None;
+        }
+        let can_relay = |peer: &Peer| peer.is_linked() && mutant!(A07, peer.reaches(to), false);
+        self.all.iter().find(|(_, peer)| can_relay(peer)).map(|(node, _)| *node)
+    }
+
+    /// Sends a control message, through another node if need be.
+    pub fn route(&mut self, to: NodeId, frame: Frame) {
+        match self.relay_to(to) {
+            None => self.say(to, &frame, &[]),
+            Some(relay) => {
+                self.say(relay, &Frame::Relay { from: self.me, to, frame: Box::new(frame) }, &[]);
+            }
+        }
+    }
+
+    /// A node that cannot connect has introduced itself through a relay.
+    pub fn introduced_by_relay(&mut self, hello: Hello) {
+        if let Some(peer) = self.all.get_mut(&hello.node) {
+            peer.relayed_hello = Some(hello);
+        }
+    }
+}

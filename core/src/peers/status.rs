@@ -1,0 +1,58 @@
+//! What a node tells its peers about itself with every heartbeat.
+
+use sordini_raft::NodeId;
+
+/// Whether a node should lead. Leaderships move from any other condition to a healthy node.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Condition {
+    /// It is starting, or has no current metadata.
+    #[default]
+    Lagging = 0,
+    /// It serves clients.
+    Healthy = 1,
+    /// Its free disk space is below the reserve.
+    DiskFull = 2,
+    /// Its disk or its workers complete nothing.
+    Stalled = 3,
+    /// It is shutting down.
+    Stopping = 4,
+}
+
+impl Condition {
+    /// Whether something is wrong that catching up does not cure.
+    pub fn is_impaired(self) -> bool {
+        !matches!(self, Condition::Lagging | Condition::Healthy)
+    }
+}
+
+/// A node's condition, and its view of the network.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Status {
+    /// See [`Condition`].
+    pub condition: Condition,
+    /// One for each of its peers.
+    pub links: Vec<Link>,
+}
+
+/// The connections with one peer, as one side sees them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Link {
+    /// The peer.
+    pub node: NodeId,
+    /// Whether bytes arrive from it, by [`Lane`](crate::seam::Lane).
+    pub receives: [bool; 2],
+    /// Whether both connections work in both directions.
+    pub is_up: bool,
+}
+
+impl Status {
+    /// The link to a node.
+    pub fn link(&self, node: NodeId) -> Option<Link> {
+        self.links.iter().find(|link| link.node == node).copied()
+    }
+
+    /// Whether the link to a node is up.
+    pub fn reaches(&self, node: NodeId) -> bool {
+        self.link(node).is_some_and(|link| link.is_up)
+    }
+}

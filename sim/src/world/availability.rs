@@ -1,0 +1,155 @@
+//! The availability check: while a majority is healthy, the cluster serves.
+//!
+//! At the end of the safety phase the world is forked. In the fork one majority is healed, every
+//! other fault stays for good, and a probe must get its requests through within a bound. The fork
+//! is then dropped, so the probe's records never reach the ledger.
+
+mod metadata;
+mod probe;
+
+use super::{Actor, Kind, Node, World};
+use crate::chance::{Chance, Entity, Purpose};
+use crate::check::{AVAILABLE, ELECTIONS};
+use crate::failure::Failure;
+use crate::heap::{MS, Nanos, SECOND};
+use sordini_core::metadata::Partition;
+use sordini_core::metadata::members::directory;
+use sordini_core::seam::Fact;
+use sordini_log::{LogId, Room};
+use sordini_raft::consensus::{Configuration, ReplicaId};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Leaders that one log may have during the check, beside those of returning preferred replicas.
+const ELECTIONS_MAX: u64 = 6;
+
+/// The nodes that were healed.
+#[derive(Clone, Debug)]
+struct Majority(BTreeSet<u32>);
+
+impl World {
+    /// Runs the check on a fork. After a failure this world is that fork, with its story.
+    pub fn check_availability(&mut self) -> Result<(), Failure> {
+        if !self.scenario.cluster {
+            return Ok(());
+        }
+        let Some(majority) = self.choose_majority() else {
+            self.looks.entry(AVAILABLE).or_default().excuses(true);
+            return Ok(());
+        };
+        let original = self.clone();
+        self.heal_majority(&majority);
+        self.probe(&majority)?;
+        self.count_elections(original.now, original.facts.len())?;
+        let fork = std::mem::replace(self, original);
+        self.hash.number(fork.hash.finish());
+        (self.events, self.looks, self.longest_outage) =
+            (fork.events, fork.looks, fork.longest_outage);
+        Ok(())
+    }
+
+    /// The smallest majority whose disks are undamaged, with as few of the active faults as can be.
+    fn choose_majority(&self) -> Option<Majority> {
+        let mut chance = Chance::of(self.seed, Entity::World, Purpose::Effect);
+        let is_undamaged = |node: &&Node| {
+            let is_doubtful = node.is_older_copy || node.has_garbled_journal || node.ruined;
+            node.platter.is_sound() && !node.platter.may_lie() && !is_doubtful
+        };
+        let hits = self.strikes.iter().filter_map(|strike| strike.hit.as_ref());
+        let rank = |node: &Node| {
+            let struck_until =
+                hits.clone().filter(|hit| hit.node == node.id).map(|hit| hit.until).max();
+            (struck_until, !node.listening, chance.bits(), node.id)
+        };
+        let mut nodes: Vec<_> = self.members().filter(is_undamaged).map(rank).collect();
+        nodes.sort_unstable();
+        let chosen = nodes.get(..self.members().count() / 2 + 1)?;
+        Some(Majority(chosen.iter().map(|(.., id)| *id).collect()))
+    }
+
+    fn heal_majority(&mut self, Majority(healthy): &Majority) {
+        self.tell_as(Kind::Note, Actor::World, || {
+            format!("nodes {healthy:?} are healed; all other faults stay")
+        });
+        (self.stormy, self.lively) = (false, false);
+        self.aimed.clear();
+        for n in 0..self.strikes.len() {
+            let strike = &mut self.strikes[n];
+            // That fault does its harm when it ends.
+            let is_harmless = self.scenario.faults[strike.spec].name() != "disk_old";
+            strike.hit.take_if(|hit| !healthy.contains(&hit.node) || !is_harmless);
+            self.mend(n as u32);
+        }
+        self.heal_links_among(healthy);
+        self.finish_commands();
+        healthy.iter().for_each(|id| self.boot(*id));
+    }
+
+    /// The healthy node with the newest metadata.
+    fn informed(&self, majority: &Majority) -> Option<&sordini_core::node::Node> {
+        let serving = majority.0.iter().map(|id| &self.nodes[*id as usize]).filter(|n| n.listening);
+        serving.map(|node| node.shard.node()).max_by_key(|node| node.metadata.end())
+    }
+
+    /// Whether a replica is on a healthy node. One that is still starting is given the benefit.
+    fn is_healthy(&self, majority: &Majority, id: ReplicaId) -> bool {
+        majority.0.contains(&(id.node.0 as u32)) && {
+            let node = self.nodes[id.node.0 as usize].shard.node();
+            !node.partitions.contains_key(&LogId::METADATA) || node.life() == directory(id.life)
+        }
+    }
+
+    /// Whether the majority can elect a controller, and has disk space.
+    fn can_control(&self, majority: &Majority) -> bool {
+        let nodes = majority.0.iter().map(|id| self.nodes[*id as usize].shard.node());
+        let replicas = nodes.clone().filter_map(|node| node.partitions.get(&LogId::METADATA));
+        let sets = replicas.clone().map(|p| &p.replicated.replica.hard().configuration);
+        let is_quorum = |set: &Configuration| set.is_quorum(|id| self.is_healthy(majority, id));
+        let has_space = nodes.clone().all(|node| node.room() != Room::ReadOnly)
+            || self.scenario.pace.disk_bytes >= 1 << 30;
+        replicas.count() < majority.0.len()
+            || has_space && sets.max_by_key(|set| set.version).is_some_and(is_quorum)
+    }
+
+    /// Whether the majority holds enough replicas of a partition to write to it.
+    fn can_serve(&self, majority: &Majority, partition: &Partition) -> bool {
+        let Some(informed) = self.informed(majority) else { return true };
+        let rebuilt = informed.metadata.retirement(partition);
+        let members = rebuilt.as_ref().unwrap_or(&partition.members);
+        let counts = |id: ReplicaId| {
+            self.is_healthy(majority, id)
+                && (rebuilt.is_some() || informed.metadata.has_replica(partition, id.node))
+        };
+        let nodes = majority.0.iter().map(|id| self.nodes[*id as usize].shard.node());
+        let replicas = nodes.filter_map(|node| node.partitions.get(&partition.log));
+        let wanted = replicas.filter_map(|replica| replica.copies_wanted()).max().unwrap_or(0);
+        members.is_quorum(counts)
+            && members.voters.iter().filter(|id| counts(**id)).count() >= wanted
+    }
+
+    /// The time in which each operation must succeed. Slow disks and networks get more.
+    fn availability_bound(&self) -> Nanos {
+        let pace = &self.scenario.pace;
+        self.scenario.checks.available_within + 50 * (pace.sync + pace.disk + pace.net + pace.work)
+    }
+
+    fn count_elections(&mut self, since: Nanos, facts: usize) -> Result<(), Failure> {
+        let mut elections: BTreeMap<LogId, u64> = BTreeMap::new();
+        for (.., fact) in &self.facts[facts..] {
+            if let Fact::Leads { log, epoch: Some(_) } = fact {
+                *elections.entry(*log).or_default() += 1;
+            }
+        }
+        // A node that keeps crashing gets and loses its preferred leaderships once in each life.
+        let period = (self.scenario.limits.preferred_wait_ms * MS).max(SECOND);
+        let most = ELECTIONS_MAX + 2 * ((self.now - since) / period);
+        self.looks.entry(ELECTIONS).or_default().judge();
+        match elections.into_iter().find(|(_, count)| *count > most) {
+            None => Ok(()),
+            Some((log, count)) => {
+                let ms = (self.now - since) / MS;
+                let what = format!("{log} had {count} leaders in {ms} ms; {most} are allowed");
+                Err(Failure::new(ELECTIONS, what))
+            }
+        }
+    }
+}

@@ -1,0 +1,90 @@
+//! Metadata is true: what each healthy node says of leaders and ISRs, against the replicas.
+
+use super::probe::{Attempt, Miss, Probe};
+use crate::check::{AVAILABLE, METADATA_TRUE};
+use crate::failure::Failure;
+use crate::heap::MS;
+use sordini_core::metadata::Partition;
+use sordini_log::Offset;
+use sordini_wire::message::metadata::{
+    MetadataRequest, MetadataResponse, MetadataResponsePartition,
+};
+
+impl Probe<'_> {
+    /// Nothing is written any more, so every answer must come true within the lag time.
+    pub fn compare_metadata(&mut self) -> Result<(), Failure> {
+        let lag = (self.world.scenario.broker.replica_lag_ms * MS).max(1);
+        for node in self.majority.0.clone() {
+            let what = format!("Metadata of node {node}");
+            let compared = self.operation(&what, &[], lag, |probe| probe.compare_at(node));
+            let compared = compared.map_err(|failure| match failure.check {
+                AVAILABLE => Failure { check: METADATA_TRUE, ..failure },
+                _ => failure,
+            })?;
+            self.world.looks.entry(METADATA_TRUE).or_default().excuses(compared.is_none());
+        }
+        Ok(())
+    }
+
+    fn compare_at(&mut self, node: u32) -> Attempt<()> {
+        let everything = MetadataRequest { topics: None, ..Default::default() };
+        let response: MetadataResponse = self.ask_node(node, &everything, 12)?;
+        let is_listed = |id: u32| response.brokers.iter().any(|broker| broker.node_id == id as i32);
+        if let Some(id) = self.majority.0.iter().find(|id| !is_listed(**id)) {
+            return Err(Miss::Retry(format!("node {id} is not listed")));
+        }
+        let Some(informed) = self.world.informed(self.majority) else { return Ok(()) };
+        for topic in informed.metadata.topics() {
+            let shown = response.topics.iter().find(|t| t.name.as_deref() == Some(&*topic.name));
+            for (index, partition) in topic.partitions.iter().enumerate() {
+                let shown = shown.and_then(|topic| topic.partitions.get(index));
+                let untrue = shown.map_or(Some("is missing".into()), |shown| {
+                    let (leader, isr) = (shown.leader_id, &shown.isr_nodes);
+                    let why = self.untruth(partition, shown)?;
+                    Some(format!("has leader {leader} and ISR {isr:?}, but {why}"))
+                });
+                if let Some(why) = untrue {
+                    return Err(Miss::Retry(format!("{}-{index} {why}", topic.name)));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn untruth(&self, partition: &Partition, shown: &MetadataResponsePartition) -> Option<String> {
+        let (world, log) = (&*self.world, partition.log);
+        let replica_at = |id: i32| {
+            let node = world.nodes.get(usize::try_from(id).ok()?).filter(|node| node.up)?;
+            node.shard.node().partitions.get(&log)
+        };
+        let is_healthy = |id: i32| self.majority.0.contains(&(id as u32));
+        let must_serve = world.can_serve(self.majority, partition);
+        let Some(leader) = replica_at(shown.leader_id) else {
+            return (must_serve || shown.leader_id >= 0).then(|| "no such replica runs".into());
+        };
+        let raft = &leader.replicated.replica;
+        if raft.standing().leader != Some(raft.me()) {
+            return Some("that replica does not lead".into());
+        }
+        if !must_serve {
+            return None;
+        }
+        if leader.leads().map(|epoch| epoch.wire()) != Some(shown.leader_epoch) {
+            return Some(format!("that replica does not serve epoch {}", shown.leader_epoch));
+        }
+        let end = |id: i32| replica_at(id).map(|replica| replica.end());
+        let synced = |id: i32| world.nodes[id as usize].shard.node().storage.synced(log);
+        let committed: Offset = leader.high_watermark();
+        let is_behind =
+            |id: &&i32| end(**id).is_none() || **id != shown.leader_id && synced(**id) < committed;
+        if let Some(id) = shown.isr_nodes.iter().find(is_behind) {
+            return Some(format!("node {id} is down or lacks committed records"));
+        }
+        // A leader outside the majority may be unable to reach some of it.
+        let voters = partition.members.voters.iter();
+        let mut owed = voters
+            .filter(|id| is_healthy(shown.leader_id) && world.is_healthy(self.majority, **id));
+        let missing = owed.find(|id| !shown.isr_nodes.contains(&id.node.0))?;
+        Some(format!("node {} is healthy", missing.node.0))
+    }
+}

@@ -1,0 +1,349 @@
+//! The client of the availability check. It knows only the healthy nodes, finds leaders as any
+//! client does, and retries until its operation succeeds or the bound is over.
+
+use super::Majority;
+use crate::chance::{Chance, Entity, Purpose};
+use crate::check::AVAILABLE;
+use crate::failure::Failure;
+use crate::heap::{MS, Nanos, SECOND};
+use crate::load::transactional::create_topic;
+use crate::load::{Asked, wire};
+use crate::routing::{Destination, Routes};
+use crate::world::{Actor, Kind, World};
+use bytes::BytesMut;
+use sordini_core::metadata::Partition;
+use sordini_core::node::coordinators::partition_of;
+use sordini_core::node::groups::OFFSETS_TOPIC;
+use sordini_core::node::transactions::TRANSACTION_TOPIC;
+use sordini_wire::batch::BatchBuilder;
+use sordini_wire::codec::Codec;
+use sordini_wire::message::Message;
+use sordini_wire::message::create_topics::CreateTopicsResponse;
+use sordini_wire::message::end_txn::{EndTxnRequest, EndTxnResponse};
+use sordini_wire::message::fetch::FetchResponse;
+use sordini_wire::message::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
+use sordini_wire::message::list_offsets::ListOffsetsResponse;
+use sordini_wire::message::offset_commit::{
+    OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+    OffsetCommitResponse,
+};
+use sordini_wire::primitive::{Reader, Str, Uuid};
+
+/// The probe's topic, group and transactional id.
+const NAME: &str = "availability-probe";
+/// Existing partitions that are probed.
+const PARTITIONS_MAX: usize = 4;
+/// Partitions of its own topic.
+const OWN_PARTITIONS: i32 = 2;
+const BACKOFF: Nanos = 50 * MS;
+/// How long it waits for a response at first. A slow node gets longer with each attempt.
+const TIMEOUT: Nanos = SECOND;
+
+/// What an operation needs the majority to hold.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Need<'a> {
+    Partition(&'a str, i32),
+    /// The partition of this internal topic that coordinates the probe.
+    Coordinator(&'a str),
+}
+
+/// Why an attempt did not succeed.
+pub(super) enum Miss {
+    Retry(String),
+    Fatal(Failure),
+}
+
+impl From<Failure> for Miss {
+    fn from(failure: Failure) -> Miss {
+        Miss::Fatal(failure)
+    }
+}
+
+pub(super) type Attempt<T> = Result<T, Miss>;
+
+pub(super) struct Probe<'a> {
+    pub world: &'a mut World,
+    pub majority: &'a Majority,
+    chance: Chance,
+    timeout: Nanos,
+}
+
+fn require(code: i16) -> Attempt<()> {
+    if code == 0 { Ok(()) } else { Err(Miss::Retry(format!("error {code}"))) }
+}
+
+fn first<T>(items: Vec<T>) -> Attempt<T> {
+    items.into_iter().next().ok_or(Miss::Retry("an empty response".into()))
+}
+
+impl World {
+    /// Produces, fetches, creates a topic, commits an offset and a transaction, and reads Metadata.
+    pub(super) fn probe(&mut self, majority: &Majority) -> Result<(), Failure> {
+        let chance = Chance::of(self.seed, Entity::World, Purpose::Content);
+        let probe = &mut Probe { world: self, majority, chance, timeout: TIMEOUT };
+        let is_up = |probe: &mut Probe<'_>| match probe.world.informed(probe.majority) {
+            Some(_) => Ok(()),
+            None => Err(Miss::Retry("no node serves".into())),
+        };
+        if probe.operation("the start of the majority", &[], 0, is_up)?.is_none() {
+            return Ok(());
+        }
+        for (topic, index) in probe.sample_partitions() {
+            probe.write_and_read(&topic, index)?;
+        }
+        if probe.operation("CreateTopics", &[], 0, Probe::create)? == Some(true) {
+            (0..OWN_PARTITIONS).try_for_each(|index| probe.write_and_read(NAME, index))?;
+            probe.operation(
+                "OffsetCommit",
+                &[Need::Coordinator(OFFSETS_TOPIC)],
+                0,
+                Probe::commit,
+            )?;
+            probe.transact()?;
+        }
+        probe.compare_metadata()
+    }
+}
+
+impl Probe<'_> {
+    /// Repeats `attempt` until it succeeds. None if the majority lacks what it needs.
+    pub fn operation<T>(
+        &mut self,
+        what: &str,
+        needs: &[Need<'_>],
+        grace: Nanos,
+        mut attempt: impl FnMut(&mut Self) -> Attempt<T>,
+    ) -> Result<Option<T>, Failure> {
+        let (began, bound) = (self.world.now, self.world.availability_bound() + grace);
+        self.timeout = TIMEOUT + 20 * self.world.scenario.pace.sync;
+        loop {
+            if !self.is_possible(needs) {
+                self.world.looks.entry(AVAILABLE).or_default().excuses(true);
+                return Ok(None);
+            }
+            let why = match attempt(self) {
+                Ok(done) => {
+                    let world = &mut *self.world;
+                    world.looks.entry(AVAILABLE).or_default().judge();
+                    if grace == 0 {
+                        world.longest_outage = world.longest_outage.max(Some(world.now - began));
+                    }
+                    return Ok(Some(done));
+                }
+                Err(Miss::Fatal(failure)) => return Err(failure),
+                Err(Miss::Retry(why)) => why,
+            };
+            self.world.tell_as(Kind::Note, Actor::World, || format!("probe: {what}: {why}"));
+            if self.world.now - began > bound && self.is_possible(needs) {
+                let (from, to, healthy) = (began / MS, self.world.now / MS, &self.majority.0);
+                return Err(Failure::new(
+                    AVAILABLE,
+                    format!(
+                        "{what} failed from {from} ms to {to} ms, with nodes {healthy:?} healthy: {why}"
+                    ),
+                ));
+            }
+            let pause = BACKOFF.max((self.world.now - began) / 8).min(SECOND / 2);
+            self.wait(pause, |_| false)?;
+        }
+    }
+
+    fn is_possible(&self, needs: &[Need<'_>]) -> bool {
+        let (world, majority) = (&*self.world, self.majority);
+        let is_met = |need: &Need<'_>| {
+            let Some(metadata) = world.informed(majority).map(|node| &node.metadata) else {
+                return true;
+            };
+            let can_serve = |partition: &Partition| world.can_serve(majority, partition);
+            match *need {
+                Need::Partition(name, index) => match metadata.topic(name) {
+                    Some(topic) => topic.partition(index).is_some_and(can_serve),
+                    None => name == NAME,
+                },
+                Need::Coordinator(name) => metadata.topic(name).is_none_or(|topic| {
+                    can_serve(
+                        &topic.partitions[partition_of(NAME, topic.partitions.len()) as usize],
+                    )
+                }),
+            }
+        };
+        world.can_control(majority) && needs.iter().all(is_met)
+    }
+
+    fn wait(&mut self, limit: Nanos, done: impl Fn(&World) -> bool) -> Result<(), Failure> {
+        let end = self.world.now + limit;
+        while !done(self.world) {
+            if self.world.next().is_none_or(|(at, _)| at > end) {
+                self.world.now = end;
+                break;
+            }
+            self.world.step()?;
+        }
+        Ok(())
+    }
+
+    /// One request on a connection of its own.
+    fn exchange(&mut self, node: u32, frame: BytesMut, asked: &Asked) -> Attempt<Reader> {
+        let conn = self.world.connect(None, node);
+        self.world.audit = Default::default();
+        self.world.transmit(conn, frame);
+        self.wait(self.timeout, |world| world.audit.is_done())?;
+        self.world.hang_up(conn);
+        if let Some(frame) = self.world.audit.take_frame() {
+            return Ok(wire::opened(frame, asked)?);
+        }
+        if self.world.audit.is_done() {
+            return Err(Miss::Retry(format!("node {node} closed the connection")));
+        }
+        self.timeout += self.timeout / 2;
+        Err(Miss::Retry(format!("node {node} did not respond")))
+    }
+
+    pub fn ask_node<M: Message, R: Message>(
+        &mut self,
+        node: u32,
+        request: &M,
+        version: i16,
+    ) -> Attempt<R> {
+        let asked = Asked::new(M::API_KEY, version, 1, 0, self.world.now);
+        let mut body = self.exchange(node, wire::framed(request, version, 1), &asked)?;
+        Ok(wire::decoded(&mut body, version)?)
+    }
+
+    /// Asks a healthy node who is responsible, and then that one.
+    fn ask<M: Message + 'static, R: Message>(&mut self, request: &M, version: i16) -> Attempt<R> {
+        let healthy: Vec<u32> = self.majority.0.iter().copied().collect();
+        let (mut node, to) = (*self.chance.pick(&healthy), Destination::of(request));
+        if let Some(lookup) = to.lookup(1, self.world.now) {
+            let mut routes = Routes::default();
+            let mut body = self.exchange(node, lookup.frame, &lookup.asked)?;
+            routes.update(&to, &lookup.asked, &mut body)?;
+            node =
+                routes.resolve(&to).ok_or(Miss::Retry(format!("node {node} names no {to:?}")))?;
+        }
+        self.ask_node(node, request, version).map_err(|miss| match miss {
+            Miss::Retry(why) => Miss::Retry(format!("{why}, as {to:?}")),
+            fatal => fatal,
+        })
+    }
+
+    fn sample_partitions(&mut self) -> Vec<(String, i32)> {
+        let topics =
+            self.world.informed(self.majority).into_iter().flat_map(|n| n.metadata.topics());
+        let mut all: Vec<(String, i32)> = topics
+            .filter(|topic| !topic.internal())
+            .flat_map(|t| (0..t.partitions.len() as i32).map(|index| (t.name.to_string(), index)))
+            .collect();
+        let count = all.len().min(PARTITIONS_MAX);
+        (0..count).map(|_| all.swap_remove(self.chance.index(all.len()))).collect()
+    }
+
+    fn write_and_read(&mut self, topic: &str, index: i32) -> Result<(), Failure> {
+        let needs = [Need::Partition(topic, index)];
+        self.operation(&format!("Produce to {topic}-{index}"), &needs, 0, |probe| {
+            match probe.produce(topic, index, None)? {
+                // The leader's verdict on the batch, under the topic's limits of size and time.
+                (10 | 32, _) => Ok(()),
+                (code, _) => require(code),
+            }
+        })?;
+        self.operation(&format!("Fetch from {topic}-{index}"), &needs, 0, |probe| {
+            let start = probe.list_offset(topic, index, -2)?;
+            let response: FetchResponse =
+                probe.ask(&wire::fetch(topic, index, start, 1000, 0), 12)?;
+            require(first(first(response.responses)?.partitions)?.error_code)
+        })?;
+        Ok(())
+    }
+
+    /// The error code and the offset.
+    fn produce(&mut self, topic: &str, index: i32, of: Option<(i64, i16)>) -> Attempt<(i16, i64)> {
+        let mut batch = BatchBuilder::new(Codec::None);
+        if let Some((id, epoch)) = of {
+            batch = batch.producer(id, epoch, 0).transactional();
+        }
+        batch.push(self.world.wall_ms(), Some(b"probe"), Some(b"probe"), &[]);
+        let mut request = wire::produce(Str::from(topic), Uuid::ZERO, index, batch.build());
+        request.transactional_id = of.map(|_| Str::of(NAME));
+        let response: sordini_wire::message::produce::ProduceResponse = self.ask(&request, 12)?;
+        let partition = first(first(response.responses)?.partition_responses)?;
+        Ok((partition.error_code, partition.base_offset))
+    }
+
+    fn list_offset(&mut self, topic: &str, index: i32, timestamp: i64) -> Attempt<i64> {
+        let mut request = wire::list_offsets(topic, &[(index, timestamp)]);
+        request.isolation_level = 1;
+        let response: ListOffsetsResponse = self.ask(&request, 7)?;
+        let partition = first(first(response.topics)?.partitions)?;
+        require(partition.error_code).map(|()| partition.offset)
+    }
+
+    /// False if the cluster has too few nodes, or too many partitions.
+    fn create(&mut self) -> Attempt<bool> {
+        let response: CreateTopicsResponse = self.ask(&create_topic(NAME, OWN_PARTITIONS), 7)?;
+        match first(response.topics)?.error_code {
+            36 => Ok(true),
+            37 | 38 | 44 => Ok(false),
+            code => require(code).map(|()| true),
+        }
+    }
+
+    fn commit(&mut self) -> Attempt<()> {
+        let partitions = vec![OffsetCommitRequestPartition::default()];
+        let topic =
+            OffsetCommitRequestTopic { name: Str::of(NAME), partitions, ..Default::default() };
+        let request = OffsetCommitRequest {
+            group_id: Str::of(NAME),
+            generation_id_or_member_epoch: -1,
+            topics: vec![topic],
+            ..Default::default()
+        };
+        let response: OffsetCommitResponse = self.ask(&request, 8)?;
+        require(first(first(response.topics)?.partitions)?.error_code)
+    }
+
+    /// Commits a record in a transaction, and waits until `read_committed` shows it.
+    fn transact(&mut self) -> Result<(), Failure> {
+        let index = self.chance.index(OWN_PARTITIONS as usize) as i32;
+        let needs = [Need::Coordinator(TRANSACTION_TOPIC), Need::Partition(NAME, index)];
+        let init = InitProducerIdRequest {
+            transactional_id: Some(Str::of(NAME)),
+            transaction_timeout_ms: 600_000,
+            ..Default::default()
+        };
+        let producer = self.operation("InitProducerId", &needs, 0, |probe| {
+            let response: InitProducerIdResponse = probe.ask(&init, 4)?;
+            require(response.error_code).map(|()| (response.producer_id, response.producer_epoch))
+        })?;
+        let Some(producer) = producer else { return Ok(()) };
+        // A delayed copy of that request may fence the producer, which also shows that all works.
+        let is_fenced = |code| matches!(code, 47 | 49 | 90);
+        let offset = self.operation("a transactional Produce", &needs, 0, |probe| {
+            match probe.produce(NAME, index, Some(producer))? {
+                (code, _) if is_fenced(code) => Ok(None),
+                (code, offset) => require(code).map(|()| Some(offset)),
+            }
+        })?;
+        let Some(offset) = offset.flatten() else { return Ok(()) };
+        let end = EndTxnRequest {
+            transactional_id: Str::of(NAME),
+            producer_id: producer.0,
+            producer_epoch: producer.1,
+            committed: true,
+            ..Default::default()
+        };
+        let ended = self.operation("EndTxn", &needs, 0, |probe| {
+            let code = probe.ask::<_, EndTxnResponse>(&end, 5)?.error_code;
+            require(if is_fenced(code) { 0 } else { code })
+        })?;
+        if ended.is_some() {
+            self.operation("the transaction's marker", &needs, 0, |probe| {
+                match probe.list_offset(NAME, index, -1)? {
+                    stable if stable > offset => Ok(()),
+                    stable => Err(Miss::Retry(format!("the last stable offset is {stable}"))),
+                }
+            })?;
+        }
+        Ok(())
+    }
+}
