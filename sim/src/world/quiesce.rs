@@ -50,7 +50,9 @@ impl World {
     /// Time passes until nothing is under way. After a start that found thousands of deleted logs the disk may need longer than
     /// [`REST`], and what waits behind them in its queue is not written before.
     fn settle(&mut self) -> Result<(), Failure> {
-        let last = self.now + if self.scenario.cluster { LINGER / 30 } else { LINGER };
+        let patience = if self.scenario.cluster { LINGER / 30 } else { LINGER };
+        let (mut last, limit) = (self.now + patience, self.now + LINGER);
+        let mut cleaned = self.cleaned();
         let mut end = self.now + REST;
         // A read of the cleaner or the scrubber gets time to complete; a leaked one never does.
         let grace = |world: &World| {
@@ -64,11 +66,24 @@ impl World {
             if writes(Lane::Journal) || writes(Lane::Store) {
                 end = end.max(self.now + QUIET);
             }
+            // A throttled cleaner with a small key map needs many passes, each of which advances.
+            if end > last && self.cleaned() > cleaned {
+                (last, cleaned) = (limit.min(self.now + patience), self.cleaned());
+            }
             if end > last {
                 let what = format!("a disk is still asked for something at {} ms", self.now / MS);
                 return Err(Failure::new("resources", what));
             }
         }
         Ok(())
+    }
+
+    /// The sum of the clean points of all replicas.
+    fn cleaned(&self) -> u64 {
+        let nodes = self.nodes.iter().filter(|node| node.up).map(|node| node.shard.node());
+        let points = nodes.flat_map(|node| {
+            node.partitions.keys().map(|log| node.storage.clean_point(*log).through.0)
+        });
+        points.sum()
     }
 }
