@@ -112,6 +112,7 @@ impl Partition {
             partition.start_durable = Offset(0); // the others have not said so yet
         }
         partition.inherited = saved.inherited;
+        saved.lacks.into_iter().for_each(|to| partition.doubt(to));
         partition.transactions.trimmed(start);
         partition.committed();
         partition
