@@ -299,6 +299,9 @@ impl Node {
     /// A disk operation was answered.
     pub fn disk(&mut self, ctx: &mut TurnContext<'_>, completion: Completion) {
         if let Done::Ticket(number) = completion.done {
+            if let Err(error) = &completion.result {
+                self.cluster.health.read_failed(error);
+            }
             let live = self.tickets.remove(&number).filter(|(_, scope)| self.is_live(*scope));
             match live.map(|(ticket, _)| ticket) {
                 Some(Ticket::Request { id, slot }) => {

@@ -266,6 +266,11 @@ impl Shard {
     /// Serves the requests that other nodes have passed on.
     fn serve_peers(&mut self, now: Now, out: &mut Outbox) {
         for asked in self.node.cluster.asked() {
+            // A node that has lost its directory would answer from empty metadata.
+            if !matches!(self.node.stage, Stage::Serving | Stage::Draining) {
+                self.node.decline(asked);
+                continue;
+            }
             let PassedOn { id, listener, host, principal, request: frame, .. } = asked.clone();
             let mut ctx = TurnContext {
                 request_bytes: frame.len(),
@@ -441,6 +446,7 @@ impl Machine for Shard {
             Event::Tick => self.node.tick(&mut ctx),
             Event::Checkpoint => self.node.want_checkpoint(),
             Event::FileFailed { log, generation, slice, error } => {
+                self.node.cluster.health.read_failed(&error);
                 self.node.file_failed(&mut ctx, (log, generation), &slice, error);
             }
             Event::Shutdown => self.node.shut_down(&mut ctx),

@@ -81,7 +81,7 @@ mod active {
                 }
                 n += 1;
             }
-            panic!("this mutant has no row in core/mutant/src/lib.rs")
+            panic!("this mutant has no row in core/mutant/src/table.rs")
         }
     }
 

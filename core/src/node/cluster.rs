@@ -257,6 +257,7 @@ impl Node {
             }
             Frame::Progress { log, progress } => self.cluster.changing.told(log, progress),
             Frame::Status(status) => self.peers.status_received(from, status),
+            Frame::Ping { tick } => self.peers.ping_received(from, tick),
             Frame::Leads { log, epoch } => self.leader_reported(ctx, (from, log), (epoch, 0), None),
             Frame::Leader(LeaderReport { log, epoch, version, isr }) => {
                 self.leader_reported(ctx, (from, log), (epoch, version), Some(isr));
@@ -266,6 +267,8 @@ impl Node {
             }
             Frame::Declined { number } => self.was_declined(number),
             Frame::Elect { log } => self.elect_preferred(log),
+            Frame::WantMetadataEnd { round } => self.metadata_end_requested(from, round),
+            Frame::MetadataEnd { round, end } => self.metadata_end_received(from, round, end),
             Frame::Rebuild { topic, partition, loss } => {
                 self.loss_reported(from, (topic, partition), loss);
             }

@@ -6,7 +6,6 @@
 //!
 //! Access to a coordinator notes a [`LeaderRead`], so no handler can forget the confirmation.
 
-use super::groups::by_name::METADATA_END;
 use super::{Node, Reply, TurnContext};
 use crate::partition::Partition;
 use crate::peers::frame::Frame;
@@ -94,9 +93,6 @@ impl Node {
 
     /// Another node asks whether it still leads a log.
     pub(super) fn confirm(&mut self, from: NodeId, (log, epoch, round): (LogId, u32, u64)) {
-        if log == METADATA_END {
-            return self.metadata_end_requested(from, epoch);
-        }
         let Some(partition) = self.partitions.get(&log) else { return };
         let replica = &partition.replicated.replica;
         // A learner does not know the votes of the replica that it replaces.
@@ -107,9 +103,6 @@ impl Node {
 
     /// Another node knows of no later epoch.
     pub(super) fn confirmed(&mut self, from: NodeId, (log, epoch, round): (LogId, u32, u64)) {
-        if log == METADATA_END {
-            return self.metadata_end_received(from, epoch, Offset(round));
-        }
         let partition = self.partitions.get_mut(&log).filter(|p| p.epoch().0 == epoch);
         if let Some(led) = partition.and_then(Partition::leadership_mut)
             && round == led.rounds.done + 1

@@ -4,7 +4,7 @@
 //! partition reads its log from the start and is the group's coordinator then. What a coordinator
 //! changes goes to the log as one batch, and answers that show it leave when it is committed.
 
-pub(super) mod by_name;
+mod by_name;
 
 use super::coordinators::{Absent, Coordinators, Fold, partition_of};
 use super::{Node, Stage, Ticket, TurnContext};

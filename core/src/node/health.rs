@@ -6,7 +6,7 @@ use super::{Node, Reply, Stage, Ticket, TurnContext};
 use crate::metadata::members::directory;
 use crate::partition::replica::TICK_MS;
 use crate::peers::status::Condition;
-use crate::seam::Fact;
+use crate::seam::{DiskError, DiskErrorKind, Fact};
 use sordini_log::{LogId, Room};
 use sordini_mutant::mutant;
 use sordini_raft::NodeId;
@@ -14,6 +14,10 @@ use sordini_raft::consensus::ReplicaId;
 
 /// After so many ticks without a completion the disk, or the workers, count as stalled.
 const STALL_TICKS: u16 = 50;
+/// Reads that fail count as one stall while they are at most so many ticks apart.
+const READ_ERROR_TICKS: u16 = 20;
+/// A stall of that kind lasts so much longer: reads end with the leaderships, and prove nothing.
+const FAILING_TICKS: u16 = 600;
 /// After so many ticks without current metadata a node counts as cut off.
 const CUT_OFF_TICKS: u16 = 20;
 /// A link that only this node lacks counts after so many ticks: links come up one by one.
@@ -50,12 +54,25 @@ pub struct Health {
     pub(super) room_changes: u64,
     /// Counts the batches that workers have checked.
     pub checked: u64,
+    /// Ticks for which the last read error still counts.
+    read_error_ticks: u16,
+    read_errors: Stall,
     journal: Stall,
     backlog: Stall,
     reads: Stall,
     workers: Stall,
     metadata: Stall,
     links: Stall,
+}
+
+impl Health {
+    /// A read of a log's file has failed.
+    pub fn read_failed(&mut self, error: &DiskError) {
+        if error.kind == DiskErrorKind::Io {
+            let is_failing = self.read_errors.ticks >= STALL_TICKS;
+            self.read_error_ticks = if is_failing { FAILING_TICKS } else { READ_ERROR_TICKS };
+        }
+    }
 }
 
 impl Node {
@@ -78,10 +95,16 @@ impl Node {
         }
         health.backlog.observe((room == Room::Full).then_some(health.room_changes));
         health.reads.observe(oldest_read.map(|(number, _)| *number));
-        health.workers.observe((self.work.batches() > 0).then_some(health.checked));
+        health.workers.observe(self.work.is_away().then_some(health.checked));
         health.metadata.observe(lags.then(|| self.metadata.end().0));
         health.links.observe(missing.map(|_| 0));
+        health.read_errors.observe((health.read_error_ticks > 0).then_some(0));
+        if health.read_errors.ticks == STALL_TICKS {
+            health.read_error_ticks = FAILING_TICKS;
+        }
+        health.read_error_ticks = health.read_error_ticks.saturating_sub(1);
         let stalls = [
+            (health.read_errors, "a disk read"),
             (health.journal, "a journal sync"),
             (health.backlog, "a segment write"),
             (health.reads, "a disk read"),
@@ -109,8 +132,8 @@ impl Node {
         }
         if let Some(node) = missing.filter(|_| health.links.ticks == PARTIAL_TICKS) {
             ctx.facts.push(Fact::Warning(format!(
-                "the link to node {} is down, though that node is up: leaderships move to nodes \
-                 that reach it. Check the network between the two",
+                "the link to node {} is down or slow, though that node is up: leaderships move to \
+                 better connected nodes. Check the network between the two",
                 node.0
             )));
         }
@@ -121,9 +144,9 @@ impl Node {
         leader.is_some_and(|id| id.node == self.me() || self.peers.is_heard(id.node))
     }
 
-    /// Whether a node is up, and this one's link to it is not.
+    /// Whether a node is up, and this one's link to it is down or too slow.
     fn is_missing_link(&self, node: NodeId) -> bool {
-        !self.peers.is_linked(node) && self.peers.is_reachable(node)
+        !self.peers.carries(self.me(), node) && self.peers.is_reachable(node)
     }
 
     /// Whether some link of this node has been down for a while, though its other end is up.

@@ -239,7 +239,10 @@ impl Node {
         match *frame {
             _ if !self.peers.nodes().any(|node| node == from) => {}
             Frame::Hello(hello) if hello.node == from => {
-                self.cluster.leaders.reset(from);
+                // The direct link may have overtaken it, with reports that it would erase.
+                if !self.peers.is_heard(from) {
+                    self.cluster.leaders.reset(from);
+                }
                 self.peers.introduced_by_relay(hello);
             }
             Frame::Leader(LeaderReport { log, epoch, version, isr }) => {

@@ -26,6 +26,8 @@ const STOP_MS: u64 = 10_000;
 const ACTIVE_MAX: usize = 200;
 /// Transfers to preferred replicas that begin in one tick.
 const PREFERRED_PER_TICK: usize = 200;
+/// A preferred replica behind a slower link would slow down every commit.
+const PREFERRED_ROUND_TRIP_TICKS: u16 = 4;
 /// How often preferred replicas are looked for if no interval is set, ms.
 const REBALANCE_MS: u64 = 1000;
 
@@ -158,7 +160,10 @@ impl Node {
 
     fn reaches_quorum(&self, from: NodeId, log: LogId) -> bool {
         let members = &self.partition(log).replicated.replica.hard().configuration;
-        members.is_quorum(|id| self.is_link_up(from, id.node))
+        // A follower that catches up fills its link, so the queue counts for the quorum only.
+        let is_timely =
+            |to| from == to || self.predates_queries(from) || self.peers.carries(from, to);
+        members.is_quorum(|id| self.is_link_up(from, id.node) && is_timely(id.node))
     }
 
     /// How many members of a log a node is linked with.
@@ -242,18 +247,21 @@ impl Node {
         let wait_ms = if is_asked { 0 } else { self.limits.preferred_wait_ms };
         let is_ready = now.ms_since(self.in_sync_since(log, id)?) >= wait_ms / 5
             && u64::from(self.peers.healthy_ticks(id.node)) * TICK_MS >= wait_ms
+            && (is_asked || self.peers.round_trip(id.node) <= PREFERRED_ROUND_TRIP_TICKS)
             && self.candidates(log).any(|follower| follower.id == id)
             && self.reach(id.node, log) >= self.reach(self.me(), log);
         is_ready.then_some(id)
     }
 
-    fn phase_due(&self, now: Mono) -> Mono {
-        let slow_ticks = 4 * self.cluster.health.sync_ticks + self.peers.margin();
+    fn phase_due(&self, now: Mono, to: ReplicaId) -> Mono {
+        let slow_ticks = 4 * self.cluster.health.sync_ticks
+            + 2 * self.peers.round_trip(to.node)
+            + self.peers.margin();
         now.after_ms(PHASE_MS + u64::from(slow_ticks) * TICK_MS)
     }
 
     fn begin_transfer(&mut self, now: Mono, log: LogId, to: ReplicaId, is_urgent: bool) -> bool {
-        let (epoch, due) = (self.partition(log).epoch().0, self.phase_due(now));
+        let (epoch, due) = (self.partition(log).epoch().0, self.phase_due(now, to));
         let transfers = &mut self.cluster.transfers;
         if transfers.has(log) || transfers.retry_at.contains_key(&log) {
             return false;
@@ -293,7 +301,13 @@ impl Node {
         let Some(partition) = self.partitions.get(&log) else { return self.end_transfer(log) };
         let (replica, is_late) = (&partition.replicated.replica, transfer.due <= ctx.now.mono);
         if transfer.has_resigned {
-            if is_late || self.cluster.leaders.epoch(log) > Some(transfer.epoch) {
+            let has_successor = self.cluster.leaders.epoch(log) > Some(transfer.epoch);
+            if is_late && !has_successor && !transfer.is_urgent {
+                // It has cost an outage, and this node may win the next election.
+                let retry_at = ctx.now.mono.after_ms(RETRY_PREFERRED_MS);
+                self.cluster.transfers.retry_at.insert(log, retry_at);
+            }
+            if is_late || has_successor {
                 self.end_transfer(log);
             }
             return;
@@ -326,7 +340,7 @@ impl Node {
 
     fn resign(&mut self, ctx: &mut TurnContext<'_>, log: LogId, to: ReplicaId) {
         self.storage.marks.mark(Mark::LeaderResigned);
-        let due = self.phase_due(ctx.now.mono);
+        let due = self.phase_due(ctx.now.mono, to);
         let transfer = self.cluster.transfers.active.get_mut(&log).expect("it has begun");
         (transfer.to, transfer.has_resigned, transfer.due) = (to, true, due);
         let partition = self.partitions.get_mut(&log).expect("it leads");

@@ -33,6 +33,11 @@ pub struct Work {
 }
 
 impl Work {
+    /// Whether a worker has a batch, also one whose leadership has ended.
+    pub fn is_away(&self) -> bool {
+        !self.away.is_empty()
+    }
+
     /// How many batches wait.
     pub fn batches(&self) -> usize {
         self.batches

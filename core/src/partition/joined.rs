@@ -10,6 +10,8 @@ use std::collections::BTreeMap;
 
 /// After so long without an answer the coordinator is asked again, ms.
 pub const ASK_AGAIN_MS: u64 = 200;
+/// That interval doubles up to so much while refusals arrive too late to count, ms.
+const ASK_AGAIN_MS_MAX: u64 = 12_800;
 /// Nobody waits so long for an answer, ms.
 const FORGET_MS: u64 = 60_000;
 
@@ -24,9 +26,11 @@ enum Said {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Question {
-    number: u64,
-    /// When it was asked last.
+    /// The numbers of the first request without a response, and of its last repetition.
+    numbers: (u64, u64),
+    /// When it was asked last, and how many ms later it is repeated.
     at: Mono,
+    interval_ms: u64,
     said: Said,
     /// Whether each transaction of the producer has its own epoch (KIP-890).
     has_own_epoch: bool,
@@ -63,30 +67,40 @@ impl Joined {
 
     /// Notes that the coordinator is asked now. False if it was a moment ago.
     pub fn ask(&mut self, Producer { id, epoch }: Producer, number: u64, now: Mono) -> bool {
-        let is_asked =
-            |known: &Question| known.said == Said::Nothing && now.ms_since(known.at) < ASK_AGAIN_MS;
-        if self.0.get(&(id, epoch)).is_some_and(is_asked) {
+        let open = self.0.get(&(id, epoch)).filter(|known| known.said == Said::Nothing);
+        if open.is_some_and(|open| now.ms_since(open.at) < open.interval_ms) {
             return false;
         }
+        let (first, interval_ms) =
+            open.map_or((number, ASK_AGAIN_MS), |open| (open.numbers.0, open.interval_ms));
+        let (numbers, said) = ((first, number), Said::Nothing);
         self.0.insert(
             (id, epoch),
-            Question { number, at: now, said: Said::Nothing, has_own_epoch: false },
+            Question { numbers, at: now, interval_ms, said, has_own_epoch: false },
         );
         true
     }
 
-    /// The coordinator has answered. Only the last question counts: the transaction of which an
-    /// older one was may be over. Says whether it was that.
+    /// The coordinator has responded. Returns whether the response counts.
+    ///
+    /// A marker removes the question, so a response about a transaction that is over matches no
+    /// number. Consent to any repetition counts, or a slow coordinator would always be too late. A
+    /// refusal counts only for the last one: the client may have added the partition since.
     pub fn said(&mut self, join: &Join, done: Result<Offset, Refusal>) -> bool {
         let Producer { id, epoch } = join.producer;
-        let question = self.0.get_mut(&(id, epoch));
-        let question = question.filter(|known| known.number == join.number);
-        let is_last = question.is_some();
-        if let Some(question) = question {
+        let Some(question) = self.0.get_mut(&(id, epoch)) else { return false };
+        let (first, last) = question.numbers;
+        let is_overtaken = (first..last).contains(&join.number) && question.said == Said::Nothing;
+        if is_overtaken && done.is_err() {
+            question.interval_ms = (2 * question.interval_ms).min(ASK_AGAIN_MS_MAX);
+            return false;
+        }
+        let counts = is_overtaken || join.number == last;
+        if counts {
             question.said = done.map_or_else(Said::Refused, Said::Part);
             question.has_own_epoch = join.adds;
         }
-        is_last
+        counts
     }
 
     /// The transaction of a producer ended, as the coordinator's log says below `decided`. False if
@@ -125,15 +139,27 @@ mod tests {
     }
 
     #[test]
-    fn only_the_answer_to_the_last_question_counts() {
+    fn consent_counts_after_the_request_was_repeated_but_not_after_a_marker() {
         let mut joined = Joined::default();
         assert!(joined.ask(WHO, 1, at(0)));
         assert!(!joined.ask(WHO, 2, at(ASK_AGAIN_MS - 1)), "the answer is on its way");
         assert!(joined.ask(WHO, 3, at(ASK_AGAIN_MS)));
-        joined.said(&question(1), Ok(Offset(5)));
-        assert_eq!((joined.answer(WHO), joined.has(WHO)), (None, false));
-        joined.said(&question(3), Ok(Offset(5)));
+        assert!(joined.said(&question(1), Ok(Offset(5))));
         assert_eq!((joined.answer(WHO), joined.has(WHO)), (Some(Ok(())), true));
+        assert!(joined.ended(WHO.id, Offset(6)) && joined.ask(WHO, 4, at(ASK_AGAIN_MS)));
+        assert!(!joined.said(&question(3), Ok(Offset(5))));
+        assert_eq!((joined.answer(WHO), joined.has(WHO)), (None, false));
+    }
+
+    #[test]
+    fn a_late_refusal_lengthens_the_interval_until_one_is_in_time() {
+        let mut joined = Joined::default();
+        assert!(joined.ask(WHO, 1, at(0)) && joined.ask(WHO, 2, at(ASK_AGAIN_MS)));
+        assert!(!joined.said(&question(1), Err(Refusal::NotAdded)));
+        assert_eq!(joined.answer(WHO), None);
+        assert!(!joined.ask(WHO, 3, at(2 * ASK_AGAIN_MS)));
+        assert!(joined.said(&question(2), Err(Refusal::NotAdded)));
+        assert_eq!(joined.answer(WHO), Some(Err(Refusal::NotAdded)));
     }
 
     /// Each would have replaced the other's question, and asked again for ever.

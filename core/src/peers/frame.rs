@@ -134,6 +134,8 @@ pub enum Frame {
     ProducerIds(Range<i64>),
     /// The sender's condition and links.
     Status(Status),
+    /// The heartbeat of the connection for records, with the sender's clock.
+    Ping { tick: u64 },
     /// The sender leads a log with this ISR, or has resigned.
     Leader(LeaderReport),
     /// A frame between two nodes whose own link is broken.
@@ -142,6 +144,10 @@ pub enum Frame {
     Declined { number: u64 },
     /// An operator wants the preferred replica of this log to lead.
     Elect { log: LogId },
+    /// Where does the receiver's metadata log end?
+    WantMetadataEnd { round: u64 },
+    /// The response to that.
+    MetadataEnd { round: u64, end: Offset },
     /// To the controller: a replica of this partition must be replaced.
     Rebuild { topic: TopicId, partition: i32, loss: Loss },
 }
@@ -278,10 +284,13 @@ impl Frame {
                 out.put_i64(ids.end);
             }
             Frame::Status(_)
+            | Frame::Ping { .. }
             | Frame::Leader(_)
             | Frame::Relay { .. }
             | Frame::Declined { .. }
             | Frame::Elect { .. }
+            | Frame::WantMetadataEnd { .. }
+            | Frame::MetadataEnd { .. }
             | Frame::Rebuild { .. } => cluster::put(out, self),
         }
     }
@@ -332,7 +341,7 @@ fn read(bytes: &mut Bytes) -> Option<Frame> {
         }
         6 => Frame::Transaction(transaction(bytes)?),
         30 => Frame::Query(query(bytes)?),
-        kind @ 50..=55 => cluster::read(kind, bytes)?,
+        kind @ 50..=58 => cluster::read(kind, bytes)?,
         7 => Frame::WantProducerIds,
         8 => Frame::ProducerIds(bytes.try_get_i64().ok()?..bytes.try_get_i64().ok()?),
         kind @ 12..=14 => {

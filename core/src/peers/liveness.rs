@@ -19,8 +19,11 @@ const GONE_TICKS: u16 = 30;
 const MARGIN_TICKS_MAX: u16 = 35;
 /// The margin shrinks by one tick in so many.
 const MARGIN_DECAY_TICKS: u64 = 10;
-/// An idle connection for records carries a heartbeat every so many ticks.
-const PING_TICKS: u16 = 3;
+/// The connection for records carries a heartbeat every so many ticks.
+const PING_TICKS: u64 = 3;
+/// The longest round trips that count as working, by lane. A queue that only grows delivers bytes
+/// all the time, and no request in time.
+const DELAY_TICKS_MAX: [u16; 2] = [15, 50];
 /// After so many silent ticks a connection is reported as not received.
 const STALLED_TICKS: u16 = 10;
 /// A connection that its receiver has not confirmed for so many ticks is closed, by lane.
@@ -37,6 +40,8 @@ pub(super) struct Liveness {
     status: Option<Status>,
     /// Ticks since bytes came from it, by lane.
     silent: [u16; 2],
+    /// The last tick that came from it, by lane.
+    echo: [u64; 2],
     /// Added to all timeouts since it was suspected wrongly, as happens on starved CPUs.
     margin: u16,
     /// Timeouts in a row, by lane.
@@ -78,6 +83,11 @@ impl Peer {
         self.liveness.grace > 0 && self.is_connected(GONE_TICKS)
     }
 
+    fn is_timely(&self, lane: Lane) -> bool {
+        let lane = lane as usize;
+        self.liveness.status.is_none() || self.lanes[lane].delay <= DELAY_TICKS_MAX[lane]
+    }
+
     fn receives(&self) -> [bool; 2] {
         let limit = STALLED_TICKS + self.liveness.margin;
         self.liveness.silent.map(|silent| self.heard_on.is_some() && silent < limit)
@@ -100,7 +110,8 @@ impl Peer {
 
     /// A tick has passed. Returns the connections that have timed out.
     fn age(&mut self, me: NodeId, decays: bool) -> [bool; 2] {
-        let is_mutual = self.liveness.status.is_none() || self.receives() == [true; 2];
+        let is_mutual = self.liveness.status.is_none()
+            || self.receives() == [true; 2] && self.is_timely(Lane::Words);
         let works = self.is_connected(SUSPECT_TICKS) && is_mutual && self.confirms(me) == [true; 2];
         let liveness = &mut self.liveness;
         liveness.grace = if works { LINK_GRACE_TICKS } else { liveness.grace.saturating_sub(1) };
@@ -111,7 +122,7 @@ impl Peer {
             if is_healthy { self.liveness.healthy.saturating_add(1) } else { 0 };
         [0, 1].map(|lane| {
             let (way, redials) = (&mut self.lanes[lane], &mut self.liveness.redials[lane]);
-            way.idle = way.idle.saturating_add(1);
+            way.delay = way.delay.saturating_add(matches!(way.state, State::Open(_)).into());
             way.unconfirmed += u16::from(matches!(way.state, State::Open(_)));
             let is_over =
                 way.unconfirmed >= (REDIAL_TICKS[lane] << *redials) + self.liveness.margin;
@@ -152,6 +163,15 @@ impl Peers {
         self.all.get(&from).is_some_and(|peer| peer.reaches(to))
     }
 
+    /// Whether records go from one node to another without a long queue. Either may be this one.
+    pub fn carries(&self, from: NodeId, to: NodeId) -> bool {
+        if from == self.me {
+            return self.all.get(&to).is_some_and(|p| p.is_linked() && p.is_timely(Lane::Records));
+        }
+        let link = self.all.get(&from).and_then(|peer| peer.liveness.status.as_ref()?.link(to));
+        self.reaches(from, to) && link.is_some_and(|link| link.is_timely)
+    }
+
     /// Whether a node is alive for this one, or for one of its peers.
     pub fn is_reachable(&self, node: NodeId) -> bool {
         self.is_alive(node) || self.all.values().any(|peer| peer.reaches(node))
@@ -165,6 +185,13 @@ impl Peers {
     /// For how many ticks a node has been healthy and linked.
     pub fn healthy_ticks(&self, node: NodeId) -> u32 {
         self.all.get(&node).map_or(0, |peer| peer.liveness.healthy)
+    }
+
+    /// The round trip of control messages to a node, in ticks. The echo adds up to two.
+    pub fn round_trip(&self, node: NodeId) -> u16 {
+        let peer = self.all.get(&node).filter(|peer| peer.liveness.status.is_some());
+        let delay = peer.map_or(0, |peer| peer.lanes[Lane::Words as usize].delay);
+        delay.min(DELAY_TICKS_MAX[Lane::Words as usize]).saturating_sub(2)
     }
 
     /// The largest margin that false suspicions have added to a peer's timeouts, in ticks.
@@ -186,14 +213,14 @@ impl Peers {
                 self.refused.extend(way.abandon(now).map(|conn| (conn, None)));
             }
         }
-        self.condition = condition;
+        (self.condition, self.ticks) = (condition, ticks);
         let status = self.status();
         let alive = Frame::Alive { groups: self.durable };
         for peer in self.all.values_mut().filter(|_| self.is_admitted) {
             peer.send(Lane::Words, self.durable, &status, &[]);
             peer.send(Lane::Words, self.durable, &alive, &[]);
-            if peer.lanes[Lane::Records as usize].idle >= PING_TICKS {
-                peer.send(Lane::Records, self.durable, &alive, &[]);
+            if ticks.is_multiple_of(PING_TICKS) {
+                peer.send(Lane::Records, self.durable, &Frame::Ping { tick: ticks }, &[]);
             }
         }
     }
@@ -208,18 +235,33 @@ impl Peers {
         let link = |(node, peer): (&NodeId, &Peer)| Link {
             node: *node,
             receives: peer.receives(),
+            echo: peer.liveness.echo,
             is_up: peer.is_linked(),
+            is_timely: peer.is_timely(Lane::Records),
         };
         Frame::Status(Status {
             condition: self.condition,
+            tick: self.ticks,
             links: self.all.iter().map(link).collect(),
         })
     }
 
     /// A peer has sent its status.
     pub fn status_received(&mut self, from: NodeId, status: Status) {
+        let Some(peer) = self.all.get_mut(&from) else { return };
+        let echoes = status.link(self.me).map_or([0; 2], |link| link.echo);
+        for (way, echo) in peer.lanes.iter_mut().zip(echoes).filter(|(_, echo)| *echo > 0) {
+            let delay = self.ticks.checked_sub(echo).and_then(|delay| u16::try_from(delay).ok());
+            way.delay = way.delay.min(delay.unwrap_or(u16::MAX));
+        }
+        peer.liveness.echo[Lane::Words as usize] = status.tick;
+        peer.liveness.status = Some(status);
+    }
+
+    /// A peer's heartbeat has arrived on its connection for records.
+    pub fn ping_received(&mut self, from: NodeId, tick: u64) {
         if let Some(peer) = self.all.get_mut(&from) {
-            peer.liveness.status = Some(status);
+            peer.liveness.echo[Lane::Records as usize] = tick;
         }
     }
 

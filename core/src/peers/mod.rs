@@ -41,6 +41,8 @@ pub struct Peers {
     me: NodeId,
     /// This node's, as last reported.
     condition: Condition,
+    /// This node's clock.
+    ticks: u64,
     all: BTreeMap<NodeId, Peer>,
     /// Connections that others have dialled.
     accepted: BTreeMap<ConnId, Accepted>,
@@ -85,8 +87,8 @@ struct Way {
     waiting: u64,
     /// The journal sequence number last reported on it.
     reported: u64,
-    /// Ticks since anything was sent on it.
-    idle: u16,
+    /// Its round-trip time in ticks, which grows until the next echo.
+    delay: u16,
     /// Ticks since the peer last confirmed that it receives on it.
     unconfirmed: u16,
 }
@@ -442,7 +444,6 @@ impl Way {
         }
         let len = batches.iter().map(Bytes::len).sum::<usize>();
         let head = frame.head(len);
-        self.idle = 0;
         self.waiting += (head.len() + len) as u64;
         self.small.extend_from_slice(&head);
         if len > 0 {

@@ -30,6 +30,8 @@ impl Condition {
 pub struct Status {
     /// See [`Condition`].
     pub condition: Condition,
+    /// Its clock, which the receiver echoes.
+    pub tick: u64,
     /// One for each of its peers.
     pub links: Vec<Link>,
 }
@@ -41,8 +43,12 @@ pub struct Link {
     pub node: NodeId,
     /// Whether bytes arrive from it, by [`Lane`](crate::seam::Lane).
     pub receives: [bool; 2],
+    /// The last tick that has arrived from it, by lane.
+    pub echo: [u64; 2],
     /// Whether both connections work in both directions.
     pub is_up: bool,
+    /// Whether records reach it without a long queue.
+    pub is_timely: bool,
 }
 
 impl Status {

@@ -73,8 +73,8 @@ const FOCUSES: &[Focus] = &[
         broker = { "offsets.topic.num.partitions" = <3|9>, "transaction.state.log.num.partitions" = <3|9> }
         load = [{ kind = "new_topics", backoff = "20ms", clients = <4|6> }]
         fault = [
-            { kind = "peer_link", where = "node 0", shape = "pair", peer = "NODE", effect = "<stall|drop>", way = "out", connection = "records", when = "800ms..900ms", mend = "3s..3500ms" },
-            { kind = "peer_link", where = "NODE", when = "800ms..900ms", mend = "1s..1500ms" },
+            { kind = "peer_link", where = "node 0", shape = "pair", peer = "node 2", effect = "<stall|drop>", way = "out", connection = "records", when = "800ms..900ms", mend = "3s..3500ms" },
+            { kind = "<process_crash|depose>", where = "node 1", when = "1800ms..2300ms", mend = "200ms..1500ms" },
         ]
     "# },
     // A node's messages arrive, its records do not, and then it dies.

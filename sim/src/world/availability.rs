@@ -39,7 +39,7 @@ impl World {
         let original = self.clone();
         self.heal_majority(&majority);
         self.probe(&majority)?;
-        self.count_elections(original.now, original.facts.len())?;
+        self.count_elections(&majority, original.now, original.facts.len())?;
         let fork = std::mem::replace(self, original);
         self.hash.number(fork.hash.finish());
         (self.events, self.looks, self.longest_outage) =
@@ -132,11 +132,23 @@ impl World {
         self.scenario.checks.available_within + 50 * (pace.sync + pace.disk + pace.net + pace.work)
     }
 
-    fn count_elections(&mut self, since: Nanos, facts: usize) -> Result<(), Failure> {
+    fn count_elections(
+        &mut self,
+        majority: &Majority,
+        since: Nanos,
+        facts: usize,
+    ) -> Result<(), Failure> {
         let mut elections: BTreeMap<LogId, u64> = BTreeMap::new();
         for (.., fact) in &self.facts[facts..] {
             if let Fact::Leads { log, epoch: Some(_) } = fact {
                 *elections.entry(*log).or_default() += 1;
+            }
+        }
+        // A single replica begins an epoch at each start of its node.
+        let topics = self.informed(majority).into_iter().flat_map(|node| node.metadata.topics());
+        for partition in topics.flat_map(|topic| &topic.partitions) {
+            if !self.can_serve(majority, partition) {
+                elections.remove(&partition.log);
             }
         }
         // A node that keeps crashing gets and loses its preferred leaderships once in each life.

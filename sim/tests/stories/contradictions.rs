@@ -8,7 +8,8 @@ use sordini_core::metadata::{MetadataRecord, TopicId};
 use sordini_core::node::Node;
 use sordini_core::node::fencing::CONFLICT;
 use sordini_core::partition::Partition;
-use sordini_core::peers::frame::{Frame, Lives, Query};
+use sordini_core::peers::frame::{Frame, LeaderReport, Lives, Loss, Query};
+use sordini_core::peers::status::{Condition, Link, Status};
 use sordini_core::txn::Producer;
 use sordini_core::txn::messages::{End, Join, Marker, Message as Transaction};
 use sordini_core::txn::outcomes::{Outcome, Question};
@@ -116,6 +117,45 @@ fn query(chance: &mut Chance, partition: &Partition) -> Query {
     }
 }
 
+fn about_the_cluster(
+    chance: &mut Chance,
+    partition: &Partition,
+    (log, epoch, end): (LogId, u32, Offset),
+    number: u64,
+) -> Frame {
+    let node = |chance: &mut Chance| NodeId(near(chance, 1) as i32);
+    let nodes: Vec<NodeId> = (0..chance.below(4)).map(|_| node(chance)).collect();
+    let frame = match chance.below(8) {
+        0 => {
+            let link = |node: &NodeId| Link {
+                node: *node,
+                receives: [chance.below(2) == 0, chance.below(2) == 0],
+                echo: [near(chance, 1), near(chance, 1)],
+                is_up: chance.below(2) == 0,
+                is_timely: chance.below(2) == 0,
+            };
+            let links = nodes.iter().map(link).collect();
+            let condition = *chance.pick(&[Condition::Healthy, Condition::Stalled]);
+            Frame::Status(Status { condition, tick: number, links })
+        }
+        1 => Frame::Ping { tick: number },
+        2 => Frame::Declined { number },
+        3 => Frame::Elect { log },
+        4 => Frame::WantMetadataEnd { round: number },
+        5 => Frame::MetadataEnd { round: number, end },
+        6 => {
+            let loss = *chance.pick(&[Loss::Own(number), Loss::Partner(number)]);
+            let index = near(chance, partition.index as u64) as i32;
+            Frame::Rebuild { topic: partition.topic, partition: index, loss }
+        }
+        _ => Frame::Leader(LeaderReport { log, epoch, version: number as u32, isr: nodes }),
+    };
+    match chance.below(3) {
+        0 => Frame::Relay { from: node(chance), to: node(chance), frame: Box::new(frame) },
+        _ => frame,
+    }
+}
+
 /// A frame with values near the receiver's, and its payload.
 fn frame(chance: &mut Chance, sender: &Node, receiver: &Node) -> (Frame, Bytes) {
     let partition = *chance.pick(&receiver.partitions.values().collect::<Vec<_>>());
@@ -125,7 +165,7 @@ fn frame(chance: &mut Chance, sender: &Node, receiver: &Node) -> (Frame, Bytes) 
     let mut members = partition.replicated.replica.hard().configuration.clone();
     members.version = near(chance, members.version);
     members.learners = members.voters.split_off(chance.index(members.voters.len() + 1));
-    let frame = match chance.below(40) {
+    let frame = match chance.below(48) {
         0 => Frame::Members(members),
         1 => Frame::Leads { log, epoch },
         2 => Frame::WantState { log, end, at: number },
@@ -151,6 +191,7 @@ fn frame(chance: &mut Chance, sender: &Node, receiver: &Node) -> (Frame, Bytes) 
         }
         19 => Frame::Query(query(chance, partition)),
         15..19 => Frame::Transaction(transaction(chance, partition)),
+        40.. => about_the_cluster(chance, partition, (log, epoch, end), number),
         _ => return replication(chance, sender, partition),
     };
     (frame, Bytes::new())

@@ -13,6 +13,9 @@ impl Replica {
         let me = self.me;
         let silent = self.quiet >= self.timing.election;
         if !silent || !self.image.hard.configuration.is_voter(me) {
+            if silent {
+                self.miss_leader();
+            }
             return self.ask_for_unreadable(chance, out);
         }
         let spread = u32::from(self.timing.spread) + 1;

@@ -23,10 +23,6 @@ use sordini_raft::NodeId;
 use sordini_raft::consensus::ReplicaId;
 use std::collections::BTreeMap;
 
-/// No log has this id. A `Confirm` frame with it asks for the end of the metadata log: `epoch`
-/// numbers the round, and the response has the end in `round`.
-pub const METADATA_END: LogId = LogId(u64::MAX);
-
 /// How often a round is repeated, ms. A message may be lost, or a log's tail truncated.
 const REPEAT_MS: u64 = 100;
 /// How long a response waits at most, ms: Kafka's `offsets.commit.timeout.ms`.
@@ -42,7 +38,7 @@ pub(super) struct ByName {
 
 #[derive(Clone, Debug)]
 struct Round {
-    number: u32,
+    number: u64,
     held: Vec<Held>,
     /// Where the metadata log of each replica ended, at some time since the round began.
     ends: BTreeMap<ReplicaId, Offset>,
@@ -110,7 +106,7 @@ impl Node {
     fn begin(&mut self, now: Mono) -> Option<Round> {
         let held = std::mem::take(&mut self.groups.by_name.next);
         (!held.is_empty()).then(|| Round {
-            number: self.post.next_number() as u32,
+            number: self.post.next_number(),
             held,
             ends: BTreeMap::new(),
             ask_at: now,
@@ -127,7 +123,7 @@ impl Node {
         }
         self.groups.by_name.next = next;
         round.ask_at = now.after_ms(REPEAT_MS);
-        let frame = Frame::Confirm { log: METADATA_END, epoch: round.number, round: 0 };
+        let frame = Frame::WantMetadataEnd { round: round.number };
         for id in self.metadata_replicas().members() {
             if id.node == self.me() && id.life == self.life() {
                 round.ends.insert(id, self.partition(LogId::METADATA).end());
@@ -153,17 +149,16 @@ impl Node {
     }
 
     /// A peer asks where the metadata log ends here.
-    pub(in crate::node) fn metadata_end_requested(&mut self, from: NodeId, number: u32) {
+    pub(in crate::node) fn metadata_end_requested(&mut self, from: NodeId, round: u64) {
         let end = self.partition(LogId::METADATA).end();
-        let frame = Frame::Confirmed { log: METADATA_END, epoch: number, round: end.0 };
-        self.peers.say(from, &frame, &[]);
+        self.peers.say(from, &Frame::MetadataEnd { round, end }, &[]);
     }
 
     /// A peer says where the metadata log ends there.
     pub(in crate::node) fn metadata_end_received(
         &mut self,
         from: NodeId,
-        number: u32,
+        number: u64,
         end: Offset,
     ) {
         if let Some(round) = self.groups.by_name.round.as_mut().filter(|r| r.number == number)

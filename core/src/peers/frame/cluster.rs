@@ -4,7 +4,7 @@ use super::{EXTENSION, Frame, flag, numbers};
 use crate::metadata::TopicId;
 use crate::peers::status::{Condition, Link, Status};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use sordini_log::LogId;
+use sordini_log::{LogId, Offset};
 use sordini_raft::NodeId;
 
 const STATUS: u8 = 50;
@@ -13,6 +13,9 @@ const RELAY: u8 = 52;
 const DECLINED: u8 = 53;
 const ELECT: u8 = 54;
 const REBUILD: u8 = 55;
+const PING: u8 = 56;
+const WANT_METADATA_END: u8 = 57;
+const METADATA_END: u8 = 58;
 
 /// What a leader tells all nodes about a log.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,13 +43,19 @@ pub enum Loss {
 pub(super) fn put(out: &mut BytesMut, frame: &Frame) {
     out.put_slice(&EXTENSION);
     match frame {
-        Frame::Status(Status { condition, links }) => {
+        Frame::Status(Status { condition, tick, links }) => {
             out.put_slice(&[STATUS, *condition as u8]);
+            out.put_u64(*tick);
             out.put_u16(links.len() as u16);
-            for Link { node, receives: [control, records], is_up } in links {
+            for Link { node, receives: [control, records], echo, is_up, is_timely } in links {
                 out.put_i32(node.0);
-                out.put_slice(&[*control, *records, *is_up].map(u8::from));
+                out.put_slice(&[*control, *records, *is_up, *is_timely].map(u8::from));
+                echo.iter().for_each(|tick| out.put_u64(*tick));
             }
+        }
+        Frame::Ping { tick } => {
+            out.put_u8(PING);
+            out.put_u64(*tick);
         }
         Frame::Leader(LeaderReport { log, epoch, version, isr }) => {
             out.put_u8(LEADER);
@@ -70,6 +79,15 @@ pub(super) fn put(out: &mut BytesMut, frame: &Frame) {
             out.put_u8(ELECT);
             out.put_u64(log.0);
         }
+        Frame::WantMetadataEnd { round } => {
+            out.put_u8(WANT_METADATA_END);
+            out.put_u64(*round);
+        }
+        Frame::MetadataEnd { round, end } => {
+            out.put_u8(METADATA_END);
+            out.put_u64(*round);
+            out.put_u64(end.0);
+        }
         Frame::Rebuild { topic, partition, loss } => {
             out.put_u8(REBUILD);
             out.put_slice(&topic.0);
@@ -92,12 +110,15 @@ pub(super) fn read(kind: u8, bytes: &mut Bytes) -> Option<Frame> {
                 4 => Condition::Stopping,
                 _ => Condition::Lagging,
             };
+            let [tick] = numbers(bytes)?;
             let links = list(bytes, |bytes| {
                 let (node, receives) = (node(bytes)?, [flag(bytes)?, flag(bytes)?]);
-                Some(Link { node, receives, is_up: flag(bytes)? })
+                let (is_up, is_timely) = (flag(bytes)?, flag(bytes)?);
+                Some(Link { node, receives, echo: numbers(bytes)?, is_up, is_timely })
             })?;
-            Frame::Status(Status { condition, links })
+            Frame::Status(Status { condition, tick, links })
         }
+        PING => Frame::Ping { tick: bytes.try_get_u64().ok()? },
         LEADER => {
             let [log] = numbers(bytes)?.map(LogId);
             let (epoch, version) = (bytes.try_get_u32().ok()?, bytes.try_get_u32().ok()?);
@@ -113,6 +134,11 @@ pub(super) fn read(kind: u8, bytes: &mut Bytes) -> Option<Frame> {
         }
         DECLINED => Frame::Declined { number: bytes.try_get_u64().ok()? },
         ELECT => Frame::Elect { log: LogId(bytes.try_get_u64().ok()?) },
+        WANT_METADATA_END => Frame::WantMetadataEnd { round: bytes.try_get_u64().ok()? },
+        METADATA_END => {
+            let [round, end] = numbers(bytes)?;
+            Frame::MetadataEnd { round, end: Offset(end) }
+        }
         REBUILD => {
             let topic = TopicId(bytes.try_get_u128().ok()?.to_be_bytes());
             let (partition, is_own) = (bytes.try_get_i32().ok()?, flag(bytes)?);

@@ -20,7 +20,13 @@ fn a_frame_is_relayed_only_once() {
 }
 
 fn all() -> Vec<Frame> {
-    let link = Link { node: NodeId(2), receives: [true, false], is_up: true };
+    let link = Link {
+        node: NodeId(2),
+        receives: [true, false],
+        echo: [3, 4],
+        is_up: true,
+        is_timely: false,
+    };
     let log = LogId(7);
     let (span, ack) =
         (Span { epoch: 3, from: 4, to: 9 }, Ack { held: Some(8), version: 2, floor: 3 });
@@ -109,10 +115,13 @@ fn all() -> Vec<Frame> {
         Frame::Confirmed { log, epoch: 5, round: 9 },
         Frame::Progress { log, progress: Progress { version: 3, ready: vec![member] } },
         Frame::ProducerIds(5..7),
-        Frame::Status(Status { condition: Condition::Stalled, links: vec![link] }),
+        Frame::Status(Status { condition: Condition::Stalled, tick: 9, links: vec![link] }),
+        Frame::Ping { tick: 8 },
         Frame::Leader(LeaderReport { log, epoch: 5, version: 2, isr: vec![NodeId(1), NodeId(3)] }),
         relay(Frame::Elect { log }),
         Frame::Declined { number: 7 },
+        Frame::WantMetadataEnd { round: 3 },
+        Frame::MetadataEnd { round: 3, end: Offset(9) },
         Frame::Rebuild { topic: TopicId([7; 16]), partition: 2, loss: Loss::Own(3) },
         Frame::Rebuild { topic: TopicId([7; 16]), partition: 2, loss: Loss::Partner(3) },
     ];

@@ -5,7 +5,7 @@ use crate::check::{AVAILABLE, METADATA_TRUE};
 use crate::failure::Failure;
 use crate::heap::MS;
 use sordini_core::metadata::Partition;
-use sordini_log::Offset;
+use sordini_core::seam::NodeId;
 use sordini_wire::message::metadata::{
     MetadataRequest, MetadataResponse, MetadataResponsePartition,
 };
@@ -59,8 +59,15 @@ impl Probe<'_> {
         };
         let is_healthy = |id: i32| self.majority.0.contains(&(id as u32));
         let must_serve = world.can_serve(self.majority, partition);
+        // A broken link to the leader is no excuse while another healthy node reaches it.
+        let is_known = world.leader(log).is_some_and(|leader| {
+            let mut healthy =
+                self.majority.0.iter().map(|id| world.nodes[*id as usize].shard.node());
+            healthy.any(|node| node.peers.is_linked(NodeId(leader.id as i32)))
+        });
         let Some(leader) = replica_at(shown.leader_id) else {
-            return (must_serve || shown.leader_id >= 0).then(|| "no such replica runs".into());
+            return (must_serve || is_known || shown.leader_id >= 0)
+                .then(|| "no such replica runs".into());
         };
         let raft = &leader.replicated.replica;
         if raft.standing().leader != Some(raft.me()) {
@@ -72,11 +79,12 @@ impl Probe<'_> {
         if leader.leads().map(|epoch| epoch.wire()) != Some(shown.leader_epoch) {
             return Some(format!("that replica does not serve epoch {}", shown.leader_epoch));
         }
-        let end = |id: i32| replica_at(id).map(|replica| replica.end());
-        let synced = |id: i32| world.nodes[id as usize].shard.node().storage.synced(log);
-        let committed: Offset = leader.high_watermark();
-        let is_behind =
-            |id: &&i32| end(**id).is_none() || **id != shown.leader_id && synced(**id) < committed;
+        let is_behind = |id: &&i32| {
+            replica_at(**id).is_none_or(|replica| {
+                let synced = world.nodes[**id as usize].shard.node().storage.synced(log);
+                **id != shown.leader_id && synced.max(replica.start()) < leader.high_watermark()
+            })
+        };
         if let Some(id) = shown.isr_nodes.iter().find(is_behind) {
             return Some(format!("node {id} is down or lacks committed records"));
         }
