@@ -12,6 +12,7 @@ mod catch_up;
 pub mod cluster;
 mod compaction;
 mod confirming;
+mod congestion;
 pub mod coordinators;
 pub mod damage;
 mod elections;
@@ -358,6 +359,7 @@ impl Node {
 
     /// End of a turn: answers what became true, takes a checkpoint if one is due, closes the group.
     pub fn flush(&mut self, ctx: &mut TurnContext<'_>) {
+        self.take_deferred(ctx);
         self.look_again_at_fetches(ctx);
         self.groups_flush(ctx);
         self.transactions_flush(ctx);

@@ -8,6 +8,7 @@
 
 use super::catch_up::{Piece, States};
 use super::confirming::Confirming;
+use super::congestion::Congestion;
 use super::forwarding::Forwarding;
 pub use super::forwarding::PassedOn;
 use super::health::Health;
@@ -60,7 +61,9 @@ pub struct Cluster {
     pub(super) wakeful: Wakeful,
     /// When replicas are told that time goes on.
     pub(super) tick_at: Mono,
-    ticks: u64,
+    pub(super) ticks: u64,
+    /// Appends that wait on a link, or for room.
+    pub(super) congestion: Congestion,
     /// The leader of the metadata log has said that they are committed up to here.
     pub(super) metadata_committed: u64,
     /// How far each of the others has come with the metadata, as it says.
@@ -195,6 +198,8 @@ impl Node {
         }
         self.see_nodes(ctx);
         self.relays_tick(self.cluster.ticks);
+        self.resign_superseded();
+        self.congestion_tick();
         self.ask_majorities_again();
         self.barriers_tick(ctx);
         self.tick_replicas(ctx);

@@ -92,9 +92,12 @@ impl Node {
         if log == LogId::METADATA && hard.log_epoch == 0 && before.clone().next().is_some() {
             delay += FOUNDING_TICKS;
         }
-        let failed = hard.epoch - hard.log_epoch;
+        // An epoch had its leader even if that could not bring this replica up to date.
+        let led = self.cluster.leaders.epoch(log).unwrap_or(0).max(hard.log_epoch);
+        let failed = hard.epoch.saturating_sub(led);
         if failed > 0 {
             let base = (ELECTION_TICKS + slow) << (failed - 1).min(DOUBLINGS_MAX);
+            let delay = if is_fit { delay } else { delay + base };
             return Timing { election: base + self.peers.margin() + delay, spread: base };
         }
         if replica.is_candidate() {

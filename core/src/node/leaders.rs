@@ -20,6 +20,8 @@ pub struct Leaders {
     logs: BTreeMap<LogId, Known>,
     /// The relay through which each unreachable peer was last told.
     relays: BTreeMap<NodeId, NodeId>,
+    /// This node's epochs that a successor's report has replaced, in this tick and the one before.
+    superseded: [Vec<(LogId, u32)>; 2],
 }
 
 #[derive(Clone, Debug, Default)]
@@ -110,7 +112,13 @@ impl Node {
         isr: Option<Vec<NodeId>>,
     ) {
         let has_resigned = isr.as_ref().is_some_and(Vec::is_empty);
-        if !self.cluster.leaders.record(from, log, (epoch, version), isr) || !has_resigned {
+        let (me, leaders) = (self.me(), &mut self.cluster.leaders);
+        let own = leaders.logs.get(&log).filter(|k| k.leader == Some(me)).map(|known| known.epoch);
+        if !leaders.record(from, log, (epoch, version), isr) {
+            return;
+        }
+        leaders.superseded[0].extend(own.filter(|own| *own < epoch).map(|own| (log, own)));
+        if !has_resigned {
             return;
         }
         let Some(partition) = self.partitions.get_mut(&log) else { return };
@@ -170,8 +178,22 @@ impl Node {
     fn report(&mut self, log: LogId, epoch: u32, isr: Vec<NodeId>) {
         let known = self.cluster.leaders.logs.get(&log).filter(|known| known.epoch == epoch);
         let version = known.map_or(0, |known| known.version.wrapping_add(1));
-        self.cluster.leaders.record(self.config.node_id, log, (epoch, version), Some(isr.clone()));
-        let report = LeaderReport { log, epoch, version, isr };
+        let me = self.me();
+        if self.cluster.leaders.record(me, log, (epoch, version), Some(isr.clone())) {
+            self.broadcast(LeaderReport { log, epoch, version, isr });
+        }
+    }
+
+    /// Resigns the epochs that successors have ended, for nodes that their reports did not reach.
+    /// The delay keeps the others from showing no leader in between.
+    pub(super) fn resign_superseded(&mut self) {
+        let [recent, due] = &mut self.cluster.leaders.superseded;
+        for (log, epoch) in std::mem::replace(due, std::mem::take(recent)) {
+            self.broadcast(LeaderReport { log, epoch, version: u32::MAX, isr: Vec::new() });
+        }
+    }
+
+    fn broadcast(&mut self, report: LeaderReport) {
         for node in self.peers.nodes().collect::<Vec<_>>() {
             self.send_report(node, report.clone());
         }

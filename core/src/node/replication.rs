@@ -98,6 +98,9 @@ impl Node {
         }
         // The leader sends them again, as long as it takes.
         if !batches.is_empty() && !self.has_room_for(log, &message.body) {
+            if matches!((&message.body, self.storage.room()), (Body::Append(_), Room::Full)) {
+                self.defer((from, lives), log, message, batches);
+            }
             return;
         }
         if let (Body::Append(append), Room::ReadOnly) = (&mut message.body, self.storage.room()) {
@@ -198,6 +201,9 @@ impl Node {
     ) {
         let mut lent = Vec::new();
         if let Some(mut span) = spoken_of(&message.body).filter(|span| span.from < span.to) {
+            if matches!(message.body, Body::Append(_)) && self.is_queued(log, to, span) {
+                return;
+            }
             let Span { from, to: until, .. } = span;
             let is_held = self.storage.start(log).0 <= from && until <= self.storage.end(log).0;
             match self.storage.read(log, Offset(from), Offset(until), APPEND_BYTES) {

@@ -28,6 +28,8 @@ const ACTIVE_MAX: usize = 200;
 const PREFERRED_PER_TICK: usize = 200;
 /// A preferred replica behind a slower link would slow down every commit.
 const PREFERRED_ROUND_TRIP_TICKS: u16 = 4;
+/// A node is chosen for its links after so many healthy ticks: it may be in a crash loop.
+const STEADY_TICKS: u32 = 30;
 /// How often preferred replicas are looked for if no interval is set, ms.
 const REBALANCE_MS: u64 = 1000;
 
@@ -208,8 +210,10 @@ impl Node {
             (has_committed, self.reach(f.id.node, log), std::cmp::Reverse(place))
         };
         let in_sync = self.candidates(log).filter(|f| self.in_sync_since(log, f.id).is_some());
-        let is_better =
-            |f: &&Follower| must_go || reach.is_some_and(|own| own < self.reach(f.id.node, log));
+        let is_better = |f: &&Follower| {
+            let is_steady = self.peers.healthy_ticks(f.id.node) >= STEADY_TICKS;
+            must_go || is_steady && reach.is_some_and(|own| own < self.reach(f.id.node, log))
+        };
         let graceful = in_sync.filter(is_better).max_by_key(rank);
         match graceful.filter(|_| !self.lacks_links(log)) {
             Some(follower) => Some((follower.id, false)),

@@ -28,7 +28,10 @@ const DELAY_TICKS_MAX: [u16; 2] = [15, 50];
 const STALLED_TICKS: u16 = 10;
 /// A connection that its receiver has not confirmed for so many ticks is closed, by lane.
 const REDIAL_TICKS: [u16; 2] = [GONE_TICKS, 20];
-/// That timeout doubles so often while no connection is confirmed: the link may only be slow.
+/// So is one with so long a round trip: old heartbeats in its queue would keep a leader in office
+/// long after it has resigned.
+const BACKLOG_TICKS: u16 = 45;
+/// The first timeout doubles so often while no connection is confirmed: the link may only be slow.
 const REDIAL_DOUBLINGS_MAX: u8 = 2;
 /// A link stays up for so many ticks of trouble, which covers a reconnect.
 const LINK_GRACE_TICKS: u8 = 10;
@@ -120,6 +123,10 @@ impl Peer {
         let is_healthy = self.is_linked() && self.condition() == Condition::Healthy;
         self.liveness.healthy =
             if is_healthy { self.liveness.healthy.saturating_add(1) } else { 0 };
+        let delay = self.lanes[Lane::Words as usize].delay;
+        let is_backlogged = self.liveness.status.is_some()
+            && self.is_connected(SUSPECT_TICKS)
+            && delay >= BACKLOG_TICKS + self.liveness.margin;
         [0, 1].map(|lane| {
             let (way, redials) = (&mut self.lanes[lane], &mut self.liveness.redials[lane]);
             way.delay = way.delay.saturating_add(matches!(way.state, State::Open(_)).into());
@@ -127,7 +134,7 @@ impl Peer {
             let is_over =
                 way.unconfirmed >= (REDIAL_TICKS[lane] << *redials) + self.liveness.margin;
             *redials = (*redials + u8::from(is_over)).min(REDIAL_DOUBLINGS_MAX);
-            mutant!(A02, is_over, false)
+            mutant!(A02, is_over || is_backlogged, false)
         })
     }
 
@@ -185,6 +192,12 @@ impl Peers {
     /// For how many ticks a node has been healthy and linked.
     pub fn healthy_ticks(&self, node: NodeId) -> u32 {
         self.all.get(&node).map_or(0, |peer| peer.liveness.healthy)
+    }
+
+    /// For how many ticks what was sent on the connection for records may still be on its way.
+    pub fn records_delay(&self, node: NodeId) -> u16 {
+        let peer = self.all.get(&node).filter(|peer| peer.liveness.status.is_some());
+        peer.map_or(0, |peer| peer.lanes[Lane::Records as usize].delay)
     }
 
     /// The round trip of control messages to a node, in ticks. The echo adds up to two.

@@ -77,6 +77,24 @@ const FOCUSES: &[Focus] = &[
             { kind = "<process_crash|depose>", where = "node 1", when = "1800ms..2300ms", mend = "200ms..1500ms" },
         ]
     "# },
+    // The same, and transactions expire before it can step aside.
+    Focus { span_s: 7, is_destructive: false, fragment: r#"
+        broker = { "transaction.state.log.num.partitions" = <3|9> }
+        load = [{ kind = "new_topics", backoff = "20ms", clients = <8|12> }]
+        fault = [
+            { kind = "peer_link", where = "node 0", shape = "pair", peer = "node 2", effect = "stall", way = "out", connection = "records", when = "800ms..900ms", mend = "5500ms..6s" },
+            { kind = "process_crash", where = "node 1", when = "2200ms..2600ms", mend = "4s..4200ms" },
+        ]
+    "# },
+    // A leader is deposed during a cleaning, and its successor cannot clean.
+    Focus { span_s: 4, is_destructive: false, fragment: r#"
+        broker = { "log.cleaner.backoff.ms" = 20 }
+        load = [{ kind = "tables", segment = "100ms", clients = 2, rate = "30/s", backoff = "20ms", expires = "500ms", tombstones = "0ms", by_record = 50, keys = 20 }]
+        fault = [
+            { kind = "disk_stuck", where = "follower(transactions-tables-100-0/0)", lane = "reads", when = "700ms..800ms", mend = "3s..3500ms" },
+            { kind = "depose", where = "leader(transactions-tables-100-0/0)", while = "worker", holds = "workers", linger = "200ms..500ms", when = "1500ms..2s", mend = "700ms..1s" },
+        ]
+    "# },
     // A node's messages arrive, its records do not, and then it dies.
     Focus { span_s: 3, is_destructive: false, fragment: r#"
         broker = { "transaction.state.log.num.partitions" = 3 }

@@ -157,6 +157,7 @@ fn full_disks_still_delete_records_and_topics() {
     trio.write();
     trio.is_full = true;
     trio.run(1000);
+    let leader = trio.leader().expect("a leader");
     let response: ProduceResponse = trio.ask(leader, &produce("t", b"v", -1, 1000), PRODUCE);
     assert_eq!(response.responses[0].partition_responses[0].error_code, 56);
     delete_records(&mut trio, 2);
