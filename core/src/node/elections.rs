@@ -93,7 +93,7 @@ impl Node {
             delay += FOUNDING_TICKS;
         }
         // An epoch had its leader even if that could not bring this replica up to date.
-        let led = self.cluster.leaders.epoch(log).unwrap_or(0).max(hard.log_epoch);
+        let led = self.partition(log).replicated.led_epoch.max(hard.log_epoch);
         let failed = hard.epoch.saturating_sub(led);
         if failed > 0 {
             let base = (ELECTION_TICKS + slow) << (failed - 1).min(DOUBLINGS_MAX);

@@ -32,6 +32,8 @@ struct Known {
     leader: Option<NodeId>,
     /// None if the leader's release reports no ISR.
     isr: Option<Vec<NodeId>>,
+    /// The last epoch that this node has reported.
+    own: Option<u32>,
 }
 
 impl Leaders {
@@ -90,6 +92,11 @@ impl Leaders {
         }
         true
     }
+}
+
+/// The report that ends an epoch, whatever was reported before.
+fn resignation(log: LogId, epoch: u32) -> LeaderReport {
+    LeaderReport { log, epoch, version: u32::MAX, isr: Vec::new() }
 }
 
 impl Node {
@@ -180,6 +187,7 @@ impl Node {
         let version = known.map_or(0, |known| known.version.wrapping_add(1));
         let me = self.me();
         if self.cluster.leaders.record(me, log, (epoch, version), Some(isr.clone())) {
+            self.cluster.leaders.logs.entry(log).or_default().own = Some(epoch);
             self.broadcast(LeaderReport { log, epoch, version, isr });
         }
     }
@@ -189,7 +197,7 @@ impl Node {
     pub(super) fn resign_superseded(&mut self) {
         let [recent, due] = &mut self.cluster.leaders.superseded;
         for (log, epoch) in std::mem::replace(due, std::mem::take(recent)) {
-            self.broadcast(LeaderReport { log, epoch, version: u32::MAX, isr: Vec::new() });
+            self.broadcast(resignation(log, epoch));
         }
     }
 
@@ -228,6 +236,7 @@ impl Node {
 
     /// Repeats all reports to a peer whose route has changed, since some may have been lost.
     pub(super) fn relays_tick(&mut self, ticks: u64) {
+        let me = self.me();
         for to in self.peers.nodes().collect::<Vec<_>>() {
             let relay = self.peers.relay_to(to);
             let before = match relay {
@@ -239,7 +248,10 @@ impl Node {
             } else if relay.is_some() || before.is_none() {
                 continue;
             }
-            self.own_reports().into_iter().for_each(|report| self.send_report(to, report));
+            let given_up = self.cluster.leaders.logs.iter().filter(|(_, k)| k.leader != Some(me));
+            let resigned = given_up.filter_map(|(log, known)| Some(resignation(*log, known.own?)));
+            let reports: Vec<_> = resigned.chain(self.own_reports()).collect();
+            reports.into_iter().for_each(|report| self.send_report(to, report));
         }
     }
 

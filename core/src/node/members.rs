@@ -238,10 +238,6 @@ impl Node {
         if let Some(partition) = self.partitions.get_mut(&log) {
             let is_other = me.is_some_and(|me| me != partition.replicated.replica.me());
             partition.step(Cause::Configure(members.clone()), &mut self.storage);
-            // A log that was asleep for want of a quorum may have one among its new voters.
-            if partition.replicated.replica.standing().leader.is_none() {
-                self.cluster.wakeful.wake(log);
-            }
             self.follow_up(ctx, log);
             if me.is_none() {
                 return self.leave(log);

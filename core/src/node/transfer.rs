@@ -234,7 +234,9 @@ impl Node {
                 id.node != self.me() && is_well && self.is_link_up(follower.id.node, id.node)
             })
         };
-        self.candidates(log).filter(can_win).max_by_key(|f| f.ack.held).map(|follower| follower.id)
+        // A follower that this leader could not verify has still said where its log ends.
+        let best = self.candidates(log).filter(can_win).max_by_key(|f| (f.ack.held, f.next));
+        best.map(|follower| follower.id)
     }
 
     /// The preferred replica of a partition that this node leads in its place.

@@ -65,6 +65,8 @@ pub struct Replicated {
     is_hard_durable: bool,
     /// Counts the steps of the replica.
     steps: u64,
+    /// The last epoch in which this process has known a leader.
+    pub led_epoch: u32,
     /// See [`Kept::history`].
     history: Bytes,
     /// Kept for its memory.
@@ -159,6 +161,7 @@ impl Replicated {
             synced,
             is_hard_durable: false,
             steps: 0,
+            led_epoch: 0,
             history: Bytes::new(),
             effects: Vec::new(),
         }
@@ -321,6 +324,9 @@ impl Partition {
         let mut effects = std::mem::take(&mut self.replicated.effects);
         self.replicated.steps += 1;
         self.replicated.replica.step(cause, &mut effects);
+        if self.replicated.replica.standing().leader.is_some() {
+            self.replicated.led_epoch = self.replicated.replica.epoch();
+        }
         for effect in effects.drain(..) {
             let Effect::Write(write, _) = effect else {
                 self.replicated.said.push(effect);

@@ -66,8 +66,14 @@ impl Probe<'_> {
             healthy.any(|node| node.peers.is_linked(NodeId(leader.id as i32)))
         });
         let Some(leader) = replica_at(shown.leader_id) else {
+            let describe = |id: i32| {
+                let raft = &replica_at(id)?.replicated.replica;
+                Some(format!("; node {id} ends at {} with {:?}", raft.log().end(), raft.hard()))
+            };
+            let replicas =
+                || (0..world.nodes.len() as i32).filter_map(describe).collect::<String>();
             return (must_serve || is_known || shown.leader_id >= 0)
-                .then(|| "no such replica runs".into());
+                .then(|| format!("no such replica runs{}", replicas()));
         };
         let raft = &leader.replicated.replica;
         if raft.standing().leader != Some(raft.me()) {
