@@ -18,7 +18,8 @@ const FALLBACK_TICKS: u16 = 20;
 const TURN_TICKS: u16 = 2;
 /// A node that should not lead waits so much longer. It may still be the only one that can win.
 const UNFIT_TICKS: u16 = 10;
-/// The other founders leave the first election to the lowest node for so long.
+/// The other founders leave the first election to the lowest node for so long, and each further one
+/// for a quarter of the time before.
 const FOUNDING_TICKS: u16 = 100;
 /// How often failed elections double the timeout.
 const DOUBLINGS_MAX: u32 = 3;
@@ -90,7 +91,7 @@ impl Node {
             && !self.lacks_links(log);
         let mut delay = if is_fit { 0 } else { UNFIT_TICKS + 2 * slow };
         if log == LogId::METADATA && hard.log_epoch == 0 && before.clone().next().is_some() {
-            delay += FOUNDING_TICKS;
+            delay += FOUNDING_TICKS >> (2 * hard.epoch.min(4));
         }
         // An epoch had its leader even if that could not bring this replica up to date.
         let led = self.partition(log).replicated.led_epoch.max(hard.log_epoch);
