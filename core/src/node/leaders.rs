@@ -132,6 +132,7 @@ impl Node {
         let standing = partition.replicated.replica.standing();
         if standing.epoch == epoch && standing.leader.is_some_and(|id| id.node == from) {
             partition.step(Cause::LeaderLost, &mut self.storage);
+            self.cluster.wakeful.nudge(log);
             self.follow_up(ctx, log);
         }
     }
