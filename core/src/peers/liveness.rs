@@ -35,6 +35,9 @@ const BACKLOG_TICKS: u16 = 45;
 const REDIAL_DOUBLINGS_MAX: u8 = 2;
 /// A link stays up for so many ticks of trouble, which covers a reconnect.
 const LINK_GRACE_TICKS: u8 = 10;
+/// A link that was late for that long must work for so many ticks before it is up again. Each
+/// reconnect empties its queue, and leaderships would follow it back and forth.
+const PROBATION_TICKS: u8 = 60;
 
 /// What is known of one peer's health.
 #[derive(Clone, Debug, Default)]
@@ -51,6 +54,10 @@ pub(super) struct Liveness {
     redials: [u8; 2],
     /// Ticks for which the link still counts as up.
     grace: u8,
+    /// Ticks in a row in which it was heard, but late.
+    late: u8,
+    /// Ticks for which the link must still work before it counts as up.
+    probation: u8,
     /// Ticks for which it has been healthy and its link up.
     healthy: u32,
 }
@@ -116,7 +123,14 @@ impl Peer {
         let is_mutual = self.liveness.status.is_none()
             || self.receives() == [true; 2] && self.is_timely(Lane::Words);
         let works = self.is_connected(SUSPECT_TICKS) && is_mutual && self.confirms(me) == [true; 2];
+        let is_late = self.is_connected(SUSPECT_TICKS) && !self.is_timely(Lane::Words);
         let liveness = &mut self.liveness;
+        liveness.late = if is_late { liveness.late.saturating_add(1) } else { 0 };
+        liveness.probation = match liveness.late >= LINK_GRACE_TICKS {
+            true => PROBATION_TICKS,
+            false => liveness.probation.saturating_sub(works.into()),
+        };
+        let works = works && liveness.probation == 0;
         liveness.grace = if works { LINK_GRACE_TICKS } else { liveness.grace.saturating_sub(1) };
         liveness.silent = liveness.silent.map(|silent| silent.saturating_add(1));
         liveness.margin = liveness.margin.saturating_sub(decays.into());
@@ -124,9 +138,7 @@ impl Peer {
         self.liveness.healthy =
             if is_healthy { self.liveness.healthy.saturating_add(1) } else { 0 };
         let delay = self.lanes[Lane::Words as usize].delay;
-        let is_backlogged = self.liveness.status.is_some()
-            && self.is_connected(SUSPECT_TICKS)
-            && delay >= BACKLOG_TICKS + self.liveness.margin;
+        let is_backlogged = is_late && delay >= BACKLOG_TICKS + self.liveness.margin;
         [0, 1].map(|lane| {
             let (way, redials) = (&mut self.lanes[lane], &mut self.liveness.redials[lane]);
             way.delay = way.delay.saturating_add(matches!(way.state, State::Open(_)).into());

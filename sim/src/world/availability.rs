@@ -146,11 +146,9 @@ impl World {
         }
         // A single replica begins an epoch at each start of its node.
         let topics = self.informed(majority).into_iter().flat_map(|node| node.metadata.topics());
-        for partition in topics.flat_map(|topic| &topic.partitions) {
-            if !self.can_serve(majority, partition) {
-                elections.remove(&partition.log);
-            }
-        }
+        let served = topics.flat_map(|t| &t.partitions).filter(|p| self.can_serve(majority, p));
+        let served: BTreeSet<LogId> = served.map(|p| p.log).chain([LogId::METADATA]).collect();
+        elections.retain(|log, _| served.contains(log));
         // A node that keeps crashing gets and loses its preferred leaderships once in each life.
         let period = (self.scenario.limits.preferred_wait_ms * MS).max(SECOND);
         let most = ELECTIONS_MAX + 2 * ((self.now - since) / period);
