@@ -53,8 +53,8 @@ pub struct Cluster {
     pub health: Health,
     /// Leaderships that are moving.
     pub transfers: Transfers,
-    /// The last log without a leader that got a tick.
-    pub(super) last_election: Option<LogId>,
+    /// The last logs that got a tick: one with a leader, and one without.
+    pub(super) last_ticked: [Option<LogId>; 2],
     /// What leaders ask who may have been deposed.
     pub(super) confirming: Confirming,
     /// Logs for which time goes on, and the nodes that are heard.

@@ -86,6 +86,10 @@ impl Node {
 
     /// Repeats the rounds in flight, whose messages may have been lost.
     pub(super) fn ask_majorities_again(&mut self) {
+        // They may only be waiting in a queue, which repetitions would lengthen.
+        if !self.cluster.ticks.is_multiple_of(1 + 2 * u64::from(self.peers.overload())) {
+            return;
+        }
         for log in std::mem::take(&mut self.cluster.confirming) {
             self.ask_majority(log);
         }

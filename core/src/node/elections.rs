@@ -25,21 +25,38 @@ const FOUNDING_TICKS: u16 = 100;
 const DOUBLINGS_MAX: u32 = 3;
 /// Logs without a leader that get a tick at a time. The timers of more run slower.
 const ELECTIONS_PER_TICK: usize = 1000;
+/// The same for logs with a leader, whose heartbeats would take all of a starved node's time.
+const LED_PER_TICK: usize = 2000;
+/// Both numbers halve with each tick that heartbeats wait in queues, up to so often.
+const HALVINGS_MAX: u16 = 4;
+
+/// At most `count` of the sorted `logs`, beginning after the `last` of the call before.
+fn in_turn(mut logs: Vec<LogId>, last: &mut Option<LogId>, count: usize) -> Vec<LogId> {
+    if logs.len() > count {
+        let done = logs.partition_point(|log| Some(*log) <= *last);
+        logs.rotate_left(done);
+        logs.truncate(count);
+    }
+    *last = logs.last().copied();
+    logs
+}
 
 impl Node {
     /// Time goes on for the logs that are awake.
     pub(super) fn tick_replicas(&mut self, ctx: &mut TurnContext<'_>) {
         let is_led = |log: &LogId| {
             let standing = self.partitions.get(log).map(|p| p.replicated.replica.standing());
-            *log == LogId::METADATA || standing.is_none_or(|standing| standing.leader.is_some())
+            standing.is_none_or(|standing| standing.leader.is_some())
         };
-        let (led, mut leaderless): (Vec<LogId>, Vec<LogId>) =
-            self.cluster.wakeful.logs().into_iter().partition(is_led);
-        let done = leaderless.partition_point(|log| Some(*log) <= self.cluster.last_election);
-        leaderless.rotate_left(done);
-        leaderless.truncate(ELECTIONS_PER_TICK);
-        self.cluster.last_election = leaderless.last().copied();
-        for log in led.into_iter().chain(leaderless) {
+        let awake = self.cluster.wakeful.logs();
+        let metadata = awake.first().copied().filter(|log| *log == LogId::METADATA);
+        let (led, leaderless) =
+            awake.into_iter().filter(|l| Some(*l) != metadata).partition(is_led);
+        let halvings = self.peers.overload().min(HALVINGS_MAX);
+        let [last_led, last_election] = &mut self.cluster.last_ticked;
+        let led = in_turn(led, last_led, LED_PER_TICK >> halvings);
+        let leaderless = in_turn(leaderless, last_election, ELECTIONS_PER_TICK >> halvings);
+        for log in metadata.into_iter().chain(led).chain(leaderless) {
             self.tick_replica(ctx, log);
         }
     }

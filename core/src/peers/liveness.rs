@@ -219,6 +219,12 @@ impl Peers {
         delay.min(DELAY_TICKS_MAX[Lane::Words as usize]).saturating_sub(2)
     }
 
+    /// The shortest round trip to a node that is alive. It grows when this node or all are slow.
+    pub fn overload(&self) -> u16 {
+        let alive = self.all.keys().filter(|node| self.is_alive(**node));
+        alive.map(|node| self.round_trip(*node)).min().unwrap_or(0)
+    }
+
     /// The largest margin that false suspicions have added to a peer's timeouts, in ticks.
     pub fn margin(&self) -> u16 {
         self.all.values().map(|peer| peer.liveness.margin).max().unwrap_or(0)
