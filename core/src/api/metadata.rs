@@ -13,6 +13,7 @@ use crate::acl::{Kind, Operation};
 use crate::metadata::draft::{Admin, Broker};
 use crate::metadata::topics::{Size, TopicError, check_name};
 use crate::metadata::{NodeId, Partition, Topic, TopicId, is_internal};
+use crate::peers::status::Condition;
 use sordini_mutant::mutant;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::metadata::{
@@ -24,6 +25,17 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Nobody asked what may be done.
 pub const NOT_ASKED: i32 = i32::MIN;
+
+/// The node that clients are to take for the controller. During an election that is a healthy one,
+/// which holds their requests: librdkafka would wait without asking again.
+fn admin_contact(admin: &Admin<'_>) -> Option<NodeId> {
+    let (facts, controller) = (&admin.partitions, admin.partitions.controller());
+    let healthy = || {
+        let mut nodes = facts.brokers(admin.listener).into_iter().map(|broker| broker.node);
+        nodes.find(|node| facts.condition(*node) == Some(Condition::Healthy))
+    };
+    controller.filter(|node| facts.condition(*node).is_some()).or_else(healthy).or(controller)
+}
 
 /// The answer to a request.
 pub fn answer(admin: &mut Admin<'_>, request: &MetadataRequest, version: i16) -> MetadataResponse {
@@ -53,7 +65,7 @@ pub fn answer(admin: &mut Admin<'_>, request: &MetadataRequest, version: i16) ->
     MetadataResponse {
         brokers: admin.partitions.recent_brokers(admin.listener).into_iter().map(broker).collect(),
         cluster_id: admin.metadata().cluster_id().map(Str::from),
-        controller_id: admin.partitions.controller().map_or(-1, |node| node.0),
+        controller_id: admin_contact(admin).map_or(-1, |node| node.0),
         topics,
         cluster_authorized_operations: of_cluster,
         ..MetadataResponse::default()

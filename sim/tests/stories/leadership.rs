@@ -73,6 +73,16 @@ fn requests_to_another_node_survive_the_controllers_shutdown() {
 }
 
 #[test]
+fn metadata_names_a_live_node_while_there_is_no_controller() {
+    let mut trio = Trio::founded();
+    trio.kill(&[0, 1]);
+    trio.run(300);
+    let request = MetadataRequest { topics: Some(Vec::new()), ..Default::default() };
+    let response: MetadataResponse = trio.ask(2, &request, 12);
+    assert_eq!((controller(&trio), response.controller_id), (None, 2));
+}
+
+#[test]
 fn a_deposed_leader_returns_errors_that_clients_retry() {
     let mut trio = Trio::founded();
     let leader = trio.leader().expect("a leader");
