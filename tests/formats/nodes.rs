@@ -7,7 +7,6 @@ use crate::ports::reserve;
 use crate::process::{DEADLINE, until};
 use crate::wire::Wire;
 use sordini_wire::message::Message;
-use sordini_wire::message::metadata::{MetadataRequest, MetadataResponse};
 use std::path::PathBuf;
 
 /// Errors of a node that is not the leader or the coordinator, or not yet.
@@ -29,11 +28,6 @@ impl Nodes {
     pub fn start(dirs: &[PathBuf]) -> Nodes {
         let nodes = Nodes::start_with(dirs, &[]);
         if dirs.len() > 1 {
-            // Handing over to the preferred controller would close connections of commands.
-            let request = MetadataRequest::default();
-            until("node 1 as controller", || {
-                nodes.ask(&request, 9, |_: &MetadataResponse| 0).controller_id == 1
-            });
             wait_until_whole(&nodes.addresses());
         }
         nodes

@@ -149,8 +149,10 @@ impl Node {
         let is_new = self.cluster.leaders.epoch(log) != Some(epoch);
         let inherited = self.cluster.leaders.isr(log);
         let is_empty = replica.log().start() == replica.log().end() && !isr.has_begun();
-        let voters = replica.followers().iter();
-        let voters = voters.filter(|follower| replica.hard().configuration.is_voter(follower.id));
+        // An incoming voter is left out: while the old set is still needed, a full ISR would tell
+        // the operator that another node may go.
+        let members = &replica.hard().configuration;
+        let voters = replica.followers().iter().filter(|f| members.voters.contains(&f.id));
         let progress = voters.map(|follower| Progress {
             follower,
             is_alive: self.is_alive(follower.id),

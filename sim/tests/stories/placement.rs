@@ -83,6 +83,28 @@ fn a_lost_single_replica_is_not_shown_as_leader() {
 }
 
 #[test]
+fn the_isr_is_full_only_once_a_second_disk_may_be_lost() {
+    let mut trio = Trio::founded();
+    let leader = trio.leader().expect("a leader");
+    let log = trio.replica(leader).expect("it leads").log;
+    let is_full = |trio: &Trio| trio.node(leader).expect("it runs").isr_len(log) == 3;
+    let lost = (leader + 1) % 3;
+    trio.kill(&[lost]);
+    trio.run(1000);
+    trio.disks[lost] = Platter::default();
+    trio.boot(lost, true);
+    for _ in 0..2000 {
+        trio.run(5);
+        if is_full(&trio) {
+            break;
+        }
+    }
+    assert!(is_full(&trio));
+    let members = &trio.replica(leader).expect("it leads").replicated.replica.hard().configuration;
+    assert!(members.version > 1 && members.incoming.is_empty(), "{members:?}");
+}
+
+#[test]
 fn the_survivor_of_two_commits_nothing_alone_and_a_second_loss_promotes_nobody() {
     let mut trio = with_replicas(2);
     let [survivor, lost] = replicas(&trio, "t")[..] else { panic!("two replicas") };
