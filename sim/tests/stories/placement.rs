@@ -93,8 +93,8 @@ fn the_isr_is_full_only_once_a_second_disk_may_be_lost() {
     trio.run(1000);
     trio.disks[lost] = Platter::default();
     trio.boot(lost, true);
-    for _ in 0..2000 {
-        trio.run(5);
+    for _ in 0..200 {
+        trio.run(50);
         if is_full(&trio) {
             break;
         }
