@@ -193,6 +193,7 @@ impl Node {
         let (end, at, bytes) = match lent.remove(&(log, to)).filter(goes_on) {
             Some((end, bytes)) => (end, at as usize, bytes),
             None if log == LogId::METADATA => (self.metadata.end(), 0, self.metadata.give()),
+            None if !self.partitions[&log].can_give() => return, // it asks again
             None => match self.partitions[&log].give() {
                 Some((end, bytes)) => (end, 0, bytes),
                 None => return self.read_aborted(ctx, log), // it asks again

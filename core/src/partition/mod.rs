@@ -65,6 +65,8 @@ pub struct Partition {
     pub traffic: Traffic,
     /// Records below are committed, and were in the snapshot or checkpoint that the state is from.
     inherited: Offset,
+    /// What a sole replica has appended below this offset cannot be taken out of the derived state.
+    undoable_from: Offset,
     /// Some records below this offset could not be read when this process began, so what is derived
     /// from them may lack something that other replicas know.
     lacks: Option<Offset>,
@@ -133,6 +135,7 @@ impl Partition {
             leadership: None,
             traffic: Traffic::default(),
             inherited: Offset(0),
+            undoable_from: Offset(0),
             lacks: None,
             last_append,
             start,

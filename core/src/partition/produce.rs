@@ -283,6 +283,9 @@ impl Partition {
     /// Notes what the batch that comes next says of its producer.
     fn remember(&mut self, batch: &Batch, at: Wall, producers_max: usize) {
         let (base, may_go) = (self.end(), self.replicated.is_shared());
+        if !may_go {
+            self.undoable_from = Offset(base.0 + 1);
+        }
         let (producers, transactions) = (&mut self.producers, &mut self.transactions);
         remember(producers, transactions, batch, base, at, (producers_max, may_go));
     }

@@ -63,6 +63,12 @@ impl Partition {
         self.transactions.save(out);
     }
 
+    /// Whether a snapshot would hold committed records only. Not so for a moment after a sole
+    /// replica has got its first follower.
+    pub fn can_give(&self) -> bool {
+        self.undoable_from <= self.applied()
+    }
+
     /// What all that is committed amounts to, for another replica, which reads it with
     /// [`Saved::given`]; and where that ends. `None` if files must be read first that say what was
     /// aborted.
