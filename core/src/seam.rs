@@ -273,6 +273,8 @@ pub enum Fact {
     Mended { log: LogId, from: Offset, to: Offset },
     /// A client did something that the log should mention.
     Client { conn: ConnId, what: String },
+    /// A token named a key that the listener's key set lacks, so the set may be out of date.
+    UnknownKey { listener: ListenerId },
 }
 
 /// Effects of a step: lent by the loop, drained by it, reused.

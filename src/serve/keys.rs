@@ -1,113 +1,131 @@
-//! The public keys of whoever signs tokens (OAUTHBEARER), out of a file or from a server.
+//! Keeps the key sets (JWKS) of OAUTHBEARER listeners current.
 //!
-//! A thread for each listener that takes tokens gets them again and again. Whatever goes wrong, the
-//! keys before stay, and it is tried again soon.
+//! Each such listener has a thread that fetches its key set periodically, and earlier when a token
+//! names an unknown key. After a failure the previous keys stay in use and the fetch is retried.
 
-use crate::client::Address;
-use crate::client::link::Link;
-use crate::tls;
-use anyhow::{Context, Result, bail, ensure};
+mod endpoint;
+
+use anyhow::{Context, Result, anyhow};
 use bytes::Bytes;
+use endpoint::Endpoint;
+use sordini_core::auth::jaas::Login;
+use sordini_core::auth::token::Keys;
 use sordini_core::config::broker::BrokerConfig;
 use sordini_core::config::listener::KeySource;
 use sordini_core::seam::{Event, ListenerId};
 use sordini_net::LoopWaker;
-use std::io::{ErrorKind, Read, Write};
-use std::time::Duration;
+use std::collections::BTreeMap;
+use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
+use std::thread::sleep;
+use std::time::{Duration, Instant};
 
-/// A longer answer has no keys.
-const BYTES_MAX: u64 = 1 << 20;
-/// How long a server may take for each step.
-const PATIENCE: Duration = Duration::from_secs(10);
-/// A file costs little to look at.
-const LOOK: Duration = Duration::from_secs(2);
+/// Files are cheap to read, so they are polled at least this often.
+const FILE_POLL: Duration = Duration::from_secs(2);
+/// Minimum time between fetches for unknown keys, which any client can cause without logging in.
+const REFETCH_PAUSE: Duration = Duration::from_secs(10);
 
-/// Gets them from now on for every listener that takes tokens.
-pub fn follow(config: &BrokerConfig, broker: &LoopWaker) -> Result<()> {
+/// Requests early fetches from the threads that [`follow`] started.
+#[derive(Default)]
+pub struct Refetch(BTreeMap<ListenerId, SyncSender<()>>);
+
+impl Refetch {
+    /// Never blocks. Requests made while one is pending are merged into it.
+    pub fn request(&self, listener: ListenerId) {
+        if let Some(thread) = self.0.get(&listener) {
+            let _ = thread.try_send(());
+        }
+    }
+}
+
+/// Starts fetching for every listener that accepts tokens.
+pub fn follow(config: &BrokerConfig, broker: &LoopWaker) -> Result<Refetch> {
+    let mut refetch = Refetch::default();
     for (listener, n) in config.listeners.iter().zip(0..) {
         let Some(source) = listener.sasl.as_ref().and_then(|sasl| sasl.keys.clone()) else {
             continue;
         };
-        let url = source.url.clone();
-        ensure!(
-            url.starts_with("file:///") || url.starts_with("https://"),
-            "sasl.oauthbearer.jwks.endpoint.url={url}: expected file:///PATH or https://HOST/PATH"
-        );
+        // Kafka takes the truststore for the provider from the mechanism's JAAS options.
+        let name = listener.name.to_lowercase();
+        let jaas = config.given.get(&format!("listener.name.{name}.oauthbearer.sasl.jaas.config"));
+        let login = jaas.and_then(|line| Login::read(line).ok()).unwrap_or_default();
+        let endpoint = Endpoint::new(&source.url, login.options)
+            .context("sasl.oauthbearer.jwks.endpoint.url cannot be used")?;
         let (broker, listener) = (broker.clone(), ListenerId(n));
+        let (sender, requests) = sync_channel(1);
+        refetch.0.insert(listener, sender);
+        let publish = move |keys| broker.tell(Event::Keys { listener, keys });
         let thread = std::thread::Builder::new().name("keys".into());
-        thread.spawn(move || run(&source, listener, &broker)).context("cannot begin a thread")?;
+        let work = move || run(&source, &endpoint, &requests, publish);
+        thread.spawn(work).context("cannot start a thread")?;
     }
-    Ok(())
+    Ok(refetch)
 }
 
-fn run(source: &KeySource, listener: ListenerId, broker: &LoopWaker) {
-    let (mut known, mut failures, mut said) = (Bytes::new(), 0, String::new());
+fn run(source: &KeySource, endpoint: &Endpoint, requests: &Receiver<()>, publish: impl Fn(Bytes)) {
+    let refresh = if endpoint.is_file() { source.refresh.min(FILE_POLL) } else { source.refresh };
+    let (mut current, mut failures, mut logged) = (Bytes::new(), 0_u32, String::new());
+    let mut earliest = Instant::now();
     loop {
-        let is_file = source.url.starts_with("file:");
-        let wait = match get(&source.url) {
+        // This fetch also serves every request made so far.
+        let _ = requests.try_recv();
+        match fetch(endpoint) {
             Ok(keys) => {
-                (failures, said) = (0, String::new());
-                if keys != known {
-                    known = keys.clone();
-                    broker.tell(Event::Keys { listener, keys });
+                if failures > 0 {
+                    tracing::info!("fetched the key set from {endpoint} after {failures} failures");
                 }
-                if is_file { source.refresh.min(LOOK) } else { source.refresh }
+                (failures, logged) = (0, String::new());
+                if keys != current {
+                    current = keys.clone();
+                    publish(keys);
+                }
+                let fetched = Instant::now();
+                match requests.recv_timeout(refresh) {
+                    // A request during the pause is deferred, not dropped: otherwise forged
+                    // tokens could use up the fetch that a real rotation needs.
+                    Ok(()) => {
+                        let pause = earliest.saturating_duration_since(Instant::now());
+                        sleep(pause.min(refresh.saturating_sub(fetched.elapsed())));
+                        earliest = Instant::now() + REFETCH_PAUSE;
+                    }
+                    Err(RecvTimeoutError::Timeout) => {}
+                    Err(RecvTimeoutError::Disconnected) => return,
+                }
             }
             Err(error) => {
-                // The same again is no news.
                 let why = format!("{error:#}");
-                if why != said {
-                    tracing::warn!("cannot get the keys for tokens, tries again: {why}");
-                    said = why;
+                if why != logged {
+                    tracing::warn!("cannot fetch the key set from {endpoint}, retrying: {why}");
+                    logged = why;
                 }
-                failures += 1;
-                let retry = source.retry.saturating_mul(1 << (failures - 1).min(20));
-                retry.min(source.retry_max)
+                sleep(backoff(source, failures));
+                failures = failures.saturating_add(1);
             }
-        };
-        std::thread::sleep(wait);
+        }
     }
 }
 
-fn get(url: &str) -> Result<Bytes> {
-    let keys = match url.strip_prefix("file://") {
-        Some(path) => {
-            let mut keys = Vec::new();
-            let file = std::fs::File::open(path).with_context(|| format!("cannot open {path}"))?;
-            file.take(BYTES_MAX).read_to_end(&mut keys)?;
-            keys
-        }
-        None => ask(url).with_context(|| format!("in the answer of {url}"))?,
-    };
+/// A response that is not a usable key set, such as a maintenance page, is a failure.
+fn fetch(endpoint: &Endpoint) -> Result<Bytes> {
+    let keys = endpoint.get()?;
+    Keys::read(&keys).map_err(|why| anyhow!("not a usable key set: {why}"))?;
     Ok(keys.into())
 }
 
-/// Asks a server, whose certificate an authority of this machine must have signed.
-fn ask(url: &str) -> Result<Vec<u8>> {
-    let rest = url.strip_prefix("https://").context("expected https://")?;
-    let (host, path) = rest.split_once('/').unwrap_or((rest, ""));
-    let has_port = host.rsplit(':').next().is_some_and(|port| port.parse::<u16>().is_ok());
-    let address: Address = if has_port { host.parse()? } else { format!("{host}:443").parse()? };
-    let stream = address.connect(PATIENCE)?;
-    stream.set_read_timeout(Some(PATIENCE))?;
-    stream.set_write_timeout(Some(PATIENCE))?;
-    let mut link = Link::encrypted(stream, tls::client(&|_| None)?.into(), &address.host)?;
-    // Of an old client nobody expects that it reads an answer in pieces.
-    let request =
-        format!("GET /{path} HTTP/1.0\r\nHost: {host}\r\nAccept: application/json\r\n\r\n");
-    link.write_all(request.as_bytes())?;
-    link.flush()?;
-    let mut answer = Vec::new();
-    match link.take(BYTES_MAX).read_to_end(&mut answer) {
-        // Many servers end a connection without a farewell; keys that are cut are none.
-        Err(error) if error.kind() == ErrorKind::UnexpectedEof => {}
-        read => _ = read?,
+/// The pause after a failure that follows `earlier` consecutive ones.
+fn backoff(source: &KeySource, earlier: u32) -> Duration {
+    source.retry.saturating_mul(2_u32.saturating_pow(earlier)).min(source.retry_max)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_backoff_doubles_up_to_its_maximum() {
+        let ms = Duration::from_millis;
+        let source =
+            KeySource { url: String::new(), refresh: ms(1000), retry: ms(30), retry_max: ms(200) };
+        let pauses = [0, 1, 2, 3, u32::MAX].map(|earlier| backoff(&source, earlier));
+        assert_eq!(pauses, [30, 60, 120, 200, 200].map(ms));
     }
-    let end = answer.windows(4).position(|piece| piece == b"\r\n\r\n").context("it is no HTTP")?;
-    let head = String::from_utf8_lossy(&answer[..end]).into_owned();
-    let status = head.split(' ').nth(1).unwrap_or_default();
-    if status != "200" {
-        bail!("expected status 200, got {status}");
-    }
-    Ok(answer.split_off(end + 4))
 }

@@ -36,6 +36,11 @@ pub fn start(format: LogFormat, level: Option<&str>) -> anyhow::Result<()> {
         true => filter,
         false => filter.add_directive(format!("{SCHEMAS}=off").parse()?),
     };
+    // rustls warns of every failed handshake; the broker's own line for that is rate-limited.
+    let filter = match level.contains("rustls") {
+        true => filter,
+        false => filter.add_directive("rustls=off".parse()?),
+    };
     let lines = tracing_subscriber::fmt().with_env_filter(filter).with_writer(io::stderr);
     let is_coloured = is_coloured(io::stderr().is_terminal(), std::env::var_os("NO_COLOR"));
     match format {

@@ -205,7 +205,7 @@ pub fn run(args: &ServeArgs) -> Result<()> {
         limits: limits.clone(),
         storage: storage.clone(),
     };
-    keys::follow(&config, &waker)?;
+    let refetch = keys::follow(&config, &waker)?;
     let own = Own { broker: waker.clone(), node: config.node_id.0 };
     let is_guarded = config.authorizer.is_some() || open_door.is_none();
     let shard = Shard::new(config, limits, storage, birth.seed);
@@ -237,6 +237,7 @@ pub fn run(args: &ServeArgs) -> Result<()> {
     certificates.watch()?;
     wishes::follow(&data, &waker)?;
     let mut world = World::new(disk, started, announcement.clone());
+    world.refetch = refetch;
     let exit = match &args.record {
         None => {
             let mut shown = Shown::new(shard, hatch);

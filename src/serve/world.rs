@@ -1,5 +1,6 @@
 //! What the loop needs of the world besides sockets: disk, clocks, and somebody who writes down what happens.
 
+use super::keys::Refetch;
 use super::ready::Announcement;
 use sordini_core::seam::{Completion, Fact, FileSlice, Mono, Now, Wall};
 use sordini_disk::{FileReader, RealDisk};
@@ -22,6 +23,8 @@ pub struct World {
     refused: (Instant, u32),
     /// What happens when the broker is ready.
     announcement: Announcement,
+    /// Told when a token names an unknown key.
+    pub refetch: Refetch,
 }
 
 impl World {
@@ -34,6 +37,7 @@ impl World {
             read_only: false,
             refused: (started, 0),
             announcement,
+            refetch: Refetch::default(),
         }
     }
 
@@ -111,6 +115,7 @@ impl Host for World {
             }
             Fact::PartitionDeleted { log } => tracing::debug!(%log, "partition deleted"),
             Fact::Client { what, .. } => self.refused(&what),
+            Fact::UnknownKey { listener } => self.refetch.request(listener),
             Fact::Drained => tracing::debug!("drained"),
             Fact::Leads { log, epoch: Some(epoch) } => {
                 tracing::debug!(%log, epoch, "this node leads it");

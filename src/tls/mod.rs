@@ -217,16 +217,20 @@ impl ServerCertVerifier for AnyName {
     }
 }
 
+/// The file of certificate authorities that this machine trusts.
+pub fn system_truststore() -> Option<std::path::PathBuf> {
+    let known = SYSTEM_AUTHORITIES.iter().find(|path| Path::new(path).exists());
+    std::env::var_os("SSL_CERT_FILE").map(Into::into).or(known.map(Into::into))
+}
+
 /// The authorities that this machine trusts.
 fn of_system() -> Result<RootCertStore> {
-    let named = std::env::var("SSL_CERT_FILE").ok();
-    let known = SYSTEM_AUTHORITIES.iter().find(|path| Path::new(path).exists());
-    let Some(path) = named.as_deref().or(known.copied()) else {
+    let Some(path) = system_truststore() else {
         bail!("set ssl.truststore.location to the certificate of the authority that signs yours")
     };
     let mut roots = RootCertStore::empty();
     // Some of them are older than what is expected of one today.
-    roots.add_parsable_certificates(store::certificates(Path::new(path), "")?);
+    roots.add_parsable_certificates(store::certificates(&path, "")?);
     Ok(roots)
 }
 

@@ -36,7 +36,7 @@ pub fn handle(
 /// What a client is told; a proof holds for so many milliseconds, 0 is for ever.
 pub fn answer(verdict: &Verdict, lifetime_ms: u64) -> Answer {
     let answer = match verdict {
-        Verdict::More(word) => {
+        Verdict::More(word) | Verdict::UnknownKey(word) => {
             SaslAuthenticateResponse { auth_bytes: word.0.clone(), ..Default::default() }
         }
         Verdict::Known { word, .. } => SaslAuthenticateResponse {

@@ -6,7 +6,7 @@
 
 use super::confidence::Hidden;
 use super::scram::{Challenge, Credential, Greeting, Hash, ITERATIONS_MIN, Malformed, SALT_BYTES};
-use super::token::{Bearer, Keys};
+use super::token::{Bearer, Keys, UNKNOWN_KEY};
 use crate::config::broker::BrokerConfig;
 use crate::config::listener::SaslConfig;
 use crate::metadata::Metadata;
@@ -88,6 +88,8 @@ impl Exchange {
 pub enum Verdict {
     /// The client is told this, and has to say more.
     More(Hidden),
+    /// Like `More`, for a token that was refused because its key is not in the key set.
+    UnknownKey(Hidden),
     /// It is this user, who is told this, and until then if that has an end.
     #[allow(missing_docs)] // as above
     Known { user: String, word: Hidden, until: Option<Wall> },
@@ -184,7 +186,11 @@ impl Accounts {
                     }
                     Err(why) => {
                         *exchange = Exchange::Failed(why);
-                        Verdict::More(Hidden(Bytes::from_static(INVALID_TOKEN)))
+                        let word = Hidden(Bytes::from_static(INVALID_TOKEN));
+                        match why {
+                            UNKNOWN_KEY => Verdict::UnknownKey(word),
+                            _ => Verdict::More(word),
+                        }
                     }
                 }
             }

@@ -20,7 +20,8 @@ const SEPARATOR: char = '\x01';
 /// What a token must say to be for this broker.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TokenRules {
-    /// `sasl.oauthbearer.expected.audience`: one of these, if there are any.
+    /// `sasl.oauthbearer.expected.audience`: a token must name one of these. If there are none,
+    /// it must have no audience.
     pub audience: Vec<String>,
     /// `sasl.oauthbearer.expected.issuer`.
     pub issuer: Option<String>,
@@ -47,6 +48,7 @@ enum Shape {
     /// A point on the curve P-256, or P-384.
     P256(Vec<u8>),
     P384(Vec<u8>),
+    Ed25519(Vec<u8>),
 }
 
 /// Thousands of digits help nobody.
@@ -76,13 +78,27 @@ impl Keys {
         let keys = set["keys"].as_array().ok_or("it has no list of keys")?;
         let signs = |key: &&Value| key["use"].as_str().is_none_or(|word| word == "sig");
         let read = |key: &Value| {
-            let bytes = |name| URL_SAFE_NO_PAD.decode(key[name].as_str()?).ok();
-            let point = |len| {
-                let (x, y) = (bytes("x")?, bytes("y")?);
-                (x.len() == len && y.len() == len).then(|| [&[4], &x[..], &y[..]].concat())
+            // Some providers pad their base64, or use the standard alphabet.
+            let bytes = |name| {
+                let text = key[name].as_str()?.trim_end_matches('=');
+                URL_SAFE_NO_PAD.decode(text.replace('+', "-").replace('/', "_")).ok()
             };
+            // Some also add a sign byte to integers or shorten coordinates; ring accepts neither.
+            let integer = |name| {
+                Some(bytes(name)?.into_iter().skip_while(|byte| *byte == 0).collect::<Vec<u8>>())
+            };
+            let coordinate = |name, len: usize| {
+                let digits = integer(name)?;
+                Some([vec![0; len.checked_sub(digits.len())?], digits].concat())
+            };
+            let point =
+                |len| Some([vec![4], coordinate("x", len)?, coordinate("y", len)?].concat());
             let shape = match (key["kty"].as_str()?, key["crv"].as_str()) {
-                ("RSA", _) => Shape::Rsa(bytes("n")?, bytes("e")?),
+                ("RSA", _) => {
+                    let modulus = integer("n").filter(|n| MODULUS_BYTES.contains(&n.len()))?;
+                    Shape::Rsa(modulus, integer("e")?)
+                }
+                ("OKP", Some("Ed25519")) => Shape::Ed25519(bytes("x").filter(|x| x.len() == 32)?),
                 ("EC", Some("P-256")) => Shape::P256(point(32)?),
                 ("EC", Some("P-384")) => Shape::P384(point(48)?),
                 _ => return None,
@@ -90,7 +106,7 @@ impl Keys {
             Some(Key { id: key["kid"].as_str().map(str::to_owned), shape })
         };
         let keys: Vec<Key> = keys.iter().filter(signs).filter_map(read).collect();
-        if keys.is_empty() { Err("it has no key that can be used here") } else { Ok(Keys(keys)) }
+        if keys.is_empty() { Err(NO_USABLE_KEY) } else { Ok(Keys(keys)) }
     }
 
     /// Judges what a client says.
@@ -129,15 +145,16 @@ impl Keys {
         let has_id = |key: &&Key| id.is_none() || key.id.is_none() || key.id.as_deref() == id;
         let mut keys = self.0.iter().filter(has_id);
         if !keys.any(|key| key.shape.has_signed(algorithm, signed.as_bytes(), &signature)) {
-            return Err("no key that is known here has signed its token");
+            let is_named = id.is_some() && self.0.iter().any(|key| key.id.as_deref() == id);
+            return Err(if is_named { "its token has an invalid signature" } else { UNKNOWN_KEY });
         }
         let time = |name: &str| claims[name].as_f64().map(|s| s as i64);
         let until = time("exp").ok_or("its token does not say when it ends")?;
         let now_s = now.0 / 1000;
-        if until + rules.skew_s <= now_s {
+        if until.saturating_add(rules.skew_s) <= now_s {
             return Err("its token has ended");
         }
-        if time("nbf").is_some_and(|from| from - rules.skew_s > now_s) {
+        if time("nbf").is_some_and(|from| from.saturating_sub(rules.skew_s) > now_s) {
             return Err("its token does not count yet");
         }
         if rules.issuer.as_deref().is_some_and(|issuer| claims["iss"] != issuer) {
@@ -147,6 +164,10 @@ impl Keys {
             Value::Array(all) => all.iter().any(|one| one == name),
             one => one == name,
         };
+        // RFC 7519, 4.1.3: a recipient that is not among the audiences must refuse the token.
+        if rules.audience.is_empty() && !claims["aud"].is_null() {
+            return Err("its token has an audience: set sasl.oauthbearer.expected.audience to it");
+        }
         if !rules.audience.is_empty() && !rules.audience.iter().any(is_for) {
             return Err("its token is for others (sasl.oauthbearer.expected.audience)");
         }
@@ -156,6 +177,12 @@ impl Keys {
     }
 }
 
+/// The refusal after which the key set should be fetched again.
+pub const UNKNOWN_KEY: &str = "its token is signed by a key that is not in the key set";
+/// The RSA key sizes that ring verifies.
+const MODULUS_BYTES: std::ops::RangeInclusive<usize> = 256..=1024;
+const NO_USABLE_KEY: &str =
+    "it has no signing key of type RSA (2048 to 8192 bits), P-256, P-384 or Ed25519";
 const NO_TOKEN: &str = "it says nothing that OAUTHBEARER has";
 
 impl Shape {
@@ -167,6 +194,9 @@ impl Shape {
         match (self, algorithm) {
             (Shape::P256(key), "ES256") => point(&signature::ECDSA_P256_SHA256_FIXED, key),
             (Shape::P384(key), "ES384") => point(&signature::ECDSA_P384_SHA384_FIXED, key),
+            (Shape::Ed25519(key), "EdDSA" | "Ed25519") => {
+                UnparsedPublicKey::new(&signature::ED25519, key).verify(message, signature).is_ok()
+            }
             (Shape::Rsa(n, e), _) => {
                 let way = match algorithm {
                     "RS256" => &signature::RSA_PKCS1_2048_8192_SHA256,
@@ -263,6 +293,61 @@ mod tests {
         for message in ["", "n,,"].into_iter().chain(other) {
             assert!(judge(message, 0).is_err(), "{message}");
         }
+    }
+
+    fn rules(audience: &[&str]) -> TokenRules {
+        let audience = audience.iter().map(|name| (*name).to_owned()).collect();
+        TokenRules { audience, issuer: None, skew_s: 30, name: "sub".into() }
+    }
+
+    #[test]
+    fn a_token_has_an_audience_exactly_if_one_is_expected() {
+        let provider = Provider::new();
+        for (expected, audience, is_accepted) in [
+            (&[][..], json!(null), true),
+            (&[], json!("wiki"), false),
+            (&[], json!(["wiki"]), false),
+            (&[], json!([]), false),
+            (&["kafka"], json!(null), false),
+            (&["kafka"], json!([]), false),
+            (&["kafka", "broker"], json!("broker"), true),
+        ] {
+            // The extreme times must not overflow.
+            let claims = json!({"sub": "alice", "aud": audience, "exp": 1e300, "nbf": -1e300});
+            let message = provider.message(&json!({"alg": "ES256"}), &claims);
+            let judged = provider.keys().judge(message.as_bytes(), &rules(expected), Wall(0));
+            assert_eq!(judged.is_ok(), is_accepted, "{expected:?}, {audience}: {judged:?}");
+        }
+    }
+
+    #[test]
+    fn an_unknown_key_is_told_from_a_forged_signature() {
+        let keys = Provider::new().keys();
+        for (id, is_unknown) in [(json!("one"), false), (json!("two"), true), (json!(null), true)] {
+            let header = json!({"alg": "ES256", "kid": id});
+            let message = Provider::new().message(&header, &json!({"sub": "alice", "exp": 60}));
+            let why = keys.judge(message.as_bytes(), &rules(&[]), Wall(0)).unwrap_err();
+            assert_eq!(why == UNKNOWN_KEY, is_unknown, "{id}: {why}");
+        }
+    }
+
+    #[test]
+    fn integers_are_read_whatever_their_padding() {
+        let shape = |key: Value| {
+            let keys = Keys::read(json!({"keys": [key]}).to_string().as_bytes());
+            keys.ok().map(|mut keys| keys.0.remove(0).shape)
+        };
+        let text = |zeros: usize, len: usize| {
+            base64::engine::general_purpose::STANDARD
+                .encode([vec![0; zeros], vec![0xfb; len]].concat())
+        };
+        let rsa = shape(json!({"kty": "RSA", "n": text(1, 256), "e": "AAEAAQ=="}));
+        assert!(matches!(rsa, Some(Shape::Rsa(n, e)) if n == [0xfb; 256] && e == [1, 0, 1]));
+        assert!(shape(json!({"kty": "RSA", "n": text(128, 128), "e": "AQAB"})).is_none());
+        let ec = |x: String| shape(json!({"kty": "EC", "crv": "P-256", "x": x, "y": text(0, 31)}));
+        let point = [&[4][..], &[0xfb; 32], &[0], &[0xfb; 31]].concat();
+        assert!(matches!(ec(text(1, 32)), Some(Shape::P256(read)) if read == point));
+        assert!(ec(text(0, 33)).is_none());
     }
 
     #[test]

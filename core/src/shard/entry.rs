@@ -52,7 +52,9 @@ impl Shard {
         };
         if matches!(session.entry.stage, Stage::Telling { is_bare: true, .. }) {
             let bare = |verdict: &Verdict, _| match verdict {
-                Verdict::More(word) | Verdict::Known { word, .. } => Some(framed(&word.0)),
+                Verdict::More(word) | Verdict::UnknownKey(word) | Verdict::Known { word, .. } => {
+                    Some(framed(&word.0))
+                }
                 Verdict::Unknown(_) => None,
             };
             self.judge(now, id, frame, bare, out);
@@ -134,6 +136,9 @@ impl Shard {
         let listener = (listener.0, listener.1.expect("it asks who he is"));
         let judge = || accounts.judge(now.wall, listener, exchange, token, metadata);
         let mut verdict = confidence.verdict(judge);
+        if matches!(verdict, Verdict::UnknownKey(_)) {
+            out.facts.push(Fact::UnknownKey { listener: listener.0 });
+        }
         let mut lifetime_ms = 0;
         if let Verdict::Known { user, until, .. } = &verdict {
             let principal = Principal::user(user.as_str());

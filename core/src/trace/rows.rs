@@ -182,6 +182,7 @@ variants!(Fact {
     9 Client { conn, what },
     10 Leads { log, epoch },
     11 Mended { log, from, to },
+    12 UnknownKey { listener },
 });
 
 variants!(Unfit {
@@ -378,6 +379,7 @@ variants!(Verdict {
     0 More(word),
     1 Known { user, word, until },
     2 Unknown(why),
+    3 UnknownKey(word),
 });
 
 fields!(MachineSetup { program, seed, given, disk_bytes, limits, storage });

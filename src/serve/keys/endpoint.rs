@@ -1,0 +1,209 @@
+//! Reads the document at `sasl.oauthbearer.jwks.endpoint.url`, bounded in size and time.
+
+use crate::tls;
+use anyhow::{Context, Result, bail, ensure};
+use std::collections::BTreeMap;
+use std::fmt;
+use std::io::Read;
+use std::net::IpAddr;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+use ureq::http::{StatusCode, Uri};
+use ureq::tls::{Certificate, RootCerts, TlsConfig};
+use ureq::{Agent, Proxy, ProxyProtocol};
+
+const BYTES_MAX: u64 = 1 << 20;
+const REDIRECTS_MAX: u32 = 5;
+/// For a whole fetch: name resolution, redirects and body.
+const TIMEOUT: Duration = Duration::from_secs(10);
+const EXPECTED: &str = "expected https://HOST/PATH, http://HOST/PATH or file:///PATH";
+
+/// Where a key set is read from.
+pub enum Endpoint {
+    /// A local file.
+    File(PathBuf),
+    /// An HTTP or HTTPS server.
+    Server {
+        /// May contain credentials, so it is never logged whole.
+        uri: Uri,
+        /// The proxy that the environment names for it.
+        proxy: Option<Proxy>,
+        /// The options of the listener's JAAS line.
+        options: BTreeMap<String, String>,
+    },
+}
+
+impl Endpoint {
+    /// Checks the URL and the proxy settings. Nothing is fetched yet.
+    pub fn new(url: &str, options: BTreeMap<String, String>) -> Result<Endpoint> {
+        if let Some(rest) = url.strip_prefix("file:") {
+            let path = rest.strip_prefix("//").unwrap_or(rest);
+            ensure!(path.starts_with('/'), EXPECTED);
+            return Ok(Endpoint::File(path.into()));
+        }
+        let uri: Uri = url.parse().context(EXPECTED)?;
+        let host = uri.host().filter(|host| !host.is_empty()).context(EXPECTED)?;
+        let scheme = uri.scheme_str().filter(|name| ["http", "https"].contains(name));
+        let scheme = scheme.context(EXPECTED)?;
+        let ip = host.trim_matches(['[', ']']).parse::<IpAddr>();
+        let is_local = host == "localhost" || ip.is_ok_and(|ip| ip.is_loopback());
+        if scheme == "http" && !is_local {
+            tracing::warn!(
+                "the key set is fetched from {host} without TLS: anyone who can alter that \
+                 traffic can forge tokens; use an https:// URL"
+            );
+        }
+        for name in options.keys().filter(|name| name.starts_with("ssl.")) {
+            if !name.starts_with("ssl.truststore.") {
+                tracing::warn!("the JAAS option {name} has no effect on fetching the key set");
+            }
+        }
+        let proxy = if is_local { None } else { proxy(scheme, |name| std::env::var(name).ok())? };
+        Ok(Endpoint::Server { uri, proxy, options })
+    }
+
+    /// Whether it is a local file.
+    pub fn is_file(&self) -> bool {
+        matches!(self, Endpoint::File(_))
+    }
+
+    /// The current document.
+    pub fn get(&self) -> Result<Vec<u8>> {
+        let (uri, proxy, options) = match self {
+            Endpoint::File(path) => return read(std::fs::File::open(path)?),
+            Endpoint::Server { uri, proxy, options } => (uri, proxy, options),
+        };
+        let is_https = uri.scheme_str() == Some("https");
+        // Read for every fetch, so that a renewed truststore needs no restart. An http:// URL
+        // needs one only if it redirects.
+        let roots = match roots(options) {
+            Err(_) if !is_https => Vec::new(),
+            roots => roots?,
+        };
+        #[allow(deprecated)] // ring lacks post-quantum key exchange, as on the listeners
+        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let tls = TlsConfig::builder()
+            .unversioned_rustls_crypto_provider(provider)
+            .root_certs(RootCerts::new_with_certs(&roots));
+        let config = Agent::config_builder()
+            .tls_config(tls.build())
+            .proxy(proxy.clone())
+            .https_only(is_https)
+            .max_redirects(REDIRECTS_MAX)
+            .timeout_global(Some(TIMEOUT))
+            .http_status_as_error(false)
+            .user_agent(concat!("sordini/", env!("CARGO_PKG_VERSION")))
+            .accept("application/jwk-set+json, application/json");
+        let response = match config.build().new_agent().get(uri).call() {
+            Err(ureq::Error::RequireHttpsOnly(_)) => bail!("it redirects to a URL without TLS"),
+            response => response?,
+        };
+        let status = response.status();
+        ensure!(status == StatusCode::OK, "expected status 200, got {status}");
+        read(response.into_body().into_reader())
+    }
+}
+
+/// Leaves out user, password and query.
+impl fmt::Display for Endpoint {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Endpoint::File(path) => path.display().fmt(f),
+            Endpoint::Server { uri, .. } => {
+                let authority = uri.authority().map_or("", |authority| authority.as_str());
+                let host = authority.rsplit('@').next().unwrap_or_default();
+                write!(f, "{}://{host}{}", uri.scheme_str().unwrap_or_default(), uri.path())
+            }
+        }
+    }
+}
+
+fn read(from: impl Read) -> Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    from.take(BYTES_MAX + 1).read_to_end(&mut bytes)?;
+    ensure!(bytes.len() as u64 <= BYTES_MAX, "it is larger than {BYTES_MAX} bytes");
+    Ok(bytes)
+}
+
+/// The certificate authorities of the JAAS options, or else those of the system.
+fn roots(options: &BTreeMap<String, String>) -> Result<Vec<Certificate<'static>>> {
+    let option = |name: &str| options.get(name).map(String::as_str).filter(|v| !v.is_empty());
+    let password = option("ssl.truststore.password").unwrap_or_default();
+    let roots = match (option("ssl.truststore.location"), option("ssl.truststore.certificates")) {
+        (Some(path), _) => tls::store::certificates(Path::new(path), password)?,
+        (None, Some(pem)) => tls::store::pem_certificates(pem)?,
+        (None, None) => {
+            let remedy = "no trusted certificates: install ca-certificates, or set SSL_CERT_FILE";
+            tls::store::certificates(&tls::system_truststore().context(remedy)?, "")?
+        }
+    };
+    Ok(roots.iter().map(|root| Certificate::from_der(root).to_owned()).collect())
+}
+
+/// The proxy for a scheme. `Proxy::try_from_env` ignores the scheme, and skips invalid values.
+fn proxy(scheme: &str, variable: impl Fn(&str) -> Option<String>) -> Result<Option<Proxy>> {
+    let find = |name: &str| {
+        let mut names = [name.to_owned(), name.to_uppercase()].into_iter();
+        names.find_map(|name| variable(&name).filter(|v| !v.is_empty()).map(|v| (name, v)))
+    };
+    let Some((name, url)) = find(&format!("{scheme}_proxy")).or_else(|| find("all_proxy")) else {
+        return Ok(None);
+    };
+    let is_http = |p: &Proxy| matches!(p.protocol(), ProxyProtocol::Http | ProxyProtocol::Https);
+    let named = Proxy::new(&url).ok().filter(is_http);
+    let named = named.with_context(|| format!("{name}: expected http://HOST:PORT or https://"))?;
+    let mut proxy = Proxy::builder(named.protocol()).host(named.host()).port(named.port());
+    if let Some(user) = named.username() {
+        proxy = proxy.username(user).password(named.password().unwrap_or_default());
+    }
+    let (_, exempt) = find("no_proxy").unwrap_or_default();
+    for host in exempt.split(',').map(str::trim).filter(|host| !host.is_empty()) {
+        proxy = proxy.no_proxy(host);
+    }
+    Ok(Some(proxy.build()?))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn urls_are_checked_and_shown_without_secrets() {
+        let shown = |url: &str| Endpoint::new(url, BTreeMap::new()).ok().map(|e| e.to_string());
+        for (url, expected) in [
+            ("file:/etc/keys.json", "/etc/keys.json"),
+            ("file:///etc/keys.json", "/etc/keys.json"),
+            ("http://[::1]/keys", "http://[::1]/keys"),
+            ("https://me:secret@localhost:8443/keys?key=secret", "https://localhost:8443/keys"),
+        ] {
+            assert_eq!(shown(url).as_deref(), Some(expected));
+        }
+        for url in ["", "keys.json", "/keys", "file://host/keys", "ftp://localhost/a", "https://"] {
+            assert_eq!(shown(url), None, "{url}");
+        }
+    }
+
+    #[test]
+    fn the_proxy_depends_on_the_scheme() {
+        let find = |scheme: &str, variables: &[(&str, &str)]| {
+            let variables = BTreeMap::from_iter(variables.iter().copied());
+            proxy(scheme, |name| variables.get(name).map(|value| (*value).to_owned()))
+        };
+        let both = [
+            ("HTTPS_PROXY", "http://me:p%40ss@secure.invalid:3128"),
+            ("http_proxy", "plain.invalid:8080"),
+            ("NO_PROXY", "a.invalid, .b.invalid"),
+        ];
+        let secure = find("https", &both).unwrap().unwrap();
+        assert_eq!((secure.host(), secure.port()), ("secure.invalid", 3128));
+        assert_eq!((secure.username(), secure.password()), (Some("me"), Some("p@ss")));
+        let is_exempt = |url: &str| secure.is_no_proxy(&url.parse().unwrap());
+        assert!(is_exempt("https://a.invalid/") && is_exempt("https://id.b.invalid/"));
+        assert!(!is_exempt("https://c.invalid/"));
+        assert_eq!(find("http", &both).unwrap().unwrap().host(), "plain.invalid");
+        assert!(find("https", &both[1..]).unwrap().is_none());
+        let refused = find("https", &[("ALL_PROXY", "socks5://me:secret@a.invalid")]).unwrap_err();
+        assert_eq!(refused.to_string(), "ALL_PROXY: expected http://HOST:PORT or https://");
+    }
+}
