@@ -47,7 +47,8 @@ impl Broker {
         Broker::start_by(command, &reserve().to_string(), data, args)
     }
 
-    fn start_by(mut command: Command, listen: &str, data: &Path, args: &[&str]) -> Broker {
+    /// Starts a broker through a command that has been prepared.
+    pub fn start_by(mut command: Command, listen: &str, data: &Path, args: &[&str]) -> Broker {
         let started = Instant::now();
         command.args(["serve", "--listen", listen, "--data"]).arg(data).args(args);
         let (mut child, line) = serve(command.env("RUST_LOG", "warn"));

@@ -29,6 +29,7 @@ mod members;
 mod metrics;
 mod missing_segments;
 mod monitoring;
+mod oauth;
 mod package;
 mod ports;
 mod process;

@@ -59,7 +59,9 @@ impl Endpoint {
                 tracing::warn!("the JAAS option {name} has no effect on fetching the key set");
             }
         }
-        let proxy = if is_local { None } else { proxy(scheme, |name| std::env::var(name).ok())? };
+        // Checked first, so that a proxy which is not used cannot prevent the start.
+        let is_exempt = is_local || Proxy::try_from_env().is_some_and(|any| any.is_no_proxy(&uri));
+        let proxy = if is_exempt { None } else { proxy(scheme, |name| std::env::var(name).ok())? };
         Ok(Endpoint::Server { uri, proxy, options })
     }
 
