@@ -63,6 +63,9 @@ use std::process::ExitCode;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
+    if schemas::worker::child::is_requested() {
+        return schemas::worker::child::run();
+    }
     let cli = cli::Cli::parse();
     if let Some(command) = cli.sim() {
         return sim::run(command);

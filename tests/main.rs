@@ -39,6 +39,7 @@ mod reassignment;
 mod record;
 mod recordings;
 mod rest;
+mod schema_workers;
 mod schemas;
 mod security;
 mod serve;

@@ -142,3 +142,25 @@ fn a_life_in_which_clients_log_in_is_lived_again_and_its_recording_lets_nobody_i
         assert!(has("hello") && has("alice"), "{life} is empty");
     }
 }
+
+#[test]
+fn a_secured_broker_shows_records_over_http_only_with_a_token() {
+    let dir = scratch();
+    let sasl = ["listeners=SASL_PLAINTEXT://:0", "sasl.enabled.mechanisms=PLAIN"];
+    for settings in [&sasl[..], &[AUTHORIZER]] {
+        for option in ["--http-messages", "--http-rest"] {
+            let mut args = vec!["--http", "127.0.0.1:0", option, "--topic", "t"];
+            args.extend(settings.iter().flat_map(|setting| ["--set", setting]));
+            let serve = ["serve", "--listen", "127.0.0.1:0", "--data", &path(dir.path(), "data")];
+            let said = text(&sordini([&serve[..], &args].concat(), "").stderr);
+            assert!(said.contains(option) && said.contains("--http-token"), "{said}");
+        }
+    }
+    let args = ["--http", "127.0.0.1:0", "--http-messages", "--http-token", "secret"];
+    let args = [&args[..], &["--set", AUTHORIZER, "--topic", "t"]].concat();
+    let broker = Broker::start(&dir.path().join("data"), &args);
+    let (addr, line) = (broker.http.expect("--http"), "GET /messages?topic=t&partition=0&from=0");
+    assert_eq!(http::ask(addr, line, "", "").0, 401);
+    assert_eq!(http::ask(addr, line, "Authorization: Bearer secret\r\n", "").0, 200);
+    broker.stop();
+}

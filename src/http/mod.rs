@@ -26,7 +26,7 @@ mod view;
 use crate::client::{Address, Own, Security};
 use crate::output::story;
 use crate::rest::{self, Proxy};
-use crate::schemas;
+use crate::schemas::{self, worker::WORKERS_MAX};
 use crate::serve::certificates::Certificates;
 use crate::serve::resolve;
 use anyhow::{Context, Result, ensure};
@@ -65,11 +65,10 @@ const BODY_BYTES_MAX: usize = 4 << 20;
 /// them, and leave places at the door to those who ask whether it is healthy.
 const SCHEMAS_MAX: usize = 8;
 const RECORDS_MAX: usize = 24;
-/// Files that all this may open: connections of others, and both ends of those to the broker.
-pub const DESCRIPTORS: u64 = (door::CONNECTIONS_MAX + 2 * (SCHEMAS_MAX + RECORDS_MAX)) as u64;
-/// Room for a thread that reads a schema, which may have types within types. It costs no memory until
-/// it is used.
-const STACK_BYTES: usize = 32 << 20;
+/// Files that all this may open: connections of others, both ends of those to the broker, and
+/// what starting a schema worker takes.
+pub const DESCRIPTORS: u64 =
+    (door::CONNECTIONS_MAX + 2 * (SCHEMAS_MAX + RECORDS_MAX) + 4 * WORKERS_MAX) as u64;
 
 /// Options of `sordini serve` about it.
 #[derive(Args, Clone, Debug)]
@@ -166,12 +165,16 @@ impl Bound {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .thread_name("http-worker")
-            .thread_stack_size(STACK_BYTES)
             .build()?;
         ensure!(
             !rest || token.is_some() || !is_guarded,
             "this broker asks its clients who they are, and --http-rest would let everybody on \
              this machine read and write everything; say --http-token TEXT"
+        );
+        ensure!(
+            !messages || token.is_some() || !is_guarded,
+            "this broker authenticates or authorizes its clients, and --http-messages would show \
+             all records to every user of this machine; set {TOKEN_VARIABLE} or --http-token"
         );
         let messages = messages.then(|| own.broker.clone());
         // Where clients must say who they are, so must those who write schemas.

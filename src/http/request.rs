@@ -30,8 +30,8 @@ pub struct Asked {
 pub enum Answer {
     /// A value.
     Json(Value),
-    /// A value of a kind of its own.
-    Kind(&'static str, Value),
+    /// JSON text with a content type of its own.
+    Kind(&'static str, String),
     /// A text, as it is.
     Text(String),
     /// That it is done.
@@ -76,6 +76,21 @@ impl Asked {
         self.body.trim_ascii().is_empty()
     }
 
+    /// Refuses a JSON body with more than `max` values, without parsing it.
+    pub fn limit_values(&self, max: usize) -> Result<(), Refused> {
+        let (mut values, mut in_string, mut bytes) = (1, false, self.body.iter());
+        while let Some(byte) = bytes.next() {
+            match byte {
+                b'"' => in_string = !in_string,
+                b'\\' if in_string => _ = bytes.next(),
+                b'[' | b'{' | b',' if !in_string => values += 1,
+                _ => {}
+            }
+        }
+        let why = || format!("the request has more than {max} JSON values; send less metadata");
+        if values > max { Err(Refused::new(422, why())) } else { Ok(()) }
+    }
+
     /// What was sent, several values behind each other.
     pub fn bodies<T: DeserializeOwned>(&self) -> impl Iterator<Item = Result<T, Refused>> {
         let all = serde_json::Deserializer::from_slice(&self.body).into_iter();
@@ -91,7 +106,9 @@ impl Asked {
     pub fn page(&self, all: impl Iterator<Item = Value>) -> Answer {
         let number = |name: &str| self.query.get(name)?.parse::<usize>().ok();
         let limit = number("limit").unwrap_or(usize::MAX);
-        Answer::Json(all.skip(number("offset").unwrap_or(0)).take(limit).collect())
+        // Printed one by one, because all trees together could take far more memory.
+        let page = all.skip(number("offset").unwrap_or(0)).take(limit).map(|one| one.to_string());
+        Answer::Text(format!("[{}]", page.collect::<Vec<_>>().join(",")))
     }
 
     /// That there is nothing at this path.
@@ -110,7 +127,7 @@ impl Answer {
         let kept = (header::CACHE_CONTROL, "no-store");
         match self {
             Answer::Nothing => StatusCode::NO_CONTENT.into_response(),
-            Answer::Kind(kind, value) => Answer::Json(value).sent(kind),
+            Answer::Kind(kind, text) => Answer::Text(text).sent(kind),
             Answer::Json(value) => {
                 ([(header::CONTENT_TYPE, kind), kept], value.to_string()).into_response()
             }

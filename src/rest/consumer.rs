@@ -17,6 +17,7 @@ use crate::group::offsets::{committed, set};
 use crate::http::refused::Refused;
 use crate::http::request::{Answer, Asked};
 use crate::output::story;
+use crate::schemas::Session;
 use anyhow::{Context, Result};
 use axum::http::Method;
 use serde::Deserialize;
@@ -46,6 +47,8 @@ const LOOK_EVERY: Duration = Duration::from_millis(50);
 /// Bytes of the records of an answer, unless it is told otherwise, and at the most.
 const BYTES: usize = 1 << 20;
 const BYTES_MAX: usize = 2 << 20;
+/// A response ends once it has this much JSON. Field names can make it far larger than its records.
+const JSON_BYTES_MAX: usize = 16 << 20;
 /// How long a request may wait for a coordinator.
 const PATIENCE: Duration = Duration::from_secs(10);
 
@@ -400,30 +403,35 @@ impl Consumer {
         let bytes = number("max_bytes").map_or(BYTES, |bytes| bytes as usize).clamp(1, BYTES_MAX);
         let found = proxy.ask(|cluster| self.read(cluster, Instant::now() + wait, bytes))?;
         let _one = lock(&proxy.converting);
-        let mut shown = Vec::with_capacity(found.len());
-        for (n, record) in found.iter().enumerate() {
-            let read = |bytes: &Option<Vec<u8>>| self.format.read(&proxy.schemas, bytes.as_deref());
-            let ((topic, partition), offset) = (&record.place, record.offset);
-            match read(&record.key).and_then(|key| Ok((key, read(&record.value)?))) {
-                Ok((key, value)) => shown
-                    .push(json!({ "topic": &**topic, "key": key, "value": value,
-                                                       "partition": partition, "offset": offset })),
+        let (session, mut shown) = (Session::new(&proxy.schemas), String::from("["));
+        let mut unread = &found[..];
+        let mut failure = None;
+        while let [record, rest @ ..] = unread
+            && shown.len() < JSON_BYTES_MAX
+        {
+            match record.to_json(self.format, &session) {
+                Ok(json) => shown.extend([if shown.len() > 1 { "," } else { "" }, &json]),
                 Err(refused) => {
-                    // It is told when it is the first, and then passed over.
-                    for record in found[n..].iter().rev() {
-                        self.cursors.insert(record.place.clone(), record.offset);
-                    }
-                    if n > 0 {
-                        break;
-                    }
-                    self.cursors.insert(record.place.clone(), offset + 1);
-                    let place = format!("offset {offset} in partition {partition} of {topic}");
-                    let why = format!("{place}: {}", refused.message);
-                    return Err(Refused::new(refused.code, why));
+                    failure = Some(refused);
+                    break;
                 }
             }
+            unread = rest;
         }
-        Ok(Answer::Kind(self.format.kind(), shown.into()))
+        for record in unread.iter().rev() {
+            self.cursors.insert(record.place.clone(), record.offset);
+        }
+        // A failure is reported once its record is the first. The record is then skipped, unless
+        // the failure is the broker's and a retry can succeed.
+        if let Some(refused) = failure.filter(|_| unread.len() == found.len()) {
+            let Found { place: place @ (topic, partition), offset, .. } = &found[0];
+            if refused.status().is_client_error() {
+                self.cursors.insert(place.clone(), offset + 1);
+            }
+            let place = format!("offset {offset} in partition {partition} of {topic}");
+            return Err(Refused::new(refused.code, format!("{place}: {}", refused.message)));
+        }
+        Ok(Answer::Kind(self.format.kind(), shown + "]"))
     }
 
     /// Reads until there is something, or the time is up.
@@ -494,6 +502,16 @@ impl Consumer {
             }
         }
         Ok(found)
+    }
+}
+
+impl Found {
+    fn to_json(&self, format: Embedded, session: &Session<'_>) -> Result<String, Refused> {
+        let key = format.read(session, self.key.as_deref())?;
+        let value = format.read(session, self.value.as_deref())?;
+        let (topic, partition, offset) = (json!(&*self.place.0), self.place.1, self.offset);
+        let place = format!(r#""offset":{offset},"partition":{partition},"topic":{topic}"#);
+        Ok(format!(r#"{{"key":{key},{place},"value":{value}}}"#))
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::CONVERSION_FAILED;
 use crate::http::refused::Refused;
-use crate::schemas::Store;
+use crate::schemas::Session;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
@@ -51,7 +51,7 @@ impl Embedded {
     /// What is written to the topic. `schema` is the id of the value's schema, if it has one.
     pub fn write(
         self,
-        schemas: &Store,
+        schemas: &Session<'_>,
         value: &Value,
         schema: Option<i32>,
     ) -> Result<Option<Vec<u8>>, Refused> {
@@ -68,26 +68,27 @@ impl Embedded {
             }
             Embedded::Avro => {
                 let id = schema.ok_or_else(|| refuse("a value without a schema".to_owned()))?;
-                let data = schemas.avro(id)?.encode(value).map_err(refuse)?;
+                let data = schemas.encode(id, value)?.map_err(refuse)?;
                 [&[MAGIC][..], &id.to_be_bytes(), &data].concat()
             }
         }))
     }
 
-    /// What was read from a topic.
-    pub fn read(self, schemas: &Store, bytes: Option<&[u8]>) -> Result<Value, Refused> {
-        let Some(bytes) = bytes else { return Ok(Value::Null) };
+    /// What was read from a topic, as JSON text.
+    pub fn read(self, schemas: &Session<'_>, bytes: Option<&[u8]>) -> Result<String, Refused> {
+        let Some(bytes) = bytes else { return Ok("null".to_owned()) };
         let refuse = |why: String| Refused::new(CONVERSION_FAILED, why);
         match self {
-            Embedded::Binary => Ok(STANDARD.encode(bytes).into()),
-            Embedded::Json => serde_json::from_slice(bytes)
+            Embedded::Binary => Ok(format!("\"{}\"", STANDARD.encode(bytes))),
+            Embedded::Json => serde_json::from_slice::<Value>(bytes)
+                .map(|value| value.to_string())
                 .map_err(|error| refuse(format!("it is no JSON: {error}"))),
             Embedded::Avro => {
                 let Some((&[MAGIC, a, b, c, d], data)) = bytes.split_first_chunk::<5>() else {
                     return Err(refuse("it names no schema".to_owned()));
                 };
                 let id = i32::from_be_bytes([a, b, c, d]);
-                schemas.avro(id)?.decode(data).map_err(refuse)
+                schemas.decode(id, data)?.map_err(refuse)
             }
         }
     }

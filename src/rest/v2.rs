@@ -9,6 +9,7 @@ use crate::consume::offsets;
 use crate::consume::start::Start;
 use crate::http::refused::Refused;
 use crate::http::request::{Answer, Asked};
+use crate::schemas::Session;
 use crate::topic::configs;
 use axum::http::Method;
 use serde::Deserialize;
@@ -120,6 +121,7 @@ fn produce(
     let one = lock(&proxy.converting);
     let Batch { records, schemas } = asked.body()?;
     check_count(records.len())?;
+    let session = Session::new(&proxy.schemas);
     let has = |what: fn(&Sent) -> &Value| records.iter().any(|record| !what(record).is_null());
     let schema = |suffix: &str, id: Option<i32>, text: Option<&String>, missing: u32| {
         if format != Embedded::Avro {
@@ -127,9 +129,7 @@ fn produce(
         }
         match (id, text) {
             (Some(id), _) => Ok(Some(id)),
-            (_, Some(text)) => {
-                proxy.schemas.register_avro(&format!("{topic}-{suffix}"), text).map(Some)
-            }
+            (_, Some(text)) => session.register_avro(&format!("{topic}-{suffix}"), text).map(Some),
             _ => {
                 let why = format!("say {suffix}_schema or {suffix}_schema_id");
                 Err(Refused::new(missing, why))
@@ -149,8 +149,8 @@ fn produce(
     for record in &records {
         new.push(NewRecord {
             partition: partition.or(record.partition),
-            key: format.write(&proxy.schemas, &record.key, key_id)?,
-            value: format.write(&proxy.schemas, &record.value, value_id)?,
+            key: format.write(&session, &record.key, key_id)?,
+            value: format.write(&session, &record.value, value_id)?,
             ..Default::default()
         });
     }

@@ -8,6 +8,7 @@ use crate::client::{Topic, accepted};
 use crate::http::refused::Refused;
 use crate::http::request::{Answer, Asked};
 use crate::output::story;
+use crate::schemas::Session;
 use crate::topic::{alter_configs, configs};
 use axum::http::Method;
 use base64::Engine;
@@ -325,6 +326,7 @@ fn produce(
     topic: &str,
 ) -> Result<Answer, Refused> {
     let one = lock(&proxy.converting);
+    let session = Session::new(&proxy.schemas);
     let mut new = Vec::new();
     for sent in asked.bodies::<Sent>() {
         let Sent { partition_id, headers, key, value, timestamp } = sent?;
@@ -343,7 +345,7 @@ fn produce(
             }
         };
         let data = |data: Option<Data>, what: &str| {
-            data.map_or(Ok(None), |data| bytes(proxy, &format!("{topic}-{what}"), &data))
+            data.map_or(Ok(None), |data| bytes(&session, &format!("{topic}-{what}"), &data))
         };
         let (key, value) = (data(key, "key")?, data(value, "value")?);
         new.push(NewRecord { partition: partition_id, time, key, value, headers });
@@ -365,7 +367,7 @@ fn produce(
     }
 }
 
-fn bytes(proxy: &Proxy, subject: &str, data: &Data) -> Result<Option<Vec<u8>>, Refused> {
+fn bytes(session: &Session<'_>, subject: &str, data: &Data) -> Result<Option<Vec<u8>>, Refused> {
     let kind = data.kind.as_deref().unwrap_or(match (data.schema_id, &data.schema) {
         (None, None) => "JSON",
         _ => "AVRO",
@@ -376,7 +378,7 @@ fn bytes(proxy: &Proxy, subject: &str, data: &Data) -> Result<Option<Vec<u8>>, R
         "STRING" => return Ok(data.data.as_str().map(|text| text.as_bytes().to_vec())),
         "AVRO" => {
             let registered = data.schema.as_ref();
-            let registered = registered.map(|text| proxy.schemas.register_avro(subject, text));
+            let registered = registered.map(|text| session.register_avro(subject, text));
             (Embedded::Avro, data.schema_id.or(registered.transpose()?))
         }
         _ => {
@@ -384,5 +386,5 @@ fn bytes(proxy: &Proxy, subject: &str, data: &Data) -> Result<Option<Vec<u8>>, R
             return Err(Refused::new(422, why));
         }
     };
-    format.write(&proxy.schemas, &data.data, schema)
+    format.write(session, &data.data, schema)
 }

@@ -1,44 +1,60 @@
 //! The paths of the registry: what each asks or changes, and how the answer looks.
 
-use super::content::{Content, FORMATS};
+use super::content::{Content, FORMATS, Format};
 use super::record::Entry;
 use super::registry::{
     Wish, compare, delete_subject, delete_version, look_up, register, set_level, set_mode,
     subject_of, version_of,
 };
-use super::resolved::Parsed;
 use super::state::{DEFAULT_LEVEL, DEFAULT_MODE, LEVEL, State};
-use super::{INVALID_LEVEL, LEVEL_UNSET, MODE_UNSET, SCHEMA_UNKNOWN, SUBJECT_UNKNOWN, Store};
+use super::{
+    INVALID_LEVEL, LEVEL_UNSET, MODE_UNSET, SCHEMA_UNKNOWN, SUBJECT_UNKNOWN, Session, Store,
+};
 use crate::http::refused::Refused;
 use crate::http::request::{Answer, Asked};
 use axum::http::Method;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 /// What its paths begin with.
 pub const ROOTS: [&str; 6] = ["subjects", "schemas", "config", "mode", "compatibility", "contexts"];
 /// What its answers are.
 pub const KIND: &str = "application/vnd.schemaregistry.v1+json";
+/// JSON values in a request's body, in which the schema counts as one. Parsed, each can take
+/// hundreds of bytes of the broker's memory.
+const VALUES_MAX: usize = 20_000;
 
 /// Answers a request.
 pub fn answer(store: &Store, asked: &Asked) -> Result<Answer, Refused> {
     let path: Vec<&str> = asked.path.iter().map(String::as_str).collect();
+    let session = &Session::new(store);
     if asked.method == Method::GET {
         return match *path {
             ["schemas", "types"] => Ok(json!(FORMATS.map(|format| format.name())).into()),
             ["contexts"] => Ok(json!(["."]).into()),
-            _ => read(&*store.now()?, asked, &path),
+            _ => read(session, &*store.now()?, asked, &path),
         };
     }
+    // A POST may be a mere query, so it is authorized with its route.
+    if [Method::PUT, Method::DELETE].contains(&asked.method) {
+        store.authorize()?;
+    }
+    asked.limit_values(VALUES_MAX)?;
     let is_for_good = asked.has("permanent");
     Ok(match (asked.method.as_str(), &*path) {
         ("POST", ["subjects", subject]) => {
             let (wish, deleted) = (asked.body::<Wish>()?, asked.has("deleted"));
-            whole(&*look_up(&*store.now()?, subject, &wish, deleted)?).into()
+            whole(&*look_up(session, &*store.now()?, subject, &wish, deleted)?).into()
         }
         ("POST", ["subjects", subject, "versions"]) => {
-            let wish = asked.body::<Wish>()?;
-            let entry = store.change(|state| register(state, subject, &wish))?;
+            let entry = match store.authorize() {
+                Ok(()) => {
+                    let wish = asked.body::<Wish>()?;
+                    store.change(|state| register(session, state, subject, &wish))?
+                }
+                Err(forbidden) => registered(store, session, subject, asked)?.ok_or(forbidden)?,
+            };
             // Old clients in Java fail when they are told more than they know.
             match asked.header("confluent-accept-unknown-properties") {
                 "true" => whole(&entry).into(),
@@ -49,7 +65,7 @@ pub fn answer(store: &Store, asked: &Asked) -> Result<Answer, Refused> {
             if version.len() <= 1 =>
         {
             let wish = asked.body::<Wish>()?;
-            let why = compare(&*store.now()?, subject, &wish, version.first().copied())?;
+            let why = compare(session, &*store.now()?, subject, &wish, version.first().copied())?;
             let mut answer = json!({ "is_compatible": why.is_empty() });
             if asked.has("verbose") {
                 answer["messages"] = json!(why);
@@ -104,12 +120,32 @@ pub fn answer(store: &Store, asked: &Asked) -> Result<Answer, Refused> {
     })
 }
 
+/// Serializers also register schemas that exist. For a caller who may only read, a registration
+/// is therefore a lookup, and nothing more.
+fn registered(
+    store: &Store,
+    session: &Session<'_>,
+    subject: &str,
+    asked: &Asked,
+) -> Result<Option<Arc<Entry>>, Refused> {
+    let Ok(wish) = asked.body::<Wish>() else { return Ok(None) };
+    match look_up(session, &*store.now()?, subject, &wish, false) {
+        Err(refused) if refused.status().is_server_error() => Err(refused),
+        found => Ok(found.ok().filter(|entry| wish.accepts(entry))),
+    }
+}
+
 fn unset(code: u32, subject: &str, what: &str) -> Refused {
     Refused::new(code, format!("{subject:?} has no {what} of its own"))
 }
 
 /// What can be asked without a change.
-fn read(state: &State, asked: &Asked, path: &[&str]) -> Result<Answer, Refused> {
+fn read(
+    session: &Session<'_>,
+    state: &State,
+    asked: &Asked,
+    path: &[&str],
+) -> Result<Answer, Refused> {
     let deleted = asked.has("deleted");
     let of_id = |id: &str| {
         let found = id.parse().ok().map(|id| state.places(id).collect::<Vec<_>>());
@@ -136,7 +172,7 @@ fn read(state: &State, asked: &Asked, path: &[&str]) -> Result<Answer, Refused> 
         }
         ["subjects", subject, "versions", version] => {
             let entry = version_of(state, subject, version, deleted)?;
-            let content = in_format(state, &entry.content, asked)?;
+            let content = in_format(session, state, &entry.content, asked)?;
             whole(&Entry { content, ..(*entry).clone() }).into()
         }
         ["subjects", subject, "versions", version, "schema"] => {
@@ -161,7 +197,7 @@ fn read(state: &State, asked: &Asked, path: &[&str]) -> Result<Answer, Refused> 
             asked.page(all.map(|entry| whole(entry)))
         }
         ["schemas", "ids", id] => {
-            let mut answer = json!(in_format(state, &of_id(id)?[0].content, asked)?);
+            let mut answer = json!(in_format(session, state, &of_id(id)?[0].content, asked)?);
             if asked.has("fetchMaxId") {
                 answer["maxId"] = state.id_max().into();
             }
@@ -198,12 +234,17 @@ fn read(state: &State, asked: &Asked, path: &[&str]) -> Result<Answer, Refused> 
 }
 
 /// A schema in the form that is asked for: `serialized` is what `protoc` makes of one.
-fn in_format(state: &State, content: &Content, asked: &Asked) -> Result<Content, Refused> {
+fn in_format(
+    session: &Session<'_>,
+    state: &State,
+    content: &Content,
+    asked: &Asked,
+) -> Result<Content, Refused> {
     let mut content = content.clone();
     if asked.query.get("format").is_some_and(|format| format == "serialized")
-        && let Parsed::Protobuf(schema) = Parsed::read(state, &content)?
+        && content.schema_type == Format::Protobuf
     {
-        content.schema = schema.compiled();
+        content.schema = session.compile(state, &content)?;
     }
     Ok(content)
 }

@@ -1,6 +1,7 @@
 //! A schema as it was registered: its text, and what belongs to it.
 
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 /// In what language a schema is written.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
@@ -60,12 +61,39 @@ pub struct Content {
     pub references: Vec<Reference>,
     /// What clients keep beside it; nothing here reads it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub metadata: Option<serde_json::Value>,
+    pub metadata: Option<Opaque>,
     /// Rules that clients follow; nothing here reads them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub rule_set: Option<serde_json::Value>,
+    pub rule_set: Option<Opaque>,
     /// Its text.
     pub schema: String,
+}
+
+impl Content {
+    /// Whether language, references, metadata and rules are equal.
+    pub fn is_same_but_for_text(&self, other: &Content) -> bool {
+        let Content { schema_type, references, metadata, rule_set, schema: _ } = self;
+        (schema_type, references, metadata, rule_set)
+            == (&other.schema_type, &other.references, &other.metadata, &other.rule_set)
+    }
+}
+
+/// JSON that is only stored and returned. It is kept as text with sorted keys, because a tree can
+/// take a hundred times the memory, for as long as the version exists.
+#[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]
+#[serde(from = "Value", into = "Value")]
+pub struct Opaque(String);
+
+impl From<Value> for Opaque {
+    fn from(value: Value) -> Opaque {
+        Opaque(value.to_string())
+    }
+}
+
+impl From<Opaque> for Value {
+    fn from(opaque: Opaque) -> Value {
+        serde_json::from_str(&opaque.0).expect("printed from a value that was parsed")
+    }
 }
 
 /// `null` stands for what is left out.

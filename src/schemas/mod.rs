@@ -5,7 +5,9 @@
 //! | [`api`] | paths, parameters and answers |
 //! | [`registry`] | what can be asked and changed |
 //! | [`resolved`] | a schema with those that it makes use of, and the bounds of both |
-//! | [`avro`], [`json_schema`], [`protobuf`] | who reads whose data |
+//! | [`session`], [`cache`] | the schema work of one request, and results that are reused |
+//! | [`worker`] | the child processes that do that work |
+//! | [`avro`], [`json_schema`], [`protobuf`] | who reads whose data; run only in workers |
 //! | [`assumed`] | how types that contain themselves are compared |
 //! | [`content`], [`json`] | a schema as it was sent |
 //! | [`record`], [`state`] | what is in the topic `_schemas`, and what it amounts to |
@@ -14,6 +16,7 @@
 pub mod api;
 mod assumed;
 mod avro;
+mod cache;
 mod content;
 mod json;
 mod json_schema;
@@ -21,40 +24,13 @@ mod protobuf;
 mod record;
 mod registry;
 mod resolved;
+mod session;
 mod state;
 mod store;
+pub mod worker;
 
-pub use avro::Avro;
+pub use session::Session;
 pub use store::Store;
-
-use crate::http::refused::Refused;
-use content::Content;
-use registry::Wish;
-use resolved::Parsed;
-use std::sync::Arc;
-
-impl Store {
-    /// The schema of Avro's that messages name by this id.
-    pub fn avro(&self, id: i32) -> Result<Arc<Avro>, Refused> {
-        if let Some(known) = self.known_avro(id) {
-            return Ok(known);
-        }
-        let state = self.now()?;
-        let entry = state.places(id).next();
-        let entry = entry
-            .ok_or_else(|| Refused::new(SCHEMA_UNKNOWN, format!("there is no schema {id}")))?;
-        match Parsed::read(&state, &entry.content)? {
-            Parsed::Avro(schema) => Ok(self.remember_avro(id, schema)),
-            _ => Err(Refused::new(INVALID_SCHEMA, format!("the schema {id} is none of Avro's"))),
-        }
-    }
-
-    /// Registers a schema of Avro's, and gives its id.
-    pub fn register_avro(&self, subject: &str, text: &str) -> Result<i32, Refused> {
-        let wish = Wish::new(Content { schema: text.to_owned(), ..Content::default() });
-        Ok(self.change(|state| registry::register(state, subject, &wish))?.id)
-    }
-}
 
 /// Confluent's numbers for why something is refused.
 const FORBIDDEN: u32 = 40301;
@@ -76,3 +52,6 @@ const NOT_PERMITTED: u32 = 42205;
 const IN_USE: u32 = 42206;
 const INVALID_SUBJECT: u32 = 42208;
 const TOO_LARGE: u32 = 42209;
+const WORKER_FAILED: u32 = 50001;
+/// Confluent has no number for this.
+const BUSY: u32 = 503;

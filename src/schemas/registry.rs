@@ -3,8 +3,9 @@
 
 use super::content::Content;
 use super::record::{Entry, Record};
-use super::resolved::Parsed;
+use super::session::{Checked, Session};
 use super::state::{LEVEL, State, is_elsewhere};
+use super::worker::protocol::REASONS_MAX;
 use super::{
     IN_USE, INCOMPATIBLE, INVALID_LEVEL, INVALID_MODE, INVALID_SCHEMA, INVALID_VERSION,
     NOT_DELETED, NOT_PERMITTED, SCHEMA_UNKNOWN, SUBJECT_DELETED, SUBJECT_NOT_DELETED,
@@ -51,51 +52,82 @@ impl Wish {
     pub fn new(content: Content) -> Wish {
         Wish { content, id: None, version: None }
     }
+
+    /// Whether an entry has the id and the version that were asked for, if any were.
+    pub fn accepts(&self, entry: &Entry) -> bool {
+        self.version.is_none_or(|version| version <= 0 || version == entry.version)
+            && self.id.is_none_or(|id| id < 0 || id == entry.id)
+    }
 }
 
 /// A schema, read, with the text that is stored.
-fn understood(state: &State, wish: &Wish) -> Result<(Content, Parsed), Refused> {
+fn understood(session: &Session<'_>, state: &State, wish: &Wish) -> Result<Checked, Refused> {
     if wish.content.schema.trim().is_empty() {
         return Err(Refused::new(INVALID_SCHEMA, "the schema is empty"));
     }
-    let parsed = Parsed::read(state, &wish.content)?;
-    Ok((Content { schema: parsed.text().to_owned(), ..wish.content.clone() }, parsed))
+    session.check(state, &wish.content)
 }
 
-/// The newest version of a subject that has this content.
-fn find(
+/// The newest version of a subject that has exactly this content. Needs no worker.
+fn find_exact(
     state: &State,
     subject: &str,
-    (content, parsed): (&Content, &Parsed),
+    content: &Content,
     deleted: bool,
 ) -> Option<Arc<Entry>> {
-    let all: Vec<&Arc<Entry>> = state.versions(subject, deleted).rev().collect();
-    // It may have been spelled in another way.
-    let is_same = |entry: &&&Arc<Entry>| {
-        let known = Content { schema: content.schema.clone(), ..entry.content.clone() };
-        let old = Some(&entry.content).filter(|_| known == *content);
-        let old = old.and_then(|old| Parsed::read(state, old).ok());
-        old.is_some_and(|old| old.identity() == parsed.identity())
-    };
-    let found = all.iter().find(|entry| entry.content == *content);
-    found.or_else(|| all.iter().find(is_same)).map(|entry| Arc::clone(entry))
+    state.versions(subject, deleted).rev().find(|entry| entry.content == *content).cloned()
+}
+
+/// The newest version of a subject that has this schema, in any spelling.
+fn find(
+    session: &Session<'_>,
+    state: &State,
+    subject: &str,
+    new: &Checked,
+    deleted: bool,
+) -> Result<Option<Arc<Entry>>, Refused> {
+    if let Some(entry) = find_exact(state, subject, &new.content, deleted) {
+        return Ok(Some(entry));
+    }
+    for entry in state.versions(subject, deleted).rev() {
+        if entry.content.is_same_but_for_text(&new.content)
+            && session.identity(state, &entry.content).map_err(|why| at_version(entry, why))?
+                == Some(new.identity)
+        {
+            return Ok(Some(entry.clone()));
+        }
+    }
+    Ok(None)
+}
+
+/// Names the stored version that was involved in a failure.
+fn at_version(entry: &Entry, Refused { code, message }: Refused) -> Refused {
+    Refused::new(code, format!("comparing with version {}: {message}", entry.version))
 }
 
 /// Where a schema is registered under a subject.
 pub fn look_up(
+    session: &Session<'_>,
     state: &State,
     subject: &str,
     wish: &Wish,
     deleted: bool,
 ) -> Result<Arc<Entry>, Refused> {
     subject_of(state, subject, deleted)?;
-    let (content, parsed) = understood(state, wish)?;
-    let found = find(state, subject, (&content, &parsed), deleted);
+    if let Some(entry) = find_exact(state, subject, &wish.content, deleted) {
+        return Ok(entry);
+    }
+    let found = find(session, state, subject, &understood(session, state, wish)?, deleted)?;
     found.ok_or_else(|| Refused::new(SCHEMA_UNKNOWN, format!("{subject:?} has no such schema")))
 }
 
 /// Makes a schema the next version of a subject, unless it is one already.
-pub fn register(state: &State, subject: &str, wish: &Wish) -> Change<Arc<Entry>> {
+pub fn register(
+    session: &Session<'_>,
+    state: &State,
+    subject: &str,
+    wish: &Wish,
+) -> Change<Arc<Entry>> {
     if subject.is_empty() || subject.len() > SUBJECT_BYTES_MAX || subject.contains('\0') {
         let why = format!("a subject has a name of 1 to {SUBJECT_BYTES_MAX} bytes");
         return Err(Refused::new(super::INVALID_SUBJECT, why));
@@ -117,23 +149,24 @@ pub fn register(state: &State, subject: &str, wish: &Wish) -> Change<Arc<Entry>>
         };
         return Err(Refused::new(NOT_PERMITTED, why));
     }
-    let (content, parsed) = understood(state, wish)?;
-    let version = wish.version.filter(|version| *version > 0);
-    if let Some(entry) = find(state, subject, (&content, &parsed), false)
-        && version.is_none_or(|version| version == entry.version)
-        && wanted.is_none_or(|id| id == entry.id)
-    {
+    let is_wanted = |entry: &Arc<Entry>| wish.accepts(entry);
+    if let Some(entry) = find_exact(state, subject, &wish.content, false).filter(is_wanted) {
+        return Ok((Vec::new(), entry));
+    }
+    let new = understood(session, state, wish)?;
+    if let Some(entry) = find(session, state, subject, &new, false)?.filter(is_wanted) {
         return Ok((Vec::new(), entry));
     }
     if !is_import {
-        let why = incompatibilities(state, state.level(subject), subject, &parsed, None)?;
+        let why = incompatibilities(session, state, subject, &new, None)?;
         if !why.is_empty() {
             let why = format!("{subject:?} must stay {}: {}", state.level(subject), why.join("; "));
             return Err(Refused::new(INCOMPATIBLE, why));
         }
     }
+    let content = new.content;
     let next = state.versions(subject, true).next_back().map_or(1, |entry| entry.version + 1);
-    let version = version.unwrap_or(next);
+    let version = wish.version.filter(|version| *version > 0).unwrap_or(next);
     if version != next && !is_import {
         let why = format!("the next version of {subject:?} is {next}, not {version}");
         return Err(Refused::new(INVALID_SCHEMA, why));
@@ -159,28 +192,30 @@ pub fn register(state: &State, subject: &str, wish: &Wish) -> Change<Arc<Entry>>
 /// Why a schema is not compatible with a version of a subject, or with those that the level speaks
 /// of; nothing if it is.
 pub fn compare(
+    session: &Session<'_>,
     state: &State,
     subject: &str,
     wish: &Wish,
     version: Option<&str>,
 ) -> Result<Vec<String>, Refused> {
-    let (_, parsed) = understood(state, wish)?;
+    let new = understood(session, state, wish)?;
     let only = match version {
         Some("latest" | "-1") | None => None,
         Some(version) => Some(version_of(state, subject, version, false)?),
     };
-    incompatibilities(state, state.level(subject), subject, &parsed, only)
+    incompatibilities(session, state, subject, &new, only)
 }
 
 fn incompatibilities(
+    session: &Session<'_>,
     state: &State,
-    level: &str,
     subject: &str,
-    parsed: &Parsed,
+    new: &Checked,
     only: Option<Arc<Entry>>,
 ) -> Result<Vec<String>, Refused> {
+    let level = state.level(subject);
     let is_transitive = level.ends_with("_TRANSITIVE") && only.is_none();
-    let (reads, is_read) = match level.trim_end_matches("_TRANSITIVE") {
+    let directions = match level.trim_end_matches("_TRANSITIVE") {
         "BACKWARD" => (true, false),
         "FORWARD" => (false, true),
         "FULL" => (true, true),
@@ -195,17 +230,16 @@ fn incompatibilities(
     };
     let mut why = Vec::new();
     for other in others {
-        let old = Parsed::read(state, &other.content)?;
+        let compared = session.compare(state, (new, &other.content), directions);
+        let (backward, forward) = compared.map_err(|why| at_version(&other, why))?;
         let version = other.version;
-        let mut add = |reader: &Parsed, writer: &Parsed, what: &str| {
-            let found = reader.reads(writer).into_iter();
-            why.extend(found.map(|found| format!("{what} version {version}: {found}")));
-        };
-        if reads {
-            add(parsed, &old, "it does not read");
+        for (what, reasons) in [("it does not read", backward), ("it is not read by", forward)] {
+            why.extend(reasons.iter().map(|found| format!("{what} version {version}: {found}")));
         }
-        if is_read {
-            add(&old, parsed, "it is not read by");
+        if why.len() > REASONS_MAX {
+            why.truncate(REASONS_MAX);
+            why.push("further reasons are left out".to_owned());
+            break;
         }
     }
     Ok(why)

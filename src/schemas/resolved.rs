@@ -1,15 +1,13 @@
-//! A schema together with those that it makes use of, read by the library of its language.
+//! A schema together with the texts of those that it references, bounded in size.
 //!
-//! Whoever may ask can send any text. What is read is bounded here, before a library sees it: a
-//! thread that runs out of stack would take the broker with it.
+//! The checks here are linear and run in the broker. They refuse obvious excess early; the limits
+//! of the [worker](super::worker) cover the rest.
 
 use super::INVALID_SCHEMA;
-use super::avro::Avro;
 use super::content::{Content, Format, Reference};
-use super::json_schema::JsonSchema;
-use super::protobuf::Protobuf;
 use super::state::State;
 use crate::http::refused::Refused;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
 /// Bytes of a schema.
@@ -22,7 +20,7 @@ const DEPTH_MAX: usize = 100;
 const DEPTHS_MAX: usize = 1000;
 
 /// A schema that another one makes use of.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 pub struct Referenced {
     /// What it is called there.
     pub name: String,
@@ -30,20 +28,20 @@ pub struct Referenced {
     pub text: String,
 }
 
-/// A schema that was understood.
-#[derive(Clone, Debug)]
-pub enum Parsed {
-    /// Of Avro.
-    Avro(Avro),
-    /// Of JSON Schema.
-    Json(JsonSchema),
-    /// Of Protocol Buffers.
-    Protobuf(Protobuf),
+/// Everything that a worker needs to parse a schema.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub struct Source {
+    /// Its language.
+    pub format: Format,
+    /// Its text.
+    pub text: String,
+    /// Direct and indirect references, each after those that it needs.
+    pub references: Vec<Referenced>,
 }
 
-impl Parsed {
-    /// Reads a schema with all that it makes use of.
-    pub fn read(state: &State, content: &Content) -> Result<Parsed, Refused> {
+impl Source {
+    /// Collects the references of a schema and checks the bounds.
+    pub fn gather(state: &State, content: &Content) -> Result<Source, Refused> {
         let refuse = |why: String| Refused::new(INVALID_SCHEMA, format!("no valid schema: {why}"));
         let references = resolve(state, &content.references)?;
         let texts = references.iter().map(|one| &one.text).chain([&content.schema]);
@@ -59,39 +57,7 @@ impl Parsed {
             );
             return Err(refuse(why));
         }
-        match content.schema_type {
-            Format::Avro => Avro::read(&content.schema, &references).map(Parsed::Avro),
-            Format::Json => JsonSchema::read(&content.schema, &references).map(Parsed::Json),
-            Format::Protobuf => Protobuf::read(&content.schema, &references).map(Parsed::Protobuf),
-        }
-        .map_err(refuse)
-    }
-
-    /// The text that is stored.
-    pub fn text(&self) -> &str {
-        match self {
-            Parsed::Avro(schema) => &schema.text,
-            Parsed::Json(schema) => &schema.text,
-            Parsed::Protobuf(schema) => &schema.text,
-        }
-    }
-
-    /// The text that all have who say the same.
-    pub fn identity(&self) -> &str {
-        match self {
-            Parsed::Protobuf(schema) => &schema.identity,
-            _ => self.text(),
-        }
-    }
-
-    /// Why data of `writer` cannot be read with this schema; nothing if they can.
-    pub fn reads(&self, writer: &Parsed) -> Vec<String> {
-        match (self, writer) {
-            (Parsed::Avro(reader), Parsed::Avro(writer)) => reader.reads(writer),
-            (Parsed::Json(reader), Parsed::Json(writer)) => reader.reads(writer),
-            (Parsed::Protobuf(reader), Parsed::Protobuf(writer)) => reader.reads(writer),
-            _ => vec!["it is written in another language".to_owned()],
-        }
+        Ok(Source { format: content.schema_type, text: content.schema.clone(), references })
     }
 }
 
@@ -123,7 +89,7 @@ fn add(
         if !seen.insert((subject.clone(), entry.version)) {
             continue;
         }
-        *bytes += entry.content.schema.len();
+        *bytes += name.len() + entry.content.schema.len();
         if seen.len() > REFERENCES_MAX || *bytes > REFERENCED_BYTES_MAX {
             let why = format!(
                 "it makes use of more than {REFERENCES_MAX} schemas or {REFERENCED_BYTES_MAX} bytes"
@@ -185,7 +151,7 @@ mod tests {
     fn a_text_that_is_too_deep_reaches_no_library() {
         let state = State::default();
         let read = |schema: String| {
-            Parsed::read(&state, &Content { schema, ..Content::default() }).map_err(|e| e.message)
+            Source::gather(&state, &Content { schema, ..Content::default() }).map_err(|e| e.message)
         };
         let deep = |n: usize| r#"{"type":"array","items":"#.repeat(n) + "\"int\"" + &"}".repeat(n);
         assert!(read(deep(90)).is_ok());

@@ -9,8 +9,8 @@
 //! refused. So what was read between the beginning and the end of a transaction still holds when its
 //! records are committed.
 
-use super::avro::Avro;
 use super::record::Record;
+use super::session::Shared;
 use super::state::State;
 use super::{FORBIDDEN, TOO_LARGE};
 use crate::client::cluster::RETRY_WAIT;
@@ -32,7 +32,6 @@ use sordini_wire::message::find_coordinator::FindCoordinatorRequest;
 use sordini_wire::message::init_producer_id::InitProducerIdRequest;
 use sordini_wire::message::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use sordini_wire::primitive::Str;
-use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::sleep;
@@ -57,8 +56,6 @@ const WAIT_MIN: Duration = Duration::from_millis(1);
 const PAUSE_MAX: Duration = Duration::from_secs(4);
 /// What is left undone for so long was left by a node that died.
 const TRANSACTION_MS_MAX: i32 = 10_000;
-/// Schemas that are kept for records.
-const USED_MAX: usize = 100;
 /// Bytes that are read at a time.
 const BYTES: i32 = 4 << 20;
 
@@ -68,8 +65,8 @@ pub struct Store {
     security: Security,
     may_write: bool,
     reader: Mutex<Reader>,
-    /// Schemas by which records were read or written here.
-    used: Mutex<BTreeMap<i32, Arc<Avro>>>,
+    /// Workers and caches for the schema work of requests.
+    pub(super) shared: Shared,
     /// Nodes take turns by their transactions, the requests of one node by this.
     turn: Mutex<()>,
 }
@@ -97,23 +94,15 @@ struct Transaction {
 impl Store {
     /// Nothing is read yet. `may_write` says whether anything can be changed here.
     pub fn new(own: Own, security: Security, may_write: bool) -> Store {
-        let (reader, used, turn) = (Mutex::default(), Mutex::default(), Mutex::default());
-        Store { own, security, may_write, reader, used, turn }
+        let (reader, turn) = (Mutex::default(), Mutex::default());
+        Store { own, security, may_write, reader, shared: Shared::new(), turn }
     }
 
-    /// A schema that was used already: what an id stands for never changes.
-    pub fn known_avro(&self, id: i32) -> Option<Arc<Avro>> {
-        lock(&self.used).get(&id).cloned()
-    }
-
-    /// Keeps a schema for the next record.
-    pub fn remember_avro(&self, id: i32, schema: Avro) -> Arc<Avro> {
-        let (mut used, schema) = (lock(&self.used), Arc::new(schema));
-        if used.len() >= USED_MAX {
-            used.clear();
-        }
-        used.insert(id, schema.clone());
-        schema
+    /// Refuses unless callers may change the registry.
+    pub fn authorize(&self) -> Result<(), Refused> {
+        let why = "this broker asks its clients who they are; whoever writes schemas must know \
+                   its token: start it with --http-token";
+        if self.may_write { Ok(()) } else { Err(Refused::new(FORBIDDEN, why)) }
     }
 
     /// Everything that is committed by now.
@@ -129,15 +118,11 @@ impl Store {
         &self,
         decide: impl Fn(&State) -> Result<(Vec<Record>, T), Refused>,
     ) -> Result<T, Refused> {
+        self.authorize()?;
         // Most who register a schema have done so before.
         let (records, done) = decide(&*self.now()?)?;
         if records.is_empty() {
             return Ok(done);
-        }
-        if !self.may_write {
-            let why = "this broker asks its clients who they are; whoever writes schemas must know \
-                       its token: start it with --http-token";
-            return Err(Refused::new(FORBIDDEN, why));
         }
         let _turn = lock(&self.turn);
         let (begun, mut pause) = (Instant::now(), Duration::ZERO);

@@ -31,11 +31,6 @@ pub fn start(format: LogFormat, level: Option<&str>) -> anyhow::Result<()> {
              such as info,sordini_log=debug"
         )
     })?;
-    // It complains of schemas that users send, who are told what is wrong with them.
-    let filter = match level.contains(SCHEMAS) {
-        true => filter,
-        false => filter.add_directive(format!("{SCHEMAS}=off").parse()?),
-    };
     // rustls warns of every failed handshake; the broker's own line for that is rate-limited.
     let filter = match level.contains("rustls") {
         true => filter,
@@ -49,9 +44,6 @@ pub fn start(format: LogFormat, level: Option<&str>) -> anyhow::Result<()> {
     }
     Ok(())
 }
-
-/// The library that reads schemas of Avro's.
-const SCHEMAS: &str = "apache_avro";
 
 /// A filter that lets something through. A word alone that is no level would be taken for the name
 /// of a module, and silence all others.

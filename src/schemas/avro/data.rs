@@ -1,7 +1,7 @@
 //! Values of Avro as JSON and back, in the encoding of Avro's specification ("JSON Encoding").
 //!
-//! Nothing takes more memory than a multiple of its bytes, whatever a record says of its length: a
-//! library that trusts it would let one record end the broker.
+//! Lengths in a record are not trusted, so a damaged one is refused quickly. Long names in the
+//! schema can still multiply a record's size, which is why this runs in a worker.
 
 use super::{Avro, Kind, Type, shown};
 use serde_json::{Map, Number, Value};
