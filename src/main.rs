@@ -14,6 +14,7 @@
 //! | [`backup`] | a running broker's data, copied, and put back |
 //! | [`mod@import`] | what a stopped Kafka node has, into a data directory |
 //! | [`resting`] | a data directory without a broker, changed from outside |
+//! | [`private`] | file modes of what those commands write |
 //! | [`sim`] | the simulator: scenarios, swarms, replays |
 //! | [`http`] | what a broker shows over HTTP: metrics, and whether it is ready |
 //! | [`health`] | whether a broker answers |
@@ -43,6 +44,7 @@ mod http;
 mod import;
 mod interrupt;
 mod output;
+mod private;
 mod produce;
 mod rest;
 mod resting;

@@ -54,7 +54,7 @@ fn segment(dir: &Path, name: i64, batches: &[Batch]) {
 
 /// A node's log directory: `orders` with two partitions, of which the first was compacted, and a
 /// group that has read some of it.
-fn kafka(dir: &Path) -> PathBuf {
+pub fn kafka(dir: &Path) -> PathBuf {
     let dir = dir.join("kafka");
     fs::create_dir(&dir).expect("made");
     let properties = format!("version=1\nnode.id=3\ncluster.id={CLUSTER}\n");

@@ -15,6 +15,7 @@ mod committed;
 mod compression;
 mod crowd;
 mod faults;
+mod file_modes;
 mod formats;
 mod group_crowd;
 mod group_kill;

@@ -12,6 +12,7 @@ mod files;
 pub mod restore;
 
 use crate::output::{Progress, count, print, size};
+use crate::private;
 use crate::resting::{Resting, metadata_of, read_journal};
 use crate::serve::wishes;
 use anyhow::{Context, Result, bail, ensure};
@@ -48,6 +49,7 @@ type Known = BTreeMap<(LogId, SegmentName), u64>;
 /// Runs the command.
 pub fn run(args: &BackupArgs) -> Result<()> {
     let began = Instant::now();
+    private::restrict_umask();
     refuse_stopped(&args.data)?;
     let untouched = read_journal(&args.dir)?.iter().all(|(_, b)| b.iter().all(|byte| *byte == 0));
     ensure!(
@@ -57,6 +59,11 @@ pub fn run(args: &BackupArgs) -> Result<()> {
     );
     let mut backup = Resting::open(&args.dir)?;
     prune(&args.dir, &backup.checkpoint)?;
+    // Earlier versions left files readable by everyone, and those are not written again. Some
+    // file systems have no modes, which is no reason to go without a backup.
+    if let Err(error) = private::restrict_contents(&args.dir) {
+        eprintln!("sordini: other users may be able to read {}: {error}", args.dir.display());
+    }
     let mut known = Known::new();
     for log in &backup.checkpoint.logs {
         known.extend(log.segments.iter().map(|s| ((log.dir.log, s.name()), s.bytes)));

@@ -91,6 +91,7 @@ pub fn take(mut source: Source, order: &Order<'_>) -> Result<()> {
     for topic in source.topics.values_mut().filter(|topic| topic.id == TopicId::default()) {
         topic.id = new_id()?;
     }
+    crate::private::restrict_umask();
     let mut target = Resting::open(data)?;
     let node = target.node().unwrap_or(order.node);
     if let Some(rest) = source.rest.take() {

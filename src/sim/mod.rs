@@ -367,6 +367,8 @@ fn write_page(file: &Path, page: &str) -> Result<()> {
 /// The same scenario on an image, if there is one.
 fn on(scenario: Arc<Scenario>, image: Option<&image::Opened>) -> Result<Arc<Scenario>> {
     let Some(image) = image else { return Ok(scenario) };
+    // Pages and evidence of this run can show the contents of a real data directory.
+    crate::private::restrict_umask();
     Ok(Arc::new(Scenario::clone(&scenario).on(Arc::clone(&image.image))?))
 }
 

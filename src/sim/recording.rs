@@ -100,6 +100,8 @@ pub fn run(args: &ReplayArgs) -> Result<Verdict> {
         let title = format!("{}, recorded by sordini {}", args.file.display(), birth.program);
         let given = birth.given.iter().map(|(key, value)| format!("{key}={value}\n"));
         let about = given.collect::<String>();
+        // The page shows the configuration and traffic of a real broker.
+        crate::private::restrict_umask();
         super::write_page(file, &page(&title, &about, story.lines(), failure.as_ref()))?;
         if story.left_out > 0 {
             eprintln!(

@@ -1,0 +1,36 @@
+//! File modes for commands that write records or credentials outside a running broker.
+//!
+//! They match the broker's own: 0640 for files and 0750 for directories, or less if the umask
+//! says so.
+
+use rustix::fs::Mode;
+use rustix::process::umask;
+use std::fs::{self, Permissions};
+use std::io;
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+
+/// Write for the group, and everything for others.
+const WITHHELD: u32 = 0o027;
+
+/// Keeps everything that this process creates from now on from other users.
+pub fn restrict_umask() {
+    let withheld = Mode::from_raw_mode(WITHHELD);
+    umask(umask(withheld) | withheld);
+}
+
+/// Takes the same permissions away from everything below a directory. Links are not followed.
+pub fn restrict_contents(dir: &Path) -> io::Result<()> {
+    for entry in fs::read_dir(dir)? {
+        let entry = entry?;
+        let metadata = entry.metadata()?;
+        let mode = metadata.permissions().mode();
+        if mode & WITHHELD != 0 && !metadata.is_symlink() {
+            fs::set_permissions(entry.path(), Permissions::from_mode(mode & !WITHHELD))?;
+        }
+        if metadata.is_dir() {
+            restrict_contents(&entry.path())?;
+        }
+    }
+    Ok(())
+}
