@@ -6,6 +6,9 @@ COPY . .
 RUN cargo build --release --locked --bin sordini
 
 FROM docker.io/library/debian:stable-slim
+# To verify the HTTPS server of an OAuth provider.
+RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates \
+    && rm -rf /var/lib/apt/lists/*
 COPY --from=build /sordini/target/release/sordini /usr/local/bin/sordini
 # Where Testcontainers and others look for it.
 COPY src/image/run.sh /etc/kafka/docker/run

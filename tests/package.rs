@@ -23,6 +23,45 @@ fn the_service_starts_with_what_the_package_brings() {
     assert!(line.starts_with("sordini is listening on ") && data.is_dir(), "{line:?}");
 }
 
+/// Runs a maintainer script with mocks of the system's tools, and returns what it would change.
+/// `exists` is the result of every query for a group or an override.
+fn changes(script: &str, action: &str, exists: bool) -> String {
+    let dir = scratch();
+    let config = dir.path().to_str().expect("text");
+    fs::write(dir.path().join("server.properties"), "").expect("written");
+    let script = fs::read_to_string(root().join("package").join(script)).expect("the script");
+    assert!(script.ends_with("#DEBHELPER#\n"), "the service starts before its group exists");
+    let mocks = format!(
+        r#"getent() {{ {exists}; }}
+           groupadd() {{ echo groupadd "$@"; }}
+           statoverride() {{ if [ "$1" = --list ]; then {exists}; else echo "$@"; fi; }}
+        "#
+    );
+    let script =
+        script.replace("dpkg-statoverride", "statoverride").replace("/etc/sordini", config);
+    let mut shell = Command::new("/bin/sh");
+    let out = shell.env("PATH", config).args(["-c", &(mocks + &script), "sh", action]).output();
+    let out = out.expect("it runs");
+    assert!(out.status.success(), "{}", text(&out.stderr));
+    text(&out.stdout).replace(config, "/etc/sordini")
+}
+
+#[test]
+fn only_root_and_the_service_can_read_the_configuration() {
+    let unit = fs::read_to_string(root().join("package/sordini.service")).expect("the unit");
+    let group = unit.lines().find_map(|line| line.strip_prefix("SupplementaryGroups="));
+    let group = group.expect("a group that reads the configuration");
+    let expected = format!(
+        "groupadd --system {group}\n--update --add root {group} 2750 /etc/sordini\n\
+         --update --add root {group} 0640 /etc/sordini/server.properties\n"
+    );
+    assert_eq!(changes("postinst", "configure", false), expected);
+    assert_eq!(changes("postinst", "configure", true), "", "an administrator's choice stays");
+    assert_eq!(changes("postrm", "upgrade", true), "");
+    let removed = "--remove /etc/sordini/server.properties\n--remove /etc/sordini\n";
+    assert_eq!(changes("postrm", "purge", true), removed);
+}
+
 #[test]
 fn every_command_has_a_manual_page() {
     let dir = scratch();
