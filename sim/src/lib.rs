@@ -17,6 +17,7 @@
 //! | [`shrink`] | of a run that fails, what is needed for it to fail |
 //! | [`explain`] | a run as one page with a lane for each node and client |
 //! | [`explore`] | a crash at every disk operation of a run |
+//! | [`extreme`] | valid requests with boundary values for every API, with restarts |
 //! | [`storage`] | the storage of a shard alone, for the same |
 //! | [`contract`] | every promise of `sordini_log::disk` as a test, for platter and real files alike |
 //!
@@ -31,6 +32,7 @@ pub mod contract;
 pub mod digest;
 pub mod explain;
 pub mod explore;
+pub mod extreme;
 pub mod failure;
 pub mod fault;
 pub mod heap;

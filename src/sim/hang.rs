@@ -23,6 +23,7 @@ pub fn report(command: &SimCommand) {
         let again = match &shrunk {
             // The run may be a reduced one, which no file holds.
             Some(file) => format!("{}sordini sim shrink {file} --seed {seed}", planted()),
+            None if file == "requests" => super::requests::repeat(seed),
             None => repeat(Path::new(file), seed, image.as_deref()),
         };
         drop(failed(format_args!("seed {seed} at {at} ms: {failure}\n  repeat it: {again}")));

@@ -15,6 +15,7 @@ mod mutants;
 mod nightly;
 mod recording;
 mod replay;
+mod requests;
 mod run;
 mod shrink;
 mod summary;
@@ -48,6 +49,9 @@ pub enum SimCommand {
     /// Leave out of a failing run what it does not need to fail, and print the rest as a scenario
     #[command(after_help = SHRINK_EXAMPLES)]
     Shrink(ShrinkArgs),
+    /// Send valid requests with boundary values to every API, with restarts in between
+    #[command(after_help = requests::EXAMPLES)]
+    Requests(requests::RequestsArgs),
     /// List faults, loads, checks and marks
     #[command(after_help = LIST_EXAMPLES)]
     List,
@@ -302,6 +306,7 @@ fn verdict(command: &SimCommand) -> Result<Verdict> {
         SimCommand::Swarm(args) => swarm::run(args),
         SimCommand::Replay(args) => replay::run(args),
         SimCommand::Shrink(args) => shrink::run(args),
+        SimCommand::Requests(args) => requests::run(args),
         SimCommand::List => list::run(),
         SimCommand::CheckDeterminism(args) => determinism::run(args),
         SimCommand::Nightly(args) => nightly::run(args),

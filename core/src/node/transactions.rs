@@ -58,6 +58,11 @@ impl TransactionCoordinators {
         expire.into_iter().chain(tell_again).chain(self.all.deadline()).min()
     }
 
+    /// The first loaded coordinator from this partition of `__transaction_state` on.
+    pub fn from(&self, index: i32) -> Option<(i32, &Transactions)> {
+        self.all.from(index)
+    }
+
     /// Whether all logs were read.
     pub fn is_loaded(&self) -> bool {
         self.all.is_loaded()

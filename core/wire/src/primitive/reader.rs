@@ -38,6 +38,11 @@ impl Reader {
         Reader { bytes, at: 0, end, budget: BUDGET_BASE + BUDGET_RATIO * end }
     }
 
+    /// The same without a memory budget, for what a broker wrote: that must always load again.
+    pub fn trusted(bytes: Bytes) -> Reader {
+        Reader { budget: usize::MAX, ..Reader::new(bytes) }
+    }
+
     /// Bytes read so far.
     #[inline]
     pub fn position(&self) -> usize {
