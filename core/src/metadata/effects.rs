@@ -88,10 +88,9 @@ impl Metadata {
                         continue;
                     }
                     let topic = self.topic(&name).expect("settings do not delete topics");
-                    let own = topic.partitions.iter().filter(|p| is_on(&p.members, config));
-                    effects.extend(
-                        own.map(|p| Effect::Reconfigure { log: p.log, config: new.clone() }),
-                    );
+                    // Also where this node is no member: a removed replica may still be leading.
+                    let logs = topic.partitions.iter().map(|partition| partition.log);
+                    effects.extend(logs.map(|log| Effect::Reconfigure { log, config: new.clone() }));
                 }
                 Ok(())
             }
@@ -124,7 +123,7 @@ impl Metadata {
                 let begins = known.is_none() && members.version == 1;
                 effects.push(self.members_effect(place, config, begins));
             }
-            if is_own(members) {
+            if is_own(members) || known.is_some() {
                 let name = &self.topic_by_id(place.0).expect("it has a place").name;
                 let resolved = TopicConfig::resolve(self, config, name);
                 if TopicConfig::resolve(&older, config, name) != resolved {
