@@ -118,14 +118,18 @@ impl Node {
             let delay = if is_fit { delay } else { delay + base };
             return Timing { election: base + self.peers.margin() + delay, spread: base };
         }
+        let turn = before.filter(|id| self.is_present(**id)).count() as u16;
         if replica.is_candidate() {
             // Behind a broken link, pre-votes fail for as long as the others have their leader.
             let leader = self.leader_of(log).map(|(node, _)| node);
             let is_led = leader.is_some_and(|node| self.peers.is_reachable(node));
+            if turn == 0 && !is_led {
+                // The others may have noticed the loss a moment later. Ask again before their turn.
+                return fixed(1 + self.peers.margin() + delay);
+            }
             let base = if is_led { ELECTION_TICKS } else { TURN_TICKS } + self.peers.margin();
             return Timing { election: base + delay, spread: base };
         }
-        let turn = before.filter(|id| self.is_present(**id)).count() as u16;
         let first = if replica.standing().leader.is_some() { ELECTION_TICKS } else { 1 };
         fixed(first + turn * (TURN_TICKS + slow + self.peers.margin() / 2) + delay)
     }
