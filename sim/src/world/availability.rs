@@ -16,11 +16,14 @@ use sordini_core::metadata::Partition;
 use sordini_core::metadata::members::directory;
 use sordini_core::seam::Fact;
 use sordini_log::{LogId, Room};
-use sordini_raft::consensus::{Configuration, ReplicaId};
+use sordini_raft::consensus::{Configuration, ReplicaId, Span};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Leaders that one log may have during the check, beside those of returning preferred replicas.
 const ELECTIONS_MAX: u64 = 6;
+
+/// How long a node takes to notice that its own disk or workers hang, by its own clock.
+const SELF_DIAGNOSIS: Nanos = 5 * SECOND;
 
 /// The nodes that were healed.
 #[derive(Clone, Debug)]
@@ -106,8 +109,9 @@ impl World {
         let is_quorum = |set: &Configuration| set.is_quorum(|id| self.is_healthy(majority, id));
         let has_space = nodes.clone().all(|node| node.room() != Room::ReadOnly)
             || self.scenario.pace.disk_bytes >= 1 << 30;
+        let is_able = has_space && self.can_repair(majority, LogId::METADATA);
         replicas.count() < majority.0.len()
-            || has_space && sets.max_by_key(|set| set.version).is_some_and(is_quorum)
+            || is_able && sets.max_by_key(|set| set.version).is_some_and(is_quorum)
     }
 
     /// Whether the majority holds enough replicas of a partition to write to it.
@@ -123,13 +127,33 @@ impl World {
         let replicas = nodes.filter_map(|node| node.partitions.get(&partition.log));
         let wanted = replicas.filter_map(|replica| replica.copies_wanted()).max().unwrap_or(0);
         members.is_quorum(counts)
+            && self.can_repair(majority, partition.log)
             && members.voters.iter().filter(|id| counts(**id)).count() >= wanted
     }
 
-    /// The time in which each operation must succeed. Slow disks and networks get more.
+    /// Whether some healthy replica can supply each record that another has marked as damaged. A
+    /// mark outlasts a transient disk fault, and a record that may be committed is never given up.
+    fn can_repair(&self, majority: &Majority, log: LogId) -> bool {
+        let nodes = majority.0.iter().map(|id| self.nodes[*id as usize].shard.node());
+        let replicas = nodes.filter_map(|node| node.partitions.get(&log));
+        let logs = replicas.map(|partition| partition.replicated.replica.log());
+        let has = |span: &Span| {
+            let mut others = logs.clone();
+            others.any(|other| {
+                let is_whole = other.faulty().iter().all(|s| s.to <= span.from || span.to <= s.from);
+                span.to <= other.start() || is_whole && span.to <= other.end()
+            })
+        };
+        logs.clone().flat_map(|log| log.faulty()).all(has)
+    }
+
+    /// The time in which each operation must succeed. Slow disks, networks and clocks get more.
     fn availability_bound(&self) -> Nanos {
         let pace = &self.scenario.pace;
-        self.scenario.checks.available_within + 50 * (pace.sync + pace.disk + pace.net + pace.work)
+        let slowest = self.nodes.iter().map(|node| node.clock.pace()).min().unwrap_or(1_000_000);
+        self.scenario.checks.available_within
+            + 50 * (pace.sync + pace.disk + pace.net + pace.work)
+            + (SELF_DIAGNOSIS * 1_000_000 / slowest).saturating_sub(SELF_DIAGNOSIS)
     }
 
     fn count_elections(

@@ -79,6 +79,30 @@ impl World {
         self.ledger.configs.propagation.observe(oldest.unwrap_or(0), newest.unwrap_or(0), now);
     }
 
+    /// A line for each replica that is damaged or has no leader.
+    pub(super) fn troubled_replicas(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        for node in self.nodes.iter().filter(|node| node.up) {
+            for (log, partition) in &node.shard.node().partitions {
+                let replica = &partition.replicated.replica;
+                let (faulty, leader) = (replica.log().faulty(), replica.standing().leader);
+                if !faulty.is_empty() || self.leader(*log).is_none() {
+                    lines.push(format!(
+                        "node {}, {log}: epoch {}, leader {:?}, offsets {}..{}, committed {}, \
+                         unreadable {faulty:?}",
+                        node.id,
+                        replica.epoch(),
+                        leader.map(|id| id.node.0),
+                        replica.log().start(),
+                        replica.log().end(),
+                        replica.high_watermark(),
+                    ));
+                }
+            }
+        }
+        lines
+    }
+
     /// What keeps the world from converging.
     pub(super) fn stuck(&self) -> String {
         let nodes = self.members().filter(|n| !n.listening).map(|n| n.to_string());

@@ -136,12 +136,11 @@ impl Probe<'_> {
             self.world.tell_as(Kind::Note, Actor::World, || format!("probe: {what}: {why}"));
             if self.world.now - began > bound && self.is_possible(needs) {
                 let (from, to, healthy) = (began / MS, self.world.now / MS, &self.majority.0);
-                return Err(Failure::new(
-                    AVAILABLE,
-                    format!(
-                        "{what} failed from {from} ms to {to} ms, with nodes {healthy:?} healthy: {why}"
-                    ),
-                ));
+                let what = format!(
+                    "{what} failed from {from} ms to {to} ms, with nodes {healthy:?} healthy: {why}"
+                );
+                let story = self.world.troubled_replicas();
+                return Err(Failure { story, ..Failure::new(AVAILABLE, what) });
             }
             let pause = BACKOFF.max((self.world.now - began) / 8).min(SECOND / 2);
             self.wait(pause, |_| false)?;
