@@ -233,6 +233,21 @@ fn records_that_a_schema_inflates_are_bounded_and_the_consumer_goes_on() {
 }
 
 #[test]
+fn a_record_is_not_skipped_for_a_failure_of_the_broker() {
+    let dir = scratch();
+    let shell = Shell { broker: Broker::start(dir.path(), &HTTP) };
+    // The registry cannot use this topic, which is a 5xx like the loss of a worker.
+    shell.ok("topic create _schemas --partitions 2");
+    shell.ok("topic create t --partitions 1");
+    shell.fed("produce t", &"\0\0\0\0\u{1}\u{2}\n".repeat(2));
+    let records = consumer(&shell.broker, "t");
+    for _ in 0..2 {
+        let (status, said) = get(&shell.broker, &records);
+        assert!(status == 500 && said.to_string().contains("offset 0 "), "{said}");
+    }
+}
+
+#[test]
 fn a_caller_who_may_not_write_is_refused_before_any_parsing() {
     let dir = scratch();
     let broker = Broker::start(dir.path(), &HTTP);

@@ -90,7 +90,8 @@ impl Metadata {
                     let topic = self.topic(&name).expect("settings do not delete topics");
                     // Also where this node is no member: a removed replica may still be leading.
                     let logs = topic.partitions.iter().map(|partition| partition.log);
-                    effects.extend(logs.map(|log| Effect::Reconfigure { log, config: new.clone() }));
+                    effects
+                        .extend(logs.map(|log| Effect::Reconfigure { log, config: new.clone() }));
                 }
                 Ok(())
             }

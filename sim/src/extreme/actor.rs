@@ -72,7 +72,9 @@ impl Response {
             .and_then(|_| (table.show)(&mut reader, version, &mut response));
         match (read, reader.remaining()) {
             (Ok(()), 0) => Ok(response),
-            (Ok(()), left) => Err(Failure::new("decodes", format!("{left} bytes follow a response"))),
+            (Ok(()), left) => {
+                Err(Failure::new("decodes", format!("{left} bytes follow a response")))
+            }
             (Err(why), _) => Err(Failure::new("decodes", why.to_string())),
         }
     }
@@ -163,7 +165,8 @@ impl Actor {
         }
         if let Some(id) = response.number("session_id") {
             let is_same = id != 0 && id == i64::from(self.session.0);
-            self.session = (id as i32, if is_same { self.session.1 + 1 } else { i32::from(id != 0) });
+            self.session =
+                (id as i32, if is_same { self.session.1 + 1 } else { i32::from(id != 0) });
         }
         self.sequence += i32::from(key == PRODUCE);
     }

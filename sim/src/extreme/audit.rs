@@ -102,9 +102,9 @@ impl Cluster {
         for _ in 0..20 {
             self.await_coordinators()?;
             let n = self.coordinator(OFFSETS_TOPIC, BYSTANDER).expect("it was awaited");
-            let groups = self.node(n).and_then(|node| {
-                node.groups.from(partition_of(BYSTANDER, COORDINATORS as usize))
-            });
+            let groups = self
+                .node(n)
+                .and_then(|node| node.groups.from(partition_of(BYSTANDER, COORDINATORS as usize)));
             let saved = groups.and_then(|(_, groups)| groups.committed(BYSTANDER));
             let last = saved.and_then(|saved| saved.offsets.get(BYSTANDER)?.get(&0));
             if last.map_or(-1, |last| last.offset) < offset - 1 {
@@ -136,7 +136,8 @@ impl Cluster {
             let differs = loaded.agrees_with(&node.metadata) && !loaded.saved().eq(live.saved());
             if differs {
                 let pair = live.saved().zip(loaded.saved()).find(|(a, b)| a != b);
-                let what = format!("a group changes when it is loaded: {:.600}", format!("{pair:?}"));
+                let what =
+                    format!("a group changes when it is loaded: {:.600}", format!("{pair:?}"));
                 return Err(Failure::new("reloads", what));
             }
             let (n, loaded) = self.fold::<Transactions>(index)?;
@@ -155,7 +156,8 @@ impl Cluster {
             self.await_coordinators()?;
             let n = self.leader(F::TOPIC, index).expect("it was awaited");
             let node = self.node(n).expect("it leads");
-            let log = node.metadata.topic(F::TOPIC).expect("it is led").partitions[index as usize].log;
+            let log =
+                node.metadata.topic(F::TOPIC).expect("it is led").partitions[index as usize].log;
             if offset >= node.partition(log).end().wire() {
                 return Ok((n, state));
             }

@@ -114,10 +114,19 @@ impl Generator<'_> {
         }
     }
 
-    fn present(&mut self, w: &mut Writer, kind: &Type, at: Place, nullable: bool, form: (i16, bool)) {
+    fn present(
+        &mut self,
+        w: &mut Writer,
+        kind: &Type,
+        at: Place,
+        nullable: bool,
+        form: (i16, bool),
+    ) {
         let flexible = form.1;
         match kind {
-            Type::Bool => w.bool(self.chance.odds(1, if at.field.ends_with("_only") { 4 } else { 2 })),
+            Type::Bool => {
+                w.bool(self.chance.odds(1, if at.field.ends_with("_only") { 4 } else { 2 }))
+            }
             Type::Int8 => w.i8(self.number(at, 8) as i8),
             Type::Int16 | Type::Uint16 => w.i16(self.number(at, 16) as i16),
             Type::Int32 | Type::Uint32 => w.i32(self.number(at, 32) as i32),

@@ -176,7 +176,8 @@ impl<'a> Ordinary<'a> {
         match at.field {
             "metadata" => {
                 let topics = vec![topic];
-                let value = ConsumerProtocolSubscription { topics, user_data, ..Default::default() };
+                let value =
+                    ConsumerProtocolSubscription { topics, user_data, ..Default::default() };
                 write_versioned(&value, 1)
             }
             "assignment" => {

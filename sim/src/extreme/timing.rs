@@ -128,7 +128,8 @@ fn warm_up(clients: &mut Clients) -> Result<(), Failure> {
         let api = api::row(key).expect("a served API");
         let mut generator = clients.generator(0, 0);
         if matches!(key, actor::OFFSET_COMMIT | actor::ADD_PARTITIONS_TO_TXN) {
-            generator.huge = Some(Huge { array: 1, items: PARTITIONS as usize, fill: Fill::Distinct });
+            generator.huge =
+                Some(Huge { array: 1, items: PARTITIONS as usize, fill: Fill::Distinct });
         }
         let request = generator.request(api, version);
         clients.send(0, api, version, &request);

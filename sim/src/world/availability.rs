@@ -140,7 +140,8 @@ impl World {
         let has = |span: &Span| {
             let mut others = logs.clone();
             others.any(|other| {
-                let is_whole = other.faulty().iter().all(|s| s.to <= span.from || span.to <= s.from);
+                let is_whole =
+                    other.faulty().iter().all(|s| s.to <= span.from || span.to <= s.from);
                 span.to <= other.start() || is_whole && span.to <= other.end()
             })
         };
