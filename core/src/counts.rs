@@ -27,6 +27,15 @@ impl Traffic {
     }
 }
 
+/// Clients that were kept out.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Refusals {
+    /// Requests of which an ACL check denied some part.
+    pub denied_requests: u64,
+    /// SASL exchanges that failed, and certificates that map to no principal.
+    pub failed_logins: u64,
+}
+
 /// Buckets for each doubling: a time is known to a fifth.
 const STEPS: u32 = 4;
 /// Buckets in all: the last begins at 2^30 us, a quarter of an hour.

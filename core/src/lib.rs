@@ -7,6 +7,7 @@
 pub mod acl;
 pub mod api;
 pub mod auth;
+pub mod caps;
 pub mod config;
 pub mod counts;
 pub mod digest;

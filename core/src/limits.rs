@@ -19,7 +19,8 @@ pub struct Limits {
     pub fetch_sessions_max: usize,
     /// Partitions that one node may hold.
     pub partitions_max: usize,
-    /// Producers remembered per partition; beyond it the longest idle one is forgotten.
+    /// Producers remembered per partition; beyond it the longest idle one is forgotten. Only
+    /// scenarios set it, in place of expiry. A broker has [`crate::caps`], which evict nothing.
     pub producers_per_partition_max: usize,
     /// Longest time a Fetch may wait, milliseconds.
     pub fetch_wait_ms_max: u64,
@@ -61,7 +62,7 @@ pub const DEFAULT: Limits = Limits {
     fetch_bytes_max: 55 * 1024 * 1024,
     fetch_sessions_max: 1000,
     partitions_max: 100_000,
-    producers_per_partition_max: 100_000,
+    producers_per_partition_max: usize::MAX,
     fetch_wait_ms_max: 10 * 60 * 1000,
     // Each makes a compaction, and that two checkpoints.
     group_log_bytes_min: 4 << 20,

@@ -8,11 +8,13 @@ mod admin;
 mod admission;
 mod age;
 mod boot;
+mod caps;
 mod catch_up;
 pub mod cluster;
 mod compaction;
 mod confirming;
 mod congestion;
+mod context;
 pub mod coordinators;
 pub mod damage;
 mod elections;
@@ -40,23 +42,21 @@ mod transfer;
 mod upkeep;
 pub mod work;
 
-use crate::acl::Asks;
 use crate::api;
-use crate::auth::Principal;
 use crate::auth::accounts::Accounts;
 use crate::auth::confidence::Confidence;
 use crate::config::broker::BrokerConfig;
 use crate::counts::Traffic;
 use crate::fetch::ReadError;
 use crate::fetch::session::FetchSessions;
-use crate::group::{Client, Groups};
+use crate::group::Groups;
 use crate::limits::Limits;
 use crate::metadata::{Committed, Metadata};
 use crate::partition::{Partition, Saved};
 use crate::partition_answers::Call;
 use crate::peers::Peers;
 use crate::quota::{Meters, Quotas};
-use crate::seam::{Body, Completion, ConnId, DiskOp, DiskResult, Done, Fact, Job, ListenerId};
+use crate::seam::{Body, Completion, ConnId, DiskOp, DiskResult, Done};
 use crate::session::RequestId;
 use crate::txn::Transactions;
 use crate::waits::{Need, Needs, Served, Wait, Waits};
@@ -64,7 +64,7 @@ use aborted::AbortedFiles;
 use admission::Admission;
 use cluster::Cluster;
 use compaction::Compactor;
-use confirming::LeaderRead;
+pub use context::TurnContext;
 use damage::Suspicion;
 use epochs::Scope;
 use groups::GroupCoordinators;
@@ -74,39 +74,13 @@ use rand_chacha::ChaCha8Rng;
 use rand_core::SeedableRng;
 use repair::Repairs;
 use scrub::Scrubber;
-use sordini_log::{GroupSeq, LogId, Mono, Note, Now, Offset, Room, Storage, StorageConfig};
+use sordini_log::{GroupSeq, LogId, Mono, Note, Offset, Room, Storage, StorageConfig};
 use sordini_marks::Mark;
 use sordini_mutant::mutant;
 use sordini_raft::consensus::ReplicaId;
 use std::collections::BTreeMap;
 use transactions::TransactionCoordinators;
 use work::Work;
-
-/// What a step lends to whatever it calls.
-pub struct TurnContext<'a> {
-    /// Time and free disk space.
-    pub now: Now,
-    /// Operations for the disk.
-    pub disk: &'a mut Vec<DiskOp>,
-    /// Work for others.
-    pub jobs: &'a mut Vec<Job>,
-    /// What happened, for whoever watches.
-    pub facts: &'a mut Vec<Fact>,
-    /// How long the request at hand has waited for room, ms; 0 if it did not.
-    pub stalled_ms: u64,
-    /// Bytes of the request at hand.
-    pub request_bytes: usize,
-    /// Who sent the request at hand.
-    pub client: Client,
-    /// In whose name.
-    pub principal: Principal,
-    /// What its API asks for; nothing where the broker itself is at work.
-    pub asks: Asks,
-    /// Where it came in.
-    pub listener: ListenerId,
-    /// Leader state that it has read, to be confirmed before the response leaves.
-    pub reads: Vec<LeaderRead>,
-}
 
 /// Where the node is in its life.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -187,6 +161,7 @@ pub struct Node {
     pub confidence: Confidence,
     /// What clients have used up of their quotas.
     pub meters: Meters,
+    caps: caps::CapWatch,
     /// Every request that waits.
     pub waits: Waits,
     /// Groups whose coordinator this node is.
@@ -267,6 +242,7 @@ impl Node {
             deleted_traffic: Traffic::default(),
             fetch_sessions: FetchSessions::default(),
             meters: Meters::default(),
+            caps: caps::CapWatch::default(),
             waits: Waits::default(),
             groups: GroupCoordinators::default(),
             transactions: TransactionCoordinators::default(),
@@ -406,7 +382,7 @@ impl Node {
                 let needs = needs.into_iter().map(|need| self.lasting(need));
                 let missing: Needs = needs.filter(|need| !self.holds(*need)).collect();
                 match missing.is_empty() {
-                    true => self.replies.push((call.id, Reply::Answer(answer.encode(call)))),
+                    true => self.replies.push((call.id, answer.reply(call))),
                     false => self.waits.keep_answer(call, answer, missing, due),
                 }
             }

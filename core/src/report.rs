@@ -4,7 +4,7 @@
 //! by piece, in as many turns as it takes: a [`Place`] says where it goes on. Each row is true for
 //! the moment in which it was made, and so is the lag in it; two rows may be of different moments.
 
-use crate::counts::{Requests, Traffic};
+use crate::counts::{Refusals, Requests, Traffic};
 use crate::node::{Node, Stage};
 use crate::shard::Shard;
 use sordini_log::{LogId, Now, Offset, Room};
@@ -76,6 +76,10 @@ pub struct BrokerRow {
     pub requests: Requests,
     /// What partitions took and gave that were deleted since the start.
     pub deleted: Traffic,
+    /// Denials and failed logins since the start.
+    pub refusals: Refusals,
+    /// What counts towards `max.group.state.bytes` and `max.transaction.state.bytes`.
+    pub state_bytes: (u64, u64),
 }
 
 /// A partition.
@@ -160,6 +164,8 @@ impl Shard {
             cached: (levels.cached_bytes, levels.unwritten_bytes),
             requests: self.requests().clone(),
             deleted: node.deleted_traffic,
+            refusals: self.refusals(),
+            state_bytes: node.coordinator_memory(),
         }
     }
 }

@@ -76,6 +76,10 @@ pub struct Session {
     pub client_id: Str,
     /// Nothing more is taken before that time: it has asked for too much.
     held_until: Option<Mono>,
+    /// Whether it has waited for a quota since its last Fetch.
+    pub has_waited: bool,
+    /// Whether it has sent a Produce request since there are quotas.
+    pub has_produced: bool,
     /// What it calls its software, once it has said so.
     software: Option<String>,
     /// When a request of this session first found no room; live while one waits for it.
@@ -107,6 +111,8 @@ impl Session {
             entry: Entry::default(),
             client_id: Str::EMPTY,
             held_until: None,
+            has_waited: false,
+            has_produced: false,
             software: None,
             stalled_since: None,
             splitter: FrameSplitter::new(limits.request_bytes_max),

@@ -8,12 +8,13 @@ mod entry;
 mod tests;
 mod throttle;
 
+use crate::acl::Denials;
 use crate::api::{self, Head, Stop, api_versions};
 use crate::auth::confidence::{Confidence, Outcomes};
 use crate::auth::token::Keys;
 use crate::auth::{self, Principal};
 use crate::config::broker::BrokerConfig;
-use crate::counts::Requests;
+use crate::counts::{Refusals, Requests};
 use crate::digest;
 use crate::group::Client;
 use crate::limits::Limits;
@@ -33,7 +34,7 @@ use sordini_marks::{Mark, MarkCounts};
 use sordini_wire::api::{ApiKey, request_header_version};
 use sordini_wire::message::Message;
 use sordini_wire::message::header::RequestHeader;
-use sordini_wire::primitive::Reader;
+use sordini_wire::primitive::{Reader, Str};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -57,6 +58,8 @@ pub struct Shard {
     held_back: BTreeSet<(Mono, ConnId)>,
     /// Requests that were answered, counted.
     requests: Requests,
+    /// Denials and failed logins, counted.
+    refusals: Refusals,
     /// Whether the network was told to listen to clients.
     listening: bool,
     /// Whether it was told to listen to other nodes.
@@ -82,6 +85,7 @@ impl Shard {
             dismissals: BTreeMap::new(),
             held_back: BTreeSet::new(),
             requests: Requests::default(),
+            refusals: Refusals::default(),
             listening: false,
             listening_to_peers: false,
             deaf: false,
@@ -131,6 +135,11 @@ impl Shard {
         &self.requests
     }
 
+    /// Denials and failed logins since the start.
+    pub fn refusals(&self) -> Refusals {
+        self.refusals
+    }
+
     /// How many connections there are.
     pub fn connections(&self) -> usize {
         self.sessions.len()
@@ -160,6 +169,9 @@ impl Shard {
                 }
                 Err(_) => unreachable!("it waits for nothing"),
             }
+            if self.inherit_debt(now.mono, conn, &frame) {
+                break;
+            }
             let session = self.sessions.get_mut(&conn).expect("still there");
             let stalled_ms = session.stalled_since.map_or(0, |since| now.mono.ms_since(since));
             let client = Client { host: Some(session.peer.ip()), ..Client::default() };
@@ -169,9 +181,11 @@ impl Shard {
                 client,
                 principal: session.principal.clone(),
                 listener: session.listener,
+                has_waited: session.has_waited,
                 ..context(now, out)
             };
             let served = request(&mut self.node, &mut ctx, id, &frame);
+            report_denials(&mut ctx, conn, &served, &mut self.refusals);
             let client_id = ctx.client.id;
             let session = self.sessions.get_mut(&conn).expect("still there");
             if session.client_id != client_id {
@@ -279,7 +293,9 @@ impl Shard {
                 listener: ListenerId(listener),
                 ..context(now, out)
             };
-            match request(&mut self.node, &mut ctx, id, &frame) {
+            let served = request(&mut self.node, &mut ctx, id, &frame);
+            report_denials(&mut ctx, id.conn, &served, &mut self.refusals);
+            match served {
                 Ok((call, served)) => self.node.settle(call, served),
                 Err(Stop::Close(why)) => self.node.reject(id, why),
                 Err(_) => self.node.decline(asked),
@@ -389,6 +405,8 @@ fn context(now: Now, out: &mut Outbox) -> TurnContext<'_> {
         client: Client::default(),
         principal: Principal::default(),
         asks: &[],
+        denials: Denials::default(),
+        has_waited: false,
         reads: Vec::new(),
         listener: ListenerId::default(),
     }
@@ -399,6 +417,24 @@ fn refuse(session: &mut Session, request: Option<&Bytes>, why: String, out: &mut
     let what = session.complain(request, &why);
     out.facts.push(Fact::Client { conn: session.conn, what });
     session.close(CloseReason::Refused(why), &mut out.net);
+}
+
+/// Counts and logs a request that ACLs have denied, unless it will be served again.
+fn report_denials(
+    ctx: &mut TurnContext<'_>,
+    conn: ConnId,
+    served: &Result<(Call, Served), Stop>,
+    refusals: &mut Refusals,
+) {
+    let Some(denial) = ctx.denials.take().filter(|_| matches!(served, Ok(_) | Err(Stop::Close(_))))
+    else {
+        return;
+    };
+    refusals.denied_requests += 1;
+    let address = ctx.client.host.map_or("an unknown address".into(), |host| host.to_string());
+    let principal = Str::message(&ctx.principal.to_string());
+    let what = format!("access denied: {principal:?} from {address} lacks an ACL for {denial}");
+    ctx.facts.push(Fact::Client { conn, what });
 }
 
 /// Serves one request.
@@ -425,6 +461,7 @@ fn request(
     let header = request_header_version(ApiKey(key), version).expect("a row of the table");
     ctx.client.id = RequestHeader::decode(&mut body, header)?.client_id.unwrap_or_default();
     ctx.asks = row.asks;
+    body.limit_request();
     let mut served = (row.serve)(node, ctx, call, body)?;
     if let Served::Answer { needs, .. } = &mut served {
         node.confirm_reads(ctx, needs);

@@ -164,7 +164,7 @@ pub fn open(frame: Bytes, key: ApiKey, version: i16, correlation: i32) -> Result
 /// A request as one frame.
 pub fn joined<R: crate::client::request::Request>(request: &R, version: i16) -> Vec<u8> {
     let mut frame = Vec::new();
-    for part in encode(request, version, 0) {
+    for part in encode(request, version, 0).expect("its topic was created") {
         if let Part::Bytes(bytes) = part {
             frame.extend_from_slice(&bytes);
         }

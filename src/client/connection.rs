@@ -138,7 +138,7 @@ impl Connection {
     pub fn send<R: Request>(&mut self, request: &R, version: i16) -> Result<Ticket> {
         self.correlation = self.correlation.wrapping_add(1) & i32::MAX;
         let ticket = Ticket { correlation: self.correlation, version };
-        let parts = encode(request, version, ticket.correlation);
+        let parts = encode(request, version, ticket.correlation)?;
         let written = write_parts(&mut self.link, &parts).and_then(|()| self.link.flush());
         written.map_err(|error| {
             let what = format!("cannot send {} to {}", R::NAME, self.address);
@@ -203,7 +203,7 @@ impl Connection {
 }
 
 /// A whole frame: length, header, request.
-pub fn encode<R: Request>(request: &R, version: i16, correlation: i32) -> Parts {
+pub fn encode<R: Request>(request: &R, version: i16, correlation: i32) -> Result<Parts> {
     let header = RequestHeader {
         request_api_key: R::API_KEY,
         request_api_version: version,
@@ -214,7 +214,7 @@ pub fn encode<R: Request>(request: &R, version: i16, correlation: i32) -> Parts 
     let mut writer = Writer::frame();
     header.encode(&mut writer, row::<R>().request_header_version(version));
     request.encode(&mut writer, version);
-    writer.finish()
+    Ok(writer.try_finish()?)
 }
 
 /// A frame as it comes, without its length.

@@ -141,6 +141,7 @@ pub fn page(report: &Report, memory: &mut Memory, certificates: &Certificates) -
     logs(&mut text, broker, &partitions);
     of_groups(&mut text, &groups.collect::<Vec<_>>(), &offsets.collect::<Vec<_>>());
     levels(&mut text, broker);
+    guards(&mut text, broker);
     of_certificates(&mut text, certificates);
     text.one(
         "sordini_report_seconds",
@@ -149,6 +150,16 @@ pub fn page(report: &Report, memory: &mut Memory, certificates: &Certificates) -
         report.loop_time.as_secs_f64(),
     );
     text.0
+}
+
+fn guards(text: &mut Text, broker: &BrokerRow) {
+    let (refusals, (groups, transactions)) = (broker.refusals, broker.state_bytes);
+    let help = "Requests of which an ACL check denied some part.";
+    text.one("sordini_denied_requests_total", "counter", help, refusals.denied_requests);
+    text.one("sordini_failed_logins_total", "counter", "Failed logins.", refusals.failed_logins);
+    text.one("sordini_group_state_bytes", "gauge", "Use of max.group.state.bytes.", groups);
+    let help = "Use of max.transaction.state.bytes.";
+    text.one("sordini_transaction_state_bytes", "gauge", help, transactions);
 }
 
 fn traffic(text: &mut Text, broker: &BrokerRow, rows: &[&PartitionRow], memory: &mut Memory) {

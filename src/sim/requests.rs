@@ -36,6 +36,10 @@ pub fn run(args: &RequestsArgs) -> Result<Verdict> {
     if args.timing {
         return time(args.api.as_deref());
     }
+    // A panic is reported with its seed below; only its place is missing there.
+    std::panic::set_hook(Box::new(|panic| {
+        panic.location().into_iter().for_each(|at| tracing::error!("panic at {at}"));
+    }));
     let (mut tally, mut verdict) = (Tally::default(), Verdict::Held);
     let mut progress = Progress::pieces(args.seeds.to - args.seeds.from, "seeds");
     for seed in (args.seeds.from..args.seeds.to).take_while(|_| interrupt::came().is_none()) {

@@ -5,7 +5,7 @@
 //! `allow.everyone.if.no.acl.found` is set. Whoever may read, write, delete or alter something may
 //! also see it.
 
-use super::rights::Asks;
+use super::rights::{Asks, Denials};
 use super::{ANY, Acls, EVERYBODY, Grant, Kind, Operation};
 use crate::auth::Principal;
 use std::collections::BTreeSet;
@@ -44,6 +44,8 @@ pub struct Asker<'a> {
     pub host: Option<IpAddr>,
     /// What the API asks for.
     pub asks: Asks,
+    /// Where denials are noted, if anywhere.
+    pub denials: Option<&'a Denials>,
 }
 
 impl Asker<'_> {

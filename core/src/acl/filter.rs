@@ -50,6 +50,11 @@ impl Filter<'_> {
         ![self.kind, self.pattern, self.operation, self.permission].contains(&0)
     }
 
+    /// The resource name that every matching ACL has, if there is one.
+    pub fn exact_name(&self) -> Option<&str> {
+        self.name.filter(|_| self.pattern != COVERING)
+    }
+
     /// Whether an entry has all of it.
     pub fn matches(&self, acl: &Acl) -> bool {
         let (pattern, grant) = (&acl.pattern, &acl.grant);

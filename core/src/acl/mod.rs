@@ -16,7 +16,7 @@ mod tests;
 use crate::auth::Principal;
 pub use authorizer::{Asker, Authorizer};
 use patterns::Patterns;
-pub use rights::{Asks, Rights};
+pub use rights::{Asks, Denials, Rights};
 use sordini_wire::primitive::Str;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;

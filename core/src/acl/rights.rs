@@ -5,9 +5,26 @@ use super::{Acls, CLUSTER, Kind, Operation};
 use crate::config::broker::BrokerConfig;
 use crate::metadata::Metadata;
 use crate::node::{Node, TurnContext};
+use sordini_wire::primitive::Str;
+use std::cell::OnceCell;
 
 /// What an API asks for: of each group, one is enough. `Create Cluster | Create Topic` is a group.
 pub type Asks = &'static [&'static [(Operation, Kind)]];
+
+/// The first ACL check of a request that was denied, for the log.
+#[derive(Debug, Default)]
+pub struct Denials(OnceCell<String>);
+
+impl Denials {
+    fn note(&self, operation: Operation, kind: Kind, name: &str) {
+        self.0.get_or_init(|| format!("{operation:?} on {kind:?} {:?}", Str::message(name)));
+    }
+
+    /// The operation and the resource, if any check was denied.
+    pub fn take(&mut self) -> Option<String> {
+        self.0.take()
+    }
+}
 
 /// Somebody's rights. Without an authorizer everybody may do everything, and nothing is looked up.
 #[derive(Clone, Copy, Debug, Default)]
@@ -27,6 +44,11 @@ impl<'a> Rights<'a> {
         Rights(config.authorizer.as_ref().map(|authorizer| Checked { authorizer, acls, asker }))
     }
 
+    /// The same rights for checks that filter a list or have an alternative: they are not logged.
+    pub fn quiet(self) -> Rights<'a> {
+        Rights(self.0.map(|all| Checked { asker: Asker { denials: None, ..all.asker }, ..all }))
+    }
+
     /// Whether anything can be refused.
     pub fn are_checked(&self) -> bool {
         self.0.is_some()
@@ -41,7 +63,12 @@ impl<'a> Rights<'a> {
     /// have, nobody may.
     pub fn may(&self, operation: Operation, kind: Kind, name: &str) -> bool {
         self.0.is_none_or(|Checked { authorizer, acls, asker }| {
-            asker.asks_for(operation, kind) && authorizer.allows(acls, asker, operation, kind, name)
+            let is_allowed = asker.asks_for(operation, kind)
+                && authorizer.allows(acls, asker, operation, kind, name);
+            if let Some(denials) = asker.denials.filter(|_| !is_allowed) {
+                denials.note(operation, kind, name);
+            }
+            is_allowed
         })
     }
 
@@ -69,7 +96,7 @@ impl<'a> Rights<'a> {
 
     /// The same with the cluster; nothing for those who may not see it.
     pub fn cluster_operations(&self) -> i32 {
-        match self.may_cluster(Operation::Describe) {
+        match self.quiet().may_cluster(Operation::Describe) {
             true => self.operations(Kind::Cluster, CLUSTER),
             false => 0,
         }
@@ -86,6 +113,7 @@ impl Node {
 impl TurnContext<'_> {
     /// Who sent the request at hand.
     pub fn asker(&self) -> Asker<'_> {
-        Asker { principal: &self.principal, host: self.client.host, asks: self.asks }
+        let denials = Some(&self.denials);
+        Asker { principal: &self.principal, host: self.client.host, asks: self.asks, denials }
     }
 }

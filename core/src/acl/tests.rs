@@ -22,7 +22,7 @@ fn acls(all: &[(&str, &str, Operation, bool)]) -> Acls {
 }
 
 fn asker(principal: &Principal) -> Asker<'_> {
-    Asker { principal, host: "10.0.0.1".parse().ok(), asks: &[] }
+    Asker { principal, host: "10.0.0.1".parse().ok(), asks: &[], denials: None }
 }
 
 #[track_caller]

@@ -38,9 +38,7 @@ pub fn handle(
         return Ok(Served::now(answer(ErrorCode::INVALID_REQUEST)));
     }
     wait_for_room(node, ctx)?;
-    let Some(partition) = node.offsets_partition(&request.group_id) else {
-        return Ok(Served::now(answer(ErrorCode::COORDINATOR_NOT_AVAILABLE)));
-    };
+    let partition = node.offsets_partition(&request.group_id);
     let who = Producer { id: request.producer_id, epoch: request.producer_epoch };
     match node.transact(ctx, id, |all, turn| all.add(turn, id, who, [partition], 0)) {
         Ok(((), needs)) => Ok(Served::after(needs, answer(ErrorCode::NONE))),

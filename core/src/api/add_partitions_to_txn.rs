@@ -94,8 +94,9 @@ fn add(
     if id.is_empty() {
         return all(ErrorCode::INVALID_REQUEST);
     }
-    let may_write =
-        |(topic, _): &(Str, i32)| !is_client || rights.may(Operation::Write, Kind::Topic, topic);
+    let may_write = |(topic, _): &(Str, i32)| {
+        !is_client || !is_internal(topic) && rights.may(Operation::Write, Kind::Topic, topic)
+    };
     let is_known = |(topic, index): &(Str, i32)| {
         let topic = node.metadata.topic(topic);
         topic.is_some_and(|topic| !is_internal(&topic.name) && topic.partition(*index).is_some())

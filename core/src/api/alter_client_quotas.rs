@@ -26,8 +26,11 @@ pub fn answer(
 ) -> AlterClientQuotasResponse {
     let permitted = Refusal::unless_cluster(admin.rights(), Operation::AlterConfigs);
     let mut entries: Vec<EntryResult> = Vec::new();
+    let mut places = BTreeMap::new();
     for entry in &request.entries {
-        let before = entries.iter_mut().find(|other| other.entity == entry.entity);
+        let parts = entry.entity.iter().map(|part| (&part.entity_type, &part.entity_name));
+        let place = *places.entry(parts.collect::<Vec<_>>()).or_insert(entries.len());
+        let before = entries.get_mut(place);
         let done = match &permitted {
             Err(why) => Err(why.clone()),
             Ok(()) if before.is_some() => Err(twice(&entry.entity)),

@@ -73,6 +73,10 @@ fn move_one(
         }
         return Ok(admin.move_partition((id, index), &[])?);
     };
+    if nodes.is_empty() {
+        let words = "The replica list is empty; null cancels a reassignment.";
+        return Err(Refusal::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, words));
+    }
     if !may_resize && nodes.len() != now {
         let words = format!(
             "The replication factor is changed from {now} to {}, which the request does not allow.",

@@ -3,6 +3,7 @@
 //! An answer that waits can be told that its time is up ([`Answer::time_out`]). What it then says of
 //! each item that was granted is that nobody knows yet whether it will last.
 
+use crate::node::Reply;
 use crate::partition_answers::Call;
 use crate::seam::{Body, Part};
 use smallvec::SmallVec;
@@ -60,7 +61,7 @@ use sordini_wire::message::sync_group::SyncGroupResponse;
 use sordini_wire::message::txn_offset_commit::TxnOffsetCommitResponse;
 use sordini_wire::message::unregister_broker::UnregisterBrokerResponse;
 use sordini_wire::message::write_txn_markers::WriteTxnMarkersResponse;
-use sordini_wire::primitive::{self, Writer};
+use sordini_wire::primitive::{self, EncodeError, Writer};
 
 /// Why the outcome of a request stays unknown.
 #[derive(Clone, Copy)]
@@ -121,8 +122,8 @@ macro_rules! answers {
         })*
 
         impl Answer {
-            /// The answer as a frame.
-            pub fn encode(&self, call: Call) -> Body {
+            /// The response as a frame.
+            fn try_encode(&self, call: Call) -> Result<Body, EncodeError> {
                 match self {
                     $(Answer::$name(answer) => encode(call, answer, &[]),)*
                     Answer::Fetch(answer, files) => encode(call, answer, files),
@@ -230,6 +231,19 @@ answers! {
 }
 
 impl Answer {
+    /// Sends the response, or closes the connection if the wire format cannot hold it.
+    pub fn reply(&self, call: Call) -> Reply {
+        match self.try_encode(call) {
+            Ok(body) => Reply::Answer(body),
+            Err(why) => Reply::Close(format!("its response cannot be encoded: {why}")),
+        }
+    }
+
+    /// The frame of a response that quotes no client or operator.
+    pub fn encode(&self, call: Call) -> Body {
+        self.try_encode(call).expect("our own strings are short")
+    }
+
     /// Whether it is a lookup that has found no leader for something.
     pub fn lacks_leader(&self) -> bool {
         let absent = ErrorCode::COORDINATOR_NOT_AVAILABLE.0;
@@ -259,7 +273,7 @@ impl From<JoinGroupResponse> for Answer {
 }
 
 /// Encodes an answer as a frame. `files` are the parts that the message names by their token.
-fn encode<M: Message>(call: Call, message: &M, files: &[Part]) -> Body {
+fn encode<M: Message>(call: Call, message: &M, files: &[Part]) -> Result<Body, EncodeError> {
     let mut out = Writer::frame();
     out.i32(call.correlation);
     // The header of ApiVersions stays at version 0: the client does not know yet what the broker
@@ -269,13 +283,13 @@ fn encode<M: Message>(call: Call, message: &M, files: &[Part]) -> Body {
     }
     message.encode(&mut out, call.version);
     let mut parts: SmallVec<[Part; 2]> = SmallVec::new();
-    for part in out.finish() {
+    for part in out.try_finish()? {
         parts.push(match part {
             primitive::Part::Bytes(bytes) => Part::Memory(bytes),
             primitive::Part::External { token, .. } => files[token as usize].clone(),
         });
     }
-    Body { parts }
+    Ok(Body { parts })
 }
 
 // An answer moves by value into the table of those that wait, and out of it.

@@ -39,7 +39,7 @@ pub fn handle(
 ) -> Result<Served, Stop> {
     let mut needs = Needs::none();
     let mut groups = Vec::with_capacity(request.group_ids.len());
-    for group_id in request.group_ids {
+    for group_id in super::distinct(request.group_ids, Str::clone) {
         let authorized_operations = match request.include_authorized_operations {
             true => node.rights(ctx).operations(Kind::Group, &group_id),
             false => NOT_ASKED,
@@ -56,7 +56,7 @@ pub fn handle(
                 Ok((described, need)) => {
                     needs.add([need]);
                     let not_found =
-                        |words: String| (ErrorCode::GROUP_ID_NOT_FOUND, Some(Str::from(words)));
+                        |words: String| (ErrorCode::GROUP_ID_NOT_FOUND, Some(Str::message(&words)));
                     described.map_err(not_found)
                 }
             },

@@ -40,7 +40,7 @@ pub fn handle(
 ) -> Result<Served, Stop> {
     let refused = |code: ErrorCode, words: Option<String>| ConsumerGroupHeartbeatResponse {
         error_code: code.0,
-        error_message: words.map(Str::from),
+        error_message: words.as_deref().map(Str::message),
         ..Default::default()
     };
     let rights = node.rights(ctx);

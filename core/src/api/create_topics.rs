@@ -76,7 +76,7 @@ fn create(
     admin.check_new_topic(&topic.name, &set, &placement)?;
     let configs = describe(admin, &set);
     let (partitions, replicas) = (placement.len(), placement[0].len());
-    let may_see = admin.rights().may(Operation::DescribeConfigs, Kind::Topic, &topic.name);
+    let may_see = admin.rights().quiet().may(Operation::DescribeConfigs, Kind::Topic, &topic.name);
     if !validate_only {
         Refusal::unless_paid(admin, partitions, is_strict)?;
     }

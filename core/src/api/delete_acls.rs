@@ -13,16 +13,24 @@ use crate::acl::filter::{Filter, pattern_code, permission_code};
 use crate::acl::{Acl, Operation};
 use crate::metadata::MetadataRecord;
 use crate::metadata::draft::Admin;
+use sordini_wire::error::ErrorCode;
 use sordini_wire::message::delete_acls::{
     DeleteAclsFilter, DeleteAclsFilterResult, DeleteAclsMatchingAcl, DeleteAclsRequest,
     DeleteAclsResponse,
 };
+use std::collections::BTreeMap;
+
+/// A request may compare its filters with all ACLs so often, and so many times besides.
+const SCANS_MAX: usize = 16;
+const COMPARISONS_MIN: usize = 50_000;
 
 /// The answer to a request.
 pub fn answer(admin: &mut Admin<'_>, request: &DeleteAclsRequest) -> DeleteAclsResponse {
     // A filter sees what was there before the request, and not what another one has left.
-    let before: Vec<Acl> = admin.metadata().acls().iter().collect();
-    let mut result = |asked: &DeleteAclsFilter| match delete(admin, asked, &before) {
+    let is_permitted = permit(admin, Operation::Alter).is_ok();
+    let before: Vec<Acl> = admin.metadata().acls().iter().filter(|_| is_permitted).collect();
+    let mut index = Index::of(&before);
+    let mut result = |asked: &DeleteAclsFilter| match delete(admin, asked, &mut index) {
         Ok(gone) => DeleteAclsFilterResult {
             error_message: None,
             matching_acls: gone.into_iter().map(matching).collect(),
@@ -38,10 +46,43 @@ pub fn answer(admin: &mut Admin<'_>, request: &DeleteAclsRequest) -> DeleteAclsR
     DeleteAclsResponse { filter_results, ..DeleteAclsResponse::default() }
 }
 
+/// The ACLs that a filter must be compared with.
+struct Index<'a> {
+    all: Vec<&'a Acl>,
+    by_name: BTreeMap<&'a str, Vec<&'a Acl>>,
+    by_principal: BTreeMap<String, Vec<&'a Acl>>,
+    /// Comparisons that the request may still cause.
+    budget: usize,
+}
+
+impl<'a> Index<'a> {
+    fn of(acls: &'a [Acl]) -> Index<'a> {
+        let (mut by_name, mut by_principal) = (BTreeMap::new(), BTreeMap::new());
+        for acl in acls {
+            by_name.entry(&*acl.pattern.name).or_insert_with(Vec::new).push(acl);
+            by_principal.entry(acl.principal.to_string()).or_insert_with(Vec::new).push(acl);
+        }
+        let budget = COMPARISONS_MIN + SCANS_MAX * acls.len();
+        Index { all: acls.iter().collect(), by_name, by_principal, budget }
+    }
+
+    fn matching(&mut self, filter: &Filter<'_>) -> Result<Vec<&'a Acl>, Refusal> {
+        let named = filter.exact_name().map(|name| self.by_name.get(name));
+        let owned = filter.principal.map(|principal| self.by_principal.get(principal));
+        let lists = named.into_iter().chain(owned).map(|list| list.map_or(&[][..], Vec::as_slice));
+        let candidates = lists.min_by_key(|list| list.len()).unwrap_or(&self.all);
+        self.budget = self.budget.checked_sub(candidates.len()).ok_or_else(|| {
+            let why = "too many broad filters in one request; split it";
+            Refusal::new(ErrorCode::POLICY_VIOLATION, why)
+        })?;
+        Ok(candidates.iter().copied().filter(|acl| filter.matches(acl)).collect())
+    }
+}
+
 fn delete<'a>(
     admin: &mut Admin<'_>,
     asked: &DeleteAclsFilter,
-    before: &'a [Acl],
+    index: &mut Index<'a>,
 ) -> Result<Vec<&'a Acl>, Refusal> {
     permit(admin, Operation::Alter)?;
     let filter = Filter {
@@ -56,7 +97,7 @@ fn delete<'a>(
     if !filter.is_complete() {
         return Err(Refusal::invalid("a filter names what it wants, or 1 for anything"));
     }
-    let gone: Vec<&Acl> = before.iter().filter(|acl| filter.matches(acl)).collect();
+    let gone = index.matching(&filter)?;
     check_room(admin, &gone)?;
     for acl in &gone {
         // An earlier filter may have matched it too.

@@ -22,7 +22,7 @@ pub fn handle(
 ) -> Result<Served, Stop> {
     let mut needs = Needs::none();
     let mut results = Vec::with_capacity(request.groups_names.len());
-    for group_id in request.groups_names {
+    for group_id in super::distinct(request.groups_names, Clone::clone) {
         let done = match () {
             () if !node.rights(ctx).may(Operation::Delete, Kind::Group, &group_id) => {
                 Err(ErrorCode::GROUP_AUTHORIZATION_FAILED)

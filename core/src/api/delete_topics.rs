@@ -111,7 +111,7 @@ fn resolve(
 ) -> BTreeMap<TopicId, Str> {
     let mut wanted = BTreeMap::new();
     let rights = admin.rights();
-    let may_all = rights.may_cluster(Operation::Delete);
+    let may_all = rights.quiet().may_cluster(Operation::Delete);
     let may = |operation, name: &str| may_all || rights.may(operation, Kind::Topic, name);
     let denied = plain(ErrorCode::TOPIC_AUTHORIZATION_FAILED);
     for id in ids.once() {

@@ -29,7 +29,7 @@ pub fn handle(
 ) -> Result<Served, Stop> {
     let mut needs = Needs::none();
     let mut groups = Vec::with_capacity(request.groups.len());
-    for id in request.groups {
+    for id in super::distinct(request.groups, Str::clone) {
         let operations = match request.include_authorized_operations {
             true => node.rights(ctx).operations(Kind::Group, &id),
             false => NOT_ASKED,
@@ -58,18 +58,18 @@ fn describe(
     if !node.rights(ctx).may(Operation::Describe, Kind::Group, &id) {
         return (failed(id, ErrorCode::GROUP_AUTHORIZATION_FAILED, None), None);
     }
-    if id.is_empty() {
-        return (failed(id, ErrorCode::INVALID_GROUP_ID, None), None);
-    }
     match node.coordinate(ctx, &id, |groups, _| groups.describe(&id)) {
         Err(why) => (failed(id, why.into(), None), None),
         Ok((Err(words), need)) => {
             let (code, message) = match version {
-                NOT_FOUND.. => (ErrorCode::GROUP_ID_NOT_FOUND, Some(Str::from(words))),
+                NOT_FOUND.. => (ErrorCode::GROUP_ID_NOT_FOUND, Some(Str::message(&words))),
                 _ => (ErrorCode::NONE, None),
             };
-            let group =
-                DescribedGroup { group_state: Str::of("Dead"), ..failed(id, code, message) };
+            let group = DescribedGroup {
+                group_state: Str::of("Dead"),
+                authorized_operations: if code == ErrorCode::NONE { operations } else { NOT_ASKED },
+                ..failed(id, code, message)
+            };
             (group, Some(need))
         }
         Ok((Ok(Described { state, protocol_type, protocol, members }), need)) => {

@@ -15,6 +15,7 @@ use sordini_wire::message::describe_producers::{
     TopicResponse,
 };
 use sordini_wire::primitive::Str;
+use std::collections::BTreeSet;
 
 /// Serves a request.
 pub fn handle(
@@ -25,7 +26,12 @@ pub fn handle(
 ) -> Result<Served, Stop> {
     let mut needs = Needs::none();
     let mut topics = Vec::new();
-    for topic in request.topics {
+    let mut described = BTreeSet::new();
+    for mut topic in request.topics {
+        topic.partition_indexes.retain(|index| {
+            let log = node.log_of(&TopicRef::Name(&topic.name), *index);
+            log.is_none_or(|log| described.insert(log))
+        });
         let may_read = node.rights(ctx).may(Operation::Read, Kind::Topic, &topic.name);
         let describe = |index: &i32| {
             if !may_read {
@@ -54,7 +60,7 @@ pub fn handle(
                     ..Default::default()
                 };
             };
-            if !node.leads(log) {
+            if !node.leads(log) && !node.follows(log) {
                 return PartitionResponse {
                     partition_index: *index,
                     error_code: ErrorCode::NOT_LEADER_OR_FOLLOWER.0,
@@ -62,14 +68,14 @@ pub fn handle(
                 };
             }
             let partition = node.partition(log);
-            needs.add([partition.all_committed()]);
+            needs.add(node.leads(log).then(|| partition.all_committed()));
             let producers = partition.producers.list().map(|producer| {
                 let open = partition.transactions.first_of(producer.id);
                 ProducerState {
                     producer_id: producer.id,
                     producer_epoch: i32::from(producer.epoch),
                     last_sequence: producer.last_sequence,
-                    last_timestamp: producer.last_timestamp,
+                    last_timestamp: partition.producers.last_timestamp(producer.id),
                     coordinator_epoch: producer.coordinator_epoch,
                     current_txn_start_offset: open.map_or(-1, |first| first.wire()),
                     ..Default::default()

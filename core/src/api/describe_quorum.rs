@@ -40,14 +40,15 @@ pub fn handle(
     }
     needs_controller(node)?;
     let mut topics = Vec::new();
-    for topic in &request.topics {
+    for topic in super::distinct(request.topics, |topic| topic.topic_name.clone()) {
+        let asked = super::distinct(topic.partitions, |partition| partition.partition_index);
         let describe = |index: i32| match *topic.topic_name == *METADATA_TOPIC && index == 0 {
             true => quorum(node, ctx),
             false => unknown(index),
         };
         topics.push(QuorumTopic {
             topic_name: topic.topic_name.clone(),
-            partitions: topic.partitions.iter().map(|p| describe(p.partition_index)).collect(),
+            partitions: asked.iter().map(|p| describe(p.partition_index)).collect(),
             ..QuorumTopic::default()
         });
     }

@@ -33,7 +33,7 @@ pub fn answer(
         return refused(request);
     }
     let limit = request.response_partition_limit.min(admin.config.describe_partitions_max as i32);
-    let rights = admin.rights();
+    let rights = if asked.is_empty() { admin.rights().quiet() } else { admin.rights() };
     let may_see = |name: &str| rights.may(Operation::Describe, Kind::Topic, name);
     let mut page = Page { left: limit.max(1) as usize, ..Page::default() };
     let start = |name: &str| if name == from { index as usize } else { 0 };

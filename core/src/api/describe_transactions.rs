@@ -22,7 +22,8 @@ pub fn handle(
 ) -> Result<Served, Stop> {
     let mut needs = Needs::none();
     let describe = |id| describe(node, ctx, id, &mut needs);
-    let transaction_states = request.transactional_ids.into_iter().map(describe).collect();
+    let ids = super::distinct(request.transactional_ids, Str::clone);
+    let transaction_states = ids.into_iter().map(describe).collect();
     let answer = DescribeTransactionsResponse { transaction_states, ..Default::default() };
     Ok(Served::after(needs, answer))
 }
@@ -53,7 +54,7 @@ fn describe(
         }
     };
     let mut topics: Vec<TopicData> = Vec::new();
-    let rights = node.rights(ctx);
+    let rights = node.rights(ctx).quiet();
     for (topic, partition) in found.partitions {
         if !rights.may(Operation::Describe, Kind::Topic, &topic) {
             continue;

@@ -71,7 +71,7 @@ fn refused(name: &str, code: ErrorCode, why: &str) -> DescribeUserScramCredentia
     DescribeUserScramCredentialsResult {
         user: name.into(),
         error_code: code.0,
-        error_message: Some(format!("{why}: {name}").into()),
+        error_message: Some(Str::message(&format!("{why}: {name}"))),
         ..Default::default()
     }
 }

@@ -39,6 +39,10 @@ const KNOWS_FOLLOWERS: i16 = 11;
 const BY_ID: i16 = 13;
 /// Versions from this one on name the leader where the client knows another one.
 const NAMES_LEADER: i16 = 16;
+/// Partitions that do not exist, in one session.
+const MISSING_MAX: usize = 100;
+/// No topic has a longer name.
+const NAME_BYTES_MAX: usize = 249;
 
 /// Serves a request.
 pub fn handle(
@@ -47,31 +51,43 @@ pub fn handle(
     call: Call,
     request: FetchRequest,
 ) -> Result<Served, Stop> {
-    let wait_ms = (request.max_wait_ms.max(0) as u64).min(node.limits.fetch_wait_ms_max);
+    let (allowance, is_in_debt) = allowance(node, ctx);
+    // A client must not escape its quota by connecting again.
+    let is_throttled = is_in_debt && !ctx.has_waited;
+    let wait_ms = if is_throttled { 0 } else { request.max_wait_ms.max(0) as u64 };
+    let wait_ms = wait_ms.min(node.limits.fetch_wait_ms_max);
     let bytes_max = u64::from(node.limits.fetch_bytes_max).min(request.max_bytes.max(0) as u64);
-    let bytes_max = bytes_max.min(allowance(node, ctx).unwrap_or(u64::MAX));
+    let bytes_max = bytes_max.min(allowance);
     let options = FetchOptions {
         bytes_min: bytes_max.min(request.min_bytes.max(0) as u64),
         bytes_max,
         read_committed: request.isolation_level == 1,
         deadline: ctx.now.mono.after_ms(wait_ms),
         listener: ctx.listener,
+        is_throttled,
         knows_followers: call.version >= KNOWS_FOLLOWERS && node.config.reads_nearby,
     };
     let by_id = call.version >= BY_ID;
-    let session = SessionRequest {
+    let mut session = SessionRequest {
         id: request.session_id,
         epoch: request.session_epoch,
         by_id,
         targets: targets(&request, by_id),
         forgotten: forgotten(&request, by_id),
     };
+    let (now, cap) = (ctx.now.mono, node.config.caps.session_partitions);
+    if session.epoch == 0 {
+        node.fetch_sessions.close(session.id);
+        let is_cached = authorize(node, ctx, &mut session.targets)
+            && node.fetch_sessions.fit(now, session.targets.len(), cap);
+        session.epoch = if is_cached { 0 } else { -1 };
+    }
     let rng = &mut node.rng;
     let opened =
         node.fetch_sessions.open(ctx.now.mono, session, node.limits.fetch_sessions_max, || {
             (rng.next_u32() >> 1) as i32
         });
-    let (session, mut targets) = match opened {
+    let (mut session, mut targets) = match opened {
         Ok(opened) => opened,
         Err(why) => {
             let error_code = match why {
@@ -83,13 +99,12 @@ pub fn handle(
             return Ok(Served::now(Answer::Fetch(answer, Vec::new())));
         }
     };
-    let rights = node.rights(ctx);
-    if rights.are_checked() {
-        for target in &mut targets {
-            let name = node.topic_name(&target.topic.as_ref());
-            target.is_denied =
-                name.is_some_and(|name| !rights.may(Operation::Read, Kind::Topic, name));
-        }
+    let may_cache = authorize(node, ctx, &mut targets);
+    if let SessionUse::Incremental { id } = session
+        && !(may_cache && node.fetch_sessions.fit(now, 0, cap))
+    {
+        node.fetch_sessions.close(id);
+        session = SessionUse::None;
     }
     if options.knows_followers && !request.rack_id.is_empty() {
         for target in &mut targets {
@@ -98,6 +113,25 @@ pub fn handle(
     }
     let reads = Vec::new();
     Ok(node.fetch(ctx, Fetch { call, options, targets, session, reads, outstanding: 0 }))
+}
+
+/// Marks the partitions that the client may not read. Returns whether a session may hold them: it
+/// is memory that outlasts the connection, so only for what is authorized and, mostly, exists.
+fn authorize(node: &Node, ctx: &TurnContext<'_>, targets: &mut [Target]) -> bool {
+    let (rights, mut may_cache, mut missing) = (node.rights(ctx), true, 0);
+    for of_topic in targets.chunk_by_mut(|a, b| a.topic == b.topic) {
+        let key = of_topic[0].topic.clone();
+        let name = node.topic_name(&key.as_ref());
+        let is_denied = name.is_some_and(|name| !rights.may(Operation::Read, Kind::Topic, name));
+        may_cache &=
+            !is_denied && name.map_or(!rights.are_checked(), |n| n.len() <= NAME_BYTES_MAX);
+        let topic = name.and_then(|name| node.metadata.topic(name));
+        for target in of_topic {
+            target.is_denied = is_denied;
+            missing += usize::from(topic.and_then(|t| t.partition(target.partition)).is_none());
+        }
+    }
+    may_cache && missing <= MISSING_MAX
 }
 
 /// The follower in a client's rack that has what he asks for, if this node leads the partition from
@@ -113,12 +147,15 @@ fn key(by_id: bool, name: &Str, id: Uuid) -> TopicKey {
     if by_id { TopicKey::Id(TopicId(id.0)) } else { TopicKey::Name(name.detached()) }
 }
 
-/// What somebody with a quota gets at once at the most: as much as he may catch up on. None has
-/// none.
-fn allowance(node: &Node, ctx: &TurnContext<'_>) -> Option<u64> {
+/// The most bytes that a client's quota lets it get at once, and whether it has exceeded the quota.
+fn allowance(node: &Node, ctx: &TurnContext<'_>) -> (u64, bool) {
     let client = Client { user: &ctx.principal.name, id: &ctx.client.id };
-    let account = quota::account(node.metadata.quotas(), Limit::Fetched, client)?;
-    Some((account.rate * node.config.quota_windows.requests.as_secs_f64()) as u64)
+    let Some(account) = quota::account(node.metadata.quotas(), Limit::Fetched, client) else {
+        return (u64::MAX, false);
+    };
+    let window = node.config.quota_windows.requests;
+    let bytes = (account.rate * window.as_secs_f64()) as u64;
+    (bytes, !node.meters.purse(ctx.now.mono, window, Some(account)).owed().is_zero())
 }
 
 fn targets(request: &FetchRequest, by_id: bool) -> Vec<Target> {

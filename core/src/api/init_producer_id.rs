@@ -78,8 +78,8 @@ fn refused(
             return Some(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED);
         }
         // Whoever may write to some topic may do so with an id.
-        None if !rights.may_cluster(Operation::IdempotentWrite)
-            && !rights.may_some(Operation::Write, Kind::Topic) =>
+        None if !rights.may_some(Operation::Write, Kind::Topic)
+            && !rights.may_cluster(Operation::IdempotentWrite) =>
         {
             return Some(ErrorCode::CLUSTER_AUTHORIZATION_FAILED);
         }

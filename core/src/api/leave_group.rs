@@ -6,9 +6,10 @@
 
 use super::Stop;
 use crate::acl::{Kind, Operation};
+use crate::group::Refusal;
 use crate::node::{Node, TurnContext};
 use crate::partition_answers::Call;
-use crate::waits::Served;
+use crate::waits::{Need, Served};
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::leave_group::{
     LeaveGroupRequest, LeaveGroupResponse, MemberIdentity, MemberResponse,
@@ -40,9 +41,7 @@ pub fn handle(
     });
     let (left, need) = match done {
         Ok((Some(left), need)) => (left, need),
-        Ok((None, _)) => {
-            return Ok(Served::now(failed(ErrorCode::UNKNOWN_MEMBER_ID)));
-        }
+        Ok((None, _)) => (vec![Err(Refusal::UnknownMember); leaving.len()], Need::Nothing),
         Err(why) => {
             return Ok(Served::now(failed(why.into())));
         }

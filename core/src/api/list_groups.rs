@@ -16,6 +16,7 @@ use crate::waits::Served;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::list_groups::{ListGroupsRequest, ListGroupsResponse, ListedGroup};
 use sordini_wire::primitive::Str;
+use std::collections::BTreeSet;
 
 /// Serves a request.
 pub fn handle(
@@ -24,16 +25,18 @@ pub fn handle(
     _: Call,
     request: ListGroupsRequest,
 ) -> Result<Served, Stop> {
-    let wanted = |filter: &[Str], word: &str| {
-        filter.is_empty() || filter.iter().any(|wanted| wanted.eq_ignore_ascii_case(word))
+    let lowercase = |filter: &[Str]| filter.iter().map(|word| word.to_ascii_lowercase()).collect();
+    let (states, types) = (lowercase(&request.states_filter), lowercase(&request.types_filter));
+    let wanted = |filter: &BTreeSet<String>, word: &str| {
+        filter.is_empty() || filter.contains(&word.to_ascii_lowercase())
     };
     let (listed, needs, complete) = node.groups_listed(ctx);
-    let rights = node.rights(ctx);
+    let rights = node.rights(ctx).quiet();
     let may_see_all = rights.may_cluster(Operation::Describe);
     let fits = |group: &Listed| {
         (may_see_all || rights.may(Operation::Describe, Kind::Group, &group.id))
-            && wanted(&request.states_filter, group.state)
-            && wanted(&request.types_filter, group.kind)
+            && wanted(&states, group.state)
+            && wanted(&types, group.kind)
     };
     let group = |group: Listed| ListedGroup {
         group_id: group.id,

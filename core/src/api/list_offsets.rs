@@ -23,7 +23,7 @@ use sordini_wire::message::list_offsets::{
     ListOffsetsTopicResponse,
 };
 use sordini_wire::primitive::Str;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The end of what may be read.
 const LATEST: i64 = -1;
@@ -72,11 +72,11 @@ pub fn handle(
     let mut slots = Vec::new();
     for topic in request.topics {
         let may_see = node.rights(ctx).may(Operation::Describe, Kind::Topic, &topic.name);
-        let mut partitions: Vec<Asked> = Vec::new();
+        let (mut partitions, mut refused) = (Vec::new(), BTreeSet::new());
         for asked in topic.partitions {
             let partition = asked.partition_index;
             let twice = times[&(topic.name.clone(), partition)] > 1;
-            if twice && partitions.iter().any(|p| p.partition == partition) {
+            if twice && !refused.insert(partition) {
                 continue;
             }
             let log = node.log_of(&TopicRef::Name(&topic.name), partition);

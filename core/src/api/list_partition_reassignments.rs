@@ -9,6 +9,7 @@ use sordini_wire::message::list_partition_reassignments::{
     OngoingPartitionReassignment, OngoingTopicReassignment,
 };
 use sordini_wire::primitive::Str;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The answer to a request.
 pub fn answer(
@@ -22,11 +23,12 @@ pub fn answer(
             ..ListPartitionReassignmentsResponse::default()
         };
     }
-    let is_asked = |name: &str, index: i32| match &request.topics {
-        None => true,
-        Some(topics) => {
-            topics.iter().any(|t| *t.name == *name && t.partition_indexes.contains(&index))
-        }
+    let mut named: BTreeMap<&str, BTreeSet<i32>> = BTreeMap::new();
+    for topic in request.topics.iter().flatten() {
+        named.entry(&topic.name).or_default().extend(&topic.partition_indexes);
+    }
+    let is_asked = |name: &str, index: i32| {
+        request.topics.is_none() || named.get(name).is_some_and(|named| named.contains(&index))
     };
     let mut topics = Vec::new();
     for topic in admin.metadata().topics() {

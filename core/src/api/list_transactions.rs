@@ -15,6 +15,7 @@ use sordini_wire::message::list_transactions::{
     ListTransactionsRequest, ListTransactionsResponse, TransactionState,
 };
 use sordini_wire::primitive::Str;
+use std::collections::BTreeSet;
 
 /// Most bytes of memory that a pattern may take.
 const PATTERN_BYTES_MAX: usize = 1 << 20;
@@ -44,10 +45,10 @@ pub fn handle(
     let named = |name: &Str| Status::ALL.into_iter().find(|status| status.name() == &**name);
     let (known, unknown): (Vec<Str>, Vec<Str>) =
         request.state_filters.into_iter().partition(|name| named(name).is_some());
-    let wanted: Vec<Status> = known.iter().filter_map(named).collect();
+    let wanted: BTreeSet<Status> = known.iter().filter_map(named).collect();
     let of_state =
         |saved: &Saved| (wanted.is_empty() && unknown.is_empty()) || wanted.contains(&saved.status);
-    let producers = request.producer_id_filters;
+    let producers = BTreeSet::from_iter(request.producer_id_filters);
     let of_producer =
         |saved: &Saved| producers.is_empty() || producers.contains(&saved.producer.id);
     let open_ms = |saved: &Saved| ctx.now.wall.0.saturating_sub(saved.started_ms);
@@ -56,7 +57,7 @@ pub fn handle(
         request.duration_filter < 0 || is_open(saved) && open_ms(saved) > request.duration_filter
     };
     let matches = |id: &Str| pattern.as_ref().is_none_or(|pattern| pattern.is_match(id));
-    let rights = node.rights(ctx);
+    let rights = node.rights(ctx).quiet();
     let listed = all.into_iter().filter(|(id, saved)| {
         let fits = of_state(saved) && of_producer(saved) && is_long(saved) && matches(id);
         fits && rights.may(Operation::Describe, Kind::TransactionalId, id)

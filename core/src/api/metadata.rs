@@ -4,16 +4,20 @@
 //! operations of the cluster. 10: topic ids in the answer. 12: topics by id (KIP-516). 13: an error for the whole.
 //!
 //! A name that is asked for and missing is created where the client allows it and `auto.create.topics.enable` does;
-//! as in Kafka, this answer still says UNKNOWN_TOPIC_OR_PARTITION, the next one knows it. Refused: an id before
+//! unlike Kafka's, the first response describes it. Refused: an id before
 //! version 12, a topic with neither name nor id (the whole request, INVALID_REQUEST); per topic an illegal
 //! name, an unknown name, an unknown id (UNKNOWN_TOPIC_ID). Names beside ids are ignored, as Kafka does.
 
 use super::refusal::Refusal;
+use super::{Stop, needs_controller};
 use crate::acl::{Kind, Operation};
 use crate::metadata::draft::{Admin, Broker};
 use crate::metadata::topics::{Size, TopicError, check_name};
 use crate::metadata::{NodeId, Partition, Topic, TopicId, is_internal};
+use crate::node::{Node, TurnContext};
+use crate::partition_answers::Call;
 use crate::peers::status::Condition;
+use crate::waits::Served;
 use sordini_mutant::mutant;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::metadata::{
@@ -21,10 +25,35 @@ use sordini_wire::message::metadata::{
     MetadataResponsePartition, MetadataResponseTopic,
 };
 use sordini_wire::primitive::Str;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 /// Nobody asked what may be done.
 pub const NOT_ASKED: i32 = i32::MIN;
+
+/// How long a request waits for the topics that it has created, ms.
+const CREATION_MS: u64 = 5000;
+
+/// Serves a request.
+pub fn handle(
+    node: &mut Node,
+    ctx: &mut TurnContext<'_>,
+    call: Call,
+    request: MetadataRequest,
+) -> Result<Served, Stop> {
+    if let Some(seen) = node.read_metadata(ctx, |admin| answer(admin, &request, call.version)) {
+        return Ok(Served::now(seen));
+    }
+    needs_controller(node)?;
+    let (response, need) = node.admin(ctx, |admin| answer(admin, &request, call.version));
+    let is_new = |topic: &MetadataResponseTopic| {
+        topic.error_code == 0 && node.metadata.topic_by_id(topic.topic_id.into()).is_none()
+    };
+    // A partition has its leader once it is committed, so the request is served again then.
+    match response.topics.iter().any(is_new) && ctx.stalled_ms < CREATION_MS {
+        true => Err(Stop::Until { need, wait_ms: CREATION_MS }),
+        false => Ok(Served::after(need, response)),
+    }
+}
 
 /// The node that clients are to take for the controller. During an election that is a healthy one,
 /// which holds their requests: librdkafka would wait without asking again.
@@ -45,7 +74,10 @@ pub fn answer(admin: &mut Admin<'_>, request: &MetadataRequest, version: i16) ->
     let mut topics = match &request.topics {
         Some(asked) if !asked.is_empty() || version > 0 => some(admin, request),
         _ => {
-            let may_see = |topic: &&Topic| mutant!(B31, may_see(admin, &topic.name), true);
+            let rights = admin.rights().quiet();
+            let may_see = |topic: &&Topic| {
+                mutant!(B31, rights.may(Operation::Describe, Kind::Topic, &topic.name), true)
+            };
             let shown = admin.metadata().topics().filter(may_see);
             shown.map(|topic| known(admin, topic)).collect()
         }
@@ -142,13 +174,16 @@ fn by_name(admin: &mut Admin<'_>, name: &str, create: bool) -> MetadataResponseT
     if let Some(topic) = admin.metadata().topic(name) {
         return known(admin, topic);
     }
-    let create = create && admin.config.auto_create_topics && !is_internal(name);
+    let create = create && admin.config.auto_create_topics;
     if create && !may_create(admin, name) {
         return denied(Some(name), TopicId::ZERO);
     }
     let code = match check_name(name) {
         Err(_) => ErrorCode::INVALID_TOPIC_EXCEPTION,
-        Ok(()) if create => auto_create(admin, name),
+        Ok(()) if create => match auto_create(admin, name) {
+            Ok(()) => return known(admin, admin.metadata().topic(name).expect("it was created")),
+            Err(code) => code,
+        },
         Ok(()) if !admin.may_change && admin.nodes.len() > 1 => {
             // It may be too new for this node to have heard of it: whoever decides knows.
             admin.wants_change = true;
@@ -167,33 +202,27 @@ fn by_name(admin: &mut Admin<'_>, name: &str, create: bool) -> MetadataResponseT
 /// Whether the asker may create a topic of this name.
 pub fn may_create(admin: &Admin<'_>, name: &str) -> bool {
     let rights = admin.rights();
-    rights.may_cluster(Operation::Create) || rights.may(Operation::Create, Kind::Topic, name)
+    rights.quiet().may_cluster(Operation::Create)
+        || rights.may(Operation::Create, Kind::Topic, name)
 }
 
-/// Creates a topic because it was mentioned; what the asker is told of it now.
-fn auto_create(admin: &mut Admin<'_>, name: &str) -> ErrorCode {
+/// Creates a topic because it was mentioned.
+fn auto_create(admin: &mut Admin<'_>, name: &str) -> Result<(), ErrorCode> {
     if !admin.may_change {
         admin.wants_change = true;
-        return ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
+        return Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
     }
-    let size = Size { partitions: None, replicas: None };
-    let set = BTreeMap::new();
-    let placed = admin.check_new_name(name).and_then(|()| admin.place(size));
-    let checked = placed.and_then(|placement| {
-        admin.check_new_topic(name, &set, &placement)?;
-        Ok(placement)
-    });
-    match checked {
-        Ok(placement) => {
-            admin.create_topic(name, set, placement);
-            ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
-        }
+    let created = match is_internal(name) {
+        true => admin.create_internal_topic(name),
+        false => admin.create_default_topic(name, Size { partitions: None, replicas: None }, []),
+    };
+    created.map_err(|why| match why {
         // So many names were mentioned at once that the rest comes with the next request.
-        Err(TopicError::TooManyPartitions | TopicError::TooMuch) => {
+        TopicError::TooManyPartitions | TopicError::TooMuch => {
             ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
         }
-        Err(why) => Refusal::from(why).code,
-    }
+        why => Refusal::from(why).code,
+    })
 }
 
 fn known(admin: &Admin<'_>, topic: &Topic) -> MetadataResponseTopic {

@@ -72,6 +72,7 @@ use sordini_wire::api::{ApiKey, request_header_version};
 use sordini_wire::message::Message;
 use sordini_wire::message::header::RequestHeader;
 use sordini_wire::primitive::{DecodeError, Reader};
+use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 /// Why a request gets no ordinary answer.
@@ -182,6 +183,15 @@ fn everywhere(node: &Node, committed: Need) -> Needs {
     [committed].into_iter().chain(node.spread_everywhere()).collect()
 }
 
+/// The first item for each key. Repeating a short name must not repeat a long description.
+fn distinct<T, K: Ord>(mut items: Vec<T>, key: impl Fn(&T) -> K) -> Vec<T> {
+    if items.len() > 1 {
+        let mut seen = BTreeSet::new();
+        items.retain(|item| seen.insert(key(item)));
+    }
+    items
+}
+
 /// Only one node changes the metadata.
 pub fn needs_controller(node: &Node) -> Result<(), Stop> {
     let is_open = node.is_controller() && !node.cluster.transfers.has(LogId::METADATA);
@@ -237,7 +247,7 @@ pub const TABLE: &[Row] = rows! {
     2 "ListOffsets" 1..=11, 1..=11, [Describe Topic]
         => decoded list_offsets::handle;
     3 "Metadata" 0..=13, 0..=13, [Describe Topic, Create Cluster | Create Topic, Describe Cluster]
-        => administered metadata::answer;
+        => decoded metadata::handle;
     8 "OffsetCommit" 2..=10, 2..=10, [Read Group, Read Topic]
         => decoded offset_commit::handle;
     9 "OffsetFetch" 1..=10, 1..=10, [Describe Group, Describe Topic]
@@ -360,6 +370,7 @@ pub fn read<M: Message>(id: RequestId, frame: &Bytes) -> Result<(Call, M), Stop>
     let wrong = || Stop::Close(format!("{} has no version {version}", M::NAME));
     let mut body = Reader::new(frame.clone());
     RequestHeader::decode(&mut body, header.ok_or_else(wrong)?)?;
+    body.limit_request();
     Ok((Call { id, key, version, correlation }, M::decode(&mut body, version)?))
 }
 

@@ -82,10 +82,9 @@ pub fn handle(
         });
     }
     let mut named = named_topics(by_id, &commits);
-    let (done, needs) = match (request.group_id.is_empty(), commits.is_empty()) {
-        (true, _) => (Err(ErrorCode::INVALID_GROUP_ID), Needs::none()),
-        (false, true) => (Ok(()), Needs::none()),
-        (false, false) => commit(node, ctx, call.version, &request, commits),
+    let (done, needs) = match commits.is_empty() {
+        true => (Ok(()), Needs::none()),
+        false => commit(node, ctx, call.version, &request, commits),
     };
     if let Err(code) = done {
         // What was wrong with single partitions is told; all others were not committed.
@@ -119,6 +118,7 @@ fn commit(
         instance: request.group_instance_id.as_deref(),
         generation: request.generation_id_or_member_epoch,
         knows_epochs: version >= KNOWS_EPOCHS,
+        is_transactional: false,
     };
     let done = node.coordinate(ctx, &request.group_id, |groups, turn| {
         groups.commit(turn, &request.group_id, who, commits)

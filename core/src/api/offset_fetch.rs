@@ -22,6 +22,7 @@ use sordini_wire::message::offset_fetch::{
     OffsetFetchResponseTopic, OffsetFetchResponseTopics,
 };
 use sordini_wire::primitive::{Str, Uuid};
+use std::collections::BTreeSet;
 
 /// Versions from this one on ask for several groups.
 const SEVERAL: i16 = 8;
@@ -29,6 +30,8 @@ const SEVERAL: i16 = 8;
 const BY_ID: i16 = 10;
 /// Version 1 has no error for the whole answer.
 const WHOLE_ERROR: i16 = 2;
+/// An offset with longer metadata is returned once, however often the request names it.
+const SHORT_BYTES: usize = 32;
 
 /// Serves a request.
 pub fn handle(
@@ -39,8 +42,16 @@ pub fn handle(
 ) -> Result<Served, Stop> {
     let (mut needs, stable) = (Needs::none(), request.require_stable);
     let mut named = Vec::new();
+    let (mut listed, mut told) = (BTreeSet::new(), BTreeSet::new());
     let mut answer = |node: &mut Node, asked: OffsetFetchRequestGroup| {
-        let (answer, need) = fetch(node, ctx, call.version, stable, asked);
+        let (mut answer, need) = fetch(node, ctx, call.version, stable, asked);
+        for topic in &mut answer.topics {
+            topic.partitions.retain(|partition| {
+                let is_short = partition.metadata.as_ref().is_none_or(|m| m.len() <= SHORT_BYTES);
+                let key = || (answer.group_id.clone(), topic.name.clone(), topic.topic_id);
+                is_short || told.insert((key(), partition.partition_index))
+            });
+        }
         needs.add(need);
         if call.version < BY_ID {
             let has_offset = |topic: &&OffsetFetchResponseTopics| {
@@ -52,10 +63,12 @@ pub fn handle(
         answer
     };
     let answer = match call.version {
-        SEVERAL.. => OffsetFetchResponse {
-            groups: request.groups.into_iter().map(|asked| answer(node, asked)).collect(),
-            ..Default::default()
-        },
+        SEVERAL.. => {
+            let asked = request.groups.into_iter();
+            let asked = asked.filter(|g| g.topics.is_some() || listed.insert(g.group_id.clone()));
+            let groups = asked.map(|asked| answer(node, asked)).collect();
+            OffsetFetchResponse { groups, ..Default::default() }
+        }
         _ => before_groups(call.version, answer(node, one_group(request))),
     };
     Ok(node.respond_by_name(ctx, call, named, needs, answer))
@@ -151,7 +164,7 @@ fn conceal(
     all: bool,
     told: &mut Vec<OffsetFetchResponseTopics>,
 ) {
-    let rights = node.rights(ctx);
+    let rights = if all { node.rights(ctx).quiet() } else { node.rights(ctx) };
     if !rights.are_checked() {
         return;
     }

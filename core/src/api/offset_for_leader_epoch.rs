@@ -30,7 +30,7 @@ pub fn handle(
     for topic in request.topics {
         let mut result = OffsetForLeaderTopicResult { topic: topic.topic, ..Default::default() };
         let rights = node.rights(ctx);
-        let may_see = rights.may_cluster(Operation::ClusterAction)
+        let may_see = rights.quiet().may_cluster(Operation::ClusterAction)
             || rights.may(Operation::Describe, Kind::Topic, &result.topic);
         for asked in topic.partitions {
             let mut end = EpochEndOffset { partition: asked.partition, ..Default::default() };

@@ -54,6 +54,9 @@ const TRANSFER_WAIT_MS: u64 = 5000;
 const DISK_FULL: &str = "the broker's disk is nearly full: records are refused until space is freed; \
      delete topics, lower their retention, or enlarge the file system";
 
+const TOO_MANY_PRODUCERS: &str = "the broker has reached max.producer.states: reuse producers, \
+     lower producer.id.expiration.ms, or raise the cap";
+
 /// A partition's place in the answer.
 #[derive(Clone, Debug)]
 struct Place {
@@ -340,6 +343,10 @@ fn join(
             continue; // the answer will say what is wrong
         };
         if batch.attributes().transactional() && node.leads(log) {
+            if id.is_empty() {
+                place.excluded = Some(ErrorCode::INVALID_REQUEST);
+                continue;
+            }
             let who = Producer { id: batch.producer_id(), epoch: batch.producer_epoch() };
             match transactions::join(node, ctx, knows, id, who, log) {
                 Ok(joined) => place.excluded = joined.err(),
@@ -440,6 +447,11 @@ fn append(
     }
     if node.is_clustered() && !node.has_space(log) {
         return Some(disk_full());
+    }
+    if !node.admits_producer(ctx, log, batch.producer_id()) {
+        let mut answer = failed(ErrorCode::POLICY_VIOLATION);
+        answer.0.error_message = Some(Str::of(TOO_MANY_PRODUCERS));
+        return Some(answer);
     }
     let asker = Asker { id: call.id, slot };
     told(node.run(ctx, PartOp::Append { log, batch, asker }), call.version)

@@ -54,7 +54,7 @@ impl Refusal {
 
     /// The message as it goes into an answer.
     pub fn text(&self) -> Option<Str> {
-        self.message.as_deref().map(Str::from)
+        self.message.as_deref().map(Str::message)
     }
 }
 
@@ -76,6 +76,8 @@ impl From<group::Refusal> for ErrorCode {
             group::Refusal::MemberEpoch => ErrorCode::FENCED_MEMBER_EPOCH,
             group::Refusal::StaleEpoch => ErrorCode::STALE_MEMBER_EPOCH,
             group::Refusal::InstanceTaken => ErrorCode::UNRELEASED_INSTANCE_ID,
+            group::Refusal::Capped => ErrorCode::POLICY_VIOLATION,
+            group::Refusal::TooLarge => ErrorCode::RECORD_LIST_TOO_LARGE,
             group::Refusal::Version => ErrorCode::UNSUPPORTED_VERSION,
         }
     }

@@ -39,6 +39,8 @@ pub fn code(why: Refusal, knows_fenced: bool) -> ErrorCode {
         Refusal::Ending => ErrorCode::CONCURRENT_TRANSACTIONS,
         Refusal::State => ErrorCode::INVALID_TXN_STATE,
         Refusal::NotAdded => ErrorCode::TRANSACTION_ABORTABLE,
+        Refusal::Capped => ErrorCode::POLICY_VIOLATION,
+        Refusal::TooLarge => ErrorCode::RECORD_LIST_TOO_LARGE,
     }
 }
 

@@ -139,6 +139,7 @@ fn commit(
         instance: request.group_instance_id.as_deref(),
         generation: request.generation_id_or_member_epoch,
         knows_epochs: true,
+        is_transactional: true,
     };
     let group = &request.group_id;
     let done = node.coordinate(ctx, group, |groups, turn| {

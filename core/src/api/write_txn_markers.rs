@@ -29,8 +29,8 @@ pub fn handle(
 ) -> Result<Served, Stop> {
     wait_for_room(node, ctx)?;
     let rights = node.rights(ctx);
-    let may_end =
-        rights.may_cluster(Operation::Alter) || rights.may_cluster(Operation::ClusterAction);
+    let may_end = rights.quiet().may_cluster(Operation::ClusterAction)
+        || rights.may_cluster(Operation::Alter);
     let mut needs = Needs::none();
     let mut markers = Vec::new();
     for came in request.markers {

@@ -215,7 +215,7 @@ impl Accounts {
                     let (user, word) = (challenge.user().to_owned(), word.into());
                     Verdict::Known { user, word, until: None }
                 }
-                Ok(None) => WRONG,
+                Ok(None) => wrong(challenge.user()),
                 Err(Malformed) => NO_SCRAM,
             },
         }
@@ -234,12 +234,16 @@ impl Accounts {
                 let (user, word) = ((*user).to_owned(), Hidden::default());
                 Verdict::Known { user, word, until: None }
             }
-            false => WRONG,
+            false => wrong(user),
         }
     }
 }
 
-const WRONG: Verdict = Verdict::Unknown(Str::of("nobody has this name and this password"));
+fn wrong(user: &str) -> Verdict {
+    let why = format!("login as {user:?} failed: nobody has this name and this password");
+    Verdict::Unknown(Str::message(&why))
+}
+
 /// What RFC 7628 says to whom nobody knows.
 const INVALID_TOKEN: &[u8] = br#"{"status":"invalid_token"}"#;
 const NO_KEYS: &str = "no keys are known yet (sasl.oauthbearer.jwks.endpoint.url)";

@@ -3,6 +3,7 @@
 use super::listener::{ListenerConfig, SaslConfig};
 use super::table::{self, Value, ValueError};
 use crate::acl::Authorizer;
+use crate::caps::Caps;
 use crate::group::consumer::settings::ConsumerSettings;
 use crate::group::settings::GroupSettings;
 use crate::metadata::NodeId;
@@ -80,6 +81,8 @@ pub struct BrokerConfig {
     pub transactions: TransactionSettings,
     /// `max.request.partition.size.limit`: partitions in one answer of DescribeTopicPartitions.
     pub describe_partitions_max: u32,
+    /// Caps on the memory that clients leave behind.
+    pub caps: Caps,
     /// What holds for groups.
     pub groups: GroupSettings,
     /// `journal.bytes`.
@@ -266,6 +269,13 @@ impl BrokerConfig {
                 segment_bytes: number("transaction.state.log.segment.bytes"),
             },
             describe_partitions_max: small("max.request.partition.size.limit"),
+            caps: Caps {
+                group_bytes: number("max.group.state.bytes") as u64,
+                transaction_bytes: number("max.transaction.state.bytes") as u64,
+                producer_states: number("max.producer.states") as u64,
+                session_partitions: small("max.incremental.fetch.session.cache.partitions")
+                    as usize,
+            },
             groups: GroupSettings {
                 initial_delay_ms: number("group.initial.rebalance.delay.ms").max(0) as u64,
                 session_ms_min: number("group.min.session.timeout.ms") as i32,

@@ -227,6 +227,9 @@ impl Node {
             true => read.last_stable_offset,
             false => mutant!(B14, read.high_watermark, partition.end()),
         };
+        if options.is_throttled {
+            return (read, None, Behind::Nothing);
+        }
         if let Some(nearer) = target.nearer {
             read.outcome = Outcome::Nearer(nearer);
             return (read, None, Behind::Nothing);

@@ -62,6 +62,8 @@ pub struct Target {
 /// What a fetch asks for besides its partitions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FetchOptions {
+    /// Whether the client has exceeded its quota, and gets no records.
+    pub is_throttled: bool,
     /// The answer waits until it has as many bytes, or until the deadline.
     pub bytes_min: u64,
     /// Most bytes of all partitions together.

@@ -93,6 +93,8 @@ pub struct FetchSessions {
     safe: BTreeSet<(Mono, i32)>,
     /// The others, the one with the fewest partitions first.
     by_size: BTreeSet<(usize, i32)>,
+    /// Partitions in all of them.
+    partitions: usize,
 }
 
 impl FetchSessions {
@@ -176,6 +178,23 @@ impl FetchSessions {
         news || full
     }
 
+    /// Whether all sessions and `more` partitions are within the cap. Idle sessions are evicted if
+    /// that is needed.
+    pub fn fit(&mut self, now: Mono, more: usize, partitions_max: usize) -> bool {
+        while self.partitions + more > partitions_max {
+            match self.by_use.first().filter(|(used, _)| now.ms_since(*used) >= EVICTION_MS) {
+                Some(&(_, idle)) => self.close(idle),
+                None => return false,
+            }
+        }
+        true
+    }
+
+    /// Ends a session.
+    pub fn close(&mut self, id: i32) {
+        self.remove(id);
+    }
+
     /// How many there are.
     pub fn len(&self) -> usize {
         self.by_id.len()
@@ -187,6 +206,7 @@ impl FetchSessions {
     }
 
     fn insert(&mut self, id: i32, session: Session) {
+        self.partitions += session.partitions.cached.len();
         self.by_use.insert((session.used, id));
         self.safe.insert((session.created, id));
         self.by_id.insert(id, session);
@@ -194,6 +214,7 @@ impl FetchSessions {
 
     fn remove(&mut self, id: i32) -> Option<Session> {
         let session = self.by_id.remove(&id)?;
+        self.partitions -= session.partitions.cached.len();
         self.by_use.remove(&(session.used, id));
         self.safe.remove(&(session.created, id));
         self.by_size.remove(&(session.partitions.cached.len(), id));

@@ -31,7 +31,7 @@ impl Groups {
                 is_left
             });
             if left == Some(true) {
-                self.groups.remove(&id);
+                self.remove(&id);
             }
         }
     }

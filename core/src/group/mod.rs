@@ -28,6 +28,7 @@ mod timers;
 mod tests;
 
 use crate::acl::Rights;
+use crate::caps::Budget;
 use crate::metadata::Metadata;
 use crate::partition_answers::Call;
 use crate::seam::ConnId;
@@ -46,6 +47,9 @@ use sordini_wire::primitive::{Bytes, Str};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use timers::{Timer, Timers};
+
+/// Memory of a group without members and offsets, beside its id, in bytes.
+const GROUP_BYTES: u64 = 1000;
 
 /// Why a request about a group is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -82,6 +86,10 @@ pub enum Refusal {
     InstanceTaken,
     /// Only a newer version of the request says all that is needed.
     Version,
+    /// The node has reached `max.group.state.bytes`.
+    Capped,
+    /// A record would be too long for the log.
+    TooLarge,
 }
 
 /// The answer to a request that may have waited for other members.
@@ -112,6 +120,17 @@ pub struct Answer {
     pub reply: Reply,
     /// When.
     pub leaves: Leaves,
+}
+
+impl Answer {
+    /// What it tells of was undone: the member must find its coordinator again.
+    pub fn withdraw(&mut self) {
+        self.leaves = Leaves::Now;
+        match &mut self.reply {
+            Reply::Join { done, .. } => *done = Err(Refusal::NotCoordinator),
+            Reply::Sync(done) => *done = Err(Refusal::NotCoordinator),
+        }
+    }
 }
 
 /// Who asks.
@@ -145,6 +164,8 @@ pub struct Turn<'a> {
     pub rights: Rights<'a>,
     /// Longest record that the log takes, in bytes.
     pub record_bytes_max: usize,
+    /// What is left of `max.group.state.bytes`.
+    pub budget: Budget,
     /// Records for the log, in this order; applied already.
     pub records: Vec<Record>,
     /// Whose transaction the records belong to, if they do: then they are not applied.
@@ -196,6 +217,8 @@ struct Group {
     members: Members,
     /// Whether it was ever in the log: then it goes when old groups are looked for, not before.
     lasts: bool,
+    /// Its share of [`Groups::memory`].
+    memory: u64,
 }
 
 /// The members of a group, by the protocol that they speak.
@@ -208,6 +231,21 @@ enum Members {
 }
 
 impl Group {
+    fn new(lasts: bool) -> Group {
+        let members = Members::Classic(Classic::default());
+        Group { saved: Saved::default(), members, lasts, memory: 0 }
+    }
+
+    /// Brings its share of a total up to date.
+    fn charge(&mut self, id: &str, total: &mut u64) {
+        let members = match &self.members {
+            Members::Classic(classic) => classic.memory(id),
+            Members::Consumer(_) => 0,
+        };
+        let memory = GROUP_BYTES + id.len() as u64 + self.saved.memory(id) + members;
+        *total = *total + memory - std::mem::replace(&mut self.memory, memory);
+    }
+
     /// Whether nothing would be lost if nobody had ever heard of it.
     fn is_nothing(&self) -> bool {
         self.saved.is_empty() && self.members.is_idle()
@@ -249,9 +287,20 @@ pub struct Groups {
     timers: Timers,
     conns: Conns,
     pending: Pending,
+    /// The sum of what the groups are charged.
+    memory: u64,
 }
 
 impl Groups {
+    /// What it counts towards `max.group.state.bytes`.
+    pub fn memory(&self) -> u64 {
+        self.memory + self.pending.memory()
+    }
+
+    fn remove(&mut self, id: &str) {
+        self.memory -= self.groups.remove(id).map_or(0, |group| group.memory);
+    }
+
     /// Takes a record of the log; what is not ours is passed over.
     pub fn replay(&mut self, key: Option<Bytes>, value: Option<Bytes>) {
         if let Some((id, change)) = key.and_then(|key| Change::read(key, value)) {
@@ -261,12 +310,9 @@ impl Groups {
     }
 
     fn replay_change(&mut self, id: Str, change: Change) {
-        let entry = self.groups.entry(id).or_insert_with(|| Group {
-            saved: Saved::default(),
-            members: Members::Classic(Classic::default()),
-            lasts: true,
-        });
-        entry.saved.apply(change);
+        let group = self.groups.entry(id.clone()).or_insert_with(|| Group::new(true));
+        group.saved.apply(change);
+        group.charge(&id, &mut self.memory);
     }
 
     /// The log was read to its end: members of before get one session timeout to be heard of.
@@ -298,9 +344,7 @@ impl Groups {
         act: impl FnOnce(&mut Members, &mut Draft<'_, 'b>) -> R,
     ) -> Option<R> {
         if make && !self.groups.contains_key(id) {
-            let members = Members::Classic(Classic::default());
-            let saved = Saved::default();
-            self.groups.insert(id.detached(), Group { saved, members, lasts: false });
+            self.groups.insert(id.detached(), Group::new(false));
         }
         let Group { saved, members, .. } = self.groups.get_mut(id)?;
         let Groups { timers, conns, pending, .. } = self;
@@ -309,8 +353,9 @@ impl Groups {
         Consumers::settle(members, &mut draft);
         let group = self.groups.get_mut(id).expect("it was lent");
         group.lasts |= !group.saved.is_empty();
+        group.charge(id, &mut self.memory);
         if group.is_nothing() && !group.lasts {
-            self.groups.remove(id);
+            self.remove(id);
         }
         Some(done)
     }
@@ -346,7 +391,7 @@ impl Groups {
             Ok(())
         });
         if done == Some(Ok(())) {
-            self.groups.remove(id);
+            self.remove(id);
         }
         done.unwrap_or(Err(Refusal::NotFound))
     }
@@ -369,9 +414,14 @@ impl Groups {
 
     /// Answers whoever waits that somebody else is asked from now on.
     pub fn close(&mut self, turn: &mut Turn<'_>) {
+        self.dismiss_all(&mut turn.answers);
+    }
+
+    /// The same outside a turn.
+    pub fn dismiss_all(&mut self, answers: &mut Vec<Answer>) {
         for group in self.groups.values_mut() {
             if let Members::Classic(classic) = &mut group.members {
-                classic.dismiss(turn, Refusal::NotCoordinator);
+                classic.dismiss(answers, Refusal::NotCoordinator);
             }
         }
     }

@@ -1,7 +1,7 @@
 //! Committed offsets: how far groups have read.
 
 use super::consumer::show;
-use super::saved::{Change, Saved};
+use super::saved::{Change, ENTRY_BYTES, Saved};
 use super::{Group, Groups, Members, Refusal, Turn};
 use crate::metadata::Metadata;
 use sordini_wire::primitive::{Str, Uuid};
@@ -19,6 +19,8 @@ pub struct Committer<'a> {
     pub generation: i32,
     /// Whether the request is new enough to tell an epoch.
     pub knows_epochs: bool,
+    /// Whether the offsets belong to a transaction, which a rebalance must not abort.
+    pub is_transactional: bool,
 }
 
 /// How far one partition was read.
@@ -61,11 +63,36 @@ impl Groups {
         commits: Vec<Commit>,
     ) -> Result<(), Refusal> {
         self.may_commit(turn, group, who, &commits)?;
-        self.with(turn, group, true, |_, draft| {
-            let now_ms = draft.turn.now.wall.0;
-            commits.iter().for_each(|commit| draft.put(commit.change(now_ms)));
-        });
+        let changes = self.admit_commits(turn, group, commits, false)?;
+        self.with(turn, group, true, |_, draft| changes.into_iter().for_each(|c| draft.put(c)));
         Ok(())
+    }
+
+    /// The last commit of each partition as a change, if all fit the cap. Pending offsets take
+    /// memory beside those that they will replace.
+    pub(super) fn admit_commits(
+        &self,
+        turn: &mut Turn<'_>,
+        group: &str,
+        mut commits: Vec<Commit>,
+        are_pending: bool,
+    ) -> Result<Vec<Change>, Refusal> {
+        commits.reverse();
+        commits.sort_by_key(|commit| (commit.topic_id, commit.partition));
+        commits.dedup_by_key(|commit| (commit.topic_id, commit.partition));
+        let changes: Vec<Change> = commits.iter().map(|c| c.change(turn.now.wall.0)).collect();
+        let (nothing, mut new, mut growth) = (Saved::default(), 0, 0);
+        let saved = self.committed(group).unwrap_or(&nothing);
+        for change in &changes {
+            let (before, after) = saved.sizes(change);
+            let (after, entry) = (after.unwrap_or(0), ENTRY_BYTES + group.len());
+            match before {
+                None => new += entry + after,
+                Some(_) if are_pending => growth += entry + after,
+                Some(before) => growth += after.saturating_sub(before),
+            }
+        }
+        turn.budget.admits(new as u64, growth as u64).then_some(changes).ok_or(Refusal::Capped)
     }
 
     /// Whether somebody may commit offsets of a group.
@@ -128,7 +155,9 @@ impl Groups {
                     return Forgotten::Subscribed;
                 }
                 let known = draft.saved.offsets.get(topic);
-                if known.is_some_and(|partitions| partitions.contains_key(partition)) {
+                if known.is_some_and(|partitions| partitions.contains_key(partition))
+                    || draft.pending.is_unstable(group, topic, *partition)
+                {
                     let (topic, partition) = (topic.clone(), *partition);
                     draft.put(Change::Offset { topic, partition, committed: None });
                 }

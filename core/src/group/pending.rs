@@ -7,7 +7,7 @@
 //! compaction leaves no other.
 
 use super::offsets::{Commit, Committer};
-use super::saved::Change;
+use super::saved::{Change, ENTRY_BYTES};
 use super::{Groups, Refusal, Turn};
 use crate::txn::Producer;
 use sordini_mutant::mutant;
@@ -25,6 +25,8 @@ pub(super) struct Pending {
     all: BTreeMap<Key, Vec<Wanted>>,
     /// The same by the ids of the producers.
     by_producer: BTreeMap<i64, BTreeSet<Key>>,
+    /// The sum of [`Wanted::memory`].
+    memory: u64,
 }
 
 #[derive(Clone, Debug)]
@@ -32,24 +34,49 @@ struct Wanted {
     producer_id: i64,
     /// None if a later record says something else already.
     change: Option<Change>,
+    /// Whether that record deleted the offset: then nobody need wait for the transaction.
+    is_deleted: bool,
+    memory: u64,
+}
+
+/// Drops what a producer wanted of one partition, and returns the memory that it took.
+fn drop_of(all: &mut Vec<Wanted>, producer_id: i64) -> u64 {
+    all.extract_if(.., |wanted| wanted.producer_id == producer_id).map(|gone| gone.memory).sum()
 }
 
 impl Pending {
     fn add(&mut self, producer_id: i64, group: Str, change: Change) {
-        let Change::Offset { topic, partition, .. } = &change else { return };
+        let Change::Offset { topic, partition, committed } = &change else { return };
+        let metadata = committed.as_ref().map_or(0, |committed| committed.metadata.len());
+        let memory = (2 * ENTRY_BYTES + group.len() + topic.len() + metadata) as u64;
         let key = (group, topic.detached(), *partition);
         self.by_producer.entry(producer_id).or_default().insert(key.clone());
-        let wanted = Wanted { producer_id, change: Some(change) };
-        self.all.entry(key).or_default().push(wanted);
+        let all = self.all.entry(key).or_default();
+        // Only a producer's last commit of a partition can count.
+        self.memory = self.memory + memory - drop_of(all, producer_id);
+        all.push(Wanted { producer_id, change: Some(change), is_deleted: false, memory });
+    }
+
+    pub fn memory(&self) -> u64 {
+        self.memory
+    }
+
+    /// See [`Groups::is_unstable`].
+    pub fn is_unstable(&self, group: &str, topic: &str, partition: i32) -> bool {
+        let all = (!self.all.is_empty()).then(|| (group.into(), topic.into(), partition));
+        all.and_then(|key| self.all.get(&key)).is_some_and(|all| all.iter().any(|w| !w.is_deleted))
     }
 
     /// The log says something of a group that counts at once: what was wanted before does not.
     pub fn outdate(&mut self, group: &Str, change: &Change) {
-        if let Change::Offset { topic, partition, .. } = change
+        if let Change::Offset { topic, partition, committed } = change
             && !self.all.is_empty()
             && let Some(all) = self.all.get_mut(&(group.clone(), topic.clone(), *partition))
         {
-            all.iter_mut().for_each(|wanted| wanted.change = None);
+            for wanted in all {
+                wanted.change = None;
+                wanted.is_deleted |= committed.is_none();
+            }
         }
     }
 
@@ -66,7 +93,7 @@ impl Pending {
                 all[..last].iter_mut().for_each(|wanted| wanted.change = None);
                 counts.push((key.0.clone(), change));
             }
-            all.retain(|wanted| wanted.producer_id != producer_id);
+            self.memory -= drop_of(all, producer_id);
             if all.is_empty() {
                 self.all.remove(&key);
             }
@@ -111,9 +138,9 @@ impl Groups {
                 why => why,
             })?;
         }
+        let changes = self.admit_commits(turn, group, commits, true)?;
         turn.producer = Some(producer);
-        for commit in commits {
-            let change = commit.change(turn.now.wall.0);
+        for change in changes {
             turn.records.push(change.record(group));
             self.pending.add(producer.id, group.detached(), change);
         }
@@ -145,8 +172,7 @@ impl Groups {
 
     /// Whether a transaction that may still be committed has an offset for this partition.
     pub fn is_unstable(&self, group: &str, topic: &str, partition: i32) -> bool {
-        let all = &self.pending.all;
-        !all.is_empty() && all.contains_key(&(group.into(), topic.into(), partition))
+        self.pending.is_unstable(group, topic, partition)
     }
 }
 
@@ -189,6 +215,7 @@ mod tests {
             }
         }
         assert!(groups.pending.all.is_empty() && groups.pending.by_producer.is_empty());
+        assert_eq!(groups.pending.memory(), 0);
         groups.saved().map(|(_, saved)| saved.clone()).collect()
     }
 

@@ -16,6 +16,9 @@ const EXPIRES: i16 = 1;
 /// The most that a batch puts around a record without headers.
 const BATCHED_BYTES: usize = 32;
 
+/// Memory of a record's state beside its strings and arrays, in bytes.
+pub(super) const ENTRY_BYTES: usize = 250;
+
 /// Key and value of a record; without a value it deletes what the key stands for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record {
@@ -53,11 +56,17 @@ pub struct Saved {
     pub consumer: consumer::Saved,
     /// Committed offsets by topic and partition; a topic without any is absent.
     pub offsets: BTreeMap<Str, BTreeMap<i32, OffsetCommitValue>>,
+    /// How many records say all this, and the bytes in them that vary.
+    records: usize,
+    bytes: usize,
 }
 
 impl Saved {
     /// Takes a change: no clock, no chance, no way out.
     pub fn apply(&mut self, change: Change) {
+        let (before, after) = self.sizes(&change);
+        self.records = self.records + usize::from(after.is_some()) - usize::from(before.is_some());
+        self.bytes = self.bytes + after.unwrap_or(0) - before.unwrap_or(0);
         match change {
             Change::Classic(group) => self.classic = group,
             Change::Consumer(change) => self.consumer.apply(change),
@@ -79,6 +88,26 @@ impl Saved {
                 }
             }
         }
+    }
+
+    /// The variable bytes of what a change replaces and of what it stores; `None` is nothing.
+    pub(super) fn sizes(&self, change: &Change) -> (Option<usize>, Option<usize>) {
+        match change {
+            Change::Offset { topic, partition, committed } => {
+                let size = |committed: &OffsetCommitValue| topic.len() + committed.metadata.len();
+                let before = self.offsets.get(topic).and_then(|all| all.get(partition));
+                (before.map(size), committed.as_ref().map(size))
+            }
+            Change::Classic(group) => {
+                (self.classic.as_ref().map(classic_size), group.as_ref().map(classic_size))
+            }
+            Change::Consumer(change) => self.consumer.sizes(change),
+        }
+    }
+
+    /// About how much memory it takes, in bytes. The id counts for each record, as in the log.
+    pub fn memory(&self, group: &str) -> u64 {
+        (self.bytes + self.records * (ENTRY_BYTES + group.len())) as u64
     }
 
     /// The records that say all of it.
@@ -164,6 +193,16 @@ impl Change {
             }
         })
     }
+}
+
+fn classic_size(group: &GroupMetadataValue) -> usize {
+    let member = |member: &MemberMetadata| {
+        let instance = member.group_instance_id.as_ref().map_or(0, |instance| instance.len());
+        let names = member.member_id.len() + member.client_id.len() + instance;
+        ENTRY_BYTES + names + member.subscription.len() + member.assignment.len()
+    };
+    let protocol = group.protocol.as_ref().map_or(0, |protocol| protocol.len());
+    group.protocol_type.len() + protocol + group.members.iter().map(member).sum::<usize>()
 }
 
 /// The value of a record: `Some(None)` if it has none, `None` if it cannot be read.

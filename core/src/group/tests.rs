@@ -84,6 +84,7 @@ impl Rig {
             topics: &self.topics,
             rights: Rights::default(),
             record_bytes_max: 1 << 20,
+            budget: crate::caps::Budget::new(self.groups.memory(), u64::MAX),
             producer: None,
             records: Vec::new(),
             answers: Vec::new(),
@@ -206,6 +207,7 @@ impl Rig {
 
     fn commits(&mut self, joined: &JoinGroupResponse, offset: i64) -> Result<(), Refusal> {
         let who = Committer {
+            is_transactional: false,
             member: &joined.member_id,
             instance: None,
             generation: joined.generation_id,
@@ -383,8 +385,13 @@ fn the_last_one_who_leaves_leaves_an_empty_group() {
 }
 
 /// Whoever is no member: an administrator, or a consumer that assigns its partitions itself.
-const NOBODY: Committer<'_> =
-    Committer { member: "", instance: None, generation: -1, knows_epochs: true };
+const NOBODY: Committer<'_> = Committer {
+    member: "",
+    instance: None,
+    generation: -1,
+    knows_epochs: true,
+    is_transactional: false,
+};
 
 fn at(offset: i64) -> Vec<Commit> {
     let topic = Str::of("orders");

@@ -10,7 +10,7 @@ pub type Site<'a> = (NodeId, Option<&'a str>);
 #[derive(Clone, Debug)]
 pub struct Sites<'a> {
     all: Vec<Site<'a>>,
-    /// How many replicas each has got so far; not counted where nobody says a rack, for then one
+    /// How many followers each has got so far; not counted where nobody says a rack, for then one
     /// node after the other is right.
     got: Option<Vec<usize>>,
 }
@@ -40,10 +40,11 @@ impl<'a> Sites<'a> {
                 false => (neighbours(*at), self.got.as_ref().map_or(0, |got| got[*at])),
             };
             let next = free.min_by_key(cost).expect("fewer are taken than there are");
-            replicas.push(self.all[next].0);
-            if let Some(got) = &mut self.got {
+            // Leaders are even by themselves, and would only skew the count while they rotate.
+            if let Some(got) = self.got.as_mut().filter(|_| !replicas.is_empty()) {
                 got[next] += 1;
             }
+            replicas.push(self.all[next].0);
         }
     }
 }
@@ -79,6 +80,18 @@ mod tests {
         assert!(held.values().zip(fair).all(|(held, fair)| fair.contains(held)), "{held:?}");
         let leads = |node| placed.iter().filter(|replicas| replicas[0] == NodeId(node)).count();
         assert!((1..=7).all(|node| leads(node) == 10), "each leads as many");
+    }
+
+    #[test]
+    fn two_racks_of_two_nodes_get_equal_shares() {
+        let mut sites = Sites::new((1..).map(NodeId).zip(["a", "a", "b", "b"].map(Some)));
+        let mut held = [0; 4];
+        for n in 0..8 {
+            let mut replicas = Vec::new();
+            sites.fill(&mut replicas, 2, n);
+            replicas.iter().for_each(|node| held[node.0 as usize - 1] += 1);
+        }
+        assert_eq!(held, [4; 4]);
     }
 
     #[test]

@@ -72,7 +72,7 @@ impl Node {
         let mut admin = Admin {
             draft: Draft::new(&mut self.metadata, &mut self.chance, self.batch_bytes_max),
             config: &self.config,
-            asker: Asker { principal: &principal, host: None, asks: &[] },
+            asker: Asker { principal: &principal, host: None, asks: &[], denials: None },
             mutations: Meters::default().purse(Mono(0), Duration::ZERO, None),
             confidence: &mut Confidence::default(),
             listener: ListenerId::default(),

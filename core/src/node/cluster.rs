@@ -17,7 +17,7 @@ use super::log_reader::LogReader;
 use super::members::Changing;
 use super::resting::Wakeful;
 use super::transfer::Transfers;
-use super::{Node, Reply, Stage, TurnContext};
+use super::{Node, Stage, TurnContext};
 use crate::config::broker::Endpoint;
 use crate::partition::Partition;
 use crate::partition::leadership::Leadership;
@@ -428,7 +428,7 @@ impl Node {
         }
         let replies = &mut self.replies;
         self.waits.spread(self.cluster.spread, &mut |call, answer| {
-            replies.push((call.id, Reply::Answer(answer.encode(call))));
+            replies.push((call.id, answer.reply(call)));
         });
     }
 

@@ -6,7 +6,7 @@
 //!
 //! Access to a coordinator notes a [`LeaderRead`], so no handler can forget the confirmation.
 
-use super::{Node, Reply, TurnContext};
+use super::{Node, TurnContext};
 use crate::partition::Partition;
 use crate::peers::frame::Frame;
 use crate::waits::{Need, Needs};
@@ -45,7 +45,15 @@ impl Node {
 
     /// Adds the confirmation of all noted reads to the needs of a response.
     pub fn confirm_reads(&mut self, ctx: &mut TurnContext<'_>, needs: &mut Needs) {
-        for LeaderRead { log, end, shown } in std::mem::take(&mut ctx.reads) {
+        let mut reads = std::mem::take(&mut ctx.reads);
+        // A request may read one log many thousand times.
+        reads.sort_by_key(|read| read.log);
+        reads.dedup_by(|later, first| {
+            first.shown =
+                if later.log == first.log { first.shown.max(later.shown) } else { first.shown };
+            later.log == first.log
+        });
+        for LeaderRead { log, end, shown } in reads {
             let Some(partition) = self.partitions.get(&log) else { continue };
             // The commit of the request's own write is a confirmation.
             if partition.end() > end && needs.iter().any(|need| need == partition.all_committed()) {
@@ -125,7 +133,7 @@ impl Node {
             rounds.agreed.clear();
             let replies = &mut self.replies;
             self.waits.led(log, rounds.done, &mut |call, answer| {
-                replies.push((call.id, Reply::Answer(answer.encode(call))));
+                replies.push((call.id, answer.reply(call)));
             });
             self.ask_majority(log);
         }

@@ -4,18 +4,20 @@
 //! lives there from then on. What is changed goes to the log as one batch, and answers that show it
 //! leave when it is committed.
 
+use super::groups::OFFSETS_TOPIC;
 use super::log_reader::{LogReader, Piece};
 use super::queries::Barrier;
 use super::{Node, Ticket, TurnContext};
 use crate::group::saved::Record;
 use crate::metadata::Metadata;
+use crate::metadata::draft::Admin;
 use crate::metadata::topics::{Size, TopicError};
 use crate::seam::{DiskResult, Fact};
 use crate::txn::Producer;
 use crate::waits::Need;
 use sordini_log::{Epoch, LogId, Mono, Now, Offset};
 use sordini_mutant::mutant;
-use sordini_wire::batch::{Batch, BatchBuilder, NO_SEQUENCE};
+use sordini_wire::batch::{Batch, BatchBuilder, HEADER_SIZE, NO_SEQUENCE};
 use sordini_wire::codec::Codec;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
@@ -54,6 +56,8 @@ pub trait Fold: Clone + Debug + Default {
     fn deadline(&self) -> Option<Mono>;
     /// About how many bytes the records have that say all of it.
     fn bytes(&self) -> u64;
+    /// What it counts towards the node's cap, in bytes. Takes constant time.
+    fn memory(&self) -> u64;
 }
 
 /// Why nobody answers for a key.
@@ -74,6 +78,8 @@ pub struct Coordinators<F> {
     all: BTreeMap<i32, Coordinator<F>>,
     /// When each of them wants to go on.
     due: BTreeSet<(Mono, i32)>,
+    /// The sum of their [`Fold::memory`].
+    memory: u64,
 }
 
 /// The coordinator of one partition.
@@ -89,6 +95,8 @@ pub(super) struct Coordinator<F> {
     look_at: u64,
     /// When it wants to go on, as [`Coordinators`] knows.
     due: Option<Mono>,
+    /// Its share of [`Coordinators::memory`].
+    memory: u64,
 }
 
 #[derive(Clone, Debug)]
@@ -104,7 +112,7 @@ struct Load {
 
 impl<F> Default for Coordinators<F> {
     fn default() -> Coordinators<F> {
-        Coordinators { all: BTreeMap::new(), due: BTreeSet::new() }
+        Coordinators { all: BTreeMap::new(), due: BTreeSet::new(), memory: 0 }
     }
 }
 
@@ -120,9 +128,16 @@ impl<F: Fold> Coordinators<F> {
         due.map(|(_, index)| *index).collect()
     }
 
-    /// Notes when a coordinator wants to go on: whoever has changed it says so.
+    /// What all of them count towards the node's cap, in bytes.
+    pub fn memory(&self) -> u64 {
+        self.memory
+    }
+
+    /// Notes a coordinator's deadline and memory: whoever has changed it says so.
     fn schedule(&mut self, index: i32) {
         let Some(coordinator) = self.all.get_mut(&index) else { return };
+        let memory = coordinator.state.memory();
+        self.memory = self.memory + memory - std::mem::replace(&mut coordinator.memory, memory);
         let due = match &coordinator.load {
             Some(load) => load.due,
             None => coordinator.state.deadline(),
@@ -194,34 +209,32 @@ impl Node {
         gone.map(|(index, _)| *index).collect()
     }
 
-    pub(super) fn forget_coordinator<F: Fold>(&mut self, index: i32) {
+    /// Returns its state.
+    pub(super) fn forget_coordinator<F: Fold>(&mut self, index: i32) -> Option<F> {
         let all = F::all(self);
-        let due = all.all.remove(&index).and_then(|coordinator| coordinator.due);
-        due.map(|at| all.due.remove(&(at, index)));
+        let coordinator = all.all.remove(&index)?;
+        coordinator.due.map(|at| all.due.remove(&(at, index)));
+        all.memory -= coordinator.memory;
+        Some(coordinator.state)
     }
 
     /// Begins to read the logs of partitions that are led here from now on.
     pub(super) fn lead_own<F: Fold>(&mut self, ctx: &mut TurnContext<'_>) {
         for (index, (log, epoch)) in self.led_of::<F>() {
             if !F::all(self).all.contains_key(&index) {
-                let load = Load {
-                    reader: self.log_reader(log),
-                    due: Some(ctx.now.mono),
-                    damaged: None,
-                    barrier: None,
-                };
-                let coordinator = Coordinator {
-                    log,
-                    epoch,
-                    state: F::default(),
-                    load: Some(load),
-                    look_at: 0,
-                    due: None,
-                };
-                F::all(self).all.insert(index, coordinator);
+                self.begin_load::<F>(index, (log, epoch), ctx.now.mono);
                 self.load_on::<F>(ctx, index);
             }
         }
+    }
+
+    fn begin_load<F: Fold>(&mut self, index: i32, (log, epoch): (LogId, Epoch), at: Mono) {
+        let load =
+            Load { reader: self.log_reader(log), due: Some(at), damaged: None, barrier: None };
+        let (state, load) = (F::default(), Some(load));
+        let coordinator = Coordinator { log, epoch, state, load, look_at: 0, due: None, memory: 0 };
+        F::all(self).all.insert(index, coordinator);
+        F::all(self).schedule(index);
     }
 
     /// Reads the log of a coordinator for a while; false if it was read to its end before.
@@ -348,23 +361,43 @@ impl Node {
         }
     }
 
+    /// The longest record that a coordinator can append, in bytes.
+    pub(super) fn record_bytes_max(&self) -> usize {
+        self.storage.batch_bytes_max().saturating_sub(2 * HEADER_SIZE)
+    }
+
     /// Appends what a coordinator has drafted. An answer that shows it needs what comes back.
+    ///
+    /// # Errors
+    /// If a record is too long for the log; handlers refuse those that they can foresee. Nothing
+    /// is appended then. The state is ahead of its log, so it is returned and loaded anew.
     pub(super) fn append_drafted<F: Fold>(
         &mut self,
-        now: Now,
+        ctx: &mut TurnContext<'_>,
         index: i32,
         records: &[Record],
         producer: Option<Producer>,
-    ) -> Need {
+    ) -> Result<Need, F> {
         let coordinator = F::all(self).get_mut(index).expect("it has drafted");
         let (log, epoch) = (coordinator.log, coordinator.epoch);
+        let max = self.record_bytes_max();
+        if let Some(bytes) = records.iter().map(Record::bytes).find(|bytes| *bytes > max) {
+            ctx.facts.push(Fact::Warning(format!(
+                "{}-{index}: a record of {bytes} bytes exceeds the limit of {max}, so the change \
+                 is undone and the coordinator reloads. Raise journal.file.bytes",
+                F::TOPIC
+            )));
+            let state = self.forget_coordinator::<F>(index).expect("it has drafted");
+            self.begin_load::<F>(index, (log, epoch), ctx.now.mono.after_ms(RETRY_MS));
+            return Err(state);
+        }
         F::all(self).schedule(index);
         if !records.is_empty() {
-            self.append_records(now, log, records, producer);
-            self.end_long_segment::<F>(now, index);
+            self.append_records(ctx.now, log, records, producer);
+            self.end_long_segment::<F>(ctx.now, index);
         }
         let end = self.partitions.get(&log).map_or(Offset(0), |partition| partition.end());
-        Need::Committed { log, epoch, end }
+        Ok(Need::Committed { log, epoch, end })
     }
 
     /// Compaction keeps such a log short, but for its last segment. So one ends as soon as it is much
@@ -392,7 +425,7 @@ impl Node {
 
     /// Appends records as one batch, or as few as they fit into. They may belong to the transaction
     /// of a producer.
-    pub(super) fn append_records(
+    fn append_records(
         &mut self,
         now: Now,
         log: LogId,
@@ -435,30 +468,54 @@ impl Node {
         &mut self,
         ctx: &mut TurnContext<'_>,
         name: &str,
-        partitions: i32,
-        segment_bytes: i64,
     ) -> Result<Need, TopicError> {
         if self.metadata.topic(name).is_some() {
             return Ok(Need::Nothing);
         }
-        let (made, need) = self.admin(ctx, |admin| {
-            if admin.metadata().topic(name).is_some() {
-                return Ok(());
-            }
-            let set = [
-                ("cleanup.policy", "compact".to_owned()),
-                ("compression.type", "producer".to_owned()),
-                ("segment.bytes", segment_bytes.to_string()),
-            ];
-            let set = set.into_iter().map(|(key, value)| (key.to_owned(), value)).collect();
-            admin.check_new_name(name)?;
-            let replicas = Some(admin.nodes.len().min(OWN_REPLICAS) as i16);
-            let placement = admin.place(Size { partitions: Some(partitions), replicas })?;
-            admin.check_new_topic(name, &set, &placement)?;
-            admin.create_topic(name, set, placement);
-            Ok(())
+        let (made, need) = self.admin(ctx, |admin| match admin.metadata().topic(name) {
+            Some(_) => Ok(()),
+            None => admin.create_internal_topic(name),
         });
         made.map(|()| need)
+    }
+}
+
+impl Admin<'_> {
+    /// Creates `__consumer_offsets` or `__transaction_state` as the configuration says.
+    ///
+    /// # Errors
+    /// If it cannot be created now.
+    pub fn create_internal_topic(&mut self, name: &str) -> Result<(), TopicError> {
+        let (groups, transactions) = (&self.config.groups, &self.config.transactions);
+        let (partitions, segment_bytes) = match name == OFFSETS_TOPIC {
+            true => (groups.partitions, groups.segment_bytes),
+            false => (transactions.partitions, transactions.segment_bytes),
+        };
+        let set = [
+            ("cleanup.policy", "compact".to_owned()),
+            ("compression.type", "producer".to_owned()),
+            ("segment.bytes", segment_bytes.to_string()),
+        ];
+        let replicas = Some(self.nodes.len().min(OWN_REPLICAS) as i16);
+        self.create_default_topic(name, Size { partitions: Some(partitions), replicas }, set)
+    }
+
+    /// Creates a topic on the nodes that the broker chooses.
+    ///
+    /// # Errors
+    /// If it cannot be created.
+    pub fn create_default_topic(
+        &mut self,
+        name: &str,
+        size: Size,
+        set: impl IntoIterator<Item = (&'static str, String)>,
+    ) -> Result<(), TopicError> {
+        let set = set.into_iter().map(|(key, value)| (key.to_owned(), value)).collect();
+        self.check_new_name(name)?;
+        let placement = self.place(size)?;
+        self.check_new_topic(name, &set, &placement)?;
+        self.create_topic(name, set, placement);
+        Ok(())
     }
 }
 

@@ -74,7 +74,7 @@ impl Node {
         if log == LogId::METADATA {
             // Whatever still waits is committed.
             self.waits.spread(Offset(u64::MAX), &mut |call, answer| {
-                replies.push((call.id, Reply::Answer(answer.encode(call))));
+                replies.push((call.id, answer.reply(call)));
             });
         }
         self.fail_queue(log, &PartDone::NotLeader);
@@ -86,7 +86,7 @@ impl Node {
 /// The response to a request whose outcome this node will never learn.
 pub(super) fn deposed(call: Call, mut answer: Answer) -> Reply {
     match answer.depose() {
-        true => Reply::Answer(answer.encode(call)),
+        true => answer.reply(call),
         false => Reply::Close("another node leads the partition now".into()),
     }
 }

@@ -6,10 +6,12 @@
 
 mod by_name;
 
+use super::caps::Cap;
 use super::coordinators::{Absent, Coordinators, Fold, partition_of};
 use super::{Node, Stage, Ticket, TurnContext};
 use crate::acl::Rights;
 use crate::api;
+use crate::caps::Budget;
 use crate::digest;
 use crate::group::describe::Listed;
 use crate::group::{Answer, Groups, Leaves, Refusal, Reply, Turn};
@@ -21,7 +23,7 @@ use crate::seam::ConnId;
 use crate::waits::{Need, Needs, Served, Wait};
 use sordini_log::{LogId, Mono};
 use sordini_mutant::mutant;
-use sordini_wire::batch::{Batch, HEADER_SIZE, Marker};
+use sordini_wire::batch::{Batch, Marker};
 use sordini_wire::primitive::Str;
 
 /// Kafka's name for the topic that holds groups.
@@ -91,6 +93,10 @@ impl Fold for Groups {
 
     fn bytes(&self) -> u64 {
         self.saved().map(|(id, saved)| saved.bytes(id)).sum()
+    }
+
+    fn memory(&self) -> u64 {
+        Groups::memory(self)
     }
 }
 
@@ -234,7 +240,7 @@ impl Node {
         act: impl FnOnce(&mut Groups, &mut Turn<'_>) -> R,
     ) -> Result<(R, Need), Refusal> {
         let index = self.read_group(ctx, group)?;
-        Ok(self.lend(ctx, index, act).expect("it was read"))
+        self.lend(ctx, index, act).ok_or(Refusal::TooLarge)
     }
 
     /// The coordinator that serves a request. The response waits until it is confirmed.
@@ -256,7 +262,7 @@ impl Node {
         act: impl FnOnce(&mut Groups, &mut Turn<'_>),
     ) -> Result<Served, Refusal> {
         let index = self.read_group(ctx, group)?;
-        let ((), need, mut answers) = self.act(ctx, index, act).expect("it was read");
+        let ((), need, mut answers) = self.act(ctx, index, act).ok_or(Refusal::TooLarge)?;
         let own = answers.extract_if(.., |answer| answer.call.id == call.id).next();
         self.tell(need, answers);
         Ok(own.map_or(Served::Waits(Wait::Members), |answer| served(answer, need)))
@@ -288,13 +294,16 @@ impl Node {
         }
     }
 
-    /// Lends a coordinator whose log was read, and appends what it has drafted.
+    /// Lends a coordinator whose log was read, and appends what it has drafted. `None` also if
+    /// that was too large and is undone.
     fn act<R>(
         &mut self,
         ctx: &mut TurnContext<'_>,
         index: i32,
         act: impl FnOnce(&mut Groups, &mut Turn<'_>) -> R,
     ) -> Option<(R, Need, Vec<Answer>)> {
+        let record_bytes_max = self.record_bytes_max();
+        let budget = Budget::new(self.groups.all.memory(), self.config.caps.group_bytes);
         let coordinator = self.groups.all.open_mut(index)?;
         let mut turn = Turn {
             now: ctx.now,
@@ -302,21 +311,32 @@ impl Node {
             chance: &mut self.rng,
             topics: &self.metadata,
             rights: Rights::of(&self.config, &self.metadata, ctx.asker()),
-            record_bytes_max: self.storage.batch_bytes_max().saturating_sub(2 * HEADER_SIZE),
+            record_bytes_max,
+            budget,
             records: Vec::new(),
             producer: None,
             answers: Vec::new(),
         };
         let done = act(&mut coordinator.state, &mut turn);
-        let Turn { records, answers, producer, .. } = turn;
-        let all = self.append_drafted::<Groups>(ctx.now, index, &records, producer);
-        Some((done, mutant!(G02, all, Need::Nothing), answers))
+        let Turn { records, mut answers, producer, budget, .. } = turn;
+        self.caps.report(ctx, Cap::Groups, budget.has_refused());
+        match self.append_drafted::<Groups>(ctx, index, &records, producer) {
+            Ok(all) => Some((done, mutant!(G02, all, Need::Nothing), answers)),
+            Err(mut undone) => {
+                answers.iter_mut().for_each(Answer::withdraw);
+                undone.dismiss_all(&mut answers);
+                self.tell(Need::Nothing, answers);
+                None
+            }
+        }
     }
 
-    /// The partition of `__consumer_offsets` that a group lives in, if there is one.
-    pub fn offsets_partition(&self, group: &str) -> Option<(Str, i32)> {
-        let topic = self.metadata.topic(OFFSETS_TOPIC)?;
-        Some((Str::of(OFFSETS_TOPIC), partition_of(group, topic.partitions.len())))
+    /// The partition of `__consumer_offsets` that a group lives in, or will once the client's
+    /// FindCoordinator has created the topic.
+    pub fn offsets_partition(&self, group: &str) -> (Str, i32) {
+        let topic = self.metadata.topic(OFFSETS_TOPIC);
+        let count = topic.map_or(self.config.groups.partitions as usize, |t| t.partitions.len());
+        (Str::of(OFFSETS_TOPIC), partition_of(group, count))
     }
 
     /// The log of the offsets of a group for which this node answers.
@@ -346,9 +366,7 @@ impl Node {
     /// # Errors
     /// If it cannot be made now.
     pub fn offsets_topic(&mut self, ctx: &mut TurnContext<'_>) -> Result<Need, TopicError> {
-        let (partitions, segment_bytes) =
-            (self.config.groups.partitions, self.config.groups.segment_bytes);
-        self.own_topic(ctx, OFFSETS_TOPIC, partitions, segment_bytes)
+        self.own_topic(ctx, OFFSETS_TOPIC)
     }
 }
 

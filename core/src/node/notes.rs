@@ -1,6 +1,6 @@
 //! What the storage reports, and what the node makes of it.
 
-use super::{Node, Reply, Stage, TurnContext};
+use super::{Node, Stage, TurnContext};
 use crate::seam::Fact;
 use sordini_log::{LogId, Note, Offset, Room};
 use sordini_marks::Mark;
@@ -80,7 +80,7 @@ impl Node {
         partition.start_synced(start);
         let replies = &mut self.replies;
         self.waits.started(log, start, &mut |call, answer| {
-            replies.push((call.id, Reply::Answer(answer.encode(call))));
+            replies.push((call.id, answer.reply(call)));
         });
     }
 }

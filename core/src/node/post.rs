@@ -14,7 +14,7 @@ use crate::partition::produce::Stale;
 use crate::peers::frame::{Frame, Query};
 use crate::txn::Transactions;
 use crate::txn::messages::{End, Join, Message, Place};
-use crate::txn::{OWN_EPOCHS, Producer, Refusal};
+use crate::txn::{OWN_EPOCHS, Producer, Refusal, Turn};
 use crate::waits::Needs;
 use rand_core::Rng;
 use sordini_log::{LogId, Mono};
@@ -22,7 +22,7 @@ use sordini_marks::Mark;
 use sordini_mutant::mutant;
 use sordini_raft::NodeId;
 use sordini_wire::primitive::Str;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// A message that goes astray and is not lost comes so late at most, ms.
 const LATE_MS_MAX: u64 = 2000;
@@ -32,6 +32,8 @@ const LATE_MS_MAX: u64 = 2000;
 pub(super) struct Post {
     /// On their way.
     sent: VecDeque<Message>,
+    /// Joins that have reached their coordinator in this step.
+    joins: Vec<Join>,
     /// To be sent once what they tell of is committed.
     written: Vec<(Needs, Outgoing)>,
     /// Markers for partitions that the metadata lack, until it is known that they were deleted.
@@ -116,7 +118,7 @@ impl Node {
 
     /// Whether messages are on their way that need not wait for anything.
     pub fn has_messages(&self) -> bool {
-        !self.post.sent.is_empty()
+        !self.post.sent.is_empty() || !self.post.joins.is_empty()
     }
 
     /// Tells partitions how transactions ended.
@@ -136,6 +138,7 @@ impl Node {
                 self.deliver(ctx, message);
                 continue;
             }
+            self.serve_joins(ctx);
             let mut written = std::mem::take(&mut self.post.written);
             written.retain(|(needs, _)| mutant!(R02, !self.is_void(needs), true));
             let holds = |needs: &Needs| needs.iter().all(|need| self.holds(need));
@@ -230,7 +233,7 @@ impl Node {
     /// The one place where a message comes to its receiver.
     pub(super) fn deliver(&mut self, ctx: &mut TurnContext<'_>, message: Message) {
         match message {
-            Message::Join(join) => self.asked_to_join(ctx, join),
+            Message::Join(join) => self.post.joins.push(join),
             Message::Joined { join, done } => {
                 if let Some(partition) = self.partition_at(&join.place) {
                     let log = partition.log;
@@ -250,14 +253,45 @@ impl Node {
         self.partitions.get_mut(&log).filter(|partition| partition.leads().is_some())
     }
 
+    /// Each record of a transaction lists all its partitions. So those that join in one step are
+    /// added with one record, or a Produce request would cost the square of its partitions.
+    fn serve_joins(&mut self, ctx: &mut TurnContext<'_>) {
+        let joins = std::mem::take(&mut self.post.joins);
+        if joins.is_empty() {
+            return;
+        }
+        let key = |join: &Join| (join.producer.id, join.producer.epoch, join.place.clone());
+        let repeated: BTreeSet<_> = joins.iter().map(key).collect();
+        self.post.written.retain(|(_, outgoing)| match outgoing {
+            Outgoing::Message(Message::Join(deferred)) => !repeated.contains(&key(deferred)),
+            _ => true,
+        });
+        let same = |a: &Join, b: &Join| (a.producer, a.adds, &a.id) == (b.producer, b.adds, &b.id);
+        for together in joins.chunk_by(same) {
+            let Join { id, producer, adds, .. } = &together[0];
+            let places = together.iter().map(|join| join.place.clone());
+            let add = |all: &mut Transactions, turn: &mut Turn<'_>| {
+                all.add(turn, id, *producer, places, OWN_EPOCHS)
+            };
+            let is_batch = *adds && together.len() > 1;
+            let added = is_batch.then(|| self.transact(ctx, id, add).map(drop));
+            // Other refusals are cheap to find again.
+            let refusal = added
+                .and_then(Result::err)
+                .filter(|why| matches!(why, Refusal::Capped | Refusal::TooLarge));
+            together.iter().for_each(|join| self.asked_to_join(ctx, join.clone(), refusal));
+        }
+    }
+
     /// A partition wants to know whether it is part of a transaction.
-    fn asked_to_join(&mut self, ctx: &mut TurnContext<'_>, join: Join) {
+    fn asked_to_join(&mut self, ctx: &mut TurnContext<'_>, join: Join, refusal: Option<Refusal>) {
         let Join { id, producer, place, adds, .. } = &join;
         if self.is_clustered() && self.coordinator_of::<Transactions>(id).is_err() {
             return; // it is another node's by now, which will be asked
         }
         ctx.reads.clear();
         let done = self.transact(ctx, id, |all, turn| match adds {
+            _ if let Some(why) = refusal => Err(why),
             true => all.add(turn, id, *producer, [place.clone()], OWN_EPOCHS),
             false => all.has(id, *producer, place),
         });
@@ -268,13 +302,6 @@ impl Node {
             }
             // The last one still ends, which takes a moment: then it is asked again.
             Err(Refusal::Ending) if let Some(need) = self.transaction_moves(id) => {
-                let is_other = |message: &Outgoing| match message {
-                    Outgoing::Message(Message::Join(other)) => {
-                        other.producer != *producer || other.place != *place
-                    }
-                    _ => true,
-                };
-                self.post.written.retain(|(_, message)| is_other(message));
                 ctx.reads.clear();
                 (Needs::from(need), Message::Join(join))
             }

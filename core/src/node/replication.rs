@@ -1,7 +1,7 @@
 //! What the replicas of logs want of the node, and what they say to each other.
 
 use super::log_reader::Piece;
-use super::{Node, Reply, Ticket, TurnContext};
+use super::{Node, Ticket, TurnContext};
 use crate::metadata::{Metadata, MetadataRecord};
 use crate::partition::replica::Came;
 use crate::peers::frame::{Frame, Lives};
@@ -44,7 +44,7 @@ impl Node {
             partition.replicated.said = said;
             let replies = &mut self.replies;
             self.waits.copied(log, |need| partition.holds(need), &mut |call, answer| {
-                replies.push((call.id, Reply::Answer(answer.encode(call))));
+                replies.push((call.id, answer.reply(call)));
             });
         }
         if self.is_clustered() {
@@ -68,7 +68,7 @@ impl Node {
         }
         let replies = &mut self.replies;
         self.waits.committed(log, end, &mut |call, answer| {
-            replies.push((call.id, Reply::Answer(answer.encode(call))));
+            replies.push((call.id, answer.reply(call)));
         });
     }
 

@@ -1,10 +1,11 @@
 //! Which transactional ids this node answers for, and how their ends reach the partitions.
 
+use super::caps::Cap;
 use super::coordinators::{Absent, Coordinators, Fold};
 use super::groups::OFFSETS_TOPIC;
 use super::{Node, Stage, Ticket, TurnContext};
 use crate::api::Stop;
-use crate::group::saved::Record;
+use crate::caps::Budget;
 use crate::metadata::MetadataRecord;
 use crate::metadata::topics::TopicError;
 use crate::partition::produce::Stale;
@@ -104,6 +105,10 @@ impl Fold for Transactions {
 
     fn bytes(&self) -> u64 {
         self.all().map(|(id, saved)| saved.record(id).bytes() as u64).sum()
+    }
+
+    fn memory(&self) -> u64 {
+        Transactions::memory(self)
     }
 }
 
@@ -246,7 +251,7 @@ impl Node {
         let (log, shown) = (coordinator.log, coordinator.state.through(id));
         // A producer must not be fenced by an epoch bump that is never committed.
         self.note_read_through(ctx, log, shown);
-        let done = self.lend_transactions(ctx, index, act).expect("its log was read")?;
+        let done = self.lend_transactions(ctx, index, act).ok_or(Refusal::TooLarge)??;
         let end = self.transaction_through(id);
         let saved = self.partition(log).committed_to(end);
         Ok((done, [saved, self.producer_ids_last()].into_iter().collect()))
@@ -262,38 +267,40 @@ impl Node {
         Some(partition.committed_to(Offset(end)))
     }
 
-    /// Lends a coordinator whose log was read, and appends what it has drafted.
+    /// Lends a coordinator whose log was read, and appends what it has drafted. `None` also if
+    /// that was too large and is undone.
     pub(super) fn lend_transactions<R>(
         &mut self,
         ctx: &mut TurnContext<'_>,
         index: i32,
         act: impl FnOnce(&mut Transactions, &mut Turn<'_>) -> R,
     ) -> Option<R> {
+        let record_bytes_max = self.record_bytes_max();
+        let budget =
+            Budget::new(self.transactions.all.memory(), self.config.caps.transaction_bytes);
         let coordinator = self.transactions.all.open_mut(index)?;
         let mut turn = Turn {
             now: ctx.now,
             settings: &self.config.transactions,
             producer_ids: &mut self.producer_ids,
             first_epoch: self.limits.first_producer_epoch as i16,
+            record_bytes_max,
+            budget,
             records: Vec::new(),
         };
         let done = act(&mut coordinator.state, &mut turn);
-        let records = turn.records;
+        let Turn { records, budget, .. } = turn;
         match coordinator.state.has_ending() {
             true => self.transactions.ending.insert(index),
             false => self.transactions.ending.remove(&index),
         };
-        self.append_transactions(ctx, index, &records);
-        Some(done)
-    }
-
-    fn append_transactions(&mut self, ctx: &mut TurnContext<'_>, index: i32, records: &[Record]) {
-        if let Need::Committed { end, .. } =
-            self.append_drafted::<Transactions>(ctx.now, index, records, None)
-        {
+        self.caps.report(ctx, Cap::Transactions, budget.has_refused());
+        let need = self.append_drafted::<Transactions>(ctx, index, &records, None).ok()?;
+        if let Need::Committed { end, .. } = need {
             let coordinator = self.transactions.all.get_mut(index).expect("it has drafted");
             coordinator.state.appended(end);
         }
+        Some(done)
     }
 
     /// All transactional ids, sorted, and what an answer that shows them needs.
@@ -341,9 +348,7 @@ impl Node {
     /// # Errors
     /// If it cannot be made now.
     pub fn transaction_topic(&mut self, ctx: &mut TurnContext<'_>) -> Result<Need, TopicError> {
-        let settings = &self.config.transactions;
-        let (partitions, segment_bytes) = (settings.partitions, settings.segment_bytes);
-        self.own_topic(ctx, TRANSACTION_TOPIC, partitions, segment_bytes)
+        self.own_topic(ctx, TRANSACTION_TOPIC)
     }
 
     /// Sets a new block of producer ids aside if the last one is used up: whoever asks a coordinator

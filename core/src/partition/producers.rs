@@ -303,6 +303,13 @@ impl Producers {
         self.by_id.get(&id).map(|producer| producer.seen(id))
     }
 
+    /// The timestamp of a producer's last batch. A new epoch forgets the batches, so then it is the
+    /// time of the append.
+    pub fn last_timestamp(&self, id: i64) -> i64 {
+        let last = |p: &Producer| p.batches.last().map_or(p.last_append.0, |batch| batch.timestamp);
+        self.by_id.get(&id).map_or(-1, last)
+    }
+
     /// Forgets producers whose last batch is older than `expiry_ms` (Kafka's `producer.id.expiration.ms`).
     pub fn expire(&mut self, now: Wall, expiry_ms: i64) {
         let is_old = |at: Wall| now.0.saturating_sub(at.0) >= expiry_ms;

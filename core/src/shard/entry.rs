@@ -111,6 +111,7 @@ impl Shard {
             Some(name) => session.principal = Principal::user(name),
             None => {
                 let why = format!("no rule of ssl.principal.mapping.rules names {subject}");
+                self.refusals.failed_logins += 1;
                 out.facts.push(Fact::Client { conn, what: session.complain(None, &why) });
                 session.close(CloseReason::Refused(why), &mut out.net);
             }
@@ -159,6 +160,7 @@ impl Shard {
             return;
         };
         session.entry.stage = Stage::Refused;
+        self.refusals.failed_logins += 1;
         let what = session.complain(None, &format!("{why} ({})", mechanism.name()));
         out.facts.push(Fact::Client { conn: id.conn, what });
         let due = now.mono.after_ms(self.node.config.failed_authentication_ms);

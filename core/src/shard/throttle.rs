@@ -10,7 +10,11 @@ use crate::quota::answers::{tell, told};
 use crate::quota::meters::ms;
 use crate::quota::{Client, Limit, account, account_of_address};
 use crate::seam::{ConnId, ListenerId, Now};
+use bytes::Bytes;
 use sordini_log::Mono;
+use sordini_wire::message::Message;
+use sordini_wire::message::header::RequestHeader;
+use sordini_wire::primitive::Reader;
 use std::time::Duration;
 
 const PRODUCE: i16 = 0;
@@ -50,7 +54,10 @@ impl Shard {
             let mut wait = take(Limit::Time, 100.0 * time).min(windows.one);
             match key {
                 PRODUCE => wait = wait.max(take(Limit::Produced, came.into())),
-                FETCH => wait = wait.max(take(Limit::Fetched, left as f64)),
+                FETCH => {
+                    wait = wait.max(take(Limit::Fetched, left as f64));
+                    session.has_waited = false;
+                }
                 _ => {}
             }
             if let Reply::Answer(body) = reply {
@@ -81,9 +88,41 @@ impl Shard {
             if let Some(session) = self.sessions.get_mut(&conn)
                 && session.let_go(now)
             {
+                session.has_waited = true;
                 self.ready.insert(conn);
             }
         }
+    }
+
+    /// Holds a connection's first Produce request until its client has paid for what it sent on
+    /// earlier ones. Returns whether it does.
+    pub(super) fn inherit_debt(&mut self, now: Mono, conn: ConnId, frame: &Bytes) -> bool {
+        let quotas = self.node.metadata.quotas();
+        if quotas.is_empty() {
+            return false;
+        }
+        let session = self.sessions.get_mut(&conn).expect("its request was just taken");
+        if session.has_produced || session.listener == ListenerId::OWN {
+            return false;
+        }
+        // The client id is at the same place in every version of the header.
+        let header = RequestHeader::decode(&mut Reader::new(frame.clone()), 1).ok();
+        let Some(header) = header.filter(|header| header.request_api_key == PRODUCE) else {
+            return false;
+        };
+        session.has_produced = true;
+        let client =
+            Client { user: &session.principal.name, id: &header.client_id.unwrap_or_default() };
+        let window = self.node.config.quota_windows.requests;
+        let owed =
+            self.node.meters.purse(now, window, account(quotas, Limit::Produced, client)).owed();
+        if owed.is_zero() {
+            return false;
+        }
+        session.hold(frame.clone(), now);
+        session.hold_back(now + owed);
+        self.held_back.insert((now + owed, conn));
+        true
     }
 
     /// Counts a new connection; one too many from its address is not served, and ends a little

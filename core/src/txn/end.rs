@@ -1,7 +1,7 @@
 //! How transactions end.
 
 use super::messages::End;
-use super::saved::{self, NONE, Saved};
+use super::saved::{NONE, Saved};
 use super::{OWN_EPOCHS, Producer, Refusal, Status, Transaction, Transactions, Turn};
 use sordini_log::Offset;
 use sordini_mutant::mutant;
@@ -153,10 +153,7 @@ impl Transactions {
         self.ending.remove(id);
         let mut transaction = self.by_id[id].clone();
         if transaction.is_doubtful {
-            self.by_id.remove(id);
-            self.decisions.forget(id);
-            turn.records.push(saved::forgotten(id));
-            return;
+            return self.forget(turn, id);
         }
         transaction.complete();
         self.put(turn, id, transaction);

@@ -24,6 +24,7 @@ pub mod settings;
 #[cfg(test)]
 mod tests;
 
+use crate::caps::Budget;
 use crate::group::saved::Record;
 use messages::Place;
 use outcomes::Decisions;
@@ -37,6 +38,9 @@ use std::ops::Range;
 
 /// Version of the protocol from which on every transaction has an epoch of its own (KIP-890).
 pub const OWN_EPOCHS: i16 = 2;
+
+/// What later records of a transaction may add to the one that has its last partition, in bytes.
+const END_BYTES: usize = 64;
 
 /// A producer: only the one with the latest epoch may write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -125,6 +129,10 @@ pub enum Refusal {
     State,
     /// The partition is no part of the transaction.
     NotAdded,
+    /// The node has reached `max.transaction.state.bytes`.
+    Capped,
+    /// The transaction's record would be too long for the log.
+    TooLarge,
 }
 
 /// What a step of the node lends to the coordinator, and what it takes back.
@@ -138,6 +146,10 @@ pub struct Turn<'a> {
     pub producer_ids: &'a mut Range<i64>,
     /// Epoch of a new transactional id; 0 outside the simulator.
     pub first_epoch: i16,
+    /// Longest record that the log takes, in bytes.
+    pub record_bytes_max: usize,
+    /// What is left of `max.transaction.state.bytes`.
+    pub budget: Budget,
     /// Records for the log, in this order; applied already.
     pub records: Vec<Record>,
 }
@@ -183,6 +195,8 @@ pub struct Transactions {
     changed: Vec<Str>,
     /// For partitions that have lost their marker.
     decisions: Decisions,
+    /// The sum of [`Saved::memory`].
+    memory: u64,
 }
 
 impl Transactions {
@@ -190,15 +204,39 @@ impl Transactions {
     pub fn replay(&mut self, key: Option<Bytes>, value: Option<Bytes>) {
         let Some((id, saved)) = key.and_then(|key| saved::read(key, value)) else { return };
         match saved {
-            None => {
-                self.decisions.forget(&id);
-                self.by_id.remove(&id);
-            }
-            Some(saved) => {
-                self.decisions.note(&id, &saved);
-                self.by_id.insert(id, Transaction::new(saved));
-            }
+            None => self.remove(&id),
+            Some(saved) => self.insert(id, Transaction::new(saved)),
         }
+    }
+
+    fn insert(&mut self, id: Str, transaction: Transaction) {
+        self.decisions.note(&id, &transaction.saved);
+        self.memory += transaction.saved.memory(&id);
+        let before = self.by_id.insert(id.clone(), transaction);
+        self.memory -= before.map_or(0, |before| before.saved.memory(&id));
+    }
+
+    fn remove(&mut self, id: &Str) {
+        self.decisions.forget(id);
+        self.memory -= self.by_id.remove(id).map_or(0, |before| before.saved.memory(id));
+    }
+
+    /// Forgets an id, here and in the log.
+    fn forget(&mut self, turn: &mut Turn<'_>, id: &Str) {
+        self.remove(id);
+        turn.records.push(saved::forgotten(id));
+    }
+
+    fn forget_if(&mut self, turn: &mut Turn<'_>, is_gone: impl Fn(&Transaction) -> bool) {
+        let gone = self.by_id.iter().filter(|(_, transaction)| is_gone(transaction));
+        for id in gone.map(|(id, _)| id.clone()).collect::<Vec<_>>() {
+            self.forget(turn, &id);
+        }
+    }
+
+    /// What it counts towards `max.transaction.state.bytes`.
+    pub fn memory(&self) -> u64 {
+        self.memory + self.decisions.memory()
     }
 
     /// Records of the log are lost.
@@ -209,9 +247,7 @@ impl Transactions {
 
     /// The log was read to its `end`: open transactions go on, and those that were ending end.
     pub fn open(&mut self, turn: &mut Turn<'_>, end: Offset) {
-        let at_rest = |all: &Transaction| all.is_doubtful && all.saved.is_at_rest();
-        let gone = self.by_id.extract_if(.., |_, transaction| at_rest(transaction));
-        turn.records.extend(gone.map(|(id, _)| saved::forgotten(&id)));
+        self.forget_if(turn, |all| all.is_doubtful && all.saved.is_at_rest());
         for (id, transaction) in &mut self.by_id {
             transaction.through = end;
             let saved = &transaction.saved;
@@ -246,6 +282,9 @@ impl Transactions {
     ) -> Result<Producer, Refusal> {
         let known = match self.by_id.get(id) {
             Some(known) => known.clone(),
+            None if !turn.budget.admits(Saved::new(0).memory(id), 0) => {
+                return Err(Refusal::Capped);
+            }
             None => Transaction::new(Saved::new(turn.producer_id())),
         };
         let Producer { id: producer_id, epoch } = known.saved.producer;
@@ -307,6 +346,15 @@ impl Transactions {
         let mut transaction = known.clone();
         let saved = &mut transaction.saved;
         saved.partitions.extend(new.map(|(topic, index)| (topic.detached(), index)));
+        if !turn.budget.admits_one(Some(known.saved.memory(id)), saved.memory(id)) {
+            return Err(Refusal::Capped);
+        }
+        // Its memory is an upper bound that spares ordinary transactions the encoding.
+        let is_large = saved.memory(id) > turn.record_bytes_max as u64;
+        let ongoing = || Saved { status: Status::Ongoing, ..saved.clone() };
+        if is_large && ongoing().record(id).bytes() + END_BYTES > turn.record_bytes_max {
+            return Err(Refusal::TooLarge);
+        }
         if saved.status != Status::Ongoing {
             saved.started_ms = turn.wall_ms();
             saved.status = Status::Ongoing;
@@ -364,9 +412,8 @@ impl Transactions {
         transaction.saved.updated_ms = turn.wall_ms();
         turn.records.push(transaction.saved.record(id));
         let id = id.detached();
-        self.decisions.note(&id, &transaction.saved);
         self.changed.push(id.clone());
-        self.by_id.insert(id, transaction);
+        self.insert(id, transaction);
     }
 
     /// When [`Transactions::tick`] is wanted.
@@ -391,11 +438,7 @@ impl Transactions {
         let id_ms = turn.settings.id_ms;
         let is_old =
             |saved: &Saved| saved.is_at_rest() && now.0.saturating_sub(saved.updated_ms) >= id_ms;
-        let old = self.by_id.extract_if(.., |_, transaction| is_old(&transaction.saved));
-        for (id, _) in old {
-            self.decisions.forget(&id);
-            turn.records.push(saved::forgotten(&id));
-        }
+        self.forget_if(turn, |transaction| is_old(&transaction.saved));
     }
 
     /// What is known of an id.

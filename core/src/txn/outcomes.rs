@@ -39,22 +39,31 @@ pub enum Outcome {
 
 /// The last marker that was decided for each partition, by transactional id.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Decisions(BTreeMap<Str, BTreeMap<Place, Marker>>);
+pub(super) struct Decisions {
+    by_id: BTreeMap<Str, BTreeMap<Place, Marker>>,
+    markers: usize,
+}
 
 impl Decisions {
     /// Records the decision in a state, if it has one.
     pub fn note(&mut self, id: &Str, saved: &Saved) {
         if saved.status.is_ending() {
-            let markers = self.0.entry(id.clone()).or_default();
+            let markers = self.by_id.entry(id.clone()).or_default();
+            self.markers -= markers.len();
             if markers.len() > MARKERS_MAX {
                 markers.clear();
             }
             markers.extend(saved.partitions.iter().map(|place| (place.clone(), saved.marker())));
+            self.markers += markers.len();
         }
     }
 
     pub fn forget(&mut self, id: &Str) {
-        self.0.remove(id);
+        self.markers -= self.by_id.remove(id).map_or(0, |markers| markers.len());
+    }
+
+    pub fn memory(&self) -> u64 {
+        (self.markers * super::saved::PARTITION_BYTES) as u64
     }
 }
 
@@ -95,7 +104,7 @@ impl Transactions {
         // a timeout bumps the epoch of older producers too.
         let has_own_epoch = saved.status == Status::CompleteCommit && saved.version >= OWN_EPOCHS;
         let last = (is_ending || has_own_epoch).then(|| saved.marker());
-        let earlier = self.decisions.0.get(id).and_then(|markers| markers.get(place)).cloned();
+        let earlier = self.decisions.by_id.get(id).and_then(|markers| markers.get(place)).cloned();
         let Some(marker) = last.into_iter().chain(earlier).find(|m| m.can_end(*producer)) else {
             return Some(Outcome::Forgotten(id.clone()));
         };

@@ -12,6 +12,10 @@ use std::collections::BTreeSet;
 /// No producer id, no epoch, no time.
 pub const NONE: i16 = -1;
 
+/// Memory of an id and of each of its partitions beside their names, in bytes.
+const ID_BYTES: usize = 400;
+pub(super) const PARTITION_BYTES: usize = 150;
+
 /// A transactional id. It is said anew with every change, as one record.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Saved {
@@ -55,6 +59,12 @@ impl Saved {
     /// Whether nothing is open, and nothing ends.
     pub fn is_at_rest(&self) -> bool {
         self.status != Status::Ongoing && !self.status.is_ending()
+    }
+
+    /// About how much memory the id takes, in bytes; more than its record has.
+    pub fn memory(&self, id: &str) -> u64 {
+        let partitions = self.partitions.iter().map(|(topic, _)| PARTITION_BYTES + topic.len());
+        (ID_BYTES + 3 * id.len() + partitions.sum::<usize>()) as u64
     }
 
     /// The record that says all of it.

@@ -36,7 +36,15 @@ impl Rig {
             ..Now::default()
         };
         let (settings, producer_ids) = (&self.settings, &mut self.ids);
-        let mut turn = Turn { now, settings, producer_ids, first_epoch: 0, records: Vec::new() };
+        let mut turn = Turn {
+            now,
+            settings,
+            producer_ids,
+            first_epoch: 0,
+            record_bytes_max: 1 << 20,
+            budget: Budget::new(self.all.memory(), u64::MAX),
+            records: Vec::new(),
+        };
         let done = act(&mut self.all, &mut turn);
         self.log.append(&mut turn.records);
         self.all.appended(Offset(self.log.len() as u64));

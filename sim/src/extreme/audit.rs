@@ -135,9 +135,12 @@ impl Cluster {
             // Loading forgets the offsets of deleted topics in a step of its own.
             let differs = loaded.agrees_with(&node.metadata) && !loaded.saved().eq(live.saved());
             if differs {
-                let pair = live.saved().zip(loaded.saved()).find(|(a, b)| a != b);
-                let what =
-                    format!("a group changes when it is loaded: {:.600}", format!("{pair:?}"));
+                let shown = [live, &loaded].map(|all| format!("{:?}", Vec::from_iter(all.saved())));
+                let same = shown[0].chars().zip(shown[1].chars()).take_while(|(a, b)| a == b);
+                let from = same.count().saturating_sub(100);
+                let [live, loaded] =
+                    shown.map(|s| String::from_iter(s.chars().skip(from).take(200)));
+                let what = format!("a group with {live} is loaded with {loaded}");
                 return Err(Failure::new("reloads", what));
             }
             let (n, loaded) = self.fold::<Transactions>(index)?;

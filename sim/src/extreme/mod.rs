@@ -113,7 +113,12 @@ fn draw_setup(chance: &mut Chance) -> Setup {
         set("authorizer.class.name", authorizer::CLASS);
         set("allow.everyone.if.no.acl.found", "true");
     }
-    //CAPS
+    // The defaults are for larger machines than a run may assume.
+    let cap = *chance.pick(&["30000", "1000000", "30000000"]);
+    set("max.group.state.bytes", cap);
+    set("max.transaction.state.bytes", cap);
+    set("max.producer.states", chance.pick::<&str>(&["10", "10000"]));
+    set("max.incremental.fetch.session.cache.partitions", chance.pick::<&str>(&["5", "10000"]));
     let journal = &mut setup.storage.journal;
     (journal.first_file_bytes, journal.file_bytes, journal.bytes) = (1 << 20, 1 << 20, 8 << 20);
     journal.group_bytes_max = journal.file_bytes / 2;

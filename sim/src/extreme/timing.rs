@@ -146,6 +146,6 @@ fn decodes(api: &Row, version: i16, request: &Bytes) -> bool {
     let mut reader = Reader::new(request.clone());
     let header = request_header_version(ApiKey(api.key), version).expect("a served API");
     RequestHeader::decode(&mut reader, header).expect("a generated header");
-    //LIMIT
+    reader.limit_request();
     (tables(api.key).0.copy)(&mut reader, version, &mut Writer::new(), version).is_ok()
 }

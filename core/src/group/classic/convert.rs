@@ -95,7 +95,7 @@ impl Classic {
 
     /// The group is no classic one any more: nobody waits here, and nothing is due.
     pub fn end(&mut self, draft: &mut Draft<'_, '_>, why: Refusal) {
-        self.dismiss(draft.turn, why);
+        self.dismiss(&mut draft.turn.answers, why);
         if let Phase::Joining(Joining { until, .. }) = self.phase {
             draft.unset_timer(until, Timer::Join);
         }

@@ -1,6 +1,7 @@
 //! JoinGroup: who comes in, with which id, and whether the others must join again for it.
 
-use super::{Classic, FirstMembers, Joining, Member, Phase, Promise, Protocol, waits_ms};
+use super::{Classic, FirstMembers, Joining, MEMBER_MEMORY, Member, Phase, Promise, Protocol};
+use super::{protocols_memory, waits_ms};
 use crate::group::consumer::Consumers;
 use crate::group::timers::Timer;
 use crate::group::{Client, Draft, Groups, Leaves, Members, Refusal, Reply, Turn};
@@ -10,7 +11,8 @@ use sordini_log::Mono;
 use sordini_wire::message::join_group::{
     JoinGroupRequest, JoinGroupRequestProtocol, JoinGroupResponse, JoinGroupResponseMember,
 };
-use sordini_wire::primitive::{Bytes, Str, Uuid};
+use sordini_wire::primitive::{Bytes, STRING_BYTES_MAX, Str, Uuid};
+use std::collections::BTreeSet;
 
 /// From this version on, whoever comes without an id is told one and comes again (KIP-394).
 pub const ID_REQUIRED: i16 = 4;
@@ -79,6 +81,8 @@ impl Classic {
         } else {
             self.check_member(id, instance).map_err(|why| (id.clone(), why))
         };
+        let checked = checked
+            .and_then(|()| self.check_size(draft, client, request).map_err(|e| (id.clone(), e)));
         if let Err((id, why)) = checked {
             return refuse(draft.turn, call, &id, why);
         }
@@ -115,6 +119,30 @@ impl Classic {
         }
     }
 
+    /// Whether what a member says of itself fits the group's record and the node's cap.
+    fn check_size(
+        &self,
+        draft: &mut Draft<'_, '_>,
+        client: &Client,
+        request: &JoinGroupRequest,
+    ) -> Result<(), Refusal> {
+        let twin = request.group_instance_id.as_ref().and_then(|id| self.instances.get(id));
+        let known = self.members.get(twin.unwrap_or(&request.member_id));
+        let longest = request.protocols.iter().map(|p| p.metadata.len()).max().unwrap_or(0);
+        let replaced = known.and_then(|m| m.protocols.iter().map(|p| p.metadata.len()).max());
+        if self.bytes - replaced.unwrap_or(0) + longest > draft.turn.record_bytes_max {
+            return Err(Refusal::Full);
+        }
+        let before =
+            known.map(|m| protocols_memory(m.protocols.iter().map(|p| (&p.name, &p.metadata))));
+        let mut after = protocols_memory(request.protocols.iter().map(|p| (&p.name, &p.metadata)));
+        if known.is_none() {
+            after += MEMBER_MEMORY + 3 * (client.id.len() + draft.id.len());
+        }
+        let fits = draft.turn.budget.admits_one(before.map(|bytes| bytes as u64), after as u64);
+        fits.then_some(()).ok_or(Refusal::Capped)
+    }
+
     /// Whether the request names a protocol that all members speak.
     fn speaks(&self, request: &JoinGroupRequest) -> bool {
         if self.members.is_empty() {
@@ -140,6 +168,7 @@ impl Classic {
         let held_until = expires.min(now.after_ms(PROMISE_AWAITED_MS));
         let conn = call.id.conn;
         draft.conns.tie(conn, draft.id, &id);
+        self.memory += MEMBER_MEMORY + id.len();
         self.promised.insert(id.clone(), Promise { conn, held_until, expires });
         draft.set_timer(held_until, Timer::Promise(id.clone()));
         refuse(draft.turn, call, &id, Refusal::IdRequired);
@@ -167,6 +196,7 @@ impl Classic {
     /// Forgets an id that was handed out. Returns whether there was one.
     pub(super) fn break_promise(&mut self, draft: &mut Draft<'_, '_>, id: &str) -> bool {
         let Some((id, promise)) = self.promised.remove_entry(id) else { return false };
+        self.memory -= MEMBER_MEMORY + id.len();
         draft.unset_timer(promise.held_until, Timer::Promise(id.clone()));
         draft.unset_timer(promise.expires, Timer::Promise(id.clone()));
         draft.conns.untie(promise.conn, draft.id, &id);
@@ -252,8 +282,10 @@ impl Classic {
         let new = protocols(request);
         new.iter().for_each(|p| *self.speakers.entry(p.name.clone()).or_default() += 1);
         self.bytes -= member.bytes(id);
+        self.memory -= member.memory(id);
         let old = std::mem::replace(&mut member.protocols, new);
         self.bytes += member.bytes(id);
+        self.memory += member.memory(id);
         member.session_ms = request.session_timeout_ms;
         member.rebalance_ms = waits_ms(request.rebalance_timeout_ms, member.session_ms);
         match member.joining.replace(call) {
@@ -285,7 +317,9 @@ impl Classic {
         self.heard(draft, &new);
         self.update(draft, call, request, &new);
         match self.phase {
-            Phase::Stable if self.protocol == self.choose() => {
+            Phase::Stable
+                if self.protocol == self.choose() && self.fits(draft, self.assigned_bytes()) =>
+            {
                 self.save(draft);
                 self.take_joining(&new);
                 let skips = led && call.version >= MAY_SKIP;
@@ -365,8 +399,9 @@ impl Member {
 /// The protocols of a request; one that is named twice counts once.
 fn protocols(request: &JoinGroupRequest) -> Vec<Protocol> {
     let mut protocols: Vec<Protocol> = Vec::with_capacity(request.protocols.len());
+    let mut names = BTreeSet::new();
     for said in &request.protocols {
-        if protocols.iter().all(|known| known.name != said.name) {
+        if names.insert(&said.name) {
             let metadata = Bytes::copy_from_slice(&said.metadata);
             protocols.push(Protocol { name: said.name.detached(), metadata });
         }
@@ -382,5 +417,7 @@ pub fn new_id(draft: &mut Draft<'_, '_>, client: &Client, request: &JoinGroupReq
     let hex: String = Uuid(bytes).0.iter().map(|byte| format!("{byte:02x}")).collect();
     let uuid = [&hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..]].join("-");
     let name = request.group_instance_id.as_ref().unwrap_or(&client.id);
+    // The id must fit a string, and the name is only a hint for people.
+    let name = &name[..name.floor_char_boundary(STRING_BYTES_MAX - uuid.len() - 1)];
     Str::from(format!("{name}-{uuid}"))
 }

@@ -19,7 +19,7 @@ pub(super) use join::{ID_REQUIRED, new_id};
 use super::offsets::Committer;
 use super::saved::Change;
 use super::timers::Timer;
-use super::{Draft, Leaves, Refusal, Reply, Turn};
+use super::{Answer, Draft, Leaves, Refusal, Reply};
 use crate::partition_answers::Call;
 use crate::seam::ConnId;
 use sordini_log::Mono;
@@ -30,6 +30,12 @@ use std::collections::BTreeMap;
 
 /// What a member takes in a record beside its texts and what the protocol wants to know, bytes.
 const MEMBER_BYTES: usize = 32;
+
+/// What the group's record takes beside its members and texts, bytes.
+const RECORD_BYTES: usize = 96;
+/// Memory of a member or a promised id, and of a protocol, beside their strings, bytes.
+const MEMBER_MEMORY: usize = 500;
+const PROTOCOL_MEMORY: usize = 150;
 
 /// What a group is doing.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -139,6 +145,8 @@ pub(super) struct Classic {
     sync_until: Option<Mono>,
     /// The most that the members take in the group's record, bytes.
     bytes: usize,
+    /// Memory of the members and promises, but for their copies of the group id, bytes.
+    memory: usize,
 }
 
 impl Classic {
@@ -150,10 +158,14 @@ impl Classic {
             generation: saved.generation,
             protocol_type: Some(saved.protocol_type).filter(|text| !text.is_empty()),
             protocol: saved.protocol.clone().filter(|text| !text.is_empty()),
-            leader: saved.leader.clone().filter(|text| !text.is_empty()),
+            leader: saved.leader.filter(|id| saved.members.iter().any(|m| m.member_id == *id)),
             ..Classic::default()
         };
         for member in saved.members {
+            // Format 2 truncated long ids, so two may be equal. Neither client has the stored one.
+            if classic.members.contains_key(&member.member_id) {
+                continue;
+            }
             let protocol = Protocol {
                 name: saved.protocol.clone().unwrap_or_default(),
                 metadata: member.subscription,
@@ -185,6 +197,22 @@ impl Classic {
         classic
     }
 
+    /// About how much memory it takes beside what is saved, in bytes.
+    pub fn memory(&self, group: &str) -> u64 {
+        (self.memory + 2 * group.len() * (self.members.len() + self.promised.len())) as u64
+    }
+
+    /// Whether the group's record fits the log with assignments of so many bytes.
+    fn fits(&self, draft: &Draft<'_, '_>, assignments: usize) -> bool {
+        let texts = [&self.protocol_type, &self.protocol, &self.leader].into_iter().flatten();
+        let texts = texts.chain([draft.id]).map(|text| text.len()).sum::<usize>();
+        RECORD_BYTES + texts + self.bytes + assignments <= draft.turn.record_bytes_max
+    }
+
+    fn assigned_bytes(&self) -> usize {
+        self.members.values().map(|member| member.assignment.len()).sum()
+    }
+
     /// Whether it has neither members nor promises.
     pub fn is_idle(&self) -> bool {
         self.members.is_empty() && self.promised.is_empty() && self.phase == Phase::Empty
@@ -214,15 +242,15 @@ impl Classic {
     }
 
     /// Answers all that wait with `why`.
-    pub fn dismiss(&mut self, turn: &mut Turn<'_>, why: Refusal) {
+    pub fn dismiss(&mut self, answers: &mut Vec<Answer>, why: Refusal) {
+        let mut answer = |call, reply| answers.push(Answer { call, reply, leaves: Leaves::Now });
         for (id, member) in &mut self.members {
             if let Some(call) = member.joining.take() {
                 self.joined -= 1;
-                let reply = Reply::Join { member: id.clone(), done: Err(why) };
-                turn.answer(call, Leaves::Now, reply);
+                answer(call, Reply::Join { member: id.clone(), done: Err(why) });
             }
             if let Some(call) = member.syncing.take() {
-                turn.answer(call, Leaves::Now, Reply::Sync(Err(why)));
+                answer(call, Reply::Sync(Err(why)));
             }
         }
     }
@@ -244,7 +272,7 @@ impl Classic {
         if mutant!(K09, who.generation != self.generation, who.generation > self.generation) {
             return Err(Refusal::Generation);
         }
-        if self.phase == Phase::Assigning {
+        if self.phase == Phase::Assigning && !who.is_transactional {
             return Err(Refusal::Rebalancing);
         }
         self.heard(draft, &Str::from(who.member));
@@ -279,6 +307,7 @@ impl Classic {
         }
         self.joined += usize::from(member.joining.is_some());
         self.bytes += member.bytes(&id);
+        self.memory += member.memory(&id);
         self.leader.get_or_insert_with(|| id.clone());
         let before = self.members.insert(id, member);
         assert!(before.is_none(), "a member id is given once");
@@ -290,7 +319,9 @@ impl Classic {
         if let Some(at) = member.timer {
             draft.unset_timer(at, Timer::Member(id.clone()));
         }
-        if let Some(instance) = &member.instance {
+        if let Some(instance) = &member.instance
+            && self.instances.get(instance) == Some(&id)
+        {
             self.instances.remove(instance);
         }
         if let Some(conn) = member.unaware {
@@ -299,6 +330,7 @@ impl Classic {
         self.forget_protocols(&member.protocols);
         self.joined -= usize::from(member.joining.is_some());
         self.bytes -= member.bytes(&id);
+        self.memory -= member.memory(&id);
         if self.leader.as_ref() == Some(&id) {
             self.leader = self.members.keys().next().cloned();
         }
@@ -373,11 +405,21 @@ impl Member {
         MEMBER_BYTES + texts + subscription
     }
 
+    fn memory(&self, id: &str) -> usize {
+        let protocols = self.protocols.iter().map(|p| (&p.name, &p.metadata));
+        let instance = self.instance.as_ref().map_or(0, |instance| instance.len());
+        MEMBER_MEMORY + 2 * id.len() + instance + self.client_id.len() + protocols_memory(protocols)
+    }
+
     /// What a protocol wants to know of the member.
     fn metadata(&self, protocol: Option<&Str>) -> Bytes {
         let found = self.protocols.iter().find(|known| Some(&known.name) == protocol);
         found.map(|known| known.metadata.clone()).unwrap_or_default()
     }
+}
+
+fn protocols_memory<'a>(protocols: impl Iterator<Item = (&'a Str, &'a Bytes)>) -> usize {
+    protocols.map(|(name, metadata)| PROTOCOL_MEMORY + name.len() + metadata.len()).sum()
 }
 
 /// How long the group waits for a member that must join again: the session's time where none is

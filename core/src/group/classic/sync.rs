@@ -119,8 +119,13 @@ impl Classic {
         let given = request.assignments.iter().map(|a| (&*a.member_id, &a.assignment));
         let given: BTreeMap<&str, &Bytes> = given.collect();
         let parts: usize = given.values().map(|part| part.len()).sum();
-        if self.bytes + parts > draft.turn.record_bytes_max {
-            return self.dismiss(draft.turn, Refusal::Full);
+        if !self.fits(draft, parts) {
+            return self.dismiss(&mut draft.turn.answers, Refusal::Full);
+        }
+        let saved = draft.saved.classic.iter().flat_map(|group| &group.members);
+        let before = saved.map(|member| member.assignment.len() as u64).sum();
+        if !draft.turn.budget.admits_one(Some(before), parts as u64) {
+            return self.dismiss(&mut draft.turn.answers, Refusal::Capped);
         }
         for (id, member) in &mut self.members {
             let part = given.get(&**id);

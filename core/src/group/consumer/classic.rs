@@ -6,7 +6,7 @@
 
 use super::heartbeat::{nobody, sorted};
 use super::saved::{Progress, detached};
-use super::{Consumers, Member, is_classic, plain};
+use super::{Consumers, Member, check_size, common_protocols, is_classic, plain};
 use crate::group::classic::{ID_REQUIRED, new_id};
 use crate::group::{Client, Draft, Leaves, Refusal, Reply};
 use crate::partition_answers::Call;
@@ -21,6 +21,7 @@ use sordini_wire::record::group::subscription::{
 };
 use sordini_wire::record::group::{ClassicMemberMetadata, ClassicProtocol};
 use sordini_wire::record::write_versioned;
+use std::collections::BTreeSet;
 
 /// The protocol type of those who read topics.
 const CONSUMERS: &str = "consumer";
@@ -56,11 +57,6 @@ impl Consumers {
         let instance = request.group_instance_id.as_ref();
         let twin = instance.and_then(|instance| self.instances.get(instance)).cloned();
         let is_new = !saved.members.contains_key(told) && twin.is_none();
-        let spoken = request.protocols.iter().map(|p| p.name.len() + p.metadata.len());
-        // The topics are there as a list of their own, too.
-        if 2 * spoken.sum::<usize>() > draft.turn.record_bytes_max / 2 {
-            return Err((Str::EMPTY, Refusal::Full));
-        }
         if is_new && saved.members.len() >= draft.turn.settings.consumer.members_max {
             return Err((Str::EMPTY, Refusal::Full));
         }
@@ -69,6 +65,8 @@ impl Consumers {
         if told.is_empty() && instance.is_none() && call.version >= ID_REQUIRED {
             return Err((id, Refusal::IdRequired));
         }
+        let known = draft.saved.consumer.members.get(twin.as_ref().unwrap_or(&id));
+        check_size(draft.turn, (draft.id, &id), known, &said.0).map_err(refused)?;
         match twin {
             Some(twin) if told.is_empty() => self.replace(draft, &twin, &id),
             Some(twin) if twin != id => return Err(refused(Refusal::Fenced)),
@@ -106,15 +104,8 @@ impl Consumers {
         if *request.protocol_type != *CONSUMERS {
             return None;
         }
-        let classics = draft.saved.consumer.members.values();
-        let classics = classics.filter_map(|said| said.classic_member_metadata.as_ref());
-        let classics: Vec<&ClassicMemberMetadata> = classics.collect();
-        let spoken = |name: &Str| {
-            let speaks = |c: &&ClassicMemberMetadata| {
-                c.supported_protocols.iter().any(|protocol| protocol.name == *name)
-            };
-            classics.iter().all(speaks)
-        };
+        let common = common_protocols(draft.saved.consumer.members.values());
+        let spoken = |name: &Str| common.as_ref().is_none_or(|common| common.contains(name));
         request.protocols.iter().find(|protocol| spoken(&protocol.name))?;
         let metadata = &request.protocols.first()?.metadata;
         let said: ConsumerProtocolSubscription = subscription::read(metadata.clone()).ok()?;
@@ -153,7 +144,7 @@ impl Consumers {
         draft: &Draft<'_, '_>,
         id: &str,
         instance: Option<&Str>,
-        generation: Option<i32>,
+        generation: i32,
     ) -> Result<(), Refusal> {
         if let Some(instance) = instance {
             let owner = self.instances.get(instance).ok_or(Refusal::UnknownMember)?;
@@ -165,7 +156,7 @@ impl Consumers {
         if !saved.members.get(id).is_some_and(is_classic) {
             return Err(Refusal::UnknownMember);
         }
-        match generation.is_none_or(|generation| generation == saved.held(id).epoch) {
+        match generation == saved.held(id).epoch {
             true => Ok(()),
             false => Err(Refusal::Generation),
         }
@@ -179,7 +170,7 @@ impl Consumers {
         request: &SyncGroupRequest,
     ) -> Result<(), Refusal> {
         let (id, instance) = (&request.member_id, request.group_instance_id.as_ref());
-        self.check_classic(draft, id, instance, Some(request.generation_id))?;
+        self.check_classic(draft, id, instance, request.generation_id)?;
         let saved = &draft.saved.consumer;
         let protocol = saved.members[id].classic_member_metadata.as_ref().expect("just checked");
         let protocol = protocol.supported_protocols.first().expect("it joined with one").clone();
@@ -222,7 +213,7 @@ impl Consumers {
         request: &HeartbeatRequest,
     ) -> Result<(), Refusal> {
         let (id, instance) = (&request.member_id, request.group_instance_id.as_ref());
-        self.check_classic(draft, id, instance, Some(request.generation_id))?;
+        self.check_classic(draft, id, instance, request.generation_id)?;
         self.heard(draft, id);
         let saved = &draft.saved.consumer;
         let held = saved.held(id);
@@ -248,25 +239,22 @@ impl Consumers {
         draft: &mut Draft<'_, '_>,
         leaving: &[MemberIdentity],
     ) -> Vec<Result<(), Refusal>> {
-        let mut gone: Vec<Str> = Vec::new();
+        let mut gone: BTreeSet<Str> = BTreeSet::new();
         let mut leave = |member: &MemberIdentity| -> Result<(), Refusal> {
             let instance = member.group_instance_id.as_ref();
-            let id = match (&member.member_id, instance) {
+            let owner = instance.map(|id| self.instances.get(id).ok_or(Refusal::UnknownMember));
+            let id = match (&member.member_id, owner.transpose()?) {
                 // An administrator knows static members by their instance alone.
-                (id, Some(instance)) if id.is_empty() => {
-                    self.instances.get(instance).ok_or(Refusal::UnknownMember)?
-                }
-                (id, _) => id,
+                (id, Some(owner)) if id.is_empty() || id == owner => owner,
+                (_, Some(_)) => return Err(Refusal::Fenced),
+                (id, None) => id,
             };
-            self.check_classic(draft, id, instance, None)?;
-            if gone.contains(id) {
-                return Err(Refusal::UnknownMember);
-            }
-            gone.push(id.detached());
-            Ok(())
+            // An administrator may remove members of either protocol.
+            let is_member = draft.saved.consumer.members.contains_key(id);
+            (is_member && gone.insert(id.detached())).then_some(()).ok_or(Refusal::UnknownMember)
         };
         let left = leaving.iter().map(&mut leave).collect();
-        self.remove(draft, &gone);
+        self.remove(draft, &Vec::from_iter(gone));
         left
     }
 }

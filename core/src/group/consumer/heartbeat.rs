@@ -1,7 +1,7 @@
 //! ConsumerGroupHeartbeat: a member joins, says what it wants and what it reads, and goes.
 
 use super::saved::{AWAY, Change, Held, HeldParts, Progress, detached};
-use super::{Consumers, Member, is_classic, patterns, plain, put, reconcile};
+use super::{Consumers, Member, check_size, is_classic, patterns, plain, put, reconcile};
 use crate::group::{Client, Draft, Groups, Leaves, Members, Refusal, Turn};
 use rand_core::Rng;
 use sordini_wire::message::consumer_group_heartbeat::{
@@ -9,9 +9,6 @@ use sordini_wire::message::consumer_group_heartbeat::{
 };
 use sordini_wire::primitive::{Str, Uuid};
 
-/// What a record takes beside each text, and beside all of them, bytes.
-const TEXT_BYTES: usize = 5;
-const MEMBER_BYTES: usize = 128;
 /// Epoch of whoever joins.
 const JOINS: i32 = 0;
 
@@ -49,9 +46,8 @@ impl Groups {
         request: &ConsumerGroupHeartbeatRequest,
     ) -> Result<Heard, Refused> {
         let (id, joins) = (&request.group_id, request.member_epoch == JOINS);
-        if wish_bytes(client, request) > turn.record_bytes_max {
-            let words = "The subscription is longer than a record may be.".into();
-            return Err(Refused::new(Refusal::Full, words));
+        if request.member_epoch >= JOINS {
+            self.check_member_size(turn, client, request)?;
         }
         let done = self.with(turn, id, joins, |members, draft| {
             if joins {
@@ -68,6 +64,29 @@ impl Groups {
         });
         let not_found = || Refused::new(Refusal::NotFound, format!("Group {id} not found."));
         done.unwrap_or_else(|| Err(not_found()))
+    }
+
+    /// Refuses what is too large before the request has changed anything.
+    fn check_member_size(
+        &self,
+        turn: &mut Turn<'_>,
+        client: &Client,
+        request: &ConsumerGroupHeartbeatRequest,
+    ) -> Result<(), Refused> {
+        let known = self.groups.get(&request.group_id).and_then(|group| {
+            let Members::Consumer(members) = &group.members else { return None };
+            let twin = request.instance_id.as_ref().and_then(|id| members.instances.get(id));
+            group.saved.consumer.members.get(twin.unwrap_or(&request.member_id))
+        });
+        let is_member = known.is_some() || request.member_epoch == JOINS;
+        let Some(said) = said(known, client, request).filter(|_| is_member) else { return Ok(()) };
+        check_size(turn, (&request.group_id, &request.member_id), known, &said).map_err(|why| {
+            let words = match why {
+                Refusal::Capped => "The broker has reached max.group.state.bytes.",
+                _ => "The subscription is longer than a record may be.",
+            };
+            Refused::new(why, words.into())
+        })
     }
 }
 
@@ -216,6 +235,8 @@ impl Consumers {
         let said = saved.members[old].clone();
         let (target, held) = (saved.target(old).clone(), saved.held(old).clone());
         self.take_out(draft, old);
+        // A client chooses its id, and may choose that of a member.
+        self.take_out(draft, new);
         put(draft, Change::Member { id: new.clone(), said: Some(said) });
         self.note(draft, new);
         put(draft, Change::Target { member: new.clone(), parts: Some(target) });
@@ -231,6 +252,10 @@ impl Consumers {
         let changed = known.map(wishes).unwrap_or_default() != wishes(&said);
         let was_classic = known.map(is_classic);
         let is_classic = is_classic(&said);
+        if let Some(known) = known {
+            self.release_instance(id, known);
+            self.instances.extend(said.instance_id.clone().map(|instance| (instance, id.clone())));
+        }
         put(draft, Change::Member { id: id.clone(), said: Some(said) });
         match was_classic {
             None => self.note(draft, id),
@@ -337,21 +362,6 @@ fn said(
         classic_member_metadata: None,
         unknown_tags: Default::default(),
     }))
-}
-
-/// What the texts of a request take in the record of its member at most, bytes.
-fn wish_bytes(client: &Client, request: &ConsumerGroupHeartbeatRequest) -> usize {
-    let names = request.subscribed_topic_names.iter().flatten();
-    let texts = [
-        Some(&client.id),
-        Some(&request.member_id),
-        request.instance_id.as_ref(),
-        request.rack_id.as_ref(),
-        request.subscribed_topic_regex.as_ref(),
-        Some(&request.group_id),
-    ];
-    let texts = texts.into_iter().flatten().chain(names);
-    texts.map(|text| text.len() + TEXT_BYTES).sum::<usize>() + MEMBER_BYTES
 }
 
 /// A member that has said nothing yet.

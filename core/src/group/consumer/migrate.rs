@@ -7,7 +7,7 @@
 
 use super::classic::version_of;
 use super::saved::{Change, Held, HeldParts, Parts};
-use super::{Consumers, Refused, is_classic, plain, put};
+use super::{Consumers, Refused, common_protocols, is_classic, plain, put};
 use crate::group::classic::Classic;
 use crate::group::{Change as GroupChange, Draft, Members, Refusal};
 use sordini_wire::primitive::Str;
@@ -134,12 +134,10 @@ impl Consumers {
     /// The group as a classic one has it; `None` if its members have no protocol in common.
     fn as_classic(&self, draft: &Draft<'_, '_>) -> Option<GroupMetadataValue> {
         let saved = &draft.saved.consumer;
-        let classics = || saved.members.values().filter_map(|m| m.classic_member_metadata.as_ref());
-        let spoken = |name: &Str| {
-            classics().all(|c| c.supported_protocols.iter().any(|protocol| protocol.name == *name))
-        };
-        let first = classics().next()?;
-        let protocol = first.supported_protocols.iter().map(|p| &p.name).find(|p| spoken(p))?;
+        let common = common_protocols(saved.members.values())?;
+        let first = saved.members.values().find_map(|m| m.classic_member_metadata.as_ref())?;
+        let mut names = first.supported_protocols.iter().map(|p| &p.name);
+        let protocol = names.find(|name| common.contains(name))?;
         let member = |(id, said): (&Str, &ConsumerGroupMemberMetadataValue)| {
             let classic = said.classic_member_metadata.as_ref()?;
             let spoken = classic.supported_protocols.iter().find(|p| p.name == *protocol)?;

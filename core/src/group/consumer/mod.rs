@@ -31,13 +31,18 @@ pub use patterns::check as check_pattern;
 
 use super::offsets::{Commit, Committer};
 use super::timers::Timer;
-use super::{Change as GroupChange, Draft, Refusal};
-use saved::{Change, HeldParts, Saved};
+use super::{Change as GroupChange, Draft, Refusal, Turn};
+use saved::{Change, HeldParts, Saved, member_size};
 use sordini_log::{Mono, Offset};
 use sordini_mutant::mutant;
 use sordini_wire::primitive::{Str, Uuid};
 use sordini_wire::record::group::ConsumerGroupMemberMetadataValue;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Memory of a member beside its strings and partitions, in bytes.
+const MEMBER_MEMORY: usize = 750;
+/// Room for a member id that the broker has yet to choose.
+const CHOSEN_ID_BYTES: usize = 32;
 
 /// What a member said of itself.
 type Member = ConsumerGroupMemberMetadataValue;
@@ -200,11 +205,18 @@ impl Consumers {
         }
         if let Some(said) = draft.saved.consumer.members.get(id) {
             self.classics -= usize::from(is_classic(said));
-            if let Some(instance) = &said.instance_id {
-                self.instances.remove(instance);
-            }
+            self.release_instance(id, said);
         }
         forget(draft, id);
+    }
+
+    /// Format 2 could store one instance id with two members, so the owner is checked.
+    fn release_instance(&mut self, id: &Str, said: &Member) {
+        if let Some(instance) = &said.instance_id
+            && self.instances.get(instance) == Some(id)
+        {
+            self.instances.remove(instance);
+        }
     }
 
     /// Whether somebody may commit these offsets now. A commit says nothing of being alive: only
@@ -259,6 +271,31 @@ fn session_ms(draft: &Draft<'_, '_>, id: &Str) -> u64 {
         None => draft.turn.settings.consumer.session_ms(draft.turn.topics, draft.id),
     };
     ms.max(0) as u64
+}
+
+/// Whether a member's record fits the log, and the member the node's cap.
+fn check_size(
+    turn: &mut Turn<'_>,
+    (group, id): (&Str, &Str),
+    known: Option<&Member>,
+    said: &Member,
+) -> Result<(), Refusal> {
+    let memory = |said| MEMBER_MEMORY + 3 * group.len() + member_size(id, said);
+    // The memory is an upper bound that spares ordinary members the encoding.
+    let record = || Change::Member { id: id.clone(), said: Some(said.clone()) }.record(group);
+    let max = turn.record_bytes_max;
+    if memory(said) > max && record().bytes() + CHOSEN_ID_BYTES > max {
+        return Err(Refusal::Full);
+    }
+    let fits = turn.budget.admits_one(known.map(|known| memory(known) as u64), memory(said) as u64);
+    fits.then_some(()).ok_or(Refusal::Capped)
+}
+
+/// The protocols that all these members support; `None` if there are no members.
+fn common_protocols<'a>(members: impl Iterator<Item = &'a Member>) -> Option<BTreeSet<&'a Str>> {
+    let classics = members.filter_map(|said| said.classic_member_metadata.as_ref());
+    let names = classics.map(|c| c.supported_protocols.iter().map(|p| &p.name).collect());
+    names.reduce(|common: BTreeSet<&Str>, names| &common & &names)
 }
 
 /// Forgets what the log says of a member.

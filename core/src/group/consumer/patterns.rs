@@ -65,6 +65,7 @@ fn compile(pattern: &str) -> Result<Regex, String> {
 fn lookup(pattern: &str, topics: &Metadata, rights: Rights<'_>) -> Vec<Str> {
     let Ok(regex) = compile(pattern) else { return Vec::new() };
     let matching = topics.topics().filter(|t| !t.internal() && regex.is_match(t.name.as_bytes()));
+    let rights = rights.quiet();
     let matching = matching.filter(|t| rights.may(Operation::Describe, Kind::Topic, &t.name));
     matching.map(|topic| Str::from(&*topic.name)).collect()
 }

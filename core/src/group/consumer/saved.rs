@@ -18,6 +18,9 @@ use sordini_wire::record::group::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 
+/// Memory of a name or a partition in a collection, beside the name's bytes.
+const ITEM_BYTES: usize = 48;
+
 /// Partitions by their topic; a topic without any is absent.
 pub type Parts = BTreeMap<Uuid, BTreeSet<i32>>;
 
@@ -170,6 +173,33 @@ impl Saved {
         }
     }
 
+    /// The variable bytes of what a change replaces and of what it stores; `None` is nothing.
+    pub fn sizes(&self, change: &Change) -> (Option<usize>, Option<usize>) {
+        fn both<V>(
+            before: Option<&V>,
+            after: &Option<V>,
+            size: impl Fn(&V) -> usize,
+        ) -> (Option<usize>, Option<usize>) {
+            (before.map(&size), after.as_ref().map(&size))
+        }
+        match change {
+            Change::Epoch(group) => both(self.group.as_ref(), group, |_| 0),
+            Change::TargetEpoch(target) => both(self.target.as_ref(), target, |_| 0),
+            Change::Member { id, said } => {
+                both(self.members.get(id), said, |said| member_size(id, said))
+            }
+            Change::Target { member, parts } => both(self.targets.get(member), parts, |parts| {
+                member.len() + parts.values().map(|all| ITEM_BYTES + 8 * all.len()).sum::<usize>()
+            }),
+            Change::Held { member, held } => both(self.held.get(member), held, |held| {
+                member.len() + ITEM_BYTES * held.parts().count()
+            }),
+            Change::Matches { pattern, found } => both(self.matches.get(pattern), found, |found| {
+                pattern.len() + found.topics.iter().map(|t| ITEM_BYTES + t.len()).sum::<usize>()
+            }),
+        }
+    }
+
     /// The changes that say all of it.
     pub fn changes(&self) -> impl Iterator<Item = Change> {
         let members = self.members.iter();
@@ -199,6 +229,17 @@ impl Saved {
         ends.reverse();
         ends
     }
+}
+
+/// The variable bytes of a member in memory; more than its record has for them.
+pub fn member_size(id: &str, said: &ConsumerGroupMemberMetadataValue) -> usize {
+    let optional =
+        [&said.instance_id, &said.rack_id, &said.subscribed_topic_regex, &said.server_assignor];
+    let texts = optional.into_iter().flatten().chain([&said.client_id, &said.client_host]);
+    let texts = texts.chain(&said.subscribed_topic_names).map(|text| text.len());
+    let protocols = said.classic_member_metadata.iter().flat_map(|c| &c.supported_protocols);
+    let protocols = protocols.map(|protocol| protocol.name.len() + protocol.metadata.len());
+    id.len() + texts.chain(protocols).map(|bytes| ITEM_BYTES + bytes).sum::<usize>()
 }
 
 fn some<T: Clone>(value: &T) -> Option<T> {

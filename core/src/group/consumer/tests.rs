@@ -107,8 +107,13 @@ impl Consumer {
     }
 
     fn commits(&self, rig: &mut Rig, epoch: i32, offset: i64) -> Result<(), Refusal> {
-        let who =
-            Committer { member: &self.id, instance: None, generation: epoch, knows_epochs: true };
+        let who = Committer {
+            member: &self.id,
+            instance: None,
+            generation: epoch,
+            knows_epochs: true,
+            is_transactional: false,
+        };
         rig.turn(|groups, turn| groups.commit(turn, &GROUP, who, vec![orders(0, offset)]))
     }
 

@@ -6,7 +6,7 @@ use crate::txn::{Producer, Refusal};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use sordini_log::Offset;
 
-const REFUSALS: [Refusal; 8] = [
+const REFUSALS: [Refusal; 10] = [
     Refusal::NotCoordinator,
     Refusal::NotAvailable,
     Refusal::Loading,
@@ -15,6 +15,8 @@ const REFUSALS: [Refusal; 8] = [
     Refusal::Ending,
     Refusal::State,
     Refusal::NotAdded,
+    Refusal::Capped,
+    Refusal::TooLarge,
 ];
 
 pub(super) fn put_producer(out: &mut BytesMut, producer: Producer) {

@@ -5,6 +5,7 @@
 //! say: "ProduceRequest v9, field topic_data.partition_data.index at byte 31: expected 4 bytes, 2
 //! remain".
 
+use super::reader::REQUEST_ITEMS_MAX;
 use std::fmt;
 use thiserror::Error;
 
@@ -76,6 +77,15 @@ pub enum Problem {
         wanted: usize,
         /// Memory that the message may still take.
         budget: usize,
+    },
+    /// A request with too many array items.
+    #[error("expected at most {REQUEST_ITEMS_MAX} array items in one request; split it")]
+    ManyItems,
+    /// A request that applies very long names to very many items.
+    #[error("{count} items are too many for names this long; split the request or shorten them")]
+    LongNames {
+        /// Items of the array.
+        count: usize,
     },
     /// A tagged field whose content is shorter than its size says.
     #[error("expected a tagged field of {size} bytes, it ended after {used}")]

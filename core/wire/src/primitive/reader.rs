@@ -8,8 +8,11 @@
 //! - what the elements take in memory is charged to a **budget** of [`BUDGET_BASE`] bytes plus
 //!   [`BUDGET_RATIO`] times the frame. So a frame of 100 MB that consists of one-byte structs is
 //!   refused before it becomes gigabytes, and no honest message comes near the limit.
+//!
+//! A client's request has two more limits ([`Reader::limit_request`]), which bound the work that it
+//! causes after it is decoded.
 
-use super::{DecodeError, Problem, Records, Str, Uuid};
+use super::{DecodeError, Problem, Records, STRING_BYTES_MAX, Str, Uuid};
 use bytes::Bytes;
 
 /// Memory that the arrays of the smallest message may take, in bytes.
@@ -18,8 +21,15 @@ pub const BUDGET_BASE: usize = 1 << 20;
 /// Memory that the arrays of a message may take for each of its bytes.
 pub const BUDGET_RATIO: usize = 6;
 
-/// Kafka's limit for strings, in bytes.
-const STRING_BYTES_MAX: usize = i16::MAX as usize;
+/// Array items in one request: ten for each partition that a node can hold.
+pub const REQUEST_ITEMS_MAX: usize = 1_000_000;
+
+/// A name is compared, stored or echoed once for each item below it. What it has beyond this length
+/// counts towards [`REPEATED_BYTES_MAX`] each time. Every valid topic name is shorter.
+pub const ORDINARY_NAME_BYTES: usize = 256;
+
+/// See [`ORDINARY_NAME_BYTES`].
+pub const REPEATED_BYTES_MAX: usize = 8 << 20;
 
 /// The next bytes of a frame. After an error its position says nothing.
 #[derive(Clone, Debug)]
@@ -29,13 +39,25 @@ pub struct Reader {
     /// End of what may be read: of the frame, or of the tagged field being read.
     end: usize,
     budget: usize,
+    items_left: usize,
+    repeats_left: usize,
+    /// Bytes beyond the ordinary length in the strings that enclose the position.
+    long_names: usize,
 }
 
 impl Reader {
     /// Starts at the first byte. Positions in errors count from here.
     pub fn new(bytes: Bytes) -> Reader {
         let end = bytes.len();
-        Reader { bytes, at: 0, end, budget: BUDGET_BASE + BUDGET_RATIO * end }
+        let budget = BUDGET_BASE + BUDGET_RATIO * end;
+        let (items_left, repeats_left) = (usize::MAX, usize::MAX);
+        Reader { bytes, at: 0, end, budget, items_left, repeats_left, long_names: 0 }
+    }
+
+    /// What follows is the body of a client's request.
+    pub fn limit_request(&mut self) {
+        (self.items_left, self.repeats_left) = (REQUEST_ITEMS_MAX, REPEATED_BYTES_MAX);
+        self.long_names = 0;
     }
 
     /// The same without a memory budget, for what a broker wrote: that must always load again.
@@ -207,6 +229,7 @@ impl Reader {
             return Ok(Some(Str::EMPTY));
         }
         let text = self.slice(length)?;
+        self.long_names += length.saturating_sub(ORDINARY_NAME_BYTES);
         let at = self.at - length;
         let text = Str::try_from(text)
             .map_err(|e| DecodeError::new(at, Problem::NotUtf8 { valid: e.valid }))?;
@@ -234,8 +257,21 @@ impl Reader {
         if count > fit {
             return Err(self.error(Problem::LongArray { count, fit, remain }));
         }
+        let items_left = self.items_left.checked_sub(count);
+        self.items_left = items_left.ok_or_else(|| self.error(Problem::ManyItems))?;
+        let repeats_left = self.repeats_left.checked_sub(count.saturating_mul(self.long_names));
+        self.repeats_left = repeats_left.ok_or_else(|| self.error(Problem::LongNames { count }))?;
         self.charge(count.saturating_mul(size_of::<T>()))?;
         Ok(Vec::with_capacity(count))
+    }
+
+    /// Reads an array item, whose strings enclose nothing that follows it.
+    #[inline]
+    pub fn item<T>(&mut self, read: impl FnOnce(&mut Reader) -> T) -> T {
+        let enclosing = self.long_names;
+        let item = read(self);
+        self.long_names = enclosing;
+        item
     }
 
     /// Takes `wanted` bytes of memory from the budget.

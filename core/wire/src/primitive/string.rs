@@ -7,6 +7,12 @@ use std::fmt;
 use std::ops::Deref;
 use thiserror::Error;
 
+/// Kafka's limit for strings, in bytes.
+pub const STRING_BYTES_MAX: usize = i16::MAX as usize;
+
+/// The longest error message, in bytes.
+const MESSAGE_BYTES_MAX: usize = 1024;
+
 /// UTF-8 over [`Bytes`]: a clone is a reference count. A decoded one keeps its whole frame alive,
 /// so state that outlives the request holds a [`Str::detached`] copy.
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -27,6 +33,16 @@ impl Str {
     /// A string of the program itself; allocates nothing.
     pub const fn of(text: &'static str) -> Str {
         Str(ByteString::from_static(text))
+    }
+
+    /// An error message. One that quotes a very long value loses its middle, and says so.
+    pub fn message(text: &str) -> Str {
+        if text.len() <= MESSAGE_BYTES_MAX {
+            return Str::from(text);
+        }
+        let start = text.floor_char_boundary(MESSAGE_BYTES_MAX / 2);
+        let end = text.ceil_char_boundary(text.len() - MESSAGE_BYTES_MAX / 4);
+        format!("{}[{} bytes omitted]{}", &text[..start], end - start, &text[end..]).into()
     }
 
     /// The text.

@@ -45,11 +45,39 @@ fn strings_are_checked() {
 }
 
 #[test]
-fn long_strings_are_cut_at_a_character() {
-    let mut w = Writer::new();
-    w.string(Some(&"ä".repeat(20_000)), false);
-    let text = Reader::new(w.finish_joined()).string(false).unwrap().unwrap();
-    assert_eq!(text.len(), 32_766);
+fn a_long_string_is_an_error_and_never_truncated() {
+    for compact in [false, true] {
+        let mut w = Writer::new();
+        w.string(Some(&"ä".repeat(20_000)), compact);
+        assert_eq!(w.try_finish(), Err(EncodeError::LongString(40_000)));
+    }
+}
+
+#[test]
+fn a_long_message_keeps_both_ends() {
+    let message = Str::message(&format!("Group {} not found.", "ä".repeat(20_000)));
+    assert!(message.starts_with("Group ää") && message.ends_with("ää not found."), "{message}");
+    assert!(message.contains("bytes omitted") && message.len() < 1024);
+}
+
+#[test]
+fn a_request_may_not_multiply_long_names_or_have_endless_items() {
+    let problem = |name_bytes: usize, count: usize, is_request: bool| {
+        let mut w = Writer::new();
+        w.string(Some(&"x".repeat(name_bytes)), false);
+        w.raw(&vec![0; count]);
+        let mut r = Reader::new(w.finish_joined());
+        if is_request {
+            r.limit_request();
+        }
+        r.string(false).unwrap();
+        r.room::<u8>(count, 1).err().map(|error| error.problem().clone())
+    };
+    assert_eq!(problem(249, REQUEST_ITEMS_MAX, true), None);
+    assert_eq!(problem(249, REQUEST_ITEMS_MAX + 1, true), Some(Problem::ManyItems));
+    assert_eq!(problem(32_767, 250, true), None);
+    assert_eq!(problem(32_767, 300, true), Some(Problem::LongNames { count: 300 }));
+    assert_eq!(problem(32_767, REQUEST_ITEMS_MAX + 1, false), None, "stored records are exempt");
 }
 
 #[test]

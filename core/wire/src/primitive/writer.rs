@@ -6,12 +6,9 @@
 //! in front of a frame and the sizes of tagged fields are known last, and patched into the one
 //! buffer.
 
-use super::{Records, RecordsPart, Uuid};
+use super::{Records, RecordsPart, STRING_BYTES_MAX, Uuid};
 use bytes::Bytes;
 use smallvec::SmallVec;
-
-/// Kafka's limit for strings, in bytes.
-const STRING_BYTES_MAX: usize = i16::MAX as usize;
 
 /// Record bytes up to this length are copied: a part of its own costs more.
 const COPY_BYTES_MAX: usize = 256;
@@ -36,6 +33,17 @@ pub enum Part {
 /// What a [`Writer`] made, in order; no part is empty.
 pub type Parts = SmallVec<[Part; 3]>;
 
+/// Something that the wire format cannot hold.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum EncodeError {
+    /// A string of so many bytes.
+    #[error("a string has {0} bytes; Kafka's protocol allows {STRING_BYTES_MAX}")]
+    LongString(usize),
+    /// A frame of so many bytes.
+    #[error("a message has {0} bytes; Kafka's protocol allows 2 GiB")]
+    LongFrame(usize),
+}
+
 /// Collects what is to be sent.
 #[derive(Clone, Debug, Default)]
 pub struct Writer {
@@ -44,6 +52,7 @@ pub struct Writer {
     foreign: SmallVec<[(usize, Part); 2]>,
     foreign_len: usize,
     framed: bool,
+    error: Option<EncodeError>,
 }
 
 impl Writer {
@@ -75,18 +84,30 @@ impl Writer {
         self.len() == 0
     }
 
-    /// Everything written, in order. A frame above 2^31 bytes is our own mistake: fetch limits are
-    /// far below.
-    pub fn finish(mut self) -> Parts {
+    /// [`Writer::try_finish`] for values that are known to fit.
+    ///
+    /// # Panics
+    /// If one does not: nothing is ever truncated.
+    pub fn finish(self) -> Parts {
+        self.try_finish().unwrap_or_else(|why| panic!("cannot encode: {why}"))
+    }
+
+    /// Everything written, in order.
+    ///
+    /// # Errors
+    /// If a string or the frame is too long for the wire.
+    pub fn try_finish(mut self) -> Result<Parts, EncodeError> {
+        self.error.map_or(Ok(()), Err)?;
         if self.framed {
-            let len = i32::try_from(self.len() - 4).expect("a frame is shorter than 2^31 bytes");
+            let len =
+                i32::try_from(self.len() - 4).map_err(|_| EncodeError::LongFrame(self.len()))?;
             self.buffer[..4].copy_from_slice(&len.to_be_bytes());
         }
         let mut parts = Parts::new();
         let buffer = Bytes::from(self.buffer);
         if self.foreign.is_empty() && !buffer.is_empty() {
             parts.push(Part::Bytes(buffer));
-            return parts;
+            return Ok(parts);
         }
         let mut at = 0;
         for (place, part) in self.foreign {
@@ -99,7 +120,7 @@ impl Writer {
         if at < buffer.len() {
             parts.push(Part::Bytes(buffer.slice(at..)));
         }
-        parts
+        Ok(parts)
     }
 
     /// Everything written in one piece, which copies if there are foreign parts. Holes cannot be
@@ -210,10 +231,12 @@ impl Writer {
         }
     }
 
-    /// A string, or null. Above Kafka's 32767 bytes it is cut at a character: only our own
-    /// explanations could be so long.
+    /// A string, or null. One above Kafka's 32767 bytes makes [`Writer::try_finish`] fail.
     pub fn string(&mut self, text: Option<&str>, compact: bool) {
-        let text = text.map(|t| &t[..t.floor_char_boundary(STRING_BYTES_MAX.min(t.len()))]);
+        if let Some(long) = text.filter(|text| text.len() > STRING_BYTES_MAX) {
+            self.error = Some(EncodeError::LongString(long.len()));
+            return;
+        }
         match (compact, text) {
             (true, text) => self.length(text.map(str::len), true),
             (false, text) => self.i16(text.map_or(-1, |t| t.len() as i16)),

@@ -45,7 +45,9 @@ pub trait RecordKey: Message {
 
     /// Reads the value beside such a key, in any version that it ever had.
     fn read_value(value: Bytes) -> Result<Self::Value, DecodeError> {
-        read_versioned(value)
+        let mut r = Reader::trusted(value);
+        let version = r.i16()?;
+        Self::Value::decode(&mut r, version)
     }
 }
 

@@ -205,7 +205,7 @@ impl<T: Wire> Nullable for Vec<T> {
         let at = at.nullable(false);
         let mut elements = r.room(count, T::min_len(at))?;
         for _ in 0..count {
-            elements.push(T::read(r, at)?);
+            elements.push(r.item(|r| T::read(r, at))?);
         }
         Ok(Some(elements))
     }
