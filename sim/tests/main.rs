@@ -4,6 +4,7 @@
 
 mod common;
 mod contract;
+mod extreme;
 mod full;
 mod image;
 mod regressions;

@@ -216,6 +216,13 @@ impl Accounts {
                     Verdict::Known { user, word, until: None }
                 }
                 Ok(None) => wrong(challenge.user()),
+                Err(Malformed) if challenge.repeats_nonce(token) => {
+                    Verdict::Unknown(Str::message(&format!(
+                        "login as {:?} failed: the client repeats its nonce, as librdkafka before 2.6.1 \
+                     does; upgrade it",
+                        challenge.user()
+                    )))
+                }
                 Err(Malformed) => NO_SCRAM,
             },
         }

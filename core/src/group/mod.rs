@@ -25,6 +25,8 @@ pub mod settings;
 mod timers;
 
 #[cfg(test)]
+mod stored_tests;
+#[cfg(test)]
 mod tests;
 
 use crate::acl::Rights;

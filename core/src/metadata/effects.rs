@@ -192,3 +192,28 @@ impl Metadata {
 fn is_on(members: &Configuration, config: &BrokerConfig) -> bool {
     members.members().iter().any(|id| id.node == config.node_id)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::metadata::NodeId;
+
+    #[test]
+    fn a_node_outside_the_replica_set_is_told_of_new_settings() {
+        let (topic, config) = (TopicId([1; 16]), BrokerConfig::default());
+        let (log, replicas) = (LogId(1), vec![NodeId(config.node_id.0 + 1)]);
+        let (key, value) = ("cleanup.policy".into(), "compact".into());
+        let records = [
+            MetadataRecord::TopicCreated { topic, name: "t".into() },
+            MetadataRecord::PartitionCreated { topic, partition: 0, log, replicas },
+            MetadataRecord::ConfigSet { resource: Resource::topic("t"), key, value },
+        ];
+        let (mut metadata, mut effects) = (Metadata::new(), Vec::new());
+        for record in &records {
+            metadata.carry_out(metadata.end(), record, &config, &mut effects).unwrap();
+        }
+        assert!(
+            matches!(&effects[..], [Effect::Reconfigure { config, .. }] if config.cleanup_compact)
+        );
+    }
+}

@@ -2,7 +2,9 @@
 
 mod answers;
 mod compaction;
+mod coordinators;
 mod entry;
+mod limits;
 mod quotas;
 mod report;
 mod rights;
@@ -151,6 +153,8 @@ struct Rig {
     /// Connections that the shard ended.
     closed: Vec<ConnId>,
     warnings: Vec<String>,
+    /// What was logged about clients.
+    logged: Vec<String>,
 }
 
 impl Rig {
@@ -167,8 +171,18 @@ impl Rig {
         let now = Now { mono: Mono(0), wall: Wall(1_700_000_000_000), disk_free: 1 << 50 };
         let (files, told, answers) = (Files::default(), Vec::new(), VecDeque::new());
         let (slow, jobs, closed) = (false, Vec::new(), Vec::new());
-        let mut rig =
-            Rig { shard, files, now, told, answers, slow, jobs, closed, warnings: Vec::new() };
+        let mut rig = Rig {
+            shard,
+            files,
+            now,
+            told,
+            answers,
+            slow,
+            jobs,
+            closed,
+            warnings: Vec::new(),
+            logged: Vec::new(),
+        };
         rig.turn(Event::Boot);
         rig.turn(opened(CONN));
         rig
@@ -188,8 +202,10 @@ impl Rig {
                 events.push_back(Event::Disk(Completion { done, result }));
             }
             for fact in out.facts.drain(..) {
-                if let crate::seam::Fact::Warning(what) = fact {
-                    self.warnings.push(what);
+                match fact {
+                    Fact::Warning(what) => self.warnings.push(what),
+                    Fact::Client { what, .. } => self.logged.push(what),
+                    _ => {}
                 }
             }
             match self.slow {

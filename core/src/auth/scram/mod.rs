@@ -231,6 +231,12 @@ impl Challenge {
         &self.greeting.user
     }
 
+    /// Whether a client's last message has the client's nonce twice.
+    pub fn repeats_nonce(&self, message: &[u8]) -> bool {
+        let repeated = format!(",r={}{},", self.greeting.nonce, self.nonce);
+        std::str::from_utf8(message).is_ok_and(|text| text.contains(&repeated))
+    }
+
     /// Judges the proof: the last word to the client, or none if he does not know the password.
     pub fn judge(&self, message: &[u8]) -> Result<Option<String>, Malformed> {
         let text = std::str::from_utf8(message).map_err(|_| Malformed)?;

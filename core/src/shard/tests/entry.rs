@@ -187,3 +187,20 @@ fn a_proof_that_holds_for_a_while_can_be_given_again() {
     assert!(!rig.is_served());
     assert_eq!(rig.closed, [CONN]);
 }
+
+#[test]
+fn a_failed_login_is_logged_with_user_and_address_and_counted() {
+    let mut rig = asking(&[]);
+    assert_eq!(prove(&mut rig, "mallory", "guess"), None);
+    let line = &rig.logged[0];
+    assert!(line.contains("\"mallory\"") && line.contains("127.0.0.1"), "{line}");
+    assert_eq!(rig.shard.refusals().failed_logins, 1);
+
+    let mut rig = asking(&[]);
+    rig.choose("SCRAM-SHA-256", 1);
+    let client = Client::new(Hash::Sha256, "alice", "wonder", "nonce");
+    let challenge = rig.say(&client.greeting()).auth_bytes;
+    let (proof, _) = client.prove(std::str::from_utf8(&challenge).unwrap()).unwrap();
+    rig.send(&token_of(&proof.replace(",r=", ",r=nonce")), 1);
+    assert!(rig.logged[0].contains("librdkafka before 2.6.1"), "{:?}", rig.logged);
+}

@@ -119,3 +119,40 @@ fn an_address_with_too_many_new_connections_has_the_next_ones_ended() {
     rig.wait(1000);
     assert_eq!(rig.closed, [ConnId(12), ConnId(13)], "those who do not get in do not count");
 }
+
+#[test]
+fn a_new_connection_inherits_the_debt_of_its_client() {
+    let mut rig = Rig::new();
+    rig.create("t", &[]);
+    rig.limit("user", "producer_byte_rate", 1000.0);
+    rig.limit("user", "consumer_byte_rate", 1000.0);
+    let on_new_connection = |rig: &mut Rig, n, bytes| {
+        rig.turn(opened(ConnId(n)));
+        rig.turn(Event::Bytes { conn: ConnId(n), bytes });
+        ConnId(n)
+    };
+    let request = |sequence| produce("t", batch(Codec::None, sequence, &[b'x'; 20_000]));
+    let owed_ms = rig.ask::<_, ProduceResponse>(&request(0), PRODUCE).throttle_time_ms;
+    let conn = on_new_connection(&mut rig, 2, frame(&request(1), PRODUCE));
+    rig.wait(owed_ms as u64 - 1);
+    assert_eq!(rig.log_end("t"), 1);
+    rig.wait(1);
+    let response: ProduceResponse = rig.answer(conn, PRODUCE).expect("it is served");
+    assert_eq!(response.responses[0].partition_responses[0].base_offset, 1);
+
+    let fetched = |rig: &mut Rig, conn| {
+        let response: FetchResponse = rig.answer(conn, FETCH).expect("a response");
+        let bytes = response.responses[0].partitions[0].records.as_ref().map_or(0, Records::len);
+        (bytes > 0, response.throttle_time_ms as u64)
+    };
+    let conn = on_new_connection(&mut rig, 3, frame(&fetch("t", 0), FETCH));
+    assert!(matches!(fetched(&mut rig, conn), (true, 1..)));
+    let conn = on_new_connection(&mut rig, 4, frame(&fetch("t", 0), FETCH));
+    let (has_records, wait_ms) = fetched(&mut rig, conn);
+    assert!(!has_records && wait_ms > 0);
+    // One that has waited is served, whatever the others have added to the debt.
+    on_new_connection(&mut rig, 5, frame(&fetch("t", 0), FETCH));
+    rig.turn(Event::Bytes { conn, bytes: frame(&fetch("t", 0), FETCH) });
+    rig.wait(wait_ms);
+    assert!(fetched(&mut rig, conn).0);
+}

@@ -1,0 +1,30 @@
+//! The first seeds of `sordini sim requests`.
+
+use sordini_core::api::TABLE;
+use sordini_sim::extreme::{Tally, run, timing};
+
+#[test]
+fn extreme_requests_break_nothing_and_reach_every_api() {
+    let mut sum = Tally::default();
+    for seed in 0..24 {
+        sum.add(&run(seed).unwrap_or_else(|failure| panic!("seed {seed}: {failure}")));
+    }
+    // No node of these clusters is ever gone for good.
+    let mut refused =
+        TABLE.iter().map(|api| api.name).filter(|api| !sum.accepted.contains_key(api));
+    assert!(refused.all(|api| api == "UnregisterBroker"), "{sum:?}");
+}
+
+#[test]
+fn a_seed_sends_the_same_twice() {
+    assert_eq!(run(3).unwrap(), run(3).unwrap());
+}
+
+#[test]
+fn the_benchmark_fills_its_requests() {
+    let api = TABLE.iter().find(|api| api.name == "DeleteGroups").unwrap();
+    let timed = timing::measure(api, || 0).unwrap();
+    assert!(
+        timed.iter().any(|timed| timed.items > 100_000 && timed.response_bytes > Some(1 << 20))
+    );
+}
