@@ -38,6 +38,9 @@ enum Command {
     /// Run the broker
     #[command(after_help = SERVE_EXAMPLES)]
     Serve(serve::ServeArgs),
+    /// Check a broker's configuration without starting it
+    #[command(subcommand, after_help = serve::check::EXAMPLES)]
+    Config(serve::check::ConfigCommand),
     /// Run a whole cluster in one process, for a laptop or a test
     #[command(after_help = DEV_EXAMPLES)]
     Dev(dev::DevArgs),
@@ -166,6 +169,7 @@ impl Cli {
     pub fn run(self) -> Result<()> {
         match self.command {
             Command::Serve(args) => serve::run(&args),
+            Command::Config(command) => serve::check::run(&command),
             Command::Dev(args) => dev::run(&args),
             Command::Test(args) => test_broker::run(&args),
             Command::Topic(command) => topic::run(command),
@@ -245,8 +249,8 @@ Examples:
   sordini serve --record /var/tmp/life                     what happens can be replayed: sordini sim replay /var/tmp/life
 
 SIGTERM and Ctrl-C finish what is under way and end. Standard output says one line when the broker
-is ready; logs go to standard error. Unknown keys are refused, and so are keys that protect a broker
-and cannot be obeyed yet. Other keys of Kafka's without effect here are named in the log.";
+is ready; logs go to standard error. Each of Kafka's keys is obeyed, named in the log as irrelevant,
+or refused; `sordini config check FILE` shows which.";
 
 const TOPIC_EXAMPLES: &str = "\
 Examples:

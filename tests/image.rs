@@ -1,7 +1,9 @@
 //! What the image runs, without a container: its script, as Testcontainers' module for Kafka starts it.
 
+use crate::certificates::make_certificates;
 use crate::cluster::free_ports;
-use crate::process::{line_with, spawn};
+use crate::configured::bash;
+use crate::process::{line_with, spawn, until};
 use crate::shell::{scratch, sordini, text};
 use std::path::Path;
 use std::process::{Child, Command};
@@ -112,4 +114,31 @@ fn containers_that_know_their_controllers_are_a_cluster() {
     }
     assert!(are_ready, "a node ended before it was ready");
     assert!(made.status.success(), "{}", text(&made.stderr));
+}
+
+#[test]
+fn the_image_finds_its_secrets_and_skips_no_key_that_protects() {
+    let dir = scratch();
+    make_certificates(dir.path());
+    let script = r"openssl pkcs12 -export -in broker.crt -inkey broker.key -out key.p12 \
+        -passout 'pass:a\b'; printf '%s\n' 'a\b' > password";
+    assert!(bash(dir.path(), script).status.success());
+    let start = |name: &str, value: &str| {
+        spawn(
+            image(dir.path())
+                .env("SORDINI_SECRETS_DIR", dir.path())
+                .env("KAFKA_LISTENERS", "SSL://127.0.0.1:0")
+                .env("KAFKA_SSL_KEYSTORE_FILENAME", "key.p12")
+                .env("KAFKA_SSL_KEYSTORE_CREDENTIALS", "password")
+                .env(name, value),
+        )
+    };
+    let mut child = start("KAFKA_SSL_SERVICE_PORT", "9093");
+    let is_ready = is_ready(&mut child);
+    let _ = child.kill();
+    let _ = child.wait();
+    assert!(is_ready, "Kubernetes sets that variable for a service");
+    let mut child = start("KAFKA_SSL_CLIENTAUTH", "required");
+    until("the refusal", || child.try_wait().expect("seen").is_some());
+    assert_eq!(child.wait().expect("it has ended").code(), Some(1));
 }

@@ -118,7 +118,7 @@ fn refused(args: &[&str]) -> String {
 #[test]
 fn a_broker_that_cannot_protect_as_it_is_told_does_not_start() {
     for (key, words) in [
-        ("listener.name.plaintext.max.connections=1", "everybody would be served"),
+        ("listener.name.plaintext.max.connections.per.ip=1", "no such setting of its own"),
         ("listeners=SASL_PLAINTEXT://127.0.0.1:0", "expected PLAIN, SCRAM-SHA-256"),
         ("authorizer.class.name=a.Strict", "StandardAuthorizer"),
     ] {

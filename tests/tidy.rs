@@ -240,8 +240,14 @@ fn every_api_has_a_row_and_a_file() {
 
 #[test]
 fn every_config_key_has_one_row() {
-    use sordini_core::config::table::{BROKER, INERT, TOPIC};
-    let tables = [("topic", TOPIC), ("broker", BROKER), ("inert", INERT)];
+    use sordini_core::config::table::{BROKER, BROKER_TABLES, FIXED, INERT, TOPIC, UNLISTED};
+    let tables = [
+        ("topic", TOPIC),
+        ("broker", BROKER),
+        ("fixed", FIXED),
+        ("inert", INERT),
+        ("unlisted", UNLISTED),
+    ];
     for (file, table) in tables {
         let text = read(format!("core/src/config/table/{file}.rs"));
         let begins = text.lines().filter_map(|l| l.strip_prefix("    row(\"")?.split_once('"'));
@@ -251,7 +257,7 @@ fn every_config_key_has_one_row() {
     }
     assert_eq!(files("core/src/config/table", &[]), tables.map(|(file, _)| file.to_owned()).into());
     // A topic's key may have the name of the broker's key that it follows; other names are unique.
-    for names in [vec![TOPIC], vec![BROKER, INERT]] {
+    for names in [vec![TOPIC], BROKER_TABLES.to_vec()] {
         let all: Vec<&str> = names.into_iter().flatten().map(|row| row.name).collect();
         let once: BTreeSet<&str> = all.iter().copied().collect();
         assert_eq!(once.len(), all.len(), "a key has two rows");

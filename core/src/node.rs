@@ -17,6 +17,7 @@ mod congestion;
 mod context;
 pub mod coordinators;
 pub mod damage;
+mod dynamic;
 mod elections;
 mod epochs;
 pub mod fencing;
@@ -207,8 +208,8 @@ pub struct Node {
     metadata_saved: Offset,
     /// Whether the storage wants a checkpoint.
     checkpoint_wanted: bool,
-    /// When retention looks next.
-    upkeep_at: Mono,
+    /// When periodic work is due, and which dynamic settings are in effect.
+    upkeep: upkeep::Upkeep,
     /// Notes of the storage: lent per step, kept for its memory.
     notes: Vec<Note>,
 }
@@ -227,7 +228,7 @@ impl Node {
         };
         let others = config.members.iter().copied().filter(|node| *node != config.node_id);
         Node {
-            peers: Peers::new(config.node_id, others),
+            peers: Peers::new(config.node_id, others).with_roster(config.roster.clone()),
             admission: Admission::default(),
             cluster: Cluster::default(),
             accounts: Accounts::new(&config, seed),
@@ -263,7 +264,7 @@ impl Node {
             tickets: BTreeMap::new(),
             ticket_next: 0,
             checkpoint_wanted: false,
-            upkeep_at: Mono(0),
+            upkeep: upkeep::Upkeep::default(),
             notes: Vec::new(),
         }
     }
@@ -328,7 +329,7 @@ impl Node {
         self.groups_tick(ctx);
         self.transactions_tick(ctx);
         self.scrub(ctx);
-        if self.stage == Stage::Serving && ctx.now.mono >= self.upkeep_at {
+        if self.stage == Stage::Serving {
             self.upkeep(ctx);
         }
     }
@@ -360,7 +361,7 @@ impl Node {
 
     /// When the node wants a tick.
     pub fn deadline(&self) -> Option<Mono> {
-        let upkeep = (self.stage == Stage::Serving).then_some(self.upkeep_at);
+        let upkeep = (self.stage == Stage::Serving).then_some(self.upkeep.deadline());
         let groups = self.groups.deadline();
         let transactions = self.transactions.deadline();
         let compactor = self.compactor.deadline().filter(|_| self.stage == Stage::Serving);

@@ -6,6 +6,7 @@
 //! lost completions are inside the simulation.
 
 pub use crate::auth::confidence::{Hidden, Outcomes};
+use crate::config::connections::ConnectionLimits;
 use crate::partition::check::{Check, Unfit};
 use bytes::{Bytes, BytesMut};
 use smallvec::SmallVec;
@@ -212,6 +213,8 @@ pub enum NetOp {
     ListenToPeers,
     /// Start to accept connections of clients.
     Listen,
+    /// Enforce these limits on new client connections.
+    Limit(Box<ConnectionLimits>),
     /// Stop to accept connections.
     Deafen,
 }

@@ -354,6 +354,9 @@ impl Shard {
             self.listening_to_peers = true;
             out.net.push(NetOp::ListenToPeers);
         }
+        if self.node.stage == Stage::Serving {
+            self.node.apply_dynamic_settings(out);
+        }
         if !self.listening && self.node.stage == Stage::Serving {
             self.listening = true;
             out.net.push(NetOp::Listen);

@@ -3,11 +3,12 @@
 //! As in Kafka, beyond `max.connections` nobody is accepted until somebody leaves (the kernel
 //! queues the next ones), and a connection beyond `max.connections.per.ip` is closed at once.
 
+use crate::admission::Admission;
 use crate::system::{self, Listeners, Stream, tune};
 use crate::waker::{LoopWaker, SocketWaker, Token};
 use crate::{NetError, Options};
+use sordini_core::config::connections::ConnectionLimits;
 use sordini_core::seam::{ListenerId, Mono};
-use std::collections::HashMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -27,7 +28,7 @@ pub(crate) struct Acceptor {
     open: Open,
     /// Until then the system has no more sockets for us.
     pause: Option<Mono>,
-    guests: HashMap<IpAddr, u32>,
+    admission: Admission,
     /// Nobody else fits.
     full: bool,
     /// How often that came to be, how often the system refused us a socket, and how many
@@ -70,17 +71,23 @@ pub(crate) struct Accepted {
 
 impl Acceptor {
     /// Takes the bound sockets over; accepts nobody yet.
-    pub fn new(listeners: Listeners, waker: &LoopWaker) -> Result<Acceptor, NetError> {
+    pub fn new(
+        listeners: Listeners,
+        waker: &LoopWaker,
+        options: &Options,
+    ) -> Result<Acceptor, NetError> {
         let take = |(index, (id, socket))| {
             let heard = waker.socket(Token::Listener(index));
             Listener { id, socket, waker: Waker::from(heard.clone()), heard, ready: true }
         };
         let listeners = listeners.open().map_err(NetError::Runtime)?;
+        let mut admission = Admission::default();
+        admission.limits.per_ip = options.connections_per_ip_max;
         Ok(Acceptor {
             listeners: listeners.into_iter().enumerate().map(take).collect(),
             open: Open::Nobody,
             pause: None,
-            guests: HashMap::new(),
+            admission,
             full: false,
             fulls: 0,
             shortages: 0,
@@ -91,6 +98,11 @@ impl Acceptor {
     /// Starts or stops to accept.
     pub fn open(&mut self, open: Open) {
         self.open = open;
+    }
+
+    /// Applies other limits to new connections; open ones stay.
+    pub fn limit(&mut self, limits: ConnectionLimits) {
+        self.admission.limits = limits;
     }
 
     /// Whether clients are let in.
@@ -107,14 +119,18 @@ impl Acceptor {
 
     /// Whether a call of [`Acceptor::accept`] may bring somebody.
     pub fn is_ready(&self, inside: usize, options: &Options) -> bool {
-        self.pause.is_none()
-            && inside < options.connections_max
-            && self.listeners.iter().any(|l| l.ready && self.open.admits(l.id))
+        self.pause.is_none() && inside < options.connections_max && self.next_listener().is_some()
+    }
+
+    /// The first listener at which somebody may be waiting who may come in.
+    fn next_listener(&self) -> Option<usize> {
+        let admits = |id| self.open.admits(id) && self.admission.has_room(id);
+        self.listeners.iter().position(|listener| listener.ready && admits(listener.id))
     }
 
     /// When to try again although no socket says so.
     pub fn deadline(&self) -> Option<Mono> {
-        self.pause
+        self.pause.into_iter().chain(self.admission.deadline()).min()
     }
 
     /// The next guest, if there is one; `inside` are here already.
@@ -122,19 +138,19 @@ impl Acceptor {
         if self.pause.is_some_and(|until| until <= now) {
             self.pause = None;
         }
+        self.admission.advance(now);
         self.tell_full(inside, options);
         for _ in 0..TRIES_MAX {
             if !self.is_ready(inside, options) {
                 break;
             }
-            let open = self.open;
-            let waits = |l: &&mut Listener| l.ready && open.admits(l.id);
-            let listener = self.listeners.iter_mut().find(waits)?;
+            let index = self.next_listener()?;
+            let listener = &mut self.listeners[index];
             match listener.socket.poll_accept(&mut Context::from_waker(&listener.waker)) {
                 Poll::Pending => listener.ready = false,
                 Poll::Ready(Ok((stream, peer))) => {
                     let id = listener.id;
-                    if self.admit(peer.ip(), options) {
+                    if self.admit(now, id, peer.ip()) {
                         if let Err(error) = tune(&stream) {
                             tracing::debug!(%peer, %error, "socket options refused");
                         }
@@ -156,18 +172,13 @@ impl Acceptor {
     }
 
     /// A guest from `ip` has left.
-    pub fn left(&mut self, ip: IpAddr) {
-        if let Some(n) = self.guests.get_mut(&ip) {
-            *n -= 1;
-            if *n == 0 {
-                self.guests.remove(&ip);
-            }
-        }
+    pub fn left(&mut self, listener: ListenerId, ip: IpAddr) {
+        self.admission.leave(listener, ip);
     }
 
     /// Says so when the last place is taken.
     fn tell_full(&mut self, inside: usize, options: &Options) {
-        let full = inside >= options.connections_max;
+        let full = inside >= options.connections_max || self.admission.is_full();
         if full && !std::mem::replace(&mut self.full, full) {
             self.fulls += 1;
             if self.fulls.is_power_of_two() {
@@ -182,18 +193,11 @@ impl Acceptor {
         self.full = full;
     }
 
-    fn admit(&mut self, ip: IpAddr, options: &Options) -> bool {
-        let n = self.guests.entry(ip).or_insert(0);
-        if *n < options.connections_per_ip_max {
-            *n += 1;
-            return true;
-        }
-        if *n == 0 {
-            self.guests.remove(&ip);
-        }
+    fn admit(&mut self, now: Mono, listener: ListenerId, ip: IpAddr) -> bool {
+        let Err(limit) = self.admission.enter(now, listener, ip) else { return true };
         self.refused += 1;
         if self.refused.is_power_of_two() {
-            let (limit, refused) = (options.connections_per_ip_max, self.refused);
+            let refused = self.refused;
             tracing::warn!(%ip, limit, refused, "too many connections (max.connections.per.ip)");
         }
         false

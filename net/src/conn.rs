@@ -29,8 +29,8 @@ pub(crate) struct Conn {
     /// The same waker, to tell it that it was heard.
     pub socket: Arc<SocketWaker>,
     pub peer: SocketAddr,
-    /// Whether the acceptor let it in; else it was dialled.
-    pub is_guest: bool,
+    /// The listener that accepted it; none if this process made it.
+    pub listener: Option<ListenerId>,
     pub inflow: Inflow,
     pub outflow: Outflow,
     /// The machine wants to read.
@@ -78,7 +78,7 @@ impl Conn {
             waker: Waker::from(socket.clone()),
             socket,
             peer,
-            is_guest: true,
+            listener: None,
             inflow: Inflow::default(),
             outflow: Outflow::default(),
             reading: true,

@@ -84,7 +84,7 @@ impl Conns {
     ) -> Result<Conns, NetError> {
         let tls = Scratch::default();
         Ok(Conns {
-            acceptor: Acceptor::new(listeners, &waker)?,
+            acceptor: Acceptor::new(listeners, &waker, &options)?,
             dialler: Dialler::new(
                 options.peers.clone(),
                 options.peer_tls.clone(),
@@ -318,32 +318,32 @@ impl Conns {
             };
             let (listener, peer) = (guest.listener, guest.peer);
             let Some(tls) = self.options.tls.get(&listener) else {
-                let conn = self.add(Pipe::Plain(guest.stream), peer, true);
+                let conn = self.add(Pipe::Plain(guest.stream), peer, Some(listener));
                 batch.push(Event::Opened { conn, listener, peer });
                 continue;
             };
             match TlsStream::accept(guest.stream, tls, self.tls.clone()) {
                 Ok(stream) => {
-                    let id = self.add(Pipe::Tls(Box::new(stream)), peer, true);
+                    let id = self.add(Pipe::Tls(Box::new(stream)), peer, Some(listener));
                     let conn = self.conns.get_mut(&id).expect("just added");
                     conn.life = Life::Greeting(listener);
                     watch(&mut self.patience, id, conn, &self.options);
                 }
                 Err(error) => {
                     tracing::error!(%error, "cannot speak TLS");
-                    self.acceptor.left(peer.ip());
+                    self.acceptor.left(listener, peer.ip());
                 }
             }
         }
         if self.acceptor.admits_everybody() {
             for (stream, peer) in self.waker.take_visitors() {
-                let conn = self.add(Pipe::Plain(stream), peer, false);
+                let conn = self.add(Pipe::Plain(stream), peer, None);
                 batch.push(Event::Opened { conn, listener: ListenerId::OWN, peer });
             }
         }
         for Dialled { node, lane, stream } in self.dialler.done() {
             let conn = match stream {
-                Ok((stream, peer)) => Some(self.add(stream, peer, false)),
+                Ok((stream, peer)) => Some(self.add(stream, peer, None)),
                 // One that is there and speaks otherwise will not change its mind.
                 Err(error) if error.kind() == ErrorKind::InvalidData => {
                     tracing::warn!(node = node.0, %error, "cannot speak TLS with another node");
@@ -358,12 +358,12 @@ impl Conns {
         }
     }
 
-    fn add(&mut self, stream: Pipe, peer: SocketAddr, is_guest: bool) -> ConnId {
+    fn add(&mut self, stream: Pipe, peer: SocketAddr, listener: Option<ListenerId>) -> ConnId {
         self.last.0 += 1;
         let id = self.last;
         let socket = self.waker.socket(Token::Conn(id));
         let mut conn = Box::new(Conn::new(stream, peer, socket, self.now));
-        conn.is_guest = is_guest;
+        conn.listener = listener;
         line_up(&mut self.line, id, &mut conn);
         watch(&mut self.patience, id, &mut conn, &self.options);
         self.conns.insert(id, conn);
@@ -493,8 +493,8 @@ impl Conns {
         if let Some(at) = conn.watched {
             self.patience.remove(&(at, id));
         }
-        if conn.is_guest {
-            self.acceptor.left(conn.peer.ip());
+        if let Some(listener) = conn.listener {
+            self.acceptor.left(listener, conn.peer.ip());
         }
         self.held -= conn.outflow.held();
         if matches!(conn.life, Life::Open) {
@@ -518,6 +518,7 @@ impl Conns {
             return match op {
                 NetOp::Dial { node, lane } => self.dialler.dial(node, lane),
                 NetOp::ListenToPeers => self.acceptor.open(Open::Peers),
+                NetOp::Limit(limits) => self.acceptor.limit(*limits),
                 NetOp::Listen => self.acceptor.open(Open::Everybody),
                 _ => self.acceptor.open(Open::Nobody),
             };

@@ -17,6 +17,7 @@
 //! `workers` who does long work, `tls` what encrypts, `pipe` a connection with or without it, `system` what all of it stands on: tokio, or tokio simulated.
 
 mod acceptor;
+mod admission;
 mod conn;
 mod conns;
 mod dialler;
@@ -31,7 +32,7 @@ mod workers;
 
 pub use drive::drive;
 pub use system::Listeners;
-pub use tls::{ClientTls, ServerTls};
+pub use tls::{ClientTls, ServerTls, VERSION_1_CERTIFICATE};
 pub use waker::LoopWaker;
 
 use bytes::Bytes;
@@ -80,9 +81,11 @@ pub struct Options {
     pub peer_tls: Option<ClientTls>,
     /// Listeners that speak TLS, and how; the others do not.
     pub tls: BTreeMap<ListenerId, ServerTls>,
-    /// Connections that are open at once (Kafka: `max.connections`); beyond it nobody is accepted until somebody leaves.
+    /// Sockets that are open at once, those of peers included; beyond it nobody is accepted until
+    /// somebody leaves. The machine may set lower limits for clients.
     pub connections_max: usize,
-    /// Connections from one address that are open at once (Kafka: `max.connections.per.ip`); one more is closed at once.
+    /// Connections from one address that are open at once, until the machine sets its limits; one
+    /// more is closed at once.
     pub connections_per_ip_max: u32,
     /// How long an open connection may neither send nor take anything while the machine owes it no answer, before it is
     /// closed (Kafka: `connections.max.idle.ms`); none is for ever.

@@ -22,10 +22,30 @@ if [ -f "$shared" ]; then
     cat "$shared" >> "$config"
     echo >> "$config"
 fi
-# Variables of Kafka's own start scripts are about its JVM and its logs.
+# Apache Kafka's image takes the names of files in this directory for stores and their passwords.
+secrets=${SORDINI_SECRETS_DIR:-/etc/kafka/secrets}
+for store in KEYSTORE TRUSTSTORE; do
+    if file=$(printenv "KAFKA_SSL_${store}_FILENAME"); then
+        export "KAFKA_SSL_${store}_LOCATION=$secrets/$file"
+    fi
+done
+for secret in KEY KEYSTORE TRUSTSTORE; do
+    if file=$(printenv "KAFKA_SSL_${secret}_CREDENTIALS"); then
+        password=$(cat "$secrets/$file")
+        printf '%s\n' "ssl.$(echo "$secret" | tr A-Z a-z).password=$password" | sed 's/\\/&&/g'
+    fi
+done >> "$config"
+case "${KAFKA_OPTS:-}" in *java.security.auth.login.config*)
+    echo "warning: the JAAS file in KAFKA_OPTS is not read; define its users in" \
+        "KAFKA_LISTENER_NAME_<LISTENER>_<MECHANISM>_SASL_JAAS_CONFIG" >&2 ;;
+esac
+# Variables of Kafka's own start scripts are about its JVM and its logs. Kubernetes adds some for
+# each service whose name begins with kafka.
 awk 'BEGIN {
     for (name in ENVIRON) {
         if (name !~ /^KAFKA_/ || name ~ /_OPTS$|_LOG4J_|^KAFKA_(JMX_|VERSION$|CREATE_TOPICS$)/) continue
+        if (name ~ /^KAFKA_SSL_.*_(FILENAME|CREDENTIALS)$/) continue
+        if (name ~ /_SERVICE_(HOST|PORT)|_PORT(_[0-9]+_(TCP|UDP).*)?$/) continue
         key = tolower(substr(name, 7))
         gsub(/___/, "\001", key); gsub(/__/, "\002", key); gsub(/_/, ".", key)
         gsub(/\001/, "-", key); gsub(/\002/, "_", key)

@@ -7,7 +7,7 @@ use super::listeners::Listener;
 use crate::tls::{self, Served};
 use anyhow::{Context, Result};
 use rustls::ClientConfig;
-use sordini_core::config::listener::setting;
+use sordini_core::config::listener::{own_key, tls_setting};
 use sordini_core::seam::ListenerId;
 use sordini_net::{ClientTls, ServerTls};
 use std::collections::BTreeMap;
@@ -25,6 +25,15 @@ const SOON_DAYS: i64 = 14;
 /// Keys that name files.
 const FILES: [&str; 2] = ["ssl.keystore.location", "ssl.truststore.location"];
 
+/// How the peer port is secured.
+#[derive(Clone)]
+pub struct PeerTls {
+    /// The listener whose keys apply where there are none for [`PEERS`].
+    pub listener: String,
+    /// The hosts of the other nodes, for one of which a certificate must be.
+    pub hosts: Vec<String>,
+}
+
 /// Those of all listeners that speak TLS.
 #[derive(Default)]
 pub struct Certificates(Vec<Certificate>);
@@ -33,8 +42,8 @@ struct Certificate {
     id: ListenerId,
     listener: String,
     given: BTreeMap<String, String>,
-    /// Where the other nodes are, if it is they who connect here.
-    hosts: Vec<String>,
+    /// Only for the peer port.
+    of_peers: Option<PeerTls>,
     tls: ServerTls,
     /// How they are spoken to.
     peers: Option<ClientTls>,
@@ -46,23 +55,29 @@ struct Certificate {
 type Look = Vec<Option<[i64; 5]>>;
 
 impl Certificates {
-    /// Reads them. With `hosts`, also that by which other nodes of the cluster know this one.
+    /// Reads them. With `peers`, also that by which other nodes of the cluster know this one.
     pub fn read(
         given: &BTreeMap<String, String>,
         listeners: &[Listener],
-        hosts: Vec<String>,
+        peers: Option<PeerTls>,
     ) -> Result<Certificates> {
         let all = listeners.iter().zip(0..).filter(|(listener, _)| listener.protocol.tls);
-        let all = all.map(|(listener, n)| (ListenerId(n), &*listener.name, Vec::new()));
-        let peers = Some((ListenerId::PEERS, PEERS, hosts)).filter(|(.., hosts)| !hosts.is_empty());
-        let read = |(id, listener, hosts): (ListenerId, &str, Vec<String>)| {
-            let (Served { config, until }, peers) = spoken(given, listener, &hosts)
-                .with_context(|| format!("in the settings of the listener {listener}"))?;
+        let all = all.map(|(listener, n)| (ListenerId(n), &*listener.name, None));
+        let peers = peers.map(|peers| (ListenerId::PEERS, PEERS, Some(peers)));
+        let read = |(id, listener, of_peers): (ListenerId, &str, Option<PeerTls>)| {
+            let place = || match &of_peers {
+                Some(PeerTls { listener, .. }) => {
+                    format!("the peer port uses mutual TLS, with the settings of {listener}")
+                }
+                None => format!("in the settings of the listener {listener}"),
+            };
+            let (Served { config, until }, peers) =
+                spoken(given, listener, of_peers.as_ref()).with_context(place)?;
             Ok(Certificate {
                 id,
                 listener: listener.to_owned(),
                 given: given.clone(),
-                hosts,
+                of_peers,
                 tls: ServerTls::new(config),
                 peers: peers.map(ClientTls::new),
                 until: until.into(),
@@ -113,13 +128,27 @@ impl Certificates {
 fn spoken(
     given: &BTreeMap<String, String>,
     listener: &str,
-    hosts: &[String],
+    of_peers: Option<&PeerTls>,
 ) -> Result<(Served, Option<ClientConfig>)> {
-    let keys = |key: &str| setting(given, listener, key);
-    match hosts {
-        [] => Ok((tls::server(&keys)?, None)),
-        _ => tls::peer(&keys, hosts).map(|(served, client)| (served, Some(client))),
+    let keys = |key: &str| setting(given, listener, of_peers, key);
+    match of_peers {
+        None => Ok((tls::server(&keys)?, None)),
+        Some(peers) => {
+            tls::peer(&keys, &peers.hosts).map(|(served, client)| (served, Some(client)))
+        }
     }
+}
+
+/// The value of a TLS key for a listener or the peer port.
+fn setting<'a>(
+    given: &'a BTreeMap<String, String>,
+    listener: &str,
+    of_peers: Option<&PeerTls>,
+    key: &str,
+) -> Option<&'a str> {
+    let inherited = of_peers.map_or(listener, |peers| &peers.listener);
+    let own = given.get(&own_key(listener, key)).map(String::as_str);
+    own.or_else(|| tls_setting(given, inherited, key))
 }
 
 impl Certificate {
@@ -130,7 +159,8 @@ impl Certificate {
 
     fn look(&self) -> Look {
         let look = |key| {
-            let file = std::fs::metadata(setting(&self.given, &self.listener, key)?).ok()?;
+            let path = setting(&self.given, &self.listener, self.of_peers.as_ref(), key)?;
+            let file = std::fs::metadata(path).ok()?;
             Some([
                 file.dev() as i64,
                 file.ino() as i64,
@@ -153,7 +183,7 @@ impl Certificate {
         }
         used.clone_from(last);
         let listener = &self.listener;
-        match spoken(&self.given, listener, &self.hosts) {
+        match spoken(&self.given, listener, self.of_peers.as_ref()) {
             Ok((Served { config, until }, client)) => {
                 self.tls.renew(config);
                 if let Some((peers, client)) = self.peers.as_ref().zip(client) {

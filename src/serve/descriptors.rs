@@ -15,8 +15,8 @@ const RESERVE: u64 = 64;
 /// With fewer connections than this a broker is of no use.
 const CONNECTIONS_MIN: u64 = 16;
 
-/// How many connections may be open at once: `max.connections`, or what the limit of open files leaves if that is less. The
-/// log says so to whoever has asked for more.
+/// How many connections the limit of open files leaves room for. The log says so if
+/// `max.connections` asks for more.
 /// `http` is how many `--http` may need, if there are so many.
 ///
 /// # Errors
@@ -40,13 +40,9 @@ pub fn connections_max(
         );
     }
     let (others, left) = (others + http, left.saturating_sub(http).max(CONNECTIONS_MIN));
-    let wanted = u64::from(config.connections_max);
-    let max = wanted.min(left);
-    if wanted <= left {
-        tracing::debug!("{max} connections at a time: max.connections says so");
-    } else {
+    if u64::from(config.connections.broker.open) > left {
         let why = format!(
-            "{max} connections at a time: the limit of {limit} open files leaves no more, {others} of them are for \
+            "{left} connections at a time: the limit of {limit} open files leaves no more, {others} of them are for \
              files; raise the hard limit with ulimit -Hn, or LimitNOFILE= in systemd"
         );
         // Nobody asked for the default.
@@ -55,7 +51,7 @@ pub fn connections_max(
             false => tracing::debug!("{why}"),
         }
     }
-    Ok(usize::try_from(max).unwrap_or(usize::MAX))
+    Ok(usize::try_from(left).unwrap_or(usize::MAX))
 }
 
 #[cfg(test)]
@@ -71,12 +67,11 @@ mod tests {
     }
 
     #[test]
-    fn connections_get_what_files_leave_and_no_more_than_the_key_says() {
+    fn connections_get_what_files_leave_since_the_key_can_be_raised_later() {
         assert_eq!(left(1024, 512, None).unwrap(), 1024 - 512 - 14 - 64);
         assert_eq!(left(1024, 512, Some("434")).unwrap(), 434);
         assert_eq!(left(1024, 512, Some("435")).unwrap(), 434);
-        assert_eq!(left(1024, 512, Some("7")).unwrap(), 7);
-        assert_eq!(left(u64::MAX, 8192, None).unwrap(), i32::MAX as usize);
+        assert_eq!(left(1024, 512, Some("7")).unwrap(), 434);
     }
 
     #[test]

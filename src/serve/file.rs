@@ -32,14 +32,25 @@ pub struct Entry {
 
 /// Reads a file, in the order of its lines.
 pub fn read(path: &Path) -> Result<Vec<Entry>> {
+    let is_toml = path.extension().is_some_and(|extension| extension == "toml");
+    let entries = parse(&load(path)?, is_toml);
+    entries.with_context(|| format!("in the configuration file {}", path.display()))
+}
+
+/// Reads a file that is properties whatever it looks like: quotes are a part of a value.
+pub fn read_properties(path: &Path) -> Result<Vec<Entry>> {
+    let entries = decode(&load(path)?).and_then(|text| properties(&text, None));
+    entries.with_context(|| format!("in {}", path.display()))
+}
+
+fn load(path: &Path) -> Result<Vec<u8>> {
     let mut bytes = Vec::new();
     let opened = File::open(path).and_then(|file| file.take(BYTES_MAX + 1).read_to_end(&mut bytes));
     opened.with_context(|| {
         let shown = path.display();
         format!("cannot read the configuration file {shown}; give one that can be read")
     })?;
-    let is_toml = path.extension().is_some_and(|extension| extension == "toml");
-    parse(&bytes, is_toml).with_context(|| format!("in the configuration file {}", path.display()))
+    Ok(bytes)
 }
 
 /// The entries of a file. Unless it must be TOML, it may be either.
@@ -59,7 +70,7 @@ fn parse(bytes: &[u8], is_toml: bool) -> Result<Vec<Entry>> {
         Err(why) if is_toml => {
             Err(why.context("expected TOML, KEY = VALUE a line, text in quotes"))
         }
-        Err(why) => properties(&text, &why),
+        Err(why) => properties(&text, Some(&why)),
     }
 }
 
@@ -144,8 +155,8 @@ fn flatten(text: &str, prefix: &str, table: &DeTable<'_>, into: &mut Vec<Entry>)
 }
 
 /// What Java's `Properties.load` makes of the text; of equal keys the last one counts. `not_toml`
-/// says why it is nothing else.
-fn properties(text: &str, not_toml: &anyhow::Error) -> Result<Vec<Entry>> {
+/// says why it is nothing else, if it could have been.
+fn properties(text: &str, not_toml: Option<&anyhow::Error>) -> Result<Vec<Entry>> {
     let text = text.replace("\r\n", "\n").replace('\r', "\n");
     let mut lines = text.split('\n').zip(1..);
     let mut entries = Vec::new();
@@ -163,7 +174,9 @@ fn properties(text: &str, not_toml: &anyhow::Error) -> Result<Vec<Entry>> {
         let (key, value) = cut(&whole);
         let read = |text: &str| unescape(text).with_context(|| format!("line {line}"));
         let (key, value) = (read(key)?.trim().to_owned(), read(value)?.trim().to_owned());
-        if value.len() > 1 && value.starts_with(['"', '\'']) && value.ends_with(&value[..1]) {
+        let is_quoted =
+            value.len() > 1 && value.starts_with(['"', '\'']) && value.ends_with(&value[..1]);
+        if let Some(not_toml) = not_toml.filter(|_| is_quoted) {
             bail!(
                 "line {line}: {key}: Kafka's syntax has no quotes around a value; leave them out; \
                  as TOML, the file is wrong: {not_toml}"

@@ -44,12 +44,7 @@ pub fn follow(config: &BrokerConfig, broker: &LoopWaker) -> Result<Refetch> {
         let Some(source) = listener.sasl.as_ref().and_then(|sasl| sasl.keys.clone()) else {
             continue;
         };
-        // Kafka takes the truststore for the provider from the mechanism's JAAS options.
-        let name = listener.name.to_lowercase();
-        let jaas = config.given.get(&format!("listener.name.{name}.oauthbearer.sasl.jaas.config"));
-        let login = jaas.and_then(|line| Login::read(line).ok()).unwrap_or_default();
-        let endpoint = Endpoint::new(&source.url, login.options)
-            .context("sasl.oauthbearer.jwks.endpoint.url cannot be used")?;
+        let endpoint = endpoint(config, &listener.name, &source)?;
         let (broker, listener) = (broker.clone(), ListenerId(n));
         let (sender, requests) = sync_channel(1);
         refetch.0.insert(listener, sender);
@@ -59,6 +54,25 @@ pub fn follow(config: &BrokerConfig, broker: &LoopWaker) -> Result<Refetch> {
         thread.spawn(work).context("cannot start a thread")?;
     }
     Ok(refetch)
+}
+
+/// Checks the endpoints of all such listeners without fetching anything.
+pub fn check(config: &BrokerConfig) -> Result<()> {
+    for listener in &config.listeners {
+        if let Some(source) = listener.sasl.as_ref().and_then(|sasl| sasl.keys.as_ref()) {
+            endpoint(config, &listener.name, source)?;
+        }
+    }
+    Ok(())
+}
+
+fn endpoint(config: &BrokerConfig, listener: &str, source: &KeySource) -> Result<Endpoint> {
+    // Kafka takes the truststore for the provider from the mechanism's JAAS options.
+    let name = listener.to_lowercase();
+    let jaas = config.given.get(&format!("listener.name.{name}.oauthbearer.sasl.jaas.config"));
+    let login = jaas.and_then(|line| Login::read(line).ok()).unwrap_or_default();
+    Endpoint::new(&source.url, login.options)
+        .context("sasl.oauthbearer.jwks.endpoint.url cannot be used")
 }
 
 fn run(source: &KeySource, endpoint: &Endpoint, requests: &Receiver<()>, publish: impl Fn(Bytes)) {

@@ -1,10 +1,11 @@
 //! Where the broker listens and what clients are told, out of Kafka's lists of listeners.
 //!
-//! Kafka's lists name a listener for each network, and those of controllers, which are left out: there
-//! is nobody here to be reached by them. Who comes through a listener is told the address that is
-//! advertised under its name.
+//! Kafka's lists name a listener for each network, and those of controllers, whose place the peer
+//! port takes. Who comes through a listener is told the address that is advertised under its name.
 
 use super::certificates::PEERS;
+use super::given::{Blame, Refusal};
+use super::membership::list;
 use crate::client::Address;
 use anyhow::{Result, anyhow, bail, ensure};
 use sordini_core::config::listener::Protocol;
@@ -126,17 +127,38 @@ fn for_clients(key: &str, value: &str, given: &BTreeMap<String, String>) -> Resu
     Ok(all)
 }
 
+/// The address of the first controller listener in the list under `key`, in lower case.
+pub fn of_controller(given: &BTreeMap<String, String>, key: &str) -> Option<Address> {
+    let controller = *list(given, "controller.listener.names").first()?;
+    let mut named = list(given, key).into_iter().filter_map(|part| part.split_once("://"));
+    let (_, address) = named.find(|(name, _)| name.eq_ignore_ascii_case(controller))?;
+    let anywhere = if address.starts_with(':') { "0.0.0.0" } else { "" };
+    format!("{anywhere}{address}").to_lowercase().parse().ok()
+}
+
+/// The first host that is advertised to clients.
+pub fn advertised_host(given: &BTreeMap<String, String>) -> Option<String> {
+    const KEY: &str = "advertised.listeners";
+    let all = for_clients(KEY, given.get(KEY)?, given).ok()?;
+    all.into_iter().map(|listener| listener.address.host).find(|host| !host.is_empty())
+}
+
 /// Refuses a setting of a listener that does not exist: whoever it should keep out would be served.
-pub fn of_strangers(given: &BTreeMap<String, String>, listeners: &[Listener]) -> Result<()> {
+pub fn of_strangers(
+    given: &BTreeMap<String, String>,
+    listeners: &[Listener],
+) -> Result<(), Refusal> {
     let all = given.get("listeners").map_or("", String::as_str).split(',');
     let mut known: BTreeSet<String> =
         all.filter_map(|part| Some(part.split_once("://")?.0.trim().to_lowercase())).collect();
     known.insert(PEERS.to_lowercase());
+    known.extend(list(given, "controller.listener.names").into_iter().map(str::to_lowercase));
     known.extend(listeners.iter().map(|listener| listener.name.to_lowercase()));
     for key in given.keys() {
         let name = key.strip_prefix("listener.name.").and_then(|rest| rest.split('.').next());
         if let Some(name) = name.filter(|name| !known.contains(*name)) {
-            bail!("{key}: no listener is called {name}; it is written in small letters here");
+            let why = anyhow!("{key}: no listener is called {name}; use its name in lower case");
+            return Err(why).blame(key);
         }
     }
     Ok(())
@@ -175,7 +197,7 @@ mod tests {
         let refused = |pairs: &[(&str, &str)]| {
             let keys = given(pairs);
             let told = listen(&keys, None).and_then(|listeners| {
-                of_strangers(&keys, &listeners)?;
+                of_strangers(&keys, &listeners).map_err(|refusal| refusal.error)?;
                 advertised(&keys, &listeners)
             });
             let error = told.unwrap_err();

@@ -8,13 +8,18 @@
 //! the port is bound; they are answered when recovery is over, and then one line on standard output says so.
 
 pub mod certificates;
+pub mod check;
 mod descriptors;
+mod discovery;
 pub mod file;
-mod guards;
+mod given;
 mod keys;
 mod listeners;
 pub mod logs;
+mod membership;
 mod peers;
+mod ports;
+mod providers;
 pub mod ready;
 mod record;
 mod settings;
@@ -26,11 +31,13 @@ pub mod world;
 use crate::client::{Address, Own, Security};
 use crate::http::hatch::{Hatch, Shown};
 use crate::http::{Behind, HttpArgs};
-use crate::topic::pair;
 use crate::{build, cli};
 use anyhow::{Context, Result, ensure};
 use clap::Args;
-use peers::Peers;
+use discovery::Roster;
+use given::{Given, Overrides};
+use membership::Membership;
+use ports::Port;
 use ready::Announcement;
 use record::RecordingFile;
 use settings::Settings;
@@ -62,32 +69,11 @@ const LOST: &str = "nothing that was acknowledged is lost, but for records of to
 /// `sordini serve`
 #[derive(Args, Clone, Debug)]
 pub struct ServeArgs {
-    /// Where to listen; port 0 takes a free one, 0.0.0.0 all addresses of this machine [default: 127.0.0.1:9092]
-    #[arg(long, short, value_name = "HOST:PORT")]
-    listen: Option<Address>,
-    /// Where clients are told to connect, if that is not where the broker listens
-    #[arg(long, short, value_name = "HOST:PORT")]
-    advertise: Option<Address>,
-    /// Number of this node; others of its cluster have others [default: node.id, 1]
-    #[arg(long, value_name = "NUMBER")]
-    node: Option<u32>,
-    /// All nodes of the cluster, this one too, and where they listen to each other; the same for
-    /// each of them. A new cluster begins once all of them are there
-    /// [default: controller.quorum.voters, if it names several]
-    #[arg(long, value_name = "NODE@HOST:PORT,...")]
-    peers: Option<Peers>,
-    /// Directory for all data; made where it is missing [default: sordini-data]
-    #[arg(long, short, value_name = "DIR")]
-    data: Option<PathBuf>,
     /// A file of keys: Kafka's server.properties, or TOML
     #[arg(long, short, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// A key of Kafka's broker configuration; wins over the file; may be repeated
-    #[arg(long = "set", short, value_name = "KEY=VALUE", value_parser = pair)]
-    set: Vec<(String, String)>,
-    /// Names keys that nobody knows in the log, instead of refusing to start
-    #[arg(long)]
-    skip_unknown: bool,
+    #[command(flatten)]
+    overrides: Overrides,
     /// A topic that is there when the broker is ready; may be repeated
     #[arg(long = "topic", value_name = "NAME[:PARTITIONS[:REPLICAS[:POLICY]]]")]
     topics: Vec<TopicOrder>,
@@ -115,19 +101,33 @@ pub struct ServeArgs {
 pub fn run(args: &ServeArgs) -> Result<()> {
     let started = Instant::now();
     logs::start(args.log_format, args.log.as_deref())?;
-    let settings = Settings::gather(args)?;
-    let peers = settings.peers(args.peers.as_ref())?;
+    let mut given = Given::read(args.config.as_deref(), &args.overrides)?;
+    given.enforce()?;
+    let settings = Settings::new(&given.keys, &args.overrides).map_err(|why| given.locate(why))?;
+    for (key, why) in &settings.warnings {
+        tracing::warn!("{key}: {why}");
+    }
+    let (config, certificates) = settings.verify().map_err(|why| given.locate(why))?;
+    let (certificates, data) = (Arc::new(certificates), settings.data.clone());
     ensure!(
-        args.record.is_none() || peers.is_none(),
+        args.record.is_none() || settings.membership == Membership::Alone,
         "--record: what a node of a cluster does cannot be recorded"
     );
+    let peers = match &settings.membership {
+        Membership::Alone => None,
+        Membership::Named(peers) => Some(peers.clone()),
+        Membership::Listed(servers) => {
+            let own = (settings.node, config.cluster_id);
+            Some(discovery::discover(servers, own, &data, &certificates)?)
+        }
+    };
     let addresses =
         settings.listen.iter().zip(0..).map(|(listener, n)| {
             resolve(&listener.address).map(|address| (ListenerId(n), address))
         });
     let mut addresses = addresses.collect::<Result<Vec<_>>>()?;
-    if let Some(peers) = &peers {
-        addresses.push((ListenerId::PEERS, resolve(peers.own(settings.node()?)?)?));
+    if let Some(address) = settings.membership.port(settings.node) {
+        addresses.push((ListenerId::PEERS, resolve(address)?));
     }
     let listeners = Listeners::bind(&addresses, BACKLOG)?;
     let http = args.http.bind()?;
@@ -135,23 +135,18 @@ pub fn run(args: &ServeArgs) -> Result<()> {
     let bound: Vec<SocketAddr> = bound.map(|(_, bound)| bound).collect();
     let is_vague = |n: usize| bound[n].ip().is_unspecified() && !settings.is_advertised(n);
     let vague: Vec<usize> = (0..bound.len()).filter(|n| is_vague(*n)).collect();
-    let data = settings.data.clone();
-    let certificates = Arc::new(settings.certificates(peers.as_ref())?);
-    let open_door = settings.open_door();
-    let mut config = settings.check(&bound)?;
-    if let Some(peers) = &peers {
-        config.members = peers.nodes();
+    let mut config = settings.config(&bound).map_err(|why| given.locate(why))?;
+    let roster =
+        peers.as_ref().map(|all| Roster::of(all, settings.node, config.cluster_id.clone()));
+    if let Some((peers, roster)) = peers.as_ref().zip(roster.as_ref()) {
+        (config.members, config.roster) = (peers.nodes(), roster.encode());
         if config.members.len() == 2 {
             tracing::warn!("with two nodes, both are needed to write; with three, one may be gone");
         }
     }
-    let is_remote = |bound: &&SocketAddr| !bound.ip().to_canonical().is_loopback();
-    if let Some(bound) = open_door.map(|n| &bound[n]).filter(is_remote) {
-        tracing::warn!(
-            "listening on {bound}, beyond this machine: whoever reaches it may read, write and \
-             delete everything; docs/security.md says how to ask them who they are"
-        );
-    }
+    let ports = settings.ports();
+    let is_guarded = config.authorizer.is_some() || !ports[..bound.len()].iter().any(|p| p.is_open);
+    warn_of_open_ports(ports, &bound, config.authorizer.is_some());
     for n in vague {
         tracing::warn!(
             "listening on {}, but clients are told {}:{}; tell those on other machines with \
@@ -161,18 +156,20 @@ pub fn run(args: &ServeArgs) -> Result<()> {
             config.endpoints[n].port
         );
     }
-    for key in config.inert() {
-        tracing::warn!("{key} is a key of Kafka's that has no effect here");
-    }
     let waker = LoopWaker::new();
     let wake = {
         let waker = waker.clone();
         Arc::new(move || waker.ring())
     };
     let disk = RealDisk::open(&data, sordini_disk::Options::default(), wake)?;
+    if let Some(roster) = roster.filter(|_| matches!(settings.membership, Membership::Listed(_))) {
+        // A full disk must not prevent the start; the next one then asks the other nodes again.
+        roster.store(&data).unwrap_or_else(|error| tracing::warn!("{error:#}"));
+    }
     config.disk_bytes =
         rustix::fs::statvfs(&data).ok().and_then(|fs| fs.f_blocks.checked_mul(fs.f_frsize));
     let storage = storage::config(&config);
+    let is_cluster = peers.is_some();
     let peers = peers.map(|peers| peers.others(config.node_id));
     let options = sordini_net::Options {
         peers: peers.unwrap_or_default(),
@@ -184,7 +181,6 @@ pub fn run(args: &ServeArgs) -> Result<()> {
             &storage,
             if http.is_some() { crate::http::DESCRIPTORS } else { 0 },
         )?,
-        connections_per_ip_max: config.connections_per_ip_max,
         unfinished_bytes_max: UNFINISHED_BYTES_MAX.max(4 * u64::from(config.request_bytes_max)),
         // As little as nothing is no time to say anything in.
         idle_max: config.connections_idle_ms_max.map(|ms| Duration::from_millis(ms.max(1))),
@@ -207,7 +203,6 @@ pub fn run(args: &ServeArgs) -> Result<()> {
     };
     let refetch = keys::follow(&config, &waker)?;
     let own = Own { broker: waker.clone(), node: config.node_id.0 };
-    let is_guarded = config.authorizer.is_some() || open_door.is_none();
     let shard = Shard::new(config, limits, storage, birth.seed);
     let page = http.as_ref().map(|http| format!(", http://{}/", http.addr));
     let announcement = Announcement {
@@ -227,10 +222,7 @@ pub fn run(args: &ServeArgs) -> Result<()> {
     let hatch = http.as_ref().map(|_| Arc::new(Hatch::new(waker.clone())));
     if let Some((http, hatch)) = http.zip(hatch.clone()) {
         // Alone, the broker has nobody else to speak to.
-        let security = match args.peers {
-            Some(_) => cli::security(None)?,
-            None => Security::default(),
-        };
+        let security = if is_cluster { cli::security(None)? } else { Security::default() };
         let (is_ready, certificates) = (announcement.is_ready.clone(), certificates.clone());
         http.serve(Behind { own, security, is_guarded, hatch, is_ready, certificates })?;
     }
@@ -257,6 +249,25 @@ pub fn run(args: &ServeArgs) -> Result<()> {
         Exit::Insisted => tracing::warn!("stopped at once, as asked twice; {LOST}"),
     }
     Ok(())
+}
+
+/// Warns of ports without authentication: of all if the operator has secured a client listener,
+/// and of client listeners that other machines can reach in any case.
+fn warn_of_open_ports(mut ports: Vec<Port>, bound: &[SocketAddr], has_authorizer: bool) {
+    let is_secure = |port: &Port| port.protocol.tls || port.protocol.sasl;
+    let is_secured = has_authorizer || ports[..bound.len()].iter().any(is_secure);
+    for (n, port) in ports.iter_mut().enumerate().filter(|(_, port)| port.is_open) {
+        let bound = bound.get(n);
+        if is_secured {
+            port.address.port = bound.map_or(port.address.port, SocketAddr::port);
+            tracing::warn!("{}", port.warning());
+        } else if let Some(bound) = bound.filter(|at| !at.ip().to_canonical().is_loopback()) {
+            tracing::warn!(
+                "listening on {bound}, beyond this machine: whoever reaches it may read, write \
+                 and delete everything; docs/security.md says how to ask them who they are"
+            );
+        }
+    }
 }
 
 fn list(bound: &[SocketAddr]) -> String {

@@ -45,10 +45,9 @@ impl Peers {
         })
     }
 
-    /// The hosts of the others.
-    pub fn hosts(&self, node: NodeId) -> Vec<String> {
-        let others = self.0.iter().filter(|(other, _)| **other != node);
-        others.map(|(_, address)| address.host.clone()).collect()
+    /// All nodes with their addresses.
+    pub fn iter(&self) -> impl Iterator<Item = (NodeId, &Address)> {
+        self.0.iter().map(|(node, address)| (*node, address))
     }
 
     /// Where the others listen.

@@ -1,15 +1,17 @@
-//! What the broker is started with: the file's keys, then those of `--set`, then the other options.
+//! What the keys and options amount to together: listeners, cluster and data directory.
 
-use super::certificates::Certificates;
+use super::certificates::{Certificates, PEERS, PeerTls};
+use super::given::{Blame, Keys, Overrides, Refusal};
 use super::listeners::{self, Listener};
-use super::peers::Peers;
-use super::{ServeArgs, file, guards};
-use anyhow::{Context, Result, anyhow, bail, ensure};
-use sordini_core::config::broker::{BrokerConfig, GivenError};
-use sordini_core::config::listener::{Protocol, setting};
+use super::membership::{self, Membership, SERVERS, VOTERS, list};
+use super::ports::{self, Port};
+use super::resolve;
+use crate::output::story;
+use anyhow::{Context, Result, ensure};
+use sordini_core::config::broker::BrokerConfig;
+use sordini_core::config::listener::{Protocol, own_key};
 use sordini_core::config::table;
 use sordini_core::seam::NodeId;
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
@@ -18,173 +20,187 @@ const LISTEN: &str = "127.0.0.1:9092";
 /// Where the data goes if nobody says so.
 const DATA: &str = "sordini-data";
 
-/// What was given, by key.
+const STAYS_ALONE: &str = "It has no effect: the data directory is a single broker's, which \
+    stays alone and replicates nothing.";
+
+/// A configuration whose keys fit together.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settings {
-    given: BTreeMap<String, String>,
-    places: Places,
+    given: Keys,
     /// What clients are told, where somebody says so; the host may be empty.
     advertised: Vec<Listener>,
+    /// The listener whose TLS keys secure the peer port.
+    peer_tls: Option<String>,
     /// Where to listen; port 0 for any.
     pub listen: Vec<Listener>,
     /// The data directory.
     pub data: PathBuf,
-}
-
-/// Where in the configuration file each key stands, unless an option overrides it.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-struct Places {
-    file: PathBuf,
-    lines: BTreeMap<String, usize>,
-}
-
-impl Places {
-    /// An error about a key, with its place.
-    fn locate(&self, key: &str, error: anyhow::Error) -> anyhow::Error {
-        match self.lines.get(key) {
-            Some(line) => {
-                let file = self.file.display();
-                error.context(format!("in the configuration file {file}, line {line}"))
-            }
-            None => error,
-        }
-    }
+    /// The id of this node.
+    pub node: NodeId,
+    /// Its cluster.
+    pub membership: Membership,
+    /// Keys that other settings keep from taking full effect, each with the reason.
+    pub warnings: Vec<(String, String)>,
 }
 
 impl Settings {
-    /// Reads the file, if any, and lays the options over it.
-    pub fn gather(args: &ServeArgs) -> Result<Settings> {
-        let (mut given, mut places) = (BTreeMap::new(), Places::default());
-        if let Some(path) = &args.config {
-            places.file = path.clone();
-            for entry in file::read(path)? {
-                places.lines.insert(entry.key.clone(), entry.line);
-                given.insert(entry.key, entry.value);
-            }
-        }
-        for (key, value) in &args.set {
-            places.lines.remove(key.trim());
-            given.insert(key.trim().to_owned(), value.trim().to_owned());
-        }
-        if let Some(node) = args.node {
-            places.lines.remove("node.id");
-            given.insert("node.id".into(), node.to_string());
-        }
-        if let Some((key, said)) = guards::broken(&given) {
-            return Err(places.locate(key, anyhow!(said)));
-        }
-        if args.skip_unknown {
-            given.retain(|key, _| {
-                let is_known = BrokerConfig::knows(key);
-                if !is_known {
-                    tracing::warn!("nobody knows the key {key}: it has no effect");
-                }
-                is_known
-            });
-        }
-        let listen = listeners::listen(&given, args.listen.as_ref());
-        let mut listen = listen.map_err(|error| places.locate("listeners", error))?;
-        if listen.is_empty() {
-            listen.push(Listener::plain(args.listen.clone().unwrap_or(LISTEN.parse()?)));
-        }
-        listeners::of_strangers(&given, &listen)?;
-        let advertised = match &args.advertise {
-            Some(address) => {
-                listeners::reachable(address).with_context(|| format!("--advertise {address}"))?;
-                ensure!(
-                    listen.len() == 1,
-                    "--advertise {address}: there are {} listeners; set advertised.listeners, \
-                     which has an address for each",
-                    listen.len()
-                );
-                vec![Listener { address: address.clone(), ..listen[0].clone() }]
-            }
-            None => {
-                let advertised = listeners::advertised(&given, &listen);
-                advertised.map_err(|error| places.locate("advertised.listeners", error))?
-            }
-        };
+    /// Lays the options over keys that were judged one by one.
+    pub fn new(given: &Keys, overrides: &Overrides) -> Result<Settings, Refusal> {
         let dir = given.get("log.dirs").or(given.get("log.dir"));
-        Ok(Settings {
-            listen,
-            data: args.data.clone().or(dir.map(PathBuf::from)).unwrap_or(DATA.into()),
-            given,
-            places,
-            advertised,
-        })
+        let data = overrides.data.clone().or(dir.map(PathBuf::from)).unwrap_or(DATA.into());
+        let id = |key: &str| given.get(key)?.parse().ok().filter(|id| *id >= 0);
+        let node = NodeId(id("node.id").or(id("broker.id")).unwrap_or(1));
+        let mut warnings = Vec::new();
+        let membership = match Membership::read(given, node, overrides.peers.as_ref()) {
+            // Older releases ignored these keys, and their data must stay reachable.
+            Err(Refusal { key, error })
+                if overrides.peers.is_none() && membership::is_single_node(&data) =>
+            {
+                warnings.push((key, format!("{STAYS_ALONE} Otherwise: {}", story(&error))));
+                Membership::Alone
+            }
+            Ok(Membership::Listed(_)) if membership::is_single_node(&data) => {
+                let remedy = format!("To grow it into a cluster, name the nodes in {VOTERS}.");
+                warnings.push((SERVERS.into(), format!("{STAYS_ALONE} {remedy}")));
+                Membership::Alone
+            }
+            membership => membership?,
+        };
+        let mut listen = listeners::listen(given, overrides.listen.as_ref()).blame("listeners")?;
+        if listen.is_empty() {
+            let default = || LISTEN.parse().expect("an address");
+            listen.push(Listener::plain(overrides.listen.clone().unwrap_or_else(default)));
+        }
+        listeners::of_strangers(given, &listen)?;
+        let advertised = match &overrides.advertise {
+            Some(address) => {
+                let told = listeners::reachable(address).and_then(|()| {
+                    ensure!(
+                        listen.len() == 1,
+                        "there are {} listeners; set advertised.listeners, which has an address \
+                         for each",
+                        listen.len()
+                    );
+                    Ok(vec![Listener { address: address.clone(), ..listen[0].clone() }])
+                });
+                told.with_context(|| format!("--advertise {address}")).blame("")?
+            }
+            None => listeners::advertised(given, &listen).blame("advertised.listeners")?,
+        };
+        let peer_tls = if membership == Membership::Alone { None } else { ports::peer_tls(given)? };
+        let given = given.clone();
+        let mut settings =
+            Settings { given, advertised, peer_tls, listen, data, node, membership, warnings };
+        let overridden = settings.overridden(overrides);
+        let more = [overridden, settings.out_of_reach(), settings.unreplicated()];
+        settings.warnings.extend(more.concat());
+        Ok(settings)
     }
 
-    /// Checks every key and value. `bound` is where each listener is by now.
-    pub fn check(mut self, bound: &[SocketAddr]) -> Result<BrokerConfig> {
+    /// Keys that name the cluster although something else does.
+    fn overridden(&self, overrides: &Overrides) -> Vec<(String, String)> {
+        let named = [VOTERS, SERVERS].into_iter().filter(|key| !list(&self.given, key).is_empty());
+        let mut named = overrides.peers.iter().map(|_| "--peers").chain(named);
+        let winner = named.next().unwrap_or_default();
+        named.map(|key| (key.into(), format!("It has no effect: {winner} wins."))).collect()
+    }
+
+    /// Security keys that do not reach the listener which they seem to protect.
+    fn out_of_reach(&self) -> Vec<(String, String)> {
+        const AUTH: &str = "ssl.client.auth";
+        let mut all = Vec::new();
+        let is_cluster = self.membership != Membership::Alone;
+        let peers = Protocol { tls: self.peer_tls.is_some(), sasl: false };
+        let is_source = |name: &str| {
+            let source = self.peer_tls.as_deref();
+            source.is_none_or(|source| [source, PEERS].contains(&name.to_uppercase().as_str()))
+        };
+        for name in self.given.keys() {
+            let Some(table::Key { listener: Some(of), row, .. }) = table::split(name) else {
+                continue;
+            };
+            let listener = self.listen.iter().find(|l| l.name.eq_ignore_ascii_case(of));
+            let protocol = listener.map_or(peers, |listener| listener.protocol);
+            let lacks_protocol = row.name.starts_with("ssl.") && !protocol.tls
+                || row.name.starts_with("sasl.") && !protocol.sasl;
+            let why = match listener {
+                Some(_) if lacks_protocol => format!("that listener speaks {protocol}"),
+                None if is_cluster && lacks_protocol => format!("the peer port speaks {protocol}"),
+                None if row.name.starts_with("ssl.") && !is_source(of) => {
+                    "the peer port takes its TLS settings from another listener".into()
+                }
+                None if row.name.starts_with("max.") => "the peer port has no limits".into(),
+                _ => continue,
+            };
+            all.push((name.clone(), format!("It has no effect: {why}.")));
+        }
+        let asks = self.given.get(AUTH).is_some_and(|value| value != "none");
+        let sasl_ssl = self.listen.iter().filter(|l| asks && l.protocol.tls && l.protocol.sasl);
+        let missing = sasl_ssl.map(|listener| own_key(&listener.name, AUTH));
+        let missing: Vec<String> = missing.filter(|key| !self.given.contains_key(key)).collect();
+        if !missing.is_empty() {
+            let why = "It does not apply to SASL_SSL listeners; to ask for certificates there, set";
+            all.push((AUTH.into(), format!("{why} {}.", missing.join(" and "))));
+        }
+        all
+    }
+
+    /// Keys that ask for more replicas of the internal topics than there are nodes.
+    fn unreplicated(&self) -> Vec<(String, String)> {
+        let nodes = 1 + self.membership.others(self.node).len();
+        let keys = [
+            "offsets.topic.replication.factor",
+            "transaction.state.log.min.isr",
+            "transaction.state.log.replication.factor",
+        ];
+        let asks_more = |key: &&str| {
+            self.given.get(*key).and_then(|n| n.parse().ok()).is_some_and(|n: usize| n > nodes)
+        };
+        let why = format!("The topic has only {nodes} of them until more nodes join the cluster.");
+        let why = format!("It asks for more replicas than there are nodes. {why}");
+        keys.into_iter().filter(asks_more).map(|key| (key.into(), why.clone())).collect()
+    }
+
+    /// Checks all that can be checked before a port is bound, and reads the certificates.
+    pub fn verify(&self) -> Result<(BrokerConfig, Certificates), Refusal> {
+        let addresses = self.listen.iter().map(|listener| resolve(&listener.address));
+        let config = self.config(&addresses.collect::<Result<Vec<_>>>().blame("listeners")?)?;
+        let peers = self.peer_tls.clone().map(|listener| {
+            let others = self.membership.others(self.node).into_iter();
+            PeerTls { listener, hosts: others.map(|address| address.host.clone()).collect() }
+        });
+        Ok((config, Certificates::read(&self.given, &self.listen, peers).blame("")?))
+    }
+
+    /// The broker's configuration. `bound` is where each listener is by now.
+    pub fn config(&self, bound: &[SocketAddr]) -> Result<BrokerConfig, Refusal> {
         let (mut all, mut told) = (Vec::new(), Vec::new());
         for (Listener { name, .. }, bound) in self.listen.iter().zip(bound) {
             // The port may be another than was asked for, if any was.
             all.push(format!("{name}://{bound}"));
-            if let Some(listener) = self.advertised.iter_mut().find(|l| l.name == *name) {
-                if listener.address.host.is_empty() {
-                    listener.address.host = bound.ip().to_string();
+            if let Some(listener) = self.advertised.iter().find(|l| l.name == *name) {
+                let mut address = listener.address.clone();
+                if address.host.is_empty() {
+                    address.host = bound.ip().to_string();
                 }
-                told.push(format!("{name}://{}", listener.address));
+                told.push(format!("{name}://{address}"));
             }
         }
-        self.given.insert("listeners".into(), all.join(","));
+        let mut given = self.given.clone();
+        given.insert("listeners".into(), all.join(","));
         if !told.is_empty() {
-            self.given.insert("advertised.listeners".into(), told.join(","));
+            given.insert("advertised.listeners".into(), told.join(","));
         }
-        self.given.remove("log.dir");
-        self.given.insert("log.dirs".into(), self.data.display().to_string());
-        BrokerConfig::new(self.given).map_err(|error| refused(error, &self.places))
+        given.remove("log.dir");
+        given.insert("log.dirs".into(), self.data.display().to_string());
+        Ok(BrokerConfig::new(given)?)
     }
 
-    /// The nodes of the cluster: those that were `named`, else the voters of a Kafka cluster. One
-    /// voter is a broker that is alone.
-    pub fn peers(&self, named: Option<&Peers>) -> Result<Option<Peers>> {
-        const VOTERS: &str = "controller.quorum.voters";
-        let are_several = |voters: &&String| voters.trim_matches([',', ' ']).contains(',');
-        let voters = self.given.get(VOTERS).filter(are_several);
-        let (None, Some(voters)) = (named, voters) else { return Ok(named.cloned()) };
-        let peers = voters.parse::<Peers>().and_then(|peers| {
-            let node = self.node()?;
-            ensure!(
-                peers.nodes().contains(&node),
-                "this is node {}, and none of them. Here all nodes are brokers that may vote: give \
-                 each the same list of all of them, in this key or as --peers",
-                node.0
-            );
-            Ok(peers)
-        });
-        let peers = peers.with_context(|| format!("{VOTERS}={voters}"));
-        peers.map(Some).map_err(|error| self.places.locate(VOTERS, error))
-    }
-
-    /// The certificates of listeners that speak TLS, and of this node for the others.
-    pub fn certificates(&self, peers: Option<&Peers>) -> Result<Certificates> {
-        const SPOKEN: &str = "security.inter.broker.protocol";
-        let spoken = self.given.get(SPOKEN).map_or("PLAINTEXT", String::as_str);
-        let hosts = match (peers, spoken) {
-            (None, _) | (_, "PLAINTEXT") => Vec::new(),
-            (Some(peers), "SSL") => peers.hosts(self.node()?),
-            _ => bail!("{SPOKEN}={spoken}: nodes know each other by certificates; expected SSL"),
-        };
-        Certificates::read(&self.given, &self.listen, hosts)
-    }
-
-    /// The first listener that serves whoever reaches it.
-    pub fn open_door(&self) -> Option<usize> {
-        let is_open = |listener: &Listener| {
-            let Protocol { tls, sasl } = listener.protocol;
-            let auth = setting(&self.given, &listener.name, "ssl.client.auth");
-            let asks = sasl || tls && auth == Some("required");
-            !asks
-        };
-        self.listen.iter().position(is_open)
-    }
-
-    /// Number of this node.
-    pub fn node(&self) -> Result<NodeId> {
-        let said = self.given.get("node.id").or(self.given.get("broker.id"));
-        let node = said.map_or(Ok(1), |text| text.parse());
-        Ok(NodeId(node.with_context(|| format!("node.id={}", said.map_or("", String::as_str)))?))
+    /// The client listeners in their order, then the peer port.
+    pub fn ports(&self) -> Vec<Port> {
+        let clients = self.listen.iter().map(|listener| Port::of_clients(listener, &self.given));
+        let peers = self.membership.port(self.node);
+        clients.chain(peers.map(|at| Port::of_peers(at, self.peer_tls.is_some()))).collect()
     }
 
     /// Whether clients of a listener are told a host on purpose.
@@ -194,38 +210,25 @@ impl Settings {
     }
 }
 
-/// A key or value that is none: where it stands, and what to do.
-fn refused(error: GivenError, places: &Places) -> anyhow::Error {
-    let key = error.key();
-    let default = table::broker(key).and_then(|row| row.default).filter(|text| !text.is_empty());
-    let remedy = match (&error, default) {
-        // Nobody gave it, and the default will not do.
-        (GivenError::Value(wrong), Some(default)) if wrong.value == default => "; set it".into(),
-        (GivenError::Value(_), Some(default)) => {
-            format!("; correct it, or leave it out for the default {default}")
-        }
-        (GivenError::Value(_), None) => "; correct it, or leave it out".to_owned(),
-        (GivenError::Unknown { near: None, .. }, _) => "; leave it out".to_owned(),
-        _ => String::new(),
-    };
-    places.locate(key, anyhow!("{error}{remedy}"))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::serve::given::Given;
     use clap::Parser;
     use std::path::Path;
 
     #[derive(Parser)]
     struct Line {
         #[command(flatten)]
-        args: ServeArgs,
+        overrides: Overrides,
     }
 
     fn gathered(words: &[&str]) -> Result<Settings> {
         let words = std::iter::once("serve").chain(words.iter().copied());
-        Settings::gather(&Line::parse_from(words).args)
+        let Line { overrides } = Line::parse_from(words);
+        let mut given = Given::read(None, &overrides)?;
+        given.enforce()?;
+        Settings::new(&given.keys, &overrides).map_err(|refusal| refusal.error)
     }
 
     #[test]
@@ -245,23 +248,10 @@ mod tests {
     }
 
     #[test]
-    fn voters_of_a_kafka_cluster_are_the_nodes_of_this_one() {
-        let nodes = |words: &[&str]| {
-            let peers = gathered(words)?.peers(None)?;
-            Ok::<_, anyhow::Error>(peers.map_or(0, |peers| peers.nodes().len()))
-        };
-        let three = "controller.quorum.voters=1@a:9093,2@b:9093,3@c:9093";
-        assert_eq!(nodes(&["--set", three, "--node", "3"]).unwrap(), 3);
-        assert_eq!(nodes(&["--set", "controller.quorum.voters=1@localhost:9093,"]).unwrap(), 0);
-        let error = nodes(&["--set", three, "--node", "4"]).unwrap_err();
-        assert!(format!("{error:#}").contains("--peers"), "{error:#}");
-    }
-
-    #[test]
     fn clients_are_told_what_is_advertised_else_what_is_bound() {
         let told = |words: &[&str]| {
             let bound = ["127.0.0.1:4711".parse().unwrap(), "127.0.0.1:4712".parse().unwrap()];
-            let config = gathered(words).unwrap().check(&bound).unwrap();
+            let config = gathered(words).unwrap().config(&bound).unwrap();
             let all = config.endpoints.iter().map(|e| format!("{}:{}", e.host, e.port));
             all.collect::<Vec<_>>().join(" ")
         };
@@ -281,13 +271,50 @@ mod tests {
     }
 
     #[test]
-    fn a_key_that_nobody_knows_is_refused_with_its_neighbour() {
-        let bound = ["127.0.0.1:1".parse().unwrap()];
-        let error = gathered(&["--set", "num.partition=3"]).unwrap().check(&bound).unwrap_err();
+    fn an_unknown_key_is_skipped_on_request_unless_it_looks_critical() {
+        let error = gathered(&["--set", "num.partition=3"]).unwrap_err();
         assert!(error.to_string().contains("did you mean num.partitions?"), "{error}");
-        let skipping = ["--skip-unknown", "--set", "num.partition=3"];
-        assert!(gathered(&skipping).unwrap().check(&bound).is_ok());
-        let guard = ["--skip-unknown", "--set", "listener.name.plaintext.max.connections=1"];
-        assert!(gathered(&guard).is_err(), "who is to be kept out would be served");
+        let skips = |key: &str| gathered(&["--skip-unknown", "--set", &format!("{key}=1")]).is_ok();
+        for key in [
+            "num.partition",
+            "service.host",
+            "confluent.license.topic.replication.factor",
+            "confluent.metrics.reporter.security.protocol",
+        ] {
+            assert!(skips(key), "{key}");
+        }
+        for key in [
+            "ssl.clientauth",
+            "authoriser.class.name",
+            "supr.users",
+            "min.insync.replica",
+            "default.replication.facter",
+            "cfg.controller.quorum.voters",
+            "config.providers.env.klass",
+            "listener.name.plaintext.num.partitions",
+            "principal.builder.class",
+        ] {
+            assert!(!skips(key), "{key}");
+        }
+    }
+
+    #[test]
+    fn keys_that_others_keep_from_working_are_named() {
+        let warned = |keys: &[&str]| {
+            let words: Vec<&str> = keys.iter().flat_map(|key| ["--set", key]).collect();
+            let warnings = gathered(&words).unwrap().warnings;
+            warnings.into_iter().map(|(key, _)| key).collect::<Vec<_>>().join(" ")
+        };
+        let (auth, voters) = ("ssl.client.auth=required", format!("{VOTERS}=1@a:1,2@b:1"));
+        assert_eq!(warned(&["listeners=SSL://:1", auth]), "");
+        assert_eq!(warned(&["listeners=SASL_SSL://:1", auth]), "ssl.client.auth");
+        let own = "listener.name.plaintext.ssl.client.auth";
+        assert_eq!(warned(&[&format!("{own}=required")]), own);
+        let peers = "listener.name.peers.ssl.keystore.location";
+        assert_eq!(warned(&[&voters, &format!("{peers}=a.pem")]), peers);
+        assert_eq!(warned(&[&voters, &format!("{SERVERS}=a:1")]), SERVERS);
+        let factor = "offsets.topic.replication.factor";
+        assert_eq!(warned(&[&voters, &format!("{factor}=2")]), "");
+        assert_eq!(warned(&[&voters, &format!("{factor}=3")]), factor);
     }
 }

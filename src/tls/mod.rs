@@ -11,7 +11,8 @@ use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::server::{NoServerSessionStorage, ParsedCertificate, WebPkiClientVerifier};
 use rustls::version::{TLS12, TLS13};
 use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, DistinguishedName, Error};
-use rustls::{RootCertStore, ServerConfig, SignatureScheme, SupportedProtocolVersion};
+use rustls::{RootCertStore, ServerConfig, SignatureScheme};
+use rustls::{SupportedCipherSuite, SupportedProtocolVersion};
 use std::path::Path;
 use std::sync::Arc;
 use store::KeyPair;
@@ -73,9 +74,9 @@ fn serve(
         "a listener that speaks TLS needs a certificate: set ssl.keystore.location to a file with \
          its private key, the certificate and those above it, PEM or PKCS#12",
     )?;
-    let provider = provider();
+    let provider = provider(keys)?;
     let builder = ServerConfig::builder_with_provider(provider.clone());
-    let builder = builder.with_protocol_versions(&versions(keys)?)?;
+    let builder = builder.with_protocol_versions(&versions(keys, &provider)?)?;
     let builder = match verifier(provider)? {
         None => builder.with_no_client_auth(),
         Some(verifier) => builder.with_client_cert_verifier(verifier),
@@ -104,7 +105,7 @@ pub fn client(keys: &Keys<'_>) -> Result<ClientConfig> {
         Some(roots) => roots,
         None => of_system()?,
     };
-    let provider = provider();
+    let provider = provider(keys)?;
     let verifier =
         WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider.clone()).build()?;
     let verifier: Arc<dyn ServerCertVerifier> =
@@ -112,8 +113,8 @@ pub fn client(keys: &Keys<'_>) -> Result<ClientConfig> {
             "" => Arc::new(AnyName(verifier)),
             _ => verifier,
         };
-    let builder = ClientConfig::builder_with_provider(provider);
-    let builder = builder.with_protocol_versions(&versions(keys)?)?;
+    let builder = ClientConfig::builder_with_provider(provider.clone());
+    let builder = builder.with_protocol_versions(&versions(keys, &provider)?)?;
     let builder = builder.dangerous().with_custom_certificate_verifier(verifier);
     match own_pair(keys)? {
         None => Ok(builder.with_no_client_auth()),
@@ -236,22 +237,50 @@ fn of_system() -> Result<RootCertStore> {
 
 // It lacks post-quantum key exchange, which aws-lc has, at the price of minutes for each build.
 #[allow(deprecated)]
-fn provider() -> Arc<CryptoProvider> {
-    Arc::new(ring::default_provider())
+fn provider(keys: &Keys<'_>) -> Result<Arc<CryptoProvider>> {
+    let mut provider = ring::default_provider();
+    let named = keys("ssl.cipher.suites").unwrap_or_default();
+    let allowed: Vec<&str> = named.split(',').map(str::trim).filter(|n| !n.is_empty()).collect();
+    if !allowed.is_empty() {
+        let name = |suite: &SupportedCipherSuite| {
+            format!("{:?}", suite.suite()).replacen("TLS13_", "TLS_", 1)
+        };
+        let known = provider.cipher_suites.iter().map(name).collect::<Vec<_>>().join(", ");
+        // The list is an upper bound, so suites that rustls lacks (CBC, DHE) may be in it.
+        provider.cipher_suites.retain(|suite| allowed.contains(&name(suite).as_str()));
+        ensure!(
+            !provider.cipher_suites.is_empty(),
+            "ssl.cipher.suites={named}: none of them is implemented; add one of {known}"
+        );
+    }
+    Ok(Arc::new(provider))
 }
 
-fn versions(keys: &Keys<'_>) -> Result<Vec<&'static SupportedProtocolVersion>> {
+/// The enabled versions for which a cipher suite is left.
+fn versions(
+    keys: &Keys<'_>,
+    provider: &CryptoProvider,
+) -> Result<Vec<&'static SupportedProtocolVersion>> {
     let named = keys("ssl.enabled.protocols").unwrap_or("TLSv1.2,TLSv1.3");
     let known = [("TLSv1.2", &TLS12), ("TLSv1.3", &TLS13)];
     let is_named = |name: &str| named.split(',').any(|version| version.trim() == name);
     let all = known.into_iter().filter(|(name, _)| is_named(name)).map(|(_, version)| version);
-    let all: Vec<_> = all.collect();
+    let mut all: Vec<_> = all.collect();
     ensure!(!all.is_empty(), "ssl.enabled.protocols={named}: expected TLSv1.2, TLSv1.3 or both");
+    all.retain(|version| provider.cipher_suites.iter().any(|suite| suite.version() == *version));
+    ensure!(!all.is_empty(), "ssl.cipher.suites has no suite of {named}; add one");
     Ok(all)
 }
 
 /// The private key that the keys name, if they name one, with its certificates.
 fn own_pair(keys: &Keys<'_>) -> Result<Option<KeyPair>> {
+    let pair = read_pair(keys)?;
+    let is_old = pair.iter().filter_map(|pair| pair.chain.first()).any(store::is_version_1);
+    ensure!(!is_old, "the certificate in the keystore {}", sordini_net::VERSION_1_CERTIFICATE);
+    Ok(pair)
+}
+
+fn read_pair(keys: &Keys<'_>) -> Result<Option<KeyPair>> {
     let password = keys("ssl.keystore.password").unwrap_or_default();
     let key_password = keys("ssl.key.password").unwrap_or(password);
     let some = |key| keys(key).filter(|text| !text.is_empty());

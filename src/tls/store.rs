@@ -97,6 +97,12 @@ pub fn until(certificate: &CertificateDer<'_>) -> Result<i64> {
     Ok(certificate.validity().not_after.timestamp())
 }
 
+/// Whether a certificate is of X.509 version 1, which rustls rejects.
+pub fn is_version_1(certificate: &CertificateDer<'_>) -> bool {
+    let read = x509_parser::parse_x509_certificate(certificate);
+    read.is_ok_and(|(_, read)| read.version() == x509_parser::x509::X509Version::V1)
+}
+
 /// The key pair in texts, which may be the same.
 pub fn pem_pair(chain: &str, key: &str, password: &str) -> Result<KeyPair> {
     let keys = sections(key)?.into_iter().find_map(|(label, der)| {

@@ -22,13 +22,14 @@ use sordini_wire::message::describe_configs::{
     DescribeConfigsResponse, DescribeConfigsResult, DescribeConfigsSynonym,
 };
 use sordini_wire::primitive::Str;
+use std::collections::BTreeSet;
 
 /// The answer to a request.
 pub fn answer(admin: &Admin<'_>, request: &DescribeConfigsRequest) -> DescribeConfigsResponse {
     let result = |asked: &DescribeConfigsResource| {
         let (configs, why) = match describe(admin, asked) {
             Ok(entries) => {
-                let wanted = entries.into_iter().filter(|entry| wants(asked, entry.name));
+                let wanted = entries.into_iter().filter(|entry| wants(asked, &entry.name));
                 (wanted.map(|entry| entry.shape(request)).collect(), None)
             }
             Err(why) => (Vec::new(), Some(why)),
@@ -55,7 +56,7 @@ fn wants(asked: &DescribeConfigsResource, name: &str) -> bool {
 
 /// A key as it is shown.
 struct Entry {
-    name: &'static str,
+    name: Str,
     value: Option<String>,
     kind: Type,
     read_only: bool,
@@ -74,7 +75,7 @@ impl Entry {
         };
         let shown = if request.include_synonyms { self.synonyms.as_slice() } else { &[] };
         DescribeConfigsResourceResult {
-            name: self.name.into(),
+            name: self.name,
             value: self.value.map(Str::from),
             read_only: self.read_only,
             config_source: layer as i8,
@@ -146,7 +147,7 @@ fn of_topic(admin: &Admin<'_>, asked: &DescribeConfigsResource) -> Vec<Entry> {
         if let Some((key, _)) = row.sources.first() {
             synonyms.extend(admin.lookup().synonyms(key));
         }
-        let (name, kind, doc) = (row.name, row.kind, row.doc);
+        let (name, kind, doc) = (row.name.into(), row.kind, row.doc);
         Entry { name, value: Some(value), kind, read_only: false, synonyms, doc }
     };
     shown.map(entry).collect()
@@ -157,24 +158,32 @@ fn broker_entry(row: &'static Row, said: Option<&str>, synonyms: Vec<Synonym>) -
     let shown = |said: &str| row.parse(said).map_or(said.to_owned(), |value| value.to_string());
     let value = said.filter(|_| !row.sensitive()).map(shown);
     let read_only = row.mode == Mode::ReadOnly;
-    Entry { name: row.name, value, kind: row.kind, read_only, synonyms, doc: row.doc }
+    Entry { name: row.name.into(), value, kind: row.kind, read_only, synonyms, doc: row.doc }
 }
 
 fn of_broker(admin: &Admin<'_>) -> Vec<Entry> {
-    let entry = |row: &'static Row| {
-        let said = admin.lookup().broker(row.name).map(|(value, _)| value);
-        broker_entry(row, said, admin.lookup().synonyms(row.name))
+    let lookup = admin.lookup();
+    let entry = |name: &str| {
+        let said = lookup.broker(name).map(|(value, _)| value);
+        let entry = broker_entry(table::given(name)?, said, lookup.synonyms(name));
+        Some(Entry { name: name.into(), ..entry })
     };
-    table::BROKER.iter().chain(table::INERT).map(entry).collect()
+    let listed = [table::BROKER, table::FIXED, table::INERT].into_iter().flatten();
+    let mut names: BTreeSet<&str> = listed.map(|row| row.name).collect();
+    // Prefixed and unlisted keys appear where they are set.
+    let dynamic = [Some(admin.node()), None].map(|n| lookup.metadata.configs(&Resource::broker(n)));
+    let set = dynamic.into_iter().chain([&lookup.config.given]).flat_map(|set| set.keys());
+    names.extend(set.map(String::as_str));
+    names.into_iter().filter_map(entry).collect()
 }
 
 fn of_cluster(admin: &Admin<'_>) -> Vec<Entry> {
     let set = admin.metadata().configs(&Resource::broker(None));
     let entry = |(key, value): (&String, &String)| {
-        let row = table::broker(key)?;
+        let row = table::given(key)?;
         let mut synonyms = admin.lookup().synonyms(key);
         synonyms.retain(|s| s.layer == Layer::Cluster);
-        Some(broker_entry(row, Some(value), synonyms))
+        Some(Entry { name: key.as_str().into(), ..broker_entry(row, Some(value), synonyms) })
     };
     set.iter().filter_map(entry).collect()
 }
@@ -192,7 +201,7 @@ fn of_group(admin: &Admin<'_>, name: &str) -> Vec<Entry> {
             let (name, value, layer) = (row.name.into(), entry.value.clone(), Layer::Group);
             synonyms.insert(0, Synonym { name, value, layer });
         }
-        (entry.name, entry.doc, entry.synonyms) = (row.name, row.doc, synonyms);
+        (entry.name, entry.doc, entry.synonyms) = (row.name.into(), row.doc, synonyms);
         entry.read_only = false;
         entry
     };

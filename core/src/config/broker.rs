@@ -1,5 +1,7 @@
 //! The broker's own configuration: what it was started with, typed.
 
+use super::connections::{self, ConnectionLimits, OVERRIDES};
+use super::fate::{self, RACK_SELECTOR, Verdict};
 use super::listener::{ListenerConfig, SaslConfig};
 use super::table::{self, Value, ValueError};
 use crate::acl::Authorizer;
@@ -9,10 +11,13 @@ use crate::group::settings::GroupSettings;
 use crate::metadata::NodeId;
 use crate::seam::ListenerId;
 use crate::txn::settings::TransactionSettings;
+use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 const REBALANCE_INTERVAL: &str = "leader.imbalance.check.interval.seconds";
+const PRODUCER_CHECK: &str = "producer.id.expiration.check.interval.ms";
+const TRANSACTIONAL_ID_CHECK: &str = "transaction.remove.expired.transaction.cleanup.interval.ms";
 
 /// What the node was started with. What is set while it runs lives in the metadata.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,6 +29,8 @@ pub struct BrokerConfig {
     /// All nodes of the cluster, this one among them; empty for one that is alone. The program says
     /// so, and where they are.
     pub members: Vec<NodeId>,
+    /// The program's description of those nodes, for a starting node that asks for it.
+    pub roster: Bytes,
     /// `cluster.id`, a key of ours: the id that a new data directory gets; none draws one.
     pub cluster_id: Option<String>,
     /// Where clients are told to connect, by the number of the listener that they came through; one
@@ -69,14 +76,16 @@ pub struct BrokerConfig {
     pub fetch_bytes_max: u32,
     /// `max.incremental.fetch.session.cache.slots`: fetch sessions kept.
     pub fetch_sessions_max: u32,
-    /// `max.connections`.
-    pub connections_max: u32,
-    /// `max.connections.per.ip`.
-    pub connections_per_ip_max: u32,
+    /// The limits on connections, until dynamic settings change them.
+    pub connections: ConnectionLimits,
     /// `connections.max.idle.ms`; none is for ever.
     pub connections_idle_ms_max: Option<u64>,
     /// `log.retention.check.interval.ms`: how often old segments are looked for.
     pub retention_check_ms: u64,
+    /// `producer.id.expiration.check.interval.ms`; that of retention if it is not given.
+    pub producer_check_ms: u64,
+    /// `transaction.remove.expired.transaction.cleanup.interval.ms`.
+    pub transactional_id_check_ms: u64,
     /// What holds for transactions.
     pub transactions: TransactionSettings,
     /// `max.request.partition.size.limit`: partitions in one answer of DescribeTopicPartitions.
@@ -105,6 +114,14 @@ pub enum GivenError {
     /// A value that its key does not take.
     #[error(transparent)]
     Value(#[from] ValueError),
+    /// A setting that Sordini cannot obey and must not ignore.
+    #[error("{name} cannot be obeyed: {why}")]
+    Refused {
+        /// The key.
+        name: String,
+        /// Cause and remedy.
+        why: &'static str,
+    },
     /// An address that is none.
     #[error("{name}={value}: expected PLAINTEXT://HOST:PORT")]
     Address {
@@ -119,10 +136,18 @@ pub enum GivenError {
 }
 
 impl GivenError {
+    /// Whether `--skip-unknown` may pass over it: an unknown key that neither looks critical nor
+    /// is a slip of the pen for a critical one.
+    pub fn is_skippable(&self) -> bool {
+        let GivenError::Unknown { name, near } = self else { return false };
+        let is_typo = |near: &str| distance(name, near) <= 2 && fate::is_critical(near);
+        !fate::is_critical(name) && !near.is_some_and(is_typo)
+    }
+
     /// The key that it is about.
     pub fn key(&self) -> &str {
         match self {
-            GivenError::Unknown { name, .. } => name,
+            GivenError::Unknown { name, .. } | GivenError::Refused { name, .. } => name,
             GivenError::Value(error) => &error.name,
             GivenError::Address { name, .. } => name,
             GivenError::Dirs(_) => "log.dirs",
@@ -170,9 +195,20 @@ impl QuotaWindows {
 }
 
 impl BrokerConfig {
-    /// Whether there is such a key, obeyed or not.
-    pub fn knows(name: &str) -> bool {
-        name == CLUSTER_ID || table::given(name).is_some()
+    /// The fate of one setting, apart from all others. A refusal is an error.
+    pub fn judge(name: &str, value: &str) -> Result<Verdict, GivenError> {
+        if name == CLUSTER_ID {
+            return Ok(Verdict::Obeyed);
+        }
+        let row = table::given(name).ok_or_else(|| unknown(name))?;
+        let parsed = row.parse(value).map_err(|error| ValueError { name: name.into(), ..error })?;
+        if name == OVERRIDES {
+            connections::overrides(value)?;
+        }
+        match fate::verdict(name, row, &parsed) {
+            Verdict::Refused(why) => Err(GivenError::Refused { name: name.into(), why }),
+            verdict => Ok(verdict),
+        }
     }
 
     /// How clients of a listener say who they are; none if nobody asks.
@@ -196,9 +232,8 @@ impl BrokerConfig {
 
     /// Checks what was given and types it. Where a key comes twice the caller has decided already.
     pub fn new(given: BTreeMap<String, String>) -> Result<BrokerConfig, GivenError> {
-        for (name, value) in given.iter().filter(|(name, _)| *name != CLUSTER_ID) {
-            let row = table::given(name).ok_or_else(|| unknown(name))?;
-            row.parse(value)?;
+        for (name, value) in &given {
+            BrokerConfig::judge(name, value)?;
         }
         let value = |key: &str| {
             let row =
@@ -220,10 +255,17 @@ impl BrokerConfig {
         let endpoints = endpoints(text("advertised.listeners"), text("listeners"))?;
         let names = addresses("listeners", &text("listeners").unwrap_or_default())?;
         let listeners = names.iter().map(|(name, _)| ListenerConfig::new(name, &given));
-        let listeners = listeners.collect::<Result<_, _>>()?;
+        let listeners = listeners.collect::<Result<Vec<_>, _>>()?;
+        let connections = ConnectionLimits::read(&listeners, |key| Some(given.get(key)?.as_str()));
+        connections.check(listeners.len())?;
+        let producer_check = match given.contains_key(PRODUCER_CHECK) {
+            true => PRODUCER_CHECK,
+            false => "log.retention.check.interval.ms",
+        };
         Ok(BrokerConfig {
             node_id: NodeId(i32::try_from(node).expect("the row is an INT")),
             members: Vec::new(),
+            roster: Bytes::new(),
             cluster_id: cluster_id(&given)?,
             endpoints,
             listeners,
@@ -242,7 +284,7 @@ impl BrokerConfig {
                 .contains_key(REBALANCE_INTERVAL)
                 .then(|| number(REBALANCE_INTERVAL).min(i32::MAX.into()) as u64 * 1000),
             controlled_shutdown: flag("controlled.shutdown.enable"),
-            reads_nearby: text(SELECTOR).as_deref() == Some(NEAREST_REPLICA),
+            reads_nearby: text("replica.selector.class").as_deref() == Some(RACK_SELECTOR),
             log_dir: dir(text("log.dirs").or(text("log.dir")))?,
             disk_bytes: None,
             authorizer: authorizer(
@@ -258,10 +300,11 @@ impl BrokerConfig {
             request_bytes_max: small("socket.request.max.bytes"),
             fetch_bytes_max: small("fetch.max.bytes"),
             fetch_sessions_max: small("max.incremental.fetch.session.cache.slots"),
-            connections_max: small("max.connections"),
-            connections_per_ip_max: small("max.connections.per.ip"),
+            connections,
             connections_idle_ms_max: u64::try_from(number("connections.max.idle.ms")).ok(),
             retention_check_ms: number("log.retention.check.interval.ms") as u64,
+            producer_check_ms: number(producer_check) as u64,
+            transactional_id_check_ms: number(TRANSACTIONAL_ID_CHECK) as u64,
             transactions: TransactionSettings {
                 timeout_ms_max: number("transaction.max.timeout.ms") as i32,
                 id_ms: number("transactional.id.expiration.ms"),
@@ -293,23 +336,7 @@ impl BrokerConfig {
             given,
         })
     }
-
-    /// The given keys from which nothing follows here; the program tells its operator.
-    pub fn inert(&self) -> impl Iterator<Item = &str> {
-        let obeyed = |key: &str| match key {
-            CLUSTER_ID => true,
-            SELECTOR => self.reads_nearby,
-            key => table::obeyed(key),
-        };
-        self.given.keys().map(String::as_str).filter(move |key| !obeyed(key))
-    }
 }
-
-/// The class of Kafka's that has consumers read in their own rack.
-const NEAREST_REPLICA: &str = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
-
-/// Who chooses the replica that a consumer reads from.
-const SELECTOR: &str = "replica.selector.class";
 
 const CLUSTER_ID: &str = "cluster.id";
 
@@ -341,7 +368,13 @@ fn authorizer(
 }
 
 fn unknown(name: &str) -> GivenError {
-    let near = table::BROKER.iter().map(|row| row.name).min_by_key(|known| distance(name, known));
+    if name.starts_with("listener.name.") {
+        let why = "A listener or SASL mechanism has no such setting of its own. Check the \
+                   spelling, which is in lower case, or set the key without its prefix.";
+        return GivenError::Refused { name: name.to_owned(), why };
+    }
+    let known = table::BROKER.iter().chain(table::FIXED).map(|row| row.name).chain([CLUSTER_ID]);
+    let near = known.min_by_key(|known| distance(name, known));
     let near = near.filter(|known| distance(name, known) <= name.len() / 3);
     GivenError::Unknown { name: name.to_owned(), near }
 }
@@ -477,14 +510,6 @@ mod tests {
         let config = config(&pairs).unwrap();
         let shown: Vec<String> = config.without_secrets().into_values().collect();
         assert_eq!(shown, [HIDDEN, "2"]);
-        assert_eq!(config.inert().count(), 0);
-    }
-
-    #[test]
-    fn kafkas_keys_without_meaning_here_are_taken_and_named() {
-        let config = config(&[("num.network.threads", "8"), ("num.partitions", "2")]).unwrap();
-        assert_eq!(config.inert().collect::<Vec<_>>(), ["num.network.threads"]);
-        assert_eq!(config.num_partitions, 2);
     }
 
     #[test]

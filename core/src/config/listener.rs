@@ -19,6 +19,17 @@ pub struct Protocol {
     pub sasl: bool,
 }
 
+impl fmt::Display for Protocol {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match (self.tls, self.sasl) {
+            (false, false) => "PLAINTEXT",
+            (true, false) => "SSL",
+            (false, true) => "SASL_PLAINTEXT",
+            (true, true) => "SASL_SSL",
+        })
+    }
+}
+
 impl Protocol {
     /// Reads Kafka's name of it, in any case.
     pub fn parse(name: &str) -> Option<Protocol> {
@@ -43,7 +54,7 @@ impl Protocol {
 }
 
 /// The name of a key for one listener alone.
-fn own_key(listener: &str, key: &str) -> String {
+pub fn own_key(listener: &str, key: &str) -> String {
     format!("listener.name.{}.{key}", listener.to_lowercase())
 }
 
@@ -54,6 +65,30 @@ pub fn setting<'a>(
     key: &str,
 ) -> Option<&'a str> {
     given.get(&own_key(listener, key)).or_else(|| given.get(key)).map(String::as_str)
+}
+
+/// The value of a SASL key for one mechanism of a listener; the most specific prefix wins.
+fn sasl_setting<'a>(
+    given: &'a BTreeMap<String, String>,
+    (listener, mechanism): (&str, Mechanism),
+    key: &str,
+) -> Option<&'a str> {
+    let own = own_key(listener, &format!("{}.{key}", mechanism.name().to_lowercase()));
+    given.get(&own).map(String::as_str).or_else(|| setting(given, listener, key))
+}
+
+/// The value of a TLS key for a listener. `ssl.client.auth` applies to SASL_SSL only with the
+/// listener's prefix (KIP-684), so that it can be set for SSL listeners beside it.
+pub fn tls_setting<'a>(
+    given: &'a BTreeMap<String, String>,
+    listener: &str,
+    key: &str,
+) -> Option<&'a str> {
+    let is_sasl = Protocol::of_listener(listener, given).is_some_and(|protocol| protocol.sasl);
+    match key {
+        "ssl.client.auth" if is_sasl => given.get(&own_key(listener, key)).map(String::as_str),
+        _ => setting(given, listener, key),
+    }
 }
 
 /// A text that is never shown.
@@ -80,8 +115,8 @@ pub struct SaslConfig {
     pub mechanisms: Vec<Mechanism>,
     /// Users of the configuration with their passwords. Those of the metadata log are not here.
     pub users: BTreeMap<(Mechanism, String), Secret>,
-    /// `connections.max.reauth.ms`: how long a proof holds; none is for ever.
-    pub reauth_ms: Option<u64>,
+    /// `connections.max.reauth.ms`: how long a login holds, for mechanisms that have a limit.
+    pub reauth_ms: BTreeMap<Mechanism, u64>,
     /// What tokens must say.
     pub tokens: TokenRules,
     /// Where the keys are that sign them; none if no tokens are taken.
@@ -156,10 +191,14 @@ impl SaslConfig {
             });
             users.extend(of_line);
         }
-        let reauth_ms = setting(given, listener, "connections.max.reauth.ms");
-        let reauth_ms = reauth_ms.and_then(|ms| ms.trim().parse().ok()).filter(|ms| *ms > 0);
+        let reauth_ms = mechanisms.iter().filter_map(|mechanism| {
+            let ms = sasl_setting(given, (listener, *mechanism), "connections.max.reauth.ms")?;
+            Some((*mechanism, ms.trim().parse().ok().filter(|ms| *ms > 0)?))
+        });
+        let reauth_ms = reauth_ms.collect();
         let text = |key: &str| {
-            let value = setting(given, listener, &format!("sasl.oauthbearer.{key}"));
+            let key = format!("sasl.oauthbearer.{key}");
+            let value = sasl_setting(given, (listener, Mechanism::Bearer), &key);
             value.map(str::trim).filter(|value| !value.is_empty())
         };
         let audience = text("expected.audience").unwrap_or_default().split(',').map(str::trim);

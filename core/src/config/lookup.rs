@@ -107,10 +107,10 @@ impl<'a> Lookup<'a> {
     /// Every word on a broker's key, nearest first. Keys that say the same in other units come after those of
     /// the same layer, and what comes before the key's own first word is not shown, as in Kafka.
     pub fn synonyms(&self, key: &str) -> Vec<Synonym> {
-        let sensitive = table::broker(key).is_some_and(Row::sensitive);
+        let sensitive = table::given(key).is_some_and(Row::sensitive);
         let mut all = Vec::new();
         for layer in LAYERS {
-            for name in family(key) {
+            for name in family(&key) {
                 if let Some(value) = self.said(layer, name) {
                     let value = (!sensitive).then(|| value.to_owned());
                     all.push(Synonym { name: (*name).to_owned(), value, layer });
@@ -149,7 +149,7 @@ fn scaled(key: &str, value: &str, factor: i64) -> String {
 }
 
 /// The keys that say the same thing, the one that counts first.
-fn family(key: &str) -> &[&str] {
+fn family<'a>(key: &'a &'a str) -> &'a [&'a str] {
     const FAMILIES: [&[&str]; 4] = [
         &["log.retention.ms", "log.retention.minutes", "log.retention.hours"],
         &["log.roll.ms", "log.roll.hours"],
@@ -157,10 +157,9 @@ fn family(key: &str) -> &[&str] {
         &["log.flush.interval.ms", "log.flush.scheduler.interval.ms"],
     ];
     // The scheduler's interval stands for the other, but not the other way round.
-    let found = FAMILIES.into_iter().find(|f| f.contains(&key));
-    match (found, table::broker(key)) {
-        (Some(family), _) if key != "log.flush.scheduler.interval.ms" => family,
-        (_, Some(row)) => std::slice::from_ref(&row.name),
-        _ => &[],
+    let found = FAMILIES.into_iter().find(|f| f.contains(key));
+    match found {
+        Some(family) if *key != "log.flush.scheduler.interval.ms" => family,
+        _ => std::slice::from_ref(key),
     }
 }

@@ -4,6 +4,8 @@
 //! it runs, set for all brokers while they run, given at the start, default.
 
 pub mod broker;
+pub mod connections;
+pub mod fate;
 pub mod group;
 pub mod listener;
 pub mod lookup;

@@ -5,6 +5,8 @@
 
 use super::draft::Admin;
 use super::{MetadataRecord, NodeId, Resource, ResourceKind};
+use crate::config::broker::{BrokerConfig, GivenError};
+use crate::config::connections::ConnectionLimits;
 use crate::config::group::{self, GroupError};
 use crate::config::table::{self, Mode, Type, ValueError};
 use crate::config::topic::{self, SettingsError};
@@ -161,9 +163,12 @@ impl Admin<'_> {
 
     fn check_broker(&self, resource: &Resource, new: &Settings) -> Result<(), AlterError> {
         let default = resource.name.is_empty();
+        // Only what changes is judged: older releases stored settings that are refused now.
+        let stored = self.metadata().configs(resource);
+        let changed = || new.iter().filter(|(key, value)| stored.get(*key) != Some(*value));
         let keys = |mode: Mode| {
-            let of_mode = |key: &&String| table::broker(key).is_some_and(|row| row.mode == mode);
-            new.keys().filter(of_mode).cloned().collect::<Vec<_>>().join(",")
+            let of_mode = |key: &&str| table::given(key).is_some_and(|row| row.mode == mode);
+            changed().map(|(key, _)| key.as_str()).filter(of_mode).collect::<Vec<_>>().join(",")
         };
         let read_only = keys(Mode::ReadOnly);
         if !read_only.is_empty() {
@@ -173,10 +178,10 @@ impl Admin<'_> {
         if default && !per_broker.is_empty() {
             return Err(AlterError::PerBroker(per_broker));
         }
-        for (key, value) in new {
-            let row = table::broker(key);
-            row.ok_or_else(|| AlterError::UnknownBrokerKey(key.clone()))?.parse(value)?;
+        for (key, value) in changed() {
+            self.check_broker_key(key, value)?;
         }
+        self.check_connection_limits(resource, new)?;
         let says = |set: &Settings| set.get(INSYNC).cloned();
         let old = says(self.metadata().configs(resource));
         match says(new) {
@@ -188,6 +193,46 @@ impl Admin<'_> {
             )),
             _ => Ok(()),
         }
+    }
+
+    fn check_broker_key(&self, name: &str, value: &str) -> Result<(), AlterError> {
+        let key = table::split(name).ok_or_else(|| AlterError::UnknownBrokerKey(name.into()))?;
+        let refused = |why: String| {
+            let value = if key.row.sensitive() { "[hidden]" } else { value }.into();
+            Err(ValueError { name: name.into(), value, why }.into())
+        };
+        let exists = |name| self.config.listeners.iter().any(|l| l.name.to_lowercase() == name);
+        if let Some(listener) = key.listener.filter(|listener| !exists(*listener)) {
+            return refused(format!("no client listener is called {listener}"));
+        }
+        match BrokerConfig::judge(name, value) {
+            Ok(_) => Ok(()),
+            Err(GivenError::Value(error)) => Err(error.into()),
+            Err(GivenError::Refused { why, .. }) => refused(why.into()),
+            Err(other) => refused(other.to_string()),
+        }
+    }
+
+    /// Refuses a change after which some node admits no client. Stored limits outlast a restart.
+    /// Other nodes are assumed to have this one's file and listeners.
+    fn check_connection_limits(
+        &self,
+        resource: &Resource,
+        new: &Settings,
+    ) -> Result<(), ValueError> {
+        let listeners = &self.config.listeners;
+        let admits = |node: NodeId, changed: &Settings| {
+            let layers = [Some(node), None].map(|node| match Resource::broker(node) {
+                layer if layer == *resource => changed,
+                layer => self.metadata().configs(&layer),
+            });
+            let layers = || layers.into_iter().chain([&self.config.given]);
+            let value = |key: &str| layers().find_map(|set| set.get(key)).map(String::as_str);
+            ConnectionLimits::read(listeners, value).check(listeners.len())
+        };
+        let stored = self.metadata().configs(resource);
+        let mut nodes = self.nodes.iter().filter(|node| admits(**node, stored).is_ok());
+        nodes.try_for_each(|node| admits(*node, new))
     }
 
     /// Lets a resource have these settings, which were checked, and no others.

@@ -336,7 +336,7 @@ impl Node {
     pub(super) fn serve(&mut self, ctx: &mut TurnContext<'_>) {
         self.stage = Stage::Serving;
         self.record_missed_peers();
-        self.upkeep_at = ctx.now.mono;
+        self.upkeep.begin(ctx.now.mono);
         self.groups_begin(ctx);
         self.transactions_begin(ctx);
     }

@@ -172,7 +172,8 @@ impl Node {
     /// Begins to clean the log that needs it most.
     fn look_for_dirt(&mut self, ctx: &mut TurnContext<'_>) {
         let lookup = Lookup { metadata: &self.metadata, config: &self.config };
-        let is_on = lookup.broker("log.cleaner.enable").is_none_or(|(word, _)| word != "false");
+        let enable = lookup.broker("log.cleaner.enable");
+        let is_on = enable.is_none_or(|(word, _)| !word.eq_ignore_ascii_case("false"));
         let backoff_ms = u64::try_from(lookup.number("log.cleaner.backoff.ms")).unwrap_or(0);
         self.compactor.look_at = Some(ctx.now.mono.after_ms(backoff_ms.max(1)));
         self.prune_clean_points();

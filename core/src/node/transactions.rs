@@ -27,8 +27,6 @@ pub const TRANSACTION_TOPIC: &str = "__transaction_state";
 
 /// Most bytes that a batch of our own opens to.
 const FOLD_BYTES_MAX: usize = 64 << 20;
-/// How often ids are looked for that nobody uses, ms.
-const EXPIRE_MS: u64 = 3_600_000;
 /// Producer ids of one block: what a crash may waste.
 const BLOCK: i64 = 1000;
 /// How long a request waits for producer ids of another node, ms.
@@ -125,7 +123,7 @@ impl From<Absent> for Refusal {
 impl Node {
     /// The node is open: it reads the logs of its transactions.
     pub(super) fn transactions_begin(&mut self, ctx: &mut TurnContext<'_>) {
-        self.transactions.expire_at = ctx.now.mono.after_ms(EXPIRE_MS);
+        self.transactions.expire_at = ctx.now.mono.after_ms(self.config.transactional_id_check_ms);
         if self.is_clustered() {
             self.post.start_numbers(self.rng.next_u64());
         }
@@ -153,7 +151,7 @@ impl Node {
             }
         }
         if self.transactions.expire_at <= now {
-            self.transactions.expire_at = now.after_ms(EXPIRE_MS);
+            self.transactions.expire_at = now.after_ms(self.config.transactional_id_check_ms);
             let wall = self.storage.wall(ctx.now);
             for index in self.transactions.all.indexes() {
                 self.lend_transactions(ctx, index, |all, turn| all.expire(turn, wall));

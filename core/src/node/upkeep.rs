@@ -1,30 +1,61 @@
 //! What is done now and then: retention, expiry of producers, checkpoints.
 
+use super::dynamic::Applied;
 use super::{Node, TurnContext};
 use crate::config::lookup::Lookup;
 use crate::partition::retention::{SegmentFacts, expired};
 use bytes::Bytes;
 use sordini_log::format::section;
 use sordini_log::segment::Segment;
-use sordini_log::{LogId, Section, Wall};
+use sordini_log::{LogId, Mono, Section, Wall};
 use sordini_marks::Mark;
 
 /// A journal says in whole seconds when something was appended, and so does who recovers from it.
 const WALL_GRAIN_MS: i64 = 1000;
 
+/// When periodic work is due next.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Upkeep {
+    retention_at: Mono,
+    producers_at: Mono,
+    /// The dynamic broker settings that were last put into effect.
+    pub applied: Applied,
+}
+
+impl Upkeep {
+    /// Makes everything due.
+    pub fn begin(&mut self, now: Mono) {
+        (self.retention_at, self.producers_at) = (now, now);
+    }
+
+    pub fn deadline(&self) -> Mono {
+        self.retention_at.min(self.producers_at)
+    }
+}
+
 impl Node {
-    /// One round of retention and expiry over all partitions.
+    /// Expires producers and applies retention in all partitions, each if it is due.
     pub(super) fn upkeep(&mut self, ctx: &mut TurnContext<'_>) {
-        self.upkeep_at = ctx.now.mono.after_ms(self.config.retention_check_ms);
-        let lookup = Lookup { metadata: &self.metadata, config: &self.config };
-        let expiry_ms = lookup.number("producer.id.expiration.ms");
+        let mono = ctx.now.mono;
+        if self.upkeep.producers_at <= mono {
+            self.upkeep.producers_at = mono.after_ms(self.config.producer_check_ms);
+            let lookup = Lookup { metadata: &self.metadata, config: &self.config };
+            let expiry_ms = lookup.number("producer.id.expiration.ms");
+            let now = self.storage.wall(ctx.now);
+            for partition in self.partitions.values_mut() {
+                partition.producers.expire(now, expiry_ms);
+            }
+        }
+        if self.upkeep.retention_at > mono {
+            return;
+        }
+        self.upkeep.retention_at = mono.after_ms(self.config.retention_check_ms);
         let logs: Vec<LogId> = self.partitions.keys().copied().collect();
         let now = self.storage.wall(ctx.now);
         for log in logs {
             let partition = self.partitions.get_mut(&log).expect("listed above");
-            partition.producers.expire(now, expiry_ms);
             if let Some(led) = partition.leadership_mut() {
-                led.joined.expire(ctx.now.mono);
+                led.joined.expire(mono);
             }
             if log != LogId::METADATA && self.leads(log) {
                 self.retain(log, now);

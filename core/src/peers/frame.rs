@@ -46,6 +46,10 @@ pub const VERSION: u16 = 1;
 /// response to a request that they never forwarded, and drop it.
 pub const EXTENSION: [u8; 10] = [5, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 1];
 
+/// The extension frame with which a node that knows only addresses asks for the node ids. The
+/// response comes back on the same connection, which is then closed.
+pub const ROSTER_REQUEST: [u8; 11] = [5, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 1, 50];
+
 /// Who speaks.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Hello {

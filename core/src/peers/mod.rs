@@ -56,6 +56,8 @@ pub struct Peers {
     pub is_admitted: bool,
     /// The sequence number up to which this node's journal is durable.
     pub durable: u64,
+    /// The response to [`frame::ROSTER_REQUEST`], and the connections that wait for it.
+    roster: (Bytes, Vec<ConnId>),
 }
 
 /// One of them.
@@ -124,6 +126,11 @@ impl Peers {
     pub fn new(me: NodeId, others: impl IntoIterator<Item = NodeId>) -> Peers {
         let all = others.into_iter().map(|node| (node, Peer::default())).collect();
         Peers { me, all, ..Peers::default() }
+    }
+
+    /// With the description of the cluster that a starting node may ask for.
+    pub fn with_roster(self, roster: Bytes) -> Peers {
+        Peers { roster: (roster, Vec::new()), ..self }
     }
 
     /// Whether a connection is between nodes.
@@ -240,6 +247,11 @@ impl Peers {
         let mut frames = Vec::new();
         let why = loop {
             match accepted.splitter.next_frame() {
+                Ok(Some(frame)) if frame[..] == frame::ROSTER_REQUEST => {
+                    self.roster.1.push(conn);
+                    self.close(conn);
+                    return frames;
+                }
                 Ok(Some(frame)) => match Frame::read(frame.freeze()) {
                     Ok(frame) => frames.push(frame),
                     Err(Malformed::UnknownExtension) => {}
@@ -384,6 +396,11 @@ impl Peers {
     /// End of a turn: everything that was said leaves, and who can be dialled is.
     pub fn flush(&mut self, now: Mono, out: &mut Outbox) {
         let net = &mut out.net;
+        let (roster, asked) = &mut self.roster;
+        for conn in asked.drain(..) {
+            let framed = [&(roster.len() as u32).to_be_bytes()[..], roster].concat();
+            net.push(NetOp::Send { conn, body: Bytes::from(framed).into() });
+        }
         for (conn, why) in self.refused.drain(..) {
             if let Some(why) = why.as_ref().filter(|why| !self.complaints.contains(why)) {
                 out.facts.push(Fact::Warning(format!("another node is not heard: {why}")));

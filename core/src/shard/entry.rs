@@ -148,7 +148,8 @@ impl Shard {
             } else {
                 // A token has an end of its own.
                 let left_ms = until.map(|until| (until.0 - now.wall.0).max(1) as u64);
-                let shortest_ms = left_ms.into_iter().chain(listener.1.reauth_ms).min();
+                let reauth_ms = listener.1.reauth_ms.get(&mechanism).copied();
+                let shortest_ms = left_ms.into_iter().chain(reauth_ms).min();
                 let until = shortest_ms.map(|ms| now.mono.after_ms(ms));
                 lifetime_ms = shortest_ms.unwrap_or(0);
                 session.let_in(principal, Proof { mechanism, until }, &self.node.limits);

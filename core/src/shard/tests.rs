@@ -9,6 +9,7 @@ mod quotas;
 mod report;
 mod rights;
 mod sequences;
+mod settings;
 mod work;
 
 use super::Shard;
@@ -155,6 +156,8 @@ struct Rig {
     warnings: Vec<String>,
     /// What was logged about clients.
     logged: Vec<String>,
+    /// How often the shard has set connection limits.
+    limits: u32,
 }
 
 impl Rig {
@@ -182,6 +185,7 @@ impl Rig {
             closed,
             warnings: Vec::new(),
             logged: Vec::new(),
+            limits: 0,
         };
         rig.turn(Event::Boot);
         rig.turn(opened(CONN));
@@ -228,6 +232,7 @@ impl Rig {
                         self.answers.push_back((conn, frame.freeze().slice(4..)));
                     }
                     NetOp::Close { conn, .. } => self.closed.push(conn),
+                    NetOp::Limit(_) => self.limits += 1,
                     _ => {}
                 }
             }

@@ -134,7 +134,7 @@ macro_rules! plain {
     )*};
 }
 
-plain!(u8, u16, u32, i32, u64, i64, bool, usize, [u8; 32], std::net::SocketAddr);
+plain!(u8, u16, u32, i32, u64, i64, bool, usize, [u8; 32], std::net::SocketAddr, std::net::IpAddr);
 
 #[cfg(test)]
 mod tests;

@@ -5,6 +5,7 @@ use super::{DecodeError, Decoding, EncodeError, Encoding, Sink, Traced, read_byt
 use crate::auth::accounts::Verdict;
 use crate::auth::confidence::{Hidden, Outcomes};
 use crate::auth::scram::Credential;
+use crate::config::connections::{Capacity, ConnectionLimits};
 use crate::limits::Limits;
 use crate::partition::check::{Check, Unfit};
 use crate::seam::{
@@ -98,6 +99,8 @@ fields!(DiskError { kind, detail });
 fields!(Completion { done, result });
 fields!(DiskOp { kind, done });
 fields!(Body { parts });
+fields!(Capacity { open, rate });
+fields!(ConnectionLimits { broker, listeners, per_ip, overrides });
 fields!(Task { bytes, due, end, aim });
 fields!(Carry { held, gap_from, writers });
 fields!(Keys { batches, found });
@@ -167,6 +170,7 @@ variants!(NetOp {
     6 Deafen,
     7 Dial { node, lane },
     8 ListenToPeers,
+    9 Limit(limits),
 });
 
 variants!(Fact {
@@ -423,12 +427,12 @@ macro_rules! digests {
 
 digests!(Aborted, Rules);
 
-impl Traced for Box<Carry> {
+impl<T: Traced> Traced for Box<T> {
     fn write<S: Sink>(&self, to: &mut Encoding<'_, S>) -> Result<(), EncodeError> {
-        Carry::write(self, to)
+        T::write(self, to)
     }
-    fn read(from: &mut Decoding<'_, '_>) -> Result<Box<Carry>, DecodeError> {
-        Carry::read(from).map(Box::new)
+    fn read(from: &mut Decoding<'_, '_>) -> Result<Box<T>, DecodeError> {
+        T::read(from).map(Box::new)
     }
 }
 

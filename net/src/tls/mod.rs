@@ -31,6 +31,11 @@ const READ_BYTES_MIN: usize = 4 << 10;
 /// First byte of a client's greeting.
 const GREETING: u8 = 0x16;
 
+/// Cause and remedy for a certificate without extensions; follows the words that name it.
+pub const VERSION_1_CERTIFICATE: &str = "is of X.509 version 1, and only version 3 is supported; \
+    sign its request again with an extension: openssl x509 -req -in NAME.csr -CA CA.pem -CAkey \
+    CA.key -extfile <(echo subjectAltName=DNS:HOST) -out NAME.crt";
+
 /// How one side speaks TLS. This can be exchanged while it is used: connections that come later see
 /// the new way.
 #[derive(Debug)]
@@ -52,7 +57,8 @@ impl<Config> Tls<Config> {
         *self.0.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(config);
     }
 
-    fn now(&self) -> Arc<Config> {
+    /// The way as it is now.
+    pub fn now(&self) -> Arc<Config> {
         self.0.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 }

@@ -337,7 +337,7 @@ impl World {
                 node.built_on_ruins |= node.ruined;
             }
             NetOp::Deafen => self.nodes[id as usize].listening = false,
-            NetOp::Expect { .. } => {}
+            NetOp::Expect { .. } | NetOp::Limit(_) => {}
         }
     }
 

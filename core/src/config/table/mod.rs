@@ -1,18 +1,25 @@
 //! One row per configuration key: everything that is known of the key stands there and nowhere else.
 //!
-//! The rows drive parsing, checking, DescribeConfigs, the documentation, and the simulator's changes of topics'
-//! settings, which are drawn from [`Row::nasty`]. [`TOPIC`] holds what can be set on a topic, [`BROKER`] what this broker obeys,
-//! [`INERT`] what it does not: Kafka's own keys that Kafka's tools and files mention.
+//! The rows drive parsing, checking, DescribeConfigs, `sordini config check`, and the simulator's
+//! changes of topic settings, which are drawn from [`Row::nasty`]. [`TOPIC`] holds what can be set
+//! on a topic. Every broker key of Kafka has a row with its [`Fate`] in one of [`BROKER_TABLES`].
 
 mod broker;
+mod fixed;
 mod inert;
 mod topic;
+mod unlisted;
 
 pub use broker::BROKER;
+pub use fixed::FIXED;
 pub use inert::INERT;
 pub use topic::TOPIC;
+pub use unlisted::UNLISTED;
 
 use crate::auth::accounts::Mechanism;
+
+/// All tables of broker keys.
+pub const BROKER_TABLES: [&[Row]; 4] = [BROKER, FIXED, INERT, UNLISTED];
 
 /// Type of a value, with Kafka's number for it in DescribeConfigs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -85,6 +92,34 @@ pub enum Mode {
     ClusterWide,
 }
 
+/// What follows from a broker key. Unless it is obeyed, [`Row::doc`] gives the reason.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Fate {
+    /// It takes effect.
+    Obeyed,
+    /// It configures something that Sordini does not have or need.
+    Irrelevant,
+    /// It has no effect although an operator may rely on it, so the broker warns.
+    Warned,
+    /// Values that Sordini does not satisfy are refused.
+    Fixed(Satisfied),
+}
+
+/// The values of a [`Fate::Fixed`] key that Sordini satisfies, besides the default.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Satisfied {
+    /// No others.
+    Default,
+    /// These too.
+    Also(&'static [&'static str]),
+    /// Numbers up to this one.
+    AtMost(i64),
+    /// Numbers from this one on.
+    AtLeast(i64),
+    /// All: Sordini is at least as strict as any value asks.
+    All,
+}
+
 /// A broker's key from which a topic's key takes its value, and the factor between the two.
 pub type Source = (&'static str, i64);
 
@@ -107,6 +142,8 @@ pub struct Row {
     pub nasty: &'static str,
     /// What it does.
     pub doc: &'static str,
+    /// For a broker's key, what follows from it.
+    pub fate: Fate,
 }
 
 /// Why a value is none for its key.
@@ -147,6 +184,22 @@ impl std::fmt::Display for Value {
 }
 
 impl Row {
+    const fn irrelevant(self) -> Row {
+        Row { fate: Fate::Irrelevant, ..self }
+    }
+
+    const fn warned(self) -> Row {
+        Row { fate: Fate::Warned, ..self }
+    }
+
+    const fn fixed(self, satisfied: Satisfied) -> Row {
+        Row { fate: Fate::Fixed(satisfied), ..self }
+    }
+
+    const fn dynamic(self) -> Row {
+        Row { mode: Mode::ClusterWide, ..self }
+    }
+
     /// Whether values of this key are never shown.
     pub fn sensitive(&self) -> bool {
         self.kind == Type::Password
@@ -250,30 +303,57 @@ pub fn topic(name: &str) -> Option<&'static Row> {
 
 /// The row of a broker's key, obeyed or not.
 pub fn broker(name: &str) -> Option<&'static Row> {
-    find(BROKER, name).or_else(|| find(INERT, name))
+    BROKER_TABLES.into_iter().find_map(|rows| find(rows, name))
 }
 
-/// The row of a key as a broker is given it: that of a single listener is
-/// `listener.name.NAME.KEY`.
-pub fn given(name: &str) -> Option<&'static Row> {
-    let of_listener = || {
-        let (_, key) = name.strip_prefix("listener.name.")?.split_once('.')?;
-        let of_mechanism = key.split_once('.').filter(|(name, key)| {
-            Mechanism::parse(&name.to_uppercase()).is_some() && key.starts_with("sasl.")
-        });
-        let is_own = |row: &&Row| {
-            row.name.starts_with("ssl.")
-                || row.name.starts_with("sasl.")
-                || row.name == "connections.max.reauth.ms"
-        };
-        broker(of_mechanism.map_or(key, |(_, key)| key)).filter(is_own)
+/// A broker key as it was given: `[listener.name.LISTENER.[MECHANISM.]]KEY`.
+#[derive(Clone, Copy, Debug)]
+pub struct Key<'a> {
+    /// The listener that it applies to, if only to one.
+    pub listener: Option<&'a str>,
+    /// The SASL mechanism that it applies to, if only to one.
+    pub mechanism: Option<Mechanism>,
+    /// The row of the key without its prefixes.
+    pub row: &'static Row,
+}
+
+/// Takes a key apart. None if it is unknown, or cannot have these prefixes.
+pub fn split(name: &str) -> Option<Key<'_>> {
+    const REAUTH: &str = "connections.max.reauth.ms";
+    const OF_LISTENER: [&str; 5] = [
+        REAUTH,
+        "max.connection.creation.rate",
+        "max.connections",
+        "num.network.threads",
+        "principal.builder.class",
+    ];
+    let Some(rest) = name.strip_prefix("listener.name.") else {
+        let row = broker(if is_of_provider(name) { "config.providers" } else { name })?;
+        return Some(Key { listener: None, mechanism: None, row });
     };
-    broker(name).or_else(of_listener)
+    let (listener, key) = rest.split_once('.')?;
+    let of_mechanism = Mechanism::ALL.into_iter().find_map(|mechanism| {
+        let key = key.strip_prefix(&mechanism.name().to_lowercase())?.strip_prefix('.')?;
+        Some((Some(mechanism), key))
+    });
+    let (mechanism, key) = of_mechanism.unwrap_or((None, key));
+    let applies = match mechanism {
+        None => key.starts_with("ssl.") || key.starts_with("sasl.") || OF_LISTENER.contains(&key),
+        Some(mechanism) if key.starts_with("sasl.oauthbearer.") => mechanism == Mechanism::Bearer,
+        Some(_) => key == REAUTH || key.starts_with("sasl.") && key != "sasl.enabled.mechanisms",
+    };
+    Some(Key { listener: Some(listener), mechanism, row: broker(key).filter(|_| applies)? })
 }
 
-/// Whether something follows from a key as a broker is given it.
-pub fn obeyed(name: &str) -> bool {
-    given(name).is_some_and(|row| find(BROKER, row.name).is_some())
+/// Whether a key is the class or a parameter of a config provider.
+fn is_of_provider(name: &str) -> bool {
+    let key = name.strip_prefix("config.providers.").and_then(|rest| rest.split_once('.'));
+    matches!(key, Some((_, "class" | "param.allowed.paths" | "param.allowlist.pattern")))
+}
+
+/// The row of a key as a broker is given it, with or without prefixes.
+pub fn given(name: &str) -> Option<&'static Row> {
+    split(name).map(|key| key.row)
 }
 
 fn find(rows: &'static [Row], name: &str) -> Option<&'static Row> {

@@ -3,7 +3,7 @@ use std::collections::BTreeSet;
 
 #[test]
 fn rows_are_sorted_and_their_defaults_and_nasty_values_fit() {
-    for rows in [TOPIC, BROKER, INERT] {
+    for rows in [TOPIC, BROKER, FIXED, INERT, UNLISTED] {
         assert!(rows.windows(2).all(|w| w[0].name < w[1].name), "sorted, for binary search");
         for row in rows {
             if let Some(default) = row.default {
@@ -20,8 +20,10 @@ fn rows_are_sorted_and_their_defaults_and_nasty_values_fit() {
 
 #[test]
 fn no_key_is_in_two_tables_of_the_broker() {
-    let obeyed: BTreeSet<_> = BROKER.iter().map(|row| row.name).collect();
-    assert!(INERT.iter().all(|row| !obeyed.contains(row.name)));
+    let mut seen = BTreeSet::new();
+    for row in BROKER_TABLES.into_iter().flatten() {
+        assert!(seen.insert(row.name), "{}", row.name);
+    }
 }
 
 #[test]

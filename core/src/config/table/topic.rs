@@ -2,7 +2,7 @@
 
 use super::Check::{Any, Each, GzipLevel, Min, Off, OneOf, Range, Replicas};
 use super::Type::{Boolean, Double, Int, List, Long, String};
-use super::{Check, Mode, Row, Source, Type};
+use super::{Check, Fate, Mode, Row, Source, Type};
 
 const fn row(
     name: &'static str,
@@ -13,7 +13,8 @@ const fn row(
     nasty: &'static str,
     doc: &'static str,
 ) -> Row {
-    Row { name, kind, default: Some(default), check, sources, mode: Mode::ClusterWide, nasty, doc }
+    let (mode, fate) = (Mode::ClusterWide, Fate::Obeyed);
+    Row { name, kind, default: Some(default), check, sources, mode, nasty, doc, fate }
 }
 
 const HOUR_MS: i64 = 3_600_000;

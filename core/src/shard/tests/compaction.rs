@@ -159,3 +159,21 @@ fn a_cleaning_needs_space_for_a_few_segments_and_warns_without_it() {
     }
     assert_eq!((rig.clean(1), used(&rig) / SEGMENT), (20, 16));
 }
+
+#[test]
+fn the_cleaner_obeys_its_switch_its_backoff_and_its_memory() {
+    // How far the log is clean, and how many pieces of work that took.
+    let cleaned = |keys: &[(&str, &str)]| {
+        let mut rig = settings::configured(keys);
+        rig.table("table");
+        (0..9).for_each(|n| rig.put("table", &(n % 4).to_string(), 100));
+        rig.pass(20 * WHILE_MS);
+        let is_piece = |told: &&Told| matches!(told, Told::Event(_, Event::Compacted { .. }));
+        (rig.clean(1), rig.told.iter().filter(is_piece).count())
+    };
+    let (clean, pieces) = cleaned(&[]);
+    assert_eq!(clean, 8);
+    assert_eq!(cleaned(&[("log.cleaner.enable", "FALSE")]), (0, 0));
+    assert_eq!(cleaned(&[("log.cleaner.backoff.ms", "3600000")]), (0, 0));
+    assert!(cleaned(&[("log.cleaner.dedupe.buffer.size", "1")]).1 > pieces);
+}

@@ -204,3 +204,14 @@ fn a_failed_login_is_logged_with_user_and_address_and_counted() {
     rig.send(&token_of(&proof.replace(",r=", ",r=nonce")), 1);
     assert!(rig.logged[0].contains("librdkafka before 2.6.1"), "{:?}", rig.logged);
 }
+
+#[test]
+fn each_mechanism_can_have_a_session_lifetime_of_its_own() {
+    let lifetime = |mechanism: &str| {
+        let key = format!("listener.name.sasl_plaintext.{mechanism}.connections.max.reauth.ms");
+        let mut rig = asking(&[("connections.max.reauth.ms", "1000"), (&key, "500")]);
+        rig.choose("PLAIN", 1);
+        rig.say("\0alice\0wonder").session_lifetime_ms
+    };
+    assert_eq!([lifetime("plain"), lifetime("scram-sha-256")], [500, 1000]);
+}

@@ -1,0 +1,72 @@
+//! Puts dynamic broker settings into effect outside the core, and reports those that have none.
+
+use super::Node;
+use crate::config::broker::BrokerConfig;
+use crate::config::connections::ConnectionLimits;
+use crate::config::fate::Verdict;
+use crate::config::lookup::Lookup;
+use crate::config::table::{self, Mode};
+use crate::metadata::Resource;
+use crate::metadata::settings::Settings;
+use crate::seam::{Fact, NetOp, Outbox};
+use sordini_log::Offset;
+
+/// What was last put into effect.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Applied {
+    /// The end of the committed metadata at that time; none before the first time.
+    end: Option<Offset>,
+    /// The settings of this broker, and of all brokers.
+    settings: [Settings; 2],
+    limits: ConnectionLimits,
+}
+
+impl Node {
+    /// Follows the committed metadata. Cheap if those have not changed.
+    pub fn apply_dynamic_settings(&mut self, out: &mut Outbox) {
+        let (applied, end) = (&mut self.upkeep.applied, self.metadata.end());
+        if applied.end.replace(end) == Some(end) {
+            return;
+        }
+        let resources = [Some(self.config.node_id), None].map(Resource::broker);
+        let mut has_changed = false;
+        for (resource, old) in resources.iter().zip(&mut applied.settings) {
+            let new = self.metadata.configs(resource);
+            if new != old {
+                let changed = new.iter().filter(|(key, value)| old.get(*key) != Some(*value));
+                let warnings = changed.filter_map(|(key, value)| warning(key, value));
+                out.facts.extend(warnings.map(Fact::Warning));
+                old.clone_from(new);
+                has_changed = true;
+            }
+        }
+        let lookup = Lookup { metadata: &self.metadata, config: &self.config };
+        let value = |key: &str| lookup.broker(key).map(|(value, _)| value);
+        let mut limits = ConnectionLimits::read(&self.config.listeners, value);
+        // Older releases stored such limits unchecked, and only a client can delete them.
+        if let Err(error) = limits.check(self.config.listeners.len()) {
+            if has_changed {
+                let what = format!("the dynamic connection limits have no effect: {error}");
+                out.facts.push(Fact::Warning(what));
+            }
+            limits = self.config.connections.clone();
+        }
+        if limits != applied.limits {
+            applied.limits = limits.clone();
+            out.net.push(NetOp::Limit(Box::new(limits)));
+        }
+    }
+}
+
+/// Why a stored setting has no effect. Older releases stored some that are refused now.
+fn warning(key: &str, value: &str) -> Option<String> {
+    const REMEDY: &str = "Delete it with kafka-configs --delete-config.";
+    let is_static = table::given(key).is_some_and(|row| row.mode == Mode::ReadOnly);
+    let why = match BrokerConfig::judge(key, value) {
+        _ if is_static => format!("It is read from the configuration file only. {REMEDY}"),
+        Ok(Verdict::Irrelevant(why) | Verdict::Warned(why)) => why.to_owned(),
+        Ok(_) => return None,
+        Err(error) => format!("{}. {REMEDY}", error.to_string().trim_end_matches('.')),
+    };
+    Some(format!("the dynamic setting {key} has no effect: {why}"))
+}

@@ -1,0 +1,99 @@
+//! `sordini config check`: what `serve` would make of a configuration, without starting anything.
+//!
+//! No value is printed but in the reason for a refusal, and never that of a secret.
+
+use super::given::{Blame, Given, Overrides, Refusal};
+use super::keys;
+use super::settings::Settings;
+use crate::output::{count, print, story, table};
+use anyhow::{Result, ensure};
+use clap::Subcommand;
+use sordini_core::config::fate::Verdict;
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+/// `sordini config`
+#[derive(Debug, Subcommand)]
+pub enum ConfigCommand {
+    /// Print the fate of each key in a broker's file, and the ports open without authentication
+    #[command(after_help = EXAMPLES)]
+    Check {
+        /// Kafka's server.properties, or TOML
+        file: PathBuf,
+        #[command(flatten)]
+        overrides: Overrides,
+    },
+}
+
+/// For the help.
+pub const EXAMPLES: &str = "\
+Examples:
+  sordini config check server.properties
+  sordini config check server.properties --node 2 --peers 1@a:9093,2@b:9093,3@c:9093
+
+Run it where the broker will run: it reads the environment, certificates and data directory that
+`serve` would. Exit code 1 means that `serve` would refuse the configuration.";
+
+/// Runs the command.
+pub fn run(ConfigCommand::Check { file, overrides }: &ConfigCommand) -> Result<()> {
+    let mut given = Given::read(Some(file), overrides)?;
+    let mut fates: BTreeMap<String, (&str, String)> = BTreeMap::new();
+    for (key, verdict) in &given.verdicts {
+        let (fate, why) = match *verdict {
+            Verdict::Obeyed => ("obeyed", ""),
+            Verdict::Satisfied(why) => ("obeyed", why),
+            Verdict::Irrelevant(why) => ("irrelevant", why),
+            Verdict::Warned(why) => ("warning", why),
+            Verdict::Refused(why) => ("refused", why),
+        };
+        fates.insert(key.clone(), (fate, why.to_owned()));
+    }
+    for key in &given.skipped {
+        fates.insert(key.clone(), ("skipped", "No key has this name.".into()));
+    }
+    let mut refusals = std::mem::take(&mut given.refused);
+    let mut ports = None;
+    match Settings::new(&given.keys, overrides) {
+        Err(refusal) => refusals.push(refusal),
+        Ok(settings) => {
+            let verified = settings.verify();
+            refusals.extend(verified.and_then(|(config, _)| keys::check(&config).blame("")).err());
+            for (key, why) in &settings.warnings {
+                fates.insert(key.clone(), ("warning", why.clone()));
+            }
+            ports = Some(settings.ports());
+        }
+    }
+    let mut general = String::new();
+    for Refusal { key, error } in &refusals {
+        match key.is_empty() {
+            true => general += &format!("\nrefused: {}\n", story(error)),
+            false => drop(fates.insert(key.clone(), ("refused", story(error)))),
+        }
+    }
+    let rows = fates.into_iter().map(|(key, (fate, why))| vec![key, fate.into(), why]);
+    let mut text = table(&["KEY", "FATE", "REASON"], &rows.collect::<Vec<_>>()) + &general + "\n";
+    match ports {
+        None => text += "The ports are not known until this is corrected.\n",
+        Some(ports) => {
+            let rows = ports.iter().map(|port| {
+                let authentication = match port.protocol.sasl {
+                    _ if port.is_open => "NONE",
+                    true => "SASL",
+                    false => "certificate",
+                };
+                let (address, protocol) = (port.address.to_string(), port.protocol.to_string());
+                vec![port.name.clone(), address, protocol, authentication.into()]
+            });
+            let headings = ["LISTENER", "ADDRESS", "PROTOCOL", "AUTHENTICATION"];
+            text += &table(&headings, &rows.collect::<Vec<_>>());
+            for port in ports.iter().filter(|port| port.is_open) {
+                text += &format!("\nwarning: {}\n", port.warning());
+            }
+        }
+    }
+    print(&text)?;
+    let refused = count(refusals.len() as u64, "setting");
+    ensure!(refusals.is_empty(), "`sordini serve` would refuse {refused} in {}", file.display());
+    Ok(())
+}

@@ -1,0 +1,130 @@
+//! How each port of a broker is protected, the peer port included.
+
+use super::certificates::PEERS;
+use super::given::{Blame, Keys, Refusal};
+use super::listeners::Listener;
+use super::membership::list;
+use crate::client::Address;
+use anyhow::{Context, anyhow};
+use sordini_core::config::listener::{Protocol, setting, tls_setting};
+
+const CONTROLLERS: &str = "controller.listener.names";
+const INTER_BROKER: &str = "inter.broker.listener.name";
+const PROTOCOL: &str = "security.inter.broker.protocol";
+const SSL: Protocol = Protocol { tls: true, sasl: false };
+
+/// A port that the broker listens on.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Port {
+    /// The name of its listener; [`PEERS`] for the peer port.
+    pub name: String,
+    /// Where it is.
+    pub address: Address,
+    /// What it speaks.
+    pub protocol: Protocol,
+    /// Whether it serves connections that have not authenticated.
+    pub is_open: bool,
+}
+
+impl Port {
+    /// That of a client listener.
+    pub fn of_clients(listener: &Listener, keys: &Keys) -> Port {
+        let Listener { name, address, protocol } = listener.clone();
+        let needs_certificate = tls_setting(keys, &name, "ssl.client.auth") == Some("required");
+        let authenticates = protocol.sasl || protocol.tls && needs_certificate;
+        Port { name, address, protocol, is_open: !authenticates }
+    }
+
+    /// The peer port. With TLS it always requires a certificate.
+    pub fn of_peers(address: &Address, tls: bool) -> Port {
+        let protocol = Protocol { tls, sasl: false };
+        Port { name: PEERS.into(), address: address.clone(), protocol, is_open: !tls }
+    }
+
+    /// What it means that it is open, and how to close it.
+    pub fn warning(&self) -> String {
+        let Port { name, address, .. } = self;
+        match self.protocol.tls {
+            _ if name == PEERS => format!(
+                "the peer port {address} is open without authentication: whoever reaches it can \
+                 read and change all data, whatever the ACLs say; make the controller listener \
+                 SSL, or set {PROTOCOL}=SSL"
+            ),
+            true => format!(
+                "the listener {name} on {address} is open without authentication: its clients \
+                 are User:ANONYMOUS; set ssl.client.auth=required, or make it SASL_SSL"
+            ),
+            false => format!(
+                "the listener {name} on {address} is open without authentication: its clients \
+                 are User:ANONYMOUS; make it SASL_SSL, or SSL with ssl.client.auth=required"
+            ),
+        }
+    }
+}
+
+/// The listener whose `ssl.*` keys secure the peer port; none if that is plaintext.
+///
+/// The one port carries what Kafka sends over its controller and its inter-broker listener, so it
+/// is protected at least as well as either. Mutual TLS satisfies every protocol.
+pub fn peer_tls(keys: &Keys) -> Result<Option<String>, Refusal> {
+    let mut asked: Vec<(&str, String, Protocol)> = Vec::new();
+    if let Some(name) = list(keys, CONTROLLERS).first() {
+        // As in Kafka, a controller listener that is not in the map is plaintext.
+        let protocol = Protocol::of_listener(name, keys).unwrap_or_default();
+        asked.push((CONTROLLERS, name.to_uppercase(), protocol));
+    }
+    if let Some(name) = list(keys, INTER_BROKER).first() {
+        let protocol = Protocol::of_listener(name, keys).with_context(|| {
+            format!("{INTER_BROKER}={name}: add that listener to listener.security.protocol.map")
+        });
+        asked.push((INTER_BROKER, name.to_uppercase(), protocol.blame(INTER_BROKER)?));
+    }
+    if let Some(protocol) = keys.get(PROTOCOL).and_then(|name| Protocol::parse(name)) {
+        // Kafka means the listener of that name. Its keys count only if there are no others.
+        let has = |key| setting(keys, PEERS, key).is_some();
+        let has_own = has("ssl.keystore.location") || has("ssl.keystore.certificate.chain");
+        asked.push((PROTOCOL, if has_own { PEERS } else { "SSL" }.into(), protocol));
+    }
+    if let Some((_, listener, _)) = asked.iter().find(|(.., protocol)| *protocol == SSL) {
+        return Ok(Some(listener.clone()));
+    }
+    match asked.iter().find(|(.., protocol)| protocol.sasl) {
+        None => Ok(None),
+        Some((key, _, protocol)) => Err(anyhow!(
+            "{key}={} asks for {protocol} between nodes, but nodes authenticate each other with \
+             certificates only. Map the controller listener to SSL or set {PROTOCOL}=SSL, and \
+             give each node a keystore and a truststore (docs/security.md)",
+            keys[*key]
+        ))
+        .blame(key),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_peer_port_is_as_secure_as_the_controller_and_the_inter_broker_listener() {
+        let source = |controller: &str, broker: &str, more: &[(&str, &str)]| {
+            let map = format!("C:{controller},B:{broker}");
+            let named = [(CONTROLLERS, "c"), (INTER_BROKER, "B")];
+            let pairs = [&named[..], &[("listener.security.protocol.map", &map)], more].concat();
+            let keys = pairs.iter().map(|(key, value)| (key.to_string(), value.to_string()));
+            match peer_tls(&keys.collect()) {
+                Ok(listener) => listener.unwrap_or("plaintext".into()),
+                Err(refusal) => format!("refused {}", refusal.key),
+            }
+        };
+        assert_eq!(source("PLAINTEXT", "PLAINTEXT", &[]), "plaintext");
+        assert_eq!(source("SSL", "SSL", &[]), "C");
+        assert_eq!(source("SSL", "SASL_SSL", &[(PROTOCOL, "PLAINTEXT")]), "C");
+        assert_eq!(source("PLAINTEXT", "SSL", &[]), "B");
+        assert_eq!(source("SASL_SSL", "PLAINTEXT", &[]), format!("refused {CONTROLLERS}"));
+        assert_eq!(source("PLAINTEXT", "SASL_PLAINTEXT", &[]), format!("refused {INTER_BROKER}"));
+        assert_eq!(source("PLAINTEXT", "?", &[]), format!("refused {INTER_BROKER}"));
+        assert_eq!(source("SASL_SSL", "SASL_SSL", &[(PROTOCOL, "SSL")]), "SSL");
+        let own = [(PROTOCOL, "SSL"), ("ssl.keystore.location", "node.pem")];
+        assert_eq!(source("PLAINTEXT", "PLAINTEXT", &own), PEERS);
+    }
+}
