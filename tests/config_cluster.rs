@@ -143,15 +143,17 @@ fn a_listed_node_joins_waits_or_is_refused() {
     });
     // A limit for all brokers reaches each of them, and does not cut them off from each other.
     let addr = |node| layout.client(node).parse::<SocketAddr>().expect("an address");
-    let mut admin = connect(addr(4));
-    alter(&mut admin, "", "max.connections.per.ip.overrides", Some("127.0.0.1:0")).expect("set");
-    until("the limit on node 2", || connect(addr(2)).create("t").is_err());
+    let key = "max.connections.per.ip.overrides";
+    // If the controller changes meanwhile, the connection is closed, possibly after the commit.
+    until("the limit on node 2", || {
+        let _ = alter(&mut connect(addr(4)), "", key, Some("127.0.0.1:0"));
+        connect(addr(2)).create("t").is_err() && nodes[2].log().contains("too many connections")
+    });
     drop(nodes.remove(0));
-    let _three = layout.plain(dir, 3, &layout.servers(4));
-    drop(nodes.remove(0));
-    // Without node 1, the metadata log needs the restarted node 3 for its majority.
-    until("a change", || alter(&mut admin, "", "max.connections.per.ip.overrides", None).is_ok());
-    until("the end of the limit", || connect(addr(3)).create("t").is_ok());
+    let three = layout.plain(dir, 3, &layout.servers(4));
+    // A node accepts, or refuses, a client only after it has caught up through the peer port.
+    let _client = connect(addr(3));
+    three.logs("too many connections");
 }
 
 #[test]

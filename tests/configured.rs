@@ -122,7 +122,8 @@ pub fn alter(wire: &mut Wire, broker: &str, key: &str, value: Option<&str>) -> R
     };
     let request =
         IncrementalAlterConfigsRequest { resources: vec![resource], ..Default::default() };
-    let response: IncrementalAlterConfigsResponse = wire.ask(&request, 1).expect("a response");
+    let response: IncrementalAlterConfigsResponse =
+        wire.ask(&request, 1).map_err(|error| error.to_string())?;
     match &response.responses[0] {
         done if done.error_code == 0 => Ok(()),
         refused => Err(refused.error_message.as_deref().unwrap_or_default().to_owned()),
