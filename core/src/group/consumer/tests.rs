@@ -404,8 +404,9 @@ fn a_group_may_have_settings_of_its_own() {
 fn a_wish_that_fits_into_no_record_is_refused() {
     let mut rig = rig();
     let mut one = consumer("one");
-    let long = "x".repeat(2 << 20);
-    assert_eq!(one.joins(&mut rig, &[&long]), Err(Refusal::Full));
+    let long: Vec<String> = (0..40).map(|n| format!("{n:x<32767}")).collect();
+    let long: Vec<&str> = long.iter().map(String::as_str).collect();
+    assert_eq!(one.joins(&mut rig, &long), Err(Refusal::Full));
     assert_eq!(rig.log, []);
 }
 
