@@ -24,12 +24,28 @@ use sordini_wire::message::describe_configs::{
 use sordini_wire::primitive::Str;
 use std::collections::BTreeSet;
 
+/// Keys that one request may describe, beside those of all topics.
+const ENTRIES_MIN: usize = 20_000;
+
 /// The answer to a request.
 pub fn answer(admin: &Admin<'_>, request: &DescribeConfigsRequest) -> DescribeConfigsResponse {
+    let mut left = ENTRIES_MIN + table::TOPIC.len() * admin.metadata().topic_count();
     let result = |asked: &DescribeConfigsResource| {
-        let (configs, why) = match describe(admin, asked) {
+        let described = match left {
+            0 => Err(Refusal::new(
+                ErrorCode::POLICY_VIOLATION,
+                "too many resources; split the request",
+            )),
+            _ => describe(admin, asked),
+        };
+        let (configs, why) = match described {
             Ok(entries) => {
-                let wanted = entries.into_iter().filter(|entry| wants(asked, &entry.name));
+                left = left.saturating_sub(entries.len());
+                let keys: BTreeSet<&str> =
+                    asked.configuration_keys.iter().flatten().map(Str::as_str).collect();
+                let wanted = entries
+                    .into_iter()
+                    .filter(|entry| keys.is_empty() || keys.contains(&*entry.name));
                 (wanted.map(|entry| entry.shape(request)).collect(), None)
             }
             Err(why) => (Vec::new(), Some(why)),
@@ -43,15 +59,11 @@ pub fn answer(admin: &Admin<'_>, request: &DescribeConfigsRequest) -> DescribeCo
             ..DescribeConfigsResult::default()
         }
     };
-    let results = request.resources.iter().map(result).collect();
+    let resources = super::distinct(request.resources.iter().collect(), |&asked| {
+        (asked.resource_type, &asked.resource_name, &asked.configuration_keys)
+    });
+    let results = resources.into_iter().map(result).collect();
     DescribeConfigsResponse { results, ..DescribeConfigsResponse::default() }
-}
-
-fn wants(asked: &DescribeConfigsResource, name: &str) -> bool {
-    match &asked.configuration_keys {
-        Some(keys) if !keys.is_empty() => keys.iter().any(|key| *key == name),
-        _ => true,
-    }
 }
 
 /// A key as it is shown.

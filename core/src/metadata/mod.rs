@@ -294,6 +294,11 @@ impl Metadata {
         self.names.values().map(|id| &self.topics[id])
     }
 
+    /// How many topics there are.
+    pub fn topic_count(&self) -> usize {
+        self.topics.len()
+    }
+
     /// Topics whose names are not before `name`, sorted by name.
     pub fn topics_from<'a>(&'a self, name: &str) -> impl Iterator<Item = &'a Topic> {
         let range = (std::ops::Bound::Included(name), std::ops::Bound::Unbounded);
