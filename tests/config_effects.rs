@@ -240,6 +240,7 @@ fn a_dynamic_change_is_obeyed_logged_or_refused() {
         ("listener.name.plaintext.principal.builder.class", "a.B", "cannot be loaded"),
         ("ssl.cipher.suites", "TLS_AES_256_GCM_SHA384", "Cannot update these configs"),
         ("listener.name.plaintext.ssl.client.auth", "required", "Cannot update these configs"),
+        ("compression.type", "brotli", "must be one of"),
         ("config.providers", "env", "Cannot update these configs"),
         ("listener.name.other.max.connections", "1", "no client listener is called other"),
         ("max.connections.per.ip.overrides", "localhost:0", "expected IP-ADDRESS:COUNT"),
@@ -255,4 +256,15 @@ fn a_dynamic_change_is_obeyed_logged_or_refused() {
         let words = format!("the dynamic setting {key} has no effect: ");
         until(&words, || node.log().contains(&words));
     }
+}
+
+#[test]
+fn min_insync_replicas_in_the_file_is_not_silently_overridden() {
+    let dir = scratch();
+    let mut node = Node::launch(dir.path(), "node", &format!("{PLAIN}min.insync.replicas=1"));
+    connect(node.ready()[0]).create("t").expect("it serves");
+    assert!(!node.log().contains("min.insync.replicas"), "{}", node.log());
+    drop(node);
+    let node = Node::launch(dir.path(), "node", &format!("{PLAIN}min.insync.replicas=2"));
+    node.logs("min.insync.replicas=2 has no effect: the cluster has stored 1");
 }

@@ -288,7 +288,8 @@ pub const REPLICATION_FACTOR: &str = "default.replication.factor";
 /// Longest value in bytes: it can be appended to, request by request.
 const VALUE_BYTES_MAX: usize = i16::MAX as usize;
 
-const INSYNC: &str = "min.insync.replicas";
+/// The key that founding turns into a setting of the cluster.
+pub const INSYNC: &str = "min.insync.replicas";
 
 /// The elements of a list as it is set: an empty value is the empty list.
 pub fn elements(value: &str) -> impl Iterator<Item = &str> {

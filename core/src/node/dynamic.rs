@@ -7,7 +7,7 @@ use crate::config::fate::Verdict;
 use crate::config::lookup::Lookup;
 use crate::config::table::{self, Mode};
 use crate::metadata::Resource;
-use crate::metadata::settings::Settings;
+use crate::metadata::settings::{INSYNC, Settings};
 use crate::seam::{Fact, NetOp, Outbox};
 use sordini_log::Offset;
 
@@ -42,6 +42,17 @@ impl Node {
         }
         let lookup = Lookup { metadata: &self.metadata, config: &self.config };
         let value = |key: &str| lookup.broker(key).map(|(value, _)| value);
+        // Founding stores this key unasked, so an operator expects the file to count.
+        if let Some((given, stored)) = self.config.given.get(INSYNC).zip(value(INSYNC))
+            && has_changed
+            && given.trim() != stored.trim()
+        {
+            out.facts.push(Fact::Warning(format!(
+                "{INSYNC}={given} has no effect: the cluster has stored {stored}, at its first \
+                 start or later. Change it with kafka-configs --entity-type brokers \
+                 --entity-default"
+            )));
+        }
         let mut limits = ConnectionLimits::read(&self.config.listeners, value);
         // Older releases stored such limits unchecked, and only a client can delete them.
         if let Err(error) = limits.check(self.config.listeners.len()) {

@@ -38,6 +38,8 @@ const MIGRATIONS: &[&str] = &[
     "DISABLED",
 ];
 
+const CODECS: &[&str] = &["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"];
+
 /// What files of keys can be, in Kafka's words.
 const PROTOCOLS: &[&str] = &["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"];
 const STORES: &[&str] = &["JKS", "PKCS12", "PEM"];
@@ -65,7 +67,7 @@ pub const BROKER: &[Row] = &[
         "Effort of gzip for topics that do not say otherwise."),
     row("compression.lz4.level", Int, Some("9"), Range(1, 17), ClusterWide, "",
         "Effort of lz4 for topics that do not say otherwise."),
-    row("compression.type", String, Some("producer"), Any, ClusterWide, "",
+    row("compression.type", String, Some("producer"), OneOf(CODECS), ClusterWide, "",
         "compression.type of topics that do not say otherwise."),
     row("compression.zstd.level", Int, Some("3"), Range(-131_072, 22), ClusterWide, "",
         "Effort of zstd for topics that do not say otherwise."),
