@@ -464,7 +464,7 @@ fn request(
     let header = request_header_version(ApiKey(key), version).expect("a row of the table");
     ctx.client.id = RequestHeader::decode(&mut body, header)?.client_id.unwrap_or_default();
     ctx.asks = row.asks;
-    body.limit_request();
+    body.limit_request(node.request_items_max(key));
     let mut served = (row.serve)(node, ctx, call, body)?;
     if let Served::Answer { needs, .. } = &mut served {
         node.confirm_reads(ctx, needs);

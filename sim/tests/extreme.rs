@@ -24,7 +24,5 @@ fn a_seed_sends_the_same_twice() {
 fn the_benchmark_fills_its_requests() {
     let api = TABLE.iter().find(|api| api.name == "DeleteGroups").unwrap();
     let timed = timing::measure(api, || 0).unwrap();
-    assert!(
-        timed.iter().any(|timed| timed.items > 100_000 && timed.response_bytes > Some(1 << 20))
-    );
+    assert!(timed.iter().any(|timed| timed.items > 20_000 && timed.response_bytes > Some(100_000)));
 }

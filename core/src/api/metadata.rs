@@ -32,6 +32,8 @@ pub const NOT_ASKED: i32 = i32::MIN;
 
 /// How long a request waits for the topics that it has created, ms.
 const CREATION_MS: u64 = 5000;
+/// Further topics of a request are created when it is served again, so that others get a turn.
+const PARTITIONS_PER_TURN: usize = 100;
 
 /// Serves a request.
 pub fn handle(
@@ -210,6 +212,9 @@ pub fn may_create(admin: &Admin<'_>, name: &str) -> bool {
 fn auto_create(admin: &mut Admin<'_>, name: &str) -> Result<(), ErrorCode> {
     if !admin.may_change {
         admin.wants_change = true;
+        return Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+    }
+    if admin.draft.logs_created() >= PARTITIONS_PER_TURN {
         return Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
     }
     let created = match is_internal(name) {

@@ -370,7 +370,6 @@ pub fn read<M: Message>(id: RequestId, frame: &Bytes) -> Result<(Call, M), Stop>
     let wrong = || Stop::Close(format!("{} has no version {version}", M::NAME));
     let mut body = Reader::new(frame.clone());
     RequestHeader::decode(&mut body, header.ok_or_else(wrong)?)?;
-    body.limit_request();
     Ok((Call { id, key, version, correlation }, M::decode(&mut body, version)?))
 }
 

@@ -16,7 +16,7 @@ use sordini_log::{Epoch, LogId, Now, Offset, Room, Storage};
 use sordini_raft::NodeId;
 use sordini_wire::batch::BatchBuilder;
 use sordini_wire::codec::Codec;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// What the node knows, for answers.
 struct Facts<'a> {
@@ -198,7 +198,12 @@ impl Node {
         let any = |kind: fn(&Effect) -> bool| effects.iter().any(kind);
         let made = any(|effect| matches!(effect, Effect::Members { .. }));
         let gone = any(|effect| matches!(effect, Effect::DeleteLog { .. }));
-        let ends = |log: LogId| effects.contains(&Effect::DeleteLog { log });
+        let deleted = effects.iter().filter_map(|effect| match effect {
+            Effect::DeleteLog { log } => Some(*log),
+            _ => None,
+        });
+        let deleted: BTreeSet<LogId> = deleted.collect();
+        let ends = |log: LogId| deleted.contains(&log);
         // What goes again was there before, if this is done once more; ids are used once.
         let is_over = |effect: &Effect| match effect {
             Effect::Members { dir, .. } => !self.storage.contains(dir.log) && ends(dir.log),

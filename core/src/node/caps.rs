@@ -1,6 +1,8 @@
-//! The node's side of [`crate::caps`]: counting producers, and telling the operator.
+//! The node's side of [`crate::caps`]: counting producers, sizing requests, and telling the
+//! operator.
 
 use super::{Node, TurnContext};
+use crate::api;
 use crate::seam::Fact;
 use sordini_log::{LogId, Mono};
 
@@ -8,6 +10,13 @@ use sordini_log::{LogId, Mono};
 const WARN_MS: u64 = 60_000;
 /// Pause between two counts of all producers, ms. Replication and expiry change the number too.
 const COUNT_MS: u64 = 1000;
+
+/// Array items in any request.
+const ITEMS_MAX: usize = 1_000_000;
+/// Items that a request may have for each partition: its topic, itself, its replicas or settings.
+const ITEMS_PER_PARTITION: usize = 8;
+/// The least memory that a group, an offset or a transactional id is charged, in bytes.
+const ENTRY_BYTES_MIN: u64 = 250;
 
 /// A cap that refuses requests.
 #[derive(Clone, Copy, Debug)]
@@ -53,6 +62,26 @@ impl CapWatch {
 }
 
 impl Node {
+    /// How many array items a request may have. It may name everything that exists, and beyond
+    /// that as much as its API serves in some 30 ms.
+    pub fn request_items_max(&self, key: i16) -> usize {
+        let (groups, transactions) = self.coordinator_memory();
+        let coordinated = ((groups + transactions) / ENTRY_BYTES_MIN) as usize;
+        // Deleted partitions count, since clients go on naming them.
+        let partitions = ITEMS_PER_PARTITION.saturating_mul(self.metadata.log_next().0 as usize);
+        let (users, nodes) = (self.metadata.users().len(), self.metadata.nodes().len().max(1));
+        let items = match api::row(key).map_or("", |row| row.name) {
+            "JoinGroup" | "SyncGroup" | "LeaveGroup" => ITEMS_MAX,
+            "OffsetFetch" | "ConsumerGroupHeartbeat" => 100_000 + partitions + coordinated,
+            "FindCoordinator" => 60_000 + coordinated * nodes,
+            "CreateTopics" | "CreatePartitions" => 50_000,
+            "AlterUserScramCredentials" => 5000,
+            "CreateAcls" | "DeleteAcls" | "AlterClientQuotas" => 15_000,
+            _ => 15_000 + partitions + coordinated + users,
+        };
+        items.min(ITEMS_MAX)
+    }
+
     /// What the group and the transaction coordinators count towards their caps, in bytes.
     pub fn coordinator_memory(&self) -> (u64, u64) {
         (self.groups.all.memory(), self.transactions.all.memory())

@@ -51,8 +51,12 @@ pub fn measure(api: &'static Row, stopwatch: Stopwatch) -> Result<Vec<Timed>, Fa
         for array in 0.. {
             let before = all.len();
             for fill in [Fill::Duplicates, Fill::Distinct, Fill::UnderLongNames] {
-                let huge = Huge { array, items: 0, fill };
+                let huge = Huge { array, items: usize::MAX, fill };
                 all.extend(measure_one(api, version, huge, stopwatch)?);
+                // A request for over 10,000 partitions is refused at once. One for fewer is not.
+                if (api.name, array, fill) == ("CreateTopics", 0, Fill::Distinct) {
+                    all.extend(measure_one(api, version, Huge { items: 2800, ..huge }, stopwatch)?);
+                }
             }
             if all.len() == before {
                 break;
@@ -89,15 +93,19 @@ fn measure_one(
     warm_up(&mut clients)?;
     let sample = generate(&mut clients, 5000).expect("as before").1;
     let mut items = REQUEST_BYTES * 5000 / (sample.len().saturating_sub(empty.len())).max(5000);
+    let items_max = clients.cluster.node(0).expect("it runs").request_items_max(api.key);
+    items = items.min(items_max).min(huge.items);
     let request = loop {
         let request = generate(&mut clients, items).expect("as before").1;
         // Trailing bytes are ignored, but raise the decoder's memory budget.
         let padding = vec![0; REQUEST_BYTES.saturating_sub(request.len())];
         let request = Bytes::from([&request[..], &padding].concat());
-        if request.len() == REQUEST_BYTES && decodes(api, version, &request) || items == 0 {
+        if request.len() == REQUEST_BYTES && decodes(api, version, &request, items_max)
+            || items == 0
+        {
             break request;
         }
-        items = items * 9 / 10;
+        items = items * 19 / 20;
     };
     (clients.cluster.stopwatch, clients.cluster.longest_turn) = (stopwatch, 0);
     let conn = clients.send(0, api, version, &request);
@@ -142,10 +150,10 @@ fn warm_up(clients: &mut Clients) -> Result<(), Failure> {
     Ok(())
 }
 
-fn decodes(api: &Row, version: i16, request: &Bytes) -> bool {
+fn decodes(api: &Row, version: i16, request: &Bytes, items_max: usize) -> bool {
     let mut reader = Reader::new(request.clone());
     let header = request_header_version(ApiKey(api.key), version).expect("a served API");
     RequestHeader::decode(&mut reader, header).expect("a generated header");
-    reader.limit_request();
+    reader.limit_request(items_max);
     (tables(api.key).0.copy)(&mut reader, version, &mut Writer::new(), version).is_ok()
 }

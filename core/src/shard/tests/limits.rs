@@ -5,7 +5,7 @@ use crate::acl::authorizer::CLASS;
 use sordini_wire::message::describe_groups::*;
 use sordini_wire::message::elect_leaders::{ElectLeadersRequest, TopicPartitions};
 use sordini_wire::message::fetch::FetchResponse;
-use sordini_wire::message::metadata::{MetadataRequest, MetadataResponse};
+use sordini_wire::message::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
 use sordini_wire::message::sync_group::*;
 
 const POLICY_VIOLATION: i16 = 44;
@@ -172,4 +172,28 @@ fn a_long_name_is_quoted_in_part_and_not_repeated_without_end() {
     rig.send(&ElectLeadersRequest { topic_partitions: Some(vec![topic]), ..Default::default() }, 2);
     assert_eq!(rig.closed, [CONN]);
     assert!(rig.logged[0].contains("too many for names this long"), "{:?}", rig.logged);
+}
+
+#[test]
+fn a_request_may_name_all_that_exists_and_only_so_much_more() {
+    let mut rig = Rig::with_groups(&[]);
+    let groups = (0..15_200).map(|n| format!("g{n}").into()).collect();
+    let request = DescribeGroupsRequest { groups, ..Default::default() };
+    rig.turn(opened(ConnId(2)));
+    rig.turn(Event::Bytes { conn: ConnId(2), bytes: frame(&request, 5) });
+    assert_eq!(rig.closed, [ConnId(2)]);
+    assert!(rig.logged[0].contains("split the request"), "{:?}", rig.logged);
+    (0..200).for_each(|n| assert_eq!(rig.commit(&format!("g{n}"), "", 1), 0));
+    assert_eq!(rig.ask::<_, DescribeGroupsResponse>(&request, 5).groups.len(), 15_200);
+}
+
+#[test]
+fn many_topics_are_auto_created_over_several_turns() {
+    let mut rig = Rig::configured(&[]);
+    let topic =
+        |n| MetadataRequestTopic { name: Some(format!("new{n}").into()), ..Default::default() };
+    let request =
+        MetadataRequest { topics: Some((0..250).map(topic).collect()), ..Default::default() };
+    let topics = rig.ask::<_, MetadataResponse>(&request, 9).topics;
+    assert_eq!(topics.iter().filter(|topic| topic.partitions.len() == 1).count(), 250);
 }

@@ -5,7 +5,6 @@
 //! say: "ProduceRequest v9, field topic_data.partition_data.index at byte 31: expected 4 bytes, 2
 //! remain".
 
-use super::reader::REQUEST_ITEMS_MAX;
 use std::fmt;
 use thiserror::Error;
 
@@ -79,8 +78,13 @@ pub enum Problem {
         budget: usize,
     },
     /// A request with too many array items.
-    #[error("expected at most {REQUEST_ITEMS_MAX} array items in one request; split it")]
-    ManyItems,
+    #[error("expected at most {left} more array items, {count} came; split the request")]
+    ManyItems {
+        /// Items of the array.
+        count: usize,
+        /// Items that the request may still have.
+        left: usize,
+    },
     /// A request that applies very long names to very many items.
     #[error("{count} items are too many for names this long; split the request or shorten them")]
     LongNames {

@@ -18,7 +18,7 @@ mod tests;
 
 pub use bytes::Bytes;
 pub use decode_error::{DecodeError, Problem};
-pub use reader::{BUDGET_BASE, BUDGET_RATIO, REPEATED_BYTES_MAX, REQUEST_ITEMS_MAX, Reader};
+pub use reader::{BUDGET_BASE, BUDGET_RATIO, REPEATED_BYTES_MAX, Reader};
 pub use records::{Records, RecordsPart};
 pub use string::{STRING_BYTES_MAX, Str, StrError};
 pub use uuid::{Uuid, UuidError};

@@ -21,9 +21,6 @@ pub const BUDGET_BASE: usize = 1 << 20;
 /// Memory that the arrays of a message may take for each of its bytes.
 pub const BUDGET_RATIO: usize = 6;
 
-/// Array items in one request: ten for each partition that a node can hold.
-pub const REQUEST_ITEMS_MAX: usize = 1_000_000;
-
 /// A name is compared, stored or echoed once for each item below it. What it has beyond this length
 /// counts towards [`REPEATED_BYTES_MAX`] each time. Every valid topic name is shorter.
 pub const ORDINARY_NAME_BYTES: usize = 256;
@@ -54,9 +51,9 @@ impl Reader {
         Reader { bytes, at: 0, end, budget, items_left, repeats_left, long_names: 0 }
     }
 
-    /// What follows is the body of a client's request.
-    pub fn limit_request(&mut self) {
-        (self.items_left, self.repeats_left) = (REQUEST_ITEMS_MAX, REPEATED_BYTES_MAX);
+    /// What follows is the body of a client's request, with so many array items at most.
+    pub fn limit_request(&mut self, items_max: usize) {
+        (self.items_left, self.repeats_left) = (items_max, REPEATED_BYTES_MAX);
         self.long_names = 0;
     }
 
@@ -257,8 +254,9 @@ impl Reader {
         if count > fit {
             return Err(self.error(Problem::LongArray { count, fit, remain }));
         }
-        let items_left = self.items_left.checked_sub(count);
-        self.items_left = items_left.ok_or_else(|| self.error(Problem::ManyItems))?;
+        let left = self.items_left;
+        let many = || self.error(Problem::ManyItems { count, left });
+        self.items_left = left.checked_sub(count).ok_or_else(many)?;
         let repeats_left = self.repeats_left.checked_sub(count.saturating_mul(self.long_names));
         self.repeats_left = repeats_left.ok_or_else(|| self.error(Problem::LongNames { count }))?;
         self.charge(count.saturating_mul(size_of::<T>()))?;

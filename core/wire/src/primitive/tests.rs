@@ -68,16 +68,19 @@ fn a_request_may_not_multiply_long_names_or_have_endless_items() {
         w.raw(&vec![0; count]);
         let mut r = Reader::new(w.finish_joined());
         if is_request {
-            r.limit_request();
+            r.limit_request(100_000);
         }
         r.string(false).unwrap();
         r.room::<u8>(count, 1).err().map(|error| error.problem().clone())
     };
-    assert_eq!(problem(249, REQUEST_ITEMS_MAX, true), None);
-    assert_eq!(problem(249, REQUEST_ITEMS_MAX + 1, true), Some(Problem::ManyItems));
+    assert_eq!(problem(249, 100_000, true), None);
+    assert_eq!(
+        problem(249, 100_001, true),
+        Some(Problem::ManyItems { count: 100_001, left: 100_000 })
+    );
     assert_eq!(problem(32_767, 250, true), None);
     assert_eq!(problem(32_767, 300, true), Some(Problem::LongNames { count: 300 }));
-    assert_eq!(problem(32_767, REQUEST_ITEMS_MAX + 1, false), None, "stored records are exempt");
+    assert_eq!(problem(32_767, 100_001, false), None, "stored records are exempt");
 }
 
 #[test]
