@@ -258,7 +258,7 @@ impl Rig {
     fn answer<A: Message>(&mut self, to: ConnId, version: i16) -> Option<A> {
         let next = self.answers.iter().position(|(conn, _)| *conn == to)?;
         let (_, frame) = self.answers.remove(next)?;
-        let mut reader = Reader::new(frame);
+        let mut reader = Reader::trusted(frame);
         let header = response_header_version(ApiKey(A::API_KEY), version).expect("known");
         ResponseHeader::decode(&mut reader, header).expect("a header");
         Some(A::decode(&mut reader, version).expect("an answer"))
