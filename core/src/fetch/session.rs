@@ -108,6 +108,9 @@ impl FetchSessions {
     ) -> Result<(SessionUse, Vec<Target>), SessionError> {
         if request.epoch <= 0 {
             self.remove(request.id);
+            if request.epoch < 0 && are_distinct(&request.targets) {
+                return Ok((SessionUse::None, request.targets));
+            }
             let partitions = Partitions::of(request.targets);
             let targets = partitions.targets();
             if request.epoch < 0 || !self.make_room(now, targets.len(), sessions_max) {
@@ -237,6 +240,13 @@ impl FetchSessions {
         let gone = idle.or(smallest.map(|(_, id)| *id));
         gone.is_some_and(|id| self.remove(id).is_some())
     }
+}
+
+/// Whether no partition is named twice. That is cheaper to find out than to index them.
+fn are_distinct(targets: &[Target]) -> bool {
+    let mut keys: Vec<_> = targets.iter().map(|target| (target.partition, &target.topic)).collect();
+    keys.sort_unstable();
+    keys.windows(2).all(|pair| pair[0] != pair[1])
 }
 
 impl Partitions {

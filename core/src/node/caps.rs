@@ -72,7 +72,9 @@ impl Node {
         let (users, nodes) = (self.metadata.users().len(), self.metadata.nodes().len().max(1));
         let items = match api::row(key).map_or("", |row| row.name) {
             "JoinGroup" | "SyncGroup" | "LeaveGroup" => ITEMS_MAX,
-            "OffsetFetch" | "ConsumerGroupHeartbeat" => 100_000 + partitions + coordinated,
+            "Fetch" | "OffsetFetch" | "ConsumerGroupHeartbeat" => {
+                100_000 + partitions + coordinated
+            }
             "FindCoordinator" => 60_000 + coordinated * nodes,
             "CreateTopics" | "CreatePartitions" => 50_000,
             "AlterUserScramCredentials" => 5000,
