@@ -159,7 +159,7 @@ fn allowance(node: &Node, ctx: &TurnContext<'_>) -> (u64, bool) {
 }
 
 fn targets(request: &FetchRequest, by_id: bool) -> Vec<Target> {
-    let mut targets = Vec::new();
+    let mut targets = Vec::with_capacity(request.topics.iter().map(|t| t.partitions.len()).sum());
     for topic in &request.topics {
         let key = key(by_id, &topic.topic, topic.topic_id);
         for p in &topic.partitions {
@@ -198,7 +198,9 @@ pub fn answer(node: &mut Node, fetch: Fetch) -> Served {
     let mut files = Vec::new();
     let mut bytes = 0;
     let (mut needs, mut leaders) = (Needs::none(), BTreeMap::new());
-    for (target, mut read) in targets.iter().zip(reads) {
+    // An incremental response leaves out most partitions. Any other has them all.
+    let is_full = !matches!(session, SessionUse::Incremental { .. });
+    for (at, (target, mut read)) in targets.iter().zip(reads).enumerate() {
         if options.read_committed && is_outdated(node, &read) {
             read.outcome = Outcome::Empty; // the client asks again
         }
@@ -239,7 +241,8 @@ pub fn answer(node: &mut Node, fetch: Fetch) -> Served {
         let (high_watermark, log_start) = (data.high_watermark, data.log_start_offset);
         let sessions = &mut node.fetch_sessions;
         if sessions.tell(session, target, high_watermark, log_start, has_data, is_error) {
-            push(&mut answer, &target.topic, data);
+            let of_topic = || targets[at..].iter().take_while(|t| t.topic == target.topic).count();
+            push(&mut answer, &target.topic, data, || if is_full { of_topic() } else { 1 });
         }
     }
     answer.node_endpoints = leaders.into_values().map(endpoint).collect();
@@ -296,19 +299,29 @@ fn endpoint(broker: Broker) -> NodeEndpoint {
 }
 
 /// Adds a partition to the answer; those of one topic stay together while they follow each other.
-fn push(answer: &mut FetchResponse, topic: &TopicKey, data: PartitionData) {
+fn push(
+    answer: &mut FetchResponse,
+    topic: &TopicKey,
+    data: PartitionData,
+    expected: impl FnOnce() -> usize,
+) {
     let (name, id) = match topic {
         TopicKey::Name(name) => (name.clone(), Uuid::default()),
         TopicKey::Id(id) => (Default::default(), Uuid(id.0)),
     };
     match answer.responses.last_mut() {
         Some(last) if last.topic == name && last.topic_id == id => last.partitions.push(data),
-        _ => answer.responses.push(FetchableTopicResponse {
-            topic: name,
-            topic_id: id,
-            partitions: vec![data],
-            ..FetchableTopicResponse::default()
-        }),
+        _ => {
+            let mut partitions = Vec::with_capacity(expected());
+            partitions.push(data);
+            let topic = FetchableTopicResponse {
+                topic: name,
+                topic_id: id,
+                partitions,
+                ..Default::default()
+            };
+            answer.responses.push(topic);
+        }
     }
 }
 

@@ -13,7 +13,7 @@ use super::{Stop, needs_controller};
 use crate::acl::{Kind, Operation};
 use crate::metadata::draft::{Admin, Broker};
 use crate::metadata::topics::{Size, TopicError, check_name};
-use crate::metadata::{NodeId, Partition, Topic, TopicId, is_internal};
+use crate::metadata::{Metadata, NodeId, Partition, Topic, TopicId, is_internal};
 use crate::node::{Node, TurnContext};
 use crate::partition_answers::Call;
 use crate::peers::status::Condition;
@@ -42,19 +42,37 @@ pub fn handle(
     call: Call,
     request: MetadataRequest,
 ) -> Result<Served, Stop> {
-    if let Some(seen) = node.read_metadata(ctx, |admin| answer(admin, &request, call.version)) {
+    let version = call.version;
+    if let Some(seen) = node.read_metadata(ctx, |admin| answer(admin, &request, version)) {
         return Ok(Served::now(seen));
     }
     needs_controller(node)?;
-    let (response, need) = node.admin(ctx, |admin| answer(admin, &request, call.version));
-    let is_new = |topic: &MetadataResponseTopic| {
-        topic.error_code == 0 && node.metadata.topic_by_id(topic.topic_id.into()).is_none()
-    };
     // A partition has its leader once it is committed, so the request is served again then.
-    match response.topics.iter().any(is_new) && ctx.stalled_ms < CREATION_MS {
-        true => Err(Stop::Until { need, wait_ms: CREATION_MS }),
-        false => Ok(Served::after(need, response)),
+    if ctx.stalled_ms < CREATION_MS {
+        let missing = missing(&node.metadata, &request);
+        let (exists_soon, need) = node.admin(ctx, |admin| {
+            let mut exists_soon = false;
+            for name in missing {
+                if admin.draft.logs_created() >= PARTITIONS_PER_TURN {
+                    break;
+                }
+                let create = request.allow_auto_topic_creation;
+                exists_soon |= by_name(admin, &[], name, create).error_code == 0;
+            }
+            exists_soon
+        });
+        if exists_soon {
+            return Err(Stop::Until { need, wait_ms: CREATION_MS });
+        }
     }
+    let (response, need) = node.admin(ctx, |admin| answer(admin, &request, version));
+    Ok(Served::after(need, response))
+}
+
+/// The names in a request that no topic has.
+fn missing<'a>(metadata: &Metadata, request: &'a MetadataRequest) -> Vec<&'a str> {
+    let names = request.topics.iter().flatten().filter_map(|topic| topic.name.as_deref());
+    names.filter(|name| metadata.topic(name).is_none()).collect()
 }
 
 /// The node that clients are to take for the controller. During an election that is a healthy one,
@@ -73,15 +91,16 @@ pub fn answer(admin: &mut Admin<'_>, request: &MetadataRequest, version: i16) ->
     if malformed(request, version) {
         return refused(request);
     }
+    let alive = &admin.partitions.brokers(admin.listener);
     let mut topics = match &request.topics {
-        Some(asked) if !asked.is_empty() || version > 0 => some(admin, request),
+        Some(asked) if !asked.is_empty() || version > 0 => some(admin, alive, request),
         _ => {
             let rights = admin.rights().quiet();
             let may_see = |topic: &&Topic| {
                 mutant!(B31, rights.may(Operation::Describe, Kind::Topic, &topic.name), true)
             };
             let shown = admin.metadata().topics().filter(may_see);
-            shown.map(|topic| known(admin, topic)).collect()
+            shown.map(|topic| known(admin, alive, topic)).collect()
         }
     };
     let rights = admin.rights();
@@ -145,21 +164,32 @@ fn refused(request: &MetadataRequest) -> MetadataResponse {
 }
 
 /// The topics that a request asks for, each once.
-fn some(admin: &mut Admin<'_>, request: &MetadataRequest) -> Vec<MetadataResponseTopic> {
+fn some(
+    admin: &mut Admin<'_>,
+    alive: &[Broker],
+    request: &MetadataRequest,
+) -> Vec<MetadataResponseTopic> {
     let asked = request.topics.iter().flatten();
     let with_id = asked.clone().filter(|topic| !topic.topic_id.is_zero());
     let ids: BTreeSet<TopicId> = with_id.map(|topic| topic.topic_id.into()).collect();
     if !ids.is_empty() {
-        return ids.into_iter().map(|id| by_id(admin, id)).collect();
+        return ids.into_iter().map(|id| by_id(admin, alive, id)).collect();
     }
     let names: BTreeSet<&str> = asked.filter_map(|topic| topic.name.as_deref()).collect();
-    names.into_iter().map(|name| by_name(admin, name, request.allow_auto_topic_creation)).collect()
+    let mut topics = Vec::with_capacity(names.len());
+    for name in names {
+        topics.push(by_name(admin, alive, name, request.allow_auto_topic_creation));
+        if admin.wants_change {
+            break; // this response is not used
+        }
+    }
+    topics
 }
 
-fn by_id(admin: &Admin<'_>, id: TopicId) -> MetadataResponseTopic {
+fn by_id(admin: &Admin<'_>, alive: &[Broker], id: TopicId) -> MetadataResponseTopic {
     match admin.metadata().topic_by_id(id) {
         Some(topic) if !may_see(admin, &topic.name) => denied(None, id),
-        Some(topic) => known(admin, topic),
+        Some(topic) => known(admin, alive, topic),
         None => MetadataResponseTopic {
             error_code: ErrorCode::UNKNOWN_TOPIC_ID.0,
             name: None,
@@ -169,12 +199,17 @@ fn by_id(admin: &Admin<'_>, id: TopicId) -> MetadataResponseTopic {
     }
 }
 
-fn by_name(admin: &mut Admin<'_>, name: &str, create: bool) -> MetadataResponseTopic {
+fn by_name(
+    admin: &mut Admin<'_>,
+    alive: &[Broker],
+    name: &str,
+    create: bool,
+) -> MetadataResponseTopic {
     if !may_see(admin, name) {
         return denied(Some(name), TopicId::ZERO);
     }
     if let Some(topic) = admin.metadata().topic(name) {
-        return known(admin, topic);
+        return known(admin, alive, topic);
     }
     let create = create && admin.config.auto_create_topics;
     if create && !may_create(admin, name) {
@@ -183,7 +218,9 @@ fn by_name(admin: &mut Admin<'_>, name: &str, create: bool) -> MetadataResponseT
     let code = match check_name(name) {
         Err(_) => ErrorCode::INVALID_TOPIC_EXCEPTION,
         Ok(()) if create => match auto_create(admin, name) {
-            Ok(()) => return known(admin, admin.metadata().topic(name).expect("it was created")),
+            Ok(()) => {
+                return known(admin, alive, admin.metadata().topic(name).expect("it was created"));
+            }
             Err(code) => code,
         },
         Ok(()) if !admin.may_change && admin.nodes.len() > 1 => {
@@ -230,10 +267,9 @@ fn auto_create(admin: &mut Admin<'_>, name: &str) -> Result<(), ErrorCode> {
     })
 }
 
-fn known(admin: &Admin<'_>, topic: &Topic) -> MetadataResponseTopic {
-    let alive = admin.partitions.brokers(admin.listener);
+fn known(admin: &Admin<'_>, alive: &[Broker], topic: &Topic) -> MetadataResponseTopic {
     let partition = |(index, partition): (usize, &Partition)| {
-        let Led { leader, epoch, isr, offline, replicas } = led(admin, &alive, partition);
+        let Led { leader, epoch, isr, offline, replicas } = led(admin, alive, partition);
         let code = if leader < 0 { ErrorCode::LEADER_NOT_AVAILABLE } else { ErrorCode::NONE };
         MetadataResponsePartition {
             error_code: code.0,
@@ -274,21 +310,21 @@ pub fn led(admin: &Admin<'_>, alive: &[Broker], partition: &Partition) -> Led {
     let is_alive = |node: NodeId| alive.iter().any(|broker| broker.node == node);
     let leader = admin.partitions.leader(partition.log).filter(|(node, _)| is_alive(*node));
     let replicas = partition.assigned();
-    let (alive, offline) = replicas.iter().partition::<Vec<NodeId>, _>(|node| is_alive(**node));
     let reported = admin.partitions.isr(partition.log);
     let is_in_sync = |node: &NodeId| {
         let leads = leader.is_some_and(|(leader, _)| leader == *node);
         admin.metadata().has_replica(partition, *node)
             && (leads || reported.is_none_or(|isr| isr.contains(node)))
     };
-    let isr: Vec<NodeId> = alive.into_iter().filter(is_in_sync).collect();
-    let numbers = |nodes: &[NodeId]| nodes.iter().map(|node| node.0).collect();
+    let numbers = |keep: &dyn Fn(&NodeId) -> bool| {
+        replicas.iter().filter(|node| keep(node)).map(|node| node.0).collect()
+    };
     Led {
         leader: leader.map_or(-1, |(node, _)| node.0),
         epoch: leader.map_or(-1, |(_, epoch)| epoch.wire()),
-        isr: numbers(&isr),
-        offline: numbers(&offline),
-        replicas: numbers(&replicas),
+        isr: numbers(&|node| is_alive(*node) && is_in_sync(node)),
+        offline: numbers(&|node| !is_alive(*node)),
+        replicas: numbers(&|_| true),
     }
 }
 

@@ -363,15 +363,15 @@ fn places(request: ProduceRequest, version: i16) -> Vec<Place> {
     let mut places: Vec<Place> = Vec::new();
     let several = request.topic_data.len() > 1
         || request.topic_data.first().is_some_and(|t| t.partition_data.len() > 1);
-    let mut known: BTreeMap<(Uuid, Str, i32), usize> = BTreeMap::new();
+    let mut known: BTreeMap<(i32, Uuid, Option<Str>), usize> = BTreeMap::new();
     for topic in request.topic_data {
         for data in topic.partition_data {
             let index = data.index;
             let place =
                 Place { name: topic.name.clone(), id: topic.topic_id, index, data, excluded: None };
             if several {
-                let name = if version >= BY_ID { Str::default() } else { topic.name.clone() };
-                let at = *known.entry((topic.topic_id, name, index)).or_insert(places.len());
+                let name = (version < BY_ID).then(|| topic.name.clone());
+                let at = *known.entry((index, topic.topic_id, name)).or_insert(places.len());
                 if at < places.len() {
                     places[at] = place;
                     continue;

@@ -56,7 +56,8 @@ impl Metadata {
             MetadataRecord::PartitionCreated { topic, partition, replicas, .. } => {
                 self.apply(at, record)?;
                 if replicas.contains(&config.node_id) {
-                    effects.push(self.members_effect((*topic, *partition), config, true));
+                    let (place, last) = ((*topic, *partition), effects.last());
+                    effects.push(self.members_effect(place, config, true, last));
                 }
                 Ok(())
             }
@@ -74,7 +75,7 @@ impl Metadata {
                 };
                 if before.iter().chain(&after).any(|id| id.node == config.node_id) {
                     let begins = !after.iter().any(|id| before.contains(id));
-                    effects.push(self.members_effect(place, config, begins));
+                    effects.push(self.members_effect(place, config, begins, None));
                 }
                 Ok(())
             }
@@ -122,7 +123,7 @@ impl Metadata {
             if known != Some(members) && (is_own(members) || known.is_some_and(is_own)) {
                 // Who is among the first members and has missed that begins as they did.
                 let begins = known.is_none() && members.version == 1;
-                effects.push(self.members_effect(place, config, begins));
+                effects.push(self.members_effect(place, config, begins, None));
             }
             if is_own(members) || known.is_some() {
                 let name = &self.topic_by_id(place.0).expect("it has a place").name;
@@ -154,14 +155,24 @@ impl Metadata {
         (topic, partition): (TopicId, i32),
         config: &BrokerConfig,
         begins: bool,
+        last: Option<&Effect>,
     ) -> Effect {
         let topic = self.topic_by_id(topic).expect("it was applied");
+        // Resolving is most of the cost of a new partition. Had the last one's settings changed
+        // since, a later effect would say so.
+        let set = |name: &str| self.configs(&Resource::topic(name));
+        let config = match last {
+            Some(Effect::Members { name, config, .. }) if set(name) == set(&topic.name) => {
+                config.clone()
+            }
+            _ => TopicConfig::resolve(self, config, &topic.name),
+        };
         Effect::Members {
             dir: topic.dir(partition as usize),
             topic: topic.id,
             name: topic.name.clone(),
             partition,
-            config: TopicConfig::resolve(self, config, &topic.name),
+            config,
             members: topic.partitions[partition as usize].members.clone(),
             begins,
         }
