@@ -20,6 +20,7 @@ pub mod node;
 pub mod offsets;
 pub mod partition;
 pub mod partition_answers;
+mod pattern;
 pub mod peers;
 pub mod quota;
 pub mod report;

@@ -6,10 +6,10 @@ use super::Stop;
 use crate::acl::{Kind, Operation};
 use crate::node::{Node, TurnContext};
 use crate::partition_answers::Call;
+use crate::pattern::{Pattern, Work};
 use crate::txn::Status;
 use crate::txn::saved::Saved;
 use crate::waits::Served;
-use regex::RegexBuilder;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::list_transactions::{
     ListTransactionsRequest, ListTransactionsResponse, TransactionState,
@@ -35,10 +35,8 @@ pub fn handle(
         return failed(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS);
     }
     let pattern = request.transactional_id_pattern.as_deref().filter(|text| !text.is_empty());
-    let pattern = pattern.map(|text| {
-        RegexBuilder::new(&format!("^(?:{text})$")).size_limit(PATTERN_BYTES_MAX).build()
-    });
-    let Ok(pattern) = pattern.transpose() else {
+    let pattern = pattern.map(|text| Pattern::new(text, true, PATTERN_BYTES_MAX));
+    let Ok(mut pattern) = pattern.transpose() else {
         return failed(ErrorCode::INVALID_REGULAR_EXPRESSION);
     };
     let (all, needs) = node.transactions_listed(ctx);
@@ -56,20 +54,26 @@ pub fn handle(
     let is_long = |saved: &Saved| {
         request.duration_filter < 0 || is_open(saved) && open_ms(saved) > request.duration_filter
     };
-    let matches = |id: &Str| pattern.as_ref().is_none_or(|pattern| pattern.is_match(id));
     let rights = node.rights(ctx).quiet();
     let listed = all.into_iter().filter(|(id, saved)| {
-        let fits = of_state(saved) && of_producer(saved) && is_long(saved) && matches(id);
+        let fits = of_state(saved) && of_producer(saved) && is_long(saved);
         fits && rights.may(Operation::Describe, Kind::TransactionalId, id)
     });
-    let transaction_states = listed.map(|(id, saved)| TransactionState {
-        transactional_id: id.clone(),
-        producer_id: saved.producer.id,
-        transaction_state: saved.status.name().into(),
-        ..Default::default()
-    });
+    let (mut transaction_states, mut work) = (Vec::new(), Work::of_a_request());
+    for (id, saved) in listed {
+        match pattern.as_mut().map_or(Some(true), |pattern| pattern.matches(id, &mut work)) {
+            None => return failed(ErrorCode::INVALID_REGULAR_EXPRESSION),
+            Some(false) => {}
+            Some(true) => transaction_states.push(TransactionState {
+                transactional_id: id.clone(),
+                producer_id: saved.producer.id,
+                transaction_state: saved.status.name().into(),
+                ..Default::default()
+            }),
+        }
+    }
     let answer = ListTransactionsResponse {
-        transaction_states: transaction_states.collect(),
+        transaction_states,
         unknown_state_filters: unknown,
         ..Default::default()
     };

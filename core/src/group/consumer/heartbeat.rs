@@ -35,6 +35,14 @@ impl Refused {
     pub fn new(why: Refusal, words: String) -> Refused {
         Refused { why, words }
     }
+
+    fn too_large(why: Refusal) -> Refused {
+        let words = match why {
+            Refusal::Capped => "The broker has reached max.group.state.bytes.",
+            _ => "The subscribed topics exceed one record: see journal.file.bytes.",
+        };
+        Refused::new(why, words.into())
+    }
 }
 
 impl Groups {
@@ -80,13 +88,8 @@ impl Groups {
         });
         let is_member = known.is_some() || request.member_epoch == JOINS;
         let Some(said) = said(known, client, request).filter(|_| is_member) else { return Ok(()) };
-        check_size(turn, (&request.group_id, &request.member_id), known, &said).map_err(|why| {
-            let words = match why {
-                Refusal::Capped => "The broker has reached max.group.state.bytes.",
-                _ => "The subscription is longer than a record may be.",
-            };
-            Refused::new(why, words.into())
-        })
+        check_size(turn, (&request.group_id, &request.member_id), known, &said)
+            .map_err(Refused::too_large)
     }
 }
 
@@ -109,6 +112,9 @@ impl Consumers {
             [JOINS, draft.saved.consumer.held(&id).epoch].contains(&request.member_epoch);
         let changed = self.reconcile(draft, &id, owned.filter(|_| is_present));
         self.heard(draft, &id);
+        if let Some(why) = self.lookups.refusal(&draft.saved.consumer.members[&id]) {
+            return Err(Refused::too_large(why));
+        }
 
         let held = draft.saved.consumer.held(&id);
         let names_topics =

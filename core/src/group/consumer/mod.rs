@@ -79,10 +79,7 @@ pub(super) struct Consumers {
     instances: BTreeMap<Str, Str>,
     /// End of the metadata log when the group's topics were last looked at.
     looked_at: Option<Offset>,
-    /// The same for regular expressions.
-    patterns_at: Option<Offset>,
-    /// From then on, they may be looked up again.
-    patterns_due: Mono,
+    lookups: patterns::Lookups,
     /// How many members speak the classic protocol.
     classics: usize,
 }

@@ -16,10 +16,7 @@ impl Consumers {
     /// makes the target of an epoch that has none yet.
     pub(super) fn follow(&mut self, draft: &mut Draft<'_, '_>, wishes_changed: bool) {
         let topics_at = Some(draft.turn.topics.end());
-        let patterns_due = !draft.saved.consumer.matches.is_empty()
-            && self.patterns_at != topics_at
-            && self.patterns_due <= draft.turn.now.mono;
-        if wishes_changed || patterns_due || self.looked_at != topics_at {
+        if wishes_changed || self.lookups.are_due(draft) || self.looked_at != topics_at {
             self.look_up(draft);
             self.looked_at = topics_at;
             let hash = topics_hash(&draft.saved.consumer, draft.turn.topics);

@@ -1,5 +1,7 @@
 //! Groups of the new protocol without a node.
 
+mod patterns;
+
 use super::Heard;
 use super::saved::{Change, Parts};
 use crate::group::offsets::{Commit, Committer};
@@ -330,34 +332,6 @@ fn new_topics_and_partitions_are_found_by_the_next_heartbeat() {
     apply(&mut rig, &MetadataRecord::TopicDeleted { topic: TopicId([1; 16]) });
     one.beats(&mut rig).unwrap();
     assert_eq!(one.count(), 2);
-}
-
-#[test]
-fn a_pattern_matches_whole_names_and_nothing_of_the_broker() {
-    let mut rig = rig();
-    create(&mut rig, 2, "orders-old", 1);
-    create(&mut rig, 3, "__consumer_offsets", 1);
-    let mut one = consumer("one");
-    let pattern = |one: &Consumer, pattern: &'static str| ConsumerGroupHeartbeatRequest {
-        subscribed_topic_names: None,
-        subscribed_topic_regex: Some(Str::of(pattern)),
-        ..one.full(&[])
-    };
-    let request = pattern(&one, "orders|bills.*");
-    one.ask(&mut rig, request).unwrap();
-    assert_eq!(one.count(), 4);
-    let request = pattern(&one, ".*");
-    one.ask(&mut rig, request).unwrap();
-    assert_eq!(one.count(), 5);
-    create(&mut rig, 4, "bills", 1);
-    rig.wait(10_000);
-    one.beats(&mut rig).unwrap();
-    assert_eq!(one.count(), 6, "what is new is found after a while");
-    let request = pattern(&one, "");
-    one.ask(&mut rig, request).unwrap();
-    assert_eq!(one.count(), 0);
-    assert!(super::check_pattern("(").is_err() && super::check_pattern("a)(b").is_err());
-    assert!(super::check_pattern("(a{1000}){1000}").is_err(), "its size is bounded");
 }
 
 #[test]

@@ -5,6 +5,7 @@ use crate::acl::authorizer::CLASS;
 use sordini_wire::message::describe_groups::*;
 use sordini_wire::message::elect_leaders::{ElectLeadersRequest, TopicPartitions};
 use sordini_wire::message::fetch::FetchResponse;
+use sordini_wire::message::list_transactions::*;
 use sordini_wire::message::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
 use sordini_wire::message::sync_group::*;
 
@@ -127,20 +128,14 @@ fn a_static_member_cannot_return_with_more_than_a_record_holds() {
 fn an_unforeseen_oversized_record_is_undone() {
     let mut rig = Rig::with_groups(&[]);
     assert_eq!(rig.commit("g", "", 1), 0);
-    for thousand in 0..5 {
-        let topic = |n| CreatableTopic {
-            name: format!("{:x<249}", thousand * 1000 + n).into(),
-            num_partitions: 1,
-            replication_factor: 1,
-            ..Default::default()
-        };
-        let request =
-            CreateTopicsRequest { topics: (0..1000).map(topic).collect(), ..Default::default() };
-        let _: CreateTopicsResponse = rig.ask(&request, CREATE_TOPICS);
-    }
     let before = rig.log_end("__consumer_offsets");
-    assert_eq!(rig.beat("a", None, ".*"), 18, "the names that match exceed a record");
-    assert!(rig.warnings.iter().any(|warning| warning.contains("journal.file.bytes")));
+    let record =
+        crate::group::saved::Record { key: Bytes::new(), value: Some(vec![0; 1 << 20].into()) };
+    let mut out = Outbox::default();
+    let ctx = &mut super::super::context(rig.now, &mut out);
+    let done = rig.shard.node.coordinate(ctx, "g", |_, turn| turn.records.push(record));
+    assert_eq!(done.err(), Some(crate::group::Refusal::TooLarge));
+    assert!(matches!(&out.facts[..], [Fact::Warning(w)] if w.contains("journal.file.bytes")));
     rig.wait(100);
     assert_eq!(rig.log_end("__consumer_offsets"), before);
     assert_eq!(rig.offsets("g", 1), [(0, 0)]);
@@ -196,4 +191,22 @@ fn many_topics_are_auto_created_over_several_turns() {
         MetadataRequest { topics: Some((0..250).map(topic).collect()), ..Default::default() };
     let topics = rig.ask::<_, MetadataResponse>(&request, 9).topics;
     assert_eq!(topics.iter().filter(|topic| topic.partitions.len() == 1).count(), 250);
+}
+
+/// A name of `bits` binary digits, which few others share.
+fn irregular(n: u64, bits: usize) -> String {
+    format!("{:064b}", n.wrapping_mul(0x9e37_79b9_7f4a_7c15)).repeat(4)[..bits].into()
+}
+
+#[test]
+fn list_transactions_refuses_a_pattern_that_takes_too_long() {
+    let mut rig = Rig::configured(&[]);
+    (1..=20).for_each(|n| assert_eq!(rig.init(&irregular(n, 200)).error_code, 0));
+    let mut list = |pattern: &str| {
+        let transactional_id_pattern = Some(pattern.into());
+        let request = ListTransactionsRequest { transactional_id_pattern, ..Default::default() };
+        let response: ListTransactionsResponse = rig.ask(&request, 2);
+        (response.error_code, response.transaction_states.len())
+    };
+    assert_eq!([list(".*01.*"), list("(?:(?:.*1.{20})?){100}x")], [(0, 20), (128, 0)]);
 }
