@@ -158,6 +158,12 @@ impl Session {
         Some((asked.key, asked.version, asked.bytes))
     }
 
+    /// The total length of the requests with this API key that wait for their responses.
+    pub fn waiting_bytes(&self, key: i16) -> u64 {
+        let waiting = self.slots.iter().filter(|asked| matches!(asked.slot, Slot::Waiting));
+        waiting.filter(|asked| asked.key == key).map(|asked| u64::from(asked.bytes)).sum()
+    }
+
     /// It is known who it is.
     pub fn let_in(&mut self, principal: Principal, proof: Proof, limits: &Limits) {
         self.principal = principal;

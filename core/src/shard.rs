@@ -385,7 +385,8 @@ impl Shard {
         }
     }
 
-    fn closed(&mut self, conn: ConnId) {
+    fn closed(&mut self, now: Mono, conn: ConnId) {
+        self.charge_unanswered(now, conn);
         let session = self.sessions.remove(&conn);
         if let Some(until) = session.and_then(|session| session.held_until()) {
             self.held_back.remove(&(until, conn));
@@ -512,7 +513,9 @@ impl Machine for Shard {
                 }
             },
             Event::Certified { conn, subject } => self.certified(conn, &subject, out),
-            Event::Closed { conn, .. } if self.sessions.contains_key(&conn) => self.closed(conn),
+            Event::Closed { conn, .. } if self.sessions.contains_key(&conn) => {
+                self.closed(now.mono, conn)
+            }
             Event::Closed { conn, .. } => self.node.peer_closed(&mut ctx, conn),
             Event::Sent { conn, bytes } => match self.sessions.get_mut(&conn) {
                 Some(session) => {

@@ -251,13 +251,18 @@ fn auto_create(admin: &mut Admin<'_>, name: &str) -> Result<(), ErrorCode> {
         admin.wants_change = true;
         return Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
     }
-    if admin.draft.logs_created() >= PARTITIONS_PER_TURN {
+    let is_throttled = !is_internal(name) && !admin.mutations.owed().is_zero();
+    let before = admin.draft.logs_created();
+    if is_throttled || before >= PARTITIONS_PER_TURN {
         return Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
     }
     let created = match is_internal(name) {
         true => admin.create_internal_topic(name),
         false => admin.create_default_topic(name, Size { partitions: None, replicas: None }, []),
     };
+    if !is_internal(name) {
+        admin.mutations.take((admin.draft.logs_created() - before) as f64);
+    }
     created.map_err(|why| match why {
         // So many names were mentioned at once that the rest comes with the next request.
         TopicError::TooManyPartitions | TopicError::TooMuch => {

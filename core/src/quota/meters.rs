@@ -17,8 +17,8 @@ const LOOK_MIN: usize = 1024;
 /// See the module. An account that is not here is full.
 #[derive(Clone, Debug, Default)]
 pub struct Meters {
-    /// When each account is full again, if nothing more is taken.
-    full: BTreeMap<(Limit, Entity), Mono>,
+    /// When each account is full again, if nothing more is taken, and at what rate.
+    full: BTreeMap<(Limit, Entity), (Mono, f64)>,
     /// With so many, those that are full are forgotten.
     look: usize,
 }
@@ -35,24 +35,30 @@ impl Meters {
     }
 
     /// An account, for somebody who will [`Meters::put`] it back.
-    pub fn purse(&self, now: Mono, window: Duration, account: Option<Account>) -> Purse {
-        let full = account.as_ref().and_then(|Account { limit, owner, .. }| {
-            self.full.get(&(*limit, owner.clone())).copied()
+    pub fn purse(&mut self, now: Mono, window: Duration, account: Option<Account>) -> Purse {
+        let full = account.as_ref().and_then(|Account { limit, owner, rate }| {
+            let (full, old_rate) = self.full.get_mut(&(*limit, owner.clone()))?;
+            // A raised quota pays an old debt sooner.
+            if rate > old_rate && *full > now {
+                *full = now + (*full - now).mul_f64(*old_rate / rate);
+                *old_rate = *rate;
+            }
+            Some(*full)
         });
         Purse { account, full: full.unwrap_or(now).max(now), now, window }
     }
 
     /// Keeps what is left of an account.
     pub fn put(&mut self, purse: Purse) {
-        let Some(Account { limit, owner, .. }) = purse.account else { return };
+        let Some(Account { limit, owner, rate }) = purse.account else { return };
         if purse.full <= purse.now {
             return;
         }
         if self.full.len() >= self.look.max(LOOK_MIN) {
-            self.full.retain(|_, full| *full > purse.now);
+            self.full.retain(|_, (full, _)| *full > purse.now);
             self.look = 2 * self.full.len();
         }
-        self.full.insert((limit, owner), purse.full);
+        self.full.insert((limit, owner), (purse.full, rate));
     }
 }
 

@@ -194,7 +194,12 @@ impl Rig {
 
     /// A turn with one event, and those of the completions that follow from it.
     fn turn(&mut self, event: Event) {
-        let mut events = VecDeque::from([event]);
+        self.events([event]);
+    }
+
+    /// Tells all of these before the disk completes anything.
+    fn events(&mut self, events: impl IntoIterator<Item = Event>) {
+        let mut events = VecDeque::from_iter(events);
         let mut out = Outbox::default();
         while let Some(event) = events.pop_front() {
             for told in [Told::Event(self.now, event), Told::Flush(self.now)] {

@@ -79,6 +79,19 @@ impl Shard {
         }
     }
 
+    /// Charges the Produce requests of a connection that closes before their responses.
+    pub(super) fn charge_unanswered(&mut self, now: Mono, conn: ConnId) {
+        let window = self.node.config.quota_windows.requests;
+        let (_, meters, quotas) = self.node.bills();
+        let session = &self.sessions[&conn];
+        let client = Client { user: &session.principal.name, id: &session.client_id };
+        if session.listener != ListenerId::OWN
+            && let Some(account) = account(quotas, Limit::Produced, client)
+        {
+            meters.take(now, window, account, session.waiting_bytes(PRODUCE) as f64);
+        }
+    }
+
     /// Reads on from those who have paid.
     pub(super) fn let_go(&mut self, now: Mono) {
         while let Some((until, conn)) = self.held_back.first().copied()

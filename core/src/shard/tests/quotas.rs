@@ -4,7 +4,7 @@
 use super::*;
 use sordini_wire::message::alter_client_quotas::*;
 use sordini_wire::message::fetch::FetchResponse;
-use sordini_wire::message::metadata::{MetadataRequest, MetadataResponse};
+use sordini_wire::message::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
 
 const QUOTA_EXCEEDED: i16 = 89;
 /// Versions whose clients know that code, and do not.
@@ -155,4 +155,53 @@ fn a_new_connection_inherits_the_debt_of_its_client() {
     rig.turn(Event::Bytes { conn, bytes: frame(&fetch("t", 0), FETCH) });
     rig.wait(wait_ms);
     assert!(fetched(&mut rig, conn).0);
+}
+
+#[test]
+fn a_raised_quota_pays_an_old_debt_sooner() {
+    let mut rig = Rig::new();
+    rig.create("t", &[]);
+    rig.limit("user", "producer_byte_rate", 10.0);
+    let request =
+        |sequence| frame(&produce("t", batch(Codec::None, sequence, &[0; 9000])), PRODUCE);
+    rig.turn(opened(ConnId(2)));
+    rig.turn(Event::Bytes { conn: ConnId(2), bytes: request(0) });
+    let response: ProduceResponse = rig.answer(ConnId(2), PRODUCE).expect("it is served");
+    assert!(response.throttle_time_ms > 800_000);
+    rig.limit("user", "producer_byte_rate", 1e6);
+    rig.turn(Event::Bytes { conn: CONN, bytes: request(1) });
+    let response: ProduceResponse = rig.answer(CONN, PRODUCE).expect("it is served");
+    assert_eq!((response.throttle_time_ms, rig.log_end("t")), (0, 2));
+}
+
+#[test]
+fn closing_before_the_response_does_not_escape_the_quota() {
+    let mut rig = Rig::new();
+    rig.create("t", &[]);
+    rig.limit("user", "producer_byte_rate", 1000.0);
+    for n in 0..3 {
+        let conn = ConnId(2 + n as u64);
+        let bytes = frame(&produce("t", batch(Codec::None, n, &[0; 20_000])), PRODUCE);
+        rig.turn(opened(conn));
+        rig.events([Event::Bytes { conn, bytes }, Event::Closed { conn, why: CloseReason::Peer }]);
+    }
+    assert_eq!(rig.log_end("t"), 1);
+}
+
+#[test]
+fn auto_creation_obeys_the_mutation_quota() {
+    let mut rig = Rig::new();
+    rig.limit("user", "controller_mutation_rate", 1.0);
+    let topic =
+        |n| MetadataRequestTopic { name: Some(format!("t{n}").into()), ..Default::default() };
+    let topics = Some((0..50).map(topic).collect());
+    let request = MetadataRequest { topics, allow_auto_topic_creation: true, ..Default::default() };
+    let created = |rig: &mut Rig| {
+        let response: MetadataResponse = rig.ask(&request, 9);
+        response.topics.iter().filter(|topic| topic.error_code == 0).count()
+    };
+    let first = created(&mut rig);
+    assert!((10..=12).contains(&first), "{first}");
+    rig.wait(5000);
+    assert_eq!(created(&mut rig), first + 5);
 }
