@@ -21,21 +21,23 @@ pub struct Caps {
 pub struct Budget {
     used: u64,
     cap: u64,
+    /// The total up to which existing entries may grow.
+    ceiling: u64,
     has_refused: bool,
 }
 
 impl Budget {
-    /// With so much in use.
-    pub const fn new(used: u64, cap: u64) -> Budget {
-        Budget { used, cap, has_refused: false }
+    /// With `used` bytes in use, and `loaded` when a coordinator last finished loading: what a
+    /// failover brings must not take the room for growth.
+    pub fn new(used: u64, loaded: u64, cap: u64) -> Budget {
+        Budget { used, cap, ceiling: cap.max(loaded).saturating_add(cap / 4), has_refused: false }
     }
 
     /// Whether new entries of `new` bytes fit, and existing ones may grow by `growth` bytes.
     /// Growth has a quarter more room, so that running applications survive a full cap.
     pub fn admits(&mut self, new: u64, growth: u64) -> bool {
         let total = self.used + new + growth;
-        let fits = (new == 0 || total <= self.cap)
-            && (growth == 0 || total <= self.cap.saturating_add(self.cap / 4));
+        let fits = (new == 0 || total <= self.cap) && (growth == 0 || total <= self.ceiling);
         self.has_refused |= !fits;
         fits
     }
@@ -60,9 +62,11 @@ mod tests {
 
     #[test]
     fn existing_entries_outlive_a_full_cap() {
-        let mut full = Budget::new(1000, 1000);
+        let mut full = Budget::new(1000, 0, 1000);
         assert!(full.admits_one(Some(10), 260) && !full.has_refused());
         assert!(!full.admits_one(None, 1) && !full.admits_one(Some(10), 261) && full.has_refused());
-        assert!(Budget::new(5000, 1000).admits_one(Some(10), 10), "after a failover");
+        let mut after_failover = Budget::new(5000, 5000, 1000);
+        assert!(after_failover.admits(0, 250));
+        assert!(!after_failover.admits(0, 251) && !after_failover.admits(1, 0));
     }
 }

@@ -84,7 +84,7 @@ impl Rig {
             topics: &self.topics,
             rights: Rights::default(),
             record_bytes_max: 1 << 20,
-            budget: crate::caps::Budget::new(self.groups.memory(), u64::MAX),
+            budget: crate::caps::Budget::new(self.groups.memory(), 0, u64::MAX),
             producer: None,
             records: Vec::new(),
             answers: Vec::new(),

@@ -8,6 +8,7 @@ use super::groups::OFFSETS_TOPIC;
 use super::log_reader::{LogReader, Piece};
 use super::queries::Barrier;
 use super::{Node, Ticket, TurnContext};
+use crate::caps::Budget;
 use crate::group::saved::Record;
 use crate::metadata::Metadata;
 use crate::metadata::draft::Admin;
@@ -80,6 +81,8 @@ pub struct Coordinators<F> {
     due: BTreeSet<(Mono, i32)>,
     /// The sum of their [`Fold::memory`].
     memory: u64,
+    /// That sum when one of them last finished loading.
+    loaded: u64,
 }
 
 /// The coordinator of one partition.
@@ -112,7 +115,7 @@ struct Load {
 
 impl<F> Default for Coordinators<F> {
     fn default() -> Coordinators<F> {
-        Coordinators { all: BTreeMap::new(), due: BTreeSet::new(), memory: 0 }
+        Coordinators { all: BTreeMap::new(), due: BTreeSet::new(), memory: 0, loaded: 0 }
     }
 }
 
@@ -131,6 +134,11 @@ impl<F: Fold> Coordinators<F> {
     /// What all of them count towards the node's cap, in bytes.
     pub fn memory(&self) -> u64 {
         self.memory
+    }
+
+    /// What is left of the node's cap.
+    pub fn budget(&self, cap: u64) -> Budget {
+        Budget::new(self.memory, self.loaded, cap)
     }
 
     /// Notes a coordinator's deadline and memory: whoever has changed it says so.
@@ -324,6 +332,7 @@ impl Node {
                     coordinator.load = None;
                     F::all(self).all.insert(index, coordinator);
                     F::all(self).schedule(index);
+                    F::all(self).loaded = F::all(self).memory;
                     F::opened(self, ctx, index);
                     return;
                 }

@@ -11,7 +11,6 @@ use super::coordinators::{Absent, Coordinators, Fold, partition_of};
 use super::{Node, Stage, Ticket, TurnContext};
 use crate::acl::Rights;
 use crate::api;
-use crate::caps::Budget;
 use crate::digest;
 use crate::group::describe::Listed;
 use crate::group::{Answer, Groups, Leaves, Refusal, Reply, Turn};
@@ -303,7 +302,7 @@ impl Node {
         act: impl FnOnce(&mut Groups, &mut Turn<'_>) -> R,
     ) -> Option<(R, Need, Vec<Answer>)> {
         let record_bytes_max = self.record_bytes_max();
-        let budget = Budget::new(self.groups.all.memory(), self.config.caps.group_bytes);
+        let budget = self.groups.all.budget(self.config.caps.group_bytes);
         let coordinator = self.groups.all.open_mut(index)?;
         let mut turn = Turn {
             now: ctx.now,

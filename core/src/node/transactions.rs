@@ -5,7 +5,6 @@ use super::coordinators::{Absent, Coordinators, Fold};
 use super::groups::OFFSETS_TOPIC;
 use super::{Node, Stage, Ticket, TurnContext};
 use crate::api::Stop;
-use crate::caps::Budget;
 use crate::metadata::MetadataRecord;
 use crate::metadata::topics::TopicError;
 use crate::partition::produce::Stale;
@@ -274,8 +273,7 @@ impl Node {
         act: impl FnOnce(&mut Transactions, &mut Turn<'_>) -> R,
     ) -> Option<R> {
         let record_bytes_max = self.record_bytes_max();
-        let budget =
-            Budget::new(self.transactions.all.memory(), self.config.caps.transaction_bytes);
+        let budget = self.transactions.all.budget(self.config.caps.transaction_bytes);
         let coordinator = self.transactions.all.open_mut(index)?;
         let mut turn = Turn {
             now: ctx.now,

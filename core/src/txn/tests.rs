@@ -42,7 +42,7 @@ impl Rig {
             producer_ids,
             first_epoch: 0,
             record_bytes_max: 1 << 20,
-            budget: Budget::new(self.all.memory(), u64::MAX),
+            budget: Budget::new(self.all.memory(), 0, u64::MAX),
             records: Vec::new(),
         };
         let done = act(&mut self.all, &mut turn);
