@@ -317,7 +317,9 @@ impl Storage {
     /// Removes the files of segments that the log does not have any more.
     pub(super) fn unlink(&mut self, id: LogId, segments: &[Segment], out: &mut Vec<DiskOp>) {
         let Some(log) = self.logs.get_mut(&id) else { return };
-        for segment in segments.iter().filter(|segment| segment.base < log.writer.laid) {
+        // A rewritten segment has files even if it begins beyond the last that the writer created.
+        let has_files = |segment: &&Segment| segment.round > 0 || segment.base < log.writer.laid;
+        for segment in segments.iter().filter(has_files) {
             for file in segment.name().all_files() {
                 let file = FileName::Log(log.dir.clone(), file);
                 out.push(DiskOp { kind: OpKind::Unlink { file }, done: Done::Nothing });
