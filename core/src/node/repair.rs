@@ -313,6 +313,19 @@ impl Node {
         }
     }
 
+    /// No replica supplies the rest of a repair. A new leader cannot begin without it, nor truncate
+    /// before the first damaged record, which its source has. So the source is to lead.
+    fn yield_to_source(&mut self, ctx: &mut TurnContext<'_>) {
+        let Some(Work { log: (log, _), from: to, .. }) = self.repairs.work else { return };
+        let Some(partition) = self.partitions.get_mut(&log) else { return };
+        let replica = &partition.replicated.replica;
+        let is_blocked = replica.log().faulty().iter().any(|s| s.to > replica.high_watermark());
+        if is_blocked && replica.hard().configuration.is_voter(to) {
+            partition.step(Cause::Resign { to }, &mut self.storage);
+            self.follow_up(ctx, log);
+        }
+    }
+
     /// Time goes on: who does not answer is not waited for, and who lacks what his records said
     /// leads no more.
     pub(super) fn repairs_tick(&mut self, ctx: &mut TurnContext<'_>) {
@@ -320,6 +333,7 @@ impl Node {
         if let Some(Waits::Answer(since)) = waits
             && since.after_ms(PATIENCE_MS) <= ctx.now.mono
         {
+            self.yield_to_source(ctx);
             self.give_up_repair(ctx);
         }
         let lacking = self.partitions.iter().filter(|(_, partition)| {
