@@ -7,6 +7,7 @@ use crate::http;
 use crate::ports::reserve;
 use crate::process::until;
 use crate::shell::{scratch, text};
+use sordini_wire::message::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
 use std::net::SocketAddr;
 use std::path::Path;
 
@@ -250,4 +251,43 @@ fn the_registry_logs_in_to_a_secured_cluster_of_voters_with_a_node_down() {
     (0..3).for_each(|node| registers(node, &format!("with-{node}")));
     drop(nodes.remove(0));
     (1..3).for_each(|node| registers(node, &format!("without-{node}")));
+}
+
+#[test]
+fn listeners_are_matched_by_name_whatever_their_order() {
+    let (dir, layout, outside) = (scratch(), Layout::new(), free_ports::<3>());
+    let mut nodes = [1, 2, 3].map(|node| {
+        let inside = format!("IN://{}", layout.client(node));
+        let out = format!("OUT://127.0.0.1:{}", outside[node - 1]);
+        let listeners = [format!("{inside},{out}"), format!("{out},{inside}"), out];
+        let config = format!(
+            "node.id={node}\nlisteners={}\n{}\
+             listener.security.protocol.map=IN:PLAINTEXT,OUT:PLAINTEXT\n",
+            listeners[node - 1],
+            layout.voters()
+        );
+        Node::launch(dir.path(), &node.to_string(), &config)
+    });
+    for (node, port) in nodes.iter_mut().zip(outside) {
+        node.ready();
+        let mut wire = connect(SocketAddr::from(([127, 0, 0, 1], port)));
+        // The second request creates a topic, which takes the controller.
+        let topic = MetadataRequestTopic {
+            name: Some(format!("t{port}").as_str().into()),
+            ..Default::default()
+        };
+        for topics in [vec![], vec![topic]] {
+            let request = MetadataRequest {
+                topics: Some(topics),
+                allow_auto_topic_creation: true,
+                ..Default::default()
+            };
+            until("the OUT ports of all nodes", || {
+                let mut told: MetadataResponse = wire.ask(&request, 9).expect("a response");
+                told.brokers.sort_by_key(|broker| broker.node_id);
+                told.brokers.iter().map(|broker| broker.port).eq(outside.map(i32::from))
+            });
+        }
+    }
+    nodes[0].logs("node 3 has no listener called IN");
 }

@@ -56,6 +56,7 @@ use crate::metadata::{Committed, Metadata};
 use crate::partition::{Partition, Saved};
 use crate::partition_answers::Call;
 use crate::peers::Peers;
+use crate::peers::listeners::Listeners;
 use crate::quota::{Meters, Quotas};
 use crate::seam::{Body, Completion, ConnId, DiskOp, DiskResult, Done};
 use crate::session::RequestId;
@@ -227,8 +228,9 @@ impl Node {
             false => Storage::new(storage).replicated(),
         };
         let others = config.members.iter().copied().filter(|node| *node != config.node_id);
+        let peers = Peers::new(config.node_id, others).with_roster(config.roster.clone());
         Node {
-            peers: Peers::new(config.node_id, others).with_roster(config.roster.clone()),
+            peers: peers.with_listeners(Listeners::of(&config)),
             admission: Admission::default(),
             cluster: Cluster::default(),
             accounts: Accounts::new(&config, seed),

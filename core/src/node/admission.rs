@@ -97,6 +97,7 @@ impl Node {
 
     /// Sends a peer what it may have missed while the two could not talk.
     fn announce(&mut self, to: NodeId) {
+        self.peers.send_listeners(to);
         self.peers.send_accepted(to);
         self.peers.send_alive(to);
         let members = self.metadata_replicas().clone();
@@ -162,8 +163,8 @@ impl Node {
                     self.learn_members(ctx, members);
                 }
             }
-            // Leaders announce themselves only once, and a status confirms this node's connections.
-            Frame::Leads { .. } | Frame::Leader(_) | Frame::Status(_) => {
+            // Leaders and listeners are announced once; a status confirms this node's connections.
+            Frame::Leads { .. } | Frame::Leader(_) | Frame::Listeners(_) | Frame::Status(_) => {
                 self.told_by(ctx, conn, from, frame)
             }
             _ if self.peers.is_admitted => self.told_by(ctx, conn, from, frame),

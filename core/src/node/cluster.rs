@@ -277,7 +277,11 @@ impl Node {
             Frame::Rebuild { topic, partition, loss } => {
                 self.loss_reported(from, (topic, partition), loss);
             }
+            Frame::Listeners(all) => {
+                ctx.facts.extend(self.peers.listeners_received(from, all).map(Fact::Warning));
+            }
             Frame::Request { number, listener, host, principal, request } => {
+                let listener = self.peers.own_listener(from, listener);
                 let id = RequestId { conn, seq: number };
                 let asked = PassedOn { id, listener, host, principal, request, due: None };
                 if self.peers.is_new_request(conn, number) {

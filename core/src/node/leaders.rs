@@ -5,7 +5,7 @@ use super::{Node, TurnContext};
 use crate::partition::Partition;
 use crate::partition::isr::{Isr, Progress};
 use crate::peers::frame::{Frame, LeaderReport};
-use crate::seam::Lane;
+use crate::seam::{Fact, Lane};
 use sordini_log::{Epoch, LogId, Mono};
 use sordini_raft::NodeId;
 use sordini_raft::consensus::{Cause, ReplicaId};
@@ -247,6 +247,9 @@ impl Node {
                 None => self.cluster.leaders.relays.remove(&to),
             };
             if relay.is_some() && (relay != before || ticks.is_multiple_of(RELAY_TICKS)) {
+                if let Some(listeners) = self.peers.listeners_for(to) {
+                    self.peers.route(to, listeners);
+                }
                 self.peers.route(to, Frame::Hello(self.hello(Lane::Words)));
             } else if relay.is_some() || before.is_none() {
                 continue;
@@ -284,6 +287,10 @@ impl Node {
             }
             Frame::Leader(LeaderReport { log, epoch, version, isr }) => {
                 self.leader_reported(ctx, (from, log), (epoch, version), Some(isr));
+            }
+            Frame::Listeners(all) => {
+                let warning = self.peers.listeners_received(from, all);
+                ctx.facts.extend(warning.map(Fact::Warning));
             }
             Frame::Elect { log } => self.elect_preferred(log),
             Frame::Transaction(message) => self.deliver(ctx, message),

@@ -13,6 +13,7 @@ use crate::config::broker::Endpoint;
 use crate::metadata::TopicId;
 use crate::metadata::members::Progress;
 use crate::partition::hard_state;
+use crate::peers::listeners::Listeners;
 use crate::peers::memory::Beginning;
 use crate::peers::status::Status;
 use crate::txn::messages::Message as TransactionMessage;
@@ -154,6 +155,8 @@ pub enum Frame {
     MetadataEnd { round: u64, end: Offset },
     /// To the controller: a replica of this partition must be replaced.
     Rebuild { topic: TopicId, partition: i32, loss: Loss },
+    /// The names of the sender's client listeners.
+    Listeners(Listeners),
 }
 
 /// Why bytes are no frame.
@@ -295,6 +298,7 @@ impl Frame {
             | Frame::Elect { .. }
             | Frame::WantMetadataEnd { .. }
             | Frame::MetadataEnd { .. }
+            | Frame::Listeners(_)
             | Frame::Rebuild { .. } => cluster::put(out, self),
         }
     }
@@ -345,7 +349,7 @@ fn read(bytes: &mut Bytes) -> Option<Frame> {
         }
         6 => Frame::Transaction(transaction(bytes)?),
         30 => Frame::Query(query(bytes)?),
-        kind @ 50..=58 => cluster::read(kind, bytes)?,
+        kind @ 50..=59 => cluster::read(kind, bytes)?,
         7 => Frame::WantProducerIds,
         8 => Frame::ProducerIds(bytes.try_get_i64().ok()?..bytes.try_get_i64().ok()?),
         kind @ 12..=14 => {

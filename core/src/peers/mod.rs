@@ -7,6 +7,7 @@
 
 pub mod frame;
 pub mod history;
+pub mod listeners;
 mod liveness;
 pub mod memory;
 pub mod status;
@@ -16,6 +17,7 @@ use crate::seam::{Body, CloseReason, ConnId, Fact, Lane, ListenerId, NetOp, Outb
 use bytes::{Bytes, BytesMut};
 use frame::{Frame, Handshake, Hello, Malformed};
 use history::Position;
+use listeners::Listeners;
 use liveness::Liveness;
 use memory::Memory;
 use smallvec::SmallVec;
@@ -41,6 +43,8 @@ pub struct Peers {
     me: NodeId,
     /// This node's, as last reported.
     condition: Condition,
+    /// This node's client listeners.
+    listeners: Listeners,
     /// This node's clock.
     ticks: u64,
     all: BTreeMap<NodeId, Peer>,
@@ -74,6 +78,8 @@ struct Peer {
     heard_on: Option<ConnId>,
     /// What it has said of itself through a relay, since it last connected.
     relayed_hello: Option<Hello>,
+    /// Its client listeners, as it last named them.
+    listeners: Listeners,
     liveness: Liveness,
 }
 
@@ -188,8 +194,7 @@ impl Peers {
         let peer = self.all.get(&node)?;
         let is_recent = u32::from(peer.liveness.silence()) < ticks || self.is_reachable(node);
         let hello = peer.relayed_hello.as_ref().or(peer.hello.as_ref()).filter(|_| is_recent)?;
-        let all = &hello.endpoints;
-        let endpoint = all.get(usize::from(listener.0)).or(all.first())?.clone();
+        let endpoint = self.endpoint(peer, hello, listener)?;
         Some(Broker { node, endpoint, rack: hello.rack.clone() })
     }
 

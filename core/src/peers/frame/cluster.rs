@@ -1,7 +1,9 @@
-//! Extension frames about the health of nodes, leaders and lost replicas.
+//! Extension frames about the health and listeners of nodes, leaders and lost replicas.
 
-use super::{EXTENSION, Frame, flag, numbers};
+use super::{EXTENSION, Frame, flag, numbers, put_text, text};
+use crate::config::broker::Endpoint;
 use crate::metadata::TopicId;
+use crate::peers::listeners::Listeners;
 use crate::peers::status::{Condition, Link, Status};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use sordini_log::{LogId, Offset};
@@ -16,6 +18,7 @@ const REBUILD: u8 = 55;
 const PING: u8 = 56;
 const WANT_METADATA_END: u8 = 57;
 const METADATA_END: u8 = 58;
+const LISTENERS: u8 = 59;
 
 /// What a leader tells all nodes about a log.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -96,6 +99,15 @@ pub(super) fn put(out: &mut BytesMut, frame: &Frame) {
             out.put_u8(matches!(loss, Loss::Own(_)).into());
             out.put_u64(*version);
         }
+        Frame::Listeners(Listeners(all)) => {
+            out.put_u8(LISTENERS);
+            out.put_u16(all.len() as u16);
+            for (name, Endpoint { host, port }) in all {
+                put_text(out, name);
+                put_text(out, host);
+                out.put_u16(*port);
+            }
+        }
         _ => unreachable!("{frame:?} is encoded elsewhere"),
     }
 }
@@ -146,6 +158,10 @@ pub(super) fn read(kind: u8, bytes: &mut Bytes) -> Option<Frame> {
             let loss = if is_own { Loss::Own(version) } else { Loss::Partner(version) };
             Frame::Rebuild { topic, partition, loss }
         }
+        LISTENERS => Frame::Listeners(Listeners(list(bytes, |bytes| {
+            let (name, host) = (text(bytes)?, text(bytes)?);
+            Some((name, Endpoint { host, port: bytes.try_get_u16().ok()? }))
+        })?)),
         _ => return None,
     })
 }
