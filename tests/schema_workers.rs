@@ -2,7 +2,7 @@
 
 use crate::broker::Broker;
 use crate::certificates::{AUTHORIZER, path};
-use crate::cluster::{PROGRAM, free_ports};
+use crate::cluster::{PROGRAM, client, free_ports};
 use crate::http;
 use crate::ports::reserve;
 use crate::process::until;
@@ -385,4 +385,20 @@ fn schemas_are_limited_and_usable_in_a_secured_cluster_with_a_node_down() {
     });
     let records = consumer(&reader, "t");
     until("the record", || get(&reader, &records).1[0]["value"] == 0.25);
+}
+
+#[test]
+fn a_schema_of_the_largest_size_is_stored_once_the_topic_takes_it() {
+    let dir = scratch();
+    let broker = Broker::start(dir.path(), &HTTP);
+    let schema =
+        |doc: usize| json!({"type": "fixed", "name": "F", "size": 1, "doc": "x".repeat(doc)});
+    let room = (1 << 20) - schema(0).to_string().len();
+    let (status, said) = register(&broker, "large", &avro(&schema(room)));
+    assert_eq!((status, &said["error_code"]), (422, &json!(42209)), "{said}");
+    assert!(said.to_string().contains("raise max.message.bytes of _schemas"), "{said}");
+    let alter = ["topic", "alter", "_schemas", "--set", "max.message.bytes=4194304"];
+    client(&[&alter[..], &["--broker", &broker.addr.to_string()]].concat(), "");
+    assert_eq!(register(&broker, "large", &avro(&schema(room))).0, 200);
+    assert_eq!(register(&broker, "larger", &avro(&schema(room + 1))).1["error_code"], 42201);
 }

@@ -155,7 +155,11 @@ impl Store {
                     sleep(pause.mul_f64((chance % 1000) as f64 / 1000.0));
                 }
                 Err(error) if is(&error, ErrorCode::MESSAGE_TOO_LARGE) => {
-                    return Err(Refused::new(TOO_LARGE, story(&error)));
+                    let why = format!(
+                        "{}; to store a schema of this size, raise max.message.bytes of {TOPIC}",
+                        story(&error)
+                    );
+                    return Err(Refused::new(TOO_LARGE, why));
                 }
                 Err(error) => return Err(error.into()),
             }
