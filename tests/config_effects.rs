@@ -84,6 +84,9 @@ fn only_the_configured_versions_and_cipher_suites_are_negotiated() {
     let none = format!("{config}ssl.cipher.suites=TLS_RSA_WITH_AES_128_CBC_SHA\n");
     let said = Node::launch(dir, "none", &none).refusal();
     assert!(said.contains("add one of TLS_AES_256_GCM_SHA384"), "{said}");
+    let rsa = format!("{config}ssl.cipher.suites=TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256\n");
+    let said = Node::launch(dir, "rsa", &rsa).refusal();
+    assert!(said.contains("no suite for the certificate's ECDSA key"), "{said}");
 }
 
 #[test]

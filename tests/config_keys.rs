@@ -269,3 +269,84 @@ fn config_check_prints_each_fate_and_every_open_port() {
     has(closed, 0, &["PEERS 127.0.0.1:3 SSL certificate", "ssl.client.auth warning"]);
     assert!(!dir.path().join("data").exists(), "a check has written something");
 }
+
+/// The exit code of `config check` for these lines, and the row of a key.
+fn checked(config: &str, key: &str) -> (Option<i32>, String) {
+    let dir = scratch();
+    let (file, data) = (path(dir.path(), "config"), path(dir.path(), "data"));
+    fs::write(&file, config).expect("written");
+    let output = sordini(["config", "check", &file, "--data", &data], "");
+    let said = text(&output.stdout);
+    let row = said.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix(' '));
+    (output.status.code(), row.unwrap_or_else(|| panic!("{key}: {said}")).trim().to_owned())
+}
+
+#[test]
+fn empty_passwords_are_refused_and_literal_placeholders_are_named() {
+    let dir = scratch();
+    fs::write(dir.path().join("empty"), "\n").expect("written");
+    fs::write(dir.path().join("braces"), "${PW}").expect("written");
+    let of_file = |name: &str| format!("${{dir:{}:{name}}}", dir.path().display());
+    for (mechanism, password, code, fate, words) in [
+        ("PLAIN", of_file("empty"), 1, "refused", "the password of user admin is empty"),
+        ("SCRAM-SHA-256", String::new(), 1, "refused", "the password of user admin is empty"),
+        ("PLAIN", "${PW}".into(), 0, "warning", "names no config provider"),
+        ("PLAIN", of_file("braces"), 0, "obeyed", ""),
+    ] {
+        let key =
+            format!("listener.name.sasl_plaintext.{}.sasl.jaas.config", mechanism.to_lowercase());
+        let config = format!(
+            "listeners=SASL_PLAINTEXT://127.0.0.1:0\nsasl.enabled.mechanisms={mechanism}\n\
+             config.providers=dir\nconfig.providers.dir.class=\
+             org.apache.kafka.common.config.provider.DirectoryConfigProvider\n\
+             {key}=Module required user_admin=\"{password}\";\n"
+        );
+        let (exit, row) = checked(&config, &key);
+        assert!(exit == Some(code) && row.starts_with(fate) && row.contains(words), "{row}");
+        if code == 1 {
+            assert!(Node::launch(dir.path(), "node", &config).refusal().contains(words));
+        }
+    }
+}
+
+#[test]
+fn two_listeners_on_one_port_are_refused() {
+    let map = "listener.security.protocol.map=A:PLAINTEXT,B:PLAINTEXT";
+    let voters = "controller.quorum.voters=1@127.0.0.1:9093,2@127.0.0.2:9093";
+    for (listeners, code, words) in [
+        ("A://127.0.0.1:9092,B://127.0.0.1:9092", 1, "and the listener B on 127.0.0.1:9092 use"),
+        ("A://127.0.0.1:9092,B://:9092", 1, "use the same port"),
+        ("A://:9093", 1, "and the peer port 127.0.0.1:9093 use"),
+        ("A://127.0.0.1:9092,B://127.0.0.2:9092", 0, "obeyed"),
+        ("A://127.0.0.1:0,B://127.0.0.1:0", 0, "obeyed"),
+    ] {
+        let (exit, row) = checked(&format!("{map}\n{voters}\nlisteners={listeners}"), "listeners");
+        assert!(exit == Some(code) && row.contains(words), "{listeners}: {row}");
+    }
+}
+
+#[test]
+fn settings_that_are_cancelled_or_can_never_work_get_a_warning() {
+    let cluster = "controller.quorum.voters=1@127.0.0.1:9093,2@127.0.0.2:9093\n\
+                   controller.listener.names=C";
+    for (line, others, words) in [
+        ("super.users=User:a", "", Some("without authorizer.class.name")),
+        ("super.users=User:a", AUTHORIZER, None),
+        ("allow.everyone.if.no.acl.found=false", "", Some("without authorizer.class.name")),
+        ("allow.everyone.if.no.acl.found=true", "", None),
+        ("broker.id=2", "node.id=1", Some("this is node 1")),
+        ("broker.id=2", "", None),
+        ("default.replication.factor=0", "", Some("from 1 to")),
+        ("num.partitions=10001", "", Some("from 1 to 10000")),
+        ("num.partitions=10000", "", None),
+        ("offsets.topic.num.partitions=20000", "", Some("from 1 to 10000")),
+        ("transaction.state.log.num.partitions=20000", "", Some("from 1 to 10000")),
+        ("listeners=PLAINTEXT://:9092,C://:9094", cluster, Some("peer port is 127.0.0.1:9093")),
+        ("listeners=PLAINTEXT://:9092,C://:9093", cluster, None),
+    ] {
+        let (key, _) = line.split_once('=').expect("a key");
+        let (exit, row) = checked(&format!("{others}\n{line}\n"), key);
+        let is_warning = |words| row.starts_with("warning") && row.contains(words);
+        assert!(exit == Some(0) && words.map_or(row == "obeyed", is_warning), "{line}: {row}");
+    }
+}

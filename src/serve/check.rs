@@ -51,6 +51,9 @@ pub fn run(ConfigCommand::Check { file, overrides }: &ConfigCommand) -> Result<(
     for key in &given.skipped {
         fates.insert(key.clone(), ("skipped", "No key has this name.".into()));
     }
+    for (key, why) in &given.warnings {
+        fates.insert(key.clone(), ("warning", why.clone()));
+    }
     let mut refusals = std::mem::take(&mut given.refused);
     let mut ports = None;
     match Settings::new(&given.keys, overrides) {

@@ -9,10 +9,13 @@ use clap::Args;
 use sordini_core::config::broker::{BrokerConfig, GivenError};
 use sordini_core::config::connections::OVERRIDES;
 use sordini_core::config::fate::Verdict;
-use sordini_core::config::table;
+use sordini_core::config::table::{self, Type};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, ToSocketAddrs};
 use std::path::{Path, PathBuf};
+
+const LITERAL: &str = "Its ${...} names no config provider, so that text itself is the secret. To \
+    read an environment variable, declare a provider and write ${PROVIDER:VARIABLE}.";
 
 /// Values by key.
 pub type Keys = BTreeMap<String, String>;
@@ -102,6 +105,8 @@ pub struct Given {
     pub keys: Keys,
     /// The fate of each of them.
     pub verdicts: BTreeMap<String, Verdict>,
+    /// Accepted keys whose value is probably not what was meant, each with the reason.
+    pub warnings: Vec<(String, String)>,
     /// Unknown keys that `--skip-unknown` passes over.
     pub skipped: Vec<String>,
     /// All others.
@@ -140,6 +145,10 @@ impl Given {
     }
 
     fn accept(&mut self, key: &str, value: &str, raw: &Keys) -> Result<(), Refusal> {
+        let is_password = table::given(key).is_some_and(|row| row.kind == Type::Password);
+        if is_password && providers::has_literal(value) {
+            self.warnings.push((key.to_owned(), LITERAL.into()));
+        }
         let mut value = providers::resolve(key, value, raw).blame(key)?;
         if key == OVERRIDES {
             value = by_address(&value).blame(key)?;
@@ -168,6 +177,9 @@ impl Given {
         }
         for key in &self.skipped {
             tracing::warn!("nobody knows the key {key}: it has no effect");
+        }
+        for (key, why) in &self.warnings {
+            tracing::warn!("{key}: {why}");
         }
         for (key, verdict) in &self.verdicts {
             match verdict {

@@ -4,9 +4,11 @@ use super::certificates::PEERS;
 use super::given::{Blame, Keys, Refusal};
 use super::listeners::Listener;
 use super::membership::list;
+use super::resolve;
 use crate::client::Address;
-use anyhow::{Context, anyhow};
+use anyhow::{Context, anyhow, ensure};
 use sordini_core::config::listener::{Protocol, setting, tls_setting};
+use std::net::IpAddr;
 
 const CONTROLLERS: &str = "controller.listener.names";
 const INTER_BROKER: &str = "inter.broker.listener.name";
@@ -60,6 +62,28 @@ impl Port {
             ),
         }
     }
+}
+
+/// Refuses two ports that cannot both be bound.
+pub fn distinct(ports: &[Port]) -> anyhow::Result<()> {
+    let fixed = ports.iter().filter(|port| port.address.port != 0);
+    let all: Vec<_> = fixed.filter_map(|port| Some((port, resolve(&port.address).ok()?))).collect();
+    let covers = |a: IpAddr, b: IpAddr| a == b || a.is_unspecified() && a.is_ipv4() == b.is_ipv4();
+    let shown = |Port { name, address, .. }: &Port| match name.as_str() {
+        PEERS => format!("the peer port {address}"),
+        _ => format!("the listener {name} on {address}"),
+    };
+    for (n, (first, a)) in all.iter().enumerate() {
+        for (second, b) in &all[n + 1..] {
+            ensure!(
+                a.port() != b.port() || !(covers(a.ip(), b.ip()) || covers(b.ip(), a.ip())),
+                "{} and {} use the same port; give each its own",
+                shown(first),
+                shown(second)
+            );
+        }
+    }
+    Ok(())
 }
 
 /// The listener whose `ssl.*` keys secure the peer port; none if that is plaintext.

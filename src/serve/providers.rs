@@ -2,7 +2,8 @@
 //! variable, an entry of a properties file, or a file in a directory.
 //!
 //! Kafka keeps a placeholder that it cannot resolve, which then is the password. Here that is an
-//! error. No message shows a resolved value.
+//! error. A resolved value is as visible as one in the file: only those of password keys are
+//! hidden in messages and in DescribeConfigs.
 
 use super::file;
 use super::given::Keys;
@@ -35,14 +36,7 @@ pub fn resolve(key: &str, value: &str, keys: &Keys) -> Result<String> {
     let (mut resolved, mut rest) = (String::new(), value);
     while let Some((before, after)) = rest.split_once("${") {
         resolved.push_str(before);
-        let is_name = |name: &str| {
-            !name.is_empty() && name.chars().all(|c| c.is_alphanumeric() || "-_".contains(c))
-        };
-        let parts = after.split_once('}').and_then(|(inner, after)| {
-            let (name, reference) = inner.split_once(':').filter(|(name, _)| is_name(name))?;
-            Some((name, reference, after))
-        });
-        let Some((name, reference, after)) = parts else {
+        let Some((name, reference, after)) = placeholder(after) else {
             resolved.push_str("${");
             rest = after;
             continue;
@@ -52,6 +46,20 @@ pub fn resolve(key: &str, value: &str, keys: &Keys) -> Result<String> {
         rest = after;
     }
     Ok((resolved + rest).trim().to_owned())
+}
+
+/// Splits the text after `${` into the provider's name, the reference and what follows.
+fn placeholder(text: &str) -> Option<(&str, &str, &str)> {
+    let (inner, after) = text.split_once('}')?;
+    let (name, reference) = inner.split_once(':')?;
+    let is_name = name.chars().all(|c| c.is_alphanumeric() || "-_.".contains(c));
+    (is_name && !name.is_empty()).then_some((name, reference, after))
+}
+
+/// Whether a value has a `${...}` that names no provider, and so stays as it is.
+pub fn has_literal(value: &str) -> bool {
+    let mut starts = value.match_indices("${").map(|(at, start)| &value[at + start.len()..]);
+    starts.any(|text| text.contains('}') && placeholder(text).is_none())
 }
 
 fn declared(keys: &Keys) -> impl Iterator<Item = &str> {
@@ -79,6 +87,7 @@ fn check(key: &str, keys: &Keys) -> Result<()> {
 
 impl<'a> Provider<'a> {
     fn named(name: &'a str, keys: &'a Keys) -> Result<Provider<'a>> {
+        ensure!(!name.contains('.'), "{name}: a config provider's name has no dots; rename it");
         ensure!(
             declared(keys).any(|declared| declared == name),
             "no config provider is called {name}; add it to {NAMES} and set {NAMES}.{name}.class"
@@ -190,6 +199,7 @@ mod tests {
         ]);
         for (value, words) in [
             ("${vault:a:b}".to_owned(), "no config provider is called vault"),
+            ("${my.env:PATH}".to_owned(), "name has no dots"),
             ("${env:PATH}".to_owned(), "does not allow PATH"),
             ("${env:SORDINI_NOT_SET}".to_owned(), "set the environment variable"),
             ("${file:a}".to_owned(), "${NAME:PATH:KEY}"),

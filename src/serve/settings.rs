@@ -7,10 +7,11 @@ use super::membership::{self, Membership, SERVERS, VOTERS, list};
 use super::ports::{self, Port};
 use super::resolve;
 use crate::output::story;
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, anyhow, ensure};
 use sordini_core::config::broker::BrokerConfig;
 use sordini_core::config::listener::{Protocol, own_key};
 use sordini_core::config::table;
+use sordini_core::metadata::topics::NEW_PARTITIONS_MAX;
 use sordini_core::seam::NodeId;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -92,7 +93,13 @@ impl Settings {
         let mut settings =
             Settings { given, advertised, peer_tls, listen, data, node, membership, warnings };
         let overridden = settings.overridden(overrides);
-        let more = [overridden, settings.out_of_reach(), settings.unreplicated()];
+        let more = [
+            overridden,
+            settings.out_of_reach(),
+            settings.unreplicated(),
+            settings.cancelled(),
+            settings.unusable(),
+        ];
         settings.warnings.extend(more.concat());
         Ok(settings)
     }
@@ -161,10 +168,66 @@ impl Settings {
         keys.into_iter().filter(asks_more).map(|key| (key.into(), why.clone())).collect()
     }
 
+    /// Keys that another key, or the lack of one, cancels.
+    fn cancelled(&self) -> Vec<(String, String)> {
+        const AUTHORIZER: &str = "authorizer.class.name";
+        const ALLOW: &str = "allow.everyone.if.no.acl.found";
+        let mut all = Vec::new();
+        if list(&self.given, AUTHORIZER).is_empty() {
+            let why = format!("It has no effect: without {AUTHORIZER}, everybody may do anything.");
+            if !list(&self.given, "super.users").is_empty() {
+                all.push(("super.users".into(), why.clone()));
+            }
+            if self.given.get(ALLOW).is_some_and(|value| value.eq_ignore_ascii_case("false")) {
+                all.push((ALLOW.into(), why));
+            }
+        }
+        if self.number("broker.id").is_some_and(|id| id >= 0 && id != i64::from(self.node.0)) {
+            let why = format!("It has no effect: node.id wins, and this is node {}.", self.node.0);
+            all.push(("broker.id".into(), why));
+        }
+        let controller = listeners::of_controller(&self.given, "listeners");
+        if let Some((asked, bound)) = controller.zip(self.membership.port(self.node))
+            && asked.port != bound.port
+        {
+            let why = format!(
+                "The controller listener's port {} is not opened: the peer port is {bound}, this \
+                 node's address in the list of nodes. Use the same port in both.",
+                asked.port
+            );
+            all.push(("listeners".into(), why));
+        }
+        all
+    }
+
+    /// Defaults with which no topic can be created. Existing topics work, so the broker starts.
+    fn unusable(&self) -> Vec<(String, String)> {
+        const PARTITIONS: i64 = NEW_PARTITIONS_MAX as i64;
+        let keys = [
+            ("default.replication.factor", i64::from(i16::MAX), "A topic with this default"),
+            ("num.partitions", PARTITIONS, "A topic with this default"),
+            ("offsets.topic.num.partitions", PARTITIONS, "__consumer_offsets"),
+            ("transaction.state.log.num.partitions", PARTITIONS, "__transaction_state"),
+        ];
+        let wrong = keys.into_iter().filter(|(key, max, _)| {
+            self.number(key).is_some_and(|value| !(1..=*max).contains(&value))
+        });
+        let warning = |(key, max, topic): (&str, i64, &str)| {
+            (key.into(), format!("{topic} cannot be created: use a value from 1 to {max}."))
+        };
+        wrong.map(warning).collect()
+    }
+
+    fn number(&self, key: &str) -> Option<i64> {
+        self.given.get(key)?.parse().ok()
+    }
+
     /// Checks all that can be checked before a port is bound, and reads the certificates.
     pub fn verify(&self) -> Result<(BrokerConfig, Certificates), Refusal> {
         let addresses = self.listen.iter().map(|listener| resolve(&listener.address));
         let config = self.config(&addresses.collect::<Result<Vec<_>>>().blame("listeners")?)?;
+        ports::distinct(&self.ports()).blame("listeners")?;
+        require_passwords(&config)?;
         let peers = self.peer_tls.clone().map(|listener| {
             let others = self.membership.others(self.node).into_iter();
             PeerTls { listener, hosts: others.map(|address| address.host.clone()).collect() }
@@ -208,6 +271,23 @@ impl Settings {
         let name = &self.listen[listener].name;
         self.advertised.iter().any(|l| l.name == *name && !l.address.host.is_empty())
     }
+}
+
+/// Refuses a user with an empty password, which is what an empty variable or file resolves to.
+fn require_passwords(config: &BrokerConfig) -> Result<(), Refusal> {
+    for listener in &config.listeners {
+        let mut users = listener.sasl.iter().flat_map(|sasl| &sasl.users);
+        if let Some(((mechanism, user), _)) = users.find(|(_, secret)| secret.reveal().is_empty()) {
+            let key = format!("{}.sasl.jaas.config", mechanism.name().to_lowercase());
+            let key = own_key(&listener.name, &key);
+            let why = anyhow!(
+                "{key}: the password of user {user} is empty; set one, or remove the user. If a \
+                 config provider supplies it, check its variable or file"
+            );
+            return Err(why).blame(&key);
+        }
+    }
+    Ok(())
 }
 
 #[cfg(test)]

@@ -75,8 +75,19 @@ fn serve(
          its private key, the certificate and those above it, PEM or PKCS#12",
     )?;
     let provider = provider(keys)?;
+    let versions = versions(keys, &provider)?;
+    // A key that cannot be loaded is reported below.
+    if let Ok(key) = provider.key_provider.load_private_key(pair.key.clone_key()) {
+        let algorithm = key.algorithm();
+        let mut suites = provider.cipher_suites.iter().filter(|s| versions.contains(&s.version()));
+        ensure!(
+            suites.any(|suite| suite.usable_for_signature_algorithm(algorithm)),
+            "ssl.cipher.suites has no suite for the certificate's {algorithm:?} key, so no client \
+             could connect; add one for that key type, or enable a suite of TLSv1.3"
+        );
+    }
     let builder = ServerConfig::builder_with_provider(provider.clone());
-    let builder = builder.with_protocol_versions(&versions(keys, &provider)?)?;
+    let builder = builder.with_protocol_versions(&versions)?;
     let builder = match verifier(provider)? {
         None => builder.with_no_client_auth(),
         Some(verifier) => builder.with_client_cert_verifier(verifier),

@@ -236,7 +236,7 @@ impl Accounts {
         let known = self.passwords.get(&(listener, (*user).to_owned()));
         let is_it = self.seal(password).ct_eq(known.unwrap_or(&[0; 32]));
         let speaks_for = authority.is_empty() || authority == user;
-        match bool::from(is_it) && known.is_some() && speaks_for {
+        match bool::from(is_it) && known.is_some() && speaks_for && !password.is_empty() {
             true => {
                 let (user, word) = ((*user).to_owned(), Hidden::default());
                 Verdict::Known { user, word, until: None }

@@ -90,6 +90,17 @@ fn who_proves_a_password_is_served_in_his_name_and_nobody_before_that() {
 }
 
 #[test]
+fn an_empty_plain_password_never_logs_in() {
+    let key = "listener.name.sasl_plaintext.plain.sasl.jaas.config";
+    let mut rig = asking(&[(key, "a.Module required user_alice=\"\";")]);
+    rig.choose("PLAIN", 1);
+    rig.send(&token_of("\0alice\0"), 1);
+    rig.wait(100);
+    let answer: SaslAuthenticateResponse = rig.answer(CONN, 1).expect("the verdict");
+    assert_eq!(answer.error_code, FAILED);
+}
+
+#[test]
 fn old_clients_say_it_without_a_header() {
     let mut rig = asking(&[]);
     assert_eq!(rig.choose("PLAIN", 0).error_code, 0);
