@@ -79,6 +79,8 @@ pub struct Link {
     pub closing: bool,
     /// How long the client takes to read a byte, ns.
     pub byte_ns: Nanos,
+    /// How long the bytes that the node has sent take on this link, in all.
+    pub transit: Nanos,
     /// Nothing arrives before, in either direction.
     pub held_until: Nanos,
     /// With `Some`, the client is gone without a word; the number says by which fault.
@@ -135,6 +137,7 @@ impl Link {
             in_flight: 0,
             closing: false,
             byte_ns: 0,
+            transit: 0,
             held_until: 0,
             vanished: None,
         }

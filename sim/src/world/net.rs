@@ -249,6 +249,7 @@ impl World {
         let (from, to) = (Actor::Node(node), other_end(link));
         let text = self.story.is_some().then(|| piece.show(Bytes::len));
         let lasts = bytes * byte_ns.max(link.byte_ns);
+        link.transit += lasts;
         let at = link.outward.send(self.now, delay, lasts, piece);
         self.heap.push(at, WorldEvent::Outward { conn });
         self.tell_as(Kind::Send { to, arrives: at }, from, || text.unwrap_or_default());

@@ -186,7 +186,13 @@ impl Probe<'_> {
         let conn = self.world.connect(None, node);
         self.world.audit = Default::default();
         self.world.transmit(conn, frame);
-        self.wait(self.timeout, |world| world.audit.is_done())?;
+        // A response that is on its way over a slow client link is no outage.
+        let (mut patience, mut granted) = (self.timeout, 0);
+        while patience > 0 && !self.world.audit.is_done() {
+            self.wait(patience, |world| world.audit.is_done())?;
+            let transit = self.world.links.find(conn).map_or(granted, |link| link.transit);
+            (patience, granted) = (transit - granted, transit);
+        }
         self.world.hang_up(conn);
         if let Some(frame) = self.world.audit.take_frame() {
             return Ok(wire::opened(frame, asked)?);
