@@ -293,7 +293,12 @@ impl Shard {
                 listener: ListenerId(listener),
                 ..context(now, out)
             };
-            let served = request(&mut self.node, &mut ctx, id, &frame);
+            let mut served = request(&mut self.node, &mut ctx, id, &frame);
+            if matches!(served, Err(Stop::Until { .. })) && !self.node.will_resend(id) {
+                // It gets the response that it would get after waiting in vain.
+                ctx.stalled_ms = u64::from(u32::MAX);
+                served = request(&mut self.node, &mut ctx, id, &frame);
+            }
             report_denials(&mut ctx, id.conn, &served, &mut self.refusals);
             match served {
                 Ok((call, served)) => self.node.settle(call, served),

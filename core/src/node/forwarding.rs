@@ -107,6 +107,11 @@ impl Node {
         self.replies.push((asked.id, reply));
     }
 
+    /// Whether a forwarded request comes again after [`Node::decline`].
+    pub fn will_resend(&self, id: RequestId) -> bool {
+        self.peers.speaker(id.conn).is_none_or(|from| !self.predates_queries(from))
+    }
+
     /// A request that was to be served here cannot be now, and has changed nothing.
     pub fn decline(&mut self, asked: PassedOn) {
         match self.peers.speaker(asked.id.conn) {
