@@ -402,3 +402,21 @@ fn a_schema_of_the_largest_size_is_stored_once_the_topic_takes_it() {
     assert_eq!(register(&broker, "large", &avro(&schema(room))).0, 200);
     assert_eq!(register(&broker, "larger", &avro(&schema(room + 1))).1["error_code"], 42201);
 }
+
+#[test]
+fn imported_ids_and_versions_do_not_wrap_around() {
+    let dir = scratch();
+    let broker = Broker::start(dir.path(), &HTTP);
+    let set_mode = |mode| ask(&broker, "PUT /mode?force=true", &json!({ "mode": mode })).0;
+    assert_eq!(set_mode("IMPORT"), 200);
+    let last = json!({ "schema": r#""int""#, "id": i32::MAX, "version": i32::MAX });
+    assert_eq!(register(&broker, "s", &last).0, 200);
+    let earlier = json!({ "schema": r#""string""#, "id": 1, "version": 1 });
+    assert_eq!(register(&broker, "s", &earlier).0, 200);
+    assert_eq!(set_mode("READWRITE"), 200);
+    for (subject, what) in [("s", "version"), ("other", "schema id")] {
+        let (status, said) = register(&broker, subject, &avro(&json!("long")));
+        assert_eq!(status, 422, "{said}");
+        assert_eq!(said["message"], format!("no {what} is left after {}", i32::MAX));
+    }
+}

@@ -165,13 +165,19 @@ pub fn register(
         }
     }
     let content = new.content;
-    let next = state.versions(subject, true).next_back().map_or(1, |entry| entry.version + 1);
-    let version = wish.version.filter(|version| *version > 0).unwrap_or(next);
-    if version != next && !is_import {
+    let used_up =
+        |what| Refused::new(NOT_PERMITTED, format!("no {what} is left after {}", i32::MAX));
+    let last = state.versions(subject, true).next_back().map_or(0, |entry| entry.version);
+    let next = last.checked_add(1);
+    let version = wish.version.filter(|version| *version > 0).or(next);
+    let version = version.ok_or_else(|| used_up("version"))?;
+    if Some(version) != next && !is_import {
+        let next = i64::from(last) + 1;
         let why = format!("the next version of {subject:?} is {next}, not {version}");
         return Err(Refused::new(INVALID_SCHEMA, why));
     }
-    let id = wanted.or_else(|| state.id_of(&content)).unwrap_or(state.id_max() + 1);
+    let id = wanted.or_else(|| state.id_of(&content)).or(state.id_max().checked_add(1));
+    let id = id.ok_or_else(|| used_up("schema id"))?;
     if state.places(id).any(|entry| entry.content != content) {
         let why = format!("another schema has the id {id}");
         return Err(Refused::new(NOT_PERMITTED, why));
