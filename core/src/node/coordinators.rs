@@ -81,7 +81,7 @@ pub struct Coordinators<F> {
     due: BTreeSet<(Mono, i32)>,
     /// The sum of their [`Fold::memory`].
     memory: u64,
-    /// That sum when one of them last finished loading.
+    /// That sum when one of them last finished loading, or less if one has left since.
     loaded: u64,
 }
 
@@ -223,6 +223,7 @@ impl Node {
         let coordinator = all.all.remove(&index)?;
         coordinator.due.map(|at| all.due.remove(&(at, index)));
         all.memory -= coordinator.memory;
+        all.loaded = all.loaded.min(all.memory);
         Some(coordinator.state)
     }
 
