@@ -295,7 +295,7 @@ impl Shard {
             };
             let mut served = request(&mut self.node, &mut ctx, id, &frame);
             if matches!(served, Err(Stop::Until { .. })) && !self.node.will_resend(id) {
-                // It gets the response that it would get after waiting in vain.
+                // An older node cannot retry, so respond as if the wait had timed out.
                 ctx.stalled_ms = u64::from(u32::MAX);
                 served = request(&mut self.node, &mut ctx, id, &frame);
             }

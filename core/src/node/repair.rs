@@ -313,8 +313,8 @@ impl Node {
         }
     }
 
-    /// No replica supplies the rest of a repair. A new leader cannot begin without it, nor truncate
-    /// before the first damaged record, which its source has. So the source is to lead.
+    /// A repair has timed out. A new leader with damaged records above its high watermark cannot
+    /// begin its epoch, so it transfers leadership to the replica that supplied the first of them.
     fn yield_to_source(&mut self, ctx: &mut TurnContext<'_>) {
         let Some(Work { log: (log, _), from: to, .. }) = self.repairs.work else { return };
         let Some(partition) = self.partitions.get_mut(&log) else { return };
