@@ -29,13 +29,13 @@ pub const GROUP: &[GroupRow] = &[
             "group.consumer.min.heartbeat.interval.ms",
             "group.consumer.max.heartbeat.interval.ms",
         ),
-        doc: "How often a member of a consumer group (KIP-848) must be heard of, in ms.",
+        doc: "Heartbeat interval in ms for the members of a consumer-protocol group (KIP-848).",
     },
     GroupRow {
         name: SESSION,
         source: "group.consumer.session.timeout.ms",
         bounds: ("group.consumer.min.session.timeout.ms", "group.consumer.max.session.timeout.ms"),
-        doc: "How long a member of a consumer group (KIP-848) may be silent before it is taken for dead, in ms.",
+        doc: "Time in ms without a heartbeat after which a consumer-protocol member is removed.",
     },
 ];
 

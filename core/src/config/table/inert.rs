@@ -21,11 +21,10 @@ pub const fn row(
 pub const THREADS: &str =
     "One event loop serves all requests, and Sordini sizes its worker threads itself.";
 pub const BUFFERS: &str =
-    "It sizes a queue or buffer of Kafka's implementation; Sordini bounds its own memory.";
+    "Sordini does not have this queue or buffer, and bounds its memory in other ways.";
 pub const SOCKETS: &str =
     "Sordini chooses its socket options, and the kernel sizes socket buffers.";
-pub const RAFT: &str =
-    "Sordini's nodes derive their timeouts and batch sizes from measured round trips.";
+pub const RAFT: &str = "Nodes derive their timeouts and batch sizes from measured round trips.";
 pub const FETCHERS: &str =
     "Leaders push records to followers with Raft; there are no replica fetchers.";
 pub const METADATA: &str =
@@ -34,25 +33,23 @@ pub const CHECKPOINTS: &str =
     "Offsets and high watermarks are stored in the journal, not in checkpoint files.";
 pub const ONE_DIR: &str =
     "There is one data directory, so replicas never move between directories.";
-pub const SHARE: &str = "There are no share groups; their APIs are not advertised.";
+pub const SHARE: &str = "Share groups are not supported; their APIs are not advertised.";
 pub const STREAMS: &str =
-    "There are no streams groups; Kafka Streams uses the classic group protocol.";
-pub const TIERED: &str =
-    "It tunes tiered storage, which cannot be enabled (remote.log.storage.system.enable).";
-pub const TOKENS: &str =
-    "It tunes delegation tokens, which cannot be enabled (delegation.token.secret.key).";
-pub const KERBEROS: &str = "It tunes GSSAPI, which cannot be enabled (sasl.enabled.mechanisms).";
+    "Streams groups are not supported; Kafka Streams uses the classic group protocol.";
+pub const TIERED: &str = "Tiered storage is not supported.";
+pub const TOKENS: &str = "Delegation tokens are not supported.";
+pub const KERBEROS: &str = "Kerberos (GSSAPI) is not supported.";
 pub const LOGIN: &str =
-    "It configures the broker's own SASL login to other nodes, which use mutual TLS here.";
+    "The broker never acts as a SASL client; nodes authenticate each other with mutual TLS.";
 pub const METRICS: &str =
-    "There is no JMX and there are no reporters; --http serves metrics for Prometheus.";
+    "JMX and metric reporters are not supported; --http serves Prometheus metrics.";
 pub const ASSIGNMENT: &str =
     "The coordinator computes a new assignment whenever a group or its topics change.";
 pub const COORDINATOR: &str =
-    "Coordinators append through the journal's group commit and read their logs in pieces.";
+    "Coordinators append through the journal's group commit and load their logs in chunks.";
 pub const CLEANER: &str =
     "Compaction runs on the worker threads; log.cleaner.dedupe.buffer.size sets its memory.";
-pub const ZOOKEEPER: &str = "There is no ZooKeeper; metadata live in a Raft log.";
+pub const ZOOKEEPER: &str = "There is no ZooKeeper; metadata is stored in a Raft log.";
 
 /// All of them.
 #[rustfmt::skip]
@@ -72,7 +69,7 @@ pub const INERT: &[Row] = &[
     row("controller.quorum.request.timeout.ms", Int, Some("2000"), Min(0), ReadOnly, RAFT),
     row("controller.quorum.retry.backoff.ms", Int, Some("20"), Min(0), ReadOnly, RAFT),
     row("controller.socket.timeout.ms", Int, Some("30000"), Any, ReadOnly, RAFT),
-    row("cordoned.log.dirs", List, Some(""), Any, PerBroker, "Cordoning is not implemented yet: new replicas are still placed on this node.").warned(),
+    row("cordoned.log.dirs", List, Some(""), Any, PerBroker, "Cordoning is not implemented: new replicas are still placed on this node.").warned(),
     row("delegation.token.expiry.check.interval.ms", Long, Some("3600000"), Min(1), ReadOnly, TOKENS),
     row("delegation.token.expiry.time.ms", Long, Some("86400000"), Min(1), ReadOnly, TOKENS),
     row("delegation.token.max.lifetime.ms", Long, Some("604800000"), Min(1), ReadOnly, TOKENS),
@@ -147,7 +144,7 @@ pub const INERT: &[Row] = &[
     row("num.recovery.threads.per.data.dir", Int, Some("2"), Min(1), ClusterWide, THREADS),
     row("num.replica.alter.log.dirs.threads", Int, None, Any, ReadOnly, ONE_DIR),
     row("num.replica.fetchers", Int, Some("1"), Min(1), ClusterWide, FETCHERS),
-    row("offsets.commit.timeout.ms", Int, Some("5000"), Min(1), ReadOnly, "An offset commit is answered when it is committed, or when its leader steps down."),
+    row("offsets.commit.timeout.ms", Int, Some("5000"), Min(1), ReadOnly, "An offset commit completes when it is committed or when its coordinator steps down."),
     row("offsets.load.buffer.size", Int, Some("5242880"), Min(1), ReadOnly, COORDINATOR),
     row("offsets.topic.compression.codec", Int, Some("0"), Any, ReadOnly, "Records of the internal topics are stored uncompressed."),
     row("producer.purgatory.purge.interval.requests", Int, Some("1000"), Any, ReadOnly, BUFFERS),
@@ -185,8 +182,8 @@ pub const INERT: &[Row] = &[
     row("replica.high.watermark.checkpoint.interval.ms", Long, Some("5000"), Any, ReadOnly, CHECKPOINTS),
     row("replica.socket.receive.buffer.bytes", Int, Some("65536"), Any, ReadOnly, FETCHERS),
     row("replica.socket.timeout.ms", Int, Some("30000"), Any, ReadOnly, FETCHERS),
-    row("replication.quota.window.num", Int, Some("11"), Min(1), ReadOnly, "It tunes replication throttles, which are not implemented yet."),
-    row("replication.quota.window.size.seconds", Int, Some("1"), Min(1), ReadOnly, "It tunes replication throttles, which are not implemented yet."),
+    row("replication.quota.window.num", Int, Some("11"), Min(1), ReadOnly, "Replication throttles are not implemented."),
+    row("replication.quota.window.size.seconds", Int, Some("1"), Min(1), ReadOnly, "Replication throttles are not implemented."),
     row("request.timeout.ms", Int, Some("30000"), Any, ReadOnly, RAFT),
     row("sasl.client.callback.handler.class", Class, None, Any, ReadOnly, LOGIN),
     row("sasl.kerberos.kinit.cmd", String, Some("/usr/bin/kinit"), Any, PerBroker, KERBEROS),

@@ -17,7 +17,7 @@ const fn row(
 }
 
 const THROTTLE: &str =
-    "Replication throttles are not implemented yet: replicas are copied at full speed.";
+    "Replication throttles are not implemented: replicas are copied at full speed.";
 
 /// All of them.
 #[rustfmt::skip]
@@ -29,7 +29,7 @@ pub const UNLISTED: &[Row] = &[
     row("controlled.shutdown.retry.backoff.ms", Long, Some("5000"), RAFT),
     row("controller.performance.always.log.threshold.ms", Long, Some("2000"), METRICS),
     row("controller.performance.sample.period.ms", Long, Some("60000"), METRICS),
-    row("delegation.token.master.key", Password, None, "There are no delegation tokens; use SCRAM or OAUTHBEARER and remove the key.").fixed(Default),
+    row("delegation.token.master.key", Password, None, "Delegation tokens are not supported; use SCRAM or OAUTHBEARER and remove the key.").fixed(Default),
     row("eligible.leader.replicas.enable", Boolean, Some("false"), "Raft elects only replicas that have all acknowledged records."),
     row("follower.replication.throttled.rate", Long, Some("9223372036854775807"), THROTTLE).dynamic().warned(),
     row("group.consumer.regex.refresh.interval.ms", Int, Some("600000"), ASSIGNMENT),
@@ -42,9 +42,9 @@ pub const UNLISTED: &[Row] = &[
     row("internal.metadata.delete.delay.millis", Long, Some("60000"), METADATA),
     row("internal.metadata.log.segment.bytes", Int, None, METADATA),
     row("internal.metadata.max.batch.size.in.bytes", Int, Some("8388608"), METADATA),
-    row("leader.imbalance.per.broker.percentage", Int, Some("10"), "Every leadership returns to its preferred replica, whatever the imbalance."),
+    row("leader.imbalance.per.broker.percentage", Int, Some("10"), "Leadership always returns to the preferred replica, regardless of the imbalance."),
     row("leader.replication.throttled.rate", Long, Some("9223372036854775807"), THROTTLE).dynamic().warned(),
-    row("log.initial.task.delay.ms", Long, Some("30000"), "Retention and compaction begin as soon as the broker serves."),
+    row("log.initial.task.delay.ms", Long, Some("30000"), "Retention and compaction begin as soon as the broker is ready."),
     row("log.message.downconversion.enable", Boolean, Some("true"), "Only record format 2 is accepted and served; nothing is converted."),
     row("log.message.format.version", String, None, "Only record format 2 is accepted and served; nothing is converted."),
     row("log.message.timestamp.difference.max.ms", Long, Some("9223372036854775807"), "Kafka 4 replaced this key; set log.message.timestamp.before.max.ms and log.message.timestamp.after.max.ms instead.").fixed(Default),
@@ -62,7 +62,7 @@ pub const UNLISTED: &[Row] = &[
     row("remote.log.manager.task.retry.jitter", Double, Some("0.2"), TIERED),
     row("replica.alter.log.dirs.io.max.bytes.per.second", Long, Some("9223372036854775807"), ONE_DIR).dynamic(),
     row("reserved.broker.max.id", Int, Some("1000"), ZOOKEEPER),
-    row("server.max.startup.time.ms", Long, Some("9223372036854775807"), "A node waits for its cluster without a time limit; /ready tells when it serves."),
+    row("server.max.startup.time.ms", Long, Some("9223372036854775807"), "A node waits for its cluster without a time limit; /ready reports when it accepts clients."),
     row("share.coordinator.cold.partition.snapshot.interval.ms", Int, Some("300000"), SHARE),
     row("share.coordinator.state.topic.prune.interval.ms", Int, Some("300000"), SHARE),
     row("unclean.leader.election.interval.ms", Long, Some("300000"), "A replica that lacks acknowledged records is never elected."),
