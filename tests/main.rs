@@ -30,6 +30,7 @@ mod http;
 mod image;
 mod import;
 mod kill;
+mod manual;
 mod members;
 mod metrics;
 mod missing_segments;

@@ -18,7 +18,7 @@ fn read(path: impl AsRef<Path>) -> String {
 }
 
 /// Every file below a folder with that extension, and its text; `target` is left out.
-fn texts(below: &str, extension: &str) -> Vec<(PathBuf, String)> {
+pub fn texts(below: &str, extension: &str) -> Vec<(PathBuf, String)> {
     fn walk(dir: &Path, extension: &str, into: &mut Vec<(PathBuf, String)>) {
         for entry in fs::read_dir(dir).expect("a folder").flatten() {
             let path = entry.path();

@@ -4,7 +4,7 @@
 //! all that begin so.
 
 /// What of Kafka's is to come later stands under this heading; what depends on it is counted apart.
-const LATER: &str = "## Not there yet";
+const LATER: &str = "## Not implemented";
 
 /// A case, or the first letters of several, and whether it needs what is not there yet.
 #[derive(Debug)]
