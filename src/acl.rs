@@ -1,12 +1,12 @@
 //! `sordini acl`: who may do what.
 
 use crate::cli::BrokerArg;
-use crate::client::accepted;
-use crate::client::refusal::together;
 use crate::output::{count, print, table};
 use anyhow::{Result, anyhow, bail, ensure};
 use clap::{Args, Subcommand};
 use serde_json::json;
+use sordini_client::check_code;
+use sordini_client::combine_errors;
 use sordini_core::acl::filter::{allows, is_prefix, pattern_code, permission_code};
 use sordini_core::acl::{ANY, CLUSTER, Kind, Operation};
 use sordini_core::auth::Principal;
@@ -222,14 +222,14 @@ fn add(args: &AddArgs) -> Result<()> {
         let names = (asked.resource_type, asked.resource_name, asked.resource_pattern_type);
         let numbers = (asked.operation, asked.permission_type);
         let said = entry((asked.principal, asked.host), names, numbers)?.row().join(" ");
-        match accepted(result.error_code, result.error_message.as_deref(), || {
+        match check_code(result.error_code, result.error_message.as_deref(), || {
             format!("say that {said}")
         }) {
             Ok(()) => print(&format!("{said}\n"))?,
             Err(error) => refused.push(error),
         }
     }
-    together(refused)
+    combine_errors(refused)
 }
 
 fn list(args: &ListArgs) -> Result<()> {
@@ -244,7 +244,7 @@ fn list(args: &ListArgs) -> Result<()> {
         ..Default::default()
     };
     let answer = args.broker.connect()?.call(&request)?;
-    accepted(answer.error_code, answer.error_message.as_deref(), || "list who may what".into())?;
+    check_code(answer.error_code, answer.error_message.as_deref(), || "list who may what".into())?;
     let wanted = args.things.all();
     let mut entries = Vec::new();
     for resource in answer.resources {
@@ -306,7 +306,7 @@ fn delete(args: &DeleteArgs) -> Result<()> {
     let answer = args.broker.connect()?.call_controller(&request)?;
     let mut gone = 0;
     for result in answer.filter_results {
-        accepted(result.error_code, result.error_message.as_deref(), || "delete entries".into())?;
+        check_code(result.error_code, result.error_message.as_deref(), || "delete entries".into())?;
         for acl in result.matching_acls {
             let names = (acl.resource_type, acl.resource_name, acl.pattern_type);
             let numbers = (acl.operation, acl.permission_type);

@@ -1,6 +1,5 @@
 //! The table of commands: parser, help and completion are made of it.
 
-use crate::client::{Brokers, Cluster, Security};
 use crate::{
     acl, backup, bench, check, cluster, consume, dev, dump, group, health, import, produce, serve,
     sim, test_broker, topic, user, watch,
@@ -8,6 +7,7 @@ use crate::{
 use anyhow::{Context, Result};
 use clap::{Args, CommandFactory, Parser, Subcommand};
 use clap_complete::Shell;
+use sordini_client::{Brokers, ClientConfig, Cluster, Security};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -137,7 +137,17 @@ impl BrokerArg {
     /// The cluster, found through the first broker that answers in time.
     pub fn connect(&self) -> Result<Cluster> {
         let security = security(self.command_config.clone())?;
-        Cluster::connect(&self.brokers(&security)?, security, self.timeout())
+        let brokers = self.brokers(&security)?;
+        let config = ClientConfig {
+            security,
+            timeout: self.timeout(),
+            on_retry: |error, timeout| {
+                let (why, seconds) = (crate::output::story(error), timeout.as_secs());
+                eprintln!("sordini: {why}; trying again for {seconds} s (--timeout)");
+            },
+            is_cancelled: || crate::interrupt::came().is_some(),
+        };
+        Cluster::connect(&brokers, config)
     }
 
     /// How long to go on trying.

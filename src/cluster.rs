@@ -1,14 +1,14 @@
 //! `sordini cluster`: which nodes there are, what they lead and hold, and what is amiss.
 
 use crate::cli::BrokerArg;
-use crate::client::accepted;
-use crate::client::cluster::RETRY_WAIT;
-use crate::client::connection::is_away;
-use crate::client::refusal::passes;
 use crate::output::{count, print, table};
 use anyhow::Result;
 use clap::Args;
 use serde_json::{Value, json};
+use sordini_client::RETRY_BACKOFF;
+use sordini_client::check_code;
+use sordini_client::is_disconnected;
+use sordini_client::is_retriable;
 use sordini_wire::message::describe_cluster::DescribeClusterRequest;
 use sordini_wire::message::describe_quorum::{
     DescribeQuorumPartition, DescribeQuorumRequest, DescribeQuorumTopic, QuorumPartition,
@@ -61,8 +61,8 @@ pub fn run(args: &ClusterArgs) -> Result<()> {
     let until = Instant::now() + args.broker.timeout();
     loop {
         match look(args) {
-            Err(why) if (is_away(&why) || passes(&why)) && Instant::now() < until => {
-                sleep(RETRY_WAIT);
+            Err(why) if (is_disconnected(&why) || is_retriable(&why)) && Instant::now() < until => {
+                sleep(RETRY_BACKOFF);
             }
             done => return done,
         }
@@ -73,7 +73,7 @@ fn look(args: &ClusterArgs) -> Result<()> {
     let mut cluster = args.broker.connect()?;
     let described = cluster.call(&DescribeClusterRequest::default())?;
     let what = || "the cluster does not describe itself".to_owned();
-    accepted(described.error_code, described.error_message.as_deref(), what)?;
+    check_code(described.error_code, described.error_message.as_deref(), what)?;
     let mut nodes = BTreeMap::<i32, Node>::new();
     for broker in &described.brokers {
         let node = nodes.entry(broker.broker_id).or_default();
@@ -89,10 +89,10 @@ fn look(args: &ClusterArgs) -> Result<()> {
     let topic = DescribeQuorumTopic { topic_name, partitions, ..DescribeQuorumTopic::default() };
     let request = DescribeQuorumRequest { topics: vec![topic], ..Default::default() };
     let quorum = cluster.call_controller(&request)?;
-    accepted(quorum.error_code, quorum.error_message.as_deref(), what)?;
+    check_code(quorum.error_code, quorum.error_message.as_deref(), what)?;
     quorum.topics.iter().flat_map(|t| &t.partitions).for_each(|p| vote(&mut nodes, p));
     let moves = cluster.call_controller(&ListPartitionReassignmentsRequest::default())?;
-    accepted(moves.error_code, moves.error_message.as_deref(), what)?;
+    check_code(moves.error_code, moves.error_message.as_deref(), what)?;
     amiss.moving = moves.topics.iter().map(|topic| topic.partitions.len() as u64).sum();
     if args.json {
         let shown = json!({

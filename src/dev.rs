@@ -3,7 +3,6 @@
 //! Its nodes are those that `sordini serve` runs, each on a thread of its own, with files of its own
 //! and ports of its own on this machine. What a client sees is a cluster like any other.
 
-use crate::client::{Address, Connection, Security};
 use crate::serve::ready::Announcement;
 use crate::serve::topics::{self, TopicOrder};
 use crate::serve::world::World;
@@ -12,6 +11,7 @@ use crate::test_broker::broker::DEFAULTS;
 use crate::topic::pair;
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
+use sordini_client::{Address, Connection, Security};
 use sordini_core::Shard;
 use sordini_core::config::broker::BrokerConfig;
 use sordini_core::limits::Limits;

@@ -15,7 +15,7 @@ pub struct HealthArgs {
 /// Asks a broker who is in its cluster.
 pub fn run(args: &HealthArgs) -> Result<()> {
     let mut cluster = args.broker.connect()?;
-    let entry = cluster.entry().to_string();
+    let entry = cluster.bootstrap_address().to_string();
     let nodes = cluster.nodes()?.len();
     Ok(print(&format!("{entry} answers; its cluster has {}\n", count(nodes as u64, "broker")))?)
 }

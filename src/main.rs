@@ -6,7 +6,6 @@
 //! | [`serve`] | the broker, composed of its crates |
 //! | [`dev`] | a whole cluster in one process |
 //! | [`test_broker`] | brokers for tests, in memory, that fail on demand |
-//! | [`client`] | a small Kafka client for the commands that talk to a broker |
 //! | [`topic`], [`group`], [`acl`], [`produce`], [`consume`] | those commands |
 //! | [`mod@bench`] | loads on any broker, and the machine's limits beside them |
 //! | [`watch`] | whether a running cluster keeps what it acknowledges |
@@ -32,7 +31,6 @@ mod bench;
 mod build;
 mod check;
 mod cli;
-mod client;
 mod cluster;
 mod consume;
 mod cpu;
@@ -52,7 +50,6 @@ mod schemas;
 mod serve;
 mod sim;
 mod test_broker;
-mod tls;
 mod topic;
 mod user;
 mod watch;

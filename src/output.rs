@@ -1,6 +1,7 @@
 //! What people see: tables, sizes, progress.
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+pub use sordini_client::error_chain as story;
 use std::io::{self, Write};
 use std::time::{Duration, Instant};
 
@@ -11,19 +12,6 @@ const PROGRESS_AFTER: Duration = Duration::from_millis(500);
 pub fn reader_left(error: &anyhow::Error) -> bool {
     let broken = |e: &io::Error| e.kind() == io::ErrorKind::BrokenPipe;
     error.downcast_ref::<OutputError>().is_some_and(|e| broken(&e.0))
-}
-
-/// An error and its causes in one line. A cause that its effect has quoted already is not said again.
-pub fn story(error: &anyhow::Error) -> String {
-    let mut story = String::new();
-    for cause in error.chain().map(ToString::to_string) {
-        if story.is_empty() {
-            story = cause;
-        } else if !story.contains(&cause) {
-            story = format!("{story}: {cause}");
-        }
-    }
-    story
 }
 
 /// An error of our own standard output, as opposed to one of a socket.
@@ -129,15 +117,6 @@ impl Drop for Progress {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_cause_is_told_once() {
-        let cause = anyhow::anyhow!("no such file").context("cannot open x: no such file");
-        assert_eq!(
-            story(&cause.context("cannot start")),
-            "cannot start: cannot open x: no such file"
-        );
-    }
 
     #[test]
     fn columns_are_as_wide_as_their_widest_cell() {

@@ -1,43 +1,24 @@
 //! `sordini topic`: create, list, describe, alter and delete topics.
 
 use crate::cli::BrokerArg;
-use crate::client::refusal::together;
-use crate::client::{Cluster, Refusal, accepted};
-use crate::consume::offsets;
-use crate::consume::start::Start;
 use crate::output::{count, print, table};
 use anyhow::{Result, bail, ensure};
 use clap::{Args, Subcommand};
 use serde_json::json;
+use sordini_client::admin::{self, NewTopic, add_partitions, alter_configs, describe_configs};
+use sordini_client::combine_errors;
+use sordini_client::offsets;
+use sordini_client::offsets::Start;
+use sordini_client::{BrokerError, Cluster, error_code};
 use sordini_wire::error::ErrorCode;
-use sordini_wire::message::create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic};
-use sordini_wire::message::create_topics::{
-    CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
-};
-use sordini_wire::message::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
-use sordini_wire::message::describe_configs::{
-    DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,
-};
-use sordini_wire::message::incremental_alter_configs::{
-    AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
-};
+use sordini_wire::message::describe_configs::DescribeConfigsResourceResult;
 use sordini_wire::primitive::Str;
-
-/// Milliseconds that the cluster may take for a change.
-const CHANGE_MS_MAX: i32 = 30_000;
-
-/// Resource type of a topic in the config APIs.
-const RESOURCE_TOPIC: i8 = 2;
 
 /// Config source of a value that was set on the topic itself.
 const SOURCE_TOPIC: i8 = 1;
 
 /// The key, of our brokers only, that says what an acknowledgement promises.
 const FLUSH: &str = "flush";
-
-/// Operations of IncrementalAlterConfigs.
-const OPERATION_SET: i8 = 0;
-const OPERATION_DELETE: i8 = 1;
 
 /// What to do with topics.
 #[derive(Debug, Subcommand)]
@@ -160,35 +141,20 @@ pub fn run(command: TopicCommand) -> Result<()> {
 
 fn create(args: CreateArgs) -> Result<()> {
     let mut cluster = args.broker.connect()?;
-    let config = |(name, value): (String, String)| CreatableTopicConfig {
-        name: name.into(),
-        value: Some(value.into()),
-        ..Default::default()
+    let topic = NewTopic {
+        name: args.name.clone(),
+        partitions: args.partitions,
+        replication_factor: args.replicas,
+        configs: args.configs.into_iter().map(|(key, value)| (key, Some(value))).collect(),
     };
-    let topic = CreatableTopic {
-        name: Str::from(args.name.as_str()),
-        num_partitions: args.partitions.unwrap_or(-1),
-        replication_factor: args.replicas.unwrap_or(-1),
-        configs: args.configs.into_iter().map(config).collect(),
-        ..Default::default()
-    };
-    let request = CreateTopicsRequest {
-        topics: vec![topic],
-        timeout_ms: CHANGE_MS_MAX,
-        ..Default::default()
-    };
-    let answer = cluster.call_controller(&request)?;
-    ensure!(answer.topics.len() == 1, "expected one result, {} came", answer.topics.len());
-    let result = &answer.topics[0];
-    if args.if_not_exists && result.error_code == ErrorCode::TOPIC_ALREADY_EXISTS.0 {
+    let exists = |error| error_code(error) == Some(ErrorCode::TOPIC_ALREADY_EXISTS);
+    let created = admin::create_topic(&mut cluster, &topic);
+    if args.if_not_exists && created.as_ref().is_err_and(exists) {
         return Ok(print(&format!("topic {} exists already\n", args.name))?);
     }
-    accepted(result.error_code, result.error_message.as_deref(), || {
-        format!("create the topic {}", args.name)
-    })?;
-    let partitions = match result.num_partitions {
-        -1 => String::new(),
-        n => format!(" with {}", count(n as u64, "partition")),
+    let partitions = match created? {
+        None => String::new(),
+        Some(n) => format!(" with {}", count(n as u64, "partition")),
     };
     Ok(print(&format!("created topic {}{partitions}\n", args.name))?)
 }
@@ -228,7 +194,7 @@ fn describe(args: DescribeArgs) -> Result<()> {
     let mut cluster = args.broker.connect()?;
     let topic = cluster.topic(&args.name, false, args.broker.timeout())?;
     let indexes: Vec<i32> = topic.partitions.iter().map(|p| p.index).collect();
-    let places = offsets::places(&mut cluster, &topic, &indexes, Start::Beginning)?;
+    let places = offsets::resolve(&mut cluster, &topic, &indexes, Start::Beginning)?;
     let value = |c: &DescribeConfigsResourceResult| match (c.is_sensitive, &c.value) {
         (true, _) => "(hidden)".to_owned(),
         (false, value) => value.as_deref().unwrap_or_default().to_owned(),
@@ -301,35 +267,12 @@ fn loss(flush: &str) -> Option<&'static str> {
 
 /// All configs of a topic, by name. Ours is not among those that a Kafka tool sees and is asked for by name.
 fn all_configs(cluster: &mut Cluster, name: &str) -> Result<Vec<DescribeConfigsResourceResult>> {
-    let mut all = configs(cluster, name, None)?;
+    let mut all = describe_configs(cluster, name, None)?;
     if all.iter().all(|c| c.name != *FLUSH) {
-        all.extend(configs(cluster, name, Some(vec![Str::of(FLUSH)]))?);
+        all.extend(describe_configs(cluster, name, Some(vec![Str::of(FLUSH)]))?);
     }
     all.sort_by(|a, b| a.name.cmp(&b.name));
     Ok(all)
-}
-
-/// These configs of a topic, or all that the broker shows.
-pub fn configs(
-    cluster: &mut Cluster,
-    name: &str,
-    keys: Option<Vec<Str>>,
-) -> Result<Vec<DescribeConfigsResourceResult>> {
-    let resource = DescribeConfigsResource {
-        resource_type: RESOURCE_TOPIC,
-        resource_name: Str::from(name),
-        configuration_keys: keys,
-        ..Default::default()
-    };
-    let request = DescribeConfigsRequest { resources: vec![resource], ..Default::default() };
-    let mut answer = cluster.call(&request)?;
-    let Some(result) = answer.results.pop() else {
-        bail!("expected the configs of {name}, the broker sent none");
-    };
-    accepted(result.error_code, result.error_message.as_deref(), || {
-        format!("read the configs of {name}")
-    })?;
-    Ok(result.configs)
 }
 
 fn alter(args: AlterArgs) -> Result<()> {
@@ -356,80 +299,10 @@ fn alter(args: AlterArgs) -> Result<()> {
     Ok(())
 }
 
-/// Sets configs of a topic, or takes back what was set.
-pub fn alter_configs<'a>(
-    cluster: &mut Cluster,
-    topic: &str,
-    configs: impl Iterator<Item = (&'a str, Option<&'a str>)>,
-) -> Result<()> {
-    let config = |(name, value): (&str, Option<&str>)| AlterableConfig {
-        name: Str::from(name),
-        config_operation: if value.is_some() { OPERATION_SET } else { OPERATION_DELETE },
-        value: value.map(Str::from),
-        ..Default::default()
-    };
-    let resource = AlterConfigsResource {
-        resource_type: RESOURCE_TOPIC,
-        resource_name: Str::from(topic),
-        configs: configs.map(config).collect(),
-        ..Default::default()
-    };
-    let request =
-        IncrementalAlterConfigsRequest { resources: vec![resource], ..Default::default() };
-    let answer = cluster.call_controller(&request)?;
-    for result in &answer.responses {
-        accepted(result.error_code, result.error_message.as_deref(), || {
-            format!("alter the configs of {topic}")
-        })?;
-    }
-    Ok(())
-}
-
-fn add_partitions(
-    cluster: &mut Cluster,
-    name: &str,
-    partitions: i32,
-    validate_only: bool,
-) -> Result<()> {
-    let topic = CreatePartitionsTopic {
-        name: Str::from(name),
-        count: partitions,
-        assignments: None,
-        ..Default::default()
-    };
-    let request = CreatePartitionsRequest {
-        topics: vec![topic],
-        timeout_ms: CHANGE_MS_MAX,
-        validate_only,
-        ..Default::default()
-    };
-    let answer = cluster.call_controller(&request)?;
-    for result in &answer.results {
-        accepted(result.error_code, result.error_message.as_deref(), || {
-            format!("give {name} {partitions} partitions")
-        })?;
-    }
-    Ok(())
-}
-
 fn delete(args: DeleteArgs) -> Result<()> {
     let mut cluster = args.broker.connect()?;
-    let names: Vec<Str> = args.names.iter().map(|name| Str::from(name.as_str())).collect();
-    let state = |name: &Str| DeleteTopicState { name: Some(name.clone()), ..Default::default() };
-    // Versions below 6 read the names, the others the states.
-    let request = DeleteTopicsRequest {
-        topics: names.iter().map(state).collect(),
-        topic_names: names,
-        timeout_ms: CHANGE_MS_MAX,
-        ..Default::default()
-    };
-    let answer = cluster.call_controller(&request)?;
     let mut refused: Vec<anyhow::Error> = Vec::new();
-    for result in &answer.responses {
-        let name = result.name.as_deref().unwrap_or_default();
-        let done = accepted(result.error_code, result.error_message.as_deref(), || {
-            format!("delete the topic {name}")
-        });
+    for (name, done) in admin::delete_topics(&mut cluster, &args.names)? {
         match done {
             Ok(()) => print(&format!("deleted topic {name}\n"))?,
             Err(error) if args.if_exists && is_missing(&error) => {
@@ -438,12 +311,12 @@ fn delete(args: DeleteArgs) -> Result<()> {
             Err(error) => refused.push(error),
         }
     }
-    together(refused)
+    combine_errors(refused)
 }
 
 fn is_missing(error: &anyhow::Error) -> bool {
     error
-        .downcast_ref::<Refusal>()
+        .downcast_ref::<BrokerError>()
         .is_some_and(|refusal| refusal.code == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
 }
 

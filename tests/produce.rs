@@ -102,7 +102,7 @@ fn a_line_that_the_topic_does_not_take_ends_the_input_there() {
         assert!(refused.contains("stopped at line 1001, all before it is"), "{way}: {refused}");
         assert!(refused.contains("(1000 lines)"), "{way}: {refused}");
         assert!(
-            refused.contains("the topic takes 1048588 (max.message.bytes)"),
+            refused.contains("the topic's limit is 1048588 (max.message.bytes)"),
             "{way}: {refused}"
         );
         // Nobody says when a record that is not acknowledged has arrived.

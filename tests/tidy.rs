@@ -160,7 +160,7 @@ fn checks_read_ledgers_and_accounts_but_never_the_broker() {
 
 #[test]
 fn nothing_is_left_half_done() {
-    for folder in ["core", "net", "disk", "sim", "src"] {
+    for folder in ["core", "net", "disk", "sim", "client", "src"] {
         absent(folder, &["todo!(", "unimplemented!(", "dbg!("]);
     }
 }
@@ -179,6 +179,7 @@ fn only_the_composition_knows_both_net_and_disk() {
         ),
         ("net", &["sordini-core"]),
         ("disk", &["sordini-log", "sordini-wire"]),
+        ("client", &["sordini-core", "sordini-wire"]),
         (
             "sim",
             &[
@@ -204,7 +205,7 @@ fn only_the_composition_knows_both_net_and_disk() {
 
 #[test]
 fn every_file_begins_by_saying_what_it_is_for_and_is_short() {
-    for folder in ["core", "net", "disk", "sim", "src", "tests"] {
+    for folder in ["core", "net", "disk", "sim", "client", "src", "tests"] {
         for (path, text) in sources(folder) {
             let shown = path.display();
             assert!(

@@ -5,7 +5,6 @@
 //! again, as for records that come from Kafka ([`crate::import`]). What is no log's (rights,
 //! quotas, passwords) is as the backup has it.
 
-use crate::consume::start::milliseconds;
 use crate::import::kafka::{KafkaLog, KafkaSegment, Source};
 use crate::import::log::Until;
 use crate::import::metadata::{KafkaMetadata, KafkaTopic};
@@ -13,6 +12,7 @@ use crate::import::{Order, take};
 use crate::resting::Resting;
 use anyhow::{Context, Result, ensure};
 use clap::Args;
+use sordini_client::time::parse_ms;
 use sordini_core::metadata::{Fold, MetadataRecord, Resource};
 use sordini_core::partition::Saved;
 use sordini_core::seam::NodeId;
@@ -31,7 +31,7 @@ pub struct RestoreArgs {
     data: PathBuf,
     /// Leave out records later than this, and groups' and transactions' news since: milliseconds
     /// since 1970, or 2026-11-20T18:00:00Z
-    #[arg(long, value_name = "TIME", value_parser = milliseconds)]
+    #[arg(long, value_name = "TIME", value_parser = parse_ms)]
     until: Option<i64>,
     /// Leave out a partition's records from this offset on, as orders-0=1234; may be repeated
     #[arg(long = "offset", value_name = "PARTITION=OFFSET", value_parser = place)]

@@ -5,9 +5,9 @@ use super::engine::{AnswerValue, Exchange};
 use super::produce::{joined, open};
 use super::share::Share;
 use super::stage::Stage;
-use crate::client::accepted;
 use anyhow::{Result, bail, ensure};
 use bytes::Bytes;
+use sordini_client::check_code;
 use sordini_wire::api::ApiKey;
 use sordini_wire::batch::walk;
 use sordini_wire::message::Message;
@@ -77,11 +77,11 @@ impl Exchange for Consumer {
         self.answered += 1;
         let mut reader = open(frame, ApiKey::FETCH, self.version, self.answered)?;
         let answer = FetchResponse::decode(&mut reader, self.version)?;
-        accepted(answer.error_code, None, || "fetch".into())?;
+        check_code(answer.error_code, None, || "fetch".into())?;
         let Some(data) = answer.responses.first().and_then(|t| t.partitions.first()) else {
             bail!("expected one partition in the answer, none came");
         };
-        accepted(data.error_code, None, || format!("fetch at offset {}", self.offset))?;
+        check_code(data.error_code, None, || format!("fetch at offset {}", self.offset))?;
         let records = data.records.as_ref().and_then(|r| r.contiguous()).unwrap_or_default();
         let mut worth = AnswerValue::default();
         for placed in walk(&records) {

@@ -12,12 +12,12 @@
 //! request was due, so that waiting for a free connection is in it.
 
 use super::course::Stretch;
-use crate::client::link::Link;
 use crate::interrupt;
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use bytes::{Bytes, BytesMut};
 use hdrhistogram::Histogram;
 use rustix::event::{PollFd, PollFlags, Timespec, epoll, poll};
+use sordini_client::transport::Transport;
 use std::collections::VecDeque;
 use std::io::{self, Read, Write};
 use std::os::fd::OwnedFd;
@@ -98,7 +98,7 @@ pub fn histogram() -> Histogram<u64> {
 }
 
 struct Conn<D> {
-    stream: Link,
+    stream: Transport,
     dialogue: D,
     /// The request being written and how much of it is gone.
     out: Vec<u8>,
@@ -139,7 +139,7 @@ const SILENCE_MAX: Duration = Duration::from_secs(30);
 /// Drives the dialogues over their connections. `tell` is called when counting begins, and at the
 /// end of each stretch.
 pub fn drive<D: Exchange>(
-    dialogues: Vec<(Link, D)>,
+    dialogues: Vec<(Transport, D)>,
     drive: Drive,
     tell: &mut dyn FnMut(Moment<'_>),
 ) -> Result<Outcome> {
@@ -149,7 +149,7 @@ pub fn drive<D: Exchange>(
 }
 
 impl<D: Exchange> Engine<D> {
-    fn new(dialogues: Vec<(Link, D)>, drive: Drive) -> Result<Engine<D>> {
+    fn new(dialogues: Vec<(Transport, D)>, drive: Drive) -> Result<Engine<D>> {
         let epoll = epoll::create(epoll::CreateFlags::CLOEXEC)?;
         let mut conns = Vec::with_capacity(dialogues.len());
         for (index, (stream, dialogue)) in dialogues.into_iter().enumerate() {

@@ -110,7 +110,7 @@ pub struct BenchArgs {
     topics: usize,
     /// Who must hold a record before it is answered: all or 1
     #[arg(long, default_value = "all")]
-    acks: crate::produce::Acks,
+    acks: sordini_client::producer::Acks,
     /// Requests under way on each connection
     #[arg(long, value_name = "N", default_value_t = 1)]
     in_flight: usize,
@@ -223,7 +223,7 @@ fn check(args: &BenchArgs, row: &Row) -> Result<()> {
     ensure!(args.retention().is_none_or(|kept| kept > 0.0), "expected --retention greater than 0");
     ensure!(args.rate.is_none_or(|rate| rate > 0.0), "expected --rate greater than 0");
     ensure!(
-        args.acks != crate::produce::Acks::None,
+        args.acks != sordini_client::producer::Acks::None,
         "with --acks 0 there is no answer that could be measured; use all or 1"
     );
     ensure!(
@@ -260,7 +260,7 @@ fn load(args: &BenchArgs, row: &Row, drive: Drive) -> Result<(Outcome, Usage)> {
 
 fn produce(args: &BenchArgs, row: &Row, drive: Drive, stage: &Stage) -> Result<(Outcome, Usage)> {
     let (batch, records) = records::batch(row.request_bytes, row.record_bytes, args.compression);
-    let payload = Payload { batch, records, acks: args.acks.code() };
+    let payload = Payload { batch, records, acks: args.acks };
     measure(args, row, drive, stage, |share| produce::Producer::new(stage, share, &payload))
 }
 
@@ -292,7 +292,7 @@ fn measure<D: Exchange>(
 fn fill(args: &BenchArgs, row: &Row, stage: &Stage) -> Result<()> {
     let (batch, records) = records::batch(FILL_REQUEST_BYTES, row.record_bytes, args.compression);
     let wanted = args.fill_bytes.div_ceil(batch.len() as u64);
-    let payload = Payload { batch, records, acks: -1 };
+    let payload = Payload { batch, records, acks: sordini_client::producer::Acks::All };
     let mut progress = Progress::pieces(wanted, "batches written");
     let mut left = wanted;
     let mut partitions_left = args.topics as u64 * row.partitions as u64;

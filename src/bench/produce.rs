@@ -4,18 +4,17 @@
 use super::engine::{AnswerValue, Exchange};
 use super::share::Share;
 use super::stage::Stage;
-use crate::client::accepted;
-use crate::client::connection::{encode, read_frame};
-use crate::client::link::Link;
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
+use sordini_client::check_code;
+use sordini_client::connection::{encode, read_frame};
+use sordini_client::producer::{Acks, produce_request};
+use sordini_client::transport::Transport;
 use sordini_wire::api::ApiKey;
 use sordini_wire::batch::BatchView;
 use sordini_wire::message::Message;
 use sordini_wire::message::header::ResponseHeader;
-use sordini_wire::message::produce::{
-    PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData,
-};
+use sordini_wire::message::produce::ProduceResponse;
 use sordini_wire::primitive::{Part, Reader};
 use std::io::Write;
 use std::ops::Range;
@@ -23,8 +22,6 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 /// Where the correlation id stands in a frame: behind length, key and version.
 const CORRELATION_AT: usize = 8;
-/// How long the broker may wait for replicas, ms.
-const TIMEOUT_MS: i32 = 30_000;
 
 /// A producer.
 pub struct Producer {
@@ -51,21 +48,7 @@ impl Producer {
     /// The producer of a share: those who share partitions take turns on each.
     pub fn new(stage: &Stage, share: &Share, load: &Payload) -> Result<Producer> {
         let topic = &stage.topics[share.topic];
-        let request = |index: i32| ProduceRequest {
-            acks: load.acks,
-            timeout_ms: TIMEOUT_MS,
-            topic_data: vec![TopicProduceData {
-                topic_id: topic.id,
-                name: topic.name.clone(),
-                partition_data: vec![PartitionProduceData {
-                    index,
-                    records: Some(load.batch.clone().into()),
-                    ..Default::default()
-                }],
-                ..Default::default()
-            }],
-            ..Default::default()
-        };
+        let request = |index| produce_request(topic, index, load.batch.clone(), load.acks);
         let version = stage.produce_version;
         let frame = joined(&request(0), version);
         let other = joined(&request(i32::from_be_bytes([1; 4])), version);
@@ -92,7 +75,7 @@ impl Producer {
 
 impl Producer {
     /// Sends one request over a socket that blocks, and waits for its answer.
-    pub fn once(&mut self, socket: &mut Link) -> Result<()> {
+    pub fn once(&mut self, socket: &mut Transport) -> Result<()> {
         socket.write_all(self.request())?;
         let frame = read_frame(socket)?;
         self.answer(frame)?;
@@ -119,8 +102,8 @@ pub struct Payload {
     pub batch: Bytes,
     /// Records in it.
     pub records: u64,
-    /// -1 all, 1 leader.
-    pub acks: i16,
+    /// All replicas or the leader.
+    pub acks: Acks,
 }
 
 impl Exchange for Producer {
@@ -140,7 +123,7 @@ impl Exchange for Producer {
         let mut reader = open(frame, ApiKey::PRODUCE, self.version, self.answered)?;
         let answer = ProduceResponse::decode(&mut reader, self.version)?;
         for result in answer.responses.iter().flat_map(|t| &t.partition_responses) {
-            accepted(result.error_code, result.error_message.as_deref(), || {
+            check_code(result.error_code, result.error_message.as_deref(), || {
                 format!("produce to partition {}", result.index)
             })?;
         }
@@ -162,7 +145,7 @@ pub fn open(frame: Bytes, key: ApiKey, version: i16, correlation: i32) -> Result
 }
 
 /// A request as one frame.
-pub fn joined<R: crate::client::request::Request>(request: &R, version: i16) -> Vec<u8> {
+pub fn joined<R: sordini_client::Request>(request: &R, version: i16) -> Vec<u8> {
     let mut frame = Vec::new();
     for part in encode(request, version, 0).expect("its topic was created") {
         if let Part::Bytes(bytes) = part {

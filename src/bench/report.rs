@@ -3,13 +3,13 @@
 use super::course::Stretch;
 use super::engine::{Moment, Outcome};
 use super::{BenchArgs, Load, Row};
-use crate::client::Address;
 use crate::cpu;
 use crate::output::{count, print, size, table};
 use anyhow::Result;
 use clap::ValueEnum;
 use hdrhistogram::Histogram;
 use serde_json::{Value, json};
+use sordini_client::Address;
 use std::collections::BTreeSet;
 use std::iter::Sum;
 use std::time::Duration;

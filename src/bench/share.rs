@@ -1,6 +1,6 @@
 //! Which connection of a load speaks to whom: each to one node, of partitions that this node leads.
 
-use crate::client::Topic;
+use sordini_client::Topic;
 use std::collections::BTreeMap;
 
 /// What one connection has to do with.
@@ -51,7 +51,7 @@ pub fn for_all(topics: &[Topic]) -> Vec<Share> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::client::cluster::Partition;
+    use sordini_client::Partition;
     use sordini_wire::primitive::{Str, Uuid};
 
     /// A topic whose partitions these nodes lead.

@@ -1,24 +1,19 @@
 //! What a load needs before it can run: topics of its own, which it deletes in the end.
 
 use crate::cli::BrokerArg;
-use crate::client::connection::{CONNECT_WAIT, Connection};
-use crate::client::link::Link;
-use crate::client::{Address, Cluster, Topic, accepted};
-use crate::consume::offsets;
 use anyhow::{Context, Result};
+use sordini_client::admin::{self, NewTopic};
+use sordini_client::connection::{CONNECT_TIMEOUT, Connection};
+use sordini_client::offsets;
+use sordini_client::transport::Transport;
+use sordini_client::{Address, Cluster, Topic, error_code};
 use sordini_wire::error::ErrorCode;
-use sordini_wire::message::create_topics::{
-    CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
-};
-use sordini_wire::message::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
 use sordini_wire::message::fetch::FetchRequest;
 use sordini_wire::message::produce::ProduceRequest;
 use sordini_wire::primitive::Str;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// Milliseconds that the cluster may take for a change.
-const CHANGE_MS_MAX: i32 = 60_000;
 /// How long a cluster may be without the leader that a request needs.
 const LEADER_WAIT: Duration = Duration::from_secs(30);
 /// Produce and Fetch up to these versions name topics instead of their ids.
@@ -53,7 +48,7 @@ impl Stage {
         let cluster = broker.connect()?;
         let pid = std::process::id();
         let mut stage = Stage {
-            broker: cluster.entry().clone(),
+            broker: cluster.bootstrap_address().clone(),
             cluster,
             nodes: BTreeMap::new(),
             names: (0..topics).map(|n| format!("{name}-{pid}-{n}").into()).collect(),
@@ -75,40 +70,25 @@ impl Stage {
         (partitions, replicas): (i32, i16),
         settings: &[(&'static str, String)],
     ) -> Result<()> {
-        let setting = |(name, value): &(&'static str, String)| CreatableTopicConfig {
-            name: (*name).into(),
-            value: Some(value.clone().into()),
-            ..Default::default()
+        let topic = |name: &Str| NewTopic {
+            name: name.to_string(),
+            partitions: Some(partitions),
+            replication_factor: Some(replicas),
+            configs: settings.iter().map(|(k, v)| (k.to_string(), Some(v.clone()))).collect(),
         };
-        let topic = |name: &Str| CreatableTopic {
-            name: name.clone(),
-            num_partitions: partitions,
-            replication_factor: replicas,
-            configs: settings.iter().map(setting).collect(),
-            ..Default::default()
-        };
-        let request = CreateTopicsRequest {
-            topics: self.names.iter().map(topic).collect(),
-            timeout_ms: CHANGE_MS_MAX,
-            ..Default::default()
-        };
+        let topics: Vec<NewTopic> = self.names.iter().map(topic).collect();
         // What a broker was asked for before it went away may have been done.
         let mut is_first = true;
-        self.cluster.patiently(LEADER_WAIT, |cluster| {
+        self.cluster.with_retries(2 * LEADER_WAIT, |cluster| {
             let is_asked_again = !std::mem::replace(&mut is_first, false);
-            for result in &cluster.call_controller(&request)?.topics {
-                if is_asked_again && result.error_code == ErrorCode::TOPIC_ALREADY_EXISTS.0 {
-                    continue;
-                }
-                accepted(result.error_code, result.error_message.as_deref(), || {
-                    format!("create the topic {}", result.name)
-                })?;
-            }
-            Ok(())
+            let exists = |error: &_| error_code(error) == Some(ErrorCode::TOPIC_ALREADY_EXISTS);
+            let results = admin::create_topics(cluster, &topics, false)?.into_iter();
+            let mut errors = results.filter_map(Result::err);
+            errors.find(|error| !(is_asked_again && exists(error))).map_or(Ok(()), Err)
         })?;
         for name in &self.names {
             // Metadata may run ahead: each leader must know that it is one.
-            let topic = self.cluster.patiently(LEADER_WAIT, |cluster| {
+            let topic = self.cluster.with_retries(LEADER_WAIT, |cluster| {
                 let topic = cluster.new_topic(name)?;
                 let indexes: Vec<i32> = topic.partitions.iter().map(|p| p.index).collect();
                 offsets::list(cluster, &topic, &indexes, offsets::LATEST).map(|_| topic)
@@ -123,12 +103,12 @@ impl Stage {
     }
 
     /// A socket to a node. A lone broker is reached as the user has named it.
-    pub fn socket(&self, node: i32) -> Result<Link> {
+    pub fn socket(&self, node: i32) -> Result<Transport> {
         let address = match self.nodes.len() {
             0 | 1 => &self.broker,
             _ => self.nodes.get(&node).with_context(|| format!("node {node} has gone"))?,
         };
-        Ok(Connection::open(address, self.cluster.security(), CONNECT_WAIT)?.into_link())
+        Ok(Connection::open(address, self.cluster.security(), CONNECT_TIMEOUT)?.into_transport())
     }
 
     /// Where the brokers that are measured listen.
@@ -141,20 +121,14 @@ impl Stage {
 
     /// Deletes the topics.
     pub fn strike(mut self) -> Result<()> {
-        let state =
-            |name: &Str| DeleteTopicState { name: Some(name.clone()), ..Default::default() };
-        let request = DeleteTopicsRequest {
-            topics: self.names.iter().map(state).collect(),
-            topic_names: self.names.clone(),
-            timeout_ms: CHANGE_MS_MAX,
-            ..Default::default()
-        };
         // The connection has had nothing to do for as long as the load took.
-        let deleted = self.cluster.patiently(LEADER_WAIT, |cluster| {
-            let answer = cluster.call_controller(&request)?;
-            let failed = |code: &i16| *code != ErrorCode::UNKNOWN_TOPIC_OR_PARTITION.0;
-            let mut codes = answer.responses.iter().map(|r| r.error_code).filter(failed);
-            codes.try_for_each(|code| accepted(code, None, || "delete them".into()))
+        let deleted = self.cluster.with_retries(LEADER_WAIT, |cluster| {
+            let is_gone =
+                |error: &_| error_code(error) == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+            let names: Vec<&str> = self.names.iter().map(|name| &**name).collect();
+            let results = admin::delete_topics(cluster, &names)?.into_iter();
+            let mut errors = results.filter_map(|(_, result)| result.err());
+            errors.find(|error| !is_gone(error)).map_or(Ok(()), Err)
         });
         deleted
             .with_context(|| format!("these topics remain, delete them: {}", self.names.join(" ")))

@@ -1,8 +1,8 @@
 //! How a record looks on standard output.
 
-use super::start::rfc3339;
 use anyhow::{Context, Result, bail};
-use serde_json::{Map, Value, json};
+use sordini_client::ConsumerRecord;
+use sordini_client::time::rfc3339;
 use sordini_wire::batch::RecordView;
 use std::str::FromStr;
 
@@ -25,17 +25,6 @@ enum Piece {
     Topic,
     KeyLen,
     ValueLen,
-}
-
-/// A record and where it was found.
-#[derive(Clone, Copy, Debug)]
-pub struct Found<'a> {
-    /// The topic.
-    pub topic: &'a str,
-    /// The partition.
-    pub partition: i32,
-    /// The record.
-    pub record: &'a RecordView<'a>,
 }
 
 impl FromStr for Format {
@@ -107,7 +96,7 @@ pub fn escape(letter: char) -> Option<u8> {
 
 impl Format {
     /// Appends the record to `out`. Null keys and values are empty.
-    pub fn write(&self, found: &Found<'_>, out: &mut Vec<u8>) {
+    pub fn write(&self, found: &ConsumerRecord<'_>, out: &mut Vec<u8>) {
         let record = found.record;
         let number =
             |value: i64, out: &mut Vec<u8>| out.extend_from_slice(value.to_string().as_bytes());
@@ -147,36 +136,9 @@ fn headers(record: &RecordView<'_>, out: &mut Vec<u8>) {
 }
 
 /// Appends the record to `out` as one line of JSON.
-pub fn write_json(found: &Found<'_>, out: &mut Vec<u8>) {
-    serde_json::to_writer(&mut *out, &in_json(found)).expect("it goes into memory");
+pub fn write_json(found: &ConsumerRecord<'_>, out: &mut Vec<u8>) {
+    serde_json::to_writer(&mut *out, &found.to_json()).expect("it goes into memory");
     out.push(b'\n');
-}
-
-/// The record as an object. Keys, values and headers that are no UTF-8 come as `{"hex": "00ff"}`.
-pub fn in_json(found: &Found<'_>) -> Value {
-    let record = found.record;
-    let mut line = Map::new();
-    line.insert("topic".into(), json!(found.topic));
-    line.insert("partition".into(), json!(found.partition));
-    line.insert("offset".into(), json!(record.offset));
-    line.insert("timestamp".into(), json!(record.timestamp));
-    line.insert("key".into(), bytes(record.key));
-    line.insert("value".into(), bytes(record.value));
-    if record.headers_count > 0 {
-        let pair = |(key, value)| json!([bytes(Some(key)), bytes(value)]);
-        line.insert("headers".into(), record.headers().map(pair).collect());
-    }
-    Value::Object(line)
-}
-
-fn bytes(bytes: Option<&[u8]>) -> Value {
-    match bytes.map(|b| (b, std::str::from_utf8(b))) {
-        None => Value::Null,
-        Some((_, Ok(text))) => json!(text),
-        Some((b, Err(_))) => {
-            json!({ "hex": b.iter().map(|b| format!("{b:02x}")).collect::<String>() })
-        }
-    }
 }
 
 #[cfg(test)]
@@ -190,7 +152,7 @@ mod tests {
         builder.push(1_000_000_000_000, key, value, &[(b"a", Some(b"1")), (b"b", None)]);
         let batch = builder.build_batch();
         let record = batch.view().records_plain().unwrap().next().unwrap().unwrap();
-        let found = Found { topic: "t", partition: 3, record: &record };
+        let found = ConsumerRecord { topic: "t", partition: 3, record: &record };
         let mut out = Vec::new();
         match format {
             Some(format) => format.parse::<Format>().unwrap().write(&found, &mut out),

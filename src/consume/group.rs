@@ -4,17 +4,16 @@
 //! and none is left out. Without --follow the command ends when its partitions are read to where
 //! they ended as it began.
 
-use super::member::{Member, Standing};
-use super::offsets::{self, Place};
-use super::start::Start;
 use super::writer::Writer;
-use super::{ConsumeArgs, Consumer, Cursor};
-use crate::client::connection::is_away;
-use crate::client::{Cluster, Refusal, Topic};
-use crate::group::offsets::committed;
+use super::{ConsumeArgs, Printer};
 use crate::interrupt;
 use crate::output::{OutputError, story};
 use anyhow::{Result, ensure};
+use sordini_client::consumer::{GroupMember, MemberState};
+use sordini_client::group_offsets::committed;
+use sordini_client::is_disconnected;
+use sordini_client::offsets::{self, OffsetRange, Start};
+use sordini_client::{BrokerError, Cluster, Topic};
 use sordini_wire::error::ErrorCode;
 use sordini_wire::primitive::Str;
 use std::collections::{BTreeMap, BTreeSet};
@@ -54,17 +53,25 @@ pub fn check(args: &ConsumeArgs) -> Result<()> {
 }
 
 /// Reads as a member of a group.
-pub fn run(args: &ConsumeArgs, name: &str, mut cluster: Cluster, consumer: Consumer) -> Result<()> {
+pub fn run(
+    args: &ConsumeArgs,
+    name: &str,
+    mut cluster: Cluster,
+    topic: Topic,
+    printer: Printer,
+) -> Result<()> {
     let ends = match args.follow {
         true => None,
-        false => Some(ends(&mut cluster, &consumer.topic)?),
+        false => Some(ends(&mut cluster, &topic)?),
     };
     interrupt::heed(LEAVING);
-    let (now, topic) = (Instant::now(), consumer.topic.name.clone());
+    let (now, timeout) = (Instant::now(), args.broker.timeout());
     let mut share = Share {
         cluster,
-        member: Member::new(Str::from(name), BTreeSet::from([topic]), consumer.timeout),
-        consumer,
+        member: GroupMember::new(Str::from(name), BTreeSet::from([topic.name.clone()]), timeout),
+        topic,
+        timeout,
+        printer,
         writer: Writer::new(io::stdout()),
         from: args.from,
         ends,
@@ -92,8 +99,11 @@ fn ends(cluster: &mut Cluster, topic: &Topic) -> Result<BTreeMap<i32, i64>> {
 /// A member and what it reads.
 struct Share {
     cluster: Cluster,
-    consumer: Consumer,
-    member: Member,
+    topic: Topic,
+    /// How long a broker may be away.
+    timeout: Duration,
+    printer: Printer,
+    member: GroupMember,
     writer: Writer,
     /// Where to begin in a partition for which the group has committed nothing.
     from: Start,
@@ -116,18 +126,18 @@ struct Share {
 impl Share {
     /// Reads until there is nothing more to read or to print, or Ctrl-C comes.
     fn read_all(&mut self) -> Result<()> {
-        while self.consumer.left > 0 && interrupt::came().is_none() {
+        while self.printer.left > 0 && interrupt::came().is_none() {
             let has_room = self.writer.wait(WAITING_MAX, BEAT_EVERY)?;
             match self.step(has_room) {
                 Ok(true) => self.away = None,
                 Ok(false) => break,
                 Err(error) if error.is::<OutputError>() => return Err(error),
-                Err(error) if is_away(&error) => {
+                Err(error) if is_disconnected(&error) => {
                     let since = *self.away.get_or_insert_with(Instant::now);
-                    if since.elapsed() > self.consumer.timeout {
+                    if since.elapsed() > self.timeout {
                         return Err(error);
                     }
-                    self.consumer.connect_again(&mut self.cluster, error)?;
+                    self.printer.consumer.reconnect(&mut self.cluster, error)?;
                 }
                 Err(error) => return Err(error),
             }
@@ -139,23 +149,24 @@ impl Share {
     fn step(&mut self, has_room: bool) -> Result<bool> {
         if !self.is_in {
             let Some(mut given) = self.member.join(&mut self.cluster)? else { return Ok(true) };
-            let partitions = given.remove(&self.consumer.topic.name).unwrap_or_default();
+            let partitions = given.remove(&self.topic.name).unwrap_or_default();
             self.begin(&partitions)?;
         }
-        let reads = self.consumer.unfinished().next().is_some();
+        let reads = !self.printer.consumer.is_finished();
         if !reads && self.ends.is_some() {
             return Ok(false);
         }
         if !reads {
             sleep(BEAT_EVERY);
         } else if has_room {
-            let round = self.consumer.round(&mut self.cluster);
-            self.writer.give(std::mem::take(&mut self.consumer.out));
+            let round = self.printer.poll(&mut self.cluster);
+            self.writer.give(std::mem::take(&mut self.printer.out));
             match round {
                 Err(error) if is_out_of_range(&error) => {
                     eprintln!("sordini: {}; going on where --from says", story(&error));
                     self.settle()?;
-                    let partitions: Vec<i32> = self.consumer.cursors.keys().copied().collect();
+                    let assigned = self.printer.consumer.positions().into_keys();
+                    let partitions: Vec<i32> = assigned.map(|(_, index)| index).collect();
                     self.begin(&partitions)?;
                 }
                 round => round?,
@@ -169,27 +180,29 @@ impl Share {
     fn begin(&mut self, partitions: &[i32]) -> Result<()> {
         self.writer.forget();
         self.read.clear();
-        self.consumer.cursors.clear();
-        self.consumer.find_leaders(&mut self.cluster)?;
-        let (topic, group) = (&self.consumer.topic, self.member.group());
-        let all = committed(&mut self.cluster, [group.clone()].into(), self.consumer.timeout)?;
+        self.printer.consumer.unassign();
+        let topic = self.cluster.topic(&self.topic.name, false, self.timeout)?;
+        ensure!(
+            topic.id == self.topic.id,
+            "the topic {} was deleted and created again while it was read; start over",
+            topic.name
+        );
+        self.topic = topic;
+        let (topic, group) = (&self.topic, self.member.group());
+        let all = committed(&mut self.cluster, [group.clone()].into(), self.timeout)?;
         let all = all.into_values().next().expect("one group was asked for")?;
-        let places = offsets::places(&mut self.cluster, topic, partitions, self.from)?;
+        let places = offsets::resolve(&mut self.cluster, topic, partitions, self.from)?;
         for partition in topic.partitions.iter().filter(|p| partitions.contains(&p.index)) {
-            let (index, leader) = (partition.index, partition.leader);
-            let Place { first, end, start } = places[&index];
+            let index = partition.index;
+            let OffsetRange { first, end, start } = places[&index];
             let known = all.get(&(topic.name.clone(), index)).map(|committed| committed.offset);
             let next = known.filter(|offset| (first..=end).contains(offset)).unwrap_or(start);
             if known != Some(next) {
                 // Whoever has the partition after this member is to begin there too.
                 self.read.insert(index, next);
             }
-            let until = match &self.ends {
-                None => i64::MAX,
-                Some(ends) => ends.get(&index).copied().unwrap_or(0),
-            };
-            let cursor = Cursor { leader, next, until, refused: None, away: None };
-            self.consumer.cursors.insert(index, cursor);
+            let until = self.ends.as_ref().map(|ends| ends.get(&index).copied().unwrap_or(0));
+            self.printer.consumer.assign((topic.name.clone(), index), next, until);
         }
         self.is_in = true;
         Ok(())
@@ -197,21 +210,21 @@ impl Share {
 
     /// Does what a member must do from time to time.
     fn keep(&mut self) -> Result<()> {
-        let mut standing = Standing::Reads;
+        let mut standing = MemberState::Stable;
         if self.committed.elapsed() >= COMMIT_EVERY {
             standing = self.commit()?;
         }
-        if standing == Standing::Reads && self.beat.elapsed() >= BEAT_EVERY {
+        if standing == MemberState::Stable && self.beat.elapsed() >= BEAT_EVERY {
             self.beat = Instant::now();
-            standing = self.member.beat(&mut self.cluster)?;
+            standing = self.member.heartbeat(&mut self.cluster)?;
         }
-        if standing == Standing::Reads && self.looked.elapsed() >= LOOK_EVERY {
+        if standing == MemberState::Stable && self.looked.elapsed() >= LOOK_EVERY {
             self.looked = Instant::now();
             if self.member.is_outdated(&mut self.cluster)? {
-                standing = Standing::MustJoin;
+                standing = MemberState::MustRejoin;
             }
         }
-        if standing == Standing::MustJoin {
+        if standing == MemberState::MustRejoin {
             self.settle()?;
             self.is_in = false;
         }
@@ -219,16 +232,16 @@ impl Share {
     }
 
     /// Commits what is written out.
-    fn commit(&mut self) -> Result<Standing> {
+    fn commit(&mut self) -> Result<MemberState> {
         self.committed = Instant::now();
         self.read.extend(self.writer.written());
         if self.read.is_empty() {
-            return Ok(Standing::Reads);
+            return Ok(MemberState::Stable);
         }
-        let topic = &self.consumer.topic.name;
+        let topic = &self.topic.name;
         let read = self.read.iter().map(|(index, offset)| ((topic.clone(), *index), *offset));
         let standing = self.member.commit(&mut self.cluster, &read.collect())?;
-        if standing == Standing::Reads {
+        if standing == MemberState::Stable {
             self.read.clear();
         }
         Ok(standing)
@@ -261,6 +274,6 @@ impl Share {
 
 /// Whether records that were to be read next are gone: retention was faster.
 fn is_out_of_range(error: &anyhow::Error) -> bool {
-    let refusal = error.downcast_ref::<Refusal>();
+    let refusal = error.downcast_ref::<BrokerError>();
     refusal.is_some_and(|refusal| refusal.code == ErrorCode::OFFSET_OUT_OF_RANGE)
 }

@@ -1,16 +1,16 @@
 //! `sordini group describe`: how far groups have read, and who reads what.
 
 use super::members::{self, Group, Member};
-use super::offsets::{self, Offsets};
 use super::{all, named, word};
 use crate::cli::BrokerArg;
-use crate::client::Cluster;
-use crate::client::refusal::together;
-use crate::consume::offsets::{LATEST, list_all};
 use crate::output::{count, print, table};
 use anyhow::Result;
 use clap::Args;
 use serde_json::{Map, Value, json};
+use sordini_client::Cluster;
+use sordini_client::combine_errors;
+use sordini_client::group_offsets::{self, Offsets};
+use sordini_client::offsets::{LATEST, list_all};
 use sordini_wire::primitive::Str;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -69,7 +69,7 @@ pub fn run(args: DescribeArgs) -> Result<()> {
         eprintln!("there are no groups; `sordini consume TOPIC --group NAME` makes one");
     }
     let (mut groups, mut refused) = (Vec::new(), Vec::new());
-    let mut committed = offsets::committed(&mut cluster, names.clone(), wait)?;
+    let mut committed = group_offsets::committed(&mut cluster, names.clone(), wait)?;
     for (name, group) in members::describe(&mut cluster, names, wait)? {
         let committed = committed.remove(&name).expect("both were asked for the same groups");
         match group.and_then(|group| Ok((group, committed?))) {
@@ -93,7 +93,7 @@ pub fn run(args: DescribeArgs) -> Result<()> {
             print(&shown.collect::<Vec<String>>().join("\n"))?;
         }
     }
-    together(refused)
+    combine_errors(refused)
 }
 
 /// Where the partitions end that these groups read or have read.
@@ -236,7 +236,7 @@ fn in_json(name: &Str, group: &Group, rows: &[Row<'_>]) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::group::offsets::Committed;
+    use sordini_client::group_offsets::Committed;
 
     #[test]
     fn a_partition_is_shown_whether_it_was_committed_or_is_only_read() {

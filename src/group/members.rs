@@ -3,8 +3,8 @@
 //! Groups of the new protocol (KIP-848) are described by ConsumerGroupDescribe. A broker that does
 //! not have it, or whose group is another, is asked with DescribeGroups.
 
-use crate::client::{Cluster, Connection, accepted};
 use anyhow::Result;
+use sordini_client::{Cluster, Connection, check_code};
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::consumer_group_describe as new;
 use sordini_wire::message::describe_groups as classic;
@@ -56,7 +56,7 @@ pub fn describe(
     groups: BTreeSet<Str>,
     wait: Duration,
 ) -> Result<BTreeMap<Str, Result<Group>>> {
-    cluster.ask_coordinators(groups, wait, ask)
+    cluster.call_coordinators(groups, wait, ask)
 }
 
 fn ask(link: &mut Connection, groups: Vec<Str>) -> Result<Vec<(Str, Result<Group>)>> {
@@ -83,7 +83,7 @@ fn ask(link: &mut Connection, groups: Vec<Str>) -> Result<Vec<(Str, Result<Group
 }
 
 fn refused(code: i16, why: Option<&Str>, group: &Str) -> Result<()> {
-    accepted(code, why.map(|why| &**why), || format!("describe the group {group}"))
+    check_code(code, why.map(|why| &**why), || format!("describe the group {group}"))
 }
 
 fn of_new(group: new::DescribedGroup) -> Result<Group> {

@@ -3,21 +3,19 @@
 //! | module | what |
 //! |---|---|
 //! | [`members`] | state and members of groups, in whichever protocol they speak |
-//! | [`offsets`] | what groups have committed |
 //! | [`describe`], [`reset`] | those commands |
 
 mod describe;
 mod members;
-pub mod offsets;
 mod reset;
 
 use crate::cli::BrokerArg;
-use crate::client::refusal::{passes, together};
-use crate::client::{Cluster, Refusal, accepted};
 use crate::output::{print, table};
 use anyhow::Result;
 use clap::{Args, Subcommand};
 use serde_json::json;
+use sordini_client::{BrokerError, Cluster, check_code};
+use sordini_client::{combine_errors, is_retriable};
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::delete_groups::{DeletableGroupResult, DeleteGroupsRequest};
 use sordini_wire::message::list_groups::{ListGroupsRequest, ListedGroup};
@@ -124,9 +122,12 @@ fn all(cluster: &mut Cluster, wait: Duration) -> Result<Vec<ListedGroup>> {
     for node in nodes {
         groups.extend(loop {
             let answer = cluster.broker(node)?.call(&ListGroupsRequest::default())?;
-            match accepted(answer.error_code, None, || format!("list the groups of node {node}")) {
+            match check_code(answer.error_code, None, || format!("list the groups of node {node}"))
+            {
                 Ok(()) => break answer.groups,
-                Err(error) if passes(&error) && Instant::now() < deadline => sleep(RETRY_WAIT),
+                Err(error) if is_retriable(&error) && Instant::now() < deadline => {
+                    sleep(RETRY_WAIT)
+                }
                 Err(error) => return Err(error),
             }
         });
@@ -138,10 +139,11 @@ fn all(cluster: &mut Cluster, wait: Duration) -> Result<Vec<ListedGroup>> {
 fn delete(args: DeleteArgs) -> Result<()> {
     let mut cluster = args.broker.connect()?;
     let wait = args.broker.timeout();
-    let done = cluster.ask_coordinators(named(&args.names), wait, |link, groups_names| {
+    let done = cluster.call_coordinators(named(&args.names), wait, |link, groups_names| {
         let request = DeleteGroupsRequest { groups_names, ..Default::default() };
         let result = |r: DeletableGroupResult| {
-            let done = accepted(r.error_code, None, || format!("delete the group {}", r.group_id));
+            let done =
+                check_code(r.error_code, None, || format!("delete the group {}", r.group_id));
             (r.group_id, done)
         };
         Ok(link.call(&request)?.results.into_iter().map(result).collect())
@@ -156,11 +158,11 @@ fn delete(args: DeleteArgs) -> Result<()> {
             Err(error) => refused.push(error),
         }
     }
-    together(refused)
+    combine_errors(refused)
 }
 
 fn is_missing(error: &anyhow::Error) -> bool {
-    let refusal = error.downcast_ref::<Refusal>();
+    let refusal = error.downcast_ref::<BrokerError>();
     refusal.is_some_and(|refusal| refusal.code == ErrorCode::GROUP_ID_NOT_FOUND)
 }
 

@@ -4,15 +4,15 @@
 //! partition. An offset that the partition does not have becomes the nearest one that it has.
 
 use super::members::{self, Group};
-use super::offsets::{self, Offsets};
 use crate::cli::BrokerArg;
-use crate::client::{Cluster, Refusal};
-use crate::consume::offsets::{Place, places};
-use crate::consume::start::Start;
 use crate::output::{count, print, table};
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
 use serde_json::json;
+use sordini_client::group_offsets::{self, Offsets};
+use sordini_client::offsets::Start;
+use sordini_client::offsets::{OffsetRange, resolve};
+use sordini_client::{BrokerError, Cluster};
 use sordini_wire::error::ErrorCode;
 use sordini_wire::primitive::Str;
 use std::collections::{BTreeMap, BTreeSet};
@@ -80,7 +80,7 @@ pub fn run(args: ResetArgs) -> Result<()> {
     let mut cluster = args.broker.connect()?;
     let wait = args.broker.timeout();
     let name = Str::from(args.name.as_str());
-    let mut committed = offsets::committed(&mut cluster, [name.clone()].into(), wait)?;
+    let mut committed = group_offsets::committed(&mut cluster, [name.clone()].into(), wait)?;
     let committed = committed.remove(&name).expect("it was asked for")?;
     let in_use = in_use(&mut cluster, &name, wait)?;
     if let Some(why) = in_use.as_ref().filter(|_| args.execute) {
@@ -89,8 +89,8 @@ pub fn run(args: ResetArgs) -> Result<()> {
     let plan = plan(&mut cluster, &args, &committed)?;
     if args.execute {
         let new = plan.iter().map(|(place, change)| (place.clone(), change.new)).collect();
-        offsets::set(&mut cluster, &name, &new, wait).map_err(|error| {
-            let refusal = error.downcast_ref::<Refusal>();
+        group_offsets::set(&mut cluster, &name, &new, wait).map_err(|error| {
+            let refusal = error.downcast_ref::<BrokerError>();
             match refusal.is_some_and(|r| r.code == ErrorCode::UNKNOWN_MEMBER_ID) {
                 true => {
                     error.context("somebody has joined the group meanwhile; stop its members first")
@@ -164,7 +164,7 @@ fn plan(cluster: &mut Cluster, args: &ResetArgs, committed: &Offsets) -> Result<
         }
         let indexes: Vec<i32> = partitions.into_iter().collect();
         let start = args.to.unwrap_or(Start::Beginning);
-        for (index, place) in places(cluster, &topic, &indexes, start)? {
+        for (index, place) in resolve(cluster, &topic, &indexes, start)? {
             let at = (topic.name.clone(), index);
             let old = committed.get(&at).map(|known| known.offset);
             let new = match args.shift {
@@ -186,7 +186,7 @@ fn plan(cluster: &mut Cluster, args: &ResetArgs, committed: &Offsets) -> Result<
 }
 
 /// The nearest offset from which the partition can be read.
-fn nearest(offset: i64, place: Place) -> i64 {
+fn nearest(offset: i64, place: OffsetRange) -> i64 {
     offset.clamp(place.first, place.end.max(place.first))
 }
 
@@ -227,7 +227,7 @@ mod tests {
 
     #[test]
     fn an_offset_that_is_not_there_becomes_the_nearest() {
-        let place = Place { first: 10, end: 20, start: 0 };
+        let place = OffsetRange { first: 10, end: 20, start: 0 };
         assert_eq!([0, 15, 99].map(|offset| nearest(offset, place)), [10, 15, 20]);
     }
 }

@@ -1,13 +1,11 @@
 //! Records to look through: the broker is asked for them as by any client.
 
-use crate::client::connection::ANSWER_WAIT;
-use crate::client::{Connection, reading};
-use crate::consume::format::{Found, in_json};
 use anyhow::Result;
 use serde::Deserialize;
 use serde_json::Value;
-use sordini_net::LoopWaker;
-use std::time::Duration;
+use sordini_client::connection::RESPONSE_TIMEOUT;
+use sordini_client::{Connection, Consumer, ConsumerConfig, LocalBroker, Str};
+use std::ops::ControlFlow;
 
 /// Records of one answer.
 const RECORDS_MAX: usize = 50;
@@ -23,22 +21,30 @@ pub struct Wanted {
 }
 
 /// The next records from an offset on, few enough for a page.
-pub fn read(broker: &LoopWaker, wanted: &Wanted) -> Result<Vec<Value>> {
+pub fn read(broker: &LocalBroker, wanted: &Wanted) -> Result<Vec<Value>> {
     let Wanted { topic, partition, from } = wanted;
-    let mut connection = Connection::inside(broker, ANSWER_WAIT)?;
+    let mut connection = Connection::local(&*broker.connector, RESPONSE_TIMEOUT)?;
     let mut records = Vec::new();
-    let mut next = *from;
+    let partition = (Str::from(topic.as_str()), *partition);
+    let mut consumer = Consumer::new(ConsumerConfig::immediate(1 << 20));
+    consumer.assign(partition.clone(), *from, None);
     loop {
-        let place = (topic.as_str(), *partition);
-        let piece = reading::read(&mut connection, place, next, Duration::ZERO, |record| {
+        let before = consumer.position(&partition);
+        let mut errors = consumer.fetch_from(&mut connection, |record| {
+            records.push(record.to_json());
             if records.len() < RECORDS_MAX {
-                records.push(in_json(&Found { topic, partition: *partition, record }));
+                ControlFlow::Continue(())
+            } else {
+                ControlFlow::Break(())
             }
         })?;
-        // Markers of transactions are no records: a piece may have none, and there may be more.
-        if records.len() == RECORDS_MAX || piece.next >= piece.end || piece.next == next {
+        if let Some((_, error)) = errors.pop() {
+            return Err(error);
+        }
+        // A response may hold only transaction markers, with records after them.
+        let is_at_end = consumer.lag(&partition) == Some(0);
+        if records.len() == RECORDS_MAX || is_at_end || consumer.position(&partition) == before {
             return Ok(records);
         }
-        next = piece.next;
     }
 }

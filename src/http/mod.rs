@@ -23,7 +23,6 @@ pub mod refused;
 pub mod request;
 mod view;
 
-use crate::client::{Address, Own, Security};
 use crate::output::story;
 use crate::rest::{self, Proxy};
 use crate::schemas::{self, worker::WORKERS_MAX};
@@ -45,8 +44,8 @@ use metrics::Memory;
 use refused::Refused;
 use request::{Answer, Asked};
 use serde_json::Value;
+use sordini_client::{Address, LocalBroker, Security};
 use sordini_core::report::Row;
-use sordini_net::LoopWaker;
 use std::net::{SocketAddr, TcpListener};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -131,7 +130,7 @@ struct Window {
     certificates: Arc<Certificates>,
     memory: Mutex<Memory>,
     /// The broker that is asked for records, if they may be looked through.
-    messages: Option<LoopWaker>,
+    messages: Option<LocalBroker>,
     schemas: Arc<schemas::Store>,
     schemas_turns: Arc<Semaphore>,
     /// Records over HTTP, if that is switched on.
@@ -142,7 +141,7 @@ struct Window {
 /// What those who ask learn of, and from whom.
 pub struct Behind {
     /// The broker of this process.
-    pub own: Own,
+    pub own: LocalBroker,
     /// How other brokers of its cluster are spoken to.
     pub security: Security,
     /// Whether the broker asks its clients who they are.
@@ -176,7 +175,7 @@ impl Bound {
             "this broker authenticates or authorizes its clients, and --http-messages would show \
              all records to every user of this machine; set {TOKEN_VARIABLE} or --http-token"
         );
-        let messages = messages.then(|| own.broker.clone());
+        let messages = messages.then(|| own.clone());
         // Where clients must say who they are, so must those who write schemas.
         let may_write = token.is_some() || !is_guarded;
         let schemas = schemas::Store::new(own.clone(), security.clone(), may_write);
@@ -378,8 +377,11 @@ mod tests {
     #[test]
     fn a_broker_that_does_nothing_is_neither_healthy_nor_ready() {
         // Nobody turns the loop that this hatch belongs to.
-        let broker = LoopWaker::new();
-        let own = Own { broker: broker.clone(), node: 1 };
+        let broker = sordini_net::LoopWaker::new();
+        let own = LocalBroker {
+            connector: Arc::new(|| Err(std::io::ErrorKind::NotConnected.into())),
+            node: 1,
+        };
         let window = Arc::new(Window {
             hatch: Arc::new(Hatch::new(broker)),
             is_ready: Arc::new(AtomicBool::new(true)),

@@ -1,34 +1,21 @@
 //! `sordini produce`: lines of a file or of standard input become records.
 //!
-//! Lines are gathered in a batch per partition while more of them are at hand, and sent as soon as
-//! none is. A few requests are under way at a time; what the broker refuses for now is sent again,
-//! in order. A line that the topic may refuse is sent alone, when all before it is stored: if it is
-//! refused, nothing behind it is stored.
+//! Lines are batched while more of them are at hand, and sent as soon as none is.
 
-mod batch;
 mod lines;
-pub mod partitioner;
-mod rules;
-mod sender;
 
 use crate::cli::BrokerArg;
-use crate::client::Topic;
 use crate::output::{Progress, count, size};
 use crate::topic::pair;
-use anyhow::{Context, Result, ensure};
-pub use batch::{NewRecord, OpenBatch};
+use anyhow::{Result, ensure};
 use clap::Args;
 use lines::{Shape, separator};
-use partitioner::Partitioner;
-use sender::Summary;
-pub use sender::{Acks, Sender};
-use sordini_wire::codec::Codec;
-use std::collections::BTreeMap;
+use sordini_client::producer::{Acks, Summary};
+use sordini_client::{Codec, Producer, ProducerConfig, Record};
 use std::io::{self, IsTerminal};
 use std::path::PathBuf;
-use std::rc::Rc;
 use std::sync::mpsc::TryRecvError;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 /// `sordini produce`
 #[derive(Args, Debug)]
@@ -76,132 +63,84 @@ pub fn run(args: ProduceArgs) -> Result<()> {
         !args.idempotent || acks == Acks::All,
         "--idempotent needs --acks all, since only then is a record known to be stored"
     );
-    let mut cluster = args.broker.connect()?;
-    let timeout = args.broker.timeout();
-    let topic = cluster.topic(&args.topic, true, timeout)?;
-    if let Some(wanted) = args.partition {
-        let known = topic.partitions.iter().any(|p| p.index == wanted);
-        let last = topic.partitions.len() - 1;
-        ensure!(known, "expected a partition of {} from 0 to {last}, got {wanted}", topic.name);
+    let config = ProducerConfig {
+        acks,
+        idempotent: args.idempotent,
+        compression: args.compression,
+        batch_bytes: args.batch_bytes,
+        timeout: args.broker.timeout(),
+        ..ProducerConfig::default()
+    };
+    let mut producer = Producer::new(args.broker.connect()?, &args.topic, config)?;
+    if let Some(partition) = args.partition {
+        producer.topic().check_partition(partition)?;
     }
-    let sender = Sender::new(cluster, topic.clone(), acks, args.idempotent, timeout)?;
     let since = Instant::now();
-    let quiet = args.quiet;
-    let summary = Producer::new(args, topic, sender).run()?;
-    if !quiet {
-        report(&summary, acks, since.elapsed());
+    if let Err(error) = send_lines(&args, &mut producer) {
+        return Err(match producer.failed_record() {
+            Some(line) => error.context(stopped_at(line, producer.summary(), acks)),
+            None => error,
+        });
+    }
+    if !args.quiet {
+        report(producer.summary(), acks, since.elapsed());
     }
     Ok(())
 }
 
-struct Producer {
-    args: ProduceArgs,
-    headers: Rc<[(String, String)]>,
-    shape: Shape,
-    topic: Topic,
-    partitioner: Partitioner,
-    /// The batches being filled, by partition.
-    open: BTreeMap<i32, OpenBatch>,
-    sender: Sender,
-    /// Lines taken so far.
-    lines: u64,
+/// Sends each line of the input as one record.
+fn send_lines(args: &ProduceArgs, producer: &mut Producer) -> Result<()> {
+    if args.file.is_none() && io::stdin().is_terminal() && !args.quiet {
+        eprintln!("each line is a record; Ctrl-D ends");
+    }
+    let shape =
+        Shape { key_separator: args.key_separator.clone(), empty_is_null: args.empty_is_null };
+    let headers: Vec<(&[u8], Option<&[u8]>)> =
+        args.headers.iter().map(|(k, v)| (k.as_bytes(), Some(v.as_bytes()))).collect();
+    let template = Record { headers: &headers, partition: args.partition, ..Record::default() };
+    let (pieces, size) = lines::read(args.file.as_ref())?;
+    let mut progress = size.map(Progress::bytes);
+    let mut done = 0;
+    loop {
+        let piece = match pieces.try_recv() {
+            Ok(piece) => piece,
+            Err(TryRecvError::Disconnected) => break,
+            Err(TryRecvError::Empty) => {
+                producer.flush()?;
+                let Ok(piece) = pieces.recv() else { break };
+                piece
+            }
+        };
+        let piece = match piece {
+            Ok(piece) => piece,
+            Err(error) => {
+                producer.flush()?;
+                let summary = producer.summary();
+                return Err(error.context(stopped_at(summary.records + 1, summary, args.acks)));
+            }
+        };
+        done += piece.len() as u64 + 1;
+        for line in piece.split(|b| *b == b'\n') {
+            let (key, value) = shape.cut(line);
+            producer.send(Record { key, value, ..template })?;
+        }
+        if let Some(progress) = &mut progress {
+            progress.set(done);
+        }
+    }
+    producer.flush()
 }
 
-impl Producer {
-    fn new(args: ProduceArgs, topic: Topic, sender: Sender) -> Producer {
-        let shape =
-            Shape { key_separator: args.key_separator.clone(), empty_is_null: args.empty_is_null };
-        let partitioner = Partitioner::new(topic.partitions.len());
-        let headers = args.headers.clone().into();
-        let open = BTreeMap::new();
-        Producer { args, headers, shape, topic, partitioner, open, sender, lines: 0 }
-    }
-
-    fn run(mut self) -> Result<Summary> {
-        if self.args.file.is_none() && io::stdin().is_terminal() && !self.args.quiet {
-            eprintln!("each line is a record; Ctrl-D ends");
+/// Says at which line the command ended, and what became of the lines before it.
+fn stopped_at(line: u64, summary: &Summary, acks: Acks) -> String {
+    let done = if acks == Acks::None { "sent" } else { "stored" };
+    let lines = count(summary.records, "line");
+    match summary.records {
+        0 => format!("stopped at line {line}, nothing is {done}"),
+        records if records == line - 1 => {
+            format!("stopped at line {line}, all before it is {done} ({lines})")
         }
-        let (pieces, size) = lines::read(self.args.file.as_ref())?;
-        let mut progress = size.map(Progress::bytes);
-        let mut done = 0;
-        loop {
-            let piece = match pieces.try_recv() {
-                Ok(piece) => piece,
-                Err(TryRecvError::Disconnected) => break,
-                Err(TryRecvError::Empty) => {
-                    self.settle()?;
-                    match pieces.recv() {
-                        Ok(piece) => piece,
-                        Err(_) => break,
-                    }
-                }
-            };
-            let piece = match piece {
-                Ok(piece) => piece,
-                Err(error) => {
-                    self.settle()?;
-                    return Err(self.sender.stopped(self.lines + 1, error));
-                }
-            };
-            done += piece.len() as u64 + 1;
-            for line in piece.split(|b| *b == b'\n') {
-                self.take(line)?;
-            }
-            if let Some(progress) = &mut progress {
-                progress.set(done);
-            }
-        }
-        self.settle()?;
-        Ok(self.sender.summary)
-    }
-
-    /// Puts a line into the open batch of its partition.
-    fn take(&mut self, line: &[u8]) -> Result<()> {
-        self.lines += 1;
-        let (key, value) = self.shape.cut(line);
-        let headers = Rc::clone(&self.headers);
-        let headers: Vec<(&[u8], Option<&[u8]>)> =
-            headers.iter().map(|(k, v)| (k.as_bytes(), Some(v.as_bytes()))).collect();
-        let record = NewRecord { key, value, headers: &headers };
-        let is_doubtful = self.sender.doubts(key.is_some(), record.size());
-        if is_doubtful {
-            self.settle()?;
-        }
-        let batch_bytes = self.args.batch_bytes.min(self.sender.batch_bytes_max());
-        let partition = loop {
-            let chosen = || self.topic.partitions[self.partitioner.partition(key) as usize].index;
-            let partition = self.args.partition.unwrap_or_else(chosen);
-            let open = self.open.get(&partition);
-            if open.is_none_or(|open| open.size() + record.size() <= batch_bytes) {
-                break partition;
-            }
-            self.send(partition)?;
-        };
-        let codec = self.args.compression;
-        let batch = self.open.entry(partition).or_insert_with(|| OpenBatch::new(codec));
-        batch.push(self.lines, now_ms()?, record);
-        if is_doubtful {
-            let batch = self.open.remove(&partition).expect("it was just filled");
-            self.sender.try_alone(partition, batch, key.is_some())?;
-            self.partitioner.turn();
-        }
-        Ok(())
-    }
-
-    /// Sends the open batch of a partition.
-    fn send(&mut self, partition: i32) -> Result<()> {
-        let batch = self.open.remove(&partition).expect("somebody has seen it");
-        self.sender.send(partition, batch)?;
-        self.partitioner.turn();
-        Ok(())
-    }
-
-    /// Sends everything that was taken, and waits until it is stored.
-    fn settle(&mut self) -> Result<()> {
-        while let Some(partition) = self.open.keys().next().copied() {
-            self.send(partition)?;
-        }
-        self.sender.settle()
+        _ => format!("stopped at line {line}; {done}: {lines}"),
     }
 }
 
@@ -212,10 +151,4 @@ fn report(summary: &Summary, acks: Acks, took: Duration) {
     for (partition, (first, last)) in &summary.offsets {
         eprintln!("  partition {partition}: offsets {first} to {last}");
     }
-}
-
-/// The time as records have it.
-pub fn now_ms() -> Result<i64> {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).context("the clock is before 1970")?;
-    Ok(since.as_millis() as i64)
 }

@@ -9,11 +9,6 @@ use super::{
     ALREADY_SUBSCRIBED, FORMAT_MISMATCH, ILLEGAL_STATE, INSTANCE_EXISTS, INSTANCE_UNKNOWN,
     INVALID_SETTING, Proxy, lock,
 };
-use crate::client::reading::{Isolation, read_as};
-use crate::client::{Cluster, Refusal};
-use crate::consume::member::{Member, Standing};
-use crate::consume::offsets;
-use crate::group::offsets::{committed, set};
 use crate::http::refused::Refused;
 use crate::http::request::{Answer, Asked};
 use crate::output::story;
@@ -22,9 +17,15 @@ use anyhow::{Context, Result};
 use axum::http::Method;
 use serde::Deserialize;
 use serde_json::{Value, json};
+use sordini_client::ConsumerConfig;
+use sordini_client::consumer::{GroupMember, MemberState, TopicRecreated};
+use sordini_client::group_offsets::{committed, set};
+use sordini_client::offsets;
+use sordini_client::{BrokerError, Cluster};
 use sordini_wire::error::ErrorCode;
 use sordini_wire::primitive::Str;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::ControlFlow;
 use std::sync::{Arc, Mutex};
 use std::thread::{self, sleep};
 use std::time::{Duration, Instant};
@@ -76,14 +77,12 @@ struct Consumer {
     commits: bool,
     wait: Duration,
     /// Whom the group knows, if it gives out the partitions.
-    member: Option<Member>,
+    member: Option<GroupMember>,
     topics: BTreeSet<Str>,
     /// Whether the cursors are what the group has given out.
     is_in: bool,
-    /// The next offset of each partition.
-    cursors: BTreeMap<Place, i64>,
-    /// Which partition is looked into first.
-    turn: usize,
+    /// The assigned partitions and their positions.
+    reader: sordini_client::Consumer,
     committed: Instant,
     used: Instant,
 }
@@ -162,7 +161,7 @@ pub fn answer(proxy: &Arc<Proxy>, asked: &Asked, path: &[&str]) -> Result<Answer
         }
         (&Method::DELETE, ["subscription"]) => {
             proxy.ask(|cluster| consumer.leave(cluster))?;
-            (consumer.cursors, consumer.topics) = Default::default();
+            (consumer.reader, consumer.topics) = Default::default();
         }
         (&Method::POST, ["assignments"]) => {
             if consumer.member.is_some() {
@@ -170,18 +169,18 @@ pub fn answer(proxy: &Arc<Proxy>, asked: &Asked, path: &[&str]) -> Result<Answer
                 return Err(Refused::new(ILLEGAL_STATE, why));
             }
             let wanted = places()?.partitions.iter().map(Position::place).collect();
-            consumer.cursors = proxy.ask(|cluster| consumer.begin(cluster, wanted))?;
+            proxy.ask(|cluster| consumer.begin(cluster, wanted))?;
         }
         (&Method::GET, ["assignments"]) => {
-            let all = consumer.cursors.keys();
+            let all = consumer.reader.positions().into_keys();
             let all =
-                all.map(|(topic, partition)| json!({ "topic": &**topic, "partition": partition }));
+                all.map(|(topic, partition)| json!({ "topic": &*topic, "partition": partition }));
             return Ok(json!({ "partitions": all.collect::<Vec<_>>() }).into());
         }
         (&Method::POST, ["positions", whither @ ..]) => {
             let wanted = places()?.partitions;
             for one in &wanted {
-                if !consumer.cursors.contains_key(&one.place()) {
+                if consumer.reader.position(&one.place()).is_none() {
                     let why =
                         format!("partition {} of {} is not its own", one.partition, one.topic);
                     return Err(Refused::new(ILLEGAL_STATE, why));
@@ -199,19 +198,21 @@ pub fn answer(proxy: &Arc<Proxy>, asked: &Asked, path: &[&str]) -> Result<Answer
                 }
                 _ => return Err(asked.unknown()),
             };
-            consumer.cursors.extend(sought);
+            sought
+                .into_iter()
+                .for_each(|(place, offset)| consumer.reader.assign(place, offset, None));
         }
         (&Method::POST, ["offsets"]) => {
             // The offset of the last record that was read, not of the next one.
             let said = places()?.partitions.into_iter().map(|one| (one.place(), one.offset + 1));
             let said: BTreeMap<Place, i64> = said.collect();
-            let offsets = if said.is_empty() { consumer.cursors.clone() } else { said };
+            let offsets = if said.is_empty() { consumer.reader.positions() } else { said };
             proxy.ask(|cluster| consumer.commit(cluster, &offsets))?;
         }
         (&Method::GET, ["offsets"]) => {
             let wanted = places()?.partitions;
             let wanted: BTreeSet<Place> = match wanted.is_empty() {
-                true => consumer.cursors.keys().cloned().collect(),
+                true => consumer.reader.positions().into_keys().collect(),
                 false => wanted.iter().map(Position::place).collect(),
             };
             let known = proxy.ask(|cluster| of_group(cluster, &consumer.group))?;
@@ -255,8 +256,7 @@ fn create(proxy: &Arc<Proxy>, asked: &Asked, group: &str) -> Result<Answer, Refu
         member: None,
         topics: BTreeSet::new(),
         is_in: false,
-        cursors: BTreeMap::new(),
-        turn: 0,
+        reader: sordini_client::Consumer::default(),
         committed: now,
         used: now,
     };
@@ -323,7 +323,7 @@ fn keep(proxy: &Proxy) {
 
 impl Consumer {
     fn subscribe(&mut self, proxy: &Proxy, wanted: Subscription) -> Result<(), Refused> {
-        if self.member.is_none() && !self.cursors.is_empty() {
+        if self.member.is_none() && !self.reader.positions().is_empty() {
             let why = "it has partitions of its own choice already";
             return Err(Refused::new(ALREADY_SUBSCRIBED, why));
         }
@@ -339,15 +339,15 @@ impl Consumer {
             _ => return Err(Refused::new(422, "expected topics or a topic_pattern")),
         };
         proxy.ask(|cluster| self.leave(cluster))?;
-        let member = Member::new(self.group.clone(), topics.clone(), PATIENCE);
-        self.member = Some(member.rejoining_within(REJOIN_MS_MAX));
-        (self.topics, self.cursors) = (topics, BTreeMap::new());
+        let member = GroupMember::new(self.group.clone(), topics.clone(), PATIENCE);
+        self.member = Some(member.with_rebalance_timeout_ms(REJOIN_MS_MAX));
+        (self.topics, self.reader) = (topics, Default::default());
         Ok(())
     }
 
     /// Leaves its group, with everything committed that was read.
     fn leave(&mut self, cluster: &mut Cluster) -> Result<()> {
-        let offsets = self.cursors.clone();
+        let offsets = self.reader.positions();
         let committed = match self.commits && (self.is_in || self.member.is_none()) {
             true => self.commit(cluster, &offsets),
             false => Ok(()),
@@ -359,7 +359,7 @@ impl Consumer {
 
     fn beat(&mut self, cluster: &mut Cluster) -> Result<()> {
         if let Some(member) = self.member.as_mut().filter(|_| self.is_in) {
-            self.is_in = member.beat(cluster)? == Standing::Reads;
+            self.is_in = member.heartbeat(cluster)? == MemberState::Stable;
         }
         Ok(())
     }
@@ -371,25 +371,23 @@ impl Consumer {
         }
         match self.member.as_mut().filter(|_| self.is_in) {
             Some(member) => {
-                self.is_in = member.commit(cluster, offsets)? == Standing::Reads;
+                self.is_in = member.commit(cluster, offsets)? == MemberState::Stable;
                 Ok(())
             }
             None => set(cluster, &self.group, offsets, PATIENCE),
         }
     }
 
-    /// Where to begin in these partitions.
-    fn begin(
-        &self,
-        cluster: &mut Cluster,
-        places: BTreeSet<Place>,
-    ) -> Result<BTreeMap<Place, i64>> {
+    /// Assigns these partitions, at the group's committed offsets or by `auto.offset.reset`.
+    fn begin(&mut self, cluster: &mut Cluster, places: BTreeSet<Place>) -> Result<()> {
         let mut known = of_group(cluster, &self.group)?;
         known.retain(|place, _| places.contains(place));
         let others = places.into_iter().filter(|place| !known.contains_key(place)).collect();
         let time = if self.from_start { offsets::EARLIEST } else { offsets::LATEST };
         known.extend(list(cluster, others, time)?);
-        Ok(known)
+        self.reader.unassign();
+        known.into_iter().for_each(|(place, offset)| self.reader.assign(place, offset, None));
+        Ok(())
     }
 
     /// The next records.
@@ -419,14 +417,14 @@ impl Consumer {
             unread = rest;
         }
         for record in unread.iter().rev() {
-            self.cursors.insert(record.place.clone(), record.offset);
+            self.reader.assign(record.place.clone(), record.offset, None);
         }
         // A failure is reported once its record is the first. The record is then skipped, unless
         // the failure is the broker's and a retry can succeed.
         if let Some(refused) = failure.filter(|_| unread.len() == found.len()) {
             let Found { place: place @ (topic, partition), offset, .. } = &found[0];
             if refused.status().is_client_error() {
-                self.cursors.insert(place.clone(), offset + 1);
+                self.reader.assign(place.clone(), offset + 1, None);
             }
             let place = format!("offset {offset} in partition {partition} of {topic}");
             return Err(Refused::new(refused.code, format!("{place}: {}", refused.message)));
@@ -437,19 +435,19 @@ impl Consumer {
     /// Reads until there is something, or the time is up.
     fn read(&mut self, cluster: &mut Cluster, until: Instant, bytes: usize) -> Result<Vec<Found>> {
         if self.commits && self.committed.elapsed() >= COMMIT_EVERY {
-            let offsets = self.cursors.clone();
+            let offsets = self.reader.positions();
             // It is tried again, and whoever reads can go on.
             if let Err(error) = self.commit(cluster, &offsets) {
                 tracing::debug!("{}", story(&error));
             }
         }
         if let Some(member) = self.member.as_mut().filter(|_| !self.is_in) {
-            member.until(until);
+            member.set_join_deadline(until);
             let Some(parts) = member.join(cluster)? else { return Ok(Vec::new()) };
             let places = parts.into_iter().flat_map(|(topic, all)| {
                 all.into_iter().map(move |partition| (topic.clone(), partition))
             });
-            self.cursors = self.begin(cluster, places.collect())?;
+            self.begin(cluster, places.collect())?;
             self.is_in = true;
         }
         loop {
@@ -463,45 +461,47 @@ impl Consumer {
 
     /// Looks into each partition once.
     fn sweep(&mut self, cluster: &mut Cluster, bytes: usize) -> Result<Vec<Found>> {
-        let leaders = leaders(cluster, self.cursors.keys())?;
         let (mut found, mut size) = (Vec::new(), 0);
-        let count = self.cursors.len().max(1);
-        self.turn = (self.turn + 1) % count;
-        let (first, second): (Vec<_>, Vec<_>) =
-            self.cursors.iter_mut().zip(0..).partition(|(_, n)| *n >= self.turn);
-        for ((place, next), _) in first.into_iter().chain(second) {
-            let Some(leader) = leaders.get(place).filter(|_| size < bytes) else { continue };
-            let how = (Duration::ZERO, (bytes - size) as i32, Isolation::Uncommitted);
-            let mut last = *next;
-            let from = (&*place.0, place.1);
-            let piece = read_as(cluster.broker(*leader)?, from, *next, how, |record| {
-                if size < bytes {
-                    let copy = |part: Option<&[u8]>| part.map(<[u8]>::to_vec);
-                    let (key, value) = (copy(record.key), copy(record.value));
-                    size += [&key, &value]
-                        .iter()
-                        .map(|part| part.as_ref().map_or(0, Vec::len))
-                        .sum::<usize>();
-                    size += 100; // what is said of it
-                    last = record.offset + 1;
-                    found.push(Found { place: place.clone(), offset: record.offset, key, value });
-                }
-            });
-            match piece {
-                Ok(piece) => *next = if size < bytes { piece.next } else { last },
-                Err(error) if is_outside(&error) => {
-                    let time = if self.from_start { offsets::EARLIEST } else { offsets::LATEST };
-                    let places = BTreeSet::from([place.clone()]);
-                    *next = list(cluster, places, time)?.get(place).copied().unwrap_or(*next);
-                }
-                // Somebody else is being elected.
-                Err(error) if crate::client::refusal::passes(&error) => {
-                    tracing::debug!("{}", story(&error));
-                }
-                Err(error) => return Err(error),
+        self.reader.config = ConsumerConfig::immediate(bytes as i32);
+        // The pooled connection may not know the brokers that the previous one did.
+        self.reader.invalidate_metadata();
+        let fetched = self.reader.fetch(cluster, |record| {
+            let (key, value) = (record.key.map(<[u8]>::to_vec), record.value.map(<[u8]>::to_vec));
+            // 100 bytes stand for the other JSON fields.
+            size += 100 + key.as_ref().map_or(0, Vec::len) + value.as_ref().map_or(0, Vec::len);
+            let place = (Str::from(record.topic), record.partition);
+            found.push(Found { place, offset: record.offset, key, value });
+            if size < bytes { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        });
+        if let Err(error) = fetched.and_then(|errors| self.recover(cluster, errors)) {
+            // The caller gets none of these records, so they must be read again.
+            for record in found.iter().rev() {
+                self.reader.assign(record.place.clone(), record.offset, None);
             }
+            return Err(error);
         }
         Ok(found)
+    }
+
+    /// Resets positions that are out of range, and leaves retriable errors to the next fetch.
+    fn recover(
+        &mut self,
+        cluster: &mut Cluster,
+        errors: Vec<(Place, anyhow::Error)>,
+    ) -> Result<()> {
+        for (place, error) in errors {
+            if is_outside(&error) || error.is::<TopicRecreated>() {
+                let time = if self.from_start { offsets::EARLIEST } else { offsets::LATEST };
+                for (place, offset) in list(cluster, BTreeSet::from([place]), time)? {
+                    self.reader.assign(place, offset, None);
+                }
+            } else if sordini_client::is_retriable(&error) {
+                tracing::debug!("{}", story(&error));
+            } else {
+                return Err(error);
+            }
+        }
+        Ok(())
     }
 }
 
@@ -516,7 +516,7 @@ impl Found {
 }
 
 fn is_outside(error: &anyhow::Error) -> bool {
-    let refusal = error.downcast_ref::<Refusal>();
+    let refusal = error.downcast_ref::<BrokerError>();
     refusal.is_some_and(|refusal| refusal.code == ErrorCode::OFFSET_OUT_OF_RANGE)
 }
 

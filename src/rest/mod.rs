@@ -15,14 +15,14 @@ mod records;
 mod v2;
 mod v3;
 
-use crate::client::connection::is_away;
-use crate::client::{Cluster, Own, Refusal, Security};
 use crate::http::refused::Refused;
 use crate::http::request::{Answer, Asked};
 use crate::output::story;
 use crate::schemas::Store;
 use anyhow::Result;
 use consumer::Consumers;
+use sordini_client::is_disconnected;
+use sordini_client::{BrokerError, Cluster, LocalBroker, Security};
 use sordini_wire::error::ErrorCode;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -53,7 +53,7 @@ const KAFKA_FAILED: u32 = 50002;
 
 /// See the module.
 pub struct Proxy {
-    own: Own,
+    own: LocalBroker,
     security: Security,
     schemas: Arc<Store>,
     spare: Mutex<Vec<(Instant, Cluster)>>,
@@ -64,7 +64,7 @@ pub struct Proxy {
 
 impl Proxy {
     /// Nobody has asked yet.
-    pub fn new(own: Own, security: Security, schemas: Arc<Store>) -> Arc<Proxy> {
+    pub fn new(own: LocalBroker, security: Security, schemas: Arc<Store>) -> Arc<Proxy> {
         let (spare, consumers, converting) = Default::default();
         Arc::new(Proxy { own, security, schemas, spare, consumers, converting })
     }
@@ -88,10 +88,10 @@ impl Proxy {
         };
         let mut cluster = match spare {
             Some((_, cluster)) => cluster,
-            None => Cluster::own(&self.own, self.security.clone())?,
+            None => Cluster::local(&self.own, self.security.clone())?,
         };
         let done = work(&mut cluster);
-        let is_whole = done.as_ref().err().is_none_or(|error| !is_away(error));
+        let is_whole = done.as_ref().err().is_none_or(|error| !is_disconnected(error));
         let mut spare = lock(&self.spare);
         if is_whole && spare.len() < SPARE_MAX {
             spare.push((Instant::now(), cluster));
@@ -102,7 +102,7 @@ impl Proxy {
 
 /// What the broker refuses, in Confluent's numbers.
 fn refusal(error: &anyhow::Error) -> Refused {
-    let code = match error.downcast_ref::<Refusal>().map(|refusal| refusal.code) {
+    let code = match error.downcast_ref::<BrokerError>().map(|refusal| refusal.code) {
         Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION | ErrorCode::INVALID_TOPIC_EXCEPTION) => {
             TOPIC_UNKNOWN
         }

@@ -3,17 +3,17 @@
 use super::embedded::Embedded;
 use super::records::{NewRecord, Written, check_count};
 use super::{KEY_SCHEMA_MISSING, PARTITION_UNKNOWN, Proxy, VALUE_SCHEMA_MISSING, lock};
-use crate::client::Topic;
-use crate::client::cluster::Partition;
-use crate::consume::offsets;
-use crate::consume::start::Start;
 use crate::http::refused::Refused;
 use crate::http::request::{Answer, Asked};
 use crate::schemas::Session;
-use crate::topic::configs;
 use axum::http::Method;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
+use sordini_client::Partition;
+use sordini_client::Topic;
+use sordini_client::admin::describe_configs;
+use sordini_client::offsets;
+use sordini_client::offsets::Start;
 use std::time::Duration;
 
 /// What is to be written.
@@ -69,7 +69,7 @@ pub fn answer(proxy: &Proxy, asked: &Asked, path: &[&str]) -> Result<Answer, Ref
         }
         (&Method::GET, ["topics", name]) => {
             let topic = find(name)?;
-            let all = proxy.ask(|cluster| configs(cluster, name, None))?;
+            let all = proxy.ask(|cluster| describe_configs(cluster, name, None))?;
             let configs = all.into_iter().map(|c| {
                 let value = c.value.filter(|_| !c.is_sensitive);
                 (c.name.to_string(), json!(value.as_deref()))
@@ -88,7 +88,7 @@ pub fn answer(proxy: &Proxy, asked: &Asked, path: &[&str]) -> Result<Answer, Ref
             let topic = find(name)?;
             let index = partition(&topic, index)?.index;
             let places = proxy
-                .ask(|cluster| offsets::places(cluster, &topic, &[index], Start::Beginning))?;
+                .ask(|cluster| offsets::resolve(cluster, &topic, &[index], Start::Beginning))?;
             let place = places[&index];
             json!({ "beginning_offset": place.first, "end_offset": place.end }).into()
         }

@@ -3,29 +3,21 @@
 use super::embedded::Embedded;
 use super::records::{NewRecord, check_count};
 use super::{Proxy, lock};
-use crate::client::cluster::Partition;
-use crate::client::{Topic, accepted};
 use crate::http::refused::Refused;
 use crate::http::request::{Answer, Asked};
 use crate::output::story;
 use crate::schemas::Session;
-use crate::topic::{alter_configs, configs};
 use axum::http::Method;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use sordini_wire::message::create_topics::{
-    CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
-};
-use sordini_wire::message::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
+use sordini_client::Partition;
+use sordini_client::Topic;
+use sordini_client::admin::{self, alter_configs, describe_configs};
 use sordini_wire::message::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
 use sordini_wire::message::describe_configs::DescribeConfigsResourceResult;
-use sordini_wire::primitive::Str;
 use std::time::Duration;
-
-/// How long the cluster may take for a change, ms.
-const CHANGE_MS_MAX: i32 = 30_000;
 
 /// A record as it is sent.
 #[derive(Deserialize)]
@@ -205,20 +197,8 @@ pub fn answer(proxy: &Proxy, asked: &Asked, path: &[&str]) -> Result<Answer, Ref
         ["topics"] if asked.method == Method::POST => create(proxy, asked, &place)?,
         ["topics", name] if is_get => place.topic(&find(name)?).into(),
         ["topics", name] if asked.method == Method::DELETE => {
-            let topic = DeleteTopicState { name: Some(Str::from(*name)), ..Default::default() };
-            let request = DeleteTopicsRequest {
-                topics: vec![topic],
-                topic_names: vec![Str::from(*name)],
-                timeout_ms: CHANGE_MS_MAX,
-                ..Default::default()
-            };
             proxy.ask(|cluster| {
-                for result in cluster.call_controller(&request)?.responses {
-                    accepted(result.error_code, result.error_message.as_deref(), || {
-                        format!("delete the topic {name}")
-                    })?;
-                }
-                Ok(())
+                admin::delete_topics(cluster, &[name])?.into_iter().try_for_each(|(_, done)| done)
             })?;
             Answer::Nothing
         }
@@ -247,12 +227,12 @@ pub fn answer(proxy: &Proxy, asked: &Asked, path: &[&str]) -> Result<Answer, Ref
             place.list("KafkaReplicaList", &path, all)
         }
         ["topics", name, "configs"] if is_get => {
-            let all = proxy.ask(|cluster| configs(cluster, name, None))?;
+            let all = proxy.ask(|cluster| describe_configs(cluster, name, None))?;
             let path = format!("/topics/{name}/configs");
             place.list("KafkaTopicConfigList", &path, all.iter().map(|one| place.config(name, one)))
         }
         ["topics", name, "configs", key] if is_get => {
-            let all = proxy.ask(|cluster| configs(cluster, name, None))?;
+            let all = proxy.ask(|cluster| describe_configs(cluster, name, None))?;
             let found = all.iter().find(|one| *one.name == **key);
             let why = || Refused::new(404, format!("{name} has no config {key}"));
             place.config(name, found.ok_or_else(why)?).into()
@@ -287,30 +267,16 @@ fn set(proxy: &Proxy, topic: &str, all: &[(String, Option<String>)]) -> Result<A
 
 fn create(proxy: &Proxy, asked: &Asked, place: &Place<'_>) -> Result<Answer, Refused> {
     let wanted: NewTopic = asked.body()?;
-    let config = |one: &Setting| CreatableTopicConfig {
-        name: Str::from(one.name.as_str()),
-        value: one.value.as_deref().map(Str::from),
-        ..Default::default()
-    };
-    let topic = CreatableTopic {
-        name: Str::from(wanted.topic_name.as_str()),
-        num_partitions: wanted.partitions_count.unwrap_or(-1),
-        replication_factor: wanted.replication_factor.unwrap_or(-1),
-        configs: wanted.configs.iter().map(config).collect(),
-        ..Default::default()
-    };
-    let request = CreateTopicsRequest {
-        topics: vec![topic],
-        timeout_ms: CHANGE_MS_MAX,
-        validate_only: wanted.validate_only,
-        ..Default::default()
-    };
     let name = &wanted.topic_name;
+    let topic = admin::NewTopic {
+        name: name.clone(),
+        partitions: wanted.partitions_count,
+        replication_factor: wanted.replication_factor,
+        configs: wanted.configs.into_iter().map(|one| (one.name, one.value)).collect(),
+    };
     let topic = proxy.ask(|cluster| {
-        for result in cluster.call_controller(&request)?.topics {
-            accepted(result.error_code, result.error_message.as_deref(), || {
-                format!("create the topic {name}")
-            })?;
+        for created in admin::create_topics(cluster, &[topic], wanted.validate_only)? {
+            created?;
         }
         let new = || cluster.new_topic(name);
         (!wanted.validate_only).then(new).transpose()
@@ -340,7 +306,7 @@ fn produce(
             None | Some(Value::Null) => None,
             Some(time) => {
                 let text = time.as_str().map_or_else(|| time.to_string(), str::to_owned);
-                let time = crate::consume::start::milliseconds(&text);
+                let time = sordini_client::time::parse_ms(&text);
                 Some(time.map_err(|error| Refused::new(400, story(&error)))?)
             }
         };
@@ -356,7 +322,7 @@ fn produce(
         Ok(written) => json!({
             "error_code": 200, "cluster_id": place.cluster, "topic_name": topic,
             "partition_id": written.partition, "offset": written.offset,
-            "timestamp": crate::consume::start::rfc3339(written.time),
+            "timestamp": sordini_client::time::rfc3339(written.time),
         }),
         Err(refused) => json!({ "error_code": refused.code, "message": refused.message }),
     });

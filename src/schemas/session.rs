@@ -240,11 +240,14 @@ impl From<Failure> for Refused {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::client::{Own, Security};
+    use sordini_client::{LocalBroker, Security};
 
     #[test]
     fn a_request_that_has_used_its_time_starts_no_further_job() {
-        let own = Own { broker: sordini_net::LoopWaker::new(), node: 1 };
+        let own = LocalBroker {
+            connector: Arc::new(|| Err(std::io::ErrorKind::NotConnected.into())),
+            node: 1,
+        };
         let store = Store::new(own, Security::default(), true);
         let session = Session { store: &store, time_left: Cell::new(Duration::ZERO) };
         assert!(matches!(session.run(&[]), Err(Failure::Time)));

@@ -13,41 +13,31 @@ use super::record::Record;
 use super::session::Shared;
 use super::state::State;
 use super::{FORBIDDEN, TOO_LARGE};
-use crate::client::cluster::RETRY_WAIT;
-use crate::client::connection::is_away;
-use crate::client::reading::{Isolation, read_as};
-use crate::client::refusal::passes;
-use crate::client::{Cluster, Own, Refusal, Security, accepted};
 use crate::http::refused::Refused;
 use crate::output::story;
-use anyhow::{Context, Result, bail, ensure};
-use sordini_wire::batch::BatchBuilder;
-use sordini_wire::codec::Codec;
+use anyhow::{Context, Result, ensure};
+use sordini_client::RETRY_BACKOFF;
+use sordini_client::admin::{self, NewTopic};
+use sordini_client::consumer::Isolation;
+use sordini_client::is_disconnected;
+use sordini_client::is_retriable;
+use sordini_client::producer::Transaction;
+use sordini_client::{BrokerError, Cluster, LocalBroker, Security};
+use sordini_client::{Consumer, ConsumerConfig, Producer, ProducerConfig};
 use sordini_wire::error::ErrorCode;
-use sordini_wire::message::create_topics::{
-    CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
-};
-use sordini_wire::message::end_txn::EndTxnRequest;
-use sordini_wire::message::find_coordinator::FindCoordinatorRequest;
-use sordini_wire::message::init_producer_id::InitProducerIdRequest;
-use sordini_wire::message::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use sordini_wire::primitive::Str;
 use std::hash::{BuildHasher, RandomState};
+use std::ops::ControlFlow;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::sleep;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
 /// The topic. It has one partition.
 const TOPIC: &str = "_schemas";
 /// Replicas that it gets, if there are so many nodes.
 const REPLICAS: usize = 3;
 /// The name of the producer that all nodes are, in turn.
-const PRODUCER: Str = Str::of("sordini-schemas");
-/// The coordinator that is looked for is one of transactions.
-const OF_TRANSACTIONS: i8 = 1;
-/// The last version of Produce that names topics instead of their ids. Its first batch opens the
-/// transaction.
-const BY_NAME: i16 = 12;
+const PRODUCER: &str = "sordini-schemas";
 /// How long somebody waits for a cluster that is electing leaders.
 const PATIENCE: Duration = Duration::from_secs(20);
 /// The first pause before asking again; each is longer than the one before.
@@ -55,13 +45,13 @@ const WAIT_MIN: Duration = Duration::from_millis(1);
 /// How long a node stands back, at the most, when another has taken the producer's name.
 const PAUSE_MAX: Duration = Duration::from_secs(4);
 /// What is left undone for so long was left by a node that died.
-const TRANSACTION_MS_MAX: i32 = 10_000;
+const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(10);
 /// Bytes that are read at a time.
 const BYTES: i32 = 4 << 20;
 
 /// See the module.
 pub struct Store {
-    own: Own,
+    own: LocalBroker,
     security: Security,
     may_write: bool,
     reader: Mutex<Reader>,
@@ -76,8 +66,6 @@ struct Reader {
     cluster: Option<Cluster>,
     /// The node that leads the topic, if it is known.
     leader: Option<i32>,
-    /// The coordinator of the producer, if it is known.
-    coordinator: Option<i32>,
     /// The offset to go on at.
     next: i64,
     /// A record of which nobody said whether it is committed, and whether it has come.
@@ -85,15 +73,9 @@ struct Reader {
     state: Arc<State>,
 }
 
-/// A transaction that may write.
-struct Transaction {
-    producer: (i64, i16),
-    coordinator: i32,
-}
-
 impl Store {
     /// Nothing is read yet. `may_write` says whether anything can be changed here.
-    pub fn new(own: Own, security: Security, may_write: bool) -> Store {
+    pub fn new(own: LocalBroker, security: Security, may_write: bool) -> Store {
         let (reader, turn) = (Mutex::default(), Mutex::default());
         Store { own, security, may_write, reader, shared: Shared::new(), turn }
     }
@@ -143,7 +125,9 @@ impl Store {
             match self.write(&transaction, &records) {
                 Ok(last) => return self.wait_for(last).map(|()| done).map_err(Refused::from),
                 // The next transaction ends this one, in whatever way, before it begins.
-                Err(error) if is_taken(&error) || passes(&error) || is_away(&error) => {
+                Err(error)
+                    if is_taken(&error) || is_retriable(&error) || is_disconnected(&error) =>
+                {
                     if begun.elapsed() >= PATIENCE {
                         return Err(error.into());
                     }
@@ -192,8 +176,8 @@ impl Store {
                 Some(cluster) => cluster,
                 None => {
                     // A new connection knows nobody yet.
-                    (reader.leader, reader.coordinator) = (None, None);
-                    Cluster::own(&self.own, self.security.clone())?
+                    reader.leader = None;
+                    Cluster::local(&self.own, self.security.clone())?
                 }
             };
             match work(reader, &mut cluster) {
@@ -202,12 +186,14 @@ impl Store {
                     return Ok(done);
                 }
                 Err(error) => {
-                    (reader.leader, reader.coordinator) = (None, None);
-                    if !(passes(&error) || is_away(&error)) || begun.elapsed() >= PATIENCE {
+                    reader.leader = None;
+                    if !(is_retriable(&error) || is_disconnected(&error))
+                        || begun.elapsed() >= PATIENCE
+                    {
                         return Err(error);
                     }
                     sleep(wait);
-                    wait = (2 * wait).min(RETRY_WAIT);
+                    wait = (2 * wait).min(RETRY_BACKOFF);
                 }
             }
         }
@@ -220,98 +206,40 @@ impl Store {
             if reader.leader.is_none() {
                 create(cluster)?;
             }
-            let coordinator = match reader.coordinator {
-                Some(known) => known,
-                None => *reader.coordinator.insert(coordinator(cluster)?),
-            };
-            let request = InitProducerIdRequest {
-                transactional_id: Some(PRODUCER),
-                transaction_timeout_ms: TRANSACTION_MS_MAX,
-                ..Default::default()
-            };
-            let named = cluster.broker(coordinator)?.call(&request)?;
-            accepted(named.error_code, None, || format!("write to {TOPIC}"))?;
-            let producer = (named.producer_id, named.producer_epoch);
-            Ok(Transaction { producer, coordinator })
+            Transaction::begin(cluster, PRODUCER, TRANSACTION_TIMEOUT)
         })
     }
 
     /// Writes these records, all or none, and gives the offset of the last one.
     fn write(&self, transaction: &Transaction, records: &[Record]) -> Result<i64> {
         let mut reader = lock(&self.reader);
-        let leader = reader.leader.context("nobody leads the topic any more")?;
         let mut cluster = reader.cluster.take().context("the connection is gone")?;
         reader.doubtful = None;
-        let first = write(&mut cluster, leader, transaction, records)?;
+        let first = write(&mut cluster, transaction, records)?;
         reader.doubtful = Some((first, false));
-        commit(&mut cluster, transaction)?;
+        transaction.commit(&mut cluster)?;
         reader.cluster = Some(cluster);
         Ok(first + records.len() as i64 - 1)
     }
 }
 
 /// Writes records as part of a transaction, and gives the offset of the first one.
-fn write(
-    cluster: &mut Cluster,
-    leader: i32,
-    transaction: &Transaction,
-    records: &[Record],
-) -> Result<i64> {
-    let (id, epoch) = transaction.producer;
-    let mut batch = BatchBuilder::new(Codec::None).producer(id, epoch, 0).transactional();
-    let now = SystemTime::UNIX_EPOCH.elapsed().map_or(0, |since| since.as_millis() as i64);
-    for record in records {
-        let (key, value) = record.write();
-        batch.push(now, Some(&key), value.as_deref(), &[]);
-    }
-    let part = PartitionProduceData { records: Some(batch.build().into()), ..Default::default() };
-    let topic =
-        TopicProduceData { name: Str::of(TOPIC), partition_data: vec![part], ..Default::default() };
-    let request = ProduceRequest {
-        transactional_id: Some(PRODUCER),
-        acks: -1,
-        timeout_ms: TRANSACTION_MS_MAX,
-        topic_data: vec![topic],
-        ..Default::default()
+fn write(cluster: &mut Cluster, transaction: &Transaction, records: &[Record]) -> Result<i64> {
+    // No retries: the caller begins a new transaction and decides again.
+    let config = ProducerConfig {
+        transaction: Some(transaction.clone()),
+        create_topic: false,
+        timeout: Duration::ZERO,
+        request_timeout: TRANSACTION_TIMEOUT,
+        ..ProducerConfig::default()
     };
-    let link = cluster.broker(leader)?;
-    let answer = link.call_at(&request, link.version::<ProduceRequest>(BY_NAME)?)?;
-    let parts = answer.responses.iter().flat_map(|topic| &topic.partition_responses);
-    let what = || format!("write to {TOPIC}");
-    let mut first = None;
-    for part in parts {
-        accepted(part.error_code, part.error_message.as_deref(), what)?;
-        first = Some(part.base_offset);
-    }
-    first.with_context(|| format!("no answer for {TOPIC}"))
-}
-
-fn commit(cluster: &mut Cluster, transaction: &Transaction) -> Result<()> {
-    let request = EndTxnRequest {
-        transactional_id: PRODUCER,
-        producer_id: transaction.producer.0,
-        producer_epoch: transaction.producer.1,
-        committed: true,
+    let encoded: Vec<_> = records.iter().map(Record::write).collect();
+    let batch = encoded.iter().map(|(key, value)| sordini_client::Record {
+        key: Some(key),
+        value: value.as_deref(),
         ..Default::default()
-    };
-    let ended = cluster.broker(transaction.coordinator)?.call(&request)?;
-    accepted(ended.error_code, None, || format!("write to {TOPIC}"))
-}
-
-/// The node that coordinates the transactions of the producer.
-fn coordinator(cluster: &mut Cluster) -> Result<i32> {
-    let asked = FindCoordinatorRequest {
-        key: PRODUCER,
-        key_type: OF_TRANSACTIONS,
-        coordinator_keys: vec![PRODUCER],
-        ..Default::default()
-    };
-    let what = || format!("write to {TOPIC}");
-    let found = cluster.call(&asked)?;
-    accepted(found.error_code, found.error_message.as_deref(), what)?;
-    let Some(of_key) = found.coordinators.first() else { return Ok(found.node_id) };
-    accepted(of_key.error_code, of_key.error_message.as_deref(), what)?;
-    Ok(of_key.node_id)
+    });
+    Producer::new(cluster, TOPIC, config)?.send_batch(0, batch)
 }
 
 impl Reader {
@@ -328,12 +256,15 @@ impl Reader {
                 }
             },
         };
+        let partition = (Str::of(TOPIC), 0);
+        let isolation = Isolation::ReadCommitted;
+        let mut consumer =
+            Consumer::new(ConsumerConfig { isolation, ..ConsumerConfig::immediate(BYTES) });
         loop {
             let mut records = Vec::new();
-            let how = (Duration::ZERO, BYTES, Isolation::Committed);
-            let link = cluster.broker(leader)?;
             let doubtful = &mut self.doubtful;
-            let piece = read_as(link, (TOPIC, 0), self.next, how, |record| {
+            consumer.assign(partition.clone(), self.next, None);
+            let mut errors = consumer.fetch_from(cluster.broker(leader)?, |record| {
                 if let Some((offset, has_come)) = doubtful {
                     *has_come |= *offset == record.offset;
                 }
@@ -343,22 +274,24 @@ impl Reader {
                         tracing::warn!("{TOPIC}, offset {}: {}", record.offset, story(&error));
                     }
                 }
-            });
-            let piece = match piece {
-                Err(error) if is(&error, ErrorCode::OFFSET_OUT_OF_RANGE) && self.next > 0 => {
+                ControlFlow::Continue(())
+            })?;
+            match errors.pop() {
+                Some((_, error)) if is(&error, ErrorCode::OFFSET_OUT_OF_RANGE) && self.next > 0 => {
                     // Somebody has made the topic anew.
                     (self.next, self.state) = (0, Arc::default());
                     continue;
                 }
-                piece => piece?,
-            };
+                Some((_, error)) => return Err(error),
+                None => {}
+            }
             if !records.is_empty() {
                 let state = Arc::make_mut(&mut self.state);
                 records.into_iter().for_each(|record| state.apply(record));
             }
-            let is_stuck = piece.next == self.next;
-            self.next = piece.next;
-            if self.next >= piece.end {
+            let next = consumer.position(&partition).expect("it is assigned");
+            let is_stuck = next == std::mem::replace(&mut self.next, next);
+            if consumer.lag(&partition) == Some(0) {
                 return Ok(());
             }
             ensure!(!is_stuck, "{TOPIC} cannot be read behind offset {}", self.next);
@@ -382,28 +315,10 @@ fn lead(cluster: &mut Cluster) -> Result<Option<i32>> {
 /// Makes the topic, if it is not there.
 fn create(cluster: &mut Cluster) -> Result<()> {
     let replicas = cluster.nodes()?.len().clamp(1, REPLICAS);
-    let policy = CreatableTopicConfig {
-        name: Str::of("cleanup.policy"),
-        value: Some(Str::of("compact")),
-        ..Default::default()
-    };
-    let topic = CreatableTopic {
-        name: Str::of(TOPIC),
-        num_partitions: 1,
-        replication_factor: replicas as i16,
-        configs: vec![policy],
-        ..Default::default()
-    };
-    let request = CreateTopicsRequest {
-        topics: vec![topic],
-        timeout_ms: TRANSACTION_MS_MAX,
-        ..Default::default()
-    };
-    let answer = cluster.call_controller(&request)?;
-    let Some(result) = answer.topics.first() else { bail!("no answer for {TOPIC}") };
-    if result.error_code != ErrorCode::TOPIC_ALREADY_EXISTS.0 {
-        let why = result.error_message.as_deref();
-        accepted(result.error_code, why, || format!("create the topic {TOPIC}"))?;
+    let topic = NewTopic::new(TOPIC).partitions(1).replication_factor(replicas as i16);
+    match admin::create_topic(cluster, &topic.config("cleanup.policy", "compact")) {
+        Err(error) if !is(&error, ErrorCode::TOPIC_ALREADY_EXISTS) => return Err(error),
+        _ => {}
     }
     cluster.new_topic(TOPIC).map(drop)
 }
@@ -422,7 +337,7 @@ fn is_taken(error: &anyhow::Error) -> bool {
 }
 
 fn is(error: &anyhow::Error, code: ErrorCode) -> bool {
-    error.downcast_ref::<Refusal>().is_some_and(|refusal| refusal.code == code)
+    error.downcast_ref::<BrokerError>().is_some_and(|refusal| refusal.code == code)
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

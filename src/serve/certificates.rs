@@ -4,9 +4,9 @@
 //! Kubernetes swaps a link to their folder. Connections that are open go on as they are.
 
 use super::listeners::Listener;
-use crate::tls::{self, Served};
 use anyhow::{Context, Result};
 use rustls::ClientConfig;
+use sordini_client::tls::{self, ServerSettings};
 use sordini_core::config::listener::{own_key, tls_setting};
 use sordini_core::seam::ListenerId;
 use sordini_net::{ClientTls, ServerTls};
@@ -71,7 +71,7 @@ impl Certificates {
                 }
                 None => format!("in the settings of the listener {listener}"),
             };
-            let (Served { config, until }, peers) =
+            let (ServerSettings { config, until }, peers) =
                 spoken(given, listener, of_peers.as_ref()).with_context(place)?;
             Ok(Certificate {
                 id,
@@ -129,7 +129,7 @@ fn spoken(
     given: &BTreeMap<String, String>,
     listener: &str,
     of_peers: Option<&PeerTls>,
-) -> Result<(Served, Option<ClientConfig>)> {
+) -> Result<(ServerSettings, Option<ClientConfig>)> {
     let keys = |key: &str| setting(given, listener, of_peers, key);
     match of_peers {
         None => Ok((tls::server(&keys)?, None)),
@@ -184,7 +184,7 @@ impl Certificate {
         used.clone_from(last);
         let listener = &self.listener;
         match spoken(&self.given, listener, self.of_peers.as_ref()) {
-            Ok((Served { config, until }, client)) => {
+            Ok((ServerSettings { config, until }, client)) => {
                 self.tls.renew(config);
                 if let Some((peers, client)) = self.peers.as_ref().zip(client) {
                     peers.renew(client);

@@ -2,7 +2,7 @@
 //!
 //! No value is printed but in the reason for a refusal, and never that of a secret.
 
-use super::given::{Blame, Given, Overrides, Refusal};
+use super::given::{Blame, BrokerError, Given, Overrides};
 use super::keys;
 use super::settings::Settings;
 use crate::output::{count, print, story, table};
@@ -68,7 +68,7 @@ pub fn run(ConfigCommand::Check { file, overrides }: &ConfigCommand) -> Result<(
         }
     }
     let mut general = String::new();
-    for Refusal { key, error } in &refusals {
+    for BrokerError { key, error } in &refusals {
         match key.is_empty() {
             true => general += &format!("\nrefused: {}\n", story(error)),
             false => drop(fates.insert(key.clone(), ("refused", story(error)))),

@@ -11,12 +11,12 @@ use super::certificates::Certificates;
 use super::membership::{SERVERS, Servers};
 use super::peers::Peers;
 use super::resolve;
-use crate::client::Address;
-use crate::client::link::Link;
 use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
 use rustls::{ServerConnection, StreamOwned};
 use serde::{Deserialize, Serialize};
+use sordini_client::Address;
+use sordini_client::transport::Transport;
 use sordini_core::peers::frame::ROSTER_REQUEST;
 use sordini_core::seam::{ListenerId, NodeId};
 use sordini_net::{ClientTls, ServerTls};
@@ -219,8 +219,8 @@ fn pause() -> Result<impl FnMut() -> Result<()>> {
 fn ask(to: &Address, tls: Option<&ClientTls>) -> Result<Roster> {
     let stream = with_timeouts(to.connect(TIMEOUT)?)?;
     let mut link = match tls {
-        Some(tls) => Link::encrypted(stream, tls.now(), &to.host)?,
-        None => Link::from(stream),
+        Some(tls) => Transport::encrypted(stream, tls.now(), &to.host)?,
+        None => Transport::from(stream),
     };
     write_frame(&mut link, &ROSTER_REQUEST)?;
     Ok(serde_json::from_slice(&read_frame(&mut link, ROSTER_BYTES_MAX)?)?)

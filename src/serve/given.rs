@@ -1,11 +1,11 @@
 //! The keys that a broker is given, from the file and the command line, and the fate of each.
 
 use super::peers::Peers;
-use super::{file, providers};
-use crate::client::Address;
+use super::providers;
 use crate::topic::pair;
 use anyhow::{Result, anyhow};
 use clap::Args;
+use sordini_client::Address;
 use sordini_core::config::broker::{BrokerConfig, GivenError};
 use sordini_core::config::connections::OVERRIDES;
 use sordini_core::config::fate::Verdict;
@@ -52,7 +52,7 @@ pub struct Overrides {
 
 /// Why a configuration is refused, and for which key.
 #[derive(Debug)]
-pub struct Refusal {
+pub struct BrokerError {
     /// Empty if no single key is at fault.
     pub key: String,
     /// Cause and remedy.
@@ -62,17 +62,17 @@ pub struct Refusal {
 /// Attributes an error to a key.
 pub trait Blame<T> {
     /// The error as a refusal of this key.
-    fn blame(self, key: &str) -> Result<T, Refusal>;
+    fn blame(self, key: &str) -> Result<T, BrokerError>;
 }
 
 impl<T> Blame<T> for Result<T> {
-    fn blame(self, key: &str) -> Result<T, Refusal> {
-        self.map_err(|error| Refusal { key: key.to_owned(), error })
+    fn blame(self, key: &str) -> Result<T, BrokerError> {
+        self.map_err(|error| BrokerError { key: key.to_owned(), error })
     }
 }
 
-impl From<GivenError> for Refusal {
-    fn from(error: GivenError) -> Refusal {
+impl From<GivenError> for BrokerError {
+    fn from(error: GivenError) -> BrokerError {
         let key = error.key().to_owned();
         let default = table::given(&key).and_then(|row| row.default).filter(|d| !d.is_empty());
         let remedy = match (&error, default) {
@@ -94,7 +94,7 @@ impl From<GivenError> for Refusal {
             }
             _ => String::new(),
         };
-        Refusal { key, error: anyhow!("{error}{remedy}") }
+        BrokerError { key, error: anyhow!("{error}{remedy}") }
     }
 }
 
@@ -110,7 +110,7 @@ pub struct Given {
     /// Unknown keys that `--skip-unknown` passes over.
     pub skipped: Vec<String>,
     /// All others.
-    pub refused: Vec<Refusal>,
+    pub refused: Vec<BrokerError>,
     file: PathBuf,
     /// The line of each key in that file, unless an option overrides it.
     lines: BTreeMap<String, usize>,
@@ -122,7 +122,7 @@ impl Given {
         let (mut given, mut raw) = (Given::default(), Keys::new());
         if let Some(path) = path {
             given.file = path.to_owned();
-            for entry in file::read(path)? {
+            for entry in sordini_client::properties::read(path)? {
                 given.lines.insert(entry.key.clone(), entry.line);
                 raw.insert(entry.key, entry.value);
             }
@@ -144,7 +144,7 @@ impl Given {
         Ok(given)
     }
 
-    fn accept(&mut self, key: &str, value: &str, raw: &Keys) -> Result<(), Refusal> {
+    fn accept(&mut self, key: &str, value: &str, raw: &Keys) -> Result<(), BrokerError> {
         let is_password = table::given(key).is_some_and(|row| row.kind == Type::Password);
         if is_password && providers::has_literal(value) {
             self.warnings.push((key.to_owned(), LITERAL.into()));
@@ -159,7 +159,7 @@ impl Given {
     }
 
     /// A refusal as an error that says where its key stands.
-    pub fn locate(&self, Refusal { key, error }: Refusal) -> anyhow::Error {
+    pub fn locate(&self, BrokerError { key, error }: BrokerError) -> anyhow::Error {
         match self.lines.get(&key) {
             Some(line) => {
                 let file = self.file.display();

@@ -4,10 +4,10 @@
 //! port takes. Who comes through a listener is told the address that is advertised under its name.
 
 use super::certificates::PEERS;
-use super::given::{Blame, Refusal};
+use super::given::{Blame, BrokerError};
 use super::membership::list;
-use crate::client::Address;
 use anyhow::{Result, anyhow, bail, ensure};
+use sordini_client::Address;
 use sordini_core::config::listener::Protocol;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -147,7 +147,7 @@ pub fn advertised_host(given: &BTreeMap<String, String>) -> Option<String> {
 pub fn of_strangers(
     given: &BTreeMap<String, String>,
     listeners: &[Listener],
-) -> Result<(), Refusal> {
+) -> Result<(), BrokerError> {
     let all = given.get("listeners").map_or("", String::as_str).split(',');
     let mut known: BTreeSet<String> =
         all.filter_map(|part| Some(part.split_once("://")?.0.trim().to_lowercase())).collect();

@@ -3,12 +3,12 @@
 //! A configuration that mentions other nodes never yields a lone broker: several of those would
 //! all take writes. The exception is a directory that already is a single broker's.
 
-use super::given::{Blame, Keys, Refusal};
+use super::given::{Blame, BrokerError, Keys};
 use super::listeners;
 use super::peers::Peers;
-use crate::client::Address;
 use crate::resting::{read_checkpoint, read_journal};
 use anyhow::{Context, Result, anyhow, bail, ensure};
+use sordini_client::Address;
 use sordini_core::partition::hard_state::Kept;
 use sordini_core::seam::NodeId;
 use sordini_log::journal::{Frame, recover};
@@ -46,7 +46,11 @@ pub struct Servers {
 
 impl Membership {
     /// `--peers` wins over the voters, and those over the bootstrap servers.
-    pub fn read(keys: &Keys, node: NodeId, named: Option<&Peers>) -> Result<Membership, Refusal> {
+    pub fn read(
+        keys: &Keys,
+        node: NodeId,
+        named: Option<&Peers>,
+    ) -> Result<Membership, BrokerError> {
         let roles = list(keys, ROLES);
         if roles == ["controller"] {
             let layout = format!("{ROLES}=controller makes this node a dedicated controller");

@@ -11,7 +11,6 @@ pub mod certificates;
 pub mod check;
 mod descriptors;
 mod discovery;
-pub mod file;
 mod given;
 mod keys;
 mod listeners;
@@ -28,7 +27,6 @@ pub mod topics;
 pub mod wishes;
 pub mod world;
 
-use crate::client::{Address, Own, Security};
 use crate::http::hatch::{Hatch, Shown};
 use crate::http::{Behind, HttpArgs};
 use crate::{build, cli};
@@ -41,6 +39,7 @@ use ports::Port;
 use ready::Announcement;
 use record::RecordingFile;
 use settings::Settings;
+use sordini_client::{Address, LocalBroker, Security};
 use sordini_core::Shard;
 use sordini_core::limits::Limits;
 use sordini_core::seam::ListenerId;
@@ -202,7 +201,8 @@ pub fn run(args: &ServeArgs) -> Result<()> {
         storage: storage.clone(),
     };
     let refetch = keys::follow(&config, &waker)?;
-    let own = Own { broker: waker.clone(), node: config.node_id.0 };
+    let visited = waker.clone();
+    let own = LocalBroker { connector: Arc::new(move || visited.visit()), node: config.node_id.0 };
     let shard = Shard::new(config, limits, storage, birth.seed);
     let page = http.as_ref().map(|http| format!(", http://{}/", http.addr));
     let announcement = Announcement {

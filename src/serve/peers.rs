@@ -1,7 +1,7 @@
 //! The other nodes of a cluster, as the command line names them.
 
-use crate::client::Address;
 use anyhow::{Result, anyhow, ensure};
+use sordini_client::Address;
 use sordini_core::seam::NodeId;
 use std::collections::BTreeMap;
 use std::str::FromStr;

@@ -1,12 +1,12 @@
 //! How each port of a broker is protected, the peer port included.
 
 use super::certificates::PEERS;
-use super::given::{Blame, Keys, Refusal};
+use super::given::{Blame, BrokerError, Keys};
 use super::listeners::Listener;
 use super::membership::list;
 use super::resolve;
-use crate::client::Address;
 use anyhow::{Context, anyhow, ensure};
+use sordini_client::Address;
 use sordini_core::config::listener::{Protocol, setting, tls_setting};
 use std::net::IpAddr;
 
@@ -90,7 +90,7 @@ pub fn distinct(ports: &[Port]) -> anyhow::Result<()> {
 ///
 /// The one port carries what Kafka sends over its controller and its inter-broker listener, so it
 /// is protected at least as well as either. Mutual TLS satisfies every protocol.
-pub fn peer_tls(keys: &Keys) -> Result<Option<String>, Refusal> {
+pub fn peer_tls(keys: &Keys) -> Result<Option<String>, BrokerError> {
     let mut asked: Vec<(&str, String, Protocol)> = Vec::new();
     if let Some(name) = list(keys, CONTROLLERS).first() {
         // As in Kafka, a controller listener that is not in the map is plaintext.

@@ -5,7 +5,6 @@
 //! error. A resolved value is as visible as one in the file: only those of password keys are
 //! hidden in messages and in DescribeConfigs.
 
-use super::file;
 use super::given::Keys;
 use anyhow::{Context, Result, bail, ensure};
 use regex::Regex;
@@ -130,7 +129,8 @@ impl<'a> Provider<'a> {
                 value.with_context(|| format!("set the environment variable {key}"))
             }
             Kind::File => {
-                let entries = file::read_properties(&self.allowed(Path::new(path))?)?;
+                let entries =
+                    sordini_client::properties::read_properties(&self.allowed(Path::new(path))?)?;
                 let entry = entries.into_iter().rfind(|entry| entry.key == key);
                 entry.map(|entry| entry.value).with_context(|| format!("add {key} to {path}"))
             }

@@ -1,9 +1,9 @@
 //! What happens once the broker answers: its topics are made, and whoever waits for it is told.
 
 use super::topics::{self, TopicOrder};
-use crate::client::Connection;
 use crate::output::story;
 use anyhow::{Context, Result};
+use sordini_client::Connection;
 use sordini_net::LoopWaker;
 use std::fs;
 use std::io::{self, Write};
@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 /// How long the broker may take to answer itself.
-const ANSWER_WAIT: Duration = Duration::from_secs(10);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// See the module.
 #[derive(Clone)]
@@ -58,7 +58,10 @@ impl Announcement {
     }
 
     fn create(&self) -> Result<()> {
-        topics::create(&mut Connection::inside(&self.broker, ANSWER_WAIT)?, &self.topics)
+        topics::create(
+            &mut Connection::local(&|| self.broker.visit(), RESPONSE_TIMEOUT)?,
+            &self.topics,
+        )
     }
 
     fn tell(&self) {

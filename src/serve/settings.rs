@@ -1,7 +1,7 @@
 //! What the keys and options amount to together: listeners, cluster and data directory.
 
 use super::certificates::{Certificates, PEERS, PeerTls};
-use super::given::{Blame, Keys, Overrides, Refusal};
+use super::given::{Blame, BrokerError, Keys, Overrides};
 use super::listeners::{self, Listener};
 use super::membership::{self, Membership, SERVERS, VOTERS, list};
 use super::ports::{self, Port};
@@ -46,7 +46,7 @@ pub struct Settings {
 
 impl Settings {
     /// Lays the options over keys that were judged one by one.
-    pub fn new(given: &Keys, overrides: &Overrides) -> Result<Settings, Refusal> {
+    pub fn new(given: &Keys, overrides: &Overrides) -> Result<Settings, BrokerError> {
         let dir = given.get("log.dirs").or(given.get("log.dir"));
         let data = overrides.data.clone().or(dir.map(PathBuf::from)).unwrap_or(DATA.into());
         let id = |key: &str| given.get(key)?.parse().ok().filter(|id| *id >= 0);
@@ -54,7 +54,7 @@ impl Settings {
         let mut warnings = Vec::new();
         let membership = match Membership::read(given, node, overrides.peers.as_ref()) {
             // Older releases ignored these keys, and their data must stay reachable.
-            Err(Refusal { key, error })
+            Err(BrokerError { key, error })
                 if overrides.peers.is_none() && membership::is_single_node(&data) =>
             {
                 warnings.push((key, format!("{STAYS_ALONE} Otherwise: {}", story(&error))));
@@ -223,7 +223,7 @@ impl Settings {
     }
 
     /// Checks all that can be checked before a port is bound, and reads the certificates.
-    pub fn verify(&self) -> Result<(BrokerConfig, Certificates), Refusal> {
+    pub fn verify(&self) -> Result<(BrokerConfig, Certificates), BrokerError> {
         let addresses = self.listen.iter().map(|listener| resolve(&listener.address));
         let config = self.config(&addresses.collect::<Result<Vec<_>>>().blame("listeners")?)?;
         ports::distinct(&self.ports()).blame("listeners")?;
@@ -236,7 +236,7 @@ impl Settings {
     }
 
     /// The broker's configuration. `bound` is where each listener is by now.
-    pub fn config(&self, bound: &[SocketAddr]) -> Result<BrokerConfig, Refusal> {
+    pub fn config(&self, bound: &[SocketAddr]) -> Result<BrokerConfig, BrokerError> {
         let (mut all, mut told) = (Vec::new(), Vec::new());
         for (Listener { name, .. }, bound) in self.listen.iter().zip(bound) {
             // The port may be another than was asked for, if any was.
@@ -274,7 +274,7 @@ impl Settings {
 }
 
 /// Refuses a user with an empty password, which is what an empty variable or file resolves to.
-fn require_passwords(config: &BrokerConfig) -> Result<(), Refusal> {
+fn require_passwords(config: &BrokerConfig) -> Result<(), BrokerError> {
     for listener in &config.listeners {
         let mut users = listener.sasl.iter().flat_map(|sasl| &sasl.users);
         if let Some(((mechanism, user), _)) = users.find(|(_, secret)| secret.reveal().is_empty()) {

@@ -1,8 +1,8 @@
 //! Topics that are there when a broker is ready, as images of Kafka know them:
 //! `NAME[:PARTITIONS[:REPLICAS[:POLICY]]]`.
 
-use crate::client::{Connection, accepted};
 use anyhow::{Result, anyhow, ensure};
+use sordini_client::{Connection, check_code};
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::create_topics::{
     CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
@@ -63,7 +63,7 @@ pub fn create(connection: &mut Connection, topics: &[TopicOrder]) -> Result<()> 
     let created = connection.call(&request)?.topics;
     for topic in created.iter().filter(|t| t.error_code != ErrorCode::TOPIC_ALREADY_EXISTS.0) {
         let message = topic.error_message.as_deref();
-        accepted(topic.error_code, message, || format!("create the topic {}", topic.name))?;
+        check_code(topic.error_code, message, || format!("create the topic {}", topic.name))?;
     }
     Ok(())
 }

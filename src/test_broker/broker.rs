@@ -3,11 +3,11 @@
 use super::desk::{Desk, DiskMood};
 use super::machine::FaultyMachine;
 use super::memory::MemoryWorld;
-use crate::client::{Address, Connection, Security};
 use crate::serve::storage;
 use crate::serve::topics::{self, TopicOrder};
 use anyhow::{Context, Result, bail};
 use serde::Deserialize;
+use sordini_client::{Address, Connection, Security};
 use sordini_core::Shard;
 use sordini_core::config::broker::BrokerConfig;
 use sordini_core::limits::Limits;
@@ -126,6 +126,11 @@ impl Broker {
     pub fn connect(&self) -> Result<Connection> {
         let address = Address { host: self.address.ip().to_string(), port: self.address.port() };
         Connection::open(&address, &Security::default(), START_MAX)
+    }
+
+    /// A client of it.
+    pub fn cluster(&self) -> Result<sordini_client::Cluster> {
+        sordini_client::Cluster::connect(&self.bootstrap().parse()?, Default::default())
     }
 
     /// The process dies as if the power had failed, and comes back.

@@ -20,7 +20,6 @@ mod http;
 mod machine;
 mod memory;
 
-use crate::client::Address;
 use crate::http::guard;
 use crate::serve::{logs, resolve};
 use crate::topic::pair;
@@ -29,6 +28,7 @@ use broker::{Broker, Order};
 use clap::Args;
 use fault::Fault;
 use http::Brokers;
+use sordini_client::Address;
 use std::path::PathBuf;
 
 /// The environment's variable that holds the token, where a command line would show it to others.

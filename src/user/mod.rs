@@ -3,13 +3,13 @@
 //! A password is hashed here, thousands of times; the broker never sees it.
 
 use crate::cli::BrokerArg;
-use crate::client::accepted;
 use crate::output::{print, table};
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use clap::{Args, Subcommand};
 use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
 use serde_json::json;
+use sordini_client::check_code;
 use sordini_core::auth::scram::{Hash, ITERATIONS_MIN, SALT_BYTES};
 use sordini_wire::message::alter_user_scram_credentials::{
     AlterUserScramCredentialsRequest, ScramCredentialDeletion, ScramCredentialUpsertion,
@@ -116,7 +116,7 @@ fn list(args: &ListArgs) -> Result<()> {
     let mut cluster = args.broker.connect()?;
     let request = DescribeUserScramCredentialsRequest { users: None, ..Default::default() };
     let answer = cluster.call(&request)?;
-    accepted(answer.error_code, answer.error_message.as_deref(), || "list users".into())?;
+    check_code(answer.error_code, answer.error_message.as_deref(), || "list users".into())?;
     let mechanisms = |codes: &mut dyn Iterator<Item = i8>| {
         let name = |code| Hash::from_code(code).map_or("unknown", Hash::mechanism);
         codes.map(name).collect::<Vec<_>>()
@@ -136,7 +136,7 @@ fn delete(args: &DeleteArgs) -> Result<()> {
     let mut cluster = args.broker.connect()?;
     let request = DescribeUserScramCredentialsRequest { users: None, ..Default::default() };
     let known = cluster.call(&request)?;
-    accepted(known.error_code, known.error_message.as_deref(), || "list users".into())?;
+    check_code(known.error_code, known.error_message.as_deref(), || "list users".into())?;
     let mut deletions = Vec::new();
     for name in &args.names {
         let user = known.results.iter().find(|user| *user.user == **name);
@@ -153,9 +153,10 @@ fn delete(args: &DeleteArgs) -> Result<()> {
 fn alter(broker: &BrokerArg, request: AlterUserScramCredentialsRequest) -> Result<()> {
     // A deposed controller closes the connection. Setting a password is safe to repeat.
     let wait = if request.deletions.is_empty() { broker.timeout() } else { Duration::ZERO };
-    let answer = broker.connect()?.patiently(wait, |cluster| cluster.call_controller(&request))?;
+    let answer =
+        broker.connect()?.with_retries(wait, |cluster| cluster.call_controller(&request))?;
     for result in &answer.results {
-        accepted(result.error_code, result.error_message.as_deref(), || {
+        check_code(result.error_code, result.error_message.as_deref(), || {
             format!("change the user {}", result.user)
         })?;
     }

@@ -9,15 +9,16 @@ mod writer;
 
 use crate::bench::stage::Stage;
 use crate::cli::BrokerArg;
-use crate::client::connection::is_away;
-use crate::client::{Cluster, Refusal, Topic, reading};
-use crate::consume::offsets::{EARLIEST, list};
 use crate::interrupt;
 use crate::output::{count, print};
 use anyhow::{Result, bail, ensure};
 use clap::Args;
 use judge::{Seen, Verdict, Written};
+use sordini_client::is_disconnected;
+use sordini_client::offsets::{EARLIEST, list};
+use sordini_client::{BrokerError, Cluster, Consumer, ConsumerConfig, Topic};
 use sordini_wire::error::ErrorCode;
+use std::ops::ControlFlow;
 use std::sync::atomic::Ordering;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -190,21 +191,29 @@ impl<'a> Reader<'a> {
     }
 
     fn read(&mut self, place: usize) -> Result<()> {
-        let (partition, cursor) = (&self.topic.partitions[place], &mut self.cursors[place]);
-        let leader = self.cluster.broker(partition.leader)?;
+        let at = (self.topic.name.clone(), self.topic.partitions[place].index);
+        let cursor = &mut self.cursors[place];
+        let leader = self.cluster.broker(self.topic.partitions[place].leader)?;
         let mut strange = None;
-        let at = (&*self.topic.name, partition.index);
-        let piece = reading::read(leader, at, cursor.next, Duration::ZERO, |record| {
+        let mut consumer = Consumer::new(ConsumerConfig::immediate(1 << 20));
+        consumer.assign(at.clone(), cursor.next, None);
+        let mut errors = consumer.fetch_from(leader, |record| {
             let text = std::str::from_utf8(record.value.unwrap_or_default());
             let Some(number) = text.ok().and_then(|text| text.parse().ok()) else {
-                return strange = Some(record.offset);
+                strange = Some(record.offset);
+                return ControlFlow::Break(());
             };
             // What retention has deleted before the first one is not lost.
             let is_whole = record.offset == 0;
             let first = || if is_whole { Seen::default() } else { Seen::from(number) };
             cursor.seen.get_or_insert_with(first).see(number);
+            ControlFlow::Continue(())
         })?;
-        (cursor.next, cursor.is_through) = (piece.next, piece.next >= piece.end);
+        if let Some((_, error)) = errors.pop() {
+            return Err(error);
+        }
+        cursor.next = consumer.position(&at).expect("it is assigned");
+        cursor.is_through = consumer.lag(&at) == Some(0);
         match strange {
             Some(offset) => bail!("at offset {offset} of partition {} is no record of ours", at.1),
             None => Ok(()),
@@ -213,7 +222,7 @@ impl<'a> Reader<'a> {
 
     /// What passes by itself is waited for.
     fn bear(&mut self, place: usize, error: anyhow::Error) -> Result<()> {
-        let code = error.downcast_ref::<Refusal>().map(|refusal| refusal.code);
+        let code = error.downcast_ref::<BrokerError>().map(|refusal| refusal.code);
         if code == Some(ErrorCode::OFFSET_OUT_OF_RANGE) {
             // Its end or its beginning has moved past us: what is there now counts.
             let partition = self.topic.partitions[place].index;
@@ -224,7 +233,7 @@ impl<'a> Reader<'a> {
             self.cursors[place] = Cursor { next: starts[&partition].offset, ..Cursor::default() };
             return Ok(());
         }
-        let passes = is_away(&error) || code.is_some_and(ErrorCode::is_retriable);
+        let passes = is_disconnected(&error) || code.is_some_and(ErrorCode::is_retriable);
         if !passes || self.well.elapsed() >= self.args.broker.timeout() {
             return Err(error);
         }

@@ -2,11 +2,10 @@
 
 use super::judge::Written;
 use crate::cli::BrokerArg;
-use crate::client::Topic;
 use crate::output::story;
-use crate::produce::{Acks, NewRecord, OpenBatch, Sender, now_ms};
 use anyhow::Result;
-use sordini_wire::codec::Codec;
+use sordini_client::Topic;
+use sordini_client::{Producer, ProducerConfig, Record};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread::sleep;
@@ -91,26 +90,27 @@ pub fn write(broker: &BrokerArg, topic: &Topic, records: u64, account: &Account)
 }
 
 /// An idempotent producer: what it sends again is stored once.
-fn open(broker: &BrokerArg, topic: &Topic) -> Result<Sender> {
-    let mut cluster = broker.connect()?;
-    // Who leads may have changed.
-    let topic = cluster.topic(&topic.name, false, broker.timeout())?;
-    Sender::new(cluster, topic, Acks::All, true, broker.timeout())
+fn open(broker: &BrokerArg, topic: &Topic) -> Result<Producer> {
+    let config = ProducerConfig {
+        idempotent: true,
+        create_topic: false,
+        timeout: broker.timeout(),
+        ..ProducerConfig::default()
+    };
+    Producer::new(broker.connect()?, &topic.name, config)
 }
 
 /// Writes these numbers to every partition, and waits until all are acknowledged.
-fn round(sender: &mut Sender, topic: &Topic, numbers: std::ops::Range<u64>) -> Result<()> {
+fn round(producer: &mut Producer, topic: &Topic, numbers: std::ops::Range<u64>) -> Result<()> {
     let numbers: Vec<u64> = numbers.collect();
     for piece in numbers.chunks(numbers.len().div_ceil(BATCHES as usize)) {
         for partition in &topic.partitions {
-            let mut batch = OpenBatch::new(Codec::None);
             for number in piece {
                 let value = number.to_string();
-                let record = NewRecord { key: None, value: Some(value.as_bytes()), headers: &[] };
-                batch.push(number + 1, now_ms()?, record);
+                producer.send(Record::new(value.as_bytes()).with_partition(partition.index))?;
             }
-            sender.send(partition.index, batch)?;
         }
+        producer.dispatch()?;
     }
-    sender.settle()
+    producer.flush()
 }

@@ -2,9 +2,9 @@
 //! each with as few bytes as a broker would.
 
 use crate::bench::engine::{AnswerValue, Drive, Exchange, Outcome, drive};
-use crate::client::link::Link;
 use anyhow::{Context, Result};
 use bytes::Bytes;
+use sordini_client::transport::Transport;
 use std::net::TcpStream;
 use std::thread::JoinHandle;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -20,7 +20,7 @@ pub fn exchange(connections: usize, request_bytes: usize, how: Drive) -> Result<
     let mut frame = vec![0; request_bytes.max(4)];
     let length = (frame.len() - 4) as u32;
     frame[..4].copy_from_slice(&length.to_be_bytes());
-    let dialogue = |_| -> Result<(Link, Bare)> {
+    let dialogue = |_| -> Result<(Transport, Bare)> {
         let stream = TcpStream::connect(("127.0.0.1", server.port))?;
         stream.set_nodelay(true)?;
         Ok((stream.into(), Bare { frame: frame.clone() }))

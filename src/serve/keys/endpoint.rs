@@ -1,7 +1,7 @@
 //! Reads the document at `sasl.oauthbearer.jwks.endpoint.url`, bounded in size and time.
 
-use crate::tls;
 use anyhow::{Context, Result, bail, ensure};
+use sordini_client::tls;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::io::Read;

@@ -1,22 +1,22 @@
-//! Which partition a record goes to: that of its key, as Java's client decides it, or one after the other.
+//! Partition choice: by key hash, as in Kafka's Java client, or sticky for records without a key.
 
-/// Chooses partitions.
+/// Chooses the partition of each record.
 #[derive(Clone, Debug)]
 pub struct Partitioner {
     partitions: u32,
-    /// Where records without a key go until [`Partitioner::turn`].
+    /// The partition of records without a key, until [`Partitioner::advance`].
     current: u32,
 }
 
 impl Partitioner {
-    /// For so many partitions, at least one.
+    /// A partitioner for a topic with at least one partition.
     pub fn new(partitions: usize) -> Partitioner {
         let partitions = u32::try_from(partitions).expect("a topic has fewer than 2^32 partitions");
         assert!(partitions > 0, "a topic has at least one partition");
         Partitioner { partitions, current: 0 }
     }
 
-    /// The partition of a record. Equal keys go to the same one, whichever client sends them.
+    /// The partition of a record. A key maps to the same partition as in Kafka's Java client.
     pub fn partition(&self, key: Option<&[u8]>) -> u32 {
         match key {
             Some(key) => (murmur2(key) & 0x7fff_ffff) % self.partitions,
@@ -24,14 +24,14 @@ impl Partitioner {
         }
     }
 
-    /// Records without a key go to the next partition from now on: called after each batch, so that
-    /// batches are full and partitions even (KIP-480).
-    pub fn turn(&mut self) {
+    /// Moves records without a key to the next partition. Calling this after each batch keeps
+    /// batches full and partitions even (KIP-480).
+    pub fn advance(&mut self) {
         self.current = (self.current + 1) % self.partitions;
     }
 }
 
-/// MurmurHash2 with the seed that Kafka's clients agreed on.
+/// MurmurHash2 with Kafka's seed.
 fn murmur2(data: &[u8]) -> u32 {
     const SEED: u32 = 0x9747_b28c;
     const M: u32 = 0x5bd1_e995;
@@ -58,7 +58,7 @@ fn murmur2(data: &[u8]) -> u32 {
 mod tests {
     use super::*;
 
-    /// Values that Kafka's own UtilsTest names.
+    /// Values from Kafka's UtilsTest.
     #[test]
     fn keys_hash_as_in_kafkas_java_client() {
         let cases: [(&str, i32); 6] = [
@@ -75,12 +75,12 @@ mod tests {
     }
 
     #[test]
-    fn records_without_a_key_stay_until_the_turn() {
+    fn records_without_a_key_stay_until_the_advance() {
         let mut partitioner = Partitioner::new(2);
         assert_eq!([partitioner.partition(None), partitioner.partition(None)], [0, 0]);
-        partitioner.turn();
+        partitioner.advance();
         assert_eq!(partitioner.partition(None), 1);
-        partitioner.turn();
+        partitioner.advance();
         assert_eq!(partitioner.partition(None), 0);
     }
 }

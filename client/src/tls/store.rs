@@ -1,7 +1,7 @@
-//! Keys and certificates out of files: PEM and PKCS#12, whatever the file is called.
+//! Reads keystores and truststores in PEM or PKCS#12 format.
 //!
-//! What a file is shows in its first bytes, so `ssl.keystore.type` need not be right. A keystore of
-//! Java's own format (JKS) is refused with the command that converts it.
+//! The format is detected from the content, so `ssl.keystore.type` need not be right. A JKS file is
+//! rejected with the command that converts it.
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use base64::Engine;
@@ -15,19 +15,19 @@ use std::fs::File;
 use std::io::Read;
 use std::path::Path;
 
-/// A longer file has no keys.
+/// The largest store accepted.
 const BYTES_MAX: u64 = 16 << 20;
 
-/// A private key, its certificate and those above it.
+/// A private key and its certificate chain.
 #[derive(Debug)]
 pub struct KeyPair {
-    /// The certificate of the key comes first.
+    /// The chain, leaf first.
     pub chain: Vec<CertificateDer<'static>>,
-    /// The key.
+    /// The private key.
     pub key: PrivateKeyDer<'static>,
 }
 
-/// What a file turned out to be.
+/// The content of a store, by format.
 enum Store {
     Pem(String),
     Pkcs12(Vec<u8>),
@@ -38,10 +38,10 @@ fn open(path: &Path) -> Result<Store> {
     let mut bytes = Vec::new();
     let read = File::open(path).and_then(|file| file.take(BYTES_MAX + 1).read_to_end(&mut bytes));
     read.with_context(|| format!("cannot read {shown}"))?;
-    ensure!(bytes.len() as u64 <= BYTES_MAX, "{shown} is too long for a file of keys");
+    ensure!(bytes.len() as u64 <= BYTES_MAX, "{shown} is too large for a keystore (over 16 MiB)");
     match bytes[..] {
         [0xfe, 0xed, 0xfe, 0xed, ..] | [0xce, 0xce, 0xce, 0xce, ..] => bail!(
-            "{shown} is a keystore of Java's own format (JKS); convert it: keytool \
+            "{shown} is a JKS keystore, which is not supported; convert it: keytool \
              -importkeystore -srckeystore {shown} -destkeystore {shown}.p12 -deststoretype PKCS12"
         ),
         [0x30, ..] => Ok(Store::Pkcs12(bytes)),
@@ -90,7 +90,7 @@ fn unreadable(error: p12_keystore::error::Error) -> anyhow::Error {
     anyhow!("it cannot be decrypted; is the password right? ({error})")
 }
 
-/// When a certificate ends, in seconds since 1970.
+/// A certificate's expiry, in seconds since the Unix epoch.
 pub fn until(certificate: &CertificateDer<'_>) -> Result<i64> {
     let read = x509_parser::parse_x509_certificate(certificate);
     let (_, certificate) = read.context("the certificate cannot be read")?;
@@ -103,7 +103,7 @@ pub fn is_version_1(certificate: &CertificateDer<'_>) -> bool {
     read.is_ok_and(|(_, read)| read.version() == x509_parser::x509::X509Version::V1)
 }
 
-/// The key pair in texts, which may be the same.
+/// Reads a key pair from PEM. `chain` and `key` may be the same text.
 pub fn pem_pair(chain: &str, key: &str, password: &str) -> Result<KeyPair> {
     let keys = sections(key)?.into_iter().find_map(|(label, der)| {
         Some(match label {
@@ -127,7 +127,7 @@ fn decrypted(der: &[u8], password: &str) -> Result<PrivateKeyDer<'static>> {
     key.context(hint)
 }
 
-/// The certificates in a text.
+/// Reads the certificates from PEM.
 pub fn pem_certificates(text: &str) -> Result<Vec<CertificateDer<'static>>> {
     let all = sections(text)?.into_iter().filter(|(label, _)| *label == "CERTIFICATE");
     some(all.map(|(_, der)| CertificateDer::from(der)).collect())
@@ -138,17 +138,18 @@ fn some(all: Vec<CertificateDer<'static>>) -> Result<Vec<CertificateDer<'static>
     Ok(all)
 }
 
-/// The sections of a text, each with its label. Lines may be of any length, or all one: that is what
-/// a value of Kafka's properties looks like.
+/// The label and content of each PEM block. Line breaks are optional, because a property value has
+/// none.
 fn sections(text: &str) -> Result<Vec<(&str, Vec<u8>)>> {
     let mut all = Vec::new();
     let mut rest = text;
-    while let Some((_, begun)) = rest.split_once("-----BEGIN ") {
-        let (label, body) = begun.split_once("-----").context("it ends within a line")?;
+    while let Some((_, started)) = rest.split_once("-----BEGIN ") {
+        let (label, body) =
+            started.split_once("-----").context("a -----BEGIN line is incomplete")?;
         let end = format!("-----END {label}-----");
         let (body, after) = body.split_once(&end).with_context(|| format!("{end} is missing"))?;
         let letters: String = body.split_whitespace().collect();
-        // Old keys have a header, and a cipher that nobody should trust.
+        // Legacy encrypted keys have header lines and use a weak cipher.
         let openssl = || format!("its {label} cannot be read; convert it: openssl pkcs8 -topk8");
         all.push((label, STANDARD.decode(letters).with_context(openssl)?));
         rest = after;

@@ -1,4 +1,4 @@
-//! TLS as Kafka's `ssl.*` keys describe it, made into what rustls takes.
+//! Builds rustls configurations from Kafka's `ssl.*` properties.
 
 pub mod store;
 
@@ -17,24 +17,24 @@ use std::path::Path;
 use std::sync::Arc;
 use store::KeyPair;
 
-/// Where the values of keys are looked up.
+/// Looks up the value of a property.
 pub type Keys<'a> = dyn Fn(&str) -> Option<&'a str> + 'a;
 
-/// How a broker speaks TLS.
-pub struct Served {
-    /// What rustls takes.
+/// The TLS settings of a listener.
+pub struct ServerSettings {
+    /// The rustls configuration.
     pub config: ServerConfig,
-    /// When its certificate ends, in seconds since 1970.
+    /// Expiry of the certificate, in seconds since the Unix epoch.
     pub until: i64,
 }
 
-/// Reads the keys of a listener for clients.
-pub fn server(keys: &Keys<'_>) -> Result<Served> {
+/// The TLS settings of a client listener.
+pub fn server(keys: &Keys<'_>) -> Result<ServerSettings> {
     serve(keys, &|provider| match keys("ssl.client.auth").unwrap_or("none") {
         "none" => Ok(None),
-        wish => {
-            let verifier = WebPkiClientVerifier::builder_with_provider(signers(keys)?, provider);
-            let verifier = match wish {
+        mode => {
+            let verifier = WebPkiClientVerifier::builder_with_provider(client_cas(keys)?, provider);
+            let verifier = match mode {
                 "required" => verifier,
                 _ => verifier.allow_unauthenticated(),
             };
@@ -43,36 +43,37 @@ pub fn server(keys: &Keys<'_>) -> Result<Served> {
     })
 }
 
-/// Reads the keys by which nodes of a cluster know each other: how they are listened to, and how
-/// they are spoken to. Each has a certificate for the host under which the others reach it.
-pub fn peer(keys: &Keys<'_>, hosts: &[String]) -> Result<(Served, ClientConfig)> {
+/// The server and client settings for mutual TLS between nodes. A connecting node's certificate
+/// must name one of `hosts`.
+pub fn peer(keys: &Keys<'_>, hosts: &[String]) -> Result<(ServerSettings, ClientConfig)> {
     let served = serve(keys, &|provider| {
-        let verifier = WebPkiClientVerifier::builder_with_provider(signers(keys)?, provider);
+        let verifier = WebPkiClientVerifier::builder_with_provider(client_cas(keys)?, provider);
         let names = hosts.iter().map(|host| ServerName::try_from(host.clone()));
-        let names = names.collect::<Result<_, _>>().context("a host in --peers")?;
-        Ok(Some(Arc::new(OneOf { signed: verifier.build()?, names })))
+        let names = names.collect::<Result<_, _>>().context("invalid host name in --peers")?;
+        Ok(Some(Arc::new(NamedPeerVerifier { signed: verifier.build()?, names })))
     })?;
     Ok((served, client(keys)?))
 }
 
-/// The authorities that sign certificates of whoever connects.
-fn signers(keys: &Keys<'_>) -> Result<Arc<RootCertStore>> {
+/// The CAs that sign client certificates.
+fn client_cas(keys: &Keys<'_>) -> Result<Arc<RootCertStore>> {
     let roots = trusted(keys)?.context(
-        "ssl.truststore.location is missing: the certificates of those who may sign others",
+        "ssl.truststore.location is missing; set it to the CA certificates that sign the \
+         certificates of clients and peers",
     )?;
     Ok(Arc::new(roots))
 }
 
-/// Who checks certificates of whoever connects; none if nobody is asked for one.
+/// The verifier of client certificates; `None` if none is requested.
 type Verifier = Option<Arc<dyn ClientCertVerifier>>;
 
 fn serve(
     keys: &Keys<'_>,
     verifier: &dyn Fn(Arc<CryptoProvider>) -> Result<Verifier>,
-) -> Result<Served> {
-    let pair = own_pair(keys)?.context(
-        "a listener that speaks TLS needs a certificate: set ssl.keystore.location to a file with \
-         its private key, the certificate and those above it, PEM or PKCS#12",
+) -> Result<ServerSettings> {
+    let pair = key_pair(keys)?.context(
+        "a TLS listener needs a certificate: set ssl.keystore.location to a PEM or PKCS#12 file \
+         with the private key and the certificate chain",
     )?;
     let provider = provider(keys)?;
     let versions = versions(keys, &provider)?;
@@ -96,13 +97,13 @@ fn serve(
     let mut config = builder.with_single_cert(pair.chain, pair.key).map_err(|error| {
         anyhow!("the certificate and the private key cannot be used together: {error}")
     })?;
-    // Connections are few and long, and each shows its certificate anew.
+    // No session resumption: connections are long-lived, and each must present its certificate.
     config.send_tls13_tickets = 0;
     config.session_storage = Arc::new(NoServerSessionStorage {});
-    Ok(Served { config, until })
+    Ok(ServerSettings { config, until })
 }
 
-/// Where systems keep the authorities that they trust.
+/// Common locations of the system's CA bundle.
 const SYSTEM_AUTHORITIES: [&str; 4] = [
     "/etc/ssl/certs/ca-certificates.crt",
     "/etc/pki/tls/certs/ca-bundle.crt",
@@ -110,24 +111,24 @@ const SYSTEM_AUTHORITIES: [&str; 4] = [
     "/etc/ssl/ca-bundle.pem",
 ];
 
-/// How a client speaks TLS.
+/// The TLS settings of a client.
 pub fn client(keys: &Keys<'_>) -> Result<ClientConfig> {
     let roots = match trusted(keys)? {
         Some(roots) => roots,
-        None => of_system()?,
+        None => system_cas()?,
     };
     let provider = provider(keys)?;
     let verifier =
         WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider.clone()).build()?;
     let verifier: Arc<dyn ServerCertVerifier> =
         match keys("ssl.endpoint.identification.algorithm").unwrap_or("https").trim() {
-            "" => Arc::new(AnyName(verifier)),
+            "" => Arc::new(IgnoreHostName(verifier)),
             _ => verifier,
         };
     let builder = ClientConfig::builder_with_provider(provider.clone());
     let builder = builder.with_protocol_versions(&versions(keys, &provider)?)?;
     let builder = builder.dangerous().with_custom_certificate_verifier(verifier);
-    match own_pair(keys)? {
+    match key_pair(keys)? {
         None => Ok(builder.with_no_client_auth()),
         Some(pair) => builder
             .with_client_auth_cert(pair.chain, pair.key)
@@ -135,14 +136,14 @@ pub fn client(keys: &Keys<'_>) -> Result<ClientConfig> {
     }
 }
 
-/// Takes certificates for one of some names, and no others.
+/// Accepts only client certificates that name one of `names`.
 #[derive(Debug)]
-struct OneOf {
+struct NamedPeerVerifier {
     signed: Arc<dyn ClientCertVerifier>,
     names: Vec<ServerName<'static>>,
 }
 
-impl ClientCertVerifier for OneOf {
+impl ClientCertVerifier for NamedPeerVerifier {
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         self.signed.root_hint_subjects()
     }
@@ -150,10 +151,10 @@ impl ClientCertVerifier for OneOf {
     fn verify_client_cert(
         &self,
         certificate: &CertificateDer<'_>,
-        above: &[CertificateDer<'_>],
+        intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        let verified = self.signed.verify_client_cert(certificate, above, now)?;
+        let verified = self.signed.verify_client_cert(certificate, intermediates, now)?;
         let parsed = ParsedCertificate::try_from(certificate)?;
         match self.names.iter().any(|name| verify_server_name(&parsed, name).is_ok()) {
             true => Ok(verified),
@@ -184,21 +185,21 @@ impl ClientCertVerifier for OneOf {
     }
 }
 
-/// Checks certificates, but not for which name they are.
+/// Verifies server certificates except for the host name.
 #[derive(Debug)]
-struct AnyName(Arc<WebPkiServerVerifier>);
+struct IgnoreHostName(Arc<WebPkiServerVerifier>);
 
-impl ServerCertVerifier for AnyName {
+impl ServerCertVerifier for IgnoreHostName {
     fn verify_server_cert(
         &self,
         certificate: &CertificateDer<'_>,
-        above: &[CertificateDer<'_>],
+        intermediates: &[CertificateDer<'_>],
         name: &ServerName<'_>,
         ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         use CertificateError::{NotValidForName, NotValidForNameContext};
-        match self.0.verify_server_cert(certificate, above, name, ocsp, now) {
+        match self.0.verify_server_cert(certificate, intermediates, name, ocsp, now) {
             Err(Error::InvalidCertificate(NotValidForName | NotValidForNameContext { .. })) => {
                 Ok(ServerCertVerified::assertion())
             }
@@ -229,24 +230,24 @@ impl ServerCertVerifier for AnyName {
     }
 }
 
-/// The file of certificate authorities that this machine trusts.
+/// The path of the system's CA bundle.
 pub fn system_truststore() -> Option<std::path::PathBuf> {
     let known = SYSTEM_AUTHORITIES.iter().find(|path| Path::new(path).exists());
     std::env::var_os("SSL_CERT_FILE").map(Into::into).or(known.map(Into::into))
 }
 
-/// The authorities that this machine trusts.
-fn of_system() -> Result<RootCertStore> {
+/// The CAs that the system trusts.
+fn system_cas() -> Result<RootCertStore> {
     let Some(path) = system_truststore() else {
-        bail!("set ssl.truststore.location to the certificate of the authority that signs yours")
+        bail!("no system CA bundle found; set ssl.truststore.location to the CA certificate")
     };
     let mut roots = RootCertStore::empty();
-    // Some of them are older than what is expected of one today.
+    // System bundles contain old certificates that rustls rejects.
     roots.add_parsable_certificates(store::certificates(&path, "")?);
     Ok(roots)
 }
 
-// It lacks post-quantum key exchange, which aws-lc has, at the price of minutes for each build.
+// ring lacks post-quantum key exchange; aws-lc has it, but takes minutes to build.
 #[allow(deprecated)]
 fn provider(keys: &Keys<'_>) -> Result<Arc<CryptoProvider>> {
     let mut provider = ring::default_provider();
@@ -283,11 +284,16 @@ fn versions(
     Ok(all)
 }
 
-/// The private key that the keys name, if they name one, with its certificates.
-fn own_pair(keys: &Keys<'_>) -> Result<Option<KeyPair>> {
+/// The configured private key and certificate chain, if any.
+fn key_pair(keys: &Keys<'_>) -> Result<Option<KeyPair>> {
     let pair = read_pair(keys)?;
     let is_old = pair.iter().filter_map(|pair| pair.chain.first()).any(store::is_version_1);
-    ensure!(!is_old, "the certificate in the keystore {}", sordini_net::VERSION_1_CERTIFICATE);
+    ensure!(
+        !is_old,
+        "the certificate in the keystore is of X.509 version 1, and only version 3 is supported; \
+         sign its request again with an extension: openssl x509 -req -in NAME.csr -CA CA.pem \
+         -CAkey CA.key -extfile <(echo subjectAltName=DNS:HOST) -out NAME.crt"
+    );
     Ok(pair)
 }
 
@@ -304,7 +310,7 @@ fn read_pair(keys: &Keys<'_>) -> Result<Option<KeyPair>> {
     pair.context("in ssl.keystore.certificate.chain and ssl.keystore.key").map(Some)
 }
 
-/// Those who may sign the other side's certificate, if the keys name any.
+/// The configured CAs, if any.
 fn trusted(keys: &Keys<'_>) -> Result<Option<RootCertStore>> {
     let password = keys("ssl.truststore.password").unwrap_or_default();
     let some = |key| keys(key).filter(|text| !text.is_empty());

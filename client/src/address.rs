@@ -1,4 +1,4 @@
-//! HOST:PORT as people write it, lists of them, and a socket to one.
+//! Broker addresses (`HOST:PORT`) and bootstrap lists.
 
 use anyhow::{Context, Result, anyhow, ensure};
 use std::fmt;
@@ -7,10 +7,10 @@ use std::net::{TcpStream, ToSocketAddrs};
 use std::str::FromStr;
 use std::time::Duration;
 
-/// A host, by name or by number, and a port.
+/// A host name or IP address, and a port.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Address {
-    /// Name or number, an IPv6 number without its brackets.
+    /// Host name or IP address. An IPv6 address has no brackets.
     pub host: String,
     /// TCP port.
     pub port: u16,
@@ -46,8 +46,7 @@ impl fmt::Display for Address {
     }
 }
 
-/// Brokers of one cluster, `a:9092,b:9092`: whichever answers leads to the others. There is at
-/// least one.
+/// A non-empty list of bootstrap brokers of one cluster, written `a:9092,b:9092`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Brokers(Vec<Address>);
 
@@ -55,7 +54,7 @@ impl FromStr for Brokers {
     type Err = anyhow::Error;
 
     fn from_str(text: &str) -> Result<Brokers> {
-        // A comma too many is no broker, and no harm.
+        // Tolerate stray commas.
         let parts = text.split(',').map(str::trim).filter(|part| !part.is_empty());
         let all = parts.map(str::parse).collect::<Result<Vec<Address>>>()?;
         ensure!(!all.is_empty(), "expected HOST:PORT such as 127.0.0.1:9092, got {text:?}");
@@ -67,19 +66,19 @@ impl FromStr for Brokers {
 }
 
 impl Brokers {
-    /// All of them, in the order in which they were named.
+    /// The addresses, in the order given.
     pub fn iter(&self) -> std::slice::Iter<'_, Address> {
         self.0.iter()
     }
 }
 
 impl Address {
-    /// A connected socket that does not wait for small packets to gather. Tries every number that the
-    /// name stands for, each for so long at most; the error is that of the last one.
+    /// Opens a TCP connection with `TCP_NODELAY`. Tries each resolved IP address for up to `wait`
+    /// and returns the last error.
     pub fn connect(&self, wait: Duration) -> Result<TcpStream> {
         let numbers = (self.host.as_str(), self.port).to_socket_addrs().with_context(|| {
             format!(
-                "cannot resolve the host name {:?}; check the spelling or use a number",
+                "cannot resolve the host name {:?}; check the spelling or use an IP address",
                 self.host
             )
         })?;
@@ -93,18 +92,19 @@ impl Address {
                 Err(error) => last = Some(error),
             }
         }
-        let error = last.ok_or_else(|| anyhow!("{:?} stands for no address", self.host))?;
+        let error = last.ok_or_else(|| anyhow!("{:?} resolves to no IP address", self.host))?;
         Err(self.unreachable(error))
     }
 
     fn unreachable(&self, error: io::Error) -> anyhow::Error {
         let remedy = match error.kind() {
             io::ErrorKind::ConnectionRefused => {
-                "nothing listens there; start a broker with `sordini serve`, or name another with \
+                "no broker is listening; start one with `sordini serve`, or select another with \
                  --broker HOST:PORT"
             }
             io::ErrorKind::TimedOut => {
-                "nobody answers; check the address, the broker's --advertise and any firewall"
+                "the connection timed out; check the address, the broker's --advertise and any \
+                 firewall"
             }
             _ => "check the address and the network",
         };

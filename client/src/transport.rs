@@ -1,4 +1,4 @@
-//! A socket to a broker, encrypted or not.
+//! A blocking socket, with or without TLS.
 
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection, StreamOwned};
@@ -8,52 +8,56 @@ use std::os::fd::{AsFd, BorrowedFd};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// See the module.
+/// A blocking socket, with or without TLS.
 #[derive(Debug)]
-pub enum Link {
-    /// Bytes go over it as they are.
+pub enum Transport {
+    /// Plaintext.
     Plain(TcpStream),
-    /// Bytes are encrypted.
+    /// TLS.
     Tls(Box<StreamOwned<ClientConnection, TcpStream>>),
 }
 
-impl From<TcpStream> for Link {
-    fn from(stream: TcpStream) -> Link {
-        Link::Plain(stream)
+impl From<TcpStream> for Transport {
+    fn from(stream: TcpStream) -> Transport {
+        Transport::Plain(stream)
     }
 }
 
-impl Link {
-    /// Begins to speak TLS with a host, which must have a certificate for this name or number.
-    pub fn encrypted(stream: TcpStream, tls: Arc<ClientConfig>, host: &str) -> io::Result<Link> {
+impl Transport {
+    /// Starts a TLS session with `host`, which the certificate must name.
+    pub fn encrypted(
+        stream: TcpStream,
+        tls: Arc<ClientConfig>,
+        host: &str,
+    ) -> io::Result<Transport> {
         let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
         let session = ClientConnection::new(tls, name).map_err(io::Error::other)?;
-        Ok(Link::Tls(Box::new(StreamOwned::new(session, stream))))
+        Ok(Transport::Tls(Box::new(StreamOwned::new(session, stream))))
     }
 
-    /// The socket below.
+    /// The underlying socket.
     pub fn socket(&self) -> &TcpStream {
         match self {
-            Link::Plain(stream) => stream,
-            Link::Tls(link) => &link.sock,
+            Transport::Plain(stream) => stream,
+            Transport::Tls(link) => &link.sock,
         }
     }
 
-    /// Whether ciphertext waits for the socket to take it.
+    /// Whether encrypted bytes are still buffered.
     pub fn has_unsent(&self) -> bool {
-        matches!(self, Link::Tls(link) if link.conn.wants_write())
+        matches!(self, Transport::Tls(link) if link.conn.wants_write())
     }
 
-    /// Whether a read that brought less than there was room for has brought everything.
+    /// Whether a short read means that no more data is available.
     pub fn reads_all(&self) -> bool {
-        matches!(self, Link::Plain(_))
+        matches!(self, Transport::Plain(_))
     }
 
-    /// Whether something comes within so long, or the connection ends.
+    /// Waits up to `wait` until data arrives or the connection closes.
     pub fn waits(&mut self, wait: Duration) -> io::Result<bool> {
         let until = Instant::now() + wait;
         loop {
-            if let Link::Tls(link) = self {
+            if let Transport::Tls(link) = self {
                 match link.conn.reader().fill_buf() {
                     Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
                     _ => return Ok(true),
@@ -67,7 +71,7 @@ impl Link {
                 Err((io::ErrorKind::Interrupted, _)) => return Ok(false),
                 Err((_, error)) => return Err(error),
             }
-            let Link::Tls(link) = self else { return Ok(true) };
+            let Transport::Tls(link) = self else { return Ok(true) };
             if link.conn.read_tls(&mut link.sock)? == 0 {
                 return Ok(true);
             }
@@ -76,39 +80,39 @@ impl Link {
     }
 }
 
-impl Read for Link {
+impl Read for Transport {
     fn read(&mut self, buf: &mut [u8]) -> io::Result<usize> {
         match self {
-            Link::Plain(stream) => stream.read(buf),
-            Link::Tls(link) => link.read(buf),
+            Transport::Plain(stream) => stream.read(buf),
+            Transport::Tls(link) => link.read(buf),
         }
     }
 }
 
-impl Write for Link {
+impl Write for Transport {
     fn write(&mut self, buf: &[u8]) -> io::Result<usize> {
         match self {
-            Link::Plain(stream) => stream.write(buf),
-            Link::Tls(link) => link.write(buf),
+            Transport::Plain(stream) => stream.write(buf),
+            Transport::Tls(link) => link.write(buf),
         }
     }
 
     fn write_vectored(&mut self, bufs: &[IoSlice<'_>]) -> io::Result<usize> {
         match self {
-            Link::Plain(stream) => stream.write_vectored(bufs),
-            Link::Tls(link) => link.write_vectored(bufs),
+            Transport::Plain(stream) => stream.write_vectored(bufs),
+            Transport::Tls(link) => link.write_vectored(bufs),
         }
     }
 
     fn flush(&mut self) -> io::Result<()> {
         match self {
-            Link::Plain(stream) => stream.flush(),
-            Link::Tls(link) => link.flush(),
+            Transport::Plain(stream) => stream.flush(),
+            Transport::Tls(link) => link.flush(),
         }
     }
 }
 
-impl AsFd for Link {
+impl AsFd for Transport {
     fn as_fd(&self) -> BorrowedFd<'_> {
         self.socket().as_fd()
     }

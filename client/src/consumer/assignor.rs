@@ -1,39 +1,39 @@
-//! Which member of a group reads what: its leader works it out for all, as any Kafka client does.
+//! Partition assignors, run by the group's leader.
 //!
-//! Whoever leads, the result must be the same for the same members, so both assignors follow
-//! Kafka's: static members come first by their instance ids, the others by their member ids.
+//! The result must not depend on which client leads, so members are ordered as in Kafka: static
+//! members by instance ID, then the others by member ID.
 
 use sordini_wire::primitive::Str;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Partitions by topic.
-pub type Partitions = BTreeMap<Str, Vec<i32>>;
+pub type Assignment = BTreeMap<Str, Vec<i32>>;
 
-/// How partitions may be assigned: which of these, the votes of the members decide.
+/// The assignors that a member offers. The coordinator picks one that all members support.
 pub const ASSIGNORS: [Assignor; 2] = [Assignor::Range, Assignor::RoundRobin];
 
-/// A way to assign partitions.
+/// A partition assignment strategy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Assignor {
-    /// Each member gets a range of neighbours of each topic.
+    /// Each member gets a contiguous range of each topic.
     Range,
-    /// All partitions of all topics are dealt out one by one.
+    /// All partitions are assigned in turn.
     RoundRobin,
 }
 
-/// A member, as the leader is told of it.
+/// A member's subscription.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Subscriber {
-    /// Its id.
+pub struct Subscription {
+    /// Member ID.
     pub id: Str,
     /// Instance id of a static member.
     pub instance: Option<Str>,
-    /// The topics that it wants to read.
+    /// Subscribed topics.
     pub topics: BTreeSet<Str>,
 }
 
 impl Assignor {
-    /// What clients call it.
+    /// Its protocol name.
     pub fn name(self) -> &'static str {
         match self {
             Assignor::Range => "range",
@@ -41,25 +41,25 @@ impl Assignor {
         }
     }
 
-    /// What each member is to read. `counts`: how many partitions a topic has.
+    /// The assignment of each member, given each topic's partition count.
     pub fn assign(
         self,
-        mut members: Vec<Subscriber>,
+        mut members: Vec<Subscription>,
         counts: &BTreeMap<Str, i32>,
-    ) -> BTreeMap<Str, Partitions> {
+    ) -> BTreeMap<Str, Assignment> {
         members.sort_by(|a, b| {
-            let key = |m: &Subscriber| (m.instance.is_none(), m.instance.clone(), m.id.clone());
+            let key = |m: &Subscription| (m.instance.is_none(), m.instance.clone(), m.id.clone());
             key(a).cmp(&key(b))
         });
-        let mut parts: BTreeMap<Str, Partitions> =
-            members.iter().map(|member| (member.id.clone(), Partitions::new())).collect();
-        let mut give = |member: &Subscriber, topic: &Str, partition: i32| {
+        let mut parts: BTreeMap<Str, Assignment> =
+            members.iter().map(|member| (member.id.clone(), Assignment::new())).collect();
+        let mut give = |member: &Subscription, topic: &Str, partition: i32| {
             let part = parts.get_mut(&member.id).expect("every member has a part");
             part.entry(topic.clone()).or_default().push(partition);
         };
         let mut turn = 0;
         for (topic, count) in counts {
-            let wanting: Vec<&Subscriber> =
+            let wanting: Vec<&Subscription> =
                 members.iter().filter(|member| member.topics.contains(topic)).collect();
             if wanting.is_empty() {
                 continue;
@@ -84,7 +84,7 @@ impl Assignor {
     }
 }
 
-/// Who has a partition if `count` of them are cut into `members` ranges, the longer ones first.
+/// The member that owns `partition` when `count` partitions form `members` ranges, longest first.
 fn owner(partition: i32, count: i32, members: i32) -> usize {
     let (short, longer) = (count / members, count % members);
     let in_longer = longer * (short + 1);
@@ -99,14 +99,14 @@ fn owner(partition: i32, count: i32, members: i32) -> usize {
 mod tests {
     use super::*;
 
-    fn member(id: &str, instance: Option<&str>, topics: &[&str]) -> Subscriber {
+    fn member(id: &str, instance: Option<&str>, topics: &[&str]) -> Subscription {
         let topics = topics.iter().map(|topic| Str::from(*topic)).collect();
-        Subscriber { id: id.into(), instance: instance.map(Str::from), topics }
+        Subscription { id: id.into(), instance: instance.map(Str::from), topics }
     }
 
     /// `a=t:0,1 b=t:2`
-    fn shown(parts: &BTreeMap<Str, Partitions>) -> String {
-        let part = |(id, part): (&Str, &Partitions)| {
+    fn shown(parts: &BTreeMap<Str, Assignment>) -> String {
+        let part = |(id, part): (&Str, &Assignment)| {
             let topics = part.iter().map(|(topic, all)| format!("{topic}{all:?}"));
             format!("{id}={}", topics.collect::<String>())
         };

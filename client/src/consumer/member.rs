@@ -1,16 +1,14 @@
-//! A member of a consumer group, in the classic protocol that every broker speaks.
+//! Consumer group membership with the classic rebalance protocol.
 //!
-//! It joins with the ids and assignors that Kafka's clients use, so that it shares a group with
-//! them. A group that rebalances, or that knows the member no more, has it join again: that is no
-//! error, but a [`Standing`].
+//! The protocol type and assignors are those of Kafka's clients, so they can share a group. A
+//! rebalance or an expired session is not an error: it yields [`MemberState::MustRejoin`].
 
-use super::assign::{ASSIGNORS, Assignor, Partitions, Subscriber};
-use crate::client::cluster::RETRY_WAIT;
-use crate::client::refusal::passes;
-use crate::client::request::Request;
-use crate::client::{Cluster, Refusal, accepted};
-use crate::group::offsets::commit_request;
-use crate::interrupt;
+use super::assignor::{ASSIGNORS, Assignment, Assignor, Subscription};
+use crate::RETRY_BACKOFF;
+use crate::Request;
+use crate::group_offsets::commit_request;
+use crate::is_retriable;
+use crate::{BrokerError, Cluster, check_code};
 use anyhow::{Context, Result, bail, ensure};
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::heartbeat::HeartbeatRequest;
@@ -29,55 +27,55 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-/// Without a heartbeat for so long the member is gone, ms.
+/// `session.timeout.ms`.
 const SESSION_MS: i32 = 45_000;
-/// How long the group waits for the member to join again, ms.
+/// The default rebalance timeout.
 const REBALANCE_MS: i32 = 60_000;
-/// The others may take as long to join as they have said: five minutes, with most clients.
-const JOIN_WAIT: Duration = Duration::from_secs(10 * 60);
-/// How often somebody looks whether Ctrl-C has come while the others are waited for.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
-/// What kind of member this is.
+/// Other members may take their own rebalance timeout to join, five minutes in most clients.
+const JOIN_TIMEOUT: Duration = Duration::from_secs(10 * 60);
+/// How often a pending join checks for cancellation.
+const CANCEL_POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// The protocol type.
 const CONSUMER: Str = Str::of("consumer");
-/// Every client reads the first version of subscriptions and assignments.
+/// Every client can read version 0 of subscriptions and assignments.
 const VERSION: i16 = 0;
-/// From the next version on, OffsetCommit names topics by their ids.
+/// The last OffsetCommit version that uses topic names instead of IDs.
 const BY_NAME: i16 = 9;
 
-/// Whether a member may go on.
+/// Whether a member's assignment is still valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Standing {
-    /// It has what it was given.
-    Reads,
-    /// The group gives the partitions out anew, or has done so without the member.
-    MustJoin,
+pub enum MemberState {
+    /// The assignment is valid.
+    Stable,
+    /// The group is rebalancing or has removed the member; call [`GroupMember::join`].
+    MustRejoin,
 }
 
-/// A member of a group.
+/// A member of a consumer group. Pass its assignment to a [`Consumer`](super::Consumer), and call
+/// [`GroupMember::heartbeat`] every few seconds.
 #[derive(Debug)]
-pub struct Member {
+pub struct GroupMember {
     group: Str,
     topics: BTreeSet<Str>,
-    /// Given by the coordinator; empty before.
+    /// The member ID; empty until the coordinator assigns one.
     id: Str,
     generation: i32,
-    /// The coordinator, if it is known.
+    /// The coordinator's node ID, if known.
     node: Option<i32>,
-    /// How many partitions each topic had when this member made the assignment; empty if it did
-    /// not.
+    /// Partition counts at the time this member computed the assignment; empty unless it leads.
     counts: BTreeMap<Str, i32>,
-    /// How long to go on trying.
+    /// How long retriable errors are retried.
     wait: Duration,
-    /// How long the group waits for it to join again, ms.
+    /// The rebalance timeout.
     rebalance_ms: i32,
-    /// When to give up joining, if the others have not come by then.
+    /// When [`GroupMember::join`] stops waiting for the other members.
     until: Option<Instant>,
 }
 
-impl Member {
-    /// Nobody yet: it must join.
-    pub fn new(group: Str, topics: BTreeSet<Str>, wait: Duration) -> Member {
-        Member {
+impl GroupMember {
+    /// A member that has not joined yet. Retriable errors are retried for up to `wait`.
+    pub fn new(group: Str, topics: BTreeSet<Str>, wait: Duration) -> GroupMember {
+        GroupMember {
             group,
             topics,
             id: Str::EMPTY,
@@ -90,39 +88,39 @@ impl Member {
         }
     }
 
-    /// The group waits for it no longer than this when it gives out the partitions anew.
-    pub fn rejoining_within(self, rebalance_ms: i32) -> Member {
-        Member { rebalance_ms, ..self }
+    /// Sets how long the group waits for this member to rejoin during a rebalance.
+    pub fn with_rebalance_timeout_ms(self, rebalance_ms: i32) -> GroupMember {
+        GroupMember { rebalance_ms, ..self }
     }
 
-    /// From then on [`Member::join`] gives up; it may be called again.
-    pub fn until(&mut self, until: Instant) {
+    /// Makes [`GroupMember::join`] return at `until`; it can then be called again.
+    pub fn set_join_deadline(&mut self, until: Instant) {
         self.until = Some(until);
     }
 
-    /// The group's name.
+    /// The group ID.
     pub fn group(&self) -> &Str {
         &self.group
     }
 
-    /// Joins the next generation, and returns the partitions that are this member's. `None` if
-    /// Ctrl-C came first, or the time is up.
-    pub fn join(&mut self, cluster: &mut Cluster) -> Result<Option<Partitions>> {
+    /// Joins the next generation and returns the assignment, or `None` after cancellation or the
+    /// join deadline.
+    pub fn join(&mut self, cluster: &mut Cluster) -> Result<Option<Assignment>> {
         loop {
-            let error = match self.enter(cluster) {
+            let error = match self.join_once(cluster) {
                 Ok(done) => return Ok(done),
                 Err(error) => error,
             };
-            match self.standing(Err(error))? {
-                Standing::Reads => unreachable!("an error is no success"),
-                Standing::MustJoin if is_over(self.until) => return Ok(None),
-                Standing::MustJoin => {}
+            match self.state(Err(error))? {
+                MemberState::Stable => unreachable!("an error is no success"),
+                MemberState::MustRejoin if should_stop(cluster, self.until) => return Ok(None),
+                MemberState::MustRejoin => {}
             }
         }
     }
 
     /// One attempt to join.
-    fn enter(&mut self, cluster: &mut Cluster) -> Result<Option<Partitions>> {
+    fn join_once(&mut self, cluster: &mut Cluster) -> Result<Option<Assignment>> {
         self.counts.clear();
         let topics = self.topics.iter().cloned().collect();
         let subscription = ConsumerProtocolSubscription { topics, ..Default::default() };
@@ -141,18 +139,20 @@ impl Member {
             protocols: ASSIGNORS.into_iter().map(protocol).collect(),
             ..Default::default()
         };
-        let told = self.ask_with_others(cluster, &request, |answer| answer.error_code)?;
-        let Some(mut joined) = told else { return Ok(None) };
+        let result =
+            self.call_during_rebalance(cluster, &request, |response| response.error_code)?;
+        let Some(mut joined) = result else { return Ok(None) };
         if joined.error_code == ErrorCode::MEMBER_ID_REQUIRED.0 {
             let member_id = joined.member_id.detached();
-            // From here on the coordinator knows the id: it must be told if nobody comes.
+            // The coordinator now knows this ID, so it must be used to leave.
             self.id = member_id.clone();
             let request = JoinGroupRequest { member_id, ..request };
-            let told = self.ask_with_others(cluster, &request, |answer| answer.error_code)?;
-            let Some(answer) = told else { return Ok(None) };
-            joined = answer;
+            let result =
+                self.call_during_rebalance(cluster, &request, |response| response.error_code)?;
+            let Some(response) = result else { return Ok(None) };
+            joined = response;
         }
-        accepted(joined.error_code, None, || format!("join the group {}", self.group))?;
+        check_code(joined.error_code, None, || format!("join the group {}", self.group))?;
         (self.id, self.generation) = (joined.member_id.detached(), joined.generation_id);
         let leads = joined.leader == joined.member_id && !joined.skip_assignment;
         let assignments = if leads { self.assign(cluster, &joined)? } else { Vec::new() };
@@ -165,20 +165,22 @@ impl Member {
             assignments,
             ..Default::default()
         };
-        let told = self.ask_with_others(cluster, &request, |answer| answer.error_code)?;
-        let Some(synced) = told else { return Ok(None) };
-        accepted(synced.error_code, None, || format!("join the group {}", self.group))?;
+        let result =
+            self.call_during_rebalance(cluster, &request, |response| response.error_code)?;
+        let Some(synced) = result else { return Ok(None) };
+        check_code(synced.error_code, None, || format!("join the group {}", self.group))?;
         if synced.assignment.is_empty() {
-            return Ok(Some(Partitions::new()));
+            return Ok(Some(Assignment::new()));
         }
-        let part: ConsumerProtocolAssignment = read(synced.assignment)
-            .with_context(|| format!("cannot read what the leader of {} assigned", self.group))?;
-        let own = part.assigned_partitions.into_iter();
-        let own = own.filter(|part| self.topics.contains(&part.topic));
-        Ok(Some(own.map(|part| (part.topic.detached(), part.partitions)).collect()))
+        let part: ConsumerProtocolAssignment = read(synced.assignment).with_context(|| {
+            format!("cannot decode the assignment from the leader of {}", self.group)
+        })?;
+        let local = part.assigned_partitions.into_iter();
+        let local = local.filter(|part| self.topics.contains(&part.topic));
+        Ok(Some(local.map(|part| (part.topic.detached(), part.partitions)).collect()))
     }
 
-    /// Works out who reads what: this member leads.
+    /// Computes the assignment as the group's leader.
     fn assign(
         &mut self,
         cluster: &mut Cluster,
@@ -187,7 +189,7 @@ impl Member {
         let name = joined.protocol_name.as_deref().unwrap_or_default();
         let Some(assignor) = ASSIGNORS.into_iter().find(|assignor| assignor.name() == name) else {
             bail!(
-                "the group {} wants its partitions assigned by {name:?}, nobody offered that",
+                "the group {} selected the assignor {name:?}, which this member did not offer",
                 self.group
             );
         };
@@ -195,9 +197,12 @@ impl Member {
         for member in &joined.members {
             let wanted = read::<ConsumerProtocolSubscription>(member.metadata.clone());
             let wanted = wanted.with_context(|| {
-                format!("cannot read what the member {} of {} wants", member.member_id, self.group)
+                format!(
+                    "cannot decode the subscription of member {} of {}",
+                    member.member_id, self.group
+                )
             })?;
-            members.push(Subscriber {
+            members.push(Subscription {
                 id: member.member_id.clone(),
                 instance: member.group_instance_id.clone(),
                 topics: wanted.topics.into_iter().collect(),
@@ -206,22 +211,22 @@ impl Member {
         let topics = members.iter().flat_map(|member| member.topics.iter().cloned()).collect();
         self.counts = counts(cluster, topics)?;
         let parts = assignor.assign(members, &self.counts);
-        let part = |(member_id, part): (Str, Partitions)| SyncGroupRequestAssignment {
+        let part = |(member_id, part): (Str, Assignment)| SyncGroupRequestAssignment {
             member_id,
-            assignment: written(part),
+            assignment: encode_assignment(part),
             ..Default::default()
         };
         Ok(parts.into_iter().map(part).collect())
     }
 
-    /// Whether a topic has other partitions than when this member assigned them. Nobody else looks.
+    /// Whether partition counts have changed since this member, as leader, assigned them.
     pub fn is_outdated(&self, cluster: &mut Cluster) -> Result<bool> {
         let topics = self.counts.keys().cloned().collect();
         Ok(!self.counts.is_empty() && counts(cluster, topics)? != self.counts)
     }
 
-    /// Says that it is alive.
-    pub fn beat(&mut self, cluster: &mut Cluster) -> Result<Standing> {
+    /// Sends a heartbeat.
+    pub fn heartbeat(&mut self, cluster: &mut Cluster) -> Result<MemberState> {
         let request = HeartbeatRequest {
             group_id: self.group.clone(),
             generation_id: self.generation,
@@ -229,8 +234,10 @@ impl Member {
             ..Default::default()
         };
         let ask = |cluster: &mut Cluster, node| cluster.broker(node)?.call(&request);
-        let code = self.at_coordinator(cluster, ask, |answer| answer.error_code)?.error_code;
-        self.standing(accepted(code, None, || format!("stay in the group {}", self.group)))
+        let code = self.call_coordinator(cluster, ask, |response| response.error_code)?.error_code;
+        self.state(check_code(code, None, || {
+            format!("send a heartbeat to the group {}", self.group)
+        }))
     }
 
     /// Commits offsets of its partitions.
@@ -238,7 +245,7 @@ impl Member {
         &mut self,
         cluster: &mut Cluster,
         offsets: &BTreeMap<(Str, i32), i64>,
-    ) -> Result<Standing> {
+    ) -> Result<MemberState> {
         let request = OffsetCommitRequest {
             generation_id_or_member_epoch: self.generation,
             member_id: self.id.clone(),
@@ -248,17 +255,18 @@ impl Member {
             let link = cluster.broker(node)?;
             link.call_at(&request, link.version::<OffsetCommitRequest>(BY_NAME)?)
         };
-        let first = |answer: &OffsetCommitResponse| {
-            let mut codes = answer.topics.iter().flat_map(|t| &t.partitions).map(|p| p.error_code);
+        let first = |response: &OffsetCommitResponse| {
+            let mut codes =
+                response.topics.iter().flat_map(|t| &t.partitions).map(|p| p.error_code);
             codes.find(|code| *code != 0).unwrap_or(0)
         };
-        let code = first(&self.at_coordinator(cluster, ask, first)?);
+        let code = first(&self.call_coordinator(cluster, ask, first)?);
         let what = || format!("commit offsets of the group {}", self.group);
-        let done = accepted(code, None, what);
-        self.standing(done)
+        let done = check_code(code, None, what);
+        self.state(done)
     }
 
-    /// Leaves, so that the others need not wait for the end of its session.
+    /// Leaves the group, so that it rebalances without waiting for the session timeout.
     pub fn leave(&mut self, cluster: &mut Cluster) -> Result<()> {
         if self.id.is_empty() {
             return Ok(());
@@ -272,107 +280,107 @@ impl Member {
             ..Default::default()
         };
         let ask = |cluster: &mut Cluster, node| cluster.broker(node)?.call(&request);
-        // Whom the group does not know has left already.
-        let first = |answer: &LeaveGroupResponse| {
-            let codes = answer.members.iter().map(|member| member.error_code);
-            let mut codes = std::iter::once(answer.error_code).chain(codes);
+        // An unknown member has already left.
+        let first = |response: &LeaveGroupResponse| {
+            let codes = response.members.iter().map(|member| member.error_code);
+            let mut codes = std::iter::once(response.error_code).chain(codes);
             codes.find(|code| ![0, ErrorCode::UNKNOWN_MEMBER_ID.0].contains(code)).unwrap_or(0)
         };
-        let code = first(&self.at_coordinator(cluster, ask, first)?);
-        accepted(code, None, || format!("leave the group {}", self.group))
+        let code = first(&self.call_coordinator(cluster, ask, first)?);
+        check_code(code, None, || format!("leave the group {}", self.group))
     }
 
-    /// Asks the coordinator something that it answers when the other members have done their part.
-    /// `None` if Ctrl-C came first, or the time is up.
-    fn ask_with_others<R: Request>(
+    /// Sends a request that blocks until the rebalance completes. `None` after cancellation or the
+    /// join deadline.
+    fn call_during_rebalance<R: Request>(
         &mut self,
         cluster: &mut Cluster,
         request: &R,
-        code: impl Fn(&R::Answer) -> i16,
-    ) -> Result<Option<R::Answer>> {
+        code: impl Fn(&R::Response) -> i16,
+    ) -> Result<Option<R::Response>> {
         let until = self.until;
         let ask = |cluster: &mut Cluster, node| {
-            let begun = Instant::now();
+            let started = Instant::now();
             let link = cluster.broker(node)?;
-            let ticket = link.send(request, link.version::<R>(i16::MAX)?)?;
-            while !link.has_answer(LOOK_EVERY)? {
-                if is_over(until) {
-                    cluster.hang_up(node);
+            let handle = link.send(request, link.version::<R>(i16::MAX)?)?;
+            while !cluster.broker(node)?.has_response(CANCEL_POLL_INTERVAL)? {
+                if should_stop(cluster, until) {
+                    cluster.disconnect(node);
                     return Ok(None);
                 }
-                let minutes = JOIN_WAIT.as_secs() / 60;
+                let minutes = JOIN_TIMEOUT.as_secs() / 60;
                 ensure!(
-                    begun.elapsed() < JOIN_WAIT,
-                    "no answer to {} for {minutes} minutes",
+                    started.elapsed() < JOIN_TIMEOUT,
+                    "no response to {} for {minutes} minutes",
                     R::NAME
                 );
             }
-            link.receive::<R>(ticket).map(Some)
+            cluster.broker(node)?.receive::<R>(handle).map(Some)
         };
-        self.at_coordinator(cluster, ask, |answer| answer.as_ref().map_or(0, &code))
+        self.call_coordinator(cluster, ask, |response| response.as_ref().map_or(0, &code))
     }
 
-    /// Asks the coordinator, wherever it is by now, and again while it refuses for now.
-    fn at_coordinator<T>(
+    /// Calls the coordinator, finding it again and retrying after retriable errors.
+    fn call_coordinator<T>(
         &mut self,
         cluster: &mut Cluster,
         mut ask: impl FnMut(&mut Cluster, i32) -> Result<T>,
         code: impl Fn(&T) -> i16,
     ) -> Result<T> {
-        let begun = Instant::now();
+        let started = Instant::now();
         loop {
-            // After an error it is looked for anew.
+            // After an error, the coordinator is looked up again.
             let node = match self.node.take() {
                 Some(node) => Ok(node),
                 None => cluster.coordinator(&self.group),
             };
-            let told = node.and_then(|node| Ok((node, ask(cluster, node)?)));
-            let may_pass = match &told {
-                Ok((_, answer)) => ErrorCode(code(answer)).is_retriable(),
-                Err(error) => passes(error),
+            let result = node.and_then(|node| Ok((node, ask(cluster, node)?)));
+            let may_pass = match &result {
+                Ok((_, response)) => ErrorCode(code(response)).is_retriable(),
+                Err(error) => is_retriable(error),
             };
-            if !may_pass || begun.elapsed() >= self.wait {
-                let (node, answer) = told?;
+            if !may_pass || started.elapsed() >= self.wait {
+                let (node, response) = result?;
                 self.node = Some(node);
-                return Ok(answer);
+                return Ok(response);
             }
-            sleep(RETRY_WAIT);
+            sleep(RETRY_BACKOFF);
         }
     }
 
-    /// What an answer means for the member.
-    fn standing(&mut self, done: Result<()>) -> Result<Standing> {
-        let Err(error) = done else { return Ok(Standing::Reads) };
-        match error.downcast_ref::<Refusal>().map(|refusal| refusal.code) {
+    /// Maps rebalance errors to a state.
+    fn state(&mut self, done: Result<()>) -> Result<MemberState> {
+        let Err(error) = done else { return Ok(MemberState::Stable) };
+        match error.downcast_ref::<BrokerError>().map(|error| error.code) {
             Some(ErrorCode::REBALANCE_IN_PROGRESS | ErrorCode::ILLEGAL_GENERATION) => {}
             Some(ErrorCode::UNKNOWN_MEMBER_ID) => self.id = Str::EMPTY,
             Some(ErrorCode::INCONSISTENT_GROUP_PROTOCOL) => {
                 let names = ASSIGNORS.map(Assignor::name).join(" nor ");
                 return Err(error.context(format!(
-                    "the members of {} assign partitions neither by {names}; use another group, or \
-                     let one of them be among their assignors",
+                    "the members of {} support neither {names} as assignor; use another group, or \
+                     add one of these to their partition.assignment.strategy",
                     self.group
                 )));
             }
             _ => return Err(error),
         }
-        Ok(Standing::MustJoin)
+        Ok(MemberState::MustRejoin)
     }
 }
 
-/// Whether nobody waits for the others any more.
-fn is_over(until: Option<Instant>) -> bool {
-    interrupt::came().is_some() || until.is_some_and(|until| until <= Instant::now())
+/// Whether to stop waiting for a rebalance.
+fn should_stop(cluster: &Cluster, until: Option<Instant>) -> bool {
+    cluster.is_cancelled() || until.is_some_and(|until| until <= Instant::now())
 }
 
-/// How many partitions these topics have; one that does not exist has none.
+/// The partition count of each topic; zero for an unknown topic.
 fn counts(cluster: &mut Cluster, topics: BTreeSet<Str>) -> Result<BTreeMap<Str, i32>> {
     let found = cluster.metadata(Some(topics.into_iter().collect()), false)?.topics.into_iter();
     let count = |topic: &[_]| topic.len() as i32;
     Ok(found.map(|t| (t.name.unwrap_or_default().detached(), count(&t.partitions))).collect())
 }
 
-fn written(part: Partitions) -> Bytes {
+fn encode_assignment(part: Assignment) -> Bytes {
     let topic = |(topic, partitions)| TopicPartition { topic, partitions, ..Default::default() };
     let assigned_partitions = part.into_iter().map(topic).collect();
     let assignment = ConsumerProtocolAssignment { assigned_partitions, ..Default::default() };

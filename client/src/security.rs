@@ -1,9 +1,9 @@
-//! How commands say who they are, and whether anybody may read along: Kafka's keys for clients.
+//! TLS and SASL settings, read from Kafka's client properties.
 
 use super::Address;
 use super::connection::Connection;
-use super::link::Link;
-use crate::serve::file;
+use super::transport::Transport;
+use crate::properties;
 use crate::tls;
 use anyhow::{Context, Result, bail, ensure};
 use base64::Engine;
@@ -24,16 +24,16 @@ use std::net::TcpStream;
 use std::path::Path;
 use std::sync::Arc;
 
-/// See the module. The default is nobody, in the open.
+/// TLS and SASL settings. The default is plaintext without authentication.
 #[derive(Clone, Default)]
 pub struct Security {
     tls: Option<Arc<ClientConfig>>,
     login: Option<(Mechanism, Login)>,
-    /// `bootstrap.servers`.
+    /// The value of `bootstrap.servers`, if the properties had one.
     pub brokers: Option<String>,
 }
 
-/// It knows a password.
+/// Omits the password.
 impl std::fmt::Debug for Security {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let mechanism = self.login.as_ref().map(|(mechanism, _)| mechanism);
@@ -42,13 +42,15 @@ impl std::fmt::Debug for Security {
 }
 
 impl Security {
-    /// Reads a file of Kafka's keys; those that have nothing to do with this are for other clients.
+    /// Reads a client properties file. Keys unrelated to security are ignored.
     pub fn read(path: &Path) -> Result<Security> {
-        let keys = file::read(path)?.into_iter().map(|entry| (entry.key, entry.value)).collect();
-        Security::new(&keys).with_context(|| format!("in {}", path.display()))
+        let keys =
+            properties::read(path)?.into_iter().map(|entry| (entry.key, entry.value)).collect();
+        Security::from_properties(&keys).with_context(|| format!("in {}", path.display()))
     }
 
-    fn new(given: &BTreeMap<String, String>) -> Result<Security> {
+    /// Reads `security.protocol` and the `sasl.*` and `ssl.*` properties.
+    pub fn from_properties(given: &BTreeMap<String, String>) -> Result<Security> {
         let keys = |key: &str| given.get(key).map(String::as_str).filter(|text| !text.is_empty());
         let named = keys("security.protocol").unwrap_or("PLAINTEXT");
         let protocol = Protocol::parse(named).with_context(|| {
@@ -79,66 +81,68 @@ impl Security {
         Ok(Security { tls, login, brokers: keys("bootstrap.servers").map(str::to_owned) })
     }
 
-    /// Makes a connected socket one that nobody reads along, if that is wanted.
-    pub(super) fn link(&self, stream: TcpStream, address: &Address) -> io::Result<Link> {
+    /// Wraps a socket in TLS, if configured.
+    pub(super) fn link(&self, stream: TcpStream, address: &Address) -> io::Result<Transport> {
         match &self.tls {
-            Some(tls) => Link::encrypted(stream, tls.clone(), &address.host),
+            Some(tls) => Transport::encrypted(stream, tls.clone(), &address.host),
             None => Ok(stream.into()),
         }
     }
 
-    /// Says who asks, if the broker wants to know.
-    pub(super) fn introduce(&self, connection: &mut Connection) -> Result<()> {
+    /// Authenticates with SASL, if configured.
+    pub(super) fn authenticate(&self, connection: &mut Connection) -> Result<()> {
         let Some((mechanism, login)) = &self.login else { return Ok(()) };
         let (user, password) = (&*login.options["username"], &*login.options["password"]);
         let request =
             SaslHandshakeRequest { mechanism: mechanism.name().into(), ..Default::default() };
-        let answer = connection.call(&request)?;
-        if answer.error_code != 0 {
-            let known = answer.mechanisms.join(", ");
+        let response = connection.call(&request)?;
+        if response.error_code != 0 {
+            let known = response.mechanisms.join(", ");
             bail!(
-                "the broker at {} does not take {}; set sasl.mechanism to one of: {known}",
+                "the broker at {} does not accept {}; set sasl.mechanism to one of: {known}",
                 connection.address(),
                 mechanism.name()
             );
         }
         let hash = match mechanism {
             Mechanism::Plain => {
-                say(connection, user, &format!("\0{user}\0{password}"))?;
+                exchange_token(connection, user, &format!("\0{user}\0{password}"))?;
                 return Ok(());
             }
             Mechanism::Scram(hash) => *hash,
-            Mechanism::Bearer => bail!("sasl.mechanism: the commands log in by PLAIN or SCRAM"),
+            Mechanism::Bearer => bail!("sasl.mechanism: this client supports only PLAIN and SCRAM"),
         };
-        let mut chance = [0; 24];
+        let mut random = [0; 24];
         let source =
-            File::open("/dev/urandom").and_then(|mut source| source.read_exact(&mut chance));
+            File::open("/dev/urandom").and_then(|mut source| source.read_exact(&mut random));
         source.context("cannot read /dev/urandom")?;
-        let nonce = STANDARD.encode(chance);
+        let nonce = STANDARD.encode(random);
         let client = Client::new(hash, user, password, &nonce);
-        let challenge = say(connection, user, &client.greeting())?;
+        let challenge = exchange_token(connection, user, &client.greeting())?;
         let (proof, expected) = client.prove(&challenge)?;
-        let last = say(connection, user, &proof)?;
+        let last = exchange_token(connection, user, &proof)?;
         ensure!(
             last == expected,
-            "the broker at {} does not know the password either: it is not the one it says it is",
+            "the broker at {} sent an invalid SCRAM server signature; it may be an impostor",
             connection.address()
         );
         Ok(())
     }
 }
 
-/// Sends a token and gives the broker's.
-fn say(connection: &mut Connection, user: &str, token: &str) -> Result<String> {
+/// Exchanges one SASL token.
+fn exchange_token(connection: &mut Connection, user: &str, token: &str) -> Result<String> {
     let auth_bytes = Bytes::copy_from_slice(token.as_bytes());
     let request = SaslAuthenticateRequest { auth_bytes, ..Default::default() };
-    let answer = connection.call(&request)?;
-    if answer.error_code == ErrorCode::SASL_AUTHENTICATION_FAILED.0 {
+    let response = connection.call(&request)?;
+    if response.error_code == ErrorCode::SASL_AUTHENTICATION_FAILED.0 {
         let address = connection.address();
-        bail!("the broker at {address} knows no user {user} with this password");
+        bail!("authentication failed at {address}: invalid username or password for user {user}");
     }
-    super::accepted(answer.error_code, answer.error_message.as_deref(), || "log in".into())?;
-    Ok(String::from_utf8_lossy(&answer.auth_bytes).into_owned())
+    super::check_code(response.error_code, response.error_message.as_deref(), || {
+        "authenticate".into()
+    })?;
+    Ok(String::from_utf8_lossy(&response.auth_bytes).into_owned())
 }
 
 #[cfg(test)]
@@ -147,7 +151,7 @@ mod tests {
 
     fn refused(pairs: &[(&str, &str)]) -> String {
         let keys = pairs.iter().map(|(key, value)| (key.to_string(), value.to_string()));
-        crate::output::story(&Security::new(&keys.collect()).unwrap_err())
+        crate::error_chain(&Security::from_properties(&keys.collect()).unwrap_err())
     }
 
     #[test]

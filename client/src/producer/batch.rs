@@ -1,45 +1,35 @@
-//! A batch on its way from lines to the log, and which line each of its records was.
+//! Record batches, with the ordinal of each record for error reports.
 
+use super::Record;
 use anyhow::{Context, Result};
 use bytes::Bytes;
 use sordini_wire::batch::{BatchBuilder, BatchView};
 use sordini_wire::codec::Codec;
 use std::ops::Range;
-use std::rc::Rc;
+use std::sync::Arc;
 
-/// A batch that still takes lines.
+/// A batch that still accepts records.
 #[derive(Clone, Debug)]
 pub struct OpenBatch {
     records: BatchBuilder,
-    lines: Vec<u64>,
+    ordinals: Vec<u64>,
 }
 
-/// A batch that is not stored yet, as far as we know.
+/// An encoded batch that has not been acknowledged.
 #[derive(Clone, Debug)]
-pub struct Unstored {
-    /// Where it goes.
+pub struct PendingBatch {
+    /// The target partition.
     pub partition: i32,
-    /// The batch.
+    /// The encoded batch.
     pub batch: Bytes,
-    /// The number of each record's line, from 1 on, ascending.
-    pub lines: Rc<[u64]>,
+    /// The ordinal of each record among all that the producer was given, starting at 1.
+    pub ordinals: Arc<[u64]>,
 }
 
-/// Key, value and headers of a record.
-#[derive(Clone, Copy, Debug)]
-pub struct NewRecord<'a> {
-    /// Its key.
-    pub key: Option<&'a [u8]>,
-    /// Its value.
-    pub value: Option<&'a [u8]>,
-    /// Its headers.
-    pub headers: &'a [(&'a [u8], Option<&'a [u8]>)],
-}
-
-impl NewRecord<'_> {
-    /// What it adds to a batch that is not compressed, at the most.
-    pub fn size(&self) -> usize {
-        /// Lengths, deltas and attributes, each as long as it can be.
+impl Record<'_> {
+    /// An upper bound on its size in an uncompressed batch.
+    pub(super) fn size(&self) -> usize {
+        /// Lengths, deltas and attributes at their longest.
         const FIELDS: usize = 36;
         let len = |bytes: Option<&[u8]>| bytes.map_or(0, <[u8]>::len);
         let headers = self.headers.iter().map(|(key, value)| 10 + key.len() + len(*value));
@@ -48,18 +38,18 @@ impl NewRecord<'_> {
 }
 
 impl OpenBatch {
-    /// One without records.
+    /// An empty batch.
     pub fn new(codec: Codec) -> OpenBatch {
-        OpenBatch { records: BatchBuilder::new(codec), lines: Vec::new() }
+        OpenBatch { records: BatchBuilder::new(codec), ordinals: Vec::new() }
     }
 
-    /// Adds a line as a record of this time, ms.
-    pub fn push(&mut self, line: u64, time: i64, record: NewRecord<'_>) {
+    /// Appends a record. `time` is in milliseconds since the Unix epoch.
+    pub fn push(&mut self, ordinal: u64, time: i64, record: Record<'_>) {
         self.records.push(time, record.key, record.value, record.headers);
-        self.lines.push(line);
+        self.ordinals.push(ordinal);
     }
 
-    /// Bytes so far, not compressed yet.
+    /// Uncompressed size so far.
     pub fn size(&self) -> usize {
         self.records.size()
     }
@@ -69,35 +59,47 @@ impl OpenBatch {
         self.records.records_count()
     }
 
-    /// Ready to be sent; `producer` is the id, the epoch and the first sequence number of an
-    /// idempotent one.
-    pub fn close(self, partition: i32, producer: Option<(i64, i16, i32)>) -> Unstored {
+    /// Encodes the batch. `producer` is the ID, epoch and base sequence of an idempotent producer.
+    pub fn close(self, partition: i32, producer: Option<(i64, i16, i32)>) -> PendingBatch {
         let records = match producer {
             Some((id, epoch, sequence)) => self.records.producer(id, epoch, sequence),
             None => self.records,
         };
-        Unstored { partition, batch: records.build(), lines: self.lines.into() }
+        PendingBatch { partition, batch: records.build(), ordinals: self.ordinals.into() }
+    }
+
+    /// Marks the batch as part of a transaction.
+    pub fn transactional(self) -> OpenBatch {
+        OpenBatch { records: self.records.transactional(), ..self }
     }
 }
 
-impl Unstored {
-    /// Its records in two batches: a broker that refuses the whole may take one of them.
-    pub fn halves(&self) -> Result<[Unstored; 2]> {
-        let middle = self.lines.len() / 2;
-        Ok([self.part(0..middle)?, self.part(middle..self.lines.len())?])
+impl PendingBatch {
+    /// Splits the batch in two, to find the record that a broker rejects.
+    pub fn halves(&self) -> Result<[PendingBatch; 2]> {
+        let middle = self.ordinals.len() / 2;
+        Ok([self.part(0..middle)?, self.part(middle..self.ordinals.len())?])
     }
 
-    fn part(&self, range: Range<usize>) -> Result<Unstored> {
+    fn part(&self, range: Range<usize>) -> Result<PendingBatch> {
         let whole = BatchView::parse(&self.batch).context("a batch of our own")?;
         let records = whole.records(i32::MAX as usize).context("a batch of our own")?;
         let mut part = OpenBatch::new(whole.attributes().codec()?);
-        for (record, line) in
-            records.views().zip(self.lines.iter()).skip(range.start).take(range.len())
+        if whole.attributes().transactional() {
+            part = part.transactional();
+        }
+        for (record, ordinal) in
+            records.views().zip(self.ordinals.iter()).skip(range.start).take(range.len())
         {
             let record = record.context("a record of our own")?;
             let headers: Vec<_> = record.headers().collect();
-            let new = NewRecord { key: record.key, value: record.value, headers: &headers };
-            part.push(*line, record.timestamp, new);
+            let new = Record {
+                key: record.key,
+                value: record.value,
+                headers: &headers,
+                ..Record::default()
+            };
+            part.push(*ordinal, record.timestamp, new);
         }
         let sequence = whole.base_sequence().wrapping_add(range.start as i32) & i32::MAX;
         let producer = (whole.producer_id(), whole.producer_epoch(), sequence);
@@ -110,14 +112,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn halves_hold_every_record_once_with_its_line_and_its_number() {
+    fn halves_hold_every_record_once_with_its_ordinal_and_sequence() {
         for codec in [Codec::None, Codec::Zstd] {
             let mut open = OpenBatch::new(codec);
             let headers: &[(&[u8], Option<&[u8]>)] = &[(b"h", Some(b"1")), (b"h", None)];
-            for line in [3, 4, 8, 9, 11] {
-                let value = line.to_string();
-                let key = (line != 8).then_some(&b"k"[..]);
-                open.push(line, 1000, NewRecord { key, value: Some(value.as_bytes()), headers });
+            for ordinal in [3, 4, 8, 9, 11] {
+                let value = ordinal.to_string();
+                let key = (ordinal != 8).then_some(&b"k"[..]);
+                open.push(
+                    ordinal,
+                    1000,
+                    Record { key, value: Some(value.as_bytes()), headers, ..Record::default() },
+                );
             }
             let halves = open.close(2, Some((7, 1, i32::MAX))).halves().unwrap();
             let mut seen = Vec::new();
@@ -127,11 +133,13 @@ mod tests {
                 assert_eq!((half.partition, view.base_sequence()), (2, sequence));
                 assert_eq!((view.producer_id(), view.producer_epoch()), (7, 1));
                 let records = view.records(1000).unwrap();
-                for (record, line) in records.views().map(|r| r.unwrap()).zip(half.lines.iter()) {
-                    assert_eq!(record.value, Some(line.to_string().as_bytes()));
-                    assert_eq!((record.key.is_none(), record.timestamp), (*line == 8, 1000));
+                for (record, ordinal) in
+                    records.views().map(|r| r.unwrap()).zip(half.ordinals.iter())
+                {
+                    assert_eq!(record.value, Some(ordinal.to_string().as_bytes()));
+                    assert_eq!((record.key.is_none(), record.timestamp), (*ordinal == 8, 1000));
                     assert_eq!(record.headers().collect::<Vec<_>>(), headers);
-                    seen.push(*line);
+                    seen.push(*ordinal);
                 }
             }
             assert_eq!(seen, [3, 4, 8, 9, 11]);
@@ -144,8 +152,12 @@ mod tests {
         for (key, value) in
             [(None, None), (Some(&long[..]), Some(&long[..])), (None, Some(&b"v"[..]))]
         {
-            let record =
-                NewRecord { key, value, headers: &[(b"key", Some(b"value")), (b"", None)] };
+            let record = Record {
+                key,
+                value,
+                headers: &[(b"key", Some(b"value")), (b"", None)],
+                ..Record::default()
+            };
             let mut open = OpenBatch::new(Codec::None);
             open.push(1, i64::MAX, record);
             let before = open.size();

@@ -1,13 +1,12 @@
-//! The configuration file: Kafka's own syntax, as of its `server.properties`, or TOML.
+//! Configuration files in Java properties syntax or TOML.
 //!
-//! A file that is TOML is read as TOML, any other as Java reads properties. The two agree on
-//! `log.retention.ms = 60000`. TOML knows text in quotes, lists and tables: `[log.retention]` with
-//! `ms = 60000` below it is the same, and where one key is the beginning of another (`log.flush`),
-//! the shorter one needs quotes. Properties know `!` comments, lines that go on after a backslash,
-//! and keys that end at `:` or a space; in them, a quote is a part of the value.
+//! A file that parses as TOML is read as TOML, and any other as properties. Both accept
+//! `log.retention.ms = 60000`. TOML adds quoted strings, arrays and tables; a key that is a prefix
+//! of another (`log.flush`) must be quoted. Properties add `!` comments, line continuations, and
+//! `:` or a space as separator; quotes are part of the value.
 //!
-//! The parser of properties is our own: the one crate for them rests since 2023 and drops a last
-//! line that ends with a backslash.
+//! The properties parser is our own: the only crate for it is unmaintained and drops a last line
+//! that ends with a backslash.
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use std::borrow::Cow;
@@ -16,28 +15,28 @@ use std::io::Read;
 use std::path::Path;
 use toml::de::{DeTable, DeValue};
 
-/// A longer file is no configuration.
+/// The largest file accepted.
 const BYTES_MAX: u64 = 4 << 20;
 
-/// A key with its value, and where it stands.
+/// One key and value of a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
-    /// Number of its line, from 1 on.
+    /// Line number, starting at 1.
     pub line: usize,
     /// The key.
     pub key: String,
-    /// Its value, without the spaces around it.
+    /// The value, trimmed.
     pub value: String,
 }
 
-/// Reads a file, in the order of its lines.
+/// Reads a TOML or properties file, in line order.
 pub fn read(path: &Path) -> Result<Vec<Entry>> {
     let is_toml = path.extension().is_some_and(|extension| extension == "toml");
     let entries = parse(&load(path)?, is_toml);
     entries.with_context(|| format!("in the configuration file {}", path.display()))
 }
 
-/// Reads a file that is properties whatever it looks like: quotes are a part of a value.
+/// Reads a file as properties, even if it is valid TOML.
 pub fn read_properties(path: &Path) -> Result<Vec<Entry>> {
     let entries = decode(&load(path)?).and_then(|text| properties(&text, None));
     entries.with_context(|| format!("in {}", path.display()))
@@ -48,39 +47,42 @@ fn load(path: &Path) -> Result<Vec<u8>> {
     let opened = File::open(path).and_then(|file| file.take(BYTES_MAX + 1).read_to_end(&mut bytes));
     opened.with_context(|| {
         let shown = path.display();
-        format!("cannot read the configuration file {shown}; give one that can be read")
+        format!("cannot read the configuration file {shown}; check the path and its permissions")
     })?;
     Ok(bytes)
 }
 
-/// The entries of a file. Unless it must be TOML, it may be either.
+/// Parses TOML, falling back to properties unless `is_toml`.
 fn parse(bytes: &[u8], is_toml: bool) -> Result<Vec<Entry>> {
-    ensure!(bytes.len() as u64 <= BYTES_MAX, "expected at most 4 MiB, this is no configuration");
+    ensure!(bytes.len() as u64 <= BYTES_MAX, "expected a configuration file of at most 4 MiB");
     let text = decode(bytes)?;
-    // Bytes that are not UTF-8 mean something in properties, and nothing in TOML.
+    // Invalid UTF-8 is Latin-1 in properties, and an error in TOML.
     let toml = match &text {
         Cow::Borrowed(text) => toml(text),
         Cow::Owned(text) if !is_latin(bytes) => toml(text),
         Cow::Owned(_) => {
-            Err(anyhow!("line {} is not UTF-8; save the file as UTF-8", strange(bytes)))
+            Err(anyhow!("line {} is not UTF-8; save the file as UTF-8", first_invalid_line(bytes)))
         }
     };
     match toml {
         Ok(entries) => Ok(entries),
         Err(why) if is_toml => {
-            Err(why.context("expected TOML, KEY = VALUE a line, text in quotes"))
+            Err(why.context("expected TOML: one KEY = VALUE per line, with strings in quotes"))
         }
         Err(why) => properties(&text, Some(&why)),
     }
 }
 
-/// The text of the bytes: UTF-8, UTF-16 if the file's first bytes say so, or else Latin-1, which
-/// is what Java takes properties for.
+/// Decodes UTF-8, UTF-16 with a byte-order mark, or else Latin-1, Java's default for properties.
 fn decode(bytes: &[u8]) -> Result<Cow<'_, str>> {
     let wide = |rest: &[u8], unit: fn([u8; 2]) -> u16| {
         let units = rest.chunks(2).map(|pair| unit([pair[0], pair.get(1).copied().unwrap_or(0)]));
         let text = char::decode_utf16(units).collect::<Result<String, _>>();
-        text.map_err(|_| anyhow!("it begins as UTF-16 and does not go on so; save it as UTF-8"))
+        text.map_err(|_| {
+            anyhow!(
+                "the file has a UTF-16 byte-order mark but is not valid UTF-16; save it as UTF-8"
+            )
+        })
     };
     let text = match bytes {
         [0xff, 0xfe, rest @ ..] => Cow::Owned(wide(rest, u16::from_le_bytes)?),
@@ -90,7 +92,10 @@ fn decode(bytes: &[u8]) -> Result<Cow<'_, str>> {
             Err(_) => Cow::Owned(rest.iter().map(|byte| char::from(*byte)).collect()),
         },
     };
-    ensure!(!text.contains('\0'), "it holds zero bytes, as UTF-16 and UTF-32 do; save it as UTF-8");
+    ensure!(
+        !text.contains('\0'),
+        "the file contains NUL bytes and may be UTF-16 or UTF-32; save it as UTF-8"
+    );
     Ok(text)
 }
 
@@ -100,12 +105,12 @@ fn is_latin(bytes: &[u8]) -> bool {
 }
 
 /// The first line that is not UTF-8.
-fn strange(bytes: &[u8]) -> usize {
+fn first_invalid_line(bytes: &[u8]) -> usize {
     let good = std::str::from_utf8(bytes).map_or_else(|error| error.valid_up_to(), str::len);
     line_at(bytes, good)
 }
 
-/// The number of the line in which a byte stands.
+/// The line number of a byte offset.
 fn line_at(text: &[u8], at: usize) -> usize {
     1 + text[..at].iter().filter(|byte| **byte == b'\n').count()
 }
@@ -134,7 +139,7 @@ fn flatten(text: &str, prefix: &str, table: &DeTable<'_>, into: &mut Vec<Entry>)
                 let words = values.iter().map(|value| value.get_ref().as_str());
                 let words = words.collect::<Option<Vec<_>>>();
                 words
-                    .with_context(|| format!("line {line}: {key}: expected a list of texts"))?
+                    .with_context(|| format!("line {line}: {key}: expected an array of strings"))?
                     .join(",")
             }
             DeValue::String(text) => text.trim().to_owned(),
@@ -144,7 +149,7 @@ fn flatten(text: &str, prefix: &str, table: &DeTable<'_>, into: &mut Vec<Entry>)
                     Err(_) => number.to_string(),
                 }
             }
-            // 1.10 may be a name, and is not 1.1 then.
+            // Keep the spelling: as a name, 1.10 differs from 1.1.
             DeValue::Float(number) => number.as_str().to_owned(),
             DeValue::Boolean(flag) => flag.to_string(),
             DeValue::Datetime(time) => time.to_string(),
@@ -154,8 +159,7 @@ fn flatten(text: &str, prefix: &str, table: &DeTable<'_>, into: &mut Vec<Entry>)
     Ok(())
 }
 
-/// What Java's `Properties.load` makes of the text; of equal keys the last one counts. `not_toml`
-/// says why it is nothing else, if it could have been.
+/// Parses like Java's `Properties.load`. `not_toml` is the TOML error, if TOML was tried first.
 fn properties(text: &str, not_toml: Option<&anyhow::Error>) -> Result<Vec<Entry>> {
     let text = text.replace("\r\n", "\n").replace('\r', "\n");
     let mut lines = text.split('\n').zip(1..);
@@ -165,7 +169,7 @@ fn properties(text: &str, not_toml: Option<&anyhow::Error>) -> Result<Vec<Entry>
         if whole.is_empty() || whole.starts_with(['#', '!']) {
             continue;
         }
-        // An odd number of backslashes at its end: the line goes on, without the next one's indent.
+        // An odd number of trailing backslashes continues the line, minus the next one's indent.
         while (whole.len() - whole.trim_end_matches('\\').len()) % 2 == 1 {
             whole.pop();
             let Some((next, _)) = lines.next() else { break };
@@ -178,8 +182,8 @@ fn properties(text: &str, not_toml: Option<&anyhow::Error>) -> Result<Vec<Entry>
             value.len() > 1 && value.starts_with(['"', '\'']) && value.ends_with(&value[..1]);
         if let Some(not_toml) = not_toml.filter(|_| is_quoted) {
             bail!(
-                "line {line}: {key}: Kafka's syntax has no quotes around a value; leave them out; \
-                 as TOML, the file is wrong: {not_toml}"
+                "line {line}: {key}: Kafka's syntax has no quotes around a value, so remove them; \
+                 as TOML, the file is invalid: {not_toml}"
             );
         }
         entries.push(Entry { line, key, value });
@@ -187,7 +191,7 @@ fn properties(text: &str, not_toml: Option<&anyhow::Error>) -> Result<Vec<Entry>
     Ok(entries)
 }
 
-/// A key ends at the first `=`, `:` or space that has no backslash before it.
+/// Splits a line at the first unescaped `=`, `:` or space.
 fn cut(line: &str) -> (&str, &str) {
     let is_space = |c: char| matches!(c, ' ' | '\t' | '\x0c');
     let mut is_escaped = false;
@@ -201,7 +205,8 @@ fn cut(line: &str) -> (&str, &str) {
     (key, rest.strip_prefix(['=', ':']).unwrap_or(rest))
 }
 
-/// Reads the escapes of Java: `\u00e9`, `\t`, `\n`, `\r`, `\f`; any other character is itself.
+/// Resolves Java's escapes: `\u00e9`, `\t`, `\n`, `\r`, `\f`. Any other character stands for
+/// itself.
 fn unescape(text: &str) -> Result<String> {
     let mut units: Vec<u16> = Vec::new();
     let mut rest = text.chars();
@@ -211,7 +216,7 @@ fn unescape(text: &str) -> Result<String> {
             ('\\', Some('u')) => {
                 let digits: String = rest.by_ref().take(4).collect();
                 let is_hex = digits.len() == 4 && digits.bytes().all(|b| b.is_ascii_hexdigit());
-                ensure!(is_hex, "expected four hexadecimal digits behind \\u, got {digits:?}");
+                ensure!(is_hex, "expected four hexadecimal digits after \\u, got {digits:?}");
                 units.push(u16::from_str_radix(&digits, 16)?);
                 continue;
             }
@@ -224,7 +229,7 @@ fn unescape(text: &str) -> Result<String> {
         };
         units.extend_from_slice(c.encode_utf16(&mut [0; 2]));
     }
-    String::from_utf16(&units).context("expected a pair of \\u for a character beyond \\uffff")
+    String::from_utf16(&units).context("unpaired surrogate in a \\u escape")
 }
 
 #[cfg(test)]
@@ -239,7 +244,7 @@ mod tests {
 
     #[track_caller]
     fn refused(bytes: &[u8], is_toml: bool) -> String {
-        crate::output::story(&parse(bytes, is_toml).unwrap_err())
+        crate::error_chain(&parse(bytes, is_toml).unwrap_err())
     }
 
     fn entry(line: usize, key: &str, value: &str) -> (usize, String, String) {
@@ -327,7 +332,7 @@ num.partitions=4\";
         let half = b"num.partitions = 3\nlog.flush = \"durable\"\nlog.flush.interval.ms = 5\n";
         let said = refused(half, false);
         assert!(said.contains("line 2: log.flush: Kafka's syntax has no quotes"), "{said}");
-        assert!(said.contains("the file is wrong: line 3: "), "{said}");
+        assert!(said.contains("the file is invalid: line 3: "), "{said}");
         let said = refused(b"num.partitions = 3\nlog.cleanup.policy=delete\n", true);
         assert!(said.contains("expected TOML") && said.contains("line 2: "), "{said}");
         assert!(refused(&vec![b' '; 5 << 20], false).contains("at most 4 MiB"));

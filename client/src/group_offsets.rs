@@ -1,6 +1,6 @@
-//! What groups have committed.
+//! Committed offsets of consumer groups.
 
-use crate::client::{Cluster, Connection, accepted};
+use crate::{Cluster, Connection, check_code};
 use anyhow::Result;
 use sordini_wire::message::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
@@ -14,30 +14,30 @@ use sordini_wire::primitive::Str;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// From the next version on, topics are named by their ids.
+/// The last OffsetFetch and OffsetCommit version that uses topic names instead of IDs.
 const BY_NAME: i16 = 9;
-/// OffsetFetch takes several groups from this version on (KIP-709).
+/// The first OffsetFetch version with batched groups (KIP-709).
 const SEVERAL_GROUPS: i16 = 8;
 
-/// What a group has committed, by topic and partition.
+/// A group's committed offsets, by topic and partition.
 pub type Offsets = BTreeMap<(Str, i32), Committed>;
 
-/// How far a partition was read.
+/// A committed offset.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Committed {
-    /// The offset of the next record that is to be read.
+    /// The offset of the next record to consume.
     pub offset: i64,
-    /// What the client keeps beside it.
+    /// The metadata that was committed with it.
     pub metadata: Str,
 }
 
-/// Everything that groups have committed; nothing for a group that does not exist.
+/// Fetches all committed offsets of each group. An unknown group has none.
 pub fn committed(
     cluster: &mut Cluster,
     groups: BTreeSet<Str>,
     wait: Duration,
 ) -> Result<BTreeMap<Str, Result<Offsets>>> {
-    cluster.ask_coordinators(groups, wait, |link, groups| {
+    cluster.call_coordinators(groups, wait, |link, groups| {
         let found = fetch(link, groups)?.into_iter();
         Ok(found.map(|group| (group.group_id.clone(), read(group))).collect())
     })
@@ -54,14 +54,14 @@ fn fetch(link: &mut Connection, groups: Vec<Str>) -> Result<Vec<OffsetFetchRespo
     }
     let one = |group_id: Str| {
         let request = OffsetFetchRequest { group_id, topics: None, ..Default::default() };
-        let answer = link.call_at(&request, version)?;
-        Ok(as_newer(request.group_id, answer))
+        let response = link.call_at(&request, version)?;
+        Ok(as_newer(request.group_id, response))
     };
     groups.into_iter().map(one).collect()
 }
 
-/// An answer for one group as newer brokers write it.
-fn as_newer(group_id: Str, answer: OffsetFetchResponse) -> OffsetFetchResponseGroup {
+/// Converts a single-group response to the batched form.
+fn as_newer(group_id: Str, response: OffsetFetchResponse) -> OffsetFetchResponseGroup {
     let partition = |p: OffsetFetchResponsePartition| OffsetFetchResponsePartitions {
         partition_index: p.partition_index,
         committed_offset: p.committed_offset,
@@ -77,19 +77,19 @@ fn as_newer(group_id: Str, answer: OffsetFetchResponse) -> OffsetFetchResponseGr
     };
     OffsetFetchResponseGroup {
         group_id,
-        topics: answer.topics.into_iter().map(topic).collect(),
-        error_code: answer.error_code,
+        topics: response.topics.into_iter().map(topic).collect(),
+        error_code: response.error_code,
         ..Default::default()
     }
 }
 
 fn read(group: OffsetFetchResponseGroup) -> Result<Offsets> {
-    let what = || format!("read what the group {} has committed", group.group_id);
-    accepted(group.error_code, None, what)?;
+    let what = || format!("fetch the committed offsets of the group {}", group.group_id);
+    check_code(group.error_code, None, what)?;
     let mut offsets = Offsets::new();
     for topic in &group.topics {
         for p in &topic.partitions {
-            accepted(p.error_code, None, what)?;
+            check_code(p.error_code, None, what)?;
             if p.committed_offset >= 0 {
                 let metadata = p.metadata.clone().unwrap_or_default();
                 let committed = Committed { offset: p.committed_offset, metadata };
@@ -100,8 +100,11 @@ fn read(group: OffsetFetchResponseGroup) -> Result<Offsets> {
     Ok(offsets)
 }
 
-/// A request that commits offsets in the name of nobody.
-pub fn commit_request(group: &Str, offsets: &BTreeMap<(Str, i32), i64>) -> OffsetCommitRequest {
+/// An OffsetCommit request without a member ID or generation.
+pub(crate) fn commit_request(
+    group: &Str,
+    offsets: &BTreeMap<(Str, i32), i64>,
+) -> OffsetCommitRequest {
     let mut topics: Vec<OffsetCommitRequestTopic> = Vec::new();
     for ((name, partition), offset) in offsets {
         if topics.last().is_none_or(|topic| topic.name != *name) {
@@ -116,7 +119,7 @@ pub fn commit_request(group: &Str, offsets: &BTreeMap<(Str, i32), i64>) -> Offse
     OffsetCommitRequest { group_id: group.clone(), topics, ..Default::default() }
 }
 
-/// Sets offsets of a group, which must have no members.
+/// Commits offsets for a group that has no active members.
 pub fn set(
     cluster: &mut Cluster,
     group: &Str,
@@ -124,12 +127,12 @@ pub fn set(
     wait: Duration,
 ) -> Result<()> {
     let request = commit_request(group, offsets);
-    let done = cluster.ask_coordinators(BTreeSet::from([group.clone()]), wait, |link, _| {
-        let answer = link.call_at(&request, link.version::<OffsetCommitRequest>(BY_NAME)?)?;
+    let done = cluster.call_coordinators(BTreeSet::from([group.clone()]), wait, |link, _| {
+        let response = link.call_at(&request, link.version::<OffsetCommitRequest>(BY_NAME)?)?;
         let mut results =
-            answer.topics.iter().flat_map(|t| t.partitions.iter().map(|p| (&t.name, p)));
+            response.topics.iter().flat_map(|t| t.partitions.iter().map(|p| (&t.name, p)));
         let done = results.try_for_each(|(topic, p)| {
-            accepted(p.error_code, None, || {
+            check_code(p.error_code, None, || {
                 format!("set the offset of {group} in partition {} of {topic}", p.partition_index)
             })
         });

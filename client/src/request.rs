@@ -1,4 +1,4 @@
-//! Which answer belongs to which request.
+//! Pairs each request type with its response type.
 
 use sordini_wire::message::Message;
 use sordini_wire::message::{
@@ -11,16 +11,16 @@ use sordini_wire::message::{
     sasl_authenticate, sasl_handshake, sync_group,
 };
 
-/// A message that a client sends, and the one that comes back in the same version.
+/// A request that the client can send.
 pub trait Request: Message {
-    /// What comes back.
-    type Answer: Message;
+    /// Its response, which has the same version.
+    type Response: Message;
 }
 
 macro_rules! pairs {
-    ($($module:ident: $request:ident => $answer:ident;)*) => { $(
+    ($($module:ident: $request:ident => $response:ident;)*) => { $(
         impl Request for $module::$request {
-            type Answer = $module::$answer;
+            type Response = $module::$response;
         }
     )* };
 }

@@ -1,57 +1,15 @@
-//! Where to begin: `beginning`, `end`, an offset, `-N` before the end, or a time. Kafka's words for
-//! the first two, `earliest` and `latest`, are understood too.
+//! Timestamps: the current time, and conversion from and to RFC 3339.
 
 use anyhow::{Context, Result, bail, ensure};
-use std::str::FromStr;
+use std::time::SystemTime;
 
-/// Where in a partition to begin.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Start {
-    /// At the first record that is still there.
-    Beginning,
-    /// Behind the last record.
-    End,
-    /// At this offset.
-    Offset(i64),
-    /// So many offsets before the end.
-    Before(i64),
-    /// At the first record of this time or later; ms since 1970.
-    Time(i64),
+/// The current time in milliseconds since the Unix epoch.
+pub fn now_ms() -> i64 {
+    SystemTime::UNIX_EPOCH.elapsed().map_or(0, |since| since.as_millis() as i64)
 }
 
-impl FromStr for Start {
-    type Err = anyhow::Error;
-
-    fn from_str(text: &str) -> Result<Start> {
-        let wrong = || {
-            format!(
-                "expected beginning, end, an offset, -N for N before the end, or @TIME \
-                 (milliseconds since 1970 or 2026-11-20T18:00:00Z), got {text:?}"
-            )
-        };
-        Ok(match text {
-            "beginning" | "earliest" => Start::Beginning,
-            "end" | "latest" => Start::End,
-            _ => match (text.strip_prefix('@'), text.strip_prefix('-')) {
-                (Some(time), _) => Start::Time(milliseconds(time).with_context(wrong)?),
-                (_, Some(before)) => {
-                    Start::Before(before.parse::<u32>().with_context(wrong)?.into())
-                }
-                _ => Start::Offset(offset(text).with_context(wrong)?),
-            },
-        })
-    }
-}
-
-/// An offset: digits and nothing else.
-fn offset(text: &str) -> Result<i64> {
-    ensure!(text.bytes().all(|b| b.is_ascii_digit()), "an offset is a number");
-    Ok(text.parse()?)
-}
-
-/// A time as milliseconds since 1970: a bare number, or RFC 3339 with `Z` or an offset such as
-/// +02:00.
-pub fn milliseconds(text: &str) -> Result<i64> {
+/// Parses milliseconds since the Unix epoch, or an RFC 3339 time with `Z` or an offset.
+pub fn parse_ms(text: &str) -> Result<i64> {
     if let Ok(number) = text.parse() {
         return Ok(number);
     }
@@ -70,20 +28,20 @@ pub fn milliseconds(text: &str) -> Result<i64> {
     ensure!(fields.next().is_none(), "expected a time such as 18:00:00, got {clock:?}");
     ensure!(
         !fraction.is_empty() && fraction.bytes().all(|b| b.is_ascii_digit()),
-        "expected digits behind the point, got {fraction:?}"
+        "expected digits after the decimal point, got {fraction:?}"
     );
     let millis: i64 = format!("{fraction:0<3}")[..3].parse()?;
     let seconds = days(year, month, day) * 86_400 + hour * 3600 + minute * 60 + second - east;
     Ok(seconds * 1000 + millis)
 }
 
-/// The time of day and how many seconds its clock is ahead of UTC.
+/// Splits a time of day from its UTC offset in seconds.
 fn zone(time: &str) -> Result<(&str, i64)> {
     if let Some(clock) = time.strip_suffix(['Z', 'z']) {
         return Ok((clock, 0));
     }
     let Some(at) = time.rfind(['+', '-']) else {
-        bail!("expected Z or an offset such as +02:00 behind the time, got {time:?}");
+        bail!("expected Z or an offset such as +02:00 after the time, got {time:?}");
     };
     let (hours, minutes) = time[at + 1..].split_once(':').context("expected +HH:MM")?;
     let seconds = number(Some(hours), 2, 0, 23)? * 3600 + number(Some(minutes), 2, 0, 59)? * 60;
@@ -117,7 +75,7 @@ fn days(year: i64, month: i64, day: i64) -> i64 {
     era * 146_097 + of_era * 365 + of_era / 4 - of_era / 100 + in_year - 719_468
 }
 
-/// A time in RFC 3339, UTC, with milliseconds.
+/// Formats milliseconds since the Unix epoch as RFC 3339 in UTC.
 pub fn rfc3339(milliseconds: i64) -> String {
     let (days, rest) = (milliseconds.div_euclid(86_400_000), milliseconds.rem_euclid(86_400_000));
     let shifted = days + 719_468;
@@ -138,29 +96,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_ways_to_say_where_to_begin() {
-        let read = |text: &str| text.parse::<Start>().unwrap();
-        assert_eq!(read("beginning"), Start::Beginning);
-        assert_eq!(read("end"), Start::End);
-        assert_eq!((read("earliest"), read("latest")), (Start::Beginning, Start::End));
-        assert_eq!(read("17"), Start::Offset(17));
-        assert_eq!(read("9000000000"), Start::Offset(9_000_000_000));
-        assert_eq!(read("-5"), Start::Before(5));
-        assert_eq!(read("@1000"), Start::Time(1000));
-        for wrong in ["", "start", "@", "@today", "--5", "1.5"] {
-            assert!(wrong.parse::<Start>().is_err(), "{wrong:?}");
-        }
-    }
-
-    #[test]
     fn times_are_read_with_zone_and_fraction() {
-        assert_eq!(milliseconds("1970-01-01T00:00:00Z").unwrap(), 0);
-        assert_eq!(milliseconds("2001-09-09T01:46:40Z").unwrap(), 1_000_000_000_000);
-        assert_eq!(milliseconds("2001-09-09T03:46:40.5+02:00").unwrap(), 1_000_000_000_500);
-        assert_eq!(milliseconds("2001-09-08 20:46:40.1239-05:00").unwrap(), 1_000_000_000_123);
-        assert_eq!(milliseconds("2024-02-29T00:00:00Z").unwrap(), 1_709_164_800_000);
+        assert_eq!(parse_ms("1970-01-01T00:00:00Z").unwrap(), 0);
+        assert_eq!(parse_ms("2001-09-09T01:46:40Z").unwrap(), 1_000_000_000_000);
+        assert_eq!(parse_ms("2001-09-09T03:46:40.5+02:00").unwrap(), 1_000_000_000_500);
+        assert_eq!(parse_ms("2001-09-08 20:46:40.1239-05:00").unwrap(), 1_000_000_000_123);
+        assert_eq!(parse_ms("2024-02-29T00:00:00Z").unwrap(), 1_709_164_800_000);
         for wrong in ["2023-02-29T00:00:00Z", "2023-02-01T00:00:00", "2023-13-01T00:00:00Z"] {
-            assert!(milliseconds(wrong).is_err(), "{wrong:?}");
+            assert!(parse_ms(wrong).is_err(), "{wrong:?}");
         }
     }
 
@@ -169,7 +112,7 @@ mod tests {
         for ms in
             [0, -1, 951_782_400_000, 1_709_164_799_999, 4_102_444_800_000, -62_135_596_800_000]
         {
-            assert_eq!(milliseconds(&rfc3339(ms)).unwrap(), ms);
+            assert_eq!(parse_ms(&rfc3339(ms)).unwrap(), ms);
         }
     }
 }

@@ -1,8 +1,8 @@
-//! The brokers that answer for consumer groups.
+//! Finding and calling group coordinators.
 
-use super::cluster::RETRY_WAIT;
-use super::refusal::passes;
-use super::{Cluster, Connection, accepted};
+use super::cluster::RETRY_BACKOFF;
+use super::error::is_retriable;
+use super::{Cluster, Connection, check_code};
 use anyhow::{Result, anyhow};
 use sordini_wire::message::find_coordinator::FindCoordinatorRequest;
 use sordini_wire::primitive::Str;
@@ -10,23 +10,23 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-/// FindCoordinator takes several groups from this version on (KIP-699).
+/// The first FindCoordinator version with batched keys (KIP-699).
 const SEVERAL_KEYS: i16 = 4;
 
 impl Cluster {
-    /// The node that coordinates a group, now.
+    /// The node ID of a group's coordinator.
     pub fn coordinator(&mut self, group: &Str) -> Result<i32> {
         let nodes = self.coordinators(&BTreeSet::from([group.clone()]))?;
         let node = nodes.into_keys().next();
-        node.ok_or_else(|| anyhow!("the broker left the group {group} out of its answer"))
+        node.ok_or_else(|| anyhow!("the response omits the group {group}"))
     }
 
-    /// The nodes that coordinate these groups, each with its groups.
+    /// Partitions `groups` by the node ID of their coordinator.
     fn coordinators(&mut self, groups: &BTreeSet<Str>) -> Result<BTreeMap<i32, Vec<Str>>> {
         self.nodes()?;
         let mut found: BTreeMap<i32, Vec<Str>> = BTreeMap::new();
         let mut take = |group: Str, node: i32, code: i16, why: Option<&str>| {
-            accepted(code, why, || format!("find the coordinator of the group {group}"))?;
+            check_code(code, why, || format!("find the coordinator of the group {group}"))?;
             found.entry(node).or_default().push(group);
             anyhow::Ok(())
         };
@@ -40,27 +40,27 @@ impl Cluster {
         }
         for group in groups {
             let request = FindCoordinatorRequest { key: group.clone(), ..Default::default() };
-            let answer = self.call(&request)?;
-            let why = answer.error_message.as_deref();
-            take(group.clone(), answer.node_id, answer.error_code, why)?;
+            let response = self.call(&request)?;
+            let why = response.error_message.as_deref();
+            take(group.clone(), response.node_id, response.error_code, why)?;
         }
         Ok(found)
     }
 
-    /// Asks the coordinators of these groups, each once for all of its groups. What is refused for
-    /// now is asked again for so long.
+    /// Calls `ask` once per coordinator with that coordinator's groups, and returns the result of
+    /// each group. Retriable errors are retried for up to `wait`.
     ///
     /// # Errors
-    /// If nobody can be asked; a refusal of one group is among the results.
-    pub fn ask_coordinators<T>(
+    /// If a coordinator cannot be found or reached.
+    pub fn call_coordinators<T>(
         &mut self,
         groups: BTreeSet<Str>,
         wait: Duration,
         mut ask: impl FnMut(&mut Connection, Vec<Str>) -> Result<Vec<(Str, Result<T>)>>,
     ) -> Result<BTreeMap<Str, Result<T>>> {
         let deadline = Instant::now() + wait;
-        let may_pass = |error: &anyhow::Error| passes(error) && Instant::now() < deadline;
-        let left_out = |group: &Str| anyhow!("the broker left the group {group} out of its answer");
+        let may_pass = |error: &anyhow::Error| is_retriable(error) && Instant::now() < deadline;
+        let left_out = |group: &Str| anyhow!("the response omits the group {group}");
         let mut done: BTreeMap<Str, Result<T>> =
             groups.iter().map(|group| (group.clone(), Err(left_out(group)))).collect();
         let mut left = groups;
@@ -83,7 +83,7 @@ impl Cluster {
             if left.is_empty() {
                 return Ok(done);
             }
-            sleep(RETRY_WAIT);
+            sleep(RETRY_BACKOFF);
         }
     }
 }

@@ -1,0 +1,208 @@
+//! Topic administration: create, delete, add partitions, describe and alter configs.
+
+use crate::{Cluster, check_code};
+use anyhow::{Context, Result, bail};
+use sordini_wire::message::create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic};
+use sordini_wire::message::create_topics::{
+    CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
+};
+use sordini_wire::message::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
+use sordini_wire::message::describe_configs::{
+    DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,
+};
+use sordini_wire::message::incremental_alter_configs::{
+    AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
+};
+use sordini_wire::primitive::Str;
+
+/// How long the controller may take for a change.
+const CHANGE_MS_MAX: i32 = 30_000;
+/// The resource type of a topic in the config APIs.
+const RESOURCE_TOPIC: i8 = 2;
+/// Operations of IncrementalAlterConfigs.
+const OPERATION_SET: i8 = 0;
+const OPERATION_DELETE: i8 = 1;
+
+/// A topic to create.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct NewTopic {
+    /// Topic name.
+    pub name: String,
+    /// Partition count; `None` for the broker's `num.partitions`.
+    pub partitions: Option<i32>,
+    /// Replication factor; `None` for the broker's `default.replication.factor`.
+    pub replication_factor: Option<i16>,
+    /// Topic configs. The broker rejects a null value.
+    pub configs: Vec<(String, Option<String>)>,
+}
+
+impl NewTopic {
+    /// A topic with the broker's defaults.
+    pub fn new(name: impl Into<String>) -> NewTopic {
+        NewTopic { name: name.into(), ..NewTopic::default() }
+    }
+
+    /// Sets the partition count.
+    pub fn partitions(self, count: i32) -> NewTopic {
+        NewTopic { partitions: Some(count), ..self }
+    }
+
+    /// Sets the replication factor.
+    pub fn replication_factor(self, factor: i16) -> NewTopic {
+        NewTopic { replication_factor: Some(factor), ..self }
+    }
+
+    /// Adds a topic config.
+    pub fn config(mut self, key: impl Into<String>, value: impl Into<String>) -> NewTopic {
+        self.configs.push((key.into(), Some(value.into())));
+        self
+    }
+}
+
+impl From<&str> for NewTopic {
+    fn from(name: &str) -> NewTopic {
+        NewTopic::new(name)
+    }
+}
+
+/// Creates topics in one request. Each result is the partition count, if the broker reports it.
+pub fn create_topics(
+    cluster: &mut Cluster,
+    topics: &[NewTopic],
+    validate_only: bool,
+) -> Result<Vec<Result<Option<i32>>>> {
+    let config = |(name, value): &(String, Option<String>)| CreatableTopicConfig {
+        name: name.as_str().into(),
+        value: value.as_deref().map(Str::from),
+        ..Default::default()
+    };
+    let topic = |topic: &NewTopic| CreatableTopic {
+        name: topic.name.as_str().into(),
+        num_partitions: topic.partitions.unwrap_or(-1),
+        replication_factor: topic.replication_factor.unwrap_or(-1),
+        configs: topic.configs.iter().map(config).collect(),
+        ..Default::default()
+    };
+    let request = CreateTopicsRequest {
+        topics: topics.iter().map(topic).collect(),
+        timeout_ms: CHANGE_MS_MAX,
+        validate_only,
+        ..Default::default()
+    };
+    let results = cluster.call_controller(&request)?.topics.into_iter().map(|result| {
+        let operation = || format!("create the topic {}", result.name);
+        check_code(result.error_code, result.error_message.as_deref(), operation)?;
+        Ok(Some(result.num_partitions).filter(|count| *count >= 0))
+    });
+    Ok(results.collect())
+}
+
+/// Creates a topic and returns its partition count, if the broker reports it.
+/// [`Cluster::new_topic`] waits until it can be used.
+pub fn create_topic(cluster: &mut Cluster, topic: &NewTopic) -> Result<Option<i32>> {
+    let result = create_topics(cluster, std::slice::from_ref(topic), false)?.pop();
+    result.with_context(|| format!("the CreateTopics response omits {}", topic.name))?
+}
+
+/// Deletes topics in one request, and returns the result for each name.
+pub fn delete_topics(
+    cluster: &mut Cluster,
+    names: &[impl AsRef<str>],
+) -> Result<Vec<(Str, Result<()>)>> {
+    let names: Vec<Str> = names.iter().map(|name| Str::from(name.as_ref())).collect();
+    let state = |name: &Str| DeleteTopicState { name: Some(name.clone()), ..Default::default() };
+    // Versions below 6 encode `topic_names`, later ones `topics`.
+    let request = DeleteTopicsRequest {
+        topics: names.iter().map(state).collect(),
+        topic_names: names,
+        timeout_ms: CHANGE_MS_MAX,
+        ..Default::default()
+    };
+    let results = cluster.call_controller(&request)?.responses.into_iter().map(|result| {
+        let name = result.name.unwrap_or_default();
+        let operation = || format!("delete the topic {name}");
+        let deleted = check_code(result.error_code, result.error_message.as_deref(), operation);
+        (name, deleted)
+    });
+    Ok(results.collect())
+}
+
+/// Describes the given configs of a topic, or all of them.
+pub fn describe_configs(
+    cluster: &mut Cluster,
+    name: &str,
+    keys: Option<Vec<Str>>,
+) -> Result<Vec<DescribeConfigsResourceResult>> {
+    let resource = DescribeConfigsResource {
+        resource_type: RESOURCE_TOPIC,
+        resource_name: Str::from(name),
+        configuration_keys: keys,
+        ..Default::default()
+    };
+    let request = DescribeConfigsRequest { resources: vec![resource], ..Default::default() };
+    let mut response = cluster.call(&request)?;
+    let Some(result) = response.results.pop() else {
+        bail!("the DescribeConfigs response omits {name}");
+    };
+    check_code(result.error_code, result.error_message.as_deref(), || {
+        format!("read the configs of {name}")
+    })?;
+    Ok(result.configs)
+}
+
+/// Sets configs of a topic. A value of `None` restores the default.
+pub fn alter_configs<'a>(
+    cluster: &mut Cluster,
+    topic: &str,
+    configs: impl Iterator<Item = (&'a str, Option<&'a str>)>,
+) -> Result<()> {
+    let config = |(name, value): (&str, Option<&str>)| AlterableConfig {
+        name: Str::from(name),
+        config_operation: if value.is_some() { OPERATION_SET } else { OPERATION_DELETE },
+        value: value.map(Str::from),
+        ..Default::default()
+    };
+    let resource = AlterConfigsResource {
+        resource_type: RESOURCE_TOPIC,
+        resource_name: Str::from(topic),
+        configs: configs.map(config).collect(),
+        ..Default::default()
+    };
+    let request =
+        IncrementalAlterConfigsRequest { resources: vec![resource], ..Default::default() };
+    let response = cluster.call_controller(&request)?;
+    for result in &response.responses {
+        check_code(result.error_code, result.error_message.as_deref(), || {
+            format!("alter the configs of {topic}")
+        })?;
+    }
+    Ok(())
+}
+
+/// Increases the partition count of a topic to `partitions`.
+pub fn add_partitions(
+    cluster: &mut Cluster,
+    name: &str,
+    partitions: i32,
+    validate_only: bool,
+) -> Result<()> {
+    let topic = CreatePartitionsTopic {
+        name: Str::from(name),
+        count: partitions,
+        assignments: None,
+        ..Default::default()
+    };
+    let request = CreatePartitionsRequest {
+        topics: vec![topic],
+        timeout_ms: CHANGE_MS_MAX,
+        validate_only,
+        ..Default::default()
+    };
+    let response = cluster.call_controller(&request)?;
+    for result in &response.results {
+        check_code(result.error_code, result.error_message.as_deref(), || {
+            format!("increase the partition count of {name} to {partitions}")
+        })?;
+    }
+    Ok(())
+}

@@ -1,0 +1,408 @@
+//! Cluster metadata and one connection per broker.
+
+use super::connection::{
+    CONNECT_TIMEOUT, Connector, Disconnected, RESPONSE_TIMEOUT, is_disconnected,
+};
+use super::error::is_retriable;
+use super::request::Request;
+use super::{Address, Brokers, Connection, Security, check_code};
+use anyhow::{Context, Result, anyhow, ensure};
+use sordini_wire::error::ErrorCode;
+use sordini_wire::message::metadata::{
+    MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponseTopic,
+};
+use sordini_wire::primitive::{Str, Uuid};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+/// How long a new topic may have no leader.
+const LEADER_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Backoff between retries.
+pub const RETRY_BACKOFF: Duration = Duration::from_millis(100);
+/// Minimum time for a connection attempt, even close to the deadline.
+const ATTEMPT_TIMEOUT_MIN: Duration = Duration::from_secs(1);
+/// How long a connection may fail before [`ClientConfig::on_retry`] is called.
+const NOTICE_DELAY: Duration = Duration::from_secs(1);
+
+/// How the first connection is made.
+#[derive(Debug)]
+enum Bootstrap {
+    /// Through bootstrap brokers.
+    Servers(Brokers),
+    /// Through a broker in this process.
+    Local(LocalBroker),
+}
+
+/// A broker that runs in this process.
+#[derive(Clone)]
+pub struct LocalBroker {
+    /// Opens connections to it.
+    pub connector: Arc<dyn Connector>,
+    /// Its node ID.
+    pub node: i32,
+}
+
+/// Options of [`Cluster::connect`].
+#[derive(Clone, Debug)]
+pub struct ClientConfig {
+    /// TLS and SASL settings.
+    pub security: Security,
+    /// How long to retry while no broker is reachable. The default is 30 seconds.
+    pub timeout: Duration,
+    /// Called once per outage, with the error and the timeout, when the client starts to wait for
+    /// a broker.
+    pub on_retry: fn(&anyhow::Error, Duration),
+    /// Polled while a consumer waits for a rebalance or a broker; `true` ends the wait.
+    pub is_cancelled: fn() -> bool,
+}
+
+impl Default for ClientConfig {
+    fn default() -> ClientConfig {
+        ClientConfig {
+            security: Security::default(),
+            timeout: Duration::from_secs(30),
+            on_retry: |_, _| {},
+            is_cancelled: || false,
+        }
+    }
+}
+
+impl std::fmt::Debug for LocalBroker {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "node {}", self.node)
+    }
+}
+
+/// A handle to a cluster: its metadata, and a connection to each broker used so far.
+#[derive(Debug)]
+pub struct Cluster {
+    bootstrap: Bootstrap,
+    config: ClientConfig,
+    entry: Connection,
+    brokers: BTreeMap<i32, Address>,
+    controller: i32,
+    open: BTreeMap<i32, Connection>,
+}
+
+/// The metadata of a topic.
+#[derive(Clone, Debug)]
+pub struct Topic {
+    /// Topic name.
+    pub name: Str,
+    /// Topic ID; zero if the broker supports only Metadata versions below 10.
+    pub id: Uuid,
+    /// The partitions, sorted by index and without gaps.
+    pub partitions: Vec<Partition>,
+}
+
+impl Topic {
+    /// Fails unless the topic has this partition.
+    pub fn check_partition(&self, index: i32) -> Result<()> {
+        let last = self.partitions.len() as i32 - 1;
+        let name = &self.name;
+        ensure!(
+            (0..=last).contains(&index),
+            "expected a partition of {name} from 0 to {last}, got {index}"
+        );
+        Ok(())
+    }
+}
+
+/// The metadata of a partition.
+#[derive(Clone, Debug)]
+pub struct Partition {
+    /// Partition index.
+    pub index: i32,
+    /// Node ID of the leader.
+    pub leader: i32,
+    /// Leader epoch, or -1 if unknown.
+    pub leader_epoch: i32,
+    /// Node IDs of the replicas, the preferred leader first.
+    pub replicas: Vec<i32>,
+    /// Node IDs of the in-sync replicas.
+    pub in_sync: Vec<i32>,
+}
+
+impl Cluster {
+    /// Connects to the first bootstrap broker that responds, retrying until the timeout.
+    pub fn connect(named: &Brokers, config: ClientConfig) -> Result<Cluster> {
+        let timeout = config.timeout;
+        let started = Instant::now();
+        let mut is_reported = false;
+        let entry = loop {
+            let left = timeout.saturating_sub(started.elapsed());
+            let error =
+                match open_any(named.iter(), &config.security, left.max(ATTEMPT_TIMEOUT_MIN)) {
+                    Ok(entry) => break entry,
+                    Err(error) if !is_disconnected(&error) || timeout.is_zero() => {
+                        return Err(error);
+                    }
+                    Err(error) => error,
+                };
+            if started.elapsed() + RETRY_BACKOFF >= timeout {
+                return Err(error.context(format!("gave up after {} s", timeout.as_secs())));
+            }
+            if started.elapsed() >= NOTICE_DELAY && !std::mem::replace(&mut is_reported, true) {
+                (config.on_retry)(&error, timeout);
+            }
+            sleep(RETRY_BACKOFF);
+        };
+        Ok(Cluster::with_connection(Bootstrap::Servers(named.clone()), config, entry))
+    }
+
+    /// Connects through a broker in this process. `security` applies to the other brokers.
+    pub fn local(local: &LocalBroker, security: Security) -> Result<Cluster> {
+        let entry = Connection::local(&*local.connector, RESPONSE_TIMEOUT)?;
+        Ok(Cluster::with_connection(
+            Bootstrap::Local(local.clone()),
+            ClientConfig { security, ..Default::default() },
+            entry,
+        ))
+    }
+
+    fn with_connection(bootstrap: Bootstrap, config: ClientConfig, entry: Connection) -> Cluster {
+        let (brokers, open) = (BTreeMap::new(), BTreeMap::new());
+        Cluster { bootstrap, config, entry, brokers, controller: -1, open }
+    }
+
+    /// The security settings of its connections.
+    pub fn security(&self) -> &Security {
+        &self.config.security
+    }
+
+    pub(crate) fn config(&self) -> &ClientConfig {
+        &self.config
+    }
+
+    pub(crate) fn is_cancelled(&self) -> bool {
+        (self.config.is_cancelled)()
+    }
+
+    /// The address of the bootstrap broker in use.
+    pub fn bootstrap_address(&self) -> &Address {
+        self.entry.address()
+    }
+
+    /// Sends a request to the bootstrap broker and waits for the response.
+    pub fn call<R: Request>(&mut self, request: &R) -> Result<R::Response> {
+        self.entry.call(request)
+    }
+
+    /// The version in which [`Cluster::call`] sends a request.
+    pub fn version<R: Request>(&self) -> Result<i16> {
+        self.entry.version::<R>(i16::MAX)
+    }
+
+    /// Refreshes and returns the brokers, by node ID.
+    pub fn nodes(&mut self) -> Result<&BTreeMap<i32, Address>> {
+        self.metadata(Some(Vec::new()), false)?;
+        Ok(&self.brokers)
+    }
+
+    /// Sends a request to the controller. If none is known, the bootstrap broker forwards it.
+    pub fn call_controller<R: Request>(&mut self, request: &R) -> Result<R::Response> {
+        self.metadata(Some(Vec::new()), false)?;
+        match self.brokers.contains_key(&self.controller) {
+            true => self.broker(self.controller)?.call(request),
+            false => self.entry.call(request),
+        }
+    }
+
+    /// The connection to a broker, opened on first use.
+    pub fn broker(&mut self, node: i32) -> Result<&mut Connection> {
+        if !self.open.contains_key(&node) {
+            if self.brokers.is_empty() {
+                self.nodes()?;
+            }
+            // Reported as a disconnect, so that the caller refreshes its leaders.
+            let address = self.brokers.get(&node).ok_or_else(|| {
+                anyhow!(Disconnected)
+                    .context(format!("node {node} is no longer in the cluster's metadata"))
+            })?;
+            let opened = match &self.bootstrap {
+                Bootstrap::Local(local) if local.node == node => {
+                    Connection::local(&*local.connector, RESPONSE_TIMEOUT)
+                }
+                _ => Connection::open(address, &self.config.security, RESPONSE_TIMEOUT),
+            };
+            let opened = opened.with_context(|| {
+                format!(
+                    "{} advertises node {node} at {address}; if that is wrong, correct the node's \
+                     --advertise (advertised.listeners)",
+                    self.entry.address()
+                )
+            })?;
+            self.open.insert(node, opened);
+        }
+        Ok(self.open.get_mut(&node).expect("it was just opened"))
+    }
+
+    /// Closes the connection to a broker, discarding responses that are still in flight.
+    pub fn disconnect(&mut self, node: i32) {
+        self.open.remove(&node);
+    }
+
+    /// Closes all connections and bootstraps again.
+    pub fn reconnect(&mut self) -> Result<()> {
+        self.open.clear();
+        self.entry = match &self.bootstrap {
+            Bootstrap::Local(local) => Connection::local(&*local.connector, RESPONSE_TIMEOUT)?,
+            Bootstrap::Servers(named) => {
+                let known = named.iter().chain(self.brokers.values());
+                open_any(known, &self.config.security, CONNECT_TIMEOUT)?
+            }
+        };
+        Ok(())
+    }
+
+    /// Fetches the metadata of `topics`, or of all topics. `create` allows auto-creation.
+    pub fn metadata(&mut self, topics: Option<Vec<Str>>, create: bool) -> Result<MetadataResponse> {
+        let topics = topics.map(|names| {
+            let topic = |name| MetadataRequestTopic { name: Some(name), ..Default::default() };
+            names.into_iter().map(topic).collect()
+        });
+        let request =
+            MetadataRequest { topics, allow_auto_topic_creation: create, ..Default::default() };
+        let response = self.entry.call(&request)?;
+        check_code(response.error_code, None, || "read the cluster's metadata".into())?;
+        self.controller = response.controller_id;
+        self.brokers.clear();
+        for broker in &response.brokers {
+            let port = u16::try_from(broker.port).unwrap_or_default();
+            self.brokers.insert(broker.node_id, Address { host: broker.host.to_string(), port });
+        }
+        // Drop connections to brokers whose address has changed.
+        let (brokers, bootstrap) = (&self.brokers, &self.bootstrap);
+        self.open.retain(|node, link| {
+            let is_local = matches!(bootstrap, Bootstrap::Local(local) if local.node == *node);
+            is_local || brokers.get(node) == Some(link.address())
+        });
+        Ok(response)
+    }
+
+    /// Fetches a topic's metadata, waiting up to `wait` until every partition has a leader.
+    /// `create` allows auto-creation.
+    pub fn topic(&mut self, name: &str, create: bool, wait: Duration) -> Result<Topic> {
+        self.find(name, create, create, wait)
+    }
+
+    /// All topics whose partitions have leaders, sorted by name.
+    pub fn topics(&mut self) -> Result<Vec<Topic>> {
+        let found = self.metadata(None, false)?.topics.into_iter();
+        let named = found.filter_map(|topic| Some((topic.name.clone()?.detached(), topic)));
+        // Skip topics that are being created or deleted.
+        let mut all: Vec<Topic> =
+            named.filter_map(|(name, topic)| ready(topic, &name).ok()).collect();
+        all.sort_by(|a, b| a.name.cmp(&b.name));
+        Ok(all)
+    }
+
+    /// Waits for the metadata of a topic that was just created.
+    pub fn new_topic(&mut self, name: &str) -> Result<Topic> {
+        self.find(name, false, true, LEADER_TIMEOUT)
+    }
+
+    /// Runs `act`, retrying for up to `wait` after disconnects and retriable errors.
+    pub fn with_retries<T>(
+        &mut self,
+        wait: Duration,
+        mut act: impl FnMut(&mut Cluster) -> Result<T>,
+    ) -> Result<T> {
+        let deadline = Instant::now() + wait;
+        loop {
+            match act(self) {
+                Ok(done) => return Ok(done),
+                Err(error) => self.back_off(error, deadline)?,
+            }
+        }
+    }
+
+    /// Backs off and reconnects if `error` is retriable; otherwise returns it.
+    fn back_off(&mut self, error: anyhow::Error, deadline: Instant) -> Result<()> {
+        let is_gone = is_disconnected(&error);
+        if !(is_gone || is_retriable(&error)) || Instant::now() >= deadline {
+            return Err(error);
+        }
+        sleep(RETRY_BACKOFF);
+        if is_gone {
+            let _ = self.reconnect(); // the next attempt reports a failure
+        }
+        Ok(())
+    }
+
+    fn find(&mut self, name: &str, create: bool, is_new: bool, wait: Duration) -> Result<Topic> {
+        let deadline = Instant::now() + wait;
+        loop {
+            let mut response = match self.metadata(Some(vec![Str::from(name)]), create) {
+                Ok(response) => response,
+                Err(error) => {
+                    self.back_off(error, deadline)?;
+                    continue;
+                }
+            };
+            let found = response.topics.pop().context("the Metadata response omits the topic")?;
+            match ready(found, name) {
+                Ok(topic) => return Ok(topic),
+                Err(error) if !should_retry(&error, is_new) => return Err(error),
+                Err(error) if Instant::now() >= deadline => {
+                    let waited = format!("gave up after {} s", wait.as_secs());
+                    return Err(error.context(waited));
+                }
+                Err(_) => sleep(RETRY_BACKOFF),
+            }
+        }
+    }
+}
+
+/// Connects to the first broker that responds, dividing `wait` among them. Returns the last error.
+fn open_any<'a>(
+    brokers: impl Iterator<Item = &'a Address> + Clone,
+    security: &Security,
+    wait: Duration,
+) -> Result<Connection> {
+    let started = Instant::now();
+    let mut last = None;
+    let mut left = brokers.clone().count() as u32;
+    for address in brokers {
+        match Connection::open(address, security, wait.saturating_sub(started.elapsed()) / left) {
+            Ok(connection) => return Ok(connection),
+            Err(error) => last = Some(error),
+        }
+        left -= 1;
+    }
+    Err(last.expect("there is at least one"))
+}
+
+/// Converts a topic's metadata; fails if it has an error or a partition has no leader.
+fn ready(found: MetadataResponseTopic, name: &str) -> Result<Topic> {
+    check_code(found.error_code, None, || format!("use the topic {name}"))?;
+    let mut partitions = Vec::with_capacity(found.partitions.len());
+    for p in found.partitions {
+        let leaderless = p.leader_id < 0;
+        let code = if leaderless { ErrorCode::LEADER_NOT_AVAILABLE.0 } else { p.error_code };
+        // An offline replica does not affect the leader.
+        if code != ErrorCode::REPLICA_NOT_AVAILABLE.0 {
+            check_code(code, None, || format!("use partition {} of {name}", p.partition_index))?;
+        }
+        partitions.push(Partition {
+            index: p.partition_index,
+            leader: p.leader_id,
+            leader_epoch: p.leader_epoch,
+            replicas: p.replica_nodes,
+            in_sync: p.isr_nodes,
+        });
+    }
+    partitions.sort_by_key(|p| p.index);
+    Ok(Topic { name: Str::from(name), id: found.topic_id, partitions })
+}
+
+/// Whether to retry a metadata lookup. An unknown topic is retried only while it is being created.
+fn should_retry(error: &anyhow::Error, is_new: bool) -> bool {
+    error.downcast_ref::<super::BrokerError>().is_some_and(|error| match error.code {
+        ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => is_new,
+        code => code.is_retriable(),
+    })
+}

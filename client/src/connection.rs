@@ -1,0 +1,326 @@
+//! A connection to one broker.
+//!
+//! Opening it negotiates API versions; each request then uses the highest common version. Responses
+//! arrive in request order, so [`Connection::send`] and [`Connection::receive`] can pipeline
+//! requests.
+
+use super::request::Request;
+use super::transport::Transport;
+use super::{Address, Security};
+use anyhow::{Context, Result, anyhow, bail, ensure};
+use bytes::Bytes;
+use sordini_wire::api::{Api, ApiKey};
+use sordini_wire::error::ErrorCode;
+use sordini_wire::message::Message;
+use sordini_wire::message::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
+use sordini_wire::message::header::{RequestHeader, ResponseHeader};
+use sordini_wire::primitive::{Part, Parts, Reader, Str, Writer};
+use std::collections::BTreeMap;
+use std::io::{self, IoSlice, Read, Write};
+use std::net::TcpStream;
+use std::time::Duration;
+
+/// The `client.id` of every request.
+const CLIENT_ID: &str = "sordini";
+
+/// How long to wait for a response.
+pub const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// How long to wait for a TCP connection.
+pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The largest response accepted, far above the size of any fetch.
+const RESPONSE_BYTES_MAX: usize = 1 << 30;
+
+/// Opens connections to a broker that runs in this process, bypassing its listeners.
+pub trait Connector: Send + Sync {
+    /// Opens a connection that needs neither TLS nor authentication.
+    fn connect(&self) -> io::Result<TcpStream>;
+}
+
+impl<F: Fn() -> io::Result<TcpStream> + Send + Sync> Connector for F {
+    fn connect(&self) -> io::Result<TcpStream> {
+        self()
+    }
+}
+
+/// A connection to a broker.
+#[derive(Debug)]
+pub struct Connection {
+    link: Transport,
+    address: Address,
+    /// The broker's lowest and highest version of each API, by API key.
+    versions: BTreeMap<i16, (i16, i16)>,
+    correlation: i32,
+    /// The current read timeout.
+    read_timeout: Duration,
+}
+
+/// Identifies an in-flight request; [`Connection::receive`] takes it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RequestHandle {
+    correlation: i32,
+    version: i16,
+}
+
+impl Connection {
+    /// Connects, negotiates versions and authenticates. `wait` limits the first two steps each.
+    pub fn open(address: &Address, security: &Security, wait: Duration) -> Result<Connection> {
+        // Sockets reject a zero timeout.
+        let wait = wait.max(Duration::from_millis(1));
+        let stream = address.connect(wait.min(CONNECT_TIMEOUT))?;
+        let mut connection = Connection::over(security.link(stream, address)?, address, wait)?;
+        security.authenticate(&mut connection)?;
+        Ok(connection)
+    }
+
+    /// Connects to a broker in this process, without TLS or authentication.
+    pub fn local(broker: &dyn Connector, wait: Duration) -> Result<Connection> {
+        let stream =
+            broker.connect().context("cannot open an in-process connection to the broker")?;
+        let port = stream.peer_addr()?.port();
+        Connection::over(stream.into(), &Address { host: "127.0.0.1".into(), port }, wait)
+    }
+
+    fn over(link: Transport, address: &Address, wait: Duration) -> Result<Connection> {
+        link.socket().set_write_timeout(Some(RESPONSE_TIMEOUT))?;
+        let mut connection = Connection {
+            link,
+            address: address.clone(),
+            versions: BTreeMap::new(),
+            correlation: 0,
+            read_timeout: RESPONSE_TIMEOUT,
+        };
+        connection.set_read_timeout(wait.min(RESPONSE_TIMEOUT))?;
+        let response = connection.negotiate().with_context(|| {
+            let kind =
+                if matches!(connection.link, Transport::Tls(_)) { "TLS" } else { "plaintext" };
+            format!("{address} did not respond as a Kafka broker; is this its {kind} port?")
+        })?;
+        connection.versions =
+            response.api_keys.iter().map(|v| (v.api_key, (v.min_version, v.max_version))).collect();
+        connection.set_read_timeout(RESPONSE_TIMEOUT)?;
+        Ok(connection)
+    }
+
+    fn set_read_timeout(&mut self, wait: Duration) -> io::Result<()> {
+        self.read_timeout = wait;
+        self.link.socket().set_read_timeout(Some(wait))
+    }
+
+    /// Returns the underlying socket.
+    pub fn into_transport(self) -> Transport {
+        self.link
+    }
+
+    /// The broker's address.
+    pub fn address(&self) -> &Address {
+        &self.address
+    }
+
+    /// The highest version of a request that both sides support, capped at `newest`.
+    pub fn version<R: Request>(&self, newest: i16) -> Result<i16> {
+        let api = row::<R>();
+        let (ours_min, ours_max) = (*R::VERSIONS.start(), api.stable.min(newest));
+        let Some(&(min, max)) = self.versions.get(&R::API_KEY) else {
+            bail!("the broker at {} does not support the API {}", self.address, api.name);
+        };
+        let version = ours_max.min(max);
+        ensure!(
+            version >= ours_min.max(min),
+            "the broker at {} supports {} versions {min}-{max}, but this client needs \
+             {ours_min}-{ours_max}",
+            self.address,
+            api.name
+        );
+        Ok(version)
+    }
+
+    /// Sends a request and waits for its response.
+    pub fn call<R: Request>(&mut self, request: &R) -> Result<R::Response> {
+        let version = self.version::<R>(i16::MAX)?;
+        self.call_at(request, version)
+    }
+
+    /// Like [`Connection::call`], in the given version.
+    pub fn call_at<R: Request>(&mut self, request: &R, version: i16) -> Result<R::Response> {
+        let handle = self.send(request, version)?;
+        self.receive::<R>(handle)
+    }
+
+    /// Sends a request without waiting. The caller must [`Connection::receive`] the response,
+    /// except for a Produce with `acks=0`, which has none.
+    pub fn send<R: Request>(&mut self, request: &R, version: i16) -> Result<RequestHandle> {
+        self.correlation = self.correlation.wrapping_add(1) & i32::MAX;
+        let handle = RequestHandle { correlation: self.correlation, version };
+        let parts = encode(request, version, handle.correlation)?;
+        let encode_assignment =
+            write_parts(&mut self.link, &parts).and_then(|()| self.link.flush());
+        encode_assignment.map_err(|error| {
+            let what = format!("cannot send {} to {}", R::NAME, self.address);
+            lost(error, RESPONSE_TIMEOUT).context(what)
+        })?;
+        Ok(handle)
+    }
+
+    /// Waits up to `wait` for the next response to start arriving. Also true if the connection has
+    /// closed, which [`Connection::receive`] then reports.
+    pub fn has_response(&mut self, wait: Duration) -> Result<bool> {
+        let seen = self.link.waits(wait);
+        self.link.socket().set_read_timeout(Some(self.read_timeout))?;
+        seen.map_err(|error| {
+            lost(error, wait).context(format!("no response from {}", self.address))
+        })
+    }
+
+    /// Waits for the response to the oldest in-flight request.
+    pub fn receive<R: Request>(&mut self, handle: RequestHandle) -> Result<R::Response> {
+        let mut reader = self.response::<R>(handle)?;
+        R::Response::decode(&mut reader, handle.version)
+            .with_context(|| format!("cannot decode the response from {}", self.address))
+    }
+
+    fn response<R: Request>(&mut self, handle: RequestHandle) -> Result<Reader> {
+        let frame = read_frame(&mut self.link).map_err(|error| {
+            let what = format!("no response to {} from {}", R::NAME, self.address);
+            lost(error, self.read_timeout).context(what)
+        })?;
+        let mut reader = Reader::new(frame);
+        let version = row::<R>().response_header_version(handle.version);
+        let header = ResponseHeader::decode(&mut reader, version)?;
+        ensure!(
+            header.correlation_id == handle.correlation,
+            "expected correlation ID {} from {}, got {}",
+            handle.correlation,
+            self.address,
+            header.correlation_id
+        );
+        Ok(reader)
+    }
+
+    /// Sends ApiVersions, falling back to older versions (KIP-511).
+    fn negotiate(&mut self) -> Result<ApiVersionsResponse> {
+        let request = ApiVersionsRequest {
+            client_software_name: Str::of(CLIENT_ID),
+            client_software_version: Str::of(env!("CARGO_PKG_VERSION")),
+            ..ApiVersionsRequest::default()
+        };
+        for version in [4, 3, 0] {
+            let handle = self.send(&request, version)?;
+            let mut reader = self.response::<ApiVersionsRequest>(handle)?;
+            // UNSUPPORTED_VERSION is always encoded in version 0.
+            let refused = reader.clone().i16()? == ErrorCode::UNSUPPORTED_VERSION.0;
+            if !refused {
+                let response = ApiVersionsResponse::decode(&mut reader, version)?;
+                super::check_code(response.error_code, None, || "negotiate API versions".into())?;
+                return Ok(response);
+            }
+        }
+        bail!("the broker rejected every version of ApiVersions")
+    }
+}
+
+/// Encodes a request as a frame: length, header and body.
+pub fn encode<R: Request>(request: &R, version: i16, correlation: i32) -> Result<Parts> {
+    let header = RequestHeader {
+        request_api_key: R::API_KEY,
+        request_api_version: version,
+        correlation_id: correlation,
+        client_id: Some(Str::of(CLIENT_ID)),
+        ..RequestHeader::default()
+    };
+    let mut writer = Writer::frame();
+    header.encode(&mut writer, row::<R>().request_header_version(version));
+    request.encode(&mut writer, version);
+    Ok(writer.try_finish()?)
+}
+
+/// Reads one frame and returns it without its length prefix.
+pub fn read_frame(stream: &mut impl Read) -> io::Result<Bytes> {
+    let mut length = [0; 4];
+    stream.read_exact(&mut length)?;
+    if let Some(what) = foreign_protocol(length) {
+        return Err(io::Error::new(io::ErrorKind::InvalidData, what));
+    }
+    let length = u32::from_be_bytes(length) as usize;
+    if length > RESPONSE_BYTES_MAX {
+        let why =
+            format!("the response has {length} bytes, more than the limit of {RESPONSE_BYTES_MAX}");
+        return Err(io::Error::new(io::ErrorKind::InvalidData, why));
+    }
+    let mut frame = Vec::new();
+    let read = stream.take(length as u64).read_to_end(&mut frame)?;
+    match read == length {
+        true => Ok(Bytes::from(frame)),
+        false => Err(io::ErrorKind::UnexpectedEof.into()),
+    }
+}
+
+/// Recognizes another protocol from the first four bytes of a response.
+fn foreign_protocol(head: [u8; 4]) -> Option<&'static str> {
+    match &head {
+        // A TLS alert or handshake record. As a length this would exceed 336 MiB.
+        [0x15 | 0x16, 3, ..] => Some("the port uses TLS"),
+        b"HTTP" => Some("the port belongs to a web server"),
+        _ => None,
+    }
+}
+
+/// Writes all parts with vectored writes.
+fn write_parts(stream: &mut impl Write, parts: &Parts) -> io::Result<()> {
+    fn slice(part: &Part) -> IoSlice<'_> {
+        match part {
+            Part::Bytes(bytes) => IoSlice::new(bytes),
+            Part::External { .. } => unreachable!("requests hold their records in memory"),
+        }
+    }
+    let mut slices: Vec<IoSlice<'_>> = parts.iter().map(slice).collect();
+    let mut rest = &mut slices[..];
+    while !rest.is_empty() {
+        match stream.write_vectored(rest) {
+            Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
+            Ok(encode_assignment) => IoSlice::advance_slices(&mut rest, encode_assignment),
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(())
+}
+
+/// The cause of an error after which the connection is unusable.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Disconnected;
+
+impl std::fmt::Display for Disconnected {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("the connection was lost")
+    }
+}
+
+impl std::error::Error for Disconnected {}
+
+/// Whether an error is a network failure, so that reconnecting may help.
+pub fn is_disconnected(error: &anyhow::Error) -> bool {
+    error.chain().any(|e| e.is::<Disconnected>() || e.is::<io::Error>())
+}
+
+/// Explains a socket error. `wait` is the timeout that applied.
+fn lost(error: io::Error, wait: Duration) -> anyhow::Error {
+    let text = match error.kind() {
+        // A retry would fail the same way.
+        io::ErrorKind::InvalidData => return anyhow!("{error}"),
+        io::ErrorKind::UnexpectedEof => "the broker closed the connection".to_owned(),
+        io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut => {
+            format!("the request timed out after {:.0} s", wait.as_secs_f64())
+        }
+        io::ErrorKind::ConnectionReset | io::ErrorKind::BrokenPipe => {
+            "the broker reset the connection".to_owned()
+        }
+        _ => error.to_string(),
+    };
+    anyhow!(Disconnected).context(text)
+}
+
+fn row<R: Request>() -> &'static Api {
+    ApiKey(R::API_KEY).api().expect("every request of ours is an API of Kafka's")
+}

@@ -1,0 +1,203 @@
+//! Offset lookups: earliest, latest and by timestamp.
+
+use crate::time::parse_ms;
+use crate::{BrokerError, Cluster, Topic, check_code};
+use anyhow::{Context, Result, ensure};
+use sordini_wire::error::ErrorCode;
+use sordini_wire::message::list_offsets::{
+    ListOffsetsPartition, ListOffsetsPartitionResponse, ListOffsetsRequest, ListOffsetsTopic,
+};
+use sordini_wire::primitive::Str;
+use std::collections::BTreeMap;
+use std::str::FromStr;
+use std::time::Duration;
+
+/// How long a lookup waits for a new leader.
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The timestamp that selects the log start offset.
+pub const EARLIEST: i64 = -2;
+/// The timestamp that selects the log end offset.
+pub const LATEST: i64 = -1;
+
+/// A position to start consuming from. Parsed from `beginning` (`earliest`), `end` (`latest`),
+/// `OFFSET`, `-N` or `@TIME`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Start {
+    /// The log start offset.
+    Beginning,
+    /// The log end offset.
+    End,
+    /// This offset.
+    Offset(i64),
+    /// This many offsets before the end.
+    Before(i64),
+    /// The first record at or after this time, in milliseconds since the Unix epoch.
+    Time(i64),
+}
+
+impl FromStr for Start {
+    type Err = anyhow::Error;
+
+    fn from_str(text: &str) -> Result<Start> {
+        let wrong = || {
+            format!(
+                "expected beginning, end, an offset, -N for N before the end, or @TIME \
+                 (milliseconds since 1970 or 2026-11-20T18:00:00Z), got {text:?}"
+            )
+        };
+        Ok(match text {
+            "beginning" | "earliest" => Start::Beginning,
+            "end" | "latest" => Start::End,
+            _ => match (text.strip_prefix('@'), text.strip_prefix('-')) {
+                (Some(time), _) => Start::Time(parse_ms(time).with_context(wrong)?),
+                (_, Some(before)) => {
+                    Start::Before(before.parse::<u32>().with_context(wrong)?.into())
+                }
+                _ => Start::Offset(offset(text).with_context(wrong)?),
+            },
+        })
+    }
+}
+
+/// Parses an offset, which has no sign.
+fn offset(text: &str) -> Result<i64> {
+    ensure!(text.bytes().all(|b| b.is_ascii_digit()), "an offset is a number");
+    Ok(text.parse()?)
+}
+
+/// The offsets of a partition, and a [`Start`] resolved within them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct OffsetRange {
+    /// The log start offset.
+    pub first: i64,
+    /// The offset of the next record to be written.
+    pub end: i64,
+    /// The resolved position. A [`Start::Offset`] may be out of range.
+    pub start: i64,
+}
+
+/// Resolves `start` in the given partitions of a topic.
+pub fn resolve(
+    cluster: &mut Cluster,
+    topic: &Topic,
+    indexes: &[i32],
+    start: Start,
+) -> Result<BTreeMap<i32, OffsetRange>> {
+    let firsts = list(cluster, topic, indexes, EARLIEST)?;
+    let ends = list(cluster, topic, indexes, LATEST)?;
+    let times = match start {
+        Start::Time(ms) => list(cluster, topic, indexes, ms)?,
+        _ => BTreeMap::new(),
+    };
+    let place = |index: &i32| {
+        let (first, end) = (firsts[index].offset, ends[index].offset);
+        let start = match start {
+            Start::Beginning => first,
+            Start::End => end,
+            Start::Before(n) => end.saturating_sub(n).max(first),
+            // -1: no record is that late.
+            Start::Time(_) if times[index].offset < 0 => end,
+            Start::Time(_) => times[index].offset,
+            Start::Offset(offset) => offset,
+        };
+        (*index, OffsetRange { first, end, start })
+    };
+    Ok(indexes.iter().map(place).collect())
+}
+
+/// Looks up a timestamp (milliseconds, [`EARLIEST`] or [`LATEST`]) in each partition. Follows
+/// leader changes since `topic` was fetched.
+pub fn list(
+    cluster: &mut Cluster,
+    topic: &Topic,
+    indexes: &[i32],
+    timestamp: i64,
+) -> Result<BTreeMap<i32, ListOffsetsPartitionResponse>> {
+    match list_once(cluster, topic, indexes, timestamp) {
+        Err(error) if has_moved(&error) => cluster.with_retries(ELECTION_TIMEOUT, |cluster| {
+            let topic = cluster.topic(&topic.name, false, ELECTION_TIMEOUT)?;
+            list_once(cluster, &topic, indexes, timestamp)
+        }),
+        result => result,
+    }
+}
+
+fn has_moved(error: &anyhow::Error) -> bool {
+    let code = error.downcast_ref::<BrokerError>().map(|error| error.code);
+    code == Some(ErrorCode::NOT_LEADER_OR_FOLLOWER)
+}
+
+fn list_once(
+    cluster: &mut Cluster,
+    topic: &Topic,
+    indexes: &[i32],
+    timestamp: i64,
+) -> Result<BTreeMap<i32, ListOffsetsPartitionResponse>> {
+    let wanted = topic.partitions.iter().filter(|p| indexes.contains(&p.index));
+    let wanted = wanted.map(|p| (p.leader, topic.name.clone(), p.index));
+    let mut found = BTreeMap::new();
+    for ((_, index), response) in list_all(cluster, wanted, timestamp)? {
+        check_code(response.error_code, None, || {
+            format!("find an offset of partition {index} of {}", topic.name)
+        })?;
+        found.insert(index, response);
+    }
+    for index in indexes {
+        found.get(index).with_context(|| {
+            format!("the ListOffsets response omits partition {index} of {}", topic.name)
+        })?;
+    }
+    Ok(found)
+}
+
+/// Looks up a timestamp for `(leader, topic, partition)` triples. Error codes are left in the
+/// results.
+pub fn list_all(
+    cluster: &mut Cluster,
+    wanted: impl IntoIterator<Item = (i32, Str, i32)>,
+    timestamp: i64,
+) -> Result<BTreeMap<(Str, i32), ListOffsetsPartitionResponse>> {
+    let mut by_leader: BTreeMap<i32, BTreeMap<Str, Vec<ListOffsetsPartition>>> = BTreeMap::new();
+    for (leader, topic, partition_index) in wanted {
+        let partition = ListOffsetsPartition { partition_index, timestamp, ..Default::default() };
+        by_leader.entry(leader).or_default().entry(topic).or_default().push(partition);
+    }
+    let mut found = BTreeMap::new();
+    for (leader, topics) in by_leader {
+        let topic =
+            |(name, partitions)| ListOffsetsTopic { name, partitions, ..Default::default() };
+        let request = ListOffsetsRequest {
+            replica_id: -1,
+            topics: topics.into_iter().map(topic).collect(),
+            timeout_ms: 30_000,
+            ..Default::default()
+        };
+        for topic in cluster.broker(leader)?.call(&request)?.topics {
+            let name = topic.name;
+            let of_topic = topic.partitions.into_iter();
+            found.extend(of_topic.map(|p| ((name.clone(), p.partition_index), p)));
+        }
+    }
+    Ok(found)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn start_positions_are_parsed() {
+        let read = |text: &str| text.parse::<Start>().unwrap();
+        assert_eq!(read("beginning"), Start::Beginning);
+        assert_eq!(read("end"), Start::End);
+        assert_eq!((read("earliest"), read("latest")), (Start::Beginning, Start::End));
+        assert_eq!(read("17"), Start::Offset(17));
+        assert_eq!(read("9000000000"), Start::Offset(9_000_000_000));
+        assert_eq!(read("-5"), Start::Before(5));
+        assert_eq!(read("@1000"), Start::Time(1000));
+        for wrong in ["", "start", "@", "@today", "--5", "1.5"] {
+            assert!(wrong.parse::<Start>().is_err(), "{wrong:?}");
+        }
+    }
+}
