@@ -4,6 +4,7 @@
 //! other fault stays for good, and a probe must get its requests through within a bound. The fork
 //! is then dropped, so the probe's records never reach the ledger.
 
+mod damage;
 mod metadata;
 mod probe;
 
@@ -16,7 +17,7 @@ use sordini_core::metadata::Partition;
 use sordini_core::metadata::members::directory;
 use sordini_core::seam::Fact;
 use sordini_log::{LogId, Room};
-use sordini_raft::consensus::{Configuration, ReplicaId, Span};
+use sordini_raft::consensus::{Configuration, Replica, ReplicaId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Leaders that one log may have during the check, beside those of returning preferred replicas.
@@ -109,7 +110,7 @@ impl World {
         let is_quorum = |set: &Configuration| set.is_quorum(|id| self.is_healthy(majority, id));
         let has_space = nodes.clone().all(|node| node.room() != Room::ReadOnly)
             || self.scenario.pace.disk_bytes >= 1 << 30;
-        let is_able = has_space && self.can_repair(majority, LogId::METADATA);
+        let is_able = has_space && self.can_read(majority, LogId::METADATA);
         replicas.count() < majority.0.len()
             || is_able && sets.max_by_key(|set| set.version).is_some_and(is_quorum)
     }
@@ -127,25 +128,29 @@ impl World {
         let replicas = nodes.filter_map(|node| node.partitions.get(&partition.log));
         let wanted = replicas.filter_map(|replica| replica.copies_wanted()).max().unwrap_or(0);
         members.is_quorum(counts)
-            && self.can_repair(majority, partition.log)
+            && self.can_append(majority, partition.log)
             && members.voters.iter().filter(|id| counts(**id)).count() >= wanted
     }
 
-    /// Whether some healthy replica can supply each record that another has marked as damaged. A
-    /// mark outlasts a transient disk fault, and a record that may be committed is never given up.
-    fn can_repair(&self, majority: &Majority, log: LogId) -> bool {
+    fn healthy_replicas(&self, majority: &Majority, log: LogId) -> Vec<&Replica> {
         let nodes = majority.0.iter().map(|id| self.nodes[*id as usize].shard.node());
-        let replicas = nodes.filter_map(|node| node.partitions.get(&log));
-        let logs = replicas.map(|partition| partition.replicated.replica.log());
-        let has = |span: &Span| {
-            let mut others = logs.clone();
-            others.any(|other| {
-                let is_whole =
-                    other.faulty().iter().all(|s| s.to <= span.from || span.to <= s.from);
-                span.to <= other.start() || is_whole && span.to <= other.end()
-            })
-        };
-        logs.clone().flat_map(|log| log.faulty()).all(has)
+        let partitions = nodes.filter_map(|node| node.partitions.get(&log));
+        partitions.map(|partition| &partition.replicated.replica).collect()
+    }
+
+    /// Whether the majority can read, repair or truncate every record of a log.
+    fn can_read(&self, majority: &Majority, log: LogId) -> bool {
+        !damage::is_irreparable(&self.healthy_replicas(majority, log), 0)
+    }
+
+    /// The same for the records that an append depends on: those that some voter does not know to
+    /// be committed, or all if one has to rebuild its producer state.
+    fn can_append(&self, majority: &Majority, log: LogId) -> bool {
+        let nodes = majority.0.iter().map(|id| self.nodes[*id as usize].shard.node());
+        let partitions = nodes.filter_map(|node| node.partitions.get(&log));
+        let voters = partitions.filter(|p| damage::is_voter(&p.replicated.replica));
+        let known = voters.map(|p| p.lacks().map_or(p.replicated.replica.high_watermark(), |_| 0));
+        !damage::is_irreparable(&self.healthy_replicas(majority, log), known.min().unwrap_or(0))
     }
 
     /// The time in which each operation must succeed. Slow disks, networks and clocks get more.

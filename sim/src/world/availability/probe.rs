@@ -43,6 +43,8 @@ const TIMEOUT: Nanos = SECOND;
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Need<'a> {
     Partition(&'a str, i32),
+    /// A partition, and its old records too.
+    Records(&'a str, i32),
     /// The partition of this internal topic that coordinates the probe.
     Coordinator(&'a str),
 }
@@ -154,15 +156,16 @@ impl Probe<'_> {
                 return true;
             };
             let can_serve = |partition: &Partition| world.can_serve(majority, partition);
+            let can_read = |p: &Partition| can_serve(p) && world.can_read(majority, p.log);
+            let holds = |name, index, can: &dyn Fn(&Partition) -> bool| match metadata.topic(name) {
+                Some(topic) => topic.partition(index).is_some_and(can),
+                None => name == NAME,
+            };
             match *need {
-                Need::Partition(name, index) => match metadata.topic(name) {
-                    Some(topic) => topic.partition(index).is_some_and(can_serve),
-                    None => name == NAME,
-                },
+                Need::Partition(name, index) => holds(name, index, &can_serve),
+                Need::Records(name, index) => holds(name, index, &can_read),
                 Need::Coordinator(name) => metadata.topic(name).is_none_or(|topic| {
-                    can_serve(
-                        &topic.partitions[partition_of(NAME, topic.partitions.len()) as usize],
-                    )
+                    can_read(&topic.partitions[partition_of(NAME, topic.partitions.len()) as usize])
                 }),
             }
         };
@@ -252,6 +255,7 @@ impl Probe<'_> {
                 (code, _) => require(code),
             }
         })?;
+        let needs = [Need::Records(topic, index)];
         self.operation(&format!("Fetch from {topic}-{index}"), &needs, 0, |probe| {
             let start = probe.list_offset(topic, index, -2)?;
             let response: FetchResponse =
