@@ -331,6 +331,7 @@ impl Node {
     pub(super) fn repairs_tick(&mut self, ctx: &mut TurnContext<'_>) {
         let waits = self.repairs.work.as_ref().map(|work| work.waits);
         if let Some(Waits::Answer(since)) = waits
+            && self.repair_stands(ctx)
             && since.after_ms(PATIENCE_MS) <= ctx.now.mono
         {
             self.yield_to_source(ctx);

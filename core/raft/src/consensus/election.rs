@@ -2,6 +2,7 @@
 
 use super::replica::{Leader, Role, Stage};
 use super::{Body, Candidacy, EPOCH_MAX, Effect, Epoch, Offset, Replica, ReplicaId};
+use std::collections::BTreeMap;
 
 impl Replica {
     /// Time passed.
@@ -226,7 +227,7 @@ impl Replica {
 
     /// Won. What cannot be read and may be committed is looked into before the epoch begins.
     fn win(&mut self, out: &mut Vec<Effect>) {
-        self.lead(Stage::Resolving { without: Vec::new() });
+        self.lead(Stage::Resolving { without: BTreeMap::new() });
         self.resolve(out);
     }
 

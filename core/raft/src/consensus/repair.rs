@@ -5,8 +5,8 @@
 //! acknowledgement ends before them; and who cannot read a record never says that it does not have
 //! it (Alagappan et al., Protocol-Aware Recovery, FAST 2018).
 //!
-//! A new leader first looks into those above its high watermark. It cuts them off only if so many
-//! voters never had the first one that no majority can have held it. A replica that is the only
+//! A new leader first looks into those above its high watermark. It truncates at one of them only
+//! if so many voters never had it that no majority can have held it. A replica that is the only
 //! voter can never know: its storage decides at recovery, and reports it.
 
 use super::replica::{Leader, Role, Stage};
@@ -105,17 +105,16 @@ impl Replica {
         if log.unreadable_from(at) != Some(at) || log.run(at).epoch != span.epoch {
             return;
         }
-        let asked = self.unresolved().is_some_and(|unresolved| unresolved.from == at);
         match holding {
             Holding::Have { to } => {
                 self.write(Write::Repair { span: Span { to: to.min(span.to), ..span } }, out);
             }
             Holding::Trimmed { start } => self.gone(span, start, out),
-            Holding::DontHave if asked => return self.denied(from, at, out),
+            // Not only the first: storage may repair that one only together with later ones.
+            Holding::DontHave if at >= self.high_watermark => return self.denied(from, at, out),
             Holding::DontHave | Holding::Faulty => return,
         }
-        if let Role::Leader(Leader { stage: Stage::Resolving { without }, .. }) = &mut self.role {
-            without.clear();
+        if let Role::Leader(Leader { stage: Stage::Resolving { .. }, .. }) = self.role {
             self.resolve(out);
         }
     }
@@ -130,17 +129,15 @@ impl Replica {
         self.trim(span.to.min(start).min(self.high_watermark), out);
     }
 
-    /// A replica does not have the first record that a new leader must know of.
+    /// A replica does not have a record that a new leader must know of.
     fn denied(&mut self, by: ReplicaId, at: Offset, out: &mut Vec<Effect>) {
-        let Role::Leader(Leader { stage: Stage::Resolving { without }, .. }) = &mut self.role
-        else {
-            return;
-        };
-        without.push(by);
-        let may_have = |id| !without.contains(&id);
+        let Role::Leader(leader) = &mut self.role else { return };
+        let Stage::Resolving { without } = &mut leader.stage else { return };
+        without.entry(by).and_modify(|from| *from = at.min(*from)).or_insert(at);
+        let may_have = |id| without.get(&id).is_none_or(|from| at < *from);
         let committed = self.durable.configuration.may_have_been_quorum(may_have);
         if clause!(self, CutOnOneDenial, !committed, true) {
-            without.clear();
+            leader.followers.iter_mut().for_each(|follower| follower.next = at);
             self.truncate(at, out);
             self.resolve(out);
         }

@@ -4,6 +4,7 @@
 use super::clause::Clause;
 use super::{Ack, Body, Cause, Configuration, Effect, Epoch, HardState, Log, Mark, Message};
 use super::{Offset, ReplicaId, Span, Write};
+use std::collections::BTreeMap;
 
 /// What a replica is made of when its process starts: the state on disk.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -111,9 +112,9 @@ pub(super) struct Leader {
 /// How far a leader has come with beginning.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Stage {
-    /// It finds out what became of records above the high watermark that it cannot read. Who does
-    /// not have the first of them is in `without`.
-    Resolving { without: Vec<ReplicaId> },
+    /// It finds out what became of records above the high watermark that it cannot read. `without` has
+    /// the lowest of them that each replica has denied: it lacks all later records too.
+    Resolving { without: BTreeMap<ReplicaId, Offset> },
     /// Its epoch is on the way to the disk. It appends behind that, and says nothing yet.
     Recording,
     /// It appends, and everybody hears of it.

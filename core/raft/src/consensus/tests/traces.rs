@@ -3,7 +3,7 @@
 
 use super::play::Play;
 use super::world::*;
-use crate::consensus::{Cause, Configuration, Replica, Timing};
+use crate::consensus::{Body, Cause, Configuration, Holding, Message, Replica, Span, Timing};
 use expect_test::{Expect, expect};
 
 /// Plays `history` and compares what is told of it.
@@ -514,4 +514,28 @@ fn a_leader_rests_once_all_who_can_hear_have_everything() {
     assert!(!rests(&play, &[0, 1, 2]), "n3 lacks a record, and could have it");
     assert!(rests(&play, &[0, 1]), "n3 is gone, and a majority has all");
     assert!(!is_whole(&play, 1, 3), "n2 has not heard that the record is committed");
+}
+
+#[test]
+fn a_denial_counts_for_its_record_and_for_later_ones() {
+    let budget = Budget { ticks: 99, proposals: 9, rots: 9, ..Budget::default() };
+    let mut play = Play::new(World::of(5, budget));
+    play.tick(0, &[0, 1, 2, 3, 4]);
+    (0..3).for_each(|_| play.act(Act::Propose(0)));
+    play.settle(&[0]);
+    (0..3).for_each(|at| play.act(Act::Rot(0, at)));
+    [1, 2].iter().for_each(|n| play.tick(*n, &[]));
+    // It wins again, and two voters deny the first record. Three may still have committed it.
+    play.tick(0, &[0, 1, 2]);
+    let mut leader = play.state.nodes[0].replica.clone();
+    let mut end_after_denial = |n, at| {
+        let span = Span { epoch: 1, from: at, to: at + 1 };
+        let body = Body::Answer { span, holding: Holding::DontHave };
+        let message = Message { epoch: leader.epoch(), body };
+        leader.step(Cause::Received { from: id(n), message }, &mut Vec::new());
+        leader.log().end()
+    };
+    assert_eq!(end_after_denial(3, 2), 2, "{}", play.story);
+    assert_eq!(end_after_denial(1, 1), 2, "the fourth voter may have this record");
+    assert_eq!(end_after_denial(3, 0), 0);
 }
