@@ -180,7 +180,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let args = CheckArgs { dir: dir.path().to_owned() };
         assert!(run(&args).unwrap_err().to_string().contains("has no file .sordini"));
-        for (text, said) in [("format 9\n", "has format 9"), ("x", "it should say \"format ")] {
+        for (text, said) in [("format 9\n", "has format 9"), ("x", "expected \"format ")] {
             fs::write(dir.path().join(".sordini"), text).unwrap();
             let error = run(&args).unwrap_err().to_string();
             assert!(error.contains(said), "{text:?}: {error}");

@@ -202,7 +202,7 @@ fn power_failures_are_rehearsed_on_a_data_directory_that_stays_as_it_is() {
     scenario("orders");
     let taken = run();
     assert_eq!(taken.status.code(), Some(2), "{}", text(&taken.stdout));
-    assert!(text(&taken.stderr).contains("it has orders"), "{}", text(&taken.stderr));
+    assert!(text(&taken.stderr).contains("has topic orders"), "{}", text(&taken.stderr));
     let nowhere = sordini(["sim", "replay", file, "--seed", "1", "--image", "nowhere"], "");
     assert!(text(&nowhere.stderr).contains("nowhere has no file .sordini"));
 }
@@ -342,4 +342,24 @@ fn a_bench_that_is_interrupted_takes_its_topics_with_it() {
         assert_eq!(child.wait().expect("it ends").code(), Some(code));
         assert_eq!(shell.ok("topic list"), "", "{load}");
     }
+}
+
+#[test]
+fn sim_list_shows_parameters_with_their_defaults() {
+    let listed = text(&sordini(["sim", "list", "disk_slow", "consume"], "").stdout);
+    for word in ["factor = 20", "where = \"any\"", "wait = \"5ms\"", "clients = 1"] {
+        assert!(listed.contains(word), "{word} in {listed}");
+    }
+    assert!(!listed.contains("power_loss") && !listed.contains("MARK"), "{listed}");
+    assert_eq!(sordini(["sim", "list", "earthquake"], "").status.code(), Some(2));
+}
+
+#[test]
+fn sim_warns_of_several_nodes_that_are_no_cluster() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let file = dir.path().join("three.toml");
+    std::fs::write(&file, "title = 'three'\nnodes = 3\nspan = '1s'\nseed = 1").expect("written");
+    let out = sordini(["sim", "run", file.to_str().expect("UTF-8")], "");
+    assert!(out.status.success() && text(&out.stdout).contains("passed: 1 run"));
+    assert!(text(&out.stderr).contains("three.toml:2: scenario: nodes = 3 without cluster = true"));
 }

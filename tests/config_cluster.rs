@@ -97,7 +97,7 @@ fn bootstrap_servers_make_one_secured_cluster_that_works_with_a_node_down() {
     run(3, "topic create orders --replicas 3", "");
     run(1, "produce orders", "one\n");
     admits_only_nodes();
-    one.logs("its certificate names none of the hosts of the cluster's nodes");
+    one.logs("its certificate matches no host of the cluster");
     assert!(!one.log().contains("without authentication"), "{}", one.log());
 
     // Two nodes restart without the third: they remember its id.

@@ -118,7 +118,7 @@ fn a_recording_becomes_a_page_for_a_browser() {
     let out = replay(&life, &["--html", page.to_str().expect("text")]);
     assert!(out.status.success(), "{out:?}");
     let page = std::fs::read_to_string(page).expect("a page");
-    for word in ["Produce 9, ", "answers with ", "node 0", "client 1", "log.dirs="] {
+    for word in ["Produce 9, ", "responds with ", "node 0", "client 1", "log.dirs="] {
         assert!(page.contains(word), "{word}");
     }
 }
@@ -171,7 +171,7 @@ fn a_recording_of_another_build_is_refused_by_its_name() {
     let out = replay(&life, &[]);
     let said = String::from_utf8_lossy(&out.stderr);
     assert!(!out.status.success() && other.contains(" build "), "{other}: {said}");
-    assert!(said.contains(&format!("recorded by sordini {other}, and this is ")), "{said}");
+    assert!(said.contains(&format!("recorded by sordini {other}, but this is ")), "{said}");
     let mut program = Command::new(env!("CARGO_BIN_EXE_sordini"));
     let out = program.args(["sim", "replay", "--any-program"]).arg(&life).output();
     assert!(out.expect("the program runs").status.success());

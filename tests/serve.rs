@@ -61,7 +61,7 @@ fn a_broker_that_cannot_start_says_why_and_what_to_do() {
     let taken = TcpListener::bind("127.0.0.1:0").expect("a port");
     let port = taken.local_addr().expect("bound").to_string();
     let said = serve(&[&port]);
-    assert!(said.contains("stop it or choose another port"), "{said}");
+    assert!(said.contains("stop that process or choose another port"), "{said}");
     let said = serve(&["127.0.0.1:0", "--set", "num.partition=3"]);
     assert!(said.contains("did you mean num.partitions?"), "{said}");
     let said = serve(&["127.0.0.1:0", "--config", "/nonexistent"]);

@@ -68,7 +68,7 @@ pub(crate) fn read(files: &Files, pool: &Arc<Pool>, range: &Range) -> Result<Byt
         // The last batch is cut in two. It is finished if that is little, or if it is the only one.
         let needed = check.through + size_of_cut(&lease.buffer[check.through..came]);
         if needed > len {
-            return Err(range.corrupt(check.through, &"it goes beyond what was written"));
+            return Err(range.corrupt(check.through, &"it extends past the written data"));
         }
         if needed > 2 * wanted && check.through > 0 {
             break;
@@ -141,7 +141,7 @@ impl Check {
             let (base, next) = (batch.base_offset(), batch.next_offset());
             if base < self.next || next <= base {
                 let least = self.next;
-                return Err(format!("offsets {base} to {next} where {least} was due"));
+                return Err(format!("got offsets {base} to {next}, expected {least}"));
             }
             self.through += batch.size();
             self.next = next;

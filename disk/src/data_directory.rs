@@ -34,26 +34,26 @@ pub enum OpenError {
     NotADirectory { dir: PathBuf },
     /// It is missing, and the system does not make it.
     #[error(
-        "data directory {} is not there and cannot be made ({cause}): make it yourself, or choose another path",
+        "cannot create data directory {} ({cause}): create it yourself, or choose another path",
         dir.display()
     )]
     Unmade { dir: PathBuf, cause: String },
     /// The process may not write there.
     #[error(
-        "data directory {} cannot be written by this user ({cause}): change its owner, or choose \
+        "data directory {} is not writable by this user ({cause}): change its owner, or choose \
          another directory", dir.display()
     )]
     Permission { dir: PathBuf, cause: String },
     /// It was written by a later version.
     #[error(
-        "data directory {} has format {found}, and this version knows formats up to {known}: run \
-         the version that wrote it, or a later one", dir.display()
+        "data directory {} has format {found}, but this version supports formats up to {known}: \
+         run the version that wrote it, or a later one", dir.display()
     )]
     NewerFormat { dir: PathBuf, found: String, known: u32 },
     /// It holds files that Sordini did not write.
     #[error(
-        "data directory {} holds \"{entry}\" and no .sordini file, so it is not Sordini's: choose \
-         an empty directory", dir.display()
+        "data directory {} contains \"{entry}\" but no .sordini file, so it is not Sordini's: \
+         choose an empty directory, or use `sordini import` for Kafka's data", dir.display()
     )]
     Foreign { dir: PathBuf, entry: String },
     /// Anything else that the system said.
@@ -120,7 +120,7 @@ fn open_root(dir: &Path) -> Result<OwnedFd, OpenError> {
             return Err(OpenError::NotADirectory { dir: dir.into() });
         }
         let errno = Errno::from_io_error(&e).unwrap_or(Errno::IO);
-        return Err(match explain(dir, dir, "make directory", errno) {
+        return Err(match explain(dir, dir, "create directory", errno) {
             OpenError::Io { cause, .. } => OpenError::Unmade { dir: dir.into(), cause },
             explained => explained,
         });
@@ -195,7 +195,7 @@ fn format_of(dir: &Path, root: &OwnedFd, newest: u32) -> Result<Option<u32>, Ope
         _ => Err(OpenError::Io {
             what: "understand",
             path,
-            cause: format!("it should say \"format {newest}\"; restore that line"),
+            cause: format!("expected \"format {newest}\"; restore that line"),
         }),
     }
 }

@@ -248,8 +248,8 @@ impl Files {
     fn give_up_direct(&self) {
         if self.direct.swap(false, Ordering::Relaxed) {
             tracing::warn!(
-                "this file system refuses O_DIRECT: the journal goes through the page cache, which \
-                 is as durable and slower; put the data directory on ext4 or xfs"
+                "this file system does not support O_DIRECT: the journal uses the page cache, \
+                 which is equally durable but slower; put the data directory on ext4 or xfs"
             );
         }
     }
@@ -270,7 +270,8 @@ impl Files {
                 Ok(None) if missing != Missing::Error => {}
                 Ok(None) => {
                     let detail = format!(
-                        "cannot open {path}: {parent}/partition.metadata is missing or names no log"
+                        "cannot open {path}: {parent}/partition.metadata is missing or contains no \
+                         log ID"
                     );
                     return Err(refused(DiskErrorKind::Stale, detail));
                 }
@@ -406,6 +407,6 @@ pub(crate) fn dir_path(dir: &DirName) -> Result<String, Errno> {
 }
 
 fn stale(dir: &LogDir, now: LogId) -> DiskError {
-    let detail = format!("directory {} belongs to {now} now, not to {}", dir.name, dir.log);
+    let detail = format!("directory {} now belongs to {now}, not to {}", dir.name, dir.log);
     refused(DiskErrorKind::Stale, detail)
 }

@@ -111,7 +111,7 @@ pub(crate) fn write(
 ) -> Result<(), DiskError> {
     let open = files.open(name, Missing::Make)?;
     if open.direct && matches!(data, Data::Slices(s) if !s.is_empty()) {
-        let detail = format!("cannot write {}: a journal takes whole blocks", name.path());
+        let detail = format!("cannot write {}: journal writes must be whole blocks", name.path());
         return Err(refused(DiskErrorKind::Io, detail));
     }
     open.will_write();
@@ -147,7 +147,7 @@ fn cached(open: &Open, at: u64, data: &Data) -> Result<(), Errno> {
 
 fn create(files: &Files, name: &FileName, len: u64) -> Result<(), DiskError> {
     let open = files.open(name, Missing::Replace)?;
-    let fail = |errno| failed(&format!("make {len} bytes of"), &name.path(), errno);
+    let fail = |errno| failed(&format!("allocate {len} bytes for"), &name.path(), errno);
     open.will_write();
     if len > 0 {
         // All of it or an early "no space"; and in few pieces. The zeroes are written all the same,
@@ -167,7 +167,7 @@ fn truncate(files: &Files, name: &FileName, len: u64) -> Result<(), DiskError> {
         Err(e) if e.kind == DiskErrorKind::NotFound => return Ok(()),
         open => open?,
     };
-    let fail = |errno| failed(&format!("cut to {len} bytes"), &name.path(), errno);
+    let fail = |errno| failed(&format!("truncate to {len} bytes"), &name.path(), errno);
     if rustix::fs::fstat(&open.file).map_err(fail)?.st_size as u64 <= len {
         return Ok(());
     }
@@ -225,7 +225,7 @@ fn unlink(files: &Files, removals: &mut Removals, name: &FileName) -> Result<(),
 }
 
 fn make_dir(files: &Files, dir: &DirName) -> Result<(), DiskError> {
-    let fail = |errno| failed("make directory", &dir.path(), errno);
+    let fail = |errno| failed("create directory", &dir.path(), errno);
     let path = dir_path(dir).map_err(fail)?;
     match mkdirat(files.root(), path.as_str(), Mode::from_raw_mode(0o750)) {
         Ok(()) => Ok(()),

@@ -205,7 +205,7 @@ fn a_recreated_topics_files_are_never_served_for_the_old_log() {
     for kind in [read(segment(&old, 0), 0, 9), write(segment(&old, 0), 0, b"x", false)] {
         let e = rig.error(kind);
         assert_eq!(e.kind, DiskErrorKind::Stale, "{e}");
-        assert_eq!(e.detail, "directory orders-0 belongs to log 23 now, not to log 17");
+        assert_eq!(e.detail, "directory orders-0 now belongs to log 23, not to log 17");
     }
     // Recovery repeats what it finds in the journal.
     rig.ok(OpKind::RenameDir {
@@ -277,7 +277,7 @@ fn batches_are_read_whole_and_no_bad_one_is_ever_served() {
 
     let e = checked(&reader, segment(&dir, 0), 0, len - 1).unwrap_err();
     assert_eq!(e.kind, DiskErrorKind::Corrupt, "{e}");
-    assert!(e.detail.ends_with("it goes beyond what was written"), "{e}");
+    assert!(e.detail.ends_with("it extends past the written data"), "{e}");
     let e = checked(&reader, segment(&dir, 0), one, len).unwrap_err();
     assert_eq!(e.kind, DiskErrorKind::Corrupt, "{e}");
     assert!(e.detail.ends_with(&format!("the file ends at {len}")), "{e}");
@@ -396,7 +396,7 @@ fn a_directory_that_is_not_ours_is_refused_and_left_alone() {
     for garbage in [&b""[..], b"format 0\n", b"format one\n", b"\xff\xfe\n"] {
         std::fs::write(dir.path().join(".sordini"), garbage).unwrap();
         let e = open(dir.path()).to_string();
-        assert!(e.contains("it should say \"format "), "{e}");
+        assert!(e.contains("expected \"format "), "{e}");
     }
     let e = open(Path::new("/sys/nowhere")); // nobody makes directories there, root neither
     assert!(matches!(e, OpenError::Permission { .. }), "{e}");

@@ -152,7 +152,7 @@ impl Acceptor {
                     let id = listener.id;
                     if self.admit(now, id, peer.ip()) {
                         if let Err(error) = tune(&stream) {
-                            tracing::debug!(%peer, %error, "socket options refused");
+                            tracing::debug!(%peer, %error, "cannot set socket options");
                         }
                         return Some(Accepted { listener: id, stream, peer });
                     }
@@ -186,7 +186,8 @@ impl Acceptor {
                 tracing::warn!(
                     inside,
                     times,
-                    "no more connections are let in until one leaves (max.connections, or the limit of open files)"
+                    "connection limit reached; new connections wait until one closes \
+                     (max.connections, or the limit of open files)"
                 );
             }
         }

@@ -242,7 +242,7 @@ impl Conns {
             Err(failed) => {
                 let Failed { log, generation, at, error } = *failed;
                 let (file, why) = (at.file.path(), &error.detail);
-                tracing::error!(%log, file, at = at.at, why, "file bytes not sent");
+                tracing::error!(%log, file, at = at.at, why, "cannot send segment data");
                 self.events.push_back(Event::FileFailed { log, generation, slice: at, error });
                 self.gone(id, CloseReason::BadFile);
             }
@@ -278,11 +278,11 @@ impl Conns {
             if conn.until(&self.options) > Some(self.now) {
                 watch(&mut self.patience, id, conn, &self.options);
             } else if open {
-                tracing::debug!(%id, peer = %conn.peer, "idle for too long (connections.max.idle.ms)");
+                tracing::debug!(%id, peer = %conn.peer, "idle timeout (connections.max.idle.ms)");
                 self.close(id, CloseReason::Idle);
                 self.flush(id);
             } else if matches!(conn.life, Life::Greeting(_)) {
-                self.refuse(id, "it did not end the handshake of TLS in time");
+                self.refuse(id, "TLS handshake timed out");
             } else {
                 self.gone(id, CloseReason::Shutdown);
             }
@@ -301,10 +301,11 @@ impl Conns {
                 let (peer, limit, closed) =
                     (conn.peer, self.options.unfinished_bytes_max, self.crowded_out);
                 tracing::warn!(
-                    %peer, limit, closed, "too many bytes of unfinished requests: the longest silent one is closed"
+                    %peer, limit, closed, "too much memory in incomplete requests: closing the connection that has \
+                         been idle longest"
                 );
             }
-            let why = "too many bytes of unfinished requests on all connections".into();
+            let why = "too much memory in incomplete requests across all connections".into();
             self.close(id, CloseReason::Refused(why));
             self.flush(id);
         }
@@ -330,7 +331,7 @@ impl Conns {
                     watch(&mut self.patience, id, conn, &self.options);
                 }
                 Err(error) => {
-                    tracing::error!(%error, "cannot speak TLS");
+                    tracing::error!(%error, "cannot start TLS");
                     self.acceptor.left(listener, peer.ip());
                 }
             }
@@ -346,11 +347,11 @@ impl Conns {
                 Ok((stream, peer)) => Some(self.add(stream, peer, None)),
                 // One that is there and speaks otherwise will not change its mind.
                 Err(error) if error.kind() == ErrorKind::InvalidData => {
-                    tracing::warn!(node = node.0, %error, "cannot speak TLS with another node");
+                    tracing::warn!(node = node.0, %error, "cannot start TLS to peer");
                     None
                 }
                 Err(error) => {
-                    tracing::debug!(node = node.0, %error, "cannot reach another node");
+                    tracing::debug!(node = node.0, %error, "cannot connect to peer");
                     None
                 }
             };
@@ -433,13 +434,13 @@ impl Conns {
             Poll::Ready(Err(error)) if error.kind() == ErrorKind::InvalidData => {
                 self.refuse(id, &error.to_string());
             }
-            Poll::Ready(Err(_)) => self.refuse(id, "it broke off the handshake of TLS"),
+            Poll::Ready(Err(_)) => self.refuse(id, "the remote end aborted the TLS handshake"),
         }
     }
 
     /// Ends a connection that the machine does not know, and says why.
     fn refuse(&mut self, id: ConnId, why: &str) {
-        let what = format!("client refused: {}: {why}", self.conns[&id].peer);
+        let what = format!("rejected client connection: {}: {why}", self.conns[&id].peer);
         self.facts.push(Fact::Client { conn: id, what });
         self.gone(id, CloseReason::Shutdown);
     }

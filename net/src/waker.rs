@@ -110,7 +110,7 @@ impl LoopWaker {
     pub(crate) fn take_visitors(&self) -> Vec<(Stream, SocketAddr)> {
         let taken = lock(&self.shared.visitors).take();
         taken.unwrap_or_else(|error| {
-            tracing::error!(%error, "the process cannot connect to itself");
+            tracing::error!(%error, "cannot open the internal connection");
             Vec::new()
         })
     }
@@ -195,7 +195,7 @@ impl FileReply {
 impl Drop for FileReply {
     fn drop(&mut self) {
         if !self.given {
-            let detail = "the reader gave up on the read".into();
+            let detail = "the read was cancelled".into();
             self.push(Err(DiskError { kind: DiskErrorKind::NotFound, detail }));
         }
     }

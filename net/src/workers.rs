@@ -94,7 +94,7 @@ fn hire(name: &str, count: usize, niceness: i32, done: &Arc<Done>) -> Sender<Job
         thread::Builder::new().name(name.into()).spawn(work).map(drop)
     };
     if let Err(error) = (0..count).try_for_each(|_| begin()) {
-        tracing::warn!("cannot begin a thread that looks at record batches: {error}");
+        tracing::warn!("cannot start a worker thread: {error}");
     }
     sender
 }

@@ -64,8 +64,8 @@ impl Scenario {
         };
         if let Some((name, _)) = image.held.keys().find(|(name, _)| its_own(name)) {
             let what = format!(
-                "expected topics that the data directory does not have, it has {name}; give those of the scenario other \
-                 names (topic = {{ name = ... }}; shared-* and again-* are names of loads)"
+                "the data directory already has topic {name}; rename the scenario's topics with \
+                 topic = {{ name = ... }} (workloads also use shared-* and again-*)"
             );
             return Err(BadInput { file: self.file, line: 1, what });
         }

@@ -47,7 +47,7 @@ pub struct Part {
 }
 
 /// A place in a log.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Place {
     /// Which log.
     pub part: Part,
@@ -174,7 +174,7 @@ pub struct RestartSnapshots {
 
 impl RestartSnapshots {
     /// What the process is called that was at rest.
-    pub const AT_REST: &str = "the process at rest";
+    pub const AT_REST: &str = "the idle process";
 }
 
 /// The books of a world.
@@ -365,7 +365,7 @@ impl Ledger {
         let sent = self.of_mut(id);
         sent.acked = Some(offset);
         let part = sent.part;
-        self.note(|| format!("{id:?} is at {offset} of {part:?}"));
+        self.note(|| format!("{id:?} is at offset {offset} of {part:?}"));
         if self.may_be_relaxed(part.topic, within) {
             return self.ack_relaxed(id, accepted);
         }
@@ -401,7 +401,10 @@ impl Ledger {
             return Ok(()); // a duplicate of what was taken as its header tells it
         }
         if !self.configs.may_be(setting, "LogAppendTime", since, now) {
-            let what = format!("{first:?} of {} ms was dated {append_ms} ms", sent.at_ms);
+            let what = format!(
+                "{first:?}, sent at {} ms, got the log append time {append_ms} ms",
+                sent.at_ms
+            );
             return Err(Failure::new("legal_answers", what));
         }
         (0..count).for_each(|n| self.of_mut(RecordId(first.0 + n)).at_ms = append_ms);
@@ -473,7 +476,9 @@ impl Ledger {
         match *seen[at].get_or_insert(id) {
             first if first == id => {
                 self.tally.records[2] += 1;
-                self.note(|| format!("{id:?} was read at {} of {:?}", place.offset, place.part));
+                self.note(|| {
+                    format!("{id:?} was read at offset {} of {:?}", place.offset, place.part)
+                });
                 Ok(())
             }
             first => {
@@ -583,5 +588,11 @@ impl Ledger {
 impl fmt::Debug for Part {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "topic {} partition {}", self.topic.0, self.partition)
+    }
+}
+
+impl fmt::Debug for Place {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "offset {} of {:?}", self.offset, self.part)
     }
 }

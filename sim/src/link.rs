@@ -30,7 +30,7 @@ impl<B> Piece<B> {
         match self {
             Piece::Open => "connects".to_owned(),
             Piece::Bytes(bytes) => format!("{} bytes", len(bytes)),
-            Piece::Close(why) => format!("closes: {why:?}"),
+            Piece::Close(why) => format!("closes: {}", crate::story::close_reason(why)),
         }
     }
 }

@@ -19,23 +19,23 @@ macro_rules! marks {
 }
 
 marks! {
-    CrashInRecovery "a crash before recovery was over";
-    CrashMidOperation "a crash with a disk operation half done";
-    Replayed "recovery found groups to replay";
-    JournalGrew "a journal file beyond the first was made";
-    Checkpointed "a checkpoint got its name";
+    CrashInRecovery "a crash during recovery";
+    CrashMidOperation "a crash in the middle of a disk operation";
+    Replayed "recovery replayed commit batches";
+    JournalGrew "an additional journal file was created";
+    Checkpointed "a checkpoint was completed";
     SegmentSynced "a segment was synced";
-    SegmentRolled "a second segment of a log was begun";
+    SegmentRolled "a segment was rolled";
     SegmentDropped "a segment was removed";
     DirRemoved "the directory of a deleted log was removed";
-    ColdRead "an answer was read from a file";
+    ColdRead "a fetch was served from a segment file";
     Located "a cold fetch was located by its index";
-    ReadOff "the machine stopped reading from a connection";
+    ReadOff "the broker paused reading from a connection";
     ReadOnly "the disk was too full for writes";
-    Ended "the process ended itself after an error of its disk";
-    MarkedFaulty "a range was marked faulty";
-    TailLost "a crash took what was acknowledged before any sync";
-    Refused "a node refused to start on a damaged disk, for good";
+    Ended "the broker exited after a disk error";
+    MarkedFaulty "an offset range was marked corrupt";
+    TailLost "a crash lost records that were acknowledged before their sync";
+    Refused "a node permanently refused to start on a corrupt disk";
 }
 
 /// How often each was reached.

@@ -33,12 +33,15 @@ impl Progress {
         self.events += 1;
         self.events_in_ms += 1;
         if self.events_in_ms > EVENTS_PER_MS_MAX {
-            let what = format!("virtual time stands still: {EVENTS_PER_MS_MAX} events in 1 ms");
+            let what = format!("simulated time is stuck: {EVENTS_PER_MS_MAX} events in 1 ms");
             return Err(Failure::new(NO_HANG, what));
         }
         let limit = EVENTS_BASE + span / SECOND * EVENTS_PER_SECOND;
         if self.events > limit {
-            return Err(Failure::new(NO_HANG, format!("the run has not ended in {limit} events")));
+            return Err(Failure::new(
+                NO_HANG,
+                format!("the run did not finish within {limit} events"),
+            ));
         }
         Ok(())
     }

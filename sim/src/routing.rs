@@ -30,6 +30,17 @@ pub enum Destination {
     Coordinator(i8, String),
 }
 
+impl std::fmt::Display for Destination {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Destination::Any => write!(f, "any broker"),
+            Destination::Leader(topic, index) => write!(f, "the leader of {topic}-{index}"),
+            Destination::ReadReplica(topic, index) => write!(f, "a replica of {topic}-{index}"),
+            Destination::Coordinator(_, key) => write!(f, "the coordinator of {key}"),
+        }
+    }
+}
+
 impl Destination {
     /// Where `request` goes. A request for several partitions follows its first one.
     pub fn of(request: &dyn Any) -> Destination {

@@ -13,6 +13,7 @@ use crate::heap::{MS, Nanos, SECOND};
 use crate::ledger::Tally;
 use crate::marks::{MARKS, Marks};
 use crate::scenario::{Scenario, show};
+use crate::story::name_partitions;
 use crate::world::{Line, Node, World};
 use sordini_marks::{MARKS as CORE_MARKS, MarkCounts};
 use std::fmt;
@@ -83,8 +84,10 @@ pub fn run(scenario: &Arc<Scenario>, seed: u64, watch: Watch) -> Outcome {
         Ok(lived) => lived.err(),
         Err(panic) => Some(Failure::new("no_panic", words(&*panic))),
     };
-    let failure = failure.map(|failure| Failure { at: world.now, ..failure });
-    let story = world.story.take().unwrap_or_default();
+    let mut story = world.story.take().unwrap_or_default();
+    let named = |text: &str| name_partitions(text, &world.ledger.topics);
+    let failure = failure.map(|f| Failure { at: world.now, what: named(&f.what), ..f });
+    story.iter_mut().for_each(|line| line.text = named(&line.text));
     let hashes = world.hashes.take().unwrap_or_default();
     Outcome { report: Report::of(&world), failure, story, hashes }
 }
@@ -113,10 +116,14 @@ fn is_meaningful(world: &World) -> Result<(), Failure> {
     // Of a disk that was damaged before anything happened nothing more can be asked.
     let is_ruined = world.nodes.iter().any(Node::is_lost);
     if !world.scenario.loads.is_empty() && world.ledger.tally.acked == 0 && !is_ruined {
-        return harness("no operation was acknowledged: the run proves nothing");
+        return harness(
+            "no operation was acknowledged, so the run tests nothing; increase `span` or `rate`",
+        );
     }
     if !world.scenario.faults.is_empty() && world.armed == 0 {
-        return harness("no fault found anything to harm: the run proves nothing");
+        return harness(
+            "no fault had a target, so the run tests nothing; check `where`, `while` and `cluster`",
+        );
     }
     Ok(())
 }
@@ -200,15 +207,19 @@ impl fmt::Display for Report {
         )?;
         write!(
             f,
-            "operations: {begun} begun, {acked} acknowledged, {refused} refused, {unknown} times \
-             unknown; records: {} sent, {} acknowledged, {} read",
+            "operations: {begun} started, {acked} acknowledged, {refused} rejected, {unknown} \
+             unknown outcomes; records: {} sent, {} acknowledged, {} read",
             records[0], records[1], records[2]
         )?;
         if let Some(outage) = self.longest_outage {
             write!(f, "\nlongest outage with a healthy majority: {} ms", outage / MS)?;
         }
         self.blind().try_for_each(|(check, Looks { judged, excused })| {
-            write!(f, "\n{check} looked away {excused} times, and judged {judged} times")
+            write!(
+                f,
+                "\n{check}: {judged} cases checked, {excused} skipped because a fault explains \
+                 them"
+            )
         })
     }
 }

@@ -136,7 +136,7 @@ impl Thread {
         (ticks > limit).then(|| {
             let (events, seconds) = (sample.events, ticks / TICKS_PER_SECOND);
             let what = format!(
-                "event {events} has not returned after {seconds} s of CPU time ({VARIABLE} sets \
+                "event {events} is still running after {seconds} s of CPU time ({VARIABLE} sets \
                  the limit)"
             );
             let failure = Failure { at: self.now.load(Relaxed), ..Failure::new(NO_HANG, what) };

@@ -35,5 +35,5 @@ fn a_random_order_is_caught_at_the_first_event_that_differs() {
     let (from, to) = (one.hashes[parted - 1].1, one.hashes[parted].1);
     let told: Vec<String> = one.story[from..to].iter().map(ToString::to_string).collect();
     println!("event {parted}:\n{}", told.join("\n"));
-    assert!(told[0].contains("Turn { node: 0"), "it is a turn of the broker: {told:?}");
+    assert!(told[0].contains("event loop of node 0"), "it is a turn of the broker: {told:?}");
 }

@@ -143,8 +143,8 @@ fn a_topic_that_the_directory_has_is_no_topic_for_loads() {
     let text = AFTER.replace("rehearsal", "orders");
     let scenario = Scenario::parse("after.toml", &text).expect("good");
     let error = scenario.on(Arc::new(image())).expect_err("it is there").to_string();
-    assert!(error.starts_with("after.toml:1: expected topics that"), "{error}");
-    assert!(error.contains("it has orders; give"), "{error}");
+    assert!(error.starts_with("after.toml:1: the data directory"), "{error}");
+    assert!(error.contains("has topic orders; rename"), "{error}");
 }
 
 #[test]

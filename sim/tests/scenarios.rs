@@ -100,7 +100,7 @@ fn what_a_node_goes_through_leaves_the_other_alone() {
         let story = outcome.story.iter().filter(|line| line.at < scenario.span);
         story.map(ToString::to_string).any(|line| line.contains(who) && line.contains(what))
     };
-    assert!(says("node 1", "the power fails") && !says("node 0", "the power fails"));
+    assert!(says("node 1", "power loss") && !says("node 0", "power loss"));
 }
 
 #[test]

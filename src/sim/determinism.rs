@@ -28,13 +28,13 @@ pub fn run(args: &DeterminismArgs) -> Result<Verdict> {
                 Compared::Same(count) => events += count,
                 Compared::Hung(what) => {
                     let again = repeat(&args.file, seed, None);
-                    return super::failed(format_args!("{what}\n  repeat it: {again}"));
+                    return super::failed(format_args!("{what}\n  reproduce: {again}"));
                 }
                 Compared::Different(n, _) => {
                     let (file, after) = (quoted(&args.file), seed + 1);
                     let again = format!("sim check-determinism {file} --seeds {seed}..{after}");
                     let verdict = super::failed(format_args!(
-                        "seed {seed}: event {n} differs\n  repeat it: {}sordini {again}",
+                        "seed {seed}: event {n} differs\n  reproduce: {}sordini {again}",
                         planted()
                     ))?;
                     show(&args.file, seed)?;
@@ -45,7 +45,7 @@ pub fn run(args: &DeterminismArgs) -> Result<Verdict> {
         next = last;
     }
     let seeds = args.seeds.to - args.seeds.from;
-    print(&format!("{seeds} seeds, {events} events: the same in two processes\n"))?;
+    print(&format!("{seeds} seeds, {events} events: identical in two processes\n"))?;
     Ok(Verdict::Held)
 }
 
@@ -85,16 +85,16 @@ fn compare(file: &Path, seed: u64, log: bool) -> Result<Compared> {
 fn show(file: &Path, seed: u64) -> Result<()> {
     let lines = match compare(file, seed, true)? {
         Compared::Different(n, lines) => {
-            print(&format!("once more, with their stories: event {n} differs\n"))?;
+            print(&format!("rerun with logging: event {n} differs\n"))?;
             lines
         }
-        Compared::Hung(what) => return Ok(print(&format!("once more: {what}\n"))?),
+        Compared::Hung(what) => return Ok(print(&format!("rerun: {what}\n"))?),
         Compared::Same(_) => {
-            return Ok(print("once more, with their stories, they were the same\n")?);
+            return Ok(print("rerun with logging: no difference\n")?);
         }
     };
     for (twin, line) in ["one", "other"].into_iter().zip(lines) {
-        let line = line.unwrap_or_else(|| "nothing more".into());
+        let line = line.unwrap_or_else(|| "end of log".into());
         print(&format!("{twin}: {}\n", line.replace('\t', "\n    ")))?;
     }
     Ok(())
@@ -108,7 +108,7 @@ struct ReplayProcess {
 
 impl ReplayProcess {
     fn begin(file: &Path, seed: u64, log: bool) -> Result<ReplayProcess> {
-        let program = std::env::current_exe().context("cannot find this program")?;
+        let program = std::env::current_exe().context("cannot locate the sordini executable")?;
         let mut command = Command::new(program);
         command.args(["sim", "replay", "--hashes", "--seed", &seed.to_string()]).arg(file);
         if log {
@@ -127,7 +127,7 @@ impl ReplayProcess {
     /// It has nothing more to say. One that could not run says nothing at all, and so does its twin.
     fn end(&mut self) -> Result<()> {
         let status = self.process.wait().context("cannot wait for a second process")?;
-        ensure!(status.success(), "a second process could not run: it ended with {status}");
+        ensure!(status.success(), "the second process failed: {status}");
         Ok(())
     }
 }

@@ -125,7 +125,10 @@ impl Evidence {
         let beside = beside(file);
         let before = match std::fs::read_to_string(&beside) {
             Ok(text) if !text.is_empty() => serde_json::from_str(&text).with_context(|| {
-                format!("{}: expected what a night wrote there; move it away", beside.display())
+                format!(
+                    "{}: not a report of `sim nightly`; move it or choose another --evidence file",
+                    beside.display()
+                )
             })?,
             _ => Evidence::default(),
         };
@@ -175,14 +178,12 @@ impl Evidence {
         let Evidence { runs, failed, events, simulated_s, cpu_s, .. } = self;
         let (hours, per_s) = (cpu_s / 3600.0, |n: f64| n / cpu_s.max(1e-9));
         let mut out = format!(
-            "# Nights of the simulator\n\n`sordini sim nightly` wrote this, on fresh seeds only. Sources: {}; program: {}.\n\n\
-             {runs} runs, {failed} failed; {hours:.2} hours of CPU time.\n\n",
+            "# Nightly simulation results\n\nWritten by `sordini sim nightly`, from new seeds \
+             only. Sources: {}; build: {}.\n\n{runs} runs, {failed} failed; {hours:.2} hours of \
+             CPU time.\n\n",
             self.commit, self.program
         );
-        let _ = writeln!(
-            out,
-            "| | in all | a second of CPU time | median of a run |\n|---|---|---|---|"
-        );
+        let _ = writeln!(out, "| | total | per CPU second | median per run |\n|---|---|---|---|");
         let (median, rate) = (&self.spreads, |n: u64| format!("{:.0}", per_s(n as f64)));
         let sum = |map: &BTreeMap<String, u64>| map.values().sum::<u64>();
         let _ =
@@ -194,12 +195,12 @@ impl Evidence {
         );
         for (name, count, median) in [
             ("operations acknowledged", self.acked, Some(median.acked.median())),
-            ("operations refused", self.refused, None),
-            ("operations without an answer", self.unknown, None),
+            ("operations rejected", self.refused, None),
+            ("operations with unknown outcome", self.unknown, None),
             ("records acknowledged", self.records_acked, None),
             ("records read", self.records_read, None),
             ("disk operations", self.disk_ops, None),
-            ("faults that did harm", sum(&self.faults), Some(median.struck.median())),
+            ("faults injected", sum(&self.faults), Some(median.struck.median())),
         ] {
             let median = median.map_or(String::new(), |median| median.to_string());
             let _ = writeln!(out, "| {name} | {count} | {} | {median} |", rate(count));
@@ -279,7 +280,7 @@ mod tests {
 
         std::fs::write(&beside, "no JSON").expect("written");
         let refused = Evidence::before(&file).expect_err("not what a night wrote");
-        assert!(refused.to_string().contains("expected what a night wrote"), "{refused}");
+        assert!(refused.to_string().contains("not a report of"), "{refused}");
         assert!(Evidence::before(&folder.path().join("nowhere/night.md")).is_err());
     }
 }

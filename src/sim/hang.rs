@@ -26,6 +26,6 @@ pub fn report(command: &SimCommand) {
             None if file == "requests" => super::requests::repeat(seed),
             None => repeat(Path::new(file), seed, image.as_deref()),
         };
-        drop(failed(format_args!("seed {seed} at {at} ms: {failure}\n  repeat it: {again}")));
+        drop(failed(format_args!("seed {seed} at {at} ms: {failure}\n  reproduce: {again}")));
     });
 }

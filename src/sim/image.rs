@@ -27,8 +27,7 @@ pub fn open(dir: &Path) -> Result<Opened> {
     let Found { dirs, files, wall_ms } = found;
     let image = Image::survey(dirs, files, wall_ms).map_err(|failure| {
         anyhow!(
-            "expected a data directory that a broker starts from; from {} one does not: {failure}; `sordini check` \
-             names what is wrong with it",
+            "a broker cannot start from {}: {failure}; run `sordini check` on it for details",
             dir.display()
         )
     })?;

@@ -1,38 +1,73 @@
-//! `sordini sim list`: the tables of the simulator, a line each.
+//! `sordini sim list`: the tables of the simulator, with the parameters of each row.
 
-use super::Verdict;
+use super::{ListArgs, Verdict};
 use crate::output::{print, table};
-use anyhow::Result;
-use sordini_sim::check::{CHECKS, OF_THE_RUN};
-use sordini_sim::fault::FAULTS;
-use sordini_sim::load::LOADS;
+use anyhow::{Result, bail};
+use sordini_sim::check::{AVAILABLE, CHECKS, CONVERGED, OF_THE_RUN, Wanted};
+use sordini_sim::fault::{self, FAULTS};
+use sordini_sim::load::{self, LOADS};
 use sordini_sim::run::Report;
-use sordini_sim::scenario::EXCLUSIONS;
+use sordini_sim::scenario::{EXCLUSIONS, Parameter, show};
+
+/// Stands for the name above the parameters that all faults or loads have.
+const ALL: &str = "(all)";
+
+/// A name with its description, followed by a row for each of its parameters.
+type Entry = Vec<Vec<String>>;
 
 /// Runs the command.
-pub fn run() -> Result<Verdict> {
-    let line = |name: &str, about: &str| vec![name.to_owned(), about.to_owned()];
-    let faults: Vec<_> = FAULTS.iter().map(|row| line(row.name, row.about)).collect();
-    let loads: Vec<_> = LOADS.iter().map(|row| line(row.name, row.about)).collect();
-    let checks: Vec<_> = CHECKS
-        .iter()
-        .map(|row| line(row.name, &format!("{} (check {})", row.demands, row.number)))
-        .collect();
-    let of_the_run: Vec<_> = OF_THE_RUN.iter().map(|(name, about)| line(name, about)).collect();
-    let marks: Vec<_> =
-        Report::default().reaches().map(|(name, about, _)| line(&name, about)).collect();
-    let excluded = EXCLUSIONS
-        .iter()
-        .map(|row| line(row.runs.name(), &format!("{}: {}", row.names.join(", "), row.reason)));
-    let all = [
-        ("FAULT", faults),
-        ("LOAD", loads),
-        ("CHECK", checks),
-        ("CHECK OF THE RUN", of_the_run),
-        ("MARK", marks),
-        ("EXCLUDED FROM", excluded.collect()),
-    ];
-    let text: Vec<String> = all.iter().map(|(name, rows)| table(&[name, ""], rows)).collect();
+pub fn run(args: &ListArgs) -> Result<Verdict> {
+    let mut sections = sections();
+    let is_listed = |name| sections.iter().flat_map(|s| &s.1).any(|entry| entry[0][0] == name);
+    if let Some(name) = args.names.iter().find(|name| !is_listed(name.as_str())) {
+        bail!("unknown fault, workload, check or mark {name}; `sordini sim list` shows all");
+    }
+    if !args.names.is_empty() {
+        for (_, entries) in &mut sections {
+            let has_match = entries.iter().any(|entry| args.names.contains(&entry[0][0]));
+            entries.retain(|e| args.names.contains(&e[0][0]) || has_match && e[0][0] == ALL);
+        }
+    }
+    let shown = sections.iter().filter(|(_, entries)| !entries.is_empty());
+    let text: Vec<_> = shown.map(|(name, entries)| table(&[name, ""], &entries.concat())).collect();
     print(&text.join("\n"))?;
     Ok(Verdict::Held)
+}
+
+fn sections() -> [(&'static str, Vec<Entry>); 6] {
+    let mut faults = vec![entry(ALL, "parameters of every [[fault]]", fault::COMMON)];
+    faults.extend(FAULTS.iter().map(|row| entry(row.name, row.about, row.parameters)));
+    let mut loads = vec![entry(ALL, "parameters of every [[load]]", load::COMMON)];
+    loads.extend(LOADS.iter().map(|row| entry(row.name, row.about, row.parameters)));
+    let of_the_run = OF_THE_RUN.iter().map(|(name, about)| {
+        let limit = match *name {
+            AVAILABLE => Some(Wanted::default().available_within),
+            CONVERGED => Some(Wanted::default().converged_within),
+            _ => None,
+        };
+        let within = |limit| parameter("within", &format!("\"{}\"", show(limit)), "time limit");
+        entry(name, about, &[]).into_iter().chain(limit.map(within)).collect()
+    });
+    let report = Report::default();
+    let excluded = EXCLUSIONS.iter().map(|row| {
+        entry(row.runs.name(), &format!("{}: {}", row.names.join(", "), row.reason), &[])
+    });
+    [
+        ("FAULT", faults),
+        ("LOAD", loads),
+        ("CHECK", CHECKS.iter().map(|row| entry(row.name, row.demands, &[])).collect()),
+        ("CHECK OF THE RUN", of_the_run.collect()),
+        ("MARK", report.reaches().map(|(name, about, _)| entry(&name, about, &[])).collect()),
+        ("EXCLUDED FROM", excluded.collect()),
+    ]
+}
+
+fn entry(name: &str, about: &str, parameters: &[Parameter]) -> Entry {
+    let rows = parameters.iter().map(|(name, default, about)| parameter(name, default, about));
+    [vec![name.to_owned(), about.to_owned()]].into_iter().chain(rows).collect()
+}
+
+fn parameter(name: &str, default: &str, about: &str) -> Vec<String> {
+    let equals = if default.is_empty() { "" } else { " = " };
+    vec![format!("  {name}{equals}{default}"), format!("  {about}")]
 }

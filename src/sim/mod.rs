@@ -37,31 +37,31 @@ use std::time::Duration;
 /// `sordini sim`
 #[derive(Debug, Subcommand)]
 pub enum SimCommand {
-    /// Run a scenario with many seeds, or with one
+    /// Run a scenario, or a directory of scenarios
     #[command(after_help = RUN_EXAMPLES)]
     Run(RunArgs),
-    /// Draw a scenario from each of many seeds and run it
+    /// Generate and run a random scenario for each seed
     #[command(after_help = SWARM_EXAMPLES)]
     Swarm(SwarmArgs),
-    /// Run one seed again, or a recorded life of a real broker, and tell what happens
+    /// Replay one seed, or a recording of a real broker
     #[command(after_help = REPLAY_EXAMPLES)]
     Replay(ReplayArgs),
-    /// Leave out of a failing run what it does not need to fail, and print the rest as a scenario
+    /// Minimize a failing run and print it as a scenario
     #[command(after_help = SHRINK_EXAMPLES)]
     Shrink(ShrinkArgs),
     /// Send valid requests with boundary values to every API, with restarts in between
     #[command(after_help = requests::EXAMPLES)]
     Requests(requests::RequestsArgs),
-    /// List faults, loads, checks and marks
+    /// List faults and workloads with their parameters, checks and coverage marks
     #[command(after_help = LIST_EXAMPLES)]
-    List,
-    /// Run seeds twice in two processes and compare everything that happens
+    List(ListArgs),
+    /// Run each seed in two processes and compare all events
     #[command(after_help = DETERMINISM_EXAMPLES)]
     CheckDeterminism(DeterminismArgs),
-    /// Run every scenario, a swarm of fresh seeds for so long, and a sample of them in two processes
+    /// Run all scenarios, a swarm of new seeds, and a determinism check
     #[command(after_help = NIGHTLY_EXAMPLES)]
     Nightly(NightlyArgs),
-    /// Measure the simulator by known bugs: which check finds each, with how many seeds, how soon
+    /// Test the simulator with planted bugs: report which check finds each, and how fast
     #[cfg(feature = "mutants")]
     #[command(after_help = MUTANTS_EXAMPLES)]
     Mutants(MutantsArgs),
@@ -74,18 +74,18 @@ pub enum SimCommand {
 /// `sordini sim run`
 #[derive(Args, Debug)]
 pub struct RunArgs {
-    /// The scenario: a TOML file, or a folder with such files
+    /// Scenario file (TOML), or a directory of them
     file: PathBuf,
-    /// Only this seed instead of as many as the scenario says
+    /// Run only this seed instead of the scenario's seeds
     #[arg(long, value_parser = clap::value_parser!(u64).range(..u64::MAX))]
     seed: Option<u64>,
-    /// How many runs go on at once
+    /// Number of parallel runs
     #[arg(long, default_value_t = 1)]
     jobs: usize,
-    /// Begin on the data directory of a stopped broker, which stays as it is: what it holds must outlive everything that happens
+    /// Start from a stopped broker's data directory (read only) and check that its data survives
     #[arg(long, value_name = "DIR")]
     image: Option<PathBuf>,
-    /// Also print how often each rare state was reached
+    /// Print coverage marks: how often each rare state was reached
     #[arg(long)]
     marks: bool,
 }
@@ -93,19 +93,19 @@ pub struct RunArgs {
 /// `sordini sim swarm`
 #[derive(Args, Debug)]
 pub struct SwarmArgs {
-    /// Which seeds, FROM..TO; TO is not included
+    /// Seed range, FROM..TO (TO is exclusive)
     #[arg(long, default_value = "0..1000000000")]
     seeds: Seeds,
-    /// Stop after so long, such as 60s, 10m or 2h; without it, when all seeds have run
+    /// Time limit, such as 60s, 10m or 2h [default: until all seeds have run]
     #[arg(long, value_parser = duration)]
     time: Option<Duration>,
-    /// How many runs go on at once
+    /// Number of parallel runs
     #[arg(long, default_value_t = 1)]
     jobs: usize,
-    /// Also print how often each rare state was reached
+    /// Print coverage marks: how often each rare state was reached
     #[arg(long)]
     marks: bool,
-    /// Draw only clusters; without it, half of the seeds draw a single node
+    /// Generate only clusters; by default half of the seeds use a single node
     #[arg(long)]
     clusters: bool,
     /// Report every failing seed instead of stopping at the first
@@ -116,33 +116,33 @@ pub struct SwarmArgs {
 /// `sordini sim replay`
 #[derive(Args, Debug)]
 pub struct ReplayArgs {
-    /// The scenario: a TOML file, or `swarm` for the one that the seed draws; or a recording of `serve --record`
+    /// Scenario file, `swarm` for the seed's random scenario, or a `serve --record` recording
     file: PathBuf,
-    /// The seed; needed unless the scenario is about one
+    /// Seed; required unless the scenario sets `seed`
     #[arg(long)]
     seed: Option<u64>,
     /// Stop at this virtual time, such as 1500ms
     #[arg(long, value_parser = duration)]
     until: Option<Duration>,
-    /// Print a line for everything that happens
+    /// Print every event
     #[arg(long)]
     log: bool,
-    /// Write one page that shows the run: lanes, messages, faults, and the failed check at its moment
+    /// Write an HTML timeline of the run: nodes, messages, faults and the failed check
     #[arg(long, value_name = "FILE")]
     html: Option<PathBuf>,
     /// Print the hash after every event, for comparisons between processes
     #[arg(long, hide = true)]
     hashes: bool,
-    /// Print the scenario too
+    /// Also print the scenario
     #[arg(long)]
     scenario: bool,
-    /// Begin on the data directory of a stopped broker, as `sim run --image` does
+    /// Start from a stopped broker's data directory, like `sim run --image`
     #[arg(long, value_name = "DIR")]
     image: Option<PathBuf>,
-    /// Also print how often each rare state was reached
+    /// Print coverage marks: how often each rare state was reached
     #[arg(long)]
     marks: bool,
-    /// Replay a recording although another build of the program made it
+    /// Replay a recording made by a different build
     #[arg(long)]
     any_program: bool,
 }
@@ -150,29 +150,37 @@ pub struct ReplayArgs {
 /// `sordini sim shrink`
 #[derive(Args, Debug)]
 pub struct ShrinkArgs {
-    /// The scenario: a TOML file, or `swarm` for the one that the seed draws
+    /// Scenario file, or `swarm` for the seed's random scenario
     file: PathBuf,
-    /// The seed; without one, the first seed that fails
+    /// Seed [default: the first that fails]
     #[arg(long)]
     seed: Option<u64>,
-    /// Write one page that shows what is left of the run
+    /// Write an HTML timeline of the minimized run
     #[arg(long, value_name = "FILE")]
     html: Option<PathBuf>,
-    /// Be content after so long with what was reached
+    /// Time limit; the smallest scenario found by then is printed
     #[arg(long, value_parser = duration, default_value = "60s")]
     time: Duration,
+}
+
+/// `sordini sim list`
+#[derive(Args, Debug)]
+pub struct ListArgs {
+    /// Show only these entries
+    #[arg(value_name = "NAME")]
+    names: Vec<String>,
 }
 
 /// `sordini sim check-determinism`
 #[derive(Args, Debug)]
 pub struct DeterminismArgs {
-    /// The scenario: a TOML file, or `swarm` for the ones that seeds draw
+    /// Scenario file, or `swarm` for random scenarios
     #[arg(default_value = "swarm")]
     file: PathBuf,
-    /// Which seeds, FROM..TO; TO is not included
+    /// Seed range, FROM..TO (TO is exclusive)
     #[arg(long, default_value = "0..20")]
     seeds: Seeds,
-    /// How many seeds are compared at once
+    /// Number of seeds compared in parallel
     #[arg(long, default_value_t = 1)]
     jobs: usize,
 }
@@ -180,22 +188,22 @@ pub struct DeterminismArgs {
 /// `sordini sim nightly`
 #[derive(Args, Debug)]
 pub struct NightlyArgs {
-    /// How long the swarm runs, such as 60s or 2h; all else takes a few minutes
+    /// Duration of the swarm, such as 60s or 2h; the other steps take a few minutes
     #[arg(long, value_parser = duration, default_value = "2h")]
     time: Duration,
-    /// The folder of the scenarios
+    /// Scenario directory
     #[arg(long, default_value = "scenarios")]
     folder: PathBuf,
-    /// The first seed of the swarm instead of one that the clock gives
+    /// First seed of the swarm [default: derived from the clock]
     #[arg(long, value_parser = clap::value_parser!(u64).range(..u64::MAX))]
     from: Option<u64>,
-    /// Write a table of what the swarm came to, added to what the same program wrote there before
+    /// Write the swarm's statistics to FILE, adding to earlier results of the same build
     #[arg(long, value_name = "FILE")]
     evidence: Option<PathBuf>,
-    /// How many seeds are run in two processes
+    /// Number of seeds for the determinism check
     #[arg(long, default_value_t = 20)]
     twice: u64,
-    /// How many runs go on at once
+    /// Number of parallel runs
     #[arg(long, default_value_t = 1)]
     jobs: usize,
 }
@@ -204,24 +212,24 @@ pub struct NightlyArgs {
 #[cfg(feature = "mutants")]
 #[derive(Args, Debug)]
 pub struct MutantsArgs {
-    /// Only these, by their ids
+    /// Mutant IDs [default: all]
     ids: Vec<String>,
-    /// Seeds of each base, FROM..TO; TO is not included
+    /// Seed range of each search, FROM..TO (TO is exclusive)
     #[arg(long, default_value = "0..1000000")]
     seeds: Seeds,
-    /// How long one core hunts from one base
+    /// Time limit of each search
     #[arg(long, value_parser = duration, default_value = "60s")]
     time: Duration,
-    /// From how many bases the swarm hunts
+    /// Number of searches per mutant, each from a different first seed
     #[arg(long, default_value_t = 5)]
     bases: u64,
-    /// Only the scenarios that were written to kill, without the swarm
+    /// Run only each mutant's own scenario, not the swarm
     #[arg(long)]
     scripts: bool,
-    /// The folder of those scenarios
+    /// Directory of the mutants' scenarios
     #[arg(long, default_value = "scenarios/mutants")]
     folder: PathBuf,
-    /// Write the table as a page
+    /// Write the results as Markdown
     #[arg(long, value_name = "FILE")]
     evidence: Option<PathBuf>,
 }
@@ -240,12 +248,12 @@ impl FromStr for Seeds {
             .split_once("..")
             .and_then(|(from, to)| Some(Seeds { from: from.parse().ok()?, to: to.parse().ok()? }));
         let parsed = parsed.filter(|seeds| seeds.from < seeds.to);
-        parsed.ok_or_else(|| format!("expected seeds such as 0..1000, came {text}"))
+        parsed.ok_or_else(|| format!("expected seeds such as 0..1000, got {text}"))
     }
 }
 
 fn duration(text: &str) -> Result<Duration, String> {
-    let expected = || format!("expected a time such as 500ms, 60s, 10m or 2h, came {text}");
+    let expected = || format!("expected a time such as 500ms, 60s, 10m or 2h, got {text}");
     let unit = text.find(|c: char| c.is_ascii_alphabetic()).ok_or_else(expected)?;
     let (number, unit) = text.split_at(unit);
     let number: u64 = number.parse().map_err(|_| expected())?;
@@ -260,8 +268,7 @@ fn duration(text: &str) -> Result<Duration, String> {
 }
 
 /// What the first Ctrl-C is told.
-const INTERRUPTED: &str =
-    "interrupted: the runs under way go to their ends; once more, and they do not";
+const INTERRUPTED: &str = "interrupted: finishing the current runs; press Ctrl-C again to abort";
 
 /// What a command came to.
 pub enum Verdict {
@@ -307,7 +314,7 @@ fn verdict(command: &SimCommand) -> Result<Verdict> {
         SimCommand::Replay(args) => replay::run(args),
         SimCommand::Shrink(args) => shrink::run(args),
         SimCommand::Requests(args) => requests::run(args),
-        SimCommand::List => list::run(),
+        SimCommand::List(args) => list::run(args),
         SimCommand::CheckDeterminism(args) => determinism::run(args),
         SimCommand::Nightly(args) => nightly::run(args),
         #[cfg(feature = "mutants")]
@@ -327,7 +334,7 @@ fn activate(id: &str) -> Result<()> {
     let known: Vec<&str> = sordini_mutant::MUTANTS.iter().map(|mutant| mutant.id).collect();
     anyhow::ensure!(
         sordini_mutant::activate(Some(id)),
-        "SORDINI_MUTANT: expected one of {}, came {id}",
+        "SORDINI_MUTANT: expected one of {}, got {id}",
         known.join(", ")
     );
     Ok(())
@@ -335,9 +342,7 @@ fn activate(id: &str) -> Result<()> {
 
 #[cfg(not(feature = "mutants"))]
 fn activate(id: &str) -> Result<()> {
-    anyhow::bail!(
-        "SORDINI_MUTANT={id}: this build has no mutants; give `cargo run` or `cargo build` --features mutants"
-    )
+    anyhow::bail!("SORDINI_MUTANT={id}: this build has no mutants; build with --features mutants")
 }
 
 /// The name of the scenario that a seed draws, where a file could be named.
@@ -345,7 +350,7 @@ const SWARM: &str = "swarm";
 
 /// The scenario and the seed that are meant by `file` and `seed`.
 fn subject(file: &Path, seed: Option<u64>) -> Result<(Arc<Scenario>, u64)> {
-    let missing = || anyhow::anyhow!("{}: expected --seed N", file.display());
+    let missing = || anyhow::anyhow!("{}: --seed N is required", file.display());
     if file == Path::new(SWARM) {
         let seed = seed.ok_or_else(missing)?;
         return Ok((Arc::new(draw(seed)), seed));
@@ -358,15 +363,16 @@ fn subject(file: &Path, seed: Option<u64>) -> Result<(Arc<Scenario>, u64)> {
 /// The scenario in a file.
 fn scenario(file: &Path) -> Result<Arc<Scenario>> {
     let text = std::fs::read_to_string(file)
-        .map_err(|e| anyhow::anyhow!("{}: expected a scenario: {e}", file.display()))?;
-    Ok(Arc::new(Scenario::parse(&file.display().to_string(), &text)?))
+        .map_err(|e| anyhow::anyhow!("{}: cannot read the scenario: {e}", file.display()))?;
+    let scenario = Scenario::parse(&file.display().to_string(), &text)?;
+    scenario.warnings.iter().for_each(|warning| eprintln!("sordini: warning: {warning}"));
+    Ok(Arc::new(scenario))
 }
 
 /// Writes a page that explains a run.
 fn write_page(file: &Path, page: &str) -> Result<()> {
-    std::fs::write(file, page).with_context(|| {
-        format!("cannot write the page {}; give --html a file that can be written", file.display())
-    })
+    std::fs::write(file, page)
+        .with_context(|| format!("cannot write {}; pass a writable path to --html", file.display()))
 }
 
 /// The same scenario on an image, if there is one.
@@ -397,8 +403,8 @@ fn quoted(path: &Path) -> String {
 
 const RUN_EXAMPLES: &str = "\
 Examples:
-  sordini sim run scenarios/storage/power_loss.toml        as many seeds as the scenario says
-  sordini sim run scenarios --jobs 2                       every scenario below a folder
+  sordini sim run scenarios/storage/power_loss.toml        all of the scenario's seeds
+  sordini sim run scenarios --jobs 2                       every scenario in a directory
   sordini sim run scenarios/storage/power_loss.toml --image /var/lib/sordini";
 const SWARM_EXAMPLES: &str = "\
 Examples:
@@ -406,16 +412,17 @@ Examples:
   sordini sim swarm --seeds 0..10000 --marks";
 const REPLAY_EXAMPLES: &str = "\
 Examples:
-  sordini sim replay swarm --seed 7 --log                  a line for everything that happens
+  sordini sim replay swarm --seed 7 --log                  print every event
   sordini sim replay scenarios/storage/power_loss.toml --seed 3 --html run.html
-  sordini sim replay /var/tmp/life --html life.html        a recorded life";
+  sordini sim replay /var/tmp/trace --html trace.html      replay a recording";
 const SHRINK_EXAMPLES: &str = "\
 Examples:
   sordini sim shrink swarm --seed 7 > small.toml
   sordini sim shrink small.toml --html small.html";
 const LIST_EXAMPLES: &str = "\
 Examples:
-  sordini sim list";
+  sordini sim list
+  sordini sim list peer_link produce";
 const DETERMINISM_EXAMPLES: &str = "\
 Examples:
   sordini sim check-determinism --seeds 0..100";

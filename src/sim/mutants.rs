@@ -42,7 +42,7 @@ struct Row {
 pub fn run(args: &MutantsArgs) -> Result<Verdict> {
     for id in &args.ids {
         let names: Vec<&str> = MUTANTS.iter().map(|m| m.id).collect();
-        ensure!(names.contains(&id.as_str()), "expected one of {}, came {id}", names.join(", "));
+        ensure!(names.contains(&id.as_str()), "expected one of {}, got {id}", names.join(", "));
     }
     let wanted = |m: &&Mutant| {
         m.id != NONDETERMINISM && (args.ids.is_empty() || args.ids.iter().any(|id| id == m.id))
@@ -151,7 +151,7 @@ fn summary(rows: &[Row]) -> String {
     let quick = hunts.iter().filter(|k| k.as_ref().is_some_and(|k| k.after < QUICK)).count();
     if !hunts.is_empty() {
         let (all, s) = (hunts.len(), QUICK.as_secs());
-        let _ = writeln!(out, "{quick} of {all} hunts of the swarm ended within {s} s of one core");
+        let _ = writeln!(out, "{quick} of {all} swarm searches finished within {s} s on one core");
     }
     out
 }
@@ -160,12 +160,13 @@ fn summary(rows: &[Row]) -> String {
 fn page(args: &MutantsArgs, rows: &[Row]) -> String {
     let (bases, seconds) = (args.bases, args.time.as_secs());
     let mut out = format!(
-        "# Known bugs that the simulator must find\n\n\
-         Written by `cargo run --profile quick --features mutants -- sim mutants --bases {bases} --time {seconds}s --evidence FILE`.\n\
-         Sources: {}. Each mutant is one small change (`core/mutant/src/table.rs`). It is killed by a scenario of its own\n\
-         (`scenarios/mutants`), which holds without it: the check that fails, the events of the run that fails and what it takes.\n\
-         And by the swarm, from {bases} first seeds that are {BASES_APART} apart: after how many seeds, and how many seconds of one core. A seed\n\
-         that fails without any mutant kills nothing.\n\n{}\n",
+        "# Planted bugs that the simulator must find\n\nWritten by `cargo run --profile quick \
+         --features mutants -- sim mutants --bases {bases} --time {seconds}s --evidence \
+         FILE`.\nSources: {}. Each mutant is one small change (`core/mutant/src/table.rs`). Its \
+         own scenario\n(`scenarios/mutants`) passes without it; the table shows the failed check, \
+         events and time with it.\nThe swarm searches from {bases} first seeds, {BASES_APART} \
+         apart; the table shows the seeds and single-core seconds needed.\nA seed that also fails \
+         without a mutant does not count.\n\n{}\n",
         evidence::commit(),
         summary(rows)
     );

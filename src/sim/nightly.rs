@@ -22,7 +22,7 @@ pub fn run(args: &NightlyArgs) -> Result<Verdict> {
     let from = args.from.unwrap_or_else(fresh);
     // What cannot be written down is better known before a night than after it.
     args.evidence.as_deref().map(Evidence::before).transpose()?;
-    print(&format!("every scenario below {}\n", args.folder.display()))?;
+    print(&format!("all scenarios in {}\n", args.folder.display()))?;
     let jobs = args.jobs;
     let (scenarios, mut sum) = super::run::all(&RunArgs {
         file: args.folder.clone(),
@@ -34,7 +34,10 @@ pub fn run(args: &NightlyArgs) -> Result<Verdict> {
     let mut verdicts = vec![scenarios];
     for (clusters, of_what) in [(false, "single nodes"), (true, "clusters")] {
         let time = args.time / 2;
-        print(&format!("\na swarm of {of_what}, {} s; seeds from {from} on\n", time.as_secs()))?;
+        print(&format!(
+            "\nswarm of {of_what} for {} s, starting at seed {from}\n",
+            time.as_secs()
+        ))?;
         let seeds = Seeds { from, to: FIRST_CLUSTER };
         let (failed, summary) = swarm::hunt(&SwarmArgs {
             seeds,

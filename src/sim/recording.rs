@@ -11,7 +11,7 @@ use sordini_core::trace::recording::{Next, Reader, Turn, hash};
 use sordini_sim::explain::page;
 use sordini_sim::failure::Failure;
 use sordini_sim::watchdog;
-use sordini_sim::world::trace::{operation, show_event};
+use sordini_sim::world::trace::{LogNames, net_operation, operation};
 use sordini_sim::world::{Actor, Kind, Line};
 use std::collections::VecDeque;
 use std::fmt::Write;
@@ -39,7 +39,7 @@ pub fn run(args: &ReplayArgs) -> Result<Verdict> {
         let file = args.file.display();
         ensure!(
             !given,
-            "{file} is a recording: expected --until, --log or --html with it, came {option}"
+            "{option} does not apply to the recording {file}; use --until, --log or --html"
         );
     }
     let named = || args.file.display().to_string();
@@ -47,8 +47,8 @@ pub fn run(args: &ReplayArgs) -> Result<Verdict> {
     let (program, here) = (Reader::program(&bytes).with_context(named)?, build::name()?);
     ensure!(
         program == here || args.any_program,
-        "{} was recorded by sordini {program}, and this is {here}: replay it with that program. To \
-         see how far this one does the same, add --any-program",
+        "{} was recorded by sordini {program}, but this is {here}; replay it with that build, or \
+         add --any-program to try this one",
         named()
     );
     let (birth, mut reader) = Reader::begin(&bytes).with_context(named)?;
@@ -57,6 +57,7 @@ pub fn run(args: &ReplayArgs) -> Result<Verdict> {
     let (mut turns, mut events) = (0_u64, 0);
     let mut last_ms = 0;
     let mut story = Story::default();
+    let mut names = LogNames::default();
     let mut failure = None;
     let watched = watchdog::watch(&named(), None);
     let why = loop {
@@ -66,7 +67,7 @@ pub fn run(args: &ReplayArgs) -> Result<Verdict> {
         };
         let at = turn.now.mono.0;
         if args.until.is_some_and(|until| u128::from(at) > until.as_nanos()) {
-            break "the time that was asked for".to_owned();
+            break "--until was reached".to_owned();
         }
         last_ms = at / 1_000_000;
         watchdog::beat(at);
@@ -75,21 +76,22 @@ pub fn run(args: &ReplayArgs) -> Result<Verdict> {
             shard.step(turn.now, event.clone(), &mut out);
         }
         shard.flush(turn.now, &mut out);
+        names.learn(&out.facts);
         if args.log {
-            print(&told(&turn, &out))?;
+            print(&told(&turn, &out, &names))?;
         }
         if args.html.is_some() {
-            story.add(&turn, &out);
+            story.add(&turn, &out, &names);
         }
         let came = hash(&out);
         if came != turn.hash {
             let what = format!(
-                "turn {turns} at {last_ms} ms: expected effects with hash {:08x}, came {came:08x}",
+                "turn {turns} at {last_ms} ms: expected effects with hash {:08x}, got {came:08x}",
                 turn.hash
             );
-            super::failed(format_args!("{what}\n{}", told(&turn, &out).trim_end()))?;
+            super::failed(format_args!("{what}\n{}", told(&turn, &out, &names).trim_end()))?;
             failure = Some(Failure { at, ..Failure::new("replay", what) });
-            break "a turn that is not what happened".to_owned();
+            break "the replay diverged".to_owned();
         }
         events += turn.events.len();
         turns += 1;
@@ -105,8 +107,8 @@ pub fn run(args: &ReplayArgs) -> Result<Verdict> {
         super::write_page(file, &page(&title, &about, story.lines(), failure.as_ref()))?;
         if story.left_out > 0 {
             eprintln!(
-                "the page has the last {LINES_MAX} lines, {} before them are left out; --until \
-                 shows an earlier time",
+                "the page shows the last {LINES_MAX} lines and omits {} earlier ones; use --until \
+                 to see an earlier time",
                 story.left_out
             );
         }
@@ -115,8 +117,8 @@ pub fn run(args: &ReplayArgs) -> Result<Verdict> {
         return Ok(Verdict::Failed);
     }
     print(&format!(
-        "{turns} turns, {events} events, {last_ms} ms, {} bytes: every turn's effects are the recorded ones\n\
-         the recording ends: {why}; replayed in {:.1} s\n",
+        "{turns} turns, {events} events, {last_ms} ms, {} bytes: the replay matches the \
+         recording\nend of recording: {why}; replayed in {:.1} s\n",
         bytes.len(),
         begun.elapsed().as_secs_f64()
     ))?;
@@ -137,7 +139,7 @@ struct Story {
 
 impl Story {
     /// Adds a turn.
-    fn add(&mut self, turn: &Turn, out: &Outbox) {
+    fn add(&mut self, turn: &Turn, out: &Outbox, names: &LogNames) {
         let node = Actor::Node(0);
         let at = turn.now.mono.0;
         let client = |conn: ConnId| Actor::Client(u32::try_from(conn.0).unwrap_or(u32::MAX));
@@ -157,7 +159,7 @@ impl Story {
             };
             let text = match event {
                 Event::Bytes { bytes, .. } => sent(bytes),
-                other => show_event(other),
+                other => names.event(other),
             };
             add(kind, actor, text);
         }
@@ -166,14 +168,14 @@ impl Story {
             match op {
                 NetOp::Send { conn, body } => {
                     let kind = Kind::Send { to: client(*conn), arrives: at };
-                    add(kind, node, format!("answers with {} bytes", body.len()));
+                    add(kind, node, format!("responds with {} bytes", body.len()));
                 }
-                other => add(Kind::Note, node, short(other)),
+                other => add(Kind::Note, node, net_operation(other)),
             }
         }
         for fact in &out.facts {
             let is_watermark = matches!(fact, Fact::HighWatermark { .. });
-            add(if is_watermark { Kind::Watermark } else { Kind::Fact }, node, format!("{fact:?}"));
+            add(if is_watermark { Kind::Watermark } else { Kind::Fact }, node, names.fact(fact));
         }
     }
 
@@ -193,31 +195,21 @@ fn sent(bytes: &[u8]) -> String {
 }
 
 /// A turn in lines: what happened, and what followed.
-fn told(turn: &Turn, out: &Outbox) -> String {
+fn told(turn: &Turn, out: &Outbox, names: &LogNames) -> String {
     let (ms, us) = (turn.now.mono.0 / 1_000_000, turn.now.mono.0 / 1000 % 1000);
     let mut text = String::new();
     let mut line = |what: String| {
         let _ = writeln!(text, "{ms:>8}.{us:03} ms  {what}");
     };
-    turn.events.iter().for_each(|event| line(show_event(event)));
+    turn.events.iter().for_each(|event| line(names.event(event)));
     out.disk.iter().for_each(|op| line(format!("  disk: {}", operation(op))));
-    out.net.iter().for_each(|op| line(format!("  net: {}", short(op))));
+    out.net.iter().for_each(|op| line(format!("  net: {}", net_operation(op))));
     for job in &out.jobs {
         line(match job {
-            Job::Check { log, .. } => format!("  work: look at a batch of {log}"),
-            Job::Compact { number, .. } => format!("  work: a piece of cleaning {number}"),
+            Job::Check { log, .. } => format!("  job: validate a batch for {}", names.of(*log)),
+            Job::Compact { number, .. } => format!("  job: step of compaction {number}"),
         });
     }
-    out.facts.iter().for_each(|fact| line(format!("  fact: {fact:?}")));
+    out.facts.iter().for_each(|fact| line(format!("  {}", names.fact(fact))));
     text
-}
-
-/// A network operation without the bytes that it carries.
-fn short(op: &NetOp) -> String {
-    match op {
-        NetOp::Send { conn, body } => {
-            format!("send {} bytes on {conn}", body.len())
-        }
-        other => format!("{other:?}"),
-    }
 }

@@ -49,7 +49,7 @@ pub fn run(args: &ReplayArgs) -> Result<Verdict> {
     let verdict = if outcome.failure.is_none() { Verdict::Held } else { Verdict::Failed };
     if let Some(failure) = outcome.failure {
         let (at, again) = (failure.at / 1_000_000, repeat(&args.file, seed, args.image.as_deref()));
-        super::failed(format_args!("seed {seed} at {at} ms: {failure}\n  repeat it: {again}"))?;
+        super::failed(format_args!("seed {seed} at {at} ms: {failure}\n  reproduce: {again}"))?;
     }
     print(&summary.show(&verdict, args.marks))?;
     Ok(verdict)
@@ -71,6 +71,6 @@ fn hashes(outcome: &Outcome) -> Result<Verdict> {
         }
     }
     let end = outcome.failure.as_ref().map(|f| f.to_string().replace('\n', " "));
-    print(&format!("{text}{}\n", end.unwrap_or_else(|| "held".into())))?;
+    print(&format!("{text}{}\n", end.unwrap_or_else(|| "passed".into())))?;
     Ok(Verdict::Held)
 }

@@ -16,16 +16,16 @@ pub const EXAMPLES: &str = "Examples:
 /// `sordini sim requests`
 #[derive(Args, Debug)]
 pub struct RequestsArgs {
-    /// Which seeds, FROM..TO; TO is not included. Each sends 1,000 requests
+    /// Seed range, FROM..TO (TO is exclusive); each seed sends 1,000 requests
     #[arg(long, default_value = "0..100")]
     seeds: Seeds,
     /// Report every failing seed instead of stopping at the first
     #[arg(long)]
     keep_going: bool,
-    /// Instead, measure the longest turn of the event loop for requests of 1 MiB
+    /// Measure how long 1 MiB requests block the event loop instead
     #[arg(long, conflicts_with_all = ["seeds", "keep_going"])]
     timing: bool,
-    /// With --timing, show every shape of this API instead of the slowest of each
+    /// With --timing, show all request shapes of this API instead of each API's slowest
     #[arg(long, requires = "timing")]
     api: Option<String>,
 }
@@ -48,7 +48,7 @@ pub fn run(args: &RequestsArgs) -> Result<Verdict> {
             Err(failure) => {
                 let again = repeat(seed);
                 progress.aside(|| {
-                    super::failed(format_args!("seed {seed}: {failure}\n  repeat it: {again}"))
+                    super::failed(format_args!("seed {seed}: {failure}\n  reproduce: {again}"))
                 })?;
                 verdict = Verdict::Failed;
                 if !args.keep_going {
@@ -85,7 +85,7 @@ fn cpu_ns() -> u64 {
 fn time(only: Option<&str>) -> Result<Verdict> {
     let apis = timing::apis().iter().filter(|api| only.is_none_or(|only| only == api.name));
     let apis: Vec<_> = apis.collect();
-    anyhow::ensure!(!apis.is_empty(), "--api names no API; write it as Kafka does: JoinGroup");
+    anyhow::ensure!(!apis.is_empty(), "unknown API in --api; use Kafka's name, such as JoinGroup");
     let (mut rows, mut progress) = (Vec::new(), Progress::pieces(apis.len() as u64, "APIs"));
     for (api, done) in apis.into_iter().zip(1..).take_while(|_| interrupt::came().is_none()) {
         let timed = timing::measure(api, cpu_ns).map_err(|why| anyhow!("{}: {why}", api.name))?;

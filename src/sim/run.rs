@@ -39,7 +39,7 @@ pub fn all(args: &RunArgs) -> Result<(Verdict, Report)> {
         if !failed && !did_harm && interrupt::came().is_none() {
             // Each run found something to harm, or it had failed; but nothing came to what was harmed.
             verdict = super::failed(format_args!(
-                "{}: its faults did no harm in {}: they prove nothing",
+                "{}: no fault took effect in {}, so the scenario tests nothing",
                 file.display(),
                 count(report.runs, "run")
             ))?;
@@ -58,10 +58,13 @@ pub fn all(args: &RunArgs) -> Result<(Verdict, Report)> {
         let (number, tried) = (count(all.len() as u64, "scenario"), sum.faults());
         let said = match verdict {
             _ if interrupt::came().is_some() => format!("interrupted; {} failed", broken.len()),
-            Verdict::Held => "all held".into(),
+            Verdict::Held => "all passed".into(),
             Verdict::Failed => format!("FAILED: {}", broken.join(" ")),
         };
-        print(&format!("{number}, {}: {said}; tried: faults {tried}\n", count(sum.runs, "run")))?;
+        print(&format!(
+            "{number}, {}: {said}; faults injected: {tried}\n",
+            count(sum.runs, "run")
+        ))?;
     }
     Ok((verdict, sum))
 }
@@ -84,7 +87,7 @@ fn files(path: &Path) -> Result<Vec<PathBuf>> {
             }
         }
     }
-    ensure!(!found.is_empty(), "{}: expected scenarios (*.toml) in this folder", path.display());
+    ensure!(!found.is_empty(), "{}: no scenarios (*.toml) in this directory", path.display());
     found.sort();
     Ok(found)
 }

@@ -60,14 +60,13 @@ impl Summary {
             text += &format!("marks: {}\n", reached.collect::<Vec<_>>().join(", "));
         }
         let held = match verdict {
-            Verdict::Held => "held",
+            Verdict::Held => "passed",
             Verdict::Failed => "FAILED",
         };
         text += &format!(
-            "median run: {each} events, {acked} operations acknowledged, {struck} faults\n\
-             speed: {events:.0} events/s, {simulated:.0} simulated s per s, {seeds:.0} seeds/min, \
-             {wall:.1} s\n\
-             {held}; tried in {}: faults {}\n",
+            "median run: {each} events, {acked} operations acknowledged, {struck} faults\nspeed: \
+             {events:.0} events/s, {simulated:.0} simulated s per s, {seeds:.0} seeds/min, \
+             {wall:.1} s\n{held}: {}; faults injected: {}\n",
             count(self.sum.runs, "run"),
             self.sum.faults()
         );

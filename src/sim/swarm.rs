@@ -41,7 +41,7 @@ pub fn hunt(args: &SwarmArgs) -> Result<(bool, Summary)> {
     if report.runs >= CAMPAIGN_RUNS && !idle.is_empty() {
         failed = true;
         let (checks, runs) = (idle.join(", "), report.runs);
-        super::failed(format_args!("harness: {checks} judged nothing in {runs} runs"))?;
+        super::failed(format_args!("harness: {checks} checked nothing in {runs} runs"))?;
     }
     let verdict = if failed { Verdict::Failed } else { Verdict::Held };
     print(&summary.show(&verdict, args.marks))?;
@@ -79,7 +79,7 @@ impl Workers<'_> {
                 failed = true;
                 let (at, again) = (failure.at / 1_000_000, repeat(self.file, seed, self.image));
                 super::failed(format_args!(
-                    "seed {seed} at {at} ms: {failure}\n  repeat it: {again}"
+                    "seed {seed} at {at} ms: {failure}\n  reproduce: {again}"
                 ))?;
             }
             Ok(!failed || self.keep_going)

@@ -85,19 +85,19 @@ pub struct SavedLog {
 #[allow(missing_docs)] // a variant says what its fields are
 pub enum CheckpointError {
     /// Not our file.
-    #[error("not a checkpoint: expected magic {MAGIC:02x?}, came {0:02x?}")]
+    #[error("not a checkpoint: expected magic {MAGIC:02x?}, got {0:02x?}")]
     Magic([u8; 8]),
     /// Written by a newer program.
     #[error(transparent)]
     Newer(#[from] Newer),
     /// Cut off.
-    #[error("checkpoint cut off: {have} bytes, expected {want}")]
+    #[error("checkpoint truncated: {have} bytes, expected {want}")]
     Short { have: u64, want: u64 },
     /// Damaged.
-    #[error("checkpoint damaged: CRC-32 {said:#010x} in the file, computed {computed:#010x}")]
+    #[error("checkpoint corrupt: stored CRC-32 {said:#010x}, computed {computed:#010x}")]
     Crc { said: u32, computed: u32 },
     /// Whole, and yet it cannot be.
-    #[error("checkpoint makes no sense at byte {at}: {what}")]
+    #[error("invalid checkpoint at byte {at}: {what}")]
     Nonsense { at: usize, what: &'static str },
 }
 
@@ -185,7 +185,7 @@ impl Checkpoint {
         }
         match r.at == r.bytes.len() {
             true => Ok(checkpoint),
-            false => Err(r.nonsense("bytes behind the last section")),
+            false => Err(r.nonsense("trailing bytes after the last section")),
         }
     }
 }
@@ -197,7 +197,8 @@ pub fn dump(file: Bytes) -> impl Iterator<Item = String> {
         Err(e) => lines.push(e.to_string()),
         Ok(c) => {
             lines.push(format!(
-                "checkpoint {} of boot {}: replay from journal group {}, but its first {} frames",
+                "checkpoint {} of boot {}: replay from commit batch {}, skipping its first {} \
+                 frames",
                 c.number, c.boot, c.from.0, c.skip
             ));
             c.logs.iter().for_each(|log| log.dump(&mut lines));
@@ -226,7 +227,7 @@ pub fn choose(files: [Option<Result<Bytes, String>>; 3]) -> Result<Choice, Strin
         match file.map(|file| file.map_err(|e| (e, false)).and_then(read)) {
             Some(Ok(checkpoint)) => {
                 if !wrong.is_empty() {
-                    wrong.push(format!("going on with checkpoint/{name}"));
+                    wrong.push(format!("falling back to checkpoint/{name}"));
                 }
                 return Ok((Some((place, checkpoint)), wrong));
             }
@@ -241,7 +242,7 @@ pub fn choose(files: [Option<Result<Bytes, String>>; 3]) -> Result<Choice, Strin
         true => Ok((None, wrong)),
         false => {
             let wrong = wrong.join("; ");
-            Err(format!("{wrong}; no other checkpoint is readable: restore one of them"))
+            Err(format!("{wrong}; no other checkpoint is readable: restore one from a backup"))
         }
     }
 }
@@ -372,7 +373,7 @@ impl SavedLog {
                 unindexed_bytes: r.u32()?,
             };
             if segment.next < segment.base || next.is_some_and(|next| next > segment.base) {
-                return Err(r.nonsense("segments that do not follow each other"));
+                return Err(r.nonsense("segments are not contiguous"));
             }
             next = Some(segment.next);
             log.segments.push(segment);
@@ -381,10 +382,10 @@ impl SavedLog {
             log.last_block = r.bytes()?;
         }
         if log.last_block.len() as u64 > log.segments.last().map_or(0, |s| s.bytes) {
-            return Err(r.nonsense("a last block longer than its segment"));
+            return Err(r.nonsense("the last block is longer than its segment"));
         }
         if log.start > log.end || next.is_some_and(|next| next != log.end) {
-            return Err(r.nonsense("a log whose segments do not reach its end"));
+            return Err(r.nonsense("the segments end before the log end offset"));
         }
         Ok(log)
     }
@@ -413,7 +414,7 @@ impl Reader {
 
     fn array<const N: usize>(&mut self) -> Result<[u8; N], CheckpointError> {
         let bytes = self.bytes.get(self.at..).and_then(|rest| rest.first_chunk::<N>()).copied();
-        let bytes = bytes.ok_or(self.nonsense("a field goes beyond the end"))?;
+        let bytes = bytes.ok_or(self.nonsense("a field is truncated"))?;
         self.at += N;
         Ok(bytes)
     }
@@ -441,7 +442,7 @@ impl Reader {
     fn bytes(&mut self) -> Result<Bytes, CheckpointError> {
         let len = self.u32()? as usize;
         if len > self.bytes.len() - self.at {
-            return Err(self.nonsense("a length goes beyond the end"));
+            return Err(self.nonsense("a length exceeds the remaining bytes"));
         }
         let bytes = self.bytes.slice(self.at..self.at + len);
         self.at += len;
@@ -451,7 +452,7 @@ impl Reader {
     fn dir(&mut self) -> Result<LogDir, CheckpointError> {
         let log = LogId(self.u64()?);
         let name = self.bytes()?;
-        let name = std::str::from_utf8(&name).map_err(|_| self.nonsense("a name not in UTF-8"))?;
+        let name = std::str::from_utf8(&name).map_err(|_| self.nonsense("a name is not UTF-8"))?;
         Ok(LogDir { name: Arc::from(name), log })
     }
 }

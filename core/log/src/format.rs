@@ -88,9 +88,8 @@ pub const NEWEST: u32 = FORMATS.len() as u32;
 /// Something that only a newer program can have written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{part} has version {version}, which no format up to {NEWEST} has, and this program knows no \
-     later one: a newer sordini has written it. Start that version, or a later one; nothing was \
-     changed"
+    "{part} has version {version}, which is newer than data format {NEWEST}, the latest that this \
+     build supports. Run the newer sordini that wrote it, or a later one; nothing was changed"
 )]
 pub struct Newer {
     /// What it is.
@@ -106,7 +105,7 @@ fn rows() -> impl DoubleEndedIterator<Item = (Part, u32)> {
 /// The version in which a part is written: the one that came last.
 pub fn version(part: Part) -> u32 {
     let row = rows().rfind(|(known, _)| *known == part);
-    row.unwrap_or_else(|| panic!("{part} has no row among the formats")).1
+    row.unwrap_or_else(|| panic!("{part} is missing from the format table")).1
 }
 
 impl Part {
@@ -201,8 +200,8 @@ mod tests {
         assert_eq!(Part::Checkpoint.known(1), Ok(()));
         assert_eq!(Part::Checkpoint.known(2), Ok(()));
         let said = Part::Section(9).known(3).expect_err("no such section").to_string();
-        let known = format!("up to {NEWEST} ");
-        for word in ["section 9", "version 3", &known, "Start that version"] {
+        let known = format!("data format {NEWEST},");
+        for word in ["section 9", "version 3", &known, "Run the newer sordini"] {
             assert!(said.contains(word), "{word}: {said}");
         }
     }

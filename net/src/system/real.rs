@@ -140,13 +140,14 @@ fn bind(addr: SocketAddr, backlog: u32) -> io::Result<TcpListener> {
 fn remedy(error: &io::Error) -> &'static str {
     match error.kind() {
         io::ErrorKind::AddrInUse => {
-            "another process listens there (is a broker running already?): stop it or choose another port"
+            "the address is in use (is a broker already running?): stop that process or choose \
+             another port"
         }
         io::ErrorKind::AddrNotAvailable => {
-            "no interface of this machine has that address: choose one that it has, or 0.0.0.0 for all"
+            "no local interface has that address: choose a local one, or 0.0.0.0 for all"
         }
         io::ErrorKind::PermissionDenied => {
-            "ports below 1024 need a privilege: choose a higher port or grant CAP_NET_BIND_SERVICE"
+            "ports below 1024 are privileged: choose a higher port or grant CAP_NET_BIND_SERVICE"
         }
         _ => "choose another address",
     }

@@ -367,9 +367,12 @@ impl AsyncWrite for TlsStream {
 fn stranger(bytes: &[u8]) -> io::Error {
     let why = match bytes {
         [b'G' | b'H' | b'P' | b'D' | b'O' | b'C', b'A'..=b'Z', ..] => {
-            "it speaks HTTP, and this is the port of a Kafka broker"
+            "received HTTP on a Kafka listener"
         }
-        _ => "it does not speak TLS, as this listener does: set security.protocol=SSL, or SASL_SSL",
+        _ => {
+            "received plaintext on a TLS listener: set security.protocol=SSL or SASL_SSL in the \
+             client"
+        }
     };
     io::Error::new(io::ErrorKind::InvalidData, why)
 }

@@ -183,8 +183,8 @@ fn advance<Side>(
 fn broken(error: Error) -> io::Error {
     // Only the peer port checks a name without saying which one it expected.
     if error == Error::InvalidCertificate(rustls::CertificateError::NotValidForName) {
-        let why = "its certificate names none of the hosts of the cluster's nodes; a node needs \
-                   its host as a subjectAltName";
+        let why = "its certificate matches no host of the cluster; a node's certificate needs its host \
+             as a subjectAltName";
         return io::Error::new(io::ErrorKind::InvalidData, why);
     }
     // rustls passes this error of webpki on without a type of its own.

@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 pub const ROW: Check = Check {
     number: 1,
     name: "acked_durability",
-    demands: "every acknowledged record is at its offset, unless a crash may have taken it",
+    demands: "acknowledged records stay at their offsets, except as the flush policy allows",
     check,
 };
 
@@ -36,8 +36,8 @@ fn check(ledger: &Ledger, views: &Views, looks: &mut Looks) -> Result<(), String
             Some(_) if ledger.is_cluster => {
                 if there != Some(id) && !ledger.may_have_gone(sent) {
                     return Err(format!(
-                        "{id:?} was acknowledged at {offset} of {part:?} and is gone, though no \
-                         node crashed before that offset was committed"
+                        "{id:?} was acknowledged at offset {offset} of {part:?} and is lost, \
+                         although no node crashed before that offset was committed"
                     ));
                 }
             }
@@ -45,14 +45,15 @@ fn check(ledger: &Ledger, views: &Views, looks: &mut Looks) -> Result<(), String
                 let tail = tails.entry((part, ledger.life_of(part, relaxed.accepted))).or_default();
                 if let Some((other, ..)) = tail.insert(offset, (id, relaxed, there == Some(id))) {
                     return Err(format!(
-                        "{id:?} and {other:?} were both acknowledged at {offset} of {part:?}"
+                        "{id:?} and {other:?} were both acknowledged at offset {offset} of {part:?}"
                     ));
                 }
             }
             None if there == Some(id) => {}
             None => {
+                let there = there.map_or("nothing".into(), |other| format!("{other:?}"));
                 return Err(format!(
-                    "{id:?} was acknowledged at {offset} of {part:?}, there is {there:?}"
+                    "{id:?} was acknowledged at offset {offset} of {part:?}, which now holds {there}"
                 ));
             }
         }
@@ -65,20 +66,21 @@ fn may_be_lost(ledger: &Ledger, part: Part, tail: &Tail) -> Result<(), String> {
     let Some((&offset, (id, relaxed, _))) = tail.iter().find(|(_, (.., there))| !there) else {
         return Ok(());
     };
-    let lost = |why: String| Err(format!("{id:?} was acknowledged at {offset} of {part:?}: {why}"));
+    let lost =
+        |why: String| Err(format!("{id:?} was acknowledged at offset {offset} of {part:?}: {why}"));
     let Some(death) = ledger.end_of(part, relaxed.accepted) else {
-        return lost("it is gone without a crash".to_owned());
+        return lost("it was lost without a crash".to_owned());
     };
     if let Some((at, (later, ..))) = tail.range(offset..).find(|(_, (.., there))| *there) {
-        return lost(format!("it is gone, and {later:?} behind it is there, at {at}"));
+        return lost(format!("it is lost, but the later {later:?} is at offset {at}"));
     }
     let durable = ledger.durable(part, death);
     if offset < durable {
-        return lost(format!("it is gone, and all below {durable} was durable"));
+        return lost(format!("it is lost, although everything below offset {durable} was durable"));
     }
     let syncs = death.syncs - relaxed.syncs.min(death.syncs);
     if syncs > ledger.syncs_max {
-        return lost(format!("it is gone, after {syncs} syncs of the journal"));
+        return lost(format!("it was lost after {syncs} journal syncs"));
     }
     Ok(())
 }

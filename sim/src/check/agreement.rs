@@ -7,7 +7,7 @@ use crate::ledger::{Ledger, Place, Views};
 pub const ROW: Check = Check {
     number: 2,
     name: "agreement",
-    demands: "an offset never holds another record than the one first read there",
+    demands: "every read of an offset returns the same record",
     check,
 };
 
@@ -25,7 +25,10 @@ fn check(ledger: &Ledger, views: &Views, looks: &mut Looks) -> Result<(), String
     for (place, id) in ledger.seen() {
         let Some(view) = views.get(&place.part) else { continue };
         if place.offset >= view.end {
-            return Err(format!("{id:?} was read at {place:?}, the log ends at {} now", view.end));
+            return Err(format!(
+                "{id:?} was read at {place:?}, but the log now ends at {}",
+                view.end
+            ));
         }
     }
     Ok(())

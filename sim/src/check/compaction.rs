@@ -8,7 +8,7 @@ use crate::ledger::{Ledger, Views};
 pub const ROW: Check = Check {
     number: 11,
     name: "compaction",
-    demands: "the newest committed value of each key stays, and nothing older comes back",
+    demands: "compaction keeps the latest committed value of each key",
     check,
 };
 
@@ -20,7 +20,9 @@ fn check(ledger: &Ledger, _: &Views, looks: &mut Looks) -> Result<(), String> {
             continue;
         }
         let ((client, key), found, may) = (read.key, read.found, &read.may);
-        return Err(format!("key {key} of client {client} had come to {may:?}, and is {found:?}"));
+        return Err(format!(
+            "key {key} of client {client}: expected one of {may:?}, got {found:?}"
+        ));
     }
     Ok(())
 }

@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 pub const ROW: Check = Check {
     number: 15,
     name: "consumer_view",
-    demands: "consumers go forward, and offsets looked up by time are the right ones",
+    demands: "consumers never go backwards, and timestamp lookups return the right offset",
     check,
 };
 
@@ -51,7 +51,7 @@ fn right(lookup: &Lookup, times: &Times) -> Result<(), String> {
     if let Some((offset, at_ms)) = found {
         let there = times.get(&offset).copied().flatten();
         if offset < known.floor {
-            return Err(format!("the log had started at {} before", known.floor));
+            return Err(format!("the log start offset was already {}", known.floor));
         }
         if there.is_some_and(|there| there != at_ms) {
             return Err(format!("the record there has timestamp {there:?}"));
@@ -62,7 +62,7 @@ fn right(lookup: &Lookup, times: &Times) -> Result<(), String> {
     let mut sure = times.range(start_max..until.max(start_max));
     let bound = if timestamp >= 0 { timestamp } else { found.map_or(i64::MIN, |f| f.1 + 1) };
     match sure.find(|(_, there)| there.is_some_and(|there| there >= bound)) {
-        Some((at, time)) => Err(format!("passed by offset {at}, of {time:?}")),
+        Some((at, time)) => Err(format!("the lookup skipped offset {at} with timestamp {time:?}")),
         None => Ok(()),
     }
 }

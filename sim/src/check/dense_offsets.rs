@@ -7,7 +7,7 @@ use crate::ledger::{Ledger, Views};
 pub const ROW: Check = Check {
     number: 6,
     name: "dense_offsets",
-    demands: "offsets run from log start to high watermark without gaps",
+    demands: "offsets from the log start offset to the high watermark have no gaps",
     check,
 };
 
@@ -25,8 +25,8 @@ fn check(_: &Ledger, views: &Views, looks: &mut Looks) -> Result<(), String> {
             let (start, end) = (view.start, view.end);
             let wrong = found.clone().zip(start..).find(|(a, b)| a != b);
             return Err(format!(
-                "{part:?} goes from {start} to {end}, {} records were read, the first wrong \
-                 offset is {wrong:?}",
+                "{part:?} spans offsets {start}..{end}, but {} records were read; first wrong \
+                 offset: {wrong:?}",
                 found.count()
             ));
         }

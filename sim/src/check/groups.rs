@@ -12,7 +12,7 @@ use crate::ledger::{Ledger, Views};
 pub const ROW: Check = Check {
     number: 10,
     name: "groups",
-    demands: "one owner in a generation; a committed offset is kept, and nobody else's",
+    demands: "a partition has one owner per generation, and committed offsets are kept",
     check,
 };
 
@@ -47,7 +47,7 @@ fn right(commits: &[Commit], reads: &[CommitRead]) -> Result<(), String> {
         };
         let found = commits.iter().rev().filter(|commit| !commit.refused).any(|c| may_be(&c));
         if !found && (read.offset != -1 || newest.is_some()) {
-            return Err(format!("{read:?}, and no such offset was the last one committed"));
+            return Err(format!("fetched {read:?}, which is not the last committed offset"));
         }
     }
     Ok(())

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 pub const ROW: Check = Check {
     number: 8,
     name: "idempotence",
-    demands: "an idempotent producer's records are there once and in order",
+    demands: "an idempotent producer's records are stored once and in order",
     check,
 };
 
@@ -26,7 +26,8 @@ fn check(ledger: &Ledger, views: &Views, looks: &mut Looks) -> Result<(), String
             {
                 let client = id.client();
                 return Err(format!(
-                    "client {client}: {id:?} is at {offset} of {part:?}, behind {before:?} at {at}"
+                    "client {client}: {id:?} is at offset {offset} of {part:?}, after {before:?} \
+                     at offset {at}"
                 ));
             }
         }

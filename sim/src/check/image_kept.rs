@@ -10,7 +10,7 @@ use crate::ledger::{Ledger, Place, View, Views};
 pub const ROW: Check = Check {
     number: 1,
     name: "image_kept",
-    demands: "what the data directory held before the run is there after it",
+    demands: "the data of the --image directory survives the run",
     check,
 };
 
@@ -30,7 +30,7 @@ fn kept(was: &View, now: &View, damaged: impl Fn(i64) -> bool) -> Result<(), Str
     if now.start < was.start || now.end < was.end {
         let (from, to) = (now.start, now.end);
         return Err(format!(
-            "it went from {} to {}, and goes from {from} to {to} now",
+            "its offsets were {}..{} and are now {from}..{to}",
             was.start, was.end
         ));
     }
@@ -39,8 +39,8 @@ fn kept(was: &View, now: &View, damaged: impl Fn(i64) -> bool) -> Result<(), Str
         match now.at(*offset) {
             Some(there) if there == *id => {}
             None if refused() => {}
-            Some(_) => return Err(format!("another record is at {offset} than before the run")),
-            None => return Err(format!("what was at {offset} before the run is gone")),
+            Some(_) => return Err(format!("the record at offset {offset} changed during the run")),
+            None => return Err(format!("the record at offset {offset} was lost during the run")),
         }
     }
     Ok(())

@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 pub const ROW: Check = Check {
     number: 14,
     name: "leader_epochs",
-    demands: "an epoch ended where later ones begin, also when its records are deleted",
+    demands: "leader epoch end offsets are correct, also after records are deleted",
     check,
 };
 
@@ -51,20 +51,22 @@ impl Log<'_> {
         let EpochEnd { epoch, led, newest, known, found, .. } = *asked;
         let Some((named, end)) = found else {
             return match epoch >= 0 && epoch <= newest {
-                true => Err(format!("no end was told, though epoch {newest} was known")),
+                true => {
+                    Err(format!("no end offset was returned, although epoch {newest} was known"))
+                }
                 false => Ok(()),
             };
         };
         // An epoch that committed no record may be missing from its successor's history.
         let led = led && (!ledger.is_cluster || self.epochs.iter().any(|(_, of)| *of == epoch));
         if named > epoch || led && named != epoch {
-            return Err("another epoch was named".to_owned());
+            return Err("the wrong epoch was returned".to_owned());
         }
         // A batch may begin before the log does.
         let later = self.epochs.iter().find(|(_, of)| *of > epoch);
         let later = later.map(|(from, _)| (*from).max(self.view.start));
         if let Some(later) = later.filter(|later| end > *later) {
-            return Err(format!("the record at {later} is of a later epoch"));
+            return Err(format!("the record at offset {later} has a later epoch"));
         }
         // Of what came after the question nobody knows whether the answer could tell.
         let until = later.unwrap_or(i64::MAX).min(known.end);
@@ -78,7 +80,7 @@ impl Log<'_> {
             is_whole(*offset) && run.is_some_and(|(from, of)| is_whole(*from) && *of <= epoch)
         };
         match before.take_while(|last| end <= *last).find(is_older) {
-            Some(last) => Err(format!("the record at {last} is of no later epoch")),
+            Some(last) => Err(format!("the record at offset {last} does not have a later epoch")),
             None => Ok(()),
         }
     }

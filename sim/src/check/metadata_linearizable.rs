@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub const ROW: Check = Check {
     number: 13,
     name: "metadata_linearizable",
-    demands: "answers about topics fit one order in which everything happened",
+    demands: "topic operations are linearizable",
     check,
 };
 
@@ -60,7 +60,7 @@ fn check(ledger: &Ledger, _: &Views, looks: &mut Looks) -> Result<(), String> {
     }
     histories.iter().try_for_each(|(name, ops)| {
         linearizable(ops, looks)
-            .map_err(|op| format!("shared topic {name:?}: nothing explains {op:?}"))
+            .map_err(|op| format!("shared topic {name:?}: no linearization explains {op:?}"))
     })
 }
 

@@ -7,7 +7,7 @@ use crate::ledger::{Ledger, Views};
 pub const ROW: Check = Check {
     number: 7,
     name: "no_invention",
-    demands: "every record read was sent to that partition and not refused",
+    demands: "every record read was produced to that partition and not rejected",
     check,
 };
 
@@ -18,7 +18,11 @@ fn check(ledger: &Ledger, views: &Views, looks: &mut Looks) -> Result<(), String
             looks.judge();
             match ledger.of(*id) {
                 Some(sent) if ledger.belongs(sent.part, *part) && !sent.refused => {}
-                sent => return Err(format!("{id:?} is at {offset} of {part:?}: {sent:?}")),
+                sent => {
+                    return Err(format!(
+                        "{id:?} is at offset {offset} of {part:?}, but was sent as {sent:?}"
+                    ));
+                }
             }
         }
     }

@@ -11,7 +11,7 @@ use crate::ledger::{Ledger, Place, Views};
 pub const ROW: Check = Check {
     number: 21,
     name: "over_budget",
-    demands: "what was damaged is answered with its true bytes or an error",
+    demands: "a read of corrupt data returns the original bytes or an error",
     check,
 };
 
@@ -27,7 +27,8 @@ fn check(ledger: &Ledger, views: &Views, looks: &mut Looks) -> Result<(), String
         let there = view.at(offset);
         if there != Some(id) && (there.is_some() || view.refused.binary_search(&offset).is_err()) {
             return Err(format!(
-                "{id:?} was acknowledged at {place:?} and damaged; there is {there:?} and no error"
+                "{id:?} was acknowledged at {place:?} and corrupted; the fetch returned {there:?} \
+                 without an error"
             ));
         }
     }
@@ -36,7 +37,9 @@ fn check(ledger: &Ledger, views: &Views, looks: &mut Looks) -> Result<(), String
         view.refused.iter().map(|offset| Place { part: *part, offset: *offset })
     });
     match read.chain(audited).find(|place| !ledger.is_damaged(*place)) {
-        Some(place) => Err(format!("{place:?} was refused, and nothing there is damaged")),
+        Some(place) => {
+            Err(format!("a fetch of {place:?} failed, although nothing there is corrupt"))
+        }
         None => Ok(()),
     }
 }

@@ -13,7 +13,7 @@ use sordini_core::snapshot::{Knowledge, Snapshot};
 pub const ROW: Check = Check {
     number: 16,
     name: "recovery_idempotent",
-    demands: "what a process knows, the next one finds, also after an end within recovery",
+    demands: "recovery restores the same state, also after a crash during recovery",
     check,
 };
 
@@ -50,7 +50,8 @@ fn marked(a: &Snapshot, b: &Snapshot) -> Result<(), String> {
             if from < span.to && !is_known {
                 let (topic, partition) = &a.partition;
                 return Err(format!(
-                    "{log}, partition {partition} of {topic}, lacked {span:?}, and lacks {:?}",
+                    "{log}, {topic}-{partition}: the unreadable offsets were {span:?} and are now \
+                     {:?}",
                     b.faulty
                 ));
             }
@@ -66,11 +67,11 @@ fn same(
     (live, producers, misread): (bool, bool, bool),
 ) -> Result<(), String> {
     if a.metadata != b.metadata {
-        return Err("the metadata are others".into());
+        return Err("the metadata differs".into());
     }
     // In a cluster, groups move to other coordinators.
     if a.groups != b.groups && !ledger.is_cluster && !ledger.groups.damaged {
-        return Err("its groups know something else".into());
+        return Err("the consumer group state differs".into());
     }
     if !a.logs.keys().eq(b.logs.keys()) {
         let [a, b] = [a, b].map(|snapshot| snapshot.logs.keys().collect::<Vec<_>>());
@@ -80,7 +81,7 @@ fn same(
     pairs.into_iter().try_for_each(|((log, a), b)| {
         known(ledger, a, b, (live, producers, misread)).map_err(|what| {
             let (topic, partition) = &a.partition;
-            format!("{log}, partition {partition} of {topic}, {what}")
+            format!("{log}, {topic}-{partition}: {what}")
         })
     })
 }
@@ -97,14 +98,17 @@ fn known(
     // A damaged coordinator may not know of an open transaction, which is ended then.
     let is_ended = a.end != b.end && ledger.transactions_damaged;
     if a.committed > b.end || a.end != b.end && !is_internal && !is_ended {
-        return Err(format!("ended at {}, and ends at {}", a.end, b.end));
+        return Err(format!("the log end offset changed from {} to {}", a.end, b.end));
     }
     // Time goes on, and retention with it.
     let may_expire = is_internal
         || ledger.expiring.contains(name)
         || ledger.named(name).any(|topic| ledger.may_expire(topic));
     if a.durable_start > b.start || a.start < b.start && !may_expire {
-        return Err(format!("started at {}, and starts at {}", a.durable_start, b.start));
+        return Err(format!(
+            "the log start offset changed from {} to {}",
+            a.durable_start, b.start
+        ));
     }
     let start = a.start.max(b.start);
     let faulty = |known: &Knowledge| -> Vec<(u64, u64)> {
@@ -114,7 +118,11 @@ fn known(
     // The broker reads its own logs and those that it compacts, each process as far as it gets: one
     // may find damage that those before it have not come to, or see better how far it goes.
     if faulty(a) != faulty(b) && !misread {
-        return Err(format!("lacked {:?}, and lacks {:?}", faulty(a), faulty(b)));
+        return Err(format!(
+            "the unreadable offsets changed from {:?} to {:?}",
+            faulty(a),
+            faulty(b)
+        ));
     }
     let forgotten = a.producers.iter().find(|(id, window)| b.producers.get(id) != Some(window));
     let invented = b.producers.keys().find(|id| !a.producers.contains_key(id));
@@ -123,10 +131,8 @@ fn known(
         return Ok(());
     }
     match (forgotten, invented) {
-        (Some((id, _)), _) => {
-            Err(format!("knew the last batches of producer {id}, and knows others"))
-        }
-        (None, Some(id)) if !live => Err(format!("did not know producer {id}, and does")),
+        (Some((id, _)), _) => Err(format!("the last batches of producer {id} differ")),
+        (None, Some(id)) if !live => Err(format!("producer {id} appeared")),
         _ => Ok(()),
     }
 }
@@ -137,7 +143,10 @@ fn reread(ledger: &Ledger, views: &Views) -> Result<(), String> {
     for (part, again) in &ledger.reread {
         let Some(view) = views.get(part) else { continue };
         if again.end < view.end {
-            return Err(format!("{part:?} ended at {}, and ends at {}", view.end, again.end));
+            return Err(format!(
+                "the log end offset of {part:?} changed from {} to {}",
+                view.end, again.end
+            ));
         }
         let from = again.start.max(view.end - REREAD);
         for (at, id) in view.records.iter().filter(|(at, _)| *at >= from) {
@@ -145,7 +154,7 @@ fn reread(ledger: &Ledger, views: &Views) -> Result<(), String> {
             let lost = again.refused.binary_search(at).is_ok()
                 && ledger.is_damaged(Place { part: *part, offset: *at });
             if now != Some(*id) && !lost {
-                return Err(format!("{part:?} had {id:?} at {at}, and has {now:?}"));
+                return Err(format!("{part:?} had {id:?} at offset {at}, and now has {now:?}"));
             }
         }
     }

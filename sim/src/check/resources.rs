@@ -10,7 +10,7 @@ use crate::ledger::{Ledger, Leftovers, Views};
 pub const ROW: Check = Check {
     number: 18,
     name: "resources",
-    demands: "nothing is left of those who have gone, in memory or on the disk",
+    demands: "no memory or files leak after clients disconnect and topics are deleted",
     check,
 };
 
@@ -39,19 +39,19 @@ fn memory(remains: &Leftovers) -> Result<(), String> {
     let snapshot = &remains.snapshot;
     for (what, count) in [
         ("connections", snapshot.connections),
-        ("connections that wait for room", snapshot.stalled),
-        ("bytes of answers", snapshot.unsent_bytes as usize),
-        ("answers that wait for durability", snapshot.parked),
-        ("batches that wait for workers", snapshot.queued),
+        ("connections blocked by backpressure", snapshot.stalled),
+        ("response bytes", snapshot.unsent_bytes as usize),
+        ("responses awaiting durability", snapshot.parked),
+        ("batches queued for workers", snapshot.queued),
         ("fetches", snapshot.fetches),
         ("lookups", snapshot.lookups),
-        ("members that wait for others", snapshot.members),
+        ("members awaiting a rebalance", snapshot.members),
         ("reads", snapshot.reads),
-        ("bytes without their segment", snapshot.storage.unwritten_bytes as usize),
+        ("bytes not written to segments", snapshot.storage.unwritten_bytes as usize),
         ("directories to be removed", snapshot.storage.removals),
     ] {
         if count > 0 {
-            return Err(format!("everybody has gone, and there are {count} {what}"));
+            return Err(format!("all clients have disconnected, but {count} {what} remain"));
         }
     }
     let (there, known) = (snapshot.storage.logs, snapshot.logs.len() + snapshot.left_logs);
@@ -86,7 +86,7 @@ fn disk(remains: &Leftovers, looks: &mut Looks) -> Result<(), String> {
             None => false,
         };
         if !known {
-            return Err(format!("nobody names the file {path}, {bytes} bytes"));
+            return Err(format!("orphaned file {path}, {bytes} bytes"));
         }
     }
     // What is put without asking for room, such as the hard state of many logs at a start, may find no place while the

@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 pub const ROW: Check = Check {
     number: 12,
     name: "retention",
-    demands: "nothing newer than the limit goes, nothing deleted comes back",
+    demands: "retention deletes only expired records, and deleted records never reappear",
     check,
 };
 
@@ -29,7 +29,9 @@ fn check(ledger: &Ledger, views: &Views, looks: &mut Looks) -> Result<(), String
         let extent = ledger.extent(part).cloned().unwrap_or_default();
         if view.start < extent.floor {
             let (floor, start) = (extent.floor, view.start);
-            return Err(format!("{part:?} started at {floor}, and starts at {start} now"));
+            return Err(format!(
+                "the log start offset of {part:?} went back from {floor} to {start}"
+            ));
         }
         // Whoever asks that everything be deleted, and is not answered, explains any start.
         if view.start <= extent.ceiling.max(ledger.first_offset) || looks.excuses(extent.open > 0) {
@@ -37,7 +39,9 @@ fn check(ledger: &Ledger, views: &Views, looks: &mut Looks) -> Result<(), String
         }
         if !ledger.may_expire(part.topic) {
             let (start, max) = (view.start, extent.ceiling);
-            return Err(format!("{part:?} starts at {start}; nobody asked beyond {max}"));
+            return Err(format!(
+                "{part:?} starts at offset {start}, but deletion was requested only up to {max}"
+            ));
         }
         cut.insert(part, view.records.iter().copied().collect());
     }
@@ -146,17 +150,17 @@ impl<'a> Log<'a> {
                 _ => sent.sent_ms,
             };
             let age = told_ms + ledger.ahead_ms + ledger.behind_ms - dated;
-            let gone = format!("{id:?} at {offset} of {part:?} was gone at {told_ms} ms");
+            let gone = format!("{id:?} at offset {offset} of {part:?} was deleted by {told_ms} ms");
             match limits.ms {
                 None => {
                     return Err(format!(
-                        "{gone}, no limit on age held, and at most {behind} bytes were behind it"
+                        "{gone}, without a retention time and with at most {behind} bytes after it"
                     ));
                 }
                 Some(limit) if age < limit => {
                     return Err(format!(
-                        "{gone}, {age} ms after its time, the limit is {limit} ms; at most {behind} \
-                         bytes were behind it, the limit is {:?}",
+                        "{gone}, at age {age} ms (retention.ms {limit}) and with at most {behind} \
+                         bytes after it (retention.bytes {:?})",
                         limits.bytes
                     ));
                 }

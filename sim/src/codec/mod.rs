@@ -61,7 +61,7 @@ pub struct UnreadableAnswer {
 
 impl fmt::Display for UnreadableAnswer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "byte {} of the answer: {}", self.at, self.what)
+        write!(f, "byte {} of the response: {}", self.at, self.what)
     }
 }
 
@@ -75,7 +75,7 @@ pub fn check(
     let mut cursor = Cursor { frame, at: 0, flexible: false, key: Some(key) };
     let came = i32::from_be_bytes(cursor.fixed()?);
     if came != correlation {
-        return cursor.wrong(format!("expected correlation id {correlation}, came {came}"));
+        return cursor.wrong(format!("expected correlation id {correlation}, got {came}"));
     }
     let Some(program) = CODEC.programs.get(&(key, version)) else {
         return cursor.wrong(format!("Kafka has no version {version} of API {key}"));
@@ -124,7 +124,7 @@ impl<'a> Cursor<'a> {
                 let code = i16::from_be_bytes(self.fixed()?);
                 match self.key {
                     Some(key) if !codes::is_legal(key, code) => {
-                        self.wrong(format!("API {key} never answers with error code {code}"))
+                        self.wrong(format!("API {key} never returns error code {code}"))
                     }
                     _ => Ok(()),
                 }
@@ -151,7 +151,7 @@ impl<'a> Cursor<'a> {
             Step::Optional(steps) => match self.fixed::<1>()? {
                 [255] => Ok(()),
                 [1] => self.steps(steps),
-                [other] => self.wrong(format!("a struct that may be null begins with {other}")),
+                [other] => self.wrong(format!("invalid marker {other} for a nullable struct")),
             },
             Step::Tags(known) => self.tags(known),
         }
@@ -163,7 +163,7 @@ impl<'a> Cursor<'a> {
         for _ in 0..count {
             let tag = self.varint()?;
             if last.is_some_and(|last| last >= tag) {
-                return self.wrong(format!("tag {tag} behind tag {last:?}"));
+                return self.wrong(format!("tag {tag} follows tag {last:?}"));
             }
             last = Some(tag);
             let len = self.varint()? as usize;
@@ -219,10 +219,9 @@ impl<'a> Cursor<'a> {
                 self.at += len;
                 Ok(taken)
             }
-            None => self.wrong(format!(
-                "expected {len} bytes more, there are {}",
-                self.frame.len() - self.at
-            )),
+            None => {
+                self.wrong(format!("expected {len} more bytes, got {}", self.frame.len() - self.at))
+            }
         }
     }
 

@@ -78,7 +78,7 @@ fn an_answer_is_held_against_its_request() {
     let wrong = |frame: &[u8], version, correlation| {
         check(frame, 2, version, correlation).expect_err("it is wrong").to_string()
     };
-    assert!(wrong(&offsets(0), 6, 8).contains("correlation id 8, came 7"));
+    assert!(wrong(&offsets(0), 6, 8).contains("correlation id 8, got 7"));
     assert!(wrong(&offsets(0), 5, 7).contains("byte"));
     assert!(wrong(&offsets(0), 12, 7).contains("no version 12"));
     assert!(wrong(&offsets(25), 6, 7).contains("error code 25"), "of a group, not of a log");

@@ -18,23 +18,11 @@ const PAGE: &str = include_str!("page.html");
 /// The page of a run.
 pub fn html(scenario: &Scenario, seed: u64, story: &[Line], failure: Option<&Failure>) -> String {
     let title = format!("{} seed {seed}", scenario.title);
-    let topics: Vec<&str> = scenario.ledger_topics().into_iter().map(|(_, name)| name).collect();
-    told(&title, &scenario.text, &topics, story, failure)
+    page(&title, &scenario.text, story, failure)
 }
 
 /// The page of anything that happened: its name, what it was made of, and what happened.
 pub fn page(title: &str, about: &str, story: &[Line], failure: Option<&Failure>) -> String {
-    told(title, about, &[], story, failure)
-}
-
-/// `topics` are those that a failure calls by number.
-fn told(
-    title: &str,
-    about: &str,
-    topics: &[&str],
-    story: &[Line],
-    failure: Option<&Failure>,
-) -> String {
     let mut lanes: Vec<Actor> = story.iter().flat_map(actors).collect();
     // Clients above, nodes below: a request goes down and its answer up.
     lanes.sort_by_key(|actor| match actor {
@@ -56,8 +44,7 @@ fn told(
         );
     }
     let names = lanes.iter().map(|actor| quoted(&actor.to_string()));
-    let topics = topics.iter().map(|name| quoted(name));
-    let _ = write!(data, "\"lanes\":[{}],\"topics\":[{}],", list(names), list(topics));
+    let _ = write!(data, "\"lanes\":[{}],", list(names));
     let logs = logs(story);
     let replicas = story.iter().filter_map(|line| {
         let stand = stand(line)?;

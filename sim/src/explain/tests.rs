@@ -23,9 +23,7 @@ fn a_page_has_the_lanes_the_lines_and_the_failure_of_its_run_and_asks_nobody() {
     let failure = Failure::new("acked_durability", "record 0/1 \"is\" gone");
     let page = html(&scenario, 3, &outcome.story, Some(&failure));
     assert!(page.contains(r#""lanes":["world","client 0","node 0"]"#));
-    for word in
-        ["FAULT power_loss", "the power fails", "asks Produce", "-> done", "record 0/1 is at"]
-    {
+    for word in ["FAULT power_loss", "power loss", "sends Produce", "-> done", "record 0/1 is at"] {
         assert!(page.contains(word), "{word}");
     }
     assert!(page.contains(r#""what":"record 0/1 \"is\" gone""#));
@@ -43,10 +41,16 @@ fn lanes_of_a_cluster_have_who_leads_each_log_and_how_far_it_is_committed() {
     let until = Some(1_500_000_000);
     let outcome = run(&scenario, 3, Watch { story: true, until, ..Watch::default() });
     let page = html(&scenario, 3, &outcome.story, outcome.failure.as_ref());
-    assert!(page.contains(r#""logs":["__"#) && page.contains(r#""topics":["t"]"#));
-    for word in ["leads t-0 in epoch 0, from 0 on", "follows node 1 in t-0, epoch 0"] {
+    assert!(page.contains(r#""logs":["__"#));
+    for word in ["leads t-0 in epoch 0 from offset 0", "follows node 1 in t-0, epoch 0"] {
         assert!(page.contains(word), "{word}");
     }
+    for word in ["high watermark of t-0 is", "to the leader of t-", "is at offset 0 of t-"] {
+        assert!(page.contains(word), "{word}");
+    }
+    let debug =
+        outcome.story.iter().find(|line| line.text.contains('{') || line.text.contains("Id("));
+    assert_eq!(debug, None, "no line is a debug struct");
     let way = outcome.story.iter().filter(|line| matches!(line.kind, Kind::Extent(_)));
     assert!(way.count() > 10, "the high watermark has a way");
 }

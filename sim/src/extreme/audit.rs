@@ -125,7 +125,7 @@ impl Cluster {
         for node in self.nodes() {
             let loaded = Metadata::given(&node.metadata.give());
             if loaded.map(|loaded| loaded.digest()) != Ok(node.metadata.digest()) {
-                return Err(Failure::new("reloads", "the metadata change when they are loaded"));
+                return Err(Failure::new("reloads", "the metadata differs after a reload"));
             }
         }
         for index in 0..COORDINATORS {
@@ -146,7 +146,7 @@ impl Cluster {
             let (n, loaded) = self.fold::<Transactions>(index)?;
             let (_, live) = self.node(n).and_then(|n| n.transactions.from(index)).expect("loaded");
             if !loaded.all().eq(live.all()) {
-                return Err(Failure::new("reloads", "a transaction changes when it is loaded"));
+                return Err(Failure::new("reloads", "a transaction differs after a reload"));
             }
         }
         Ok(())

@@ -184,7 +184,7 @@ impl Cluster {
         self.run(0)?;
         while !holds(self) {
             if self.ms > end {
-                return Err(Failure::new("serves", format!("waited in vain until {what}")));
+                return Err(Failure::new("serves", format!("timed out waiting until {what}")));
             }
             self.run(STEP_MS)?;
         }

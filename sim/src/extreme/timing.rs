@@ -144,7 +144,10 @@ fn warm_up(clients: &mut Clients) -> Result<(), Failure> {
         clients.cluster.run(50)?;
         clients.receive()?;
         if !clients.tally.accepted.contains_key(api.name) {
-            return Err(Failure::new("harness", format!("an ordinary {} is refused", api.name)));
+            return Err(Failure::new(
+                "harness",
+                format!("a baseline {} request was rejected", api.name),
+            ));
         }
     }
     Ok(())

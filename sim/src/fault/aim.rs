@@ -14,7 +14,7 @@ use super::Hit;
 use crate::chance::Chance;
 use crate::heap::MS;
 use crate::platter::{NodeId, Platter, Role, Spot};
-use crate::scenario::{BadInput, Params};
+use crate::scenario::{BadInput, Parameter, Params};
 use crate::world::World;
 use std::collections::BTreeSet;
 
@@ -24,6 +24,14 @@ pub const ROLES: &[&str] = &["journal", "segment", "index", "checkpoint", "any",
 /// The same as a scenario may write them: the last is an older name of the one before it.
 pub const WRITTEN_ROLES: &[&str] =
     &["journal", "segment", "index", "checkpoint", "any", "owner", "plate"];
+
+pub(super) const ROLE: Parameter =
+    ("role", "\"segment\"", "files: journal, segment, index, checkpoint, owner or any");
+pub(super) const SPOTS: Parameter = ("spots", "1", "number of damaged locations");
+pub(super) const EVEN: Parameter = ("even", "false", "hit small files as often as large ones");
+pub(super) const RESTART: Parameter =
+    ("restart", "false", "then kill the process, so that recovery reads the damage");
+pub(super) const STAYS: Parameter = ("stays", "false", "keep the damage after all faults end");
 
 /// What is struck.
 #[derive(Clone, Copy, Debug)]

@@ -2,7 +2,7 @@
 //!
 //! Parameters: those of all damage ([`super::aim`]), and `bits` (3): how many flip in a sector at most.
 
-use super::aim::Aim;
+use super::aim::{self, Aim};
 use super::{Fault, Hit, Row};
 use crate::platter::{SECTOR_BYTES, Shown};
 use crate::scenario::{BadInput, Params};
@@ -10,8 +10,20 @@ use crate::world::World;
 use std::sync::Arc;
 
 /// Its row.
-pub const ROW: Row =
-    Row { name: "bit_rot", about: "bits of durable sectors flip", make, draw: Aim::draw };
+pub const ROW: Row = Row {
+    name: "bit_rot",
+    about: "bits flip in durable sectors",
+    parameters: &[
+        aim::ROLE,
+        aim::SPOTS,
+        aim::EVEN,
+        aim::RESTART,
+        aim::STAYS,
+        ("bits", "3", "maximum number of bits flipped in a sector"),
+    ],
+    make,
+    draw: Aim::draw,
+};
 
 #[derive(Debug)]
 struct BitRot {

@@ -9,7 +9,8 @@ use std::sync::Arc;
 /// Its row.
 pub const ROW: Row = Row {
     name: "checkpoint",
-    about: "a backup wants a checkpoint, though the journal has room",
+    about: "a checkpoint is forced, as by a backup",
+    parameters: &[],
     make,
     draw: super::no_parameters,
 };

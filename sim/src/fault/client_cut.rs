@@ -10,7 +10,8 @@ use std::sync::Arc;
 /// Its row.
 pub const ROW: Row = Row {
     name: "client_cut",
-    about: "one client is cut off, whatever it tries",
+    about: "one client is disconnected and cannot reconnect",
+    parameters: &[],
     make,
     draw: no_parameters,
 };

@@ -10,8 +10,13 @@ use crate::world::World;
 use std::sync::Arc;
 
 /// Its row.
-pub const ROW: Row =
-    Row { name: "clock_drift", about: "both clocks run too fast or too slow", make, draw };
+pub const ROW: Row = Row {
+    name: "clock_drift",
+    about: "the wall and monotonic clocks run too fast or too slow",
+    parameters: &[("ppm", "1000", "drift in parts per million; negative is slow")],
+    make,
+    draw,
+};
 
 #[derive(Debug)]
 struct ClockDrift {

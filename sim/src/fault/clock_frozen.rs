@@ -10,7 +10,8 @@ use std::sync::Arc;
 /// Its row.
 pub const ROW: Row = Row {
     name: "clock_frozen",
-    about: "the wall clock stands still, then jumps to the time",
+    about: "the wall clock freezes, then jumps to the correct time",
+    parameters: &[],
     make,
     draw: super::no_parameters,
 };

@@ -11,8 +11,13 @@ use crate::world::World;
 use std::sync::Arc;
 
 /// Its row.
-pub const ROW: Row =
-    Row { name: "clock_step", about: "the wall clock jumps, and later jumps back", make, draw };
+pub const ROW: Row = Row {
+    name: "clock_step",
+    about: "the wall clock jumps, and later jumps back",
+    parameters: &[("by", "\"1h\"", "size of the jump"), ("back", "false", "jump backwards first")],
+    make,
+    draw,
+};
 
 #[derive(Debug)]
 struct ClockStep {

@@ -11,7 +11,8 @@ use std::sync::Arc;
 /// Its row.
 pub const ROW: Row = Row {
     name: "conn_reset",
-    about: "connections are reset with requests and answers on their way",
+    about: "connections are reset with requests and responses in flight",
+    parameters: &[("share", "2", "reset one in N of the node's connections")],
     make,
     draw,
 };

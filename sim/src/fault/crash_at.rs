@@ -22,7 +22,25 @@ use std::sync::Arc;
 /// Its row.
 pub const ROW: Row = Row {
     name: "crash_at",
-    about: "the process ends at a certain disk operation; names or data may survive each other",
+    about: "the node crashes at a chosen disk operation",
+    parameters: &[
+        (
+            "verb",
+            "\"rename\"",
+            "operation: rename, create, unlink, sync, write, sync_dir, truncate, make_dir, \
+             any, or drawn (all parameters random)",
+        ),
+        ("role", "\"any\"", "files: any, journal, checkpoint, segment, index or dir"),
+        (
+            "end",
+            "\"power\"",
+            "power (power loss), kill, or a power loss that keeps only unsynced names, only \
+             unsynced data, or nothing",
+        ),
+        ("spare", "0", "matching operations to skip first"),
+        ("rest", "\"1ms..50ms\"", "downtime before the restart"),
+        ("then", "", "uptime before each further power loss, until the fault ends"),
+    ],
     make,
     draw,
 };

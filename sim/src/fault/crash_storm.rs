@@ -17,7 +17,13 @@ use std::sync::Arc;
 /// Its row.
 pub const ROW: Row = Row {
     name: "crash_storm",
-    about: "one life after another ends early, also within recovery",
+    about: "the node crashes repeatedly, also during recovery",
+    parameters: &[
+        ("operations", "\"0..60\"", "disk operations before each crash"),
+        ("every", "", "uptime before each crash; overrides operations"),
+        ("power", "8", "crashes out of 16 that are power losses, not kills"),
+        ("rest", "\"1ms..50ms\"", "downtime before each restart"),
+    ],
     make,
     draw,
 };

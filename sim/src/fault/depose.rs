@@ -20,6 +20,10 @@ use std::sync::Arc;
 pub const ROW: Row = Row {
     name: "depose",
     about: "a leader loses its peers; its worker jobs or disk reads complete in a later epoch",
+    parameters: &[
+        ("holds", "\"nothing\"", "what is delayed meanwhile: nothing, workers or reads"),
+        ("linger", "\"100ms..2500ms\"", "further delay after the links recover"),
+    ],
     make,
     draw,
 };

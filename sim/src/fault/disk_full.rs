@@ -9,8 +9,13 @@ use crate::world::World;
 use std::sync::Arc;
 
 /// Its row.
-pub const ROW: Row =
-    Row { name: "disk_full", about: "something else fills the disk for a while", make, draw };
+pub const ROW: Row = Row {
+    name: "disk_full",
+    about: "the disk is temporarily full",
+    parameters: &[("left", "0", "bytes that remain free")],
+    make,
+    draw,
+};
 
 #[derive(Debug)]
 struct DiskFull {

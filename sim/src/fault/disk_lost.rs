@@ -11,7 +11,8 @@ use std::sync::Arc;
 /// Its row.
 pub const ROW: Row = Row {
     name: "disk_lost",
-    about: "a node of a cluster loses its disk, and comes back with an empty one",
+    about: "a cluster node restarts with an empty disk",
+    parameters: &[],
     make,
     draw: super::no_parameters,
 };

@@ -14,7 +14,8 @@ use std::sync::Arc;
 /// Its row.
 pub const ROW: Row = Row {
     name: "disk_old",
-    about: "a node of a cluster comes back with its disk as it was some time ago",
+    about: "a cluster node restarts with a stale copy of its disk",
+    parameters: &[],
     make,
     draw: super::no_parameters,
 };

@@ -9,8 +9,13 @@ use crate::world::World;
 use std::sync::Arc;
 
 /// Its row.
-pub const ROW: Row =
-    Row { name: "disk_slow", about: "every disk operation takes many times as long", make, draw };
+pub const ROW: Row = Row {
+    name: "disk_slow",
+    about: "disk latency is multiplied",
+    parameters: &[("factor", "20", "latency multiplier")],
+    make,
+    draw,
+};
 
 #[derive(Debug)]
 struct DiskSlow {

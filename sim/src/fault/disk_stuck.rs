@@ -12,8 +12,16 @@ use sordini_log::disk::Lane;
 use std::sync::Arc;
 
 /// Its row.
-pub const ROW: Row =
-    Row { name: "disk_stuck", about: "disk operations of a lane do not come back", make, draw };
+pub const ROW: Row = Row {
+    name: "disk_stuck",
+    about: "disk operations hang",
+    parameters: &[
+        ("lane", "\"all\"", "I/O queue: all, journal, store or reads"),
+        ("file", "", "journal, checkpoint, segment or index; overrides lane"),
+    ],
+    make,
+    draw,
+};
 
 const ALL: [Lane; 3] = [Lane::Journal, Lane::Store, Lane::Reads];
 const FILES: &[&str] = &["journal", "checkpoint", "segment", "index"];

@@ -10,7 +10,8 @@ use std::sync::Arc;
 /// Its row.
 pub const ROW: Row = Row {
     name: "disk_swapped",
-    about: "two nodes of a cluster start with each other's disk, and then get their own back",
+    about: "two cluster nodes temporarily start with each other's disks",
+    parameters: &[],
     make,
     draw: super::no_parameters,
 };

@@ -15,7 +15,19 @@ use std::sync::Arc;
 /// Its row.
 pub const ROW: Row = Row {
     name: "eio",
-    about: "disk operations fail, once or lastingly; a failed sync forgets its dirty pages",
+    about: "disk operations fail; a failed sync drops its dirty pages",
+    parameters: &[
+        (
+            "verb",
+            "\"write\"",
+            "operation: write, sync, name, create, cut, read, find, any, or drawn (all \
+             parameters random)",
+        ),
+        ("role", "\"journal\"", "files: journal, checkpoint, segment, index or any"),
+        ("error", "\"io\"", "io (EIO) or full (ENOSPC)"),
+        ("spare", "0", "matching operations to skip first"),
+        ("lasting", "false", "fail every matching operation until the fault ends"),
+    ],
     make,
     draw,
 };

@@ -12,7 +12,11 @@ use std::sync::Arc;
 /// Its row.
 pub const ROW: Row = Row {
     name: "half_open",
-    about: "one end of a connection is gone, the other does not know",
+    about: "one end of a connection disappears without notifying the other",
+    parameters: &[
+        ("gone", "\"client\"", "the end that disappears: client or node"),
+        ("share", "2", "affect one in N of the node's connections"),
+    ],
     make,
     draw,
 };

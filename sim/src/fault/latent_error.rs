@@ -3,7 +3,7 @@
 //!
 //! Parameters: those of all damage ([`super::aim`]).
 
-use super::aim::Aim;
+use super::aim::{self, Aim};
 use super::{Fault, Hit, Row};
 use crate::platter::Shown;
 use crate::scenario::{BadInput, Params};
@@ -13,7 +13,8 @@ use std::sync::Arc;
 /// Its row.
 pub const ROW: Row = Row {
     name: "latent_error",
-    about: "durable sectors cannot be read until they are written again",
+    about: "durable sectors are unreadable until they are rewritten",
+    parameters: &[aim::ROLE, aim::SPOTS, aim::EVEN, aim::RESTART, aim::STAYS],
     make,
     draw: Aim::draw,
 };

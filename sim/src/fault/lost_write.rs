@@ -2,7 +2,7 @@
 //!
 //! Parameters: those of all damage ([`super::aim`]), and `sector` (false): not a whole page is lost but one sector of it.
 
-use super::aim::Aim;
+use super::aim::{self, Aim};
 use super::{Fault, Hit, Row};
 use crate::chance::Chance;
 use crate::scenario::{BadInput, Params};
@@ -12,7 +12,15 @@ use std::sync::Arc;
 /// Its row.
 pub const ROW: Row = Row {
     name: "lost_write",
-    about: "a synced write is lost: the old bytes come back",
+    about: "a synced write is lost, and reads return the old bytes",
+    parameters: &[
+        aim::ROLE,
+        aim::SPOTS,
+        aim::EVEN,
+        aim::RESTART,
+        aim::STAYS,
+        ("sector", "false", "lose one sector instead of a whole page"),
+    ],
     make,
     draw,
 };

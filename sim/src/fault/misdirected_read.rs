@@ -2,7 +2,7 @@
 //!
 //! Parameters: those of all damage ([`super::aim`]).
 
-use super::aim::Aim;
+use super::aim::{self, Aim};
 use super::{Fault, Hit, Row};
 use crate::platter::Shown;
 use crate::scenario::{BadInput, Params};
@@ -12,7 +12,8 @@ use std::sync::Arc;
 /// Its row.
 pub const ROW: Row = Row {
     name: "misdirected_read",
-    about: "a read brings the bytes of another place, once",
+    about: "one read returns data from the wrong location",
+    parameters: &[aim::ROLE, aim::SPOTS, aim::EVEN, aim::RESTART, aim::STAYS],
     make,
     draw: Aim::draw_for_two,
 };

@@ -5,7 +5,7 @@
 //!
 //! Parameters: those of all damage ([`super::aim`]); each place is struck together with another one.
 
-use super::aim::Aim;
+use super::aim::{self, Aim};
 use super::{Fault, Hit, Row};
 use crate::platter::Shown;
 use crate::scenario::{BadInput, Params};
@@ -15,7 +15,8 @@ use std::sync::Arc;
 /// Its row.
 pub const ROW: Row = Row {
     name: "misdirected_write",
-    about: "a synced write is found in another place, over what was there",
+    about: "a synced write lands at the wrong location",
+    parameters: &[aim::ROLE, aim::SPOTS, aim::EVEN, aim::RESTART, aim::STAYS],
     make,
     draw: Aim::draw_for_two,
 };

@@ -48,7 +48,7 @@ mod torn_tail;
 
 use crate::chance::{Chance, Entity, Purpose};
 use crate::heap::{MS, Nanos};
-use crate::scenario::{BadInput, Params};
+use crate::scenario::{BadInput, Parameter, Params};
 use crate::world::World;
 use std::fmt;
 use std::ops::Range;
@@ -132,6 +132,8 @@ pub struct Row {
     pub name: &'static str,
     /// What it does, in one line.
     pub about: &'static str,
+    /// The keys that `make` reads.
+    pub parameters: &'static [Parameter],
     /// Reads its own parameters.
     pub make: fn(&Params<'_>) -> Result<Arc<dyn Fault>, BadInput>,
     /// Draws the lines of its own parameters for a scenario of the swarm.
@@ -193,6 +195,22 @@ pub const KINDS: &[&[&str]] = &[
 
 /// Strikes of one fault at most; the streams of the next fault begin so many later.
 pub const TIMES_MAX: u32 = 16;
+
+/// The keys that every fault has besides `kind`.
+pub const COMMON: &[Parameter] = &[
+    (
+        "where",
+        "\"any\"",
+        "target: any, node N, leader, leader(TOPIC/PARTITION), follower, \
+         follower(TOPIC/PARTITION), controller, coordinator, group coordinator or \
+         transaction coordinator",
+    ),
+    ("while", "", "wait until the target has pending work: uncommitted, marker, worker or read"),
+    ("when", "", "start time or range, such as \"5s..40s\"; by default the last 95% of span"),
+    ("mend", "\"50ms..2s\"", "duration, or a range of durations"),
+    ("times", "1", "number of injections, at most 16"),
+    ("stream", "", "random number stream; written by sim shrink"),
+];
 
 impl Spec {
     /// Reads a `[[fault]]`. `number` is its place in the scenario.

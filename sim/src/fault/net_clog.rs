@@ -12,7 +12,8 @@ use std::sync::Arc;
 /// Its row.
 pub const ROW: Row = Row {
     name: "net_clog",
-    about: "nothing arrives, then everything at once, in another order between connections",
+    about: "client traffic stalls, then arrives at once, reordered between connections",
+    parameters: &[("way", "\"both\"", "direction, seen from the node: both, in or out")],
     make,
     draw,
 };

@@ -11,8 +11,16 @@ use crate::world::{Node, World};
 use std::sync::Arc;
 
 /// Its row.
-pub const ROW: Row =
-    Row { name: "net_delay", about: "the network takes longer, with a long tail", make, draw };
+pub const ROW: Row = Row {
+    name: "net_delay",
+    about: "network latency increases",
+    parameters: &[
+        ("by", "\"20ms\"", "added latency"),
+        ("shape", "\"exponential\"", "distribution: constant, exponential or tail"),
+    ],
+    make,
+    draw,
+};
 
 const SHAPES: &[&str] = &["constant", "exponential", "tail"];
 

@@ -12,8 +12,13 @@ use crate::world::World;
 use std::sync::Arc;
 
 /// Its row.
-pub const ROW: Row =
-    Row { name: "net_flip", about: "bits of records flip on their way to the broker", make, draw };
+pub const ROW: Row = Row {
+    name: "net_flip",
+    about: "bits flip in records on their way to the broker",
+    parameters: &[("count", "3", "number of corrupted requests")],
+    make,
+    draw,
+};
 
 #[derive(Debug)]
 struct NetFlip {

@@ -11,7 +11,8 @@ use std::sync::Arc;
 /// Its row.
 pub const ROW: Row = Row {
     name: "net_hold",
-    about: "single connections stand still, and come back in any order",
+    about: "individual connections stall and resume in any order",
+    parameters: &[("share", "2", "stall one in N connections")],
     make,
     draw,
 };

@@ -10,8 +10,13 @@ use crate::world::World;
 use std::sync::Arc;
 
 /// Its row.
-pub const ROW: Row =
-    Row { name: "net_slow", about: "every byte takes its time, both ways", make, draw };
+pub const ROW: Row = Row {
+    name: "net_slow",
+    about: "bandwidth is limited in both directions",
+    parameters: &[("rate", "20000", "bytes per second")],
+    make,
+    draw,
+};
 
 #[derive(Debug)]
 struct NetSlow {

@@ -10,7 +10,8 @@ use std::sync::Arc;
 /// Its row.
 pub const ROW: Row = Row {
     name: "net_tiny",
-    about: "tiny buffers: answers leave in many short writes",
+    about: "tiny socket buffers force many short writes",
+    parameters: &[],
     make,
     draw: no_parameters,
 };

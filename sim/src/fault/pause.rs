@@ -9,7 +9,8 @@ use std::sync::Arc;
 /// Its row.
 pub const ROW: Row = Row {
     name: "pause",
-    about: "the process stands still, then wakes with full queues and old timers",
+    about: "the process pauses, then resumes with full queues and overdue timers",
+    parameters: &[],
     make,
     draw: super::no_parameters,
 };

@@ -20,6 +20,19 @@ use std::sync::Arc;
 pub const ROW: Row = Row {
     name: "peer_link",
     about: "links between nodes are cut, drop silently, stall, hang, reset or lose bandwidth",
+    parameters: &[
+        ("effect", "\"cut\"", "cut, drop, stall, reset, slow or hang"),
+        (
+            "shape",
+            "\"isolated\"",
+            "isolated (from all peers), pair (from one peer), halves, or bridge (halves, \
+             but the node reaches both)",
+        ),
+        ("peer", "\"any\"", "with shape pair: the other node, written as for where"),
+        ("way", "\"both\"", "direction, seen from the node: both, out or in"),
+        ("connection", "\"both\"", "both, control or records"),
+        ("rate", "20000", "with effect slow: bytes per second"),
+    ],
     make,
     draw,
 };

@@ -14,7 +14,8 @@ use std::sync::Arc;
 /// Its row.
 pub const ROW: Row = Row {
     name: "power_loss",
-    about: "the power fails: each unsynced sector, length and name is kept, lost or older",
+    about: "power loss: each unsynced sector, file length and name may be lost",
+    parameters: &[("torn", "false", "allow torn writes within a sector")],
     make,
     draw: super::no_parameters,
 };

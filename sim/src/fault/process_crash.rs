@@ -10,6 +10,7 @@ use std::sync::Arc;
 pub const ROW: Row = Row {
     name: "process_crash",
     about: "kill -9: the page cache survives, queues do not",
+    parameters: &[],
     make,
     draw: super::no_parameters,
 };

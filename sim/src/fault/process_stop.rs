@@ -10,7 +10,8 @@ use std::sync::Arc;
 /// Its row.
 pub const ROW: Row = Row {
     name: "process_stop",
-    about: "SIGTERM: the process ends in order, and loses nothing that was acknowledged",
+    about: "SIGTERM: a graceful shutdown, then a restart",
+    parameters: &[],
     make,
     draw: super::no_parameters,
 };

@@ -19,6 +19,7 @@ use std::sync::Arc;
 pub const ROW: Row = Row {
     name: "segment_missing",
     about: "a segment file, its tail, its indexes or its directory are gone after a restart",
+    parameters: &[("what", "\"segment\"", "segment, tail, indexes or directory")],
     make,
     draw,
 };

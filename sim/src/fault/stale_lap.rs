@@ -3,7 +3,7 @@
 //!
 //! Parameters: `spots` (1): how many groups; `restart` and `stays` as of all damage ([`super::aim`]).
 
-use super::aim::Aim;
+use super::aim::{self, Aim};
 use super::{Fault, Hit, Row};
 use crate::chance::Chance;
 use crate::platter::Role;
@@ -14,7 +14,8 @@ use std::sync::Arc;
 /// Its row.
 pub const ROW: Row = Row {
     name: "stale_lap",
-    about: "a group of the journal is what an earlier lap left in its place",
+    about: "a journal commit batch reverts to its contents before the last wraparound",
+    parameters: &[aim::SPOTS, aim::EVEN, aim::RESTART, aim::STAYS],
     make,
     draw,
 };

@@ -21,7 +21,15 @@ use std::sync::Arc;
 /// Its row.
 pub const ROW: Row = Row {
     name: "sync_lies",
-    about: "syncs succeed and make nothing durable; the next power failure shows it",
+    about: "syncs succeed without making data durable, until a power loss exposes it",
+    parameters: &[
+        ("role", "\"journal\"", "files: journal, segment, index, checkpoint, owner or any"),
+        ("spare", "0", "matching syncs to skip first"),
+        ("syncs", "1", "number of ineffective syncs"),
+        ("forgets", "false", "mark pages clean, so later syncs skip them too"),
+        ("power", "0", "if not 0, lose power after this many more disk operations"),
+        ("stays", "false", "keep the damage after all faults end"),
+    ],
     make,
     draw,
 };

@@ -21,7 +21,7 @@ pub enum Target {
 
 const TARGETS: &[&str] = &[
     "any",
-    "node 0 and so on",
+    "node N",
     "leader",
     "leader(TOPIC/PARTITION)",
     "follower",

@@ -10,8 +10,16 @@ use crate::world::World;
 use std::sync::Arc;
 
 /// Its row.
-pub const ROW: Row =
-    Row { name: "timers", about: "timers come too late, or too early", make, draw };
+pub const ROW: Row = Row {
+    name: "timers",
+    about: "timers fire late or early",
+    parameters: &[
+        ("late", "\"5ms\"", "mean delay; 0s if early is set"),
+        ("early", "false", "fire timers early"),
+    ],
+    make,
+    draw,
+};
 
 #[derive(Debug)]
 struct Timers {

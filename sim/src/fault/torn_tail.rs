@@ -17,7 +17,11 @@ use std::sync::Arc;
 /// Its row.
 pub const ROW: Row = Row {
     name: "torn_tail",
-    about: "the power fails; files are longer than their data, with garbage or zeroes behind it",
+    about: "power loss that leaves garbage or zeroes at the end of files",
+    parameters: &[
+        ("garbage", "true", "fill with garbage instead of zeroes"),
+        ("over", "false", "also corrupt journal blocks being overwritten"),
+    ],
     make,
     draw,
 };

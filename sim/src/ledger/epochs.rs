@@ -58,7 +58,7 @@ impl Ledger {
             return Ok(());
         }
         if epoch < newest {
-            let what = format!("epoch {epoch} leads {part:?}, and {newest} did before");
+            let what = format!("the leader epoch of {part:?} went back from {newest} to {epoch}");
             return Err(Failure::new("leader_epochs", what));
         }
         self.epochs.leaders.entry(part).or_default().insert(epoch);

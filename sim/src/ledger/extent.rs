@@ -103,8 +103,8 @@ impl Ledger {
         let went_back = start < known.floor && !self.is_stale_fetch;
         if went_back || start > start_max {
             let what = format!(
-                "{part:?} starts at {start}; expected {} at least, which somebody was told, and \
-                 {start_max} at most, which somebody asked for",
+                "{part:?} starts at offset {start}; expected at least {} (already reported) and at \
+                 most {start_max} (the highest requested)",
                 known.floor
             );
             return Err(Failure::new("retention", what));
@@ -129,7 +129,7 @@ impl Ledger {
     /// A client is told where a log ends: its high watermark.
     pub fn told_end(&mut self, part: Part, known: Known, end: i64) -> Result<(), Failure> {
         if end < known.end && !self.is_stale_fetch {
-            let what = format!("{part:?} ends at {end}, and ended at {} before", known.end);
+            let what = format!("the end offset of {part:?} went back to {end} from {}", known.end);
             return Err(Failure::new("consumer_view", what));
         }
         let extent = self.extents.entry(part).or_default();

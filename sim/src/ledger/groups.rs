@@ -101,7 +101,8 @@ impl Groups {
         match before {
             Some((_, newer)) if *newer > generation && !self.damaged => {
                 let what = format!(
-                    "group {} of {:?}: offset {} of generation {generation} was taken when {newer} had begun",
+                    "group {}, {:?}: offset {} of generation {generation} was accepted after \
+                     generation {newer} began",
                     part.0, part.1, commit.offset
                 );
                 Err(Failure::new("groups", what))
@@ -123,7 +124,8 @@ impl Groups {
             let owner = owner.or_insert_with(|| member.to_owned());
             if owner != member && !self.damaged {
                 let what = format!(
-                    "group {group}: {part:?} is {owner}'s and {member}'s in generation {generation}"
+                    "group {group}: {part:?} is assigned to both {owner} and {member} in \
+                     generation {generation}"
                 );
                 return Err(Failure::new("groups", what));
             }
@@ -153,7 +155,8 @@ impl Groups {
         match other.until > now && !self.damaged {
             true => {
                 let what = format!(
-                    "group {}: {:?} is read by client {} and was given to client {client}",
+                    "group {}: {:?} is still owned by client {} but was assigned to client \
+                     {client}",
                     part.0, part.1, other.client
                 );
                 Err(Failure::new("groups", what))
@@ -184,8 +187,8 @@ impl Groups {
             None => Ok(()),
             Some(other) => {
                 let what = format!(
-                    "group {} of {:?}: offset {} of client {client} was taken when client {} read \
-                     the partition",
+                    "group {}, {:?}: offset {} of client {client} was accepted while client {} \
+                     owned the partition",
                     part.0, part.1, commit.offset, other.client
                 );
                 Err(Failure::new("groups", what))

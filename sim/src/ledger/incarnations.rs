@@ -101,7 +101,7 @@ impl Ledger {
     ) -> Result<TopicNo, Failure> {
         if let Some(one) = self.incarnations.find(id) {
             if one.gone_ms.is_some_and(|gone| gone < asked_ms) {
-                let what = format!("{one:?} was deleted, and is there");
+                let what = format!("{one:?} was deleted but still exists");
                 return Err(Failure::new("metadata_linearizable", what));
             }
             return Ok(one.topic);
@@ -114,7 +114,7 @@ impl Ledger {
         let number = self.incarnations.all.len();
         if !may_be_gone && let Some(other) = self.incarnations.sure.get(&name) {
             let other = self.incarnations.all[*other];
-            let what = format!("{one:?} is there; nobody can have deleted {other:?}");
+            let what = format!("{one:?} exists, although {other:?} cannot have been deleted");
             return Err(Failure::new("metadata_linearizable", what));
         }
         if !may_be_gone {

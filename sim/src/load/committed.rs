@@ -31,7 +31,7 @@ pub struct CommittedRecord {
 pub fn committed(data: &PartitionData, floor: &mut i64) -> Result<Vec<(i64, u32, u32)>, Failure> {
     let records = committed_records(data, floor)?.into_iter();
     let named = |record: CommittedRecord| {
-        let nobody = || Failure::new("served_bytes", "a value of nobody");
+        let nobody = || Failure::new("served_bytes", "a value that no client produced");
         let (client, number) = record.value.ok_or_else(nobody)?;
         Ok((record.offset, client, number))
     };
@@ -75,7 +75,7 @@ pub fn committed_records(
                     Some(([client, number], [])) => {
                         Some((u32::from_be_bytes(*client), u32::from_be_bytes(*number)))
                     }
-                    Some(_) => return Err(wrong("a value of nobody".to_owned())),
+                    Some(_) => return Err(wrong("a value that no client produced".to_owned())),
                 };
                 if record.offset >= *floor {
                     found.push(CommittedRecord { offset: record.offset, key: record.key, value });

@@ -32,7 +32,11 @@ use std::sync::Arc;
 /// Its row.
 pub const ROW: Row = Row {
     name: "configs",
-    about: "a topic's settings are changed to values that hurt, reset and looked at",
+    about: "alters, resets and describes topic configurations, with extreme values",
+    parameters: &[
+        ("keys", "\"all\"", "configuration keys to alter, separated by spaces"),
+        ("lists", "false", "name several keys per request"),
+    ],
     make,
     draw,
 };
@@ -95,7 +99,7 @@ fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
     let keys = keys.ok_or_else(|| {
         let known: Vec<&str> = all().collect();
         let known = known.join(" ");
-        params.bad(format_args!("keys: expected \"all\" or some of {known}; came \"{names}\""))
+        params.bad(format_args!("keys: expected \"all\" or some of {known}; got \"{names}\""))
     })?;
     let lists = params.flag("lists")?.unwrap_or(false);
     Ok(Arc::new(Configs { keys: keys.into(), lists, at_hand: Single::default() }))
@@ -236,7 +240,7 @@ impl Load for Configs {
                         // Keys that Kafka does not have are shown where they are set, or asked for.
                         let shows_all = matches!(act, Act::Describe(keys) if keys.is_empty());
                         if shown.is_none() && !shows_all {
-                            let what = format!("no {key} shown");
+                            let what = format!("the response lacks {key}");
                             return Err(Failure::new("legal_answers", what));
                         }
                         let on_topic = shown.filter(|shown| shown.config_source == SET_ON_TOPIC);
@@ -276,7 +280,7 @@ impl Load for Configs {
                 Outcome::Unknown(code)
             }
             code => {
-                let what = format!("{act:?} was answered {code:?}");
+                let what = format!("{act:?} returned {code:?}");
                 return Err(Failure::new("legal_answers", what));
             }
         };

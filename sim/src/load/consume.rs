@@ -22,7 +22,8 @@ use std::sync::Arc;
 /// Its row.
 pub const ROW: Row = Row {
     name: "consume",
-    about: "a consumer by assignment: every partition from the beginning, without gap or repetition",
+    about: "a consumer with manual assignment; reads every partition from the beginning",
+    parameters: &[("wait", "\"5ms\"", "fetch.max.wait.ms")],
     make,
     draw,
 };
@@ -135,7 +136,7 @@ impl Load for Consume {
                 return Ok(Outcome::Step);
             }
             Err(code) => {
-                let what = format!("a fetch of {part:?} at {position} was answered {code}");
+                let what = format!("a fetch of {part:?} at offset {position} returned {code}");
                 return Err(Failure::new("legal_answers", what));
             }
         };
@@ -190,7 +191,7 @@ impl Consume {
     ) -> Result<Outcome, Failure> {
         let answer: ListOffsetsResponse = wire::decoded(answer, asked.version)?;
         let found = answer.topics.first().and_then(|t| t.partitions.first());
-        let found = found.ok_or_else(|| Failure::new("wire", "an answer without partition"))?;
+        let found = found.ok_or_else(|| Failure::new("wire", "a response without a partition"))?;
         let position = &mut self.positions[asked.tag as usize];
         match found.error_code {
             0 if found.offset > *position => {}
@@ -198,7 +199,8 @@ impl Consume {
             code if ctx.is_retriable(asked, code) => return Ok(Outcome::Unknown(code)),
             code => {
                 let what = format!(
-                    "{part:?} does not have {position} any more, its start was answered {code}, {}",
+                    "offset {position} of {part:?} is out of range; looking up the log start \
+                     offset returned {code}, {}",
                     found.offset
                 );
                 return Err(Failure::new("consumer_view", what));

@@ -36,7 +36,12 @@ use std::sync::Arc;
 /// Its row.
 pub const ROW: Row = Row {
     name: "consumer_groups",
-    about: "members whose partitions the broker assigns, which commit, die, sleep and come back",
+    about: "KIP-848 group members that commit, crash, pause and rejoin",
+    parameters: &[
+        ("group", "0", "group number"),
+        ("session", "\"1s\"", "at most group.consumer.session.timeout.ms"),
+        ("static", "false", "use static membership"),
+    ],
     make,
     draw,
 };
@@ -336,7 +341,7 @@ impl Member {
             // It is no member any more, or never was; or its instance has another process yet.
             25 | 69 | 82 | 110 | 111 => self.stop(ctx),
             _ => {
-                let what = format!("a member was told {code}");
+                let what = format!("a group member got error {code}");
                 return Err(Failure::new("legal_answers", what));
             }
         }

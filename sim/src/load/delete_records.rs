@@ -23,7 +23,11 @@ use std::sync::Arc;
 /// Its row.
 pub const ROW: Row = Row {
     name: "delete_records",
-    about: "logs are told to start later: at offsets that were seen, at the end, beyond the end",
+    about: "DeleteRecords at known offsets, at the log end and beyond it",
+    parameters: &[
+        ("most", "20", "maximum number of records deleted per request"),
+        ("lists", "false", "name several partitions per request"),
+    ],
     make,
     draw,
 };
@@ -118,7 +122,7 @@ impl Load for DeleteRecords {
         for (wish, known) in wishes.iter().zip(known) {
             let mut its = found.iter().filter(|f| f.partition_index == wish.part.partition);
             let (Some(found), None) = (its.next(), its.next()) else {
-                let what = format!("{wishes:?} were answered {answer:?}");
+                let what = format!("{wishes:?} returned {answer:?}");
                 return Err(Failure::new("legal_answers", what));
             };
             match (granted(ctx, asked, *wish, *known, found)?, all) {
@@ -165,7 +169,10 @@ fn granted(
         code @ (6 | 7 | 56) => Ok(Outcome::Unknown(code)),
         code if ctx.is_retriable(asked, code) => Ok(Outcome::Unknown(code)),
         code => {
-            let what = format!("{part:?} to {offset}, {known:?}: answered {code}, start {low}");
+            let what = format!(
+                "deleting {part:?} up to offset {offset} ({known:?}) returned {code}, log start \
+                 offset {low}"
+            );
             Err(Failure::new("legal_answers", what))
         }
     }

@@ -25,7 +25,8 @@ use std::sync::Arc;
 /// Its row.
 pub const ROW: Row = Row {
     name: "epochs",
-    about: "a consumer asks which epoch leads, and where older ones ended",
+    about: "looks up current leader epochs and the end offsets of earlier ones",
+    parameters: &[],
     make,
     draw: no_parameters,
 };
@@ -140,7 +141,7 @@ impl Load for Epochs {
                 let answer: OffsetForLeaderEpochResponse = wire::decoded(answer, asked.version)?;
                 let told = answer.topics.first().map_or(&[][..], |topic| &topic.partitions);
                 if told.len() != questions.len() {
-                    let what = format!("{questions:?} were answered {answer:?}");
+                    let what = format!("{questions:?} returned {answer:?}");
                     return Err(Failure::new("legal_answers", what));
                 }
                 for ((question, known), told) in questions.iter().zip(known).zip(told) {
@@ -153,7 +154,7 @@ impl Load for Epochs {
                     end(ctx, *question, *known, (told.error_code, found))
                         .filter(|()| is_its)
                         .ok_or_else(|| {
-                            let what = format!("{question:?} was answered {told:?}, {known:?}");
+                            let what = format!("{question:?} returned {told:?}, {known:?}");
                             Failure::new("legal_answers", what)
                         })?;
                 }

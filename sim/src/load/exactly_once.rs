@@ -48,7 +48,12 @@ use std::sync::Arc;
 /// Its row.
 pub const ROW: Row = Row {
     name: "exactly_once",
-    about: "copies of records and offsets in one transaction: each record must be copied once",
+    about: "transactional consume-transform-produce; each record must be copied once",
+    parameters: &[
+        ("partitions", "2", "number of partitions"),
+        ("expires", "\"3s\"", "transaction timeout"),
+        ("own_epochs", "true", "use transaction protocol version 2 (KIP-890)"),
+    ],
     make,
     draw,
 };
@@ -217,7 +222,7 @@ impl Load for Copier {
                 self.work.as_mut().expect("it asked for one").next = Next::Astray;
                 return Ok(Outcome::Step);
             }
-            0 if is_astray => return Err(wrong("a stranger committed offsets".into())),
+            0 if is_astray => return Err(wrong("an unknown client committed offsets".into())),
             code if is_astray || is_passing(code) => {
                 self.give_up();
                 return Ok(Outcome::Unknown(code));
@@ -227,7 +232,7 @@ impl Load for Copier {
                 (self.work, self.seat) = (None, None);
                 return Ok(Outcome::Refused(code));
             }
-            code => return Err(wrong(format!("{:?} was refused: {code}", self.work))),
+            code => return Err(wrong(format!("{:?} was rejected: {code}", self.work))),
         }
         let work = self.work.as_mut().expect("it asked for one");
         work.next = match work.next {
@@ -466,7 +471,7 @@ impl Copier {
         asked: &Asked,
         answer: &mut Reader,
     ) -> Result<(i16, Option<PartitionData>), Failure> {
-        let missing = || Failure::new("wire", format!("nothing in the answer to {asked:?}"));
+        let missing = || Failure::new("wire", format!("the response to {asked:?} is empty"));
         let version = asked.version;
         let code = match asked.key {
             InitProducerIdRequest::API_KEY => {

@@ -37,7 +37,13 @@ use std::sync::Arc;
 /// Its row.
 pub const ROW: Row = Row {
     name: "groups",
-    about: "members of consumer groups, which commit, die, sleep and come back",
+    about: "classic group members that commit, crash, pause and rejoin",
+    parameters: &[
+        ("group", "0", "group number"),
+        ("session", "\"6s\"", "session timeout"),
+        ("rebalance", "\"3s\"", "rebalance timeout"),
+        ("static", "false", "use static membership; two clients share an ID"),
+    ],
     make,
     draw,
 };
@@ -395,7 +401,7 @@ impl Member {
             // group is damaged.
             25 | 69 | 82 => (self.id, self.generation) = (Str::EMPTY, -1),
             _ => {
-                let what = format!("a member was told {code}");
+                let what = format!("a group member got error {code}");
                 return Err(Failure::new("legal_answers", what));
             }
         }

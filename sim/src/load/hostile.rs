@@ -26,7 +26,8 @@ use std::sync::Arc;
 /// Its row.
 pub const ROW: Row = Row {
     name: "hostile",
-    about: "frames that no honest client sends: cut, oversized, lying, noise, half and then silence",
+    about: "malformed requests: truncated, oversized, wrong lengths, noise, unfinished",
+    parameters: &[],
     make,
     draw: no_parameters,
 };

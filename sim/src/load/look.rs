@@ -24,7 +24,8 @@ use std::sync::Arc;
 /// Its row.
 pub const ROW: Row = Row {
     name: "look",
-    about: "somebody looks at the brokers, the disk, and all partitions, page by page",
+    about: "describes the brokers, log directories and all partitions, with pagination",
+    parameters: &[],
     make,
     draw: no_parameters,
 };
@@ -124,7 +125,7 @@ impl Load for Look {
     ) -> Result<Outcome, Failure> {
         let (act, newest) = self.at_hand.asked()?;
         let wrong = |answer: &dyn std::fmt::Debug| {
-            Failure::new("legal_answers", format!("{act:?} was answered {answer:?}"))
+            Failure::new("legal_answers", format!("{act:?} returned {answer:?}"))
         };
         let next = match act {
             Act::Cluster(endpoint) => {

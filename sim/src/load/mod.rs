@@ -41,7 +41,7 @@ use crate::failure::Failure;
 use crate::heap::{MS, Nanos, SECOND};
 use crate::ledger::{Ledger, Part, RecordId, TopicNo};
 use crate::routing::{Destination, Routes};
-use crate::scenario::{BadInput, Params};
+use crate::scenario::{BadInput, Parameter, Params};
 use crate::world::client::BACKOFF_MAX;
 use bytes::BytesMut;
 use sordini_wire::error::ErrorCode;
@@ -116,7 +116,7 @@ pub struct Ask {
 }
 
 /// A request without an answer.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy)]
 pub struct Asked {
     /// Key of the API.
     pub key: i16,
@@ -137,6 +137,13 @@ pub struct Asked {
     /// A Fetch that went to a follower or a deposed leader. As in Kafka, it returns only committed
     /// records, but the high watermark and the log start offset may be stale.
     pub is_stale_fetch: bool,
+}
+
+impl fmt::Debug for Asked {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let api = sordini_core::api::row(self.key).map_or("unknown", |row| row.name);
+        write!(f, "{api} v{} #{}", self.version, self.correlation)
+    }
 }
 
 impl Asked {
@@ -204,6 +211,8 @@ pub struct Row {
     pub name: &'static str,
     /// What it does, in one line.
     pub about: &'static str,
+    /// The keys that `make` reads.
+    pub parameters: &'static [Parameter],
     /// Reads its parameters.
     pub make: fn(&mut Params<'_>) -> Result<Arc<dyn Load>, BadInput>,
     /// Draws the lines that follow `kind` in a scenario.
@@ -236,6 +245,21 @@ pub const LOADS: &[Row] = &[
     topics::ROW,
     transactions::ROW,
     zombie::ROW,
+];
+
+/// The keys that every load has besides `kind`.
+pub const COMMON: &[Parameter] = &[
+    ("clients", "1", "number of clients, at most 16"),
+    ("rate", "\"20/s\"", "operations per client"),
+    ("topic", "", "topic name; by default the first topic"),
+    ("node", "0", "bootstrap node"),
+    ("operations", "", "maximum number of operations per client"),
+    ("timeout", "\"5s\"", "request timeout"),
+    ("backoff", "\"400ms\"", "initial reconnect backoff, at most 400ms"),
+    ("window", "", "receive window in bytes"),
+    ("reads", "", "rate at which the client reads, in bytes per second"),
+    ("only", "", "numbers of the operations to run; written by sim shrink"),
+    ("stream", "", "random number stream; written by sim shrink"),
 ];
 
 impl Spec {

@@ -20,8 +20,17 @@ use sordini_wire::primitive::{Reader, Str};
 use std::sync::Arc;
 
 /// Its row.
-pub const ROW: Row =
-    Row { name: "moves", about: "partitions are moved between the nodes of a cluster", make, draw };
+pub const ROW: Row = Row {
+    name: "moves",
+    about: "reassigns partitions between cluster nodes",
+    parameters: &[
+        ("nodes", "", "choose replicas among the first N nodes; by default all"),
+        ("replicas_min", "1", "minimum replication factor"),
+        ("all_topics", "false", "also move internal and other workloads' topics"),
+    ],
+    make,
+    draw,
+};
 
 /// Topic, partition and target replicas; no target cancels the reassignment.
 pub(super) type Move = (Str, i32, Option<Vec<i32>>);
@@ -68,7 +77,7 @@ pub(super) fn outcome(asked: &Asked, answer: &mut Reader) -> Result<Outcome, Fai
         // There is no such node, or nothing was under way that could be ended.
         Some(code @ (39 | 85)) => Ok(Outcome::Refused(code)),
         Some(code @ (3 | 7 | 41)) => Ok(Outcome::Unknown(code)),
-        _ => Err(Failure::new("legal_answers", format!("a move was answered {answer:?}"))),
+        _ => Err(Failure::new("legal_answers", format!("a reassignment returned {answer:?}"))),
     }
 }
 

@@ -35,6 +35,7 @@ use std::sync::Arc;
 pub const ROW: Row = Row {
     name: "new_topics",
     about: "offsets and transactions on topics that were just created, and late batches",
+    parameters: &[],
     make: |_| Ok(Arc::new(NewTopics::default())),
     draw: no_parameters,
 };

@@ -20,7 +20,8 @@ use std::sync::Arc;
 /// Its row.
 pub const ROW: Row = Row {
     name: "operator",
-    about: "an operator restarts nodes in turn, adds nodes, and drains and removes them",
+    about: "rolling restarts; adds, drains and removes nodes",
+    parameters: &[("does", "\"any\"", "procedure: any, restart or resize")],
     make,
     draw,
 };

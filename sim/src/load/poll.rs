@@ -27,7 +27,11 @@ use std::sync::Arc;
 /// Its row.
 pub const ROW: Row = Row {
     name: "poll",
-    about: "a consumer polls all its partitions at once in a fetch session, and pauses some",
+    about: "a consumer that polls all partitions in a fetch session and pauses some",
+    parameters: &[
+        ("wait", "\"5ms\"", "fetch.max.wait.ms"),
+        ("session", "true", "use fetch sessions"),
+    ],
     make,
     draw,
 };
@@ -137,14 +141,15 @@ impl Load for Poll {
         answer: &mut Reader,
     ) -> Result<Outcome, Failure> {
         let waiting = self.waiting.take();
-        let (known, _) = waiting.ok_or_else(|| Failure::new("wire", "nobody waits for this"))?;
+        let (known, _) = waiting.ok_or_else(|| Failure::new("wire", "an unexpected response"))?;
         if asked.key == ListOffsetsRequest::API_KEY {
             return self.found(ctx, asked, &known, &wire::decoded(answer, asked.version)?);
         }
         let answer: FetchResponse = wire::decoded(answer, asked.version)?;
         if answer.error_code != 0 {
             // It is used by nobody else, and ends with the connection's process at the earliest.
-            let what = format!("session {:?} was refused: {}", self.session, answer.error_code);
+            let what =
+                format!("fetch session {:?} was rejected: {}", self.session, answer.error_code);
             return Err(Failure::new("legal_answers", what));
         }
         self.session = match answer.session_id {
@@ -155,7 +160,7 @@ impl Load for Poll {
         for data in answer.responses.iter().flat_map(|topic| &topic.partitions) {
             let part = Part { topic: ctx.topic, partition: data.partition_index };
             let Some(known) = known.get(&part) else {
-                let what = format!("{part:?} was answered, and not asked for");
+                let what = format!("the response contains {part:?}, which was not requested");
                 return Err(Failure::new("legal_answers", what));
             };
             is_empty &= data.error_code == 0 && data.records.as_ref().is_none_or(|r| r.is_empty());
@@ -168,7 +173,7 @@ impl Load for Poll {
         }
         let hides = is_empty && !ctx.ledger.is_stale_fetch;
         if hides && let Some(hidden) = known.iter().find(|(part, known)| self.lacks(part, known)) {
-            let what = format!("nothing was brought, though {hidden:?} goes on");
+            let what = format!("the fetch was empty, although {hidden:?} has more records");
             return Err(Failure::new("consumer_view", what));
         }
         self.wants = false;
@@ -309,7 +314,7 @@ impl Poll {
                 return Ok(Outcome::Step);
             }
             Err(code) => {
-                let what = format!("a fetch of {part:?} at {position} was answered {code}");
+                let what = format!("a fetch of {part:?} at offset {position} returned {code}");
                 return Err(Failure::new("legal_answers", what));
             }
         };
@@ -350,7 +355,8 @@ impl Poll {
                 code if ctx.is_retriable(asked, code) => outcome = Outcome::Unknown(code),
                 code => {
                     let what = format!(
-                        "{part:?} does not have {position} any more, its start was answered {code}, {}",
+                        "offset {position} of {part:?} is out of range; looking up the log start \
+                         offset returned {code}, {}",
                         found.offset
                     );
                     return Err(Failure::new("consumer_view", what));

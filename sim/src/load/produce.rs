@@ -46,6 +46,21 @@ use std::sync::Arc;
 pub const ROW: Row = Row {
     name: "produce",
     about: "a producer, idempotent or plain, with pipelining and retries; acks=all",
+    parameters: &[
+        ("idempotent", "true", "enable.idempotence"),
+        ("retries", "true", "retry a batch whose outcome is unknown"),
+        ("in_flight", "5", "max.in.flight.requests.per.connection"),
+        ("backlog", "64", "maximum number of queued batches"),
+        ("records", "\"1..4\"", "records per batch"),
+        ("bytes", "\"0..100\"", "bytes per value"),
+        ("within", "\"30s\"", "timeout of the Produce request"),
+        ("sequence", "0", "first sequence number"),
+        ("jitter", "\"0ms\"", "maximum age of record timestamps"),
+        ("header", "\"honest\"", "max timestamp in the batch header: honest, none or last"),
+        ("stray", "0", "give one in N batches an invalid timestamp"),
+        ("asides", "0", "pipeline another request after one in N batches"),
+        ("anew", "0", "get a new producer ID after about N batches"),
+    ],
     make,
     draw,
 };
@@ -388,9 +403,8 @@ impl Produce {
         }
         if batch.stale && answer.error_code == 0 {
             let (part, first, sequence) = (batch.part, batch.first, batch.sequence);
-            let what = format!(
-                "{first:?} was accepted in {part:?} behind the gap that begins at sequence {sequence}"
-            );
+            let what =
+                format!("{first:?} was accepted in {part:?} after a gap at sequence {sequence}");
             return Err(Failure::new("idempotence", what));
         }
         let sent = ctx.ledger.of(batch.first).expect("its own record");
@@ -444,7 +458,7 @@ impl Produce {
             code => {
                 let (client, first) = (ctx.client, batch.first);
                 let what = format!(
-                    "client {client} was answered {code} for {first:?}, {bytes} bytes, in {:?}: {answer:?}",
+                    "client {client} got {code} for {first:?}, {bytes} bytes, in {:?}: {answer:?}",
                     batch.part
                 );
                 return Err(Failure::new("legal_answers", what));

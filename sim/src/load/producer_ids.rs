@@ -19,7 +19,8 @@ use std::sync::Arc;
 /// Its row.
 pub const ROW: Row = Row {
     name: "producer_ids",
-    about: "applications that begin, are told a producer id, and end",
+    about: "short-lived producers that only request a producer ID",
+    parameters: &[],
     make,
     draw: no_parameters,
 };
@@ -73,7 +74,7 @@ impl Load for ProducerIds {
             // The node cannot get a block of ids from the controller.
             code @ (14 | 15) if ctx.ledger.is_cluster => Outcome::Unknown(code),
             _ => {
-                let what = format!("a question for a producer id was answered {answer:?}");
+                let what = format!("InitProducerId returned {answer:?}");
                 return Err(Failure::new("legal_answers", what));
             }
         };

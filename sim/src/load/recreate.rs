@@ -32,7 +32,11 @@ use std::sync::Arc;
 /// Its row.
 pub const ROW: Row = Row {
     name: "recreate",
-    about: "topics are deleted and made again while others write and read by name and by id",
+    about: "deletes and recreates topics while clients use them by name and by ID",
+    parameters: &[
+        ("names", "2", "number of topic names"),
+        ("commits", "false", "also commit and fetch offsets (clusters only)"),
+    ],
     make,
     draw,
 };
@@ -234,7 +238,7 @@ impl Load for Recreate {
                 let one = *ctx.ledger.incarnations.find(id).expect("somebody was told of it");
                 match wire::fetched(answer, asked.version, part)? {
                     Ok(_) if one.gone_ms.is_some_and(|gone| gone < asked_ms) => {
-                        let what = format!("{one:?} was deleted, and is read");
+                        let what = format!("{one:?} was deleted but is still readable");
                         return Err(Failure::new("metadata_linearizable", what));
                     }
                     Ok(view) => {
@@ -255,7 +259,7 @@ impl Load for Recreate {
             Err(Some(code)) if ctx.is_retriable(asked, code) => Ok(Outcome::Unknown(code)),
             Err(code) => {
                 let newest = ctx.ledger.incarnations.newest(name);
-                let what = format!("{act:?} of {name:?} was answered {code:?}; newest: {newest:?}");
+                let what = format!("{act:?} of {name:?} returned {code:?}; newest: {newest:?}");
                 Err(Failure::new("legal_answers", what))
             }
         }
@@ -305,7 +309,7 @@ fn written(
         Some(0) => {
             if let Some(one) = to {
                 if one.gone_ms.is_some_and(|gone| gone < asked_ms) {
-                    let what = format!("{one:?} was deleted, and took {record:?}");
+                    let what = format!("{one:?} was deleted but accepted {record:?}");
                     return Err(Failure::new("metadata_linearizable", what));
                 }
                 ctx.ledger.settle(record, one.topic);
@@ -348,7 +352,7 @@ fn read(
         }
         let sent = ctx.ledger.of(id).copied();
         if !sent.is_some_and(|sent| ctx.ledger.belongs(sent.part, part) && !sent.refused) {
-            let what = format!("{id:?} is at {at} of {part:?}: {sent:?}");
+            let what = format!("{id:?} is at offset {at} of {part:?}, but was sent as {sent:?}");
             return Err(Failure::new("no_invention", what));
         }
         ctx.ledger.see(Place { part, offset: at }, id)?;

@@ -19,7 +19,8 @@ use std::sync::Arc;
 /// Its row.
 pub const ROW: Row = Row {
     name: "rights",
-    about: "somebody gets the right to read a topic, and loses it again",
+    about: "adds and removes an ACL that allows reading a topic",
+    parameters: &[],
     make,
     draw: no_parameters,
 };
@@ -126,7 +127,7 @@ impl Load for Rights {
                 Outcome::Refused(SECURITY_DISABLED)
             }
             code => {
-                let what = format!("a change of rights was answered {code:?}");
+                let what = format!("an ACL change returned {code:?}");
                 return Err(Failure::new("legal_answers", what));
             }
         };

@@ -21,7 +21,11 @@ use std::sync::Arc;
 /// Its row.
 pub const ROW: Row = Row {
     name: "seek",
-    about: "a consumer looks offsets up (start, end, largest timestamp, a time) and reads there",
+    about: "ListOffsets (earliest, latest, max timestamp, by time), then a fetch there",
+    parameters: &[
+        ("past", "\"2s\"", "maximum age of the timestamps to look up"),
+        ("lists", "false", "name several partitions per request"),
+    ],
     make,
     draw,
 };
@@ -134,7 +138,7 @@ impl Load for Seek {
                 let answer = wire::fetched(answer, asked.version, part)?;
                 read(ctx, asked, part, offset, known, answer)
             }
-            _ => Err(Failure::new("wire", "an answer that nobody waits for")),
+            _ => Err(Failure::new("wire", "an unexpected response")),
         }
     }
 
@@ -164,7 +168,7 @@ impl Seek {
     ) -> Result<Outcome, Failure> {
         let found = answer.topics.first().map_or(&[][..], |topic| &topic.partitions);
         if found.len() != wanted.len() {
-            let what = format!("{wanted:?} were answered {answer:?}");
+            let what = format!("{wanted:?} returned {answer:?}");
             return Err(Failure::new("legal_answers", what));
         }
         let mut outcome = Outcome::Success;
@@ -176,7 +180,9 @@ impl Seek {
                     continue;
                 }
                 code => {
-                    let what = format!("{timestamp} in {part:?} was answered {code}: {found:?}");
+                    let what = format!(
+                        "looking up timestamp {timestamp} in {part:?} returned {code}: {found:?}"
+                    );
                     return Err(Failure::new("legal_answers", what));
                 }
             }
@@ -219,7 +225,7 @@ fn read(
         Err(code @ (6 | 56)) => return Ok(Outcome::Unknown(code)),
         Err(code) if ctx.is_retriable(asked, code) => return Ok(Outcome::Unknown(code)),
         Err(code) => {
-            let what = format!("a fetch of {part:?} at {offset} was answered {code}");
+            let what = format!("a fetch of {part:?} at offset {offset} returned {code}");
             return Err(Failure::new("legal_answers", what));
         }
     };
@@ -234,7 +240,10 @@ fn read(
         due += 1;
     }
     if due == offset && offset < known.end && !asked.is_stale_fetch {
-        let what = format!("{part:?} has nothing at {offset}, and ended at {} before", known.end);
+        let what = format!(
+            "{part:?} has no record at offset {offset}, although its end offset was {}",
+            known.end
+        );
         return Err(Failure::new("consumer_view", what));
     }
     Ok(Outcome::Success)

@@ -45,7 +45,7 @@ impl<W: Clone, S> Single<W, S> {
     /// What an answer is about.
     pub fn asked(&self) -> Result<(&W, &S), Failure> {
         let asked = self.wanted.as_ref().zip(self.sent.as_ref());
-        asked.ok_or_else(|| Failure::new("wire", "an answer that nobody waits for"))
+        asked.ok_or_else(|| Failure::new("wire", "an unexpected response"))
     }
 
     /// That was all of it.

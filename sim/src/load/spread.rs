@@ -22,7 +22,8 @@ use std::sync::Arc;
 /// Its row.
 pub const ROW: Row = Row {
     name: "spread",
-    about: "a producer that writes to several partitions at once, with or without an answer",
+    about: "a producer that writes to several partitions per request, also with acks=0",
+    parameters: &[],
     make,
     draw: no_parameters,
 };
@@ -124,7 +125,7 @@ impl Load for Spread {
             let partition = part(ctx, *id).partition;
             let mut its = told.iter().filter(|told| told.index == partition);
             let (Some(told), None) = (its.next(), its.next()) else {
-                let what = format!("{wish:?} was answered {answer:?}");
+                let what = format!("{wish:?} returned {answer:?}");
                 return Err(Failure::new("legal_answers", what));
             };
             match (written(ctx, asked, *id, told)?, all) {
@@ -188,7 +189,7 @@ fn written(
             Ok(Outcome::Refused(code))
         }
         code => {
-            let what = format!("{id:?}, {bytes} bytes, was answered {code}: {told:?}");
+            let what = format!("producing {id:?}, {bytes} bytes, returned {code}: {told:?}");
             Err(Failure::new("legal_answers", what))
         }
     }

@@ -29,7 +29,8 @@ use std::sync::Arc;
 /// Its row.
 pub const ROW: Row = Row {
     name: "stranger",
-    about: "somebody without rights asks for everything, and is told nothing",
+    about: "a principal without ACLs sends requests that must be denied",
+    parameters: &[],
     make,
     draw: no_parameters,
 };
@@ -187,7 +188,7 @@ impl Load for Stranger {
         let mut within = ctx.ledger.configs.within(setting, ctx.asked_ms(asked), ctx.wall_ms);
         let may = act != Act::Produce && within.any(|right| right.is_some());
         if ctx.ledger.checks_rights && !may && code != DENIED {
-            let what = format!("{act:?} of somebody without rights was answered {code}");
+            let what = format!("{act:?} by an unauthorized principal returned {code}");
             return Err(Failure::new("nothing_hidden", what));
         }
         self.at_hand.done();

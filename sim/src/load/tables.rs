@@ -40,7 +40,21 @@ use std::sync::Arc;
 /// Its row.
 pub const ROW: Row = Row {
     name: "tables",
-    about: "few keys of a compacted topic: written in transactions, and read from its start",
+    about: "writes a few keys of a compacted topic in transactions, and reads them back",
+    parameters: &[
+        ("keys", "5", "number of distinct keys"),
+        ("expires", "\"1s\"", "transaction timeout"),
+        ("tombstones", "\"2s\"", "delete.retention.ms"),
+        ("segment", "\"100ms\"", "segment.ms"),
+        ("idempotent", "0", "percentage of writes outside transactions"),
+        (
+            "by_record",
+            "0",
+            "percentage of fetches that resume after the last record instead of the last \
+             batch",
+        ),
+        ("fetch_bytes", "10000", "maximum bytes per fetch"),
+    ],
     make,
     draw,
 };
@@ -317,7 +331,7 @@ impl Load for Table {
                 self.producer = None;
                 Ok(Outcome::Unknown(code))
             }
-            code => Err(wrong(format!("request {} was refused: {code}", asked.key))),
+            code => Err(wrong(format!("request {} was rejected: {code}", asked.key))),
         }
     }
 
@@ -476,7 +490,8 @@ impl Table {
         debug_assert_eq!(asked.key, FetchRequest::API_KEY);
         let topic = fetched.responses.into_iter().next();
         let data = topic.and_then(|topic| topic.partitions.into_iter().next());
-        let data = data.ok_or_else(|| Failure::new("wire", "a fetch without partition"))?;
+        let data =
+            data.ok_or_else(|| Failure::new("wire", "a Fetch response without a partition"))?;
         if ctx.ledger.transactions_damaged {
             self.work = None;
             return Ok(Outcome::Unknown(data.error_code));
@@ -491,12 +506,13 @@ impl Table {
         match data.error_code {
             0 => {}
             code if is_passing(code) => return Ok(Outcome::Unknown(code)),
-            code => return Err(wrong(format!("a fetch from {floor} was refused: {code}"))),
+            code => return Err(wrong(format!("a fetch from offset {floor} was rejected: {code}"))),
         }
         let until = *until.get_or_insert(data.high_watermark);
         for CommittedRecord { key, value, .. } in committed_records(&data, floor)? {
             let key = key.as_deref().and_then(|key| key.split_last_chunk::<1>());
-            let (client, [key]) = key.ok_or_else(|| wrong("a key of nobody".to_owned()))?;
+            let (client, [key]) =
+                key.ok_or_else(|| wrong("a key that no client produced".to_owned()))?;
             if client == ctx.client.to_be_bytes() {
                 found.insert(*key, value.map(|(_, number)| number));
             }
@@ -507,7 +523,7 @@ impl Table {
         {
             let from = gap.start;
             return Err(wrong(format!(
-                "a fetch from {from} brought no record, though {first} was readable"
+                "a fetch from offset {from} returned no record, although {first} was readable"
             )));
         }
         match offsets.last() {

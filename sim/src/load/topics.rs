@@ -30,6 +30,10 @@ use std::sync::Arc;
 pub const ROW: Row = Row {
     name: "topics",
     about: "administrators create, grow, delete, recreate and describe topics that they share",
+    parameters: &[
+        ("names", "3", "number of shared topics"),
+        ("lists", "false", "name several topics per request"),
+    ],
     make,
     draw,
 };
@@ -193,7 +197,7 @@ impl Load for Topics {
                     continue;
                 }
                 (act, found) => {
-                    let what = format!("{act:?} of {name} was answered {found:?}");
+                    let what = format!("{act:?} of {name} returned {found:?}");
                     return Err(Failure::new("legal_answers", what));
                 }
             };

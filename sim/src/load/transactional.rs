@@ -72,5 +72,5 @@ pub fn fetched(asked: &Asked, answer: &mut Reader) -> Result<PartitionData, Fail
     let fetched: FetchResponse = wire::decoded(answer, asked.version)?;
     let topic = fetched.responses.into_iter().next();
     let data = topic.and_then(|topic| topic.partitions.into_iter().next());
-    data.ok_or_else(|| Failure::new("wire", "a fetch without partition"))
+    data.ok_or_else(|| Failure::new("wire", "a Fetch response without a partition"))
 }

@@ -51,7 +51,14 @@ use std::sync::Arc;
 /// Its row.
 pub const ROW: Row = Row {
     name: "transactions",
-    about: "transactions over several partitions: committed, aborted, left behind, and read back",
+    about: "multi-partition transactions: committed, aborted, abandoned and read back",
+    parameters: &[
+        ("partitions", "3", "number of partitions"),
+        ("expires", "\"3s\"", "transaction timeout"),
+        ("patience", "\"6s\"", "extra timeout for requests that the broker may delay"),
+        ("own_epochs", "true", "use transaction protocol version 2 (KIP-890)"),
+        ("retention", "", "retention.ms of the topic"),
+    ],
     make,
     draw,
 };
@@ -285,7 +292,7 @@ impl Transactor {
         if is_over || ctx.ledger.transactions_damaged {
             return Ok(());
         }
-        let what = format!("client {} was shut out ({code}) of {transaction:?}", ctx.client);
+        let what = format!("client {} was fenced ({code}) in {transaction:?}", ctx.client);
         // A question for an identity that arrives late ends the transaction as well. Whoever then
         // wants to commit it, before somebody has the next identity, hears that it is not open.
         self.ghosts = self.ghosts.checked_sub(1).ok_or_else(|| wrong(what))?;
@@ -378,7 +385,7 @@ impl Transactor {
             code if is_passing(code) || ctx.ledger.transactions_damaged => {
                 return Ok(Outcome::Unknown(code));
             }
-            code => return Err(wrong(format!("{} was given no identity: {code}", ctx.client))),
+            code => return Err(wrong(format!("{} got no producer ID: {code}", ctx.client))),
         }
         self.producer = Some((named.producer_id, named.producer_epoch));
         self.sequences.clear();
@@ -415,7 +422,7 @@ impl Transactor {
                 self.producer = None;
                 return Ok(Outcome::Unknown(code));
             }
-            Some(code) => return Err(wrong(format!("partitions were refused: {code}"))),
+            Some(code) => return Err(wrong(format!("AddPartitionsToTxn failed: {code}"))),
         }
         Ok(Outcome::Step)
     }
@@ -444,7 +451,7 @@ impl Transactor {
                 self.producer = None;
                 Ok(Outcome::Unknown(code))
             }
-            code => Err(wrong(format!("a batch was refused: {produced:?}, {code}"))),
+            code => Err(wrong(format!("a batch was rejected: {produced:?}, {code}"))),
         }
     }
 
@@ -478,7 +485,7 @@ impl Transactor {
                 self.producer = None;
                 Ok(Outcome::Unknown(code))
             }
-            code => Err(wrong(format!("the end was refused: {code}"))),
+            code => Err(wrong(format!("EndTxn failed: {code}"))),
         }
     }
 
@@ -494,7 +501,8 @@ impl Transactor {
         let mut seen = committed(&data, &mut 0)?.into_iter();
         match seen.find(|(_, client, of)| (*client, *of) == (ctx.client, number)) {
             Some((offset, ..)) if !ctx.ledger.transactions_damaged => Err(wrong(format!(
-                "client {} finds its open transaction {number} at {offset}, read as committed",
+                "client {} read its open transaction {number} at offset {offset} with \
+                 read_committed",
                 ctx.client
             ))),
             _ => Ok(Outcome::Step),
@@ -540,7 +548,7 @@ impl Transactor {
             return Ok(Outcome::Step);
         }
         if data.error_code != 0 {
-            return Err(wrong(format!("a fetch was refused: {}", data.error_code)));
+            return Err(wrong(format!("a fetch failed: {}", data.error_code)));
         }
         let partition = asked.tag as i32;
         let floor = self.floors.entry(partition).or_insert(ctx.ledger.first_offset);

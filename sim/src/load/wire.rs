@@ -132,7 +132,7 @@ pub fn produced(body: &mut Reader, version: i16) -> Result<PartitionProduceRespo
     let answer: ProduceResponse = decoded(body, version)?;
     let answer = answer.responses.into_iter().next();
     let answer = answer.and_then(|topic| topic.partition_responses.into_iter().next());
-    answer.ok_or_else(|| Failure::new("wire", "a produce answer without partition"))
+    answer.ok_or_else(|| Failure::new("wire", "a Produce response without a partition"))
 }
 
 /// A question for a producer id.
@@ -189,7 +189,8 @@ pub fn fetched_by(
         return Ok(Err(answer.error_code));
     }
     let partition = answer.responses.first().and_then(|t| t.partitions.first());
-    let partition = partition.ok_or_else(|| Failure::new("wire", "a fetch without partition"))?;
+    let partition =
+        partition.ok_or_else(|| Failure::new("wire", "a Fetch response without a partition"))?;
     brought(partition, part, names)
 }
 
@@ -229,7 +230,10 @@ pub fn brought(
 pub fn by_value(batch: &Batch, into: &mut Vec<(i64, RecordId)>) -> Result<(), String> {
     let mut add = |offset: i64, value: Option<&[u8]>| {
         let id = value.and_then(RecordId::of);
-        into.push((offset, id.ok_or_else(|| format!("offset {offset} holds a value of nobody"))?));
+        into.push((
+            offset,
+            id.ok_or_else(|| format!("offset {offset} holds a value that no client produced"))?,
+        ));
         Ok(())
     };
     match batch.view().records_plain() {

@@ -23,7 +23,8 @@ use std::sync::Arc;
 /// Its row.
 pub const ROW: Row = Row {
     name: "zombie",
-    about: "a producer whose epoch was raised sends once more in the old one, and is fenced",
+    about: "a zombie producer writes with an old epoch and must be fenced",
+    parameters: &[],
     make,
     draw: no_parameters,
 };
@@ -128,7 +129,7 @@ impl Load for Zombie {
         }
         let answer = wire::produced(answer, asked.version)?;
         let (Step::Live(id) | Step::Dead(id)) = self.step else {
-            return Err(Failure::new("wire", "an answer that nobody waits for"));
+            return Err(Failure::new("wire", "an unexpected response"));
         };
         let sent = *ctx.ledger.of(id).expect("its own record");
         let (topic, bytes, within) =
@@ -172,7 +173,7 @@ impl Load for Zombie {
             // What its producer had sent before it is gone.
             (Step::Live(_), 45) if left.gap => return Ok(Outcome::Unknown(45)),
             (step, code) => {
-                let what = format!("{step:?} of {:?} was answered {code}", self.producer);
+                let what = format!("{step:?} of {:?} returned {code}", self.producer);
                 return Err(Failure::new("legal_answers", what));
             }
         };

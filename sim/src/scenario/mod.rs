@@ -37,7 +37,7 @@ mod shape;
 mod sizes;
 
 pub use draw::draw;
-pub use params::{BadInput, Params, Source, show};
+pub use params::{BadInput, Parameter, Params, Source, show};
 pub use shape::{EXCLUSIONS, Exclusion, FIRST_CLUSTER, Runs};
 
 use crate::check;
@@ -98,6 +98,8 @@ pub struct Scenario {
     pub checks: check::Wanted,
     /// What the first broker's disk holds when a run begins, if anything.
     pub image: Option<Arc<Image>>,
+    /// What is valid but probably not meant, with its line.
+    pub warnings: Vec<BadInput>,
 }
 
 /// How long things take in a world without faults. Each is the mean of an exponential draw on top of half of it.
@@ -192,7 +194,7 @@ impl Scenario {
             let name = topic.required("name")?;
             topics::check_name(&name).map_err(|e| topic.bad_at("name", e))?;
             if topics.iter().any(|(other, _)| *other == name) {
-                return Err(topic.bad_at("name", format_args!("there are two topics {name}")));
+                return Err(topic.bad_at("name", format_args!("duplicate topic {name}")));
             }
             topics.push((name, partitions));
             topic.finish()?;
@@ -203,7 +205,7 @@ impl Scenario {
         let nodes = root.number("nodes", 1..17)?.unwrap_or(1) as u32;
         let span = root.time("span")?.unwrap_or(60 * SECOND);
         if span == 0 {
-            return Err(root.bad_at("span", "expected a time that is longer than 0s"));
+            return Err(root.bad_at("span", "span must be longer than 0s"));
         }
         let mut loads = Vec::new();
         for (number, mut params) in root.tables("load")?.into_iter().enumerate() {
@@ -223,7 +225,16 @@ impl Scenario {
             faults.push(fault::Spec::read(&mut params, number, nodes, span)?);
             params.finish()?;
         }
-        let cluster = root.flag("cluster")?.unwrap_or(false);
+        let cluster = root.flag("cluster")?;
+        let mut warnings = Vec::new();
+        if nodes > 1 && cluster.is_none() {
+            let what = format!(
+                "nodes = {nodes} without cluster = true runs {nodes} unrelated brokers; set \
+                 cluster = true to replicate between them, or cluster = false if this is intended"
+            );
+            warnings.push(root.bad_at("nodes", what));
+        }
+        let cluster = cluster.unwrap_or(false);
         let broker = broker(root, topics[0].1)?;
         let of_cluster = |key, most: u32| match root.number(key, 1..u64::from(most) + 1)? {
             Some(_) if !cluster => {
@@ -254,6 +265,7 @@ impl Scenario {
             faults,
             checks: check::Wanted::read(root)?,
             image: None,
+            warnings,
         })
     }
 }

@@ -2,10 +2,11 @@
 
 use crate::heap::{MS, Nanos, SECOND};
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Range;
 use toml::Spanned;
-use toml::de::{DeTable, DeValue};
+use toml::de::{DeString, DeTable, DeValue};
 
 /// A scenario that cannot be run: where, what was expected, what came.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -18,6 +19,10 @@ pub struct BadInput {
     /// What was expected and what came.
     pub what: String,
 }
+
+/// A key of a fault or load, for `sim list`: its name, its default as TOML (empty if it has no
+/// constant one), and its meaning.
+pub type Parameter = (&'static str, &'static str, &'static str);
 
 /// The text of a scenario and where it came from.
 #[derive(Clone, Copy, Debug)]
@@ -62,7 +67,9 @@ impl<'a> Params<'a> {
 
     /// What stands at `key` is wrong.
     pub fn bad_at(&self, key: &str, what: impl fmt::Display) -> BadInput {
-        let at = self.table.get_key_value(key).map_or(self.at, |(key, _)| key.span().start);
+        let leaf = leaves(self.table).into_iter().find(|(name, _)| name == key);
+        let at = self.table.get_key_value(key).map(|(key, _)| key.span().start);
+        let at = at.or(leaf.map(|(_, value)| value.span().start)).unwrap_or(self.at);
         self.source.bad(at, format_args!("{}: {what}", self.name))
     }
 
@@ -71,7 +78,7 @@ impl<'a> Params<'a> {
         let came = self.table.get(key).and_then(|v| v.get_ref().as_str()).unwrap_or("nothing");
         let at = self.table.get(key).map_or(self.at, |v| v.span().start);
         let list = choices.join(", ");
-        self.source.bad(at, format_args!("{key}: expected one of {list}; came {came}"))
+        self.source.bad(at, format_args!("{key}: expected one of {list}; got {came}"))
     }
 
     /// Text.
@@ -177,10 +184,10 @@ impl<'a> Params<'a> {
     }
 
     /// Every key with its value as text, for tables whose keys somebody else knows.
-    pub fn pairs(&self) -> Result<Vec<(String, String)>, BadInput> {
-        let pair = |(key, value): (&Spanned<_>, Value<'a>)| {
-            let key: &std::borrow::Cow<'_, str> = key.get_ref();
-            self.known.borrow_mut().push(key.to_string());
+    pub fn pairs(&self) -> Result<BTreeMap<String, String>, BadInput> {
+        self.known.borrow_mut().extend(self.table.keys().map(|key| key.get_ref().to_string()));
+        let mut pairs = BTreeMap::new();
+        for (key, value) in &leaves(self.table) {
             let text = match value.get_ref() {
                 DeValue::String(text) => text.to_string(),
                 DeValue::Integer(n) => i64::from_str_radix(n.as_str(), n.radix())
@@ -190,9 +197,13 @@ impl<'a> Params<'a> {
                 DeValue::Boolean(flag) => flag.to_string(),
                 _ => return Err(self.wrong(key, value, "text, a number, true or false")),
             };
-            Ok((key.to_string(), text))
-        };
-        self.table.iter().map(pair).collect()
+            if pairs.insert(key.clone(), text).is_some() {
+                return Err(self
+                    .source
+                    .bad(value.span().start, format_args!("{key} is set twice")));
+            }
+        }
+        Ok(pairs)
     }
 
     /// Everything was read; a key that nobody asked for is an error.
@@ -201,8 +212,7 @@ impl<'a> Params<'a> {
         for key in self.table.keys() {
             if !known.iter().any(|k| k == key.get_ref().as_ref()) {
                 let (name, list) = (&self.name, known.join(", "));
-                let what =
-                    format!("{name}: no key is called {}; known here: {list}", key.get_ref());
+                let what = format!("{name}: unknown key {}; valid keys: {list}", key.get_ref());
                 return Err(self.source.bad(key.span().start, what));
             }
         }
@@ -227,8 +237,18 @@ impl<'a> Params<'a> {
     fn wrong(&self, key: &str, value: Value<'_>, expected: &str) -> BadInput {
         let span = value.span();
         let came = self.source.text.get(span.clone()).unwrap_or_default().trim();
-        self.source.bad(span.start, format_args!("{key}: expected {expected}; came {came}"))
+        self.source.bad(span.start, format_args!("{key}: expected {expected}; got {came}"))
     }
+}
+
+/// The values of a table by their dotted names: TOML reads `a.b = 1` as nested tables.
+fn leaves<'a>(table: &'a DeTable<'a>) -> Vec<(String, Value<'a>)> {
+    let of_entry = |(key, value): (&Spanned<DeString<'a>>, Value<'a>)| {
+        let key = key.get_ref();
+        let Some(inner) = value.get_ref().as_table() else { return vec![(key.to_string(), value)] };
+        leaves(inner).into_iter().map(|(rest, leaf)| (format!("{key}.{rest}"), leaf)).collect()
+    };
+    table.iter().flat_map(of_entry).collect()
 }
 
 fn integer(value: &DeValue<'_>) -> Option<u64> {

@@ -112,7 +112,7 @@ impl Shrunk {
         for line in &told[skipped..] {
             text += &format!("# {}\n", line.to_string().replace('\n', " "));
         }
-        text += &format!("# {:>8} ms  {} does not hold\n", failure.at / MS, failure.check);
+        text += &format!("# {:>8} ms  {} failed\n", failure.at / MS, failure.check);
         text + &plan.text(&self.title)
     }
 }

@@ -70,7 +70,7 @@ impl World {
         self.recover()?;
         // An answer that waited for no sync may have come before its batch can be read.
         let synced = |world: &World| world.nodes.iter().all(|node| !node.up || node.has_synced());
-        self.run_until(PATIENCE, "liveness", "the sync of what was answered", synced)?;
+        self.run_until(PATIENCE, "liveness", "the sync of acknowledged writes", synced)?;
         let views = self.views(None)?;
         let wall_ms = self.wall_ms();
         views.iter().for_each(|(part, view)| {
@@ -132,8 +132,8 @@ impl World {
             let there = self.id_of(&mut conn, &text)?;
             for one in all.iter().filter(|one| one.name == name) {
                 let wrong = match there == Some(one.id) {
-                    true => one.gone_ms.map(|_| "was deleted, and is there"),
-                    false => (!one.may_be_gone).then_some("is gone; nobody asked to delete it"),
+                    true => one.gone_ms.map(|_| "was deleted but still exists"),
+                    false => (!one.may_be_gone).then_some("disappeared without being deleted"),
                 };
                 if let Some(wrong) = wrong {
                     return Err(Failure::new("metadata_linearizable", format!("{one:?} {wrong}")));
@@ -190,7 +190,9 @@ impl World {
         loop {
             tries = (at, if tries.0 == at { tries.1 + 1 } else { 1 });
             if tries.1 > TRIES_MAX {
-                let what = format!("the auditor asked {TRIES_MAX} times for {part:?} at {at}");
+                let what = format!(
+                    "the final audit failed {TRIES_MAX} times to fetch {part:?} at offset {at}"
+                );
                 return Err(Failure::new("liveness", what));
             }
             let request = wire::fetch(topic, part.partition, at, 100_000, 0);
@@ -233,7 +235,7 @@ impl World {
             }
             if answer == Err(56) && self.scenario.cluster {
                 let is_whole = |world: &World| world.is_whole();
-                self.run_until(PATIENCE, "liveness", "the repair of what a disk lost", is_whole)?;
+                self.run_until(PATIENCE, "liveness", "the repair of lost records", is_whole)?;
                 continue;
             }
             if answer == Err(56) && self.ledger.is_damaged(Place { part, offset: at }) {
@@ -243,7 +245,8 @@ impl World {
                 continue;
             }
             let view = answer.map_err(|code| {
-                let what = format!("the auditor's fetch of {part:?} at {at} was answered {code}");
+                let what =
+                    format!("the final audit's fetch of {part:?} at offset {at} returned {code}");
                 Failure::new("legal_answers", what)
             })?;
             let before = whole.records.len();
@@ -291,7 +294,7 @@ impl World {
                 }
             }
         }
-        Err(Failure::new("liveness", format!("nobody leads {part:?} for long")))
+        Err(Failure::new("liveness", format!("{part:?} has no stable leader")))
     }
 
     /// Another node may have taken over: the auditor goes on there.
@@ -343,13 +346,13 @@ impl World {
         self.audit = Inbox::default();
         self.transmit(conn, wire::framed(request, version, 7));
         let done = |world: &World| world.audit.is_done();
-        self.run_until(PATIENCE, "liveness", "an answer to the auditor", done)?;
+        self.run_until(PATIENCE, "liveness", "a response to the final audit", done)?;
         match self.audit.frame.take() {
             Some(frame) => {
                 let asked = Asked::new(key, version, 7, 0, self.now);
                 wire::opened(frame, &asked)
             }
-            None => Err(Failure::new(CLOSED, "the auditor's connection was closed")),
+            None => Err(Failure::new(CLOSED, "the final audit's connection was closed")),
         }
     }
 }

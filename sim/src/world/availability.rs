@@ -72,7 +72,7 @@ impl World {
 
     fn heal_majority(&mut self, Majority(healthy): &Majority) {
         self.tell_as(Kind::Note, Actor::World, || {
-            format!("nodes {healthy:?} are healed; all other faults stay")
+            format!("nodes {healthy:?} are healed; all other faults persist")
         });
         (self.stormy, self.lively) = (false, false);
         self.aimed.clear();

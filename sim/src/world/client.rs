@@ -14,6 +14,7 @@ use crate::load::{Ask, Asked, ClientContext, Load, Outcome, Spec, wire};
 use crate::routing::{Destination, Routes};
 use bytes::{Bytes, BytesMut};
 use sordini_core::seam::ConnId;
+use sordini_wire::error::ErrorCode;
 use sordini_wire::frame::FrameSplitter;
 use sordini_wire::message::Message;
 use sordini_wire::message::create_topics::{CreateTopicsRequest, CreateTopicsResponse};
@@ -220,7 +221,7 @@ impl Client {
             // Done, not there yet, no leader yet, there already: the next step tells.
             Some(0 | 3 | 5 | 36) => Ok(Outcome::Step),
             Some(code @ (7 | 41 | 56)) => Ok(Outcome::Unknown(code)),
-            code => Err(Failure::new("legal_answers", format!("{asked:?} was answered {code:?}"))),
+            code => Err(Failure::new("legal_answers", format!("{asked:?} returned {code:?}"))),
         }
     }
 }
@@ -245,7 +246,7 @@ impl fmt::Display for Client {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (id, waiting) = (self.id, self.waiting.len());
         let connected = if self.conns.is_empty() { "not connected" } else { "connected" };
-        write!(f, "client {id} is {connected}, waits for {waiting} answers and is not finished")
+        write!(f, "client {id} is {connected} and unfinished, with {waiting} requests in flight")
     }
 }
 
@@ -353,9 +354,8 @@ impl World {
             self.clients[id as usize].waiting.push_back(pending);
         }
         self.tell_as(Kind::Ask, Actor::Client(id), || {
-            let Asked { key, version, correlation, .. } = asked;
-            let to = if to == Destination::Any { String::new() } else { format!(", of {to:?}") };
-            format!("asks {} v{version} #{correlation}, {} bytes{to}", api(key), frame.len())
+            let to = if to == Destination::Any { String::new() } else { format!(", to {to}") };
+            format!("sends {asked:?}, {} bytes{to}", frame.len())
         });
         self.transmit(conn, frame);
     }
@@ -400,7 +400,7 @@ impl World {
         }
         let broken = |e: &dyn fmt::Display| Failure::new("wire", format!("client {id}: {e}"));
         while let Some(frame) = splitter.next_frame().map_err(|e| broken(&e))? {
-            let pending = open.next().ok_or_else(|| broken(&"an answer that nobody waits for"))?;
+            let pending = open.next().ok_or_else(|| broken(&"an unexpected response"))?;
             pending.asked.accepted = link.accepted;
             pending.response = Some(frame.freeze());
         }
@@ -454,7 +454,7 @@ impl World {
         );
         let outcome = client.load.classify(&mut desk, asked, body)?;
         if body.remaining() > 0 {
-            let what = format!("{} bytes follow the answer to {asked:?}", body.remaining());
+            let what = format!("{} bytes follow the response to {asked:?}", body.remaining());
             return Err(Failure::new("wire", what));
         }
         self.ledger.tally.acked += u64::from(outcome == Outcome::Success);
@@ -467,7 +467,13 @@ impl World {
         };
         let diary = self.ledger.read_diary();
         self.tell_as(kind, Actor::Client(id), || {
-            format!("{} #{}: {outcome:?}{diary}", api(asked.key), asked.correlation)
+            let outcome = match outcome {
+                Outcome::Success => "succeeded".into(),
+                Outcome::Refused(code) => format!("failed with {}", ErrorCode(code)),
+                Outcome::Unknown(code) => format!("outcome unknown after {}", ErrorCode(code)),
+                Outcome::Step => "response received".into(),
+            };
+            format!("{} #{}: {outcome}{diary}", api(asked.key), asked.correlation)
         });
         Ok(outcome)
     }

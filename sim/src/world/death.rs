@@ -59,8 +59,8 @@ impl World {
         self.upsets += 1;
         self.forget_stands(id);
         self.tell_as(Kind::Down, Actor::Node(id), || match power {
-            true => "the power fails".to_owned(),
-            false => "the process is gone".to_owned(),
+            true => "power loss".to_owned(),
+            false => "process stopped".to_owned(),
         });
         for conn in self.conns_of(id) {
             self.orphan(conn, !power);

@@ -88,11 +88,12 @@ impl World {
                 let (faulty, leader) = (replica.log().faulty(), replica.standing().leader);
                 if !faulty.is_empty() || self.leader(*log).is_none() {
                     lines.push(format!(
-                        "node {}, {log}: epoch {}, leader {:?}, offsets {}..{}, committed {}, \
+                        "node {}, {}: epoch {}, leader {}, offsets {}..{}, high watermark {}, \
                          unreadable {faulty:?}",
                         node.id,
+                        self.partition_name(*log),
                         replica.epoch(),
-                        leader.map(|id| id.node.0),
+                        leader.map_or("none".into(), |id| id.node.0.to_string()),
                         replica.log().start(),
                         replica.log().end(),
                         replica.high_watermark(),
@@ -103,19 +104,29 @@ impl World {
         lines
     }
 
+    /// The partition of a cluster's log, or the log's number if no node has a replica.
+    fn partition_name(&self, log: LogId) -> String {
+        let found = self.nodes.iter().find_map(|node| node.shard.node().partitions.get(&log));
+        found.map_or_else(|| log.to_string(), |found| format!("{}-{}", found.name, found.index))
+    }
+
     /// What keeps the world from converging.
     pub(super) fn stuck(&self) -> String {
         let nodes = self.members().filter(|n| !n.listening).map(|n| n.to_string());
         let clients = self.clients.iter().filter(|c| !c.is_finished()).map(|c| c.to_string());
         let mut causes: Vec<String> = nodes.chain(clients).collect();
         if self.scenario.cluster {
-            causes.extend(self.leaderless().iter().map(|log| format!("{log} has no leader")));
+            let leaderless = self.leaderless().into_iter().map(|log| self.partition_name(log));
+            causes.extend(leaderless.map(|name| format!("{name} has no leader")));
             for node in self.members().filter(|n| n.listening && !n.shard.node().is_whole()) {
                 let changing = node.shard.node().metadata.changing();
-                let logs: Vec<LogId> = changing.into_iter().map(|(_, _, log)| log).collect();
+                let logs: Vec<_> =
+                    changing.iter().map(|(.., log)| self.partition_name(*log)).collect();
                 causes.push(match logs.is_empty() {
                     true => format!("node {} awaits a repair", node.id),
-                    false => format!("node {} awaits the reassignment of {logs:?}", node.id),
+                    false => {
+                        format!("node {} awaits the reassignment of {}", node.id, logs.join(", "))
+                    }
                 });
             }
         }

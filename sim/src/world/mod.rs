@@ -174,6 +174,8 @@ pub struct World {
     replicas: replicas::Replicas,
     /// What it says of replicas so far.
     stands: stands::Stands,
+    /// What the story calls the logs of each node.
+    log_names: BTreeMap<u32, trace::LogNames>,
     /// With `Some`, what the requests of loads say.
     pub said: Option<Said>,
     /// Whether faults may still begin.
@@ -240,6 +242,7 @@ impl World {
             story: None,
             replicas: replicas::Replicas::default(),
             stands: stands::Stands::new(),
+            log_names: BTreeMap::new(),
             said: None,
             stormy: true,
             lively: true,

@@ -263,7 +263,7 @@ impl fmt::Display for Node {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let state = match (self.up, self.listening) {
             (false, _) => "is down",
-            (true, false) => "does not listen",
+            (true, false) => "is not listening",
             (true, true) => "listens",
         };
         write!(f, "node {} {state}", self.id)
@@ -280,10 +280,10 @@ pub(super) fn shard(scenario: &Scenario, id: u32, fleet: &Fleet, seed: [u8; 32])
 
 /// A start is refused with these words where both checkpoints are of no use. Damage that was read
 /// before explains it, also if it was not fatal then: the older one needs more of the journal.
-const OLDER_CHECKPOINT: &str = "the newest checkpoint is damaged";
+const OLDER_CHECKPOINT: &str = "the newest checkpoint is corrupt";
 
 /// A node of a cluster refuses to start with these words if its journal ends in garbage.
-const DAMAGED_END: &str = "the last group of the journal is damaged";
+const DAMAGED_END: &str = "the last commit batch of the journal is corrupt";
 
 impl World {
     /// A process begins on the node's disk as it is. Nothing happens if one is running.
@@ -309,7 +309,7 @@ impl World {
         node.turn_due = false;
         node.jobs_due = 0;
         let life = node.life;
-        self.tell_as(Kind::Boot, Actor::Node(id), || format!("a process begins, life {life}"));
+        self.tell_as(Kind::Boot, Actor::Node(id), || format!("process starts (run {life})"));
         self.deliver(id, Event::Boot);
         self.threaten(id);
     }
@@ -337,7 +337,7 @@ impl World {
     /// A turn: what has come, one flush, and the effects.
     pub(super) fn turn(&mut self, id: u32, life: u32) -> Result<(), Failure> {
         let right_ms = self.wall_ms();
-        let World { nodes, hash, story, net_ops, marks, now, ledger, .. } = self;
+        let World { nodes, hash, story, log_names, net_ops, marks, now, ledger, .. } = self;
         let node = &mut nodes[id as usize];
         if !node.up || node.life != life {
             return Ok(());
@@ -360,7 +360,7 @@ impl World {
         let mut events = node.inbox.drain(..count).inspect(|event| {
             trace::add(hash, event);
             if let Some(story) = story {
-                let text = trace::show_event(event);
+                let text = log_names.entry(id).or_default().event(event);
                 story.push(Line { at: *now, kind: Kind::Take, actor: Actor::Node(id), text });
             }
         });
@@ -381,7 +381,7 @@ impl World {
         hash.number(outer.finish());
         hash.number(work.finish());
         for op in told {
-            self.tell_as(Kind::Submit, Actor::Node(id), || format!("wants {op}"));
+            self.tell_as(Kind::Submit, Actor::Node(id), || format!("submits {op}"));
         }
         if !self.nodes[id as usize].out.facts.is_empty() {
             self.handle_notes(id)?;
@@ -398,6 +398,9 @@ impl World {
     fn handle_notes(&mut self, id: u32) -> Result<(), Failure> {
         let mut facts = std::mem::take(&mut self.nodes[id as usize].out.facts);
         let (mut fatal, mut drained) = (None, false);
+        if self.story.is_some() {
+            self.log_names.entry(id).or_default().learn(&facts);
+        }
         for fact in facts.drain(..) {
             trace::add(&mut self.hash, &fact);
             self.marks.see_fact(&fact);
@@ -405,7 +408,9 @@ impl World {
                 Fact::HighWatermark { .. } => Kind::Watermark,
                 _ => Kind::Fact,
             };
-            self.tell_as(kind, Actor::Node(id), || format!("fact: {fact:?}"));
+            if let Some(text) = self.log_names.get(&id).map(|names| names.fact(&fact)) {
+                self.tell_as(kind, Actor::Node(id), || text);
+            }
             let node = &mut self.nodes[id as usize];
             match &fact {
                 Fact::Recovered { .. } => node.knows_the_time = true,
@@ -428,7 +433,7 @@ impl World {
                             || node.is_older_copy && why.contains(OLDER_COPY),
                     ) =>
                 {
-                    let why = format!("node {id} ended itself without a fault of its disk: {why}");
+                    let why = format!("node {id} exited without a disk fault: {why}");
                     return Err(Failure::new("never_fatal", why));
                 }
                 Fact::Fatal(why) => {
@@ -443,8 +448,10 @@ impl World {
                 }
                 Fact::Drained => drained = true,
                 Fact::Faulty { log, from, to } if !node.is_damaged(*log, *from, *to) => {
-                    let what =
-                        format!("{log}: {from}..{to} is faulty and nobody damaged all of it");
+                    let what = format!(
+                        "{log}: offsets {from}..{to} are reported corrupt, but faults did not \
+                             damage all of them"
+                    );
                     return Err(Failure::new("nothing_faulty", what));
                 }
                 _ => {}

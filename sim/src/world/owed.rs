@@ -67,7 +67,8 @@ impl World {
         if self.now - owed.since > owed_max {
             let (from, now) = (owed.since / MS, self.now / MS);
             let what = format!(
-                "{client}: from {from} ms to {now} ms the answer to {asked:?} lacked nothing"
+                "{client}: the response to {asked:?} was ready at {from} ms and still unsent at \
+                 {now} ms"
             );
             return Err(Failure::new(NAME, what));
         }

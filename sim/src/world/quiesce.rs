@@ -29,7 +29,7 @@ impl World {
         }
         // A slow link has much on its way.
         let ended = |world: &World| world.links.iter().next().is_none();
-        self.run_until(LINGER, "resources", "the end of every connection", ended)?;
+        self.run_until(LINGER, "resources", "the closing of all connections", ended)?;
         self.settle()?;
         self.ledger.remains.clear();
         let image = self.scenario.image.as_ref().map_or(0, |image| image.bytes_below("journal"));
@@ -71,7 +71,7 @@ impl World {
                 (last, cleaned) = (limit.min(self.now + patience), self.cleaned());
             }
             if end > last {
-                let what = format!("a disk is still asked for something at {} ms", self.now / MS);
+                let what = format!("disk I/O is still running at {} ms", self.now / MS);
                 return Err(Failure::new("resources", what));
             }
         }

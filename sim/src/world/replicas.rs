@@ -226,7 +226,7 @@ fn is_elected<'a>(
     match members.iter().any(|members| members.is_quorum(has_voted)) {
         true => Ok(()),
         false => {
-            let what = "without durable votes of a majority that has no more than it";
+            let what = "without durable votes from a majority whose logs are not ahead of its own";
             Err(("rightly_elected", format!("it leads epoch {epoch} {what}")))
         }
     }
@@ -241,14 +241,14 @@ impl Log {
         let first = *self.epochs.entry(epoch).or_insert(term);
         if (first.node, first.life) != (node.id, node.life) {
             let Term { node, life, .. } = first;
-            let what = format!("it leads epoch {epoch}, as node {node} did in life {life}");
+            let what = format!("it leads epoch {epoch}, as node {node} did in its run {life}");
             return Err(("one_leader", what));
         }
         let has_all = log.epoch_before(self.committed) == Some(self.epoch);
         if is_new && !has_all && self.committed > 0 {
             let Log { committed, epoch: last, .. } = self;
             let lacks =
-                format!("all below {committed} was committed, the last of it in epoch {last}");
+                format!("offsets below {committed} were committed, the last in epoch {last}");
             return Err(("leader_has_all", format!("it leads epoch {epoch} with {log}: {lacks}")));
         }
         Ok(())
@@ -262,7 +262,7 @@ impl Log {
         };
         let start = start_of(epoch, log).filter(|start| *start >= log.start());
         if log.end() < begins || start.is_some_and(|start| start != begins) {
-            let what = format!("epoch {epoch} begins at {begins}, and not there in {log}");
+            let what = format!("epoch {epoch} starts at offset {begins}, but not in {log}");
             return Err(("logs_match", what));
         }
         Ok(())
@@ -284,8 +284,8 @@ impl Log {
             disk(id).is_none_or(|d| d.hard.log_epoch >= epoch && d.acked >= committed)
         };
         if replica.speaks() && !members.iter().any(|members| members.is_quorum(holds)) {
-            let what = format!("and not on the disks of a majority of {:?}", members[1]);
-            let what = format!("{committed} is committed in epoch {epoch}, {what}");
+            let what = format!("but is not durable on a majority of {:?}", members[1]);
+            let what = format!("offset {committed} is committed in epoch {epoch}, {what}");
             return Err(("majority_holds", what));
         }
         Ok(())
@@ -305,9 +305,10 @@ impl Disk {
         let has_other_vote =
             now.epoch == was.epoch && was.voted_for.is_some() && now.voted_for != was.voted_for;
         if is_back || has_other_vote {
-            return Some(format!("it had {was:?} durably, and knows {now:?}"));
+            return Some(format!("its durable state was {was:?} and is now {now:?}"));
         }
         let end = replica.log().end();
-        (end < self.synced).then(|| format!("it had {} durably, and has {end}", self.synced))
+        (end < self.synced)
+            .then(|| format!("its durable end offset was {} and is now {end}", self.synced))
     }
 }

@@ -53,7 +53,7 @@ impl World {
         let mut lives = vec![(RestartSnapshots::AT_REST, node.shard.snapshot())];
         let met = node.platter.counts.bites;
         let mut ops = 0;
-        for how in ["the next process", "the one after it"] {
+        for how in ["the first restart", "the second restart"] {
             let before = self.nodes[id as usize].platter.counts.ops;
             self.down(id, Death::Kill);
             lives.extend(self.born(id)?.map(|snapshot| (how, snapshot)));
@@ -73,8 +73,8 @@ impl World {
         let fate = &mut |what| fates.fate(what);
         self.down(id, if power { Death::Power { midway, fate } } else { Death::Kill });
         let how = match power {
-            true => "the one after a power failure within a recovery",
-            false => "the one after an end within a recovery",
+            true => "a restart after a power loss during recovery",
+            false => "a restart after a crash during recovery",
         };
         lives.extend(self.born(id)?.map(|snapshot| (how, snapshot)));
         let bites = self.nodes[id as usize].platter.counts.bites;

@@ -126,7 +126,7 @@ impl World {
         let end = if storm.chance.odds(storm.power_of_16, 16) { End::Power } else { End::Kill };
         let rest = storm.chance.within(storm.rest.clone());
         let (row, chance) = (storm.row, Chance::new(storm.chance.bits(), 4));
-        self.end(id, (row, "a storm"), end, rest, chance);
+        self.end(id, (row, "crash_storm"), end, rest, chance);
     }
 
     /// Whether a trap ends the process at this operation, which is next.
@@ -142,7 +142,7 @@ impl World {
         let mut trap = node.traps.remove(sprung);
         let rest = trap.chance.within(trap.rest.clone());
         let chance = Chance::new(trap.chance.bits(), 4);
-        self.end(id, (trap.row, "a trap"), trap.end, rest, chance);
+        self.end(id, (trap.row, "crash_at"), trap.end, rest, chance);
         if let Some(lasts) = trap.then {
             let (n, row, rest) = (trap.n, trap.row, trap.rest);
             let lasts = Lasts::Time(lasts);
@@ -162,7 +162,15 @@ impl World {
     fn end(&mut self, id: u32, what: (usize, &str), end: End, rest: Nanos, mut chance: Chance) {
         let (row, what) = what;
         self.tell_as(Kind::Fault, Actor::Node(id), || {
-            format!("FAULT {what} ends the process: {end:?}")
+            let end = match end {
+                End::Kill => "kill",
+                End::Power => "power loss",
+                End::Extreme { names: true, data: true } => "power loss that loses nothing",
+                End::Extreme { names: true, .. } => "power loss that loses unsynced data",
+                End::Extreme { data: true, .. } => "power loss that loses unsynced names",
+                End::Extreme { .. } => "power loss that loses everything unsynced",
+            };
+            format!("FAULT {what} ends the process: {end}")
         });
         let midway = chance.odds(1, 2);
         let mut fates = match end {

@@ -100,7 +100,7 @@ impl Stand {
 
     fn extent(&self) -> String {
         let Stand { name, committed, end, .. } = self;
-        format!("{name} is committed to {committed} and ends at {end}")
+        format!("{name}: high watermark {committed}, log end offset {end}")
     }
 }
 
@@ -109,11 +109,11 @@ impl fmt::Display for Stand {
         let Stand { name, epoch, role, end, .. } = self;
         match role {
             Role::Waits => write!(f, "knows no leader of {name} in epoch {epoch}"),
-            Role::Stands => write!(f, "wants to lead {name} in epoch {epoch}"),
+            Role::Stands => write!(f, "is a candidate for {name} in epoch {epoch}"),
             Role::Follows(node) => {
                 write!(f, "follows {} in {name}, epoch {epoch}", Actor::Node(*node))
             }
-            Role::Leads => write!(f, "leads {name} in epoch {epoch}, from {end} on"),
+            Role::Leads => write!(f, "leads {name} in epoch {epoch} from offset {end}"),
         }
     }
 }

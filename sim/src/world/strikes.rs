@@ -75,7 +75,7 @@ impl World {
         self.upsets += 1;
         let kind = if harmed { Kind::Fault } else { Kind::Note };
         self.tell_as(kind, Actor::Node(node), || {
-            format!("FAULT {} {}", fault.name(), if harmed { "" } else { "finds nothing to harm" })
+            format!("FAULT {} {}", fault.name(), if harmed { "" } else { "has no target" })
         });
         if harmed {
             self.struck[fault.row] += u64::from(!fault.fault.lies_in_wait());
@@ -90,7 +90,7 @@ impl World {
         let Some(mut hit) = self.strikes[n as usize].hit.take() else { return };
         let scenario = Arc::clone(&self.scenario);
         let fault = &scenario.faults[self.strikes[n as usize].spec];
-        self.tell_as(Kind::Mended, Actor::Node(hit.node), || format!("MENDED {}", fault.name()));
+        self.tell_as(Kind::Mended, Actor::Node(hit.node), || format!("HEALED {}", fault.name()));
         fault.fault.mend(self, &mut hit);
         self.upsets += 1;
         if self.stormy && hit.until > self.now {

@@ -7,12 +7,11 @@ use super::stands::Stand;
 use super::{World, WorldEvent};
 use crate::digest::Digest;
 use crate::heap::{MS, Nanos};
-use sordini_core::seam::Event;
 use sordini_core::trace::{Sink, Traced, encode};
 use sordini_log::disk::{DiskOp, OpKind};
 use std::fmt;
 
-pub use crate::story::{operation, result};
+pub use crate::story::{LogNames, net_operation, operation, result};
 
 /// Who did something.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -153,7 +152,7 @@ impl World {
         };
         self.hash.number(self.now);
         self.hash.number(kind << 56 | b << 40 ^ a);
-        self.tell_as(Kind::Pop, Actor::World, || format!("{what:?}"));
+        self.tell_as(Kind::Pop, Actor::World, || what.to_string());
     }
 }
 
@@ -199,17 +198,23 @@ impl TraceHasher<'_> {
     }
 }
 
-/// An event in one line.
-pub fn show_event(event: &Event) -> String {
-    match event {
-        Event::Bytes { conn, bytes } => format!("takes {} bytes of {conn}", bytes.len()),
-        Event::Sent { conn, bytes } => format!("has sent {bytes} bytes on {conn}"),
-        Event::Opened { conn, .. } => format!("accepts {conn}"),
-        Event::Closed { conn, why } => format!("loses {conn}: {why:?}"),
-        Event::Disk(completion) => format!("hears of {:?}", completion.done),
-        Event::Checked { log, result: Ok(_), .. } => format!("has a batch of {log} back"),
-        Event::Compacted { number, output: Ok(_) } => format!("has a piece of cleaning {number}"),
-        other => format!("takes {other:?}"),
+impl fmt::Display for WorldEvent {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            WorldEvent::Turn { node, .. } => write!(f, "event loop of node {node}"),
+            WorldEvent::Timer { node, .. } => write!(f, "timer of node {node}"),
+            WorldEvent::Disk { node, .. } => write!(f, "disk of node {node}"),
+            WorldEvent::Inward { conn } => write!(f, "delivery to the node on {conn}"),
+            WorldEvent::Take { conn } => write!(f, "send buffer of {conn}"),
+            WorldEvent::Wire { conn } => write!(f, "delivery between nodes on {conn}"),
+            WorldEvent::Outward { conn } => write!(f, "delivery to the client on {conn}"),
+            WorldEvent::Client { client } => write!(f, "timer of client {client}"),
+            WorldEvent::Restart { node, .. } => write!(f, "restart of node {node}"),
+            WorldEvent::Doom { node, .. } => write!(f, "scheduled crash of node {node}"),
+            WorldEvent::Work { node, .. } => write!(f, "worker of node {node}"),
+            WorldEvent::Strike { n } => write!(f, "start of fault {n}"),
+            WorldEvent::Mend { n } => write!(f, "end of fault {n}"),
+        }
     }
 }
 

@@ -7,6 +7,7 @@
 use super::trace::{Actor, Kind};
 use super::{World, WorldEvent};
 use crate::heap::Nanos;
+use crate::story;
 use bytes::BytesMut;
 use sordini_core::seam::{Body, CloseReason, ConnId, Event, Lane, ListenerId, NodeId, Part};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -116,8 +117,17 @@ impl World {
         }
         let LinkFault { links, lane, effect, .. } = &fault;
         self.tell_as(Kind::Note, Actor::World, || {
-            let lane = lane.map(|lane| format!(", connection {lane:?}")).unwrap_or_default();
-            format!("links {links:?}{lane}: {effect:?}")
+            let lane = lane.map(|lane| format!(" ({})", story::channel(lane))).unwrap_or_default();
+            let links: Vec<_> = links.iter().map(|(from, to)| format!("{from}->{to}")).collect();
+            let effect = match effect {
+                Effect::Cut => "cut",
+                Effect::Drop => "drop",
+                Effect::Stall => "stall",
+                Effect::Reset => "reset",
+                Effect::Hang => "hang",
+                Effect::Slow(_) => "slow",
+            };
+            format!("links {}{lane}: {effect}", links.join(", "))
         });
         if matches!(effect, Effect::Cut | Effect::Reset) {
             self.wires.under(&fault).into_iter().for_each(|conn| self.reset_wire(conn));
@@ -296,7 +306,8 @@ impl World {
         let at = wire.last;
         let text = self.story.is_some().then(|| match &piece {
             Piece::Bytes(_) => format!("{len} bytes"),
-            other => format!("{other:?}"),
+            Piece::Open => "connects".into(),
+            Piece::Close => "closes".into(),
         });
         wire.pieces.push_back((at, piece));
         self.heap.push(at, WorldEvent::Wire { conn: ConnId(conn) });

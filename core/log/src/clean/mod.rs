@@ -264,7 +264,7 @@ impl Cleaning {
         if consumed == 0 && self.piece_bytes >= left {
             let file = self.source().map(|source| self.file(LogFile::Segment(source.name())));
             let path = file.map(|file| file.path()).unwrap_or_default();
-            let detail = format!("{path}: a batch is cut off at byte {}", self.at.0);
+            let detail = format!("{path}: a batch is truncated at byte {}", self.at.0);
             return Err(DiskError { kind: DiskErrorKind::Corrupt, detail });
         }
         self.piece_bytes = match consumed {

@@ -147,7 +147,7 @@ impl Task {
             batch.check_crc().map_err(|e| damaged(&e))?;
             if batch.base_offset() != next.wire() || batch.next_offset() <= batch.base_offset() {
                 let base = batch.base_offset();
-                return Err(damaged(&format!("offset {base} where {next} should be")));
+                return Err(damaged(&format!("expected offset {next}, got {base}")));
             }
             next = next_of(batch);
         }
@@ -221,7 +221,7 @@ fn next_of(batch: &Batch) -> Offset {
 }
 
 fn damaged(what: &dyn std::fmt::Display) -> DiskError {
-    let detail = format!("a segment that is to be compacted is damaged: {what}");
+    let detail = format!("cannot compact a corrupt segment: {what}");
     DiskError { kind: DiskErrorKind::Corrupt, detail }
 }
 

@@ -41,9 +41,10 @@ fn piece(bytes: &Bytes, at: usize, count: usize) -> (Vec<String>, usize) {
         }
         let block::Head { lap, lsn, group, index, blocks, file, at: place } = head;
         let (group, lsn) = (group.0, lsn.0);
-        let mut line =
-            format!("block {at}: {index} of {blocks} of group {group} (LSN {lsn}, lap {lap})");
-        line += ", which is not whole here";
+        let mut line = format!(
+            "block {at}: {index} of {blocks} of commit batch {group} (LSN {lsn}, lap {lap})"
+        );
+        line += ", incomplete in this file";
         if place as usize != at {
             line += &format!("; written for file {file} block {place}");
         }
@@ -56,7 +57,7 @@ fn piece(bytes: &Bytes, at: usize, count: usize) -> (Vec<String>, usize) {
     let end = (at + 1..count).take_while(same).last().map_or(at + 1, |last| last + 1);
     let line = match found {
         Found::Zero => format!("blocks {at}..{end}: zero, never written"),
-        _ => format!("block {at}: bad checksum, laps of its sectors {:?}", block::tags(block)),
+        _ => format!("block {at}: bad checksum, sector laps {:?}", block::tags(block)),
     };
     (vec![line], end)
 }
@@ -69,7 +70,7 @@ fn header(block: &[u8]) -> String {
         }
         FileHeader::Newer(newer) => newer.to_string(),
         FileHeader::Zero => "no header: the file was never finished".into(),
-        FileHeader::Damaged => "a journal file's header with a bad checksum".into(),
+        FileHeader::Damaged => "journal file header has a bad checksum".into(),
         FileHeader::Foreign => "not a journal file".into(),
     }
 }
@@ -87,10 +88,12 @@ fn group(bytes: &Bytes, at: usize, first: block::Head) -> Option<Vec<String>> {
     }
     let payload = Bytes::from(payload);
     let block::Head { lap, lsn, group, blocks, .. } = first;
-    let mut lines =
-        vec![format!("block {at}: group {} (LSN {}, lap {lap}, {blocks} blocks)", group.0, lsn.0)];
+    let mut lines = vec![format!(
+        "block {at}: commit batch {} (LSN {}, lap {lap}, {blocks} blocks)",
+        group.0, lsn.0
+    )];
     let Some(footer) = Footer::decode(&payload) else {
-        lines.push("  no footer that can be believed".into());
+        lines.push("  no valid footer".into());
         return Some(lines);
     };
     let frames = payload.slice(..footer.frames_bytes as usize);
@@ -112,14 +115,14 @@ fn group(bytes: &Bytes, at: usize, first: block::Head) -> Option<Vec<String>> {
     let echo = footer.echo();
     let mut before: Vec<String> = echo.entries.iter().map(|e| e.to_string()).collect();
     match (before.is_empty(), echo.whole) {
-        (_, false) => before.push("perhaps more".into()),
+        (_, false) => before.push("possibly more".into()),
         (true, true) => before.push("nothing".into()),
         (false, true) => {}
     }
     let wall =
-        footer.wall.map(|wall| format!(", written {} ms after 1970", wall.0)).unwrap_or_default();
+        footer.wall.map(|wall| format!(", written at Unix time {} ms", wall.0)).unwrap_or_default();
     lines.push(format!(
-        "  footer{wall}: {} frames, synced through group {}; the group before held {}",
+        "  footer{wall}: {} frames, synced through commit batch {}; the previous one held {}",
         footer.frames,
         footer.synced_through.0,
         before.join(", "),

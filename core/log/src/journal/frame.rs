@@ -104,7 +104,7 @@ pub struct Identity {
 #[allow(missing_docs)] // a variant says what its fields are
 pub enum FrameError {
     /// The header or the payload goes beyond the frames of the group.
-    #[error("frame at byte {at} wants {want} bytes, {have} remain")]
+    #[error("frame at byte {at} needs {want} bytes, but {have} remain")]
     Short { at: usize, want: usize, have: usize },
     /// The frame's checksum is not that of its bytes.
     #[error("frame at byte {at} has a wrong checksum")]
@@ -116,10 +116,10 @@ pub enum FrameError {
     #[error("frame at byte {at} is of unknown kind {kind}: written by a newer version?")]
     Kind { at: usize, kind: u8 },
     /// A payload that its kind cannot have.
-    #[error("frame at byte {at} ({kind}) has an impossible payload")]
+    #[error("frame at byte {at} ({kind}) has an invalid payload")]
     Payload { at: usize, kind: FrameKind },
     /// The footer counts otherwise.
-    #[error("{have} frames where the footer counts {want}")]
+    #[error("found {have} frames, but the footer counts {want}")]
     Count { have: usize, want: usize },
 }
 

@@ -84,7 +84,7 @@ fn sound(walker: &mut Walker, at: u64, due: u64) -> Result<Head, DiskError> {
     let wrong = |what: String| super::locate::corrupt(at, what);
     let head = walker.head(at)?.ok_or_else(|| wrong("the segment ends".into()))?;
     if head.base != due {
-        return Err(wrong(format!("offset {} where {due} should be", head.base)));
+        return Err(wrong(format!("offset {} instead of {due}", head.base)));
     }
     if head.end() == walker.len || !is_followed(walker, &head) {
         walker.batch(&head)?;

@@ -25,7 +25,7 @@ pub fn dump_log(bytes: Bytes) -> impl Iterator<Item = String> {
             }
             None => {
                 over = true;
-                Some(format!("{at}: a batch that is cut off after {} bytes", bytes.len() - at))
+                Some(format!("{at}: batch truncated after {} bytes", bytes.len() - at))
             }
         }
     })
@@ -95,7 +95,7 @@ fn entries(
         let entry = &bytes[n * size..bytes.len().min((n + 1) * size)];
         match entry.len() == size {
             true => line(n, entry),
-            false => format!("{n}: cut off after {} of {size} bytes", entry.len()),
+            false => format!("{n}: truncated after {} of {size} bytes", entry.len()),
         }
     })
 }

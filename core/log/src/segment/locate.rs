@@ -93,7 +93,7 @@ pub fn check_range(bytes: &[u8]) -> Result<(), DiskError> {
 pub(super) fn corrupt(at: u64, what: impl std::fmt::Display) -> DiskError {
     DiskError {
         kind: DiskErrorKind::Corrupt,
-        detail: format!("segment damaged at byte {at}: {what}"),
+        detail: format!("segment corrupt at byte {at}: {what}"),
     }
 }
 
@@ -140,7 +140,7 @@ impl Walker<'_> {
         if at + HEADER_SIZE as u64 > self.len {
             return Err(corrupt(
                 at,
-                format!("a header goes beyond the {} bytes written", self.len),
+                format!("a header extends past the {} bytes written", self.len),
             ));
         }
         let held = self.block_at..self.block_at + self.block.len() as u64;
@@ -149,7 +149,7 @@ impl Walker<'_> {
         }
         let from = (at - self.block_at) as usize;
         let header = Header::peek(&self.block[from..]).map_err(|e| corrupt(at, e))?;
-        let header = header.ok_or_else(|| corrupt(at, "the file is shorter than was written"))?;
+        let header = header.ok_or_else(|| corrupt(at, "the file is truncated"))?;
         let (base, next, size) = (header.base_offset(), header.next_offset(), header.size() as u64);
         if base < 0 || next <= base || at + size > self.len {
             return Err(corrupt(at, format!("a batch of {size} bytes from {base} to {next}")));
@@ -193,7 +193,7 @@ impl Walker<'_> {
         let next = self.head(head.end())?;
         match next {
             Some(n) if n.base != head.next => {
-                Err(corrupt(n.at, format!("offset {} behind {}", n.base, head.next - 1)))
+                Err(corrupt(n.at, format!("offset {} follows {}", n.base, head.next - 1)))
             }
             next => Ok(next),
         }
@@ -203,7 +203,7 @@ impl Walker<'_> {
     pub fn begins_with(&mut self, base: Offset) -> Result<(), DiskError> {
         match self.head(0)? {
             Some(head) if head.base != base.0 => {
-                Err(corrupt(0, format!("offset {} where {base} should be", head.base)))
+                Err(corrupt(0, format!("offset {} instead of {base}", head.base)))
             }
             _ => Ok(()),
         }

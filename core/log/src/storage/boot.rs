@@ -133,9 +133,9 @@ const _: () = assert!(CHECKPOINTS.len() == checkpoint::NAMES.len());
 /// Why a node of a cluster does not start whose journal ends with a damaged group. Alone it would go
 /// on without that, for nobody could ever tell more; others may count on it for what they have
 /// acknowledged.
-const END_LOST: &str = "the last group of the journal is damaged, and may have held what the \
-    cluster has acknowledged: remove the data directory and start the node again, and the others \
-    give it back what it had";
+const END_LOST: &str = "the last commit batch of the journal is corrupt and may have held acknowledged records: \
+     remove the data directory and restart the node, which then replicates its data from the other \
+     nodes";
 
 /// Journal files with more blocks than this are not read block by block: ours are far smaller.
 const BLOCKS_MAX: u64 = 1 << 20;
@@ -166,7 +166,7 @@ impl Boot {
                 let entries = match result {
                     Ok(DiskOk::Entries(entries)) => entries,
                     Err(e) if !is_absent(&e) => {
-                        return Err(format!("{e}: recovery cannot go on without it"));
+                        return Err(format!("{e}: recovery cannot continue"));
                     }
                     _ => Vec::new(),
                 };
@@ -230,7 +230,7 @@ impl Boot {
                     lens.insert(file, entry.len);
                 }
                 None => lent.notes.push(Note::Warning(format!(
-                    "journal/{}: not a journal file; left alone",
+                    "journal/{}: not a journal file; ignored",
                     entry.name
                 ))),
             }
@@ -281,9 +281,11 @@ impl Boot {
         lent.notes.extend(wrong.into_iter().map(Note::Warning));
         let (place, checkpoint) = chosen.unzip();
         if checkpoint.is_some() && journal.is_empty() {
-            return Err("there is a checkpoint and no journal: somebody removed the files in \
-                        journal/, and acknowledged records with them; restore them"
-                .into());
+            return Err(
+                "a checkpoint exists but the journal is missing: the files in journal/ held \
+                 acknowledged records; restore them"
+                    .into(),
+            );
         }
         let empty = journal.is_empty();
         let is_founded = checkpoint.is_some();
@@ -435,8 +437,8 @@ fn is_absent(error: &DiskError) -> bool {
 /// Why recovery ends with a write or sync that failed.
 fn unsettled(error: &DiskError) -> String {
     format!(
-        "{error}: what recovery read may not be durable; see that the disk has space and no \
-         errors, and start again"
+        "{error}: cannot sync the recovered data; check the disk for free space and errors, then \
+         restart"
     )
 }
 
@@ -491,8 +493,9 @@ fn journal_withheld(
     let ((file, _), why) = withheld.iter().find(|((file, _), _)| is_lost(*file))?;
     let path = FileName::Journal(*file).path();
     Some(format!(
-        "not a block of {path} can be read ({why}), and what it holds may have been acknowledged: see that the disk has no errors, \
-         and start again; if {path} is lost for good, restore journal/ and checkpoint/ from a backup"
+        "{path} is entirely unreadable ({why}) and may hold acknowledged records: check the disk \
+         for errors and restart; if {path} is permanently lost, restore journal/ and checkpoint/ \
+         from a backup"
     ))
 }
 
@@ -522,9 +525,9 @@ fn tail_withheld(withheld: &BTreeMap<(u32, u32), String>, findings: &[Finding]) 
     let ((file, block), why) = cuts.next()?;
     let (path, at) = (FileName::Journal(*file).path(), u64::from(*block) * BLOCK_BYTES as u64);
     Some(format!(
-        "{path} cannot be read at {at} ({why}), where the last group of the journal is or would be, which may have been acknowledged: \
-         see that the disk has no errors, and start again; if these bytes are lost for good and that group can be given up, write \
-         {BLOCK_BYTES} zeroes there"
+        "{path} cannot be read at {at} ({why}), which may hold the last acknowledged commit batch: \
+         check the disk for errors and restart; if these bytes are permanently lost and you accept \
+         losing that batch, write {BLOCK_BYTES} zeroes there"
     ))
 }
 
@@ -542,8 +545,9 @@ pub(super) fn orphan(root: &[DirEntry]) -> Option<String> {
 /// Why a directory without a journal is not taken for a new one.
 pub(super) fn journal_lost(orphan: &str) -> String {
     format!(
-        "{orphan} is the directory of a partition, and the files in journal/ hold not a single group: they were \
-         removed or overwritten, and acknowledged records with them. Restore journal/ and checkpoint/ from a \
-         backup; only if {orphan} and its like can be given up, move them away, and the broker begins anew"
+        "the partition directory {orphan} exists, but the journal is empty: the files in journal/ \
+         were removed or overwritten, and acknowledged records with them. Restore journal/ and \
+         checkpoint/ from a backup; to discard the data and start empty instead, move {orphan} and \
+         the other partition directories away"
     )
 }

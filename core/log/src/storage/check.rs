@@ -184,9 +184,9 @@ impl Check<'_> {
         match self.tree.read(&path).map(|text| directory_owner::log_id(&text)) {
             Ok(Some(found)) if found == *log => {}
             Ok(Some(found)) => {
-                return self.damage(&path, format!("expected {log}, it names {found}"));
+                return self.damage(&path, format!("expected {log}, found {found}"));
             }
-            Ok(None) => self.damage(&path, "does not name a log"),
+            Ok(None) => self.damage(&path, "contains no log ID"),
             Err(e) => self.damage(&path, e),
         }
         for segment in segments {
@@ -246,7 +246,7 @@ impl Check<'_> {
                     s.touches(crate::Offset(next), crate::Offset(base as u64))
                 };
                 if base < 0 || after <= base || (base as u64) < next {
-                    self.damage(path, format!("byte {at}: offset {base} where {next} comes"));
+                    self.damage(path, format!("byte {at}: expected offset {next}, got {base}"));
                     return None;
                 }
                 if base as u64 > next && !lost(&saved.faulty) {
@@ -267,7 +267,7 @@ impl Check<'_> {
             }
             if done == 0 || got < piece.len() {
                 let expected = segment.bytes;
-                self.damage(path, format!("cut off at byte {}, expected {expected}", at + done));
+                self.damage(path, format!("truncated at byte {}, expected {expected}", at + done));
                 return None;
             }
             (at, want) = (at + done, PIECE_BYTES);
@@ -304,7 +304,8 @@ impl Check<'_> {
         let whole = bytes.chunks_exact(size as usize).take(count);
         let bad = whole.clone().filter(|entry| !good(entry)).count() + count - whole.count();
         if bad > 0 {
-            let what = format!("{bad} of {count} entries lead nowhere; reads there take longer");
+            let what =
+                format!("{bad} of {count} index entries are invalid; reads there are slower");
             self.remark(path, what);
         }
     }

@@ -168,14 +168,14 @@ impl Storage {
         let verdict = verdict(purpose, error.kind);
         match verdict {
             Verdict::Fatal => {
-                let what = "the disk failed, and what it holds cannot be known without a restart";
+                let what = "disk failure; restart the broker to recover from what is on disk";
                 self.stop(format!("{error}: {what}"), notes);
             }
             Verdict::Refuse => {
                 let bytes = self.config.journal.first_file_bytes;
                 let why = format!(
-                    "{error}: a new data directory needs {bytes} bytes and some more to begin \
-                     with; free some space, or choose a directory on another disk"
+                    "{error}: a new data directory needs more than {bytes} bytes; free some space, \
+                     or choose a directory on another disk"
                 );
                 self.stop(why, notes);
             }
@@ -187,7 +187,7 @@ impl Storage {
                 }
                 if news && purpose != Purpose::Cleanup {
                     notes.push(Note::Warning(format!(
-                        "{error}: the disk is full; nothing is appended until there is space again"
+                        "{error}: the disk is full; writes are suspended until space is freed"
                     )));
                 }
             }

@@ -94,7 +94,8 @@ impl Reindex {
                 }
             }
             (Some(log), Err(e)) => notes.push(Note::Warning(format!(
-                "{e}: the indexes of segment {name} in {} are not made again, and lookups walk it",
+                "{e}: cannot rebuild the indexes of segment {name} in {}; lookups scan the segment \
+                 instead",
                 log.dir.name
             ))),
             _ => {}

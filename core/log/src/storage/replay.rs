@@ -97,8 +97,8 @@ pub(super) fn rebuild(
         for frame in group.frames.into_iter().skip(seen) {
             rebuilt.frame(group.seq, frame).map_err(|why| {
                 format!(
-                    "journal group {}: {why}; checkpoint and journal do not belong together: were \
-                     files restored from different times?",
+                    "journal commit batch {}: {why}; the checkpoint and the journal do not match: \
+                     were they restored from different backups?",
                     group.seq.0
                 )
             })?;
@@ -107,7 +107,11 @@ pub(super) fn rebuild(
     // A mark would make lasting what a misread may have been; and without these records nobody
     // knows which logs there are.
     if rebuilt.marks.get(&LogId::METADATA).is_some_and(|spans| !spans.is_empty()) {
-        return Err("the journal has lost metadata records: start again, and if it stays so restore the data directory".into());
+        return Err(
+            "metadata records are missing from the journal: restart, and if the error persists, \
+             restore the data directory"
+                .into(),
+        );
     }
     for finding in &image.findings {
         rebuilt.recovered.findings.push(finding.to_string());
@@ -134,13 +138,13 @@ fn refuse_losses(findings: &[Finding], is_replicated: bool) -> Result<(), String
         };
         if let Some(id) = lost.iter().find(|id| kinds.contains(&id.kind) && !is_replaced(id)) {
             return Err(format!(
-                "the journal has lost {id}, which was durable, and nothing else says it: {REMEDY}"
+                "{id} was durable, but is lost from the journal and has no other copy: {REMEDY}"
             ));
         }
         if *unknown {
             return Err(format!(
-                "group {} of the journal was durable and is damaged, and nothing that is left says all that it \
-                 held: offsets that were acknowledged would be given out again. {REMEDY}",
+                "commit batch {} of the journal was durable and is corrupt, and its contents \
+                 cannot be reconstructed, so acknowledged offsets could be reused; {REMEDY}",
                 seq.0
             ));
         }
@@ -247,7 +251,7 @@ impl Rebuilt {
                     return Ok(());
                 }
                 if base != log.end {
-                    return Err(format!("{id} ends at {} and goes on at {base}", log.end));
+                    return Err(format!("{id} ends at {} but continues at {base}", log.end));
                 }
                 let header = stored.header().zip(stored.head());
                 let (header, head) = header.ok_or(format!("a batch of {id} has no header"))?;
@@ -257,8 +261,9 @@ impl Rebuilt {
             Frame::Append { log: id, epoch, base, last, bytes, .. } => {
                 let batch = Batch::parse(bytes).map_err(|e| format!("a batch of {id}: {e}"))?;
                 let head = Head::of(&batch).filter(|h| h.base == base && h.last() == last);
-                let head =
-                    head.ok_or(format!("a batch of {id} has other offsets than its frame"))?;
+                let head = head.ok_or(format!(
+                    "the offsets of a batch of {id} differ from those of its frame"
+                ))?;
                 let again = self.again;
                 let end = self.log(id)?.end;
                 if again && last < end {
@@ -266,7 +271,7 @@ impl Rebuilt {
                 }
                 let log = self.log(id)?;
                 if base != log.end {
-                    return Err(format!("{id} ends at {} and goes on at {base}", log.end));
+                    return Err(format!("{id} ends at {} but continues at {base}", log.end));
                 }
                 let rolls = if told { log.writer.closed } else { log.rolls(at, &head) };
                 log.vague = log.vague.or((!told).then_some(u64::MAX));
@@ -279,7 +284,7 @@ impl Rebuilt {
                 let log = self.log(id)?;
                 if to < log.start || to > log.end {
                     return Err(format!(
-                        "{id} reaches from {} to {} and was cut at {to}",
+                        "{id} spans {}..{} but was truncated to {to}",
                         log.start, log.end
                     ));
                 }
@@ -312,7 +317,7 @@ impl Rebuilt {
                 }
                 // Pieces in front may be of a life that ended before the log was emptied.
                 let Some(front) = state.len().checked_sub(state_bytes as usize) else {
-                    return Err(format!("{id} went on with a state that is lost"));
+                    return Err(format!("{id} continues from a snapshot that is lost"));
                 };
                 let state = state.freeze().slice(front..);
                 log.truncate(seq, log.start);
@@ -353,7 +358,7 @@ impl Rebuilt {
             }
             Frame::LogDelete { log: id } => {
                 let log =
-                    self.logs.remove(&id).ok_or(format!("{id} was deleted and is not there"))?;
+                    self.logs.remove(&id).ok_or(format!("{id} was deleted but does not exist"))?;
                 self.removals.insert(id, Removal::found(log.dir));
                 self.marks.remove(&id);
                 (id, Replayed::Delete)
@@ -411,7 +416,7 @@ impl Rebuilt {
     }
 
     fn log(&mut self, id: LogId) -> Result<&mut Log, String> {
-        self.logs.get_mut(&id).ok_or(format!("{id} is not known"))
+        self.logs.get_mut(&id).ok_or(format!("{id} is unknown"))
     }
 
     /// Everything replayed is durable.
@@ -459,6 +464,9 @@ mod tests {
         };
         assert_eq!(found(false), Ok(()));
         let why = found(true).expect_err("offsets would be given out again");
-        assert!(why.starts_with("group 3 of the journal") && why.contains("restore"), "{why}");
+        assert!(
+            why.starts_with("commit batch 3 of the journal") && why.contains("restore"),
+            "{why}"
+        );
     }
 }

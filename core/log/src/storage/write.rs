@@ -256,20 +256,20 @@ impl Storage {
                 }
                 Some(owner) => {
                     let why = format!(
-                        "{path}: expected {id}, it names {owner}: the directory is another \
-                         log's; put that of {id} back in its place, or, if this one is right, \
-                         remove the file, which is written again then"
+                        "{path}: expected {id}, found {owner}: the directory belongs to another \
+                         log. Restore the directory of {id}; if this directory is the right one, \
+                         remove the file and it is recreated"
                     );
                     self.stop(why, notes);
                     return false;
                 }
-                None => "it names no log".to_owned(),
+                None => "it contains no log ID".to_owned(),
             },
-            Ok(other) => panic!("a read was answered with {other:?}"),
+            Ok(other) => panic!("a read returned {other:?}"),
             Err(e) => e.to_string(),
         };
         log.writer.owner = DirectoryOwner::Lost;
-        notes.push(Note::Warning(format!("{path}: {why}; it is written again")));
+        notes.push(Note::Warning(format!("{path}: {why}; rewriting it")));
         self.marks.mark(Mark::OwnerLost);
         true
     }

@@ -13,8 +13,8 @@ use super::{
 const OFFSET_MAX: Offset = 1 << 62;
 
 const INVALID: &str = "its offsets or epochs are out of order or out of range";
-const TWO_LEADERS: &str = "it leads an epoch that has another leader";
-const LACKS_COMMITTED: &str = "it leads without records that are committed here";
+const TWO_LEADERS: &str = "it claims to lead an epoch that has another leader";
+const LACKS_COMMITTED: &str = "it claims leadership but lacks records that are committed here";
 const BEYOND_END: &str = "it has records that the leader lacks";
 
 /// The error says what the sender claims.

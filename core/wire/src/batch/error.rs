@@ -9,10 +9,10 @@ use super::header::BATCH_LENGTH_MIN;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BatchError {
     /// No batch at all. INVALID_RECORD (87), told early.
-    #[error("expected one record batch, came no bytes")]
+    #[error("expected one record batch, got no bytes")]
     Empty,
     /// The bytes end inside a batch. INVALID_RECORD (87), told early.
-    #[error("expected a batch of {needed} bytes at byte {at}, came {available} bytes")]
+    #[error("expected a batch of {needed} bytes at byte {at}, got {available} bytes")]
     Partial {
         /// Where the batch starts.
         at: usize,
@@ -23,7 +23,7 @@ pub enum BatchError {
     },
     /// More bytes than one batch. INVALID_RECORD (87), told early. (Kafka drops what follows the
     /// first batch if it is not a whole batch itself; acknowledging half of what came is worse.)
-    #[error("expected exactly one batch of {size} bytes, came {extra} bytes more")]
+    #[error("expected exactly one batch of {size} bytes, got {extra} trailing bytes")]
     MoreThanOne {
         /// Size of the first batch.
         size: usize,
@@ -32,17 +32,17 @@ pub enum BatchError {
     },
     /// The batch's own length cannot hold a header. CORRUPT_MESSAGE (2), told early; below 14
     /// Kafka adds the message "Record size N is less than the minimum record overhead (14)".
-    #[error("expected a batch_length of at least {BATCH_LENGTH_MIN}, came {0}")]
+    #[error("expected a batch_length of at least {BATCH_LENGTH_MIN}, got {0}")]
     Length(i32),
     /// Magic 0 or 1, the message formats before Kafka 0.11. INVALID_RECORD (87), told early.
-    #[error("expected magic 2, came {0}: message format of Kafka before 0.11; upgrade the client")]
+    #[error("expected magic 2, got {0}: message format of Kafka before 0.11; upgrade the client")]
     MagicLegacy(i8),
     /// A magic that no Kafka has. CORRUPT_MESSAGE (2), told early, with the message
     /// "Invalid magic found in record: N".
-    #[error("expected magic 2, came {0}")]
+    #[error("expected magic 2, got {0}")]
     MagicUnknown(i8),
     /// The checksum does not fit the bytes. CORRUPT_MESSAGE (2), told early.
-    #[error("expected CRC-32C {said:#010x} as the batch says, computed {computed:#010x}")]
+    #[error("CRC-32C mismatch: the batch has {said:#010x}, computed {computed:#010x}")]
     Crc {
         /// What the header says.
         said: u32,
@@ -50,7 +50,7 @@ pub enum BatchError {
         computed: u32,
     },
     /// Larger than `max.message.bytes`. MESSAGE_TOO_LARGE (10), told early.
-    #[error("expected a batch of at most {max} bytes, came {size}")]
+    #[error("expected a batch of at most {max} bytes, got {size}")]
     TooLarge {
         /// Size of the batch with its header.
         size: usize,
@@ -59,16 +59,16 @@ pub enum BatchError {
     },
     /// A codec that no Kafka has (5 to 7). Kafka fails with UNKNOWN_SERVER_ERROR (-1);
     /// UNSUPPORTED_COMPRESSION_TYPE (76) is what it means.
-    #[error("expected codec 0 to 4, came {0}")]
+    #[error("expected codec 0 to 4, got {0}")]
     Codec(u8),
     /// zstd in a Produce below version 7. UNSUPPORTED_COMPRESSION_TYPE (76), told early.
-    #[error("zstd needs Produce version 7 or later, came version {0}")]
+    #[error("zstd needs Produce version 7 or later, got version {0}")]
     ZstdTooEarly(i16),
     /// A client's batch must start at offset 0. INVALID_RECORD (87).
-    #[error("expected base_offset 0 from a producer, came {0}")]
+    #[error("expected base_offset 0 from a producer, got {0}")]
     BaseOffset(i64),
     /// The count must be positive and equal last_offset_delta + 1. INVALID_RECORD (87).
-    #[error("expected records_count = last_offset_delta + 1 > 0, came {count} and {last_delta}")]
+    #[error("expected records_count = last_offset_delta + 1 > 0, got {count} and {last_delta}")]
     Count {
         /// records_count
         count: i32,
@@ -76,7 +76,7 @@ pub enum BatchError {
         last_delta: i32,
     },
     /// More records than the bytes can hold: none is shorter than 7. INVALID_RECORD (87).
-    #[error("expected at most {fitting} records in {bytes} bytes, came a count of {count}")]
+    #[error("expected at most {fitting} records in {bytes} bytes, got a count of {count}")]
     Crowded {
         /// records_count
         count: i32,
@@ -89,7 +89,7 @@ pub enum BatchError {
     #[error("clients may not write control records")]
     Control,
     /// A producer id without a sequence number. INVALID_RECORD (87).
-    #[error("expected a base_sequence >= 0 from producer {producer_id}, came {base_sequence}")]
+    #[error("expected a base_sequence >= 0 from producer {producer_id}, got {base_sequence}")]
     Sequence {
         /// producer_id
         producer_id: i64,
@@ -101,11 +101,11 @@ pub enum BatchError {
     #[error("a transactional batch needs a producer id")]
     TransactionalWithoutProducer,
     /// LogAppendTime set by a producer on a topic with LogAppendTime. INVALID_TIMESTAMP (32).
-    #[error("expected timestamp type CreateTime from a producer, came LogAppendTime")]
+    #[error("expected timestamp type CreateTime from a producer, got LogAppendTime")]
     AppendTimeFromClient,
     /// A timestamp beyond `message.timestamp.before.max.ms` or `.after.max.ms`.
     /// INVALID_TIMESTAMP (32); which records are meant takes a look inside.
-    #[error("expected timestamps from {earliest} to {latest} ms, came {came}")]
+    #[error("expected timestamps from {earliest} to {latest} ms, got {came}")]
     Timestamp {
         /// base_timestamp or max_timestamp, ms.
         came: i64,

@@ -38,13 +38,13 @@ pub enum RecordsError {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RecordProblem {
     /// The header says that there is one record more.
-    #[error("expected {said} records as the batch says, came the end of the bytes")]
+    #[error("the batch declares {said} records but ends early")]
     Missing {
         /// records_count of the batch.
         said: i32,
     },
     /// The record claims more bytes than there are, or less than none.
-    #[error("expected a length within the {available} bytes that remain, came {said}")]
+    #[error("expected a length within the {available} bytes that remain, got {said}")]
     Length {
         /// The record's word.
         said: i32,
@@ -55,13 +55,13 @@ pub enum RecordProblem {
     #[error("its {0} is malformed or ends outside the record")]
     Field(&'static str),
     /// The record is longer than its fields.
-    #[error("expected its fields to fill its length, came {bytes} bytes more")]
+    #[error("{bytes} trailing bytes after the record's fields")]
     Unread {
         /// Bytes of the record behind its last field.
         bytes: usize,
     },
     /// More bytes behind the last record.
-    #[error("expected the end after {said} records as the batch says, came {bytes} bytes more")]
+    #[error("{bytes} trailing bytes after the {said} records that the batch declares")]
     Surplus {
         /// records_count of the batch.
         said: i32,
@@ -69,7 +69,7 @@ pub enum RecordProblem {
         bytes: usize,
     },
     /// Offsets inside a producer's batch count up from 0.
-    #[error("expected offset delta {expected}, came {came}")]
+    #[error("expected offset delta {expected}, got {came}")]
     OffsetDelta {
         /// Position of the record in its batch.
         expected: u32,

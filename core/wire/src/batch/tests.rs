@@ -103,7 +103,7 @@ fn what_a_client_may_not_say_is_refused_by_name() {
     assert_eq!(refused(&[(57, &[0xff; 4]), (23, &(-2i32).to_be_bytes())]), count(-1, -2));
     assert_eq!(
         refused(&[(57, &i32::MIN.to_be_bytes()), (23, &[0x7f, 255, 255, 255])]).to_string(),
-        { "expected records_count = last_offset_delta + 1 > 0, came -2147483648 and 2147483647" }
+        { "expected records_count = last_offset_delta + 1 > 0, got -2147483648 and 2147483647" }
     );
     let crowd = [(57, &20i32.to_be_bytes()[..]), (23, &19i32.to_be_bytes())];
     let bytes = three(Codec::None).build().len() - HEADER_SIZE;

@@ -56,7 +56,7 @@ pub fn decompress(input: &[u8], bytes_max: usize) -> Result<Vec<u8>, CodecError>
     let frame = Frame::read(&mut rest)?;
     let mut out = Vec::with_capacity(first_capacity(input.len(), bytes_max));
     loop {
-        let word = u32::from_le_bytes(*take(&mut rest, "size of a block")?);
+        let word = u32::from_le_bytes(*take(&mut rest, "block size")?);
         let (size, stored) = ((word & !STORED) as usize, word & STORED != 0);
         if word == 0 {
             return Ok(out);
@@ -68,7 +68,7 @@ pub fn decompress(input: &[u8], bytes_max: usize) -> Result<Vec<u8>, CodecError>
         let (block, behind) = rest.split_at(size);
         rest = behind;
         if frame.block_checksums {
-            take::<4>(&mut rest, "checksum of a block")?;
+            take::<4>(&mut rest, "block checksum")?;
         }
         if !stored {
             frame.inflate(block, bytes_max, &mut out)?;
@@ -92,7 +92,7 @@ struct Frame {
 impl Frame {
     fn read(rest: &mut &[u8]) -> Result<Frame, CodecError> {
         if *take::<4>(rest, "magic")? != MAGIC {
-            return Err(Codec::Lz4.malformed("no lz4 frame"));
+            return Err(Codec::Lz4.malformed("not an lz4 frame"));
         }
         let &[flags, sizes] = take(rest, "descriptor")?;
         if flags >> 6 != 1 {
@@ -140,7 +140,7 @@ impl Frame {
 
 fn take<'a, const N: usize>(rest: &mut &'a [u8], what: &str) -> Result<&'a [u8; N], CodecError> {
     let Some((taken, behind)) = rest.split_first_chunk() else {
-        return Err(Codec::Lz4.malformed(format!("cut off in its {what}")));
+        return Err(Codec::Lz4.malformed(format!("truncated {what}")));
     };
     *rest = behind;
     Ok(taken)

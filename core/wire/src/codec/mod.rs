@@ -39,7 +39,7 @@ pub enum Codec {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CodecError {
     /// There is more in them than the caller wants to hold.
-    #[error("{codec}: expected at most {bytes_max} bytes decompressed, came more")]
+    #[error("{codec}: decompressed data exceeds {bytes_max} bytes")]
     TooLarge {
         /// Codec of the batch.
         codec: Codec,
@@ -47,7 +47,7 @@ pub enum CodecError {
         bytes_max: usize,
     },
     /// They are not what the codec writes.
-    #[error("expected {codec} data: {why}")]
+    #[error("invalid {codec} data: {why}")]
     Malformed {
         /// Codec of the batch.
         codec: Codec,
@@ -122,7 +122,7 @@ impl fmt::Display for Codec {
 
 /// A name that is no codec's.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("expected a codec: none, gzip, snappy, lz4 or zstd; came {0:?}")]
+#[error("expected a codec: none, gzip, snappy, lz4 or zstd; got {0:?}")]
 pub struct UnknownCodec(pub String);
 
 impl FromStr for Codec {

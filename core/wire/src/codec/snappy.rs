@@ -39,11 +39,13 @@ pub fn decompress(input: &[u8], bytes_max: usize) -> Result<Vec<u8>, CodecError>
     while !rest.is_empty() {
         // Streams may be put behind each other, header and all.
         if rest.starts_with(&MAGIC) {
-            rest = rest.get(HEADER_SIZE..).ok_or_else(|| Codec::Snappy.malformed("cut header"))?;
+            rest = rest
+                .get(HEADER_SIZE..)
+                .ok_or_else(|| Codec::Snappy.malformed("truncated header"))?;
             continue;
         }
         let Some((length, behind)) = rest.split_first_chunk::<4>() else {
-            return Err(Codec::Snappy.malformed("cut off in the length of a block"));
+            return Err(Codec::Snappy.malformed("truncated block length"));
         };
         let length = u32::from_be_bytes(*length) as usize;
         let Some((bare, behind)) = behind.split_at_checked(length) else {
@@ -64,7 +66,7 @@ fn block(bare: &[u8], bytes_max: usize, out: &mut Vec<u8>) -> Result<(), CodecEr
         return Err(Codec::Snappy.too_large(bytes_max));
     }
     if size > bare.len().saturating_mul(GROWTH_MAX) {
-        let why = format!("{size} bytes cannot come out of {}", bare.len());
+        let why = format!("{size} bytes cannot be decompressed from {}", bare.len());
         return Err(Codec::Snappy.malformed(why));
     }
     let start = out.len();

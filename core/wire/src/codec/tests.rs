@@ -81,7 +81,7 @@ fn a_bomb_is_refused_at_the_cap() {
         let bomb = compressed(codec, &zeroes);
         let refused = codec.decompress(&bomb, 1 << 20).unwrap_err();
         assert_eq!(refused, CodecError::TooLarge { codec, bytes_max: 1 << 20 });
-        assert!(refused.to_string().contains("at most 1048576 bytes"), "{refused}");
+        assert!(refused.to_string().contains("exceeds 1048576 bytes"), "{refused}");
     }
 }
 
@@ -155,6 +155,6 @@ fn names_and_ids_agree() {
     let unknown = "lzma".parse::<Codec>().unwrap_err();
     assert_eq!(
         unknown.to_string(),
-        "expected a codec: none, gzip, snappy, lz4 or zstd; came \"lzma\""
+        "expected a codec: none, gzip, snappy, lz4 or zstd; got \"lzma\""
     );
 }

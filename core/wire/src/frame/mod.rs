@@ -38,7 +38,7 @@ pub struct FrameSplitter {
 
 /// A length that no frame may have. The stream is lost: close the connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
-#[error("expected a frame of 0 to {limit} bytes (socket.request.max.bytes), one of {length} came")]
+#[error("expected a frame of 0 to {limit} bytes (socket.request.max.bytes), got {length}")]
 pub struct FrameError {
     /// The length that came.
     pub length: i32,

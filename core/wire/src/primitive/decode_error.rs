@@ -34,32 +34,32 @@ pub enum Problem {
         remain: usize,
     },
     /// A null where this version of the message has no null.
-    #[error("expected a value, null (length {length}) came")]
+    #[error("expected a value, got null (length {length})")]
     Null {
         /// The negative length.
         length: i32,
     },
     /// A string above Kafka's limit of 32767 bytes.
-    #[error("expected a string of at most 32767 bytes, one of {length} came")]
+    #[error("expected a string of at most 32767 bytes, got {length}")]
     LongString {
         /// Its length.
         length: usize,
     },
     /// A string that is not UTF-8.
-    #[error("expected UTF-8, byte {valid} of the string is none")]
+    #[error("invalid UTF-8 at byte {valid} of the string")]
     NotUtf8 {
         /// How many of its first bytes are UTF-8.
         valid: usize,
     },
     /// A varint of more bytes than its type can have.
-    #[error("expected a varint of at most {max} bytes, it goes on")]
+    #[error("varint is longer than {max} bytes")]
     LongVarint {
         /// The longest that this type can be.
         max: usize,
     },
     /// An array of more elements than fit into what remains.
     #[error(
-        "expected at most {fit} elements in the {remain} bytes that remain, {count} were announced"
+        "expected at most {fit} elements in the remaining {remain} bytes, got a count of {count}"
     )]
     LongArray {
         /// Announced elements.
@@ -70,7 +70,7 @@ pub enum Problem {
         remain: usize,
     },
     /// The message would take far more memory than it has bytes.
-    #[error("expected an array of at most {budget} bytes of memory, one of {wanted} came")]
+    #[error("expected an array of at most {budget} bytes of memory, got {wanted}")]
     Bloated {
         /// Memory for this array.
         wanted: usize,
@@ -78,7 +78,7 @@ pub enum Problem {
         budget: usize,
     },
     /// A request with too many array items.
-    #[error("expected at most {left} more array items, {count} came; split the request")]
+    #[error("expected at most {left} more array items, got {count}; split the request")]
     ManyItems {
         /// Items of the array.
         count: usize,

@@ -20,7 +20,7 @@ pub struct Str(ByteString);
 
 /// Bytes that are not UTF-8.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
-#[error("expected UTF-8, byte {valid} is none")]
+#[error("invalid UTF-8 at byte {valid}")]
 pub struct StrError {
     /// How many of the first bytes are UTF-8.
     pub valid: usize,

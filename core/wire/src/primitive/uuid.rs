@@ -13,7 +13,7 @@ pub struct Uuid(pub [u8; 16]);
 
 /// Text that is no UUID.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
-#[error("expected a UUID of 22 base64url characters, {0:?} came")]
+#[error("expected a UUID of 22 base64url characters, got {0:?}")]
 pub struct UuidError(pub String);
 
 impl Uuid {

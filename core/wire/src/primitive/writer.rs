@@ -129,7 +129,7 @@ impl Writer {
         let parts = self.finish();
         let piece = |part: &Part| match part {
             Part::Bytes(bytes) => bytes.clone(),
-            Part::External { token, .. } => panic!("bytes of external part {token} are not here"),
+            Part::External { token, .. } => panic!("external part {token} is missing"),
         };
         match parts.as_slice() {
             [] => Bytes::new(),

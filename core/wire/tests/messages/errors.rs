@@ -23,7 +23,7 @@ fn a_short_field_is_named_with_its_path() {
         9,
         &bytes,
         "ProduceRequest v9, field topic_data.partition_data at byte 11: \
-         expected at most 0 elements in the 2 bytes that remain, 1 were announced",
+         expected at most 0 elements in the remaining 2 bytes, got a count of 1",
     );
     let bytes = [0, 0, 1, 0, 0, 0, 9, 2, 2, b't', 2, 0, 0, 0, 1, 9, 1, 2];
     check::<ProduceRequest>(
@@ -39,12 +39,12 @@ fn a_null_where_none_is_allowed_is_named() {
     check::<MetadataResponse>(
         0,
         &[0xff, 0xff, 0xff, 0xff],
-        "MetadataResponse v0, field brokers at byte 0: expected a value, null (length -1) came",
+        "MetadataResponse v0, field brokers at byte 0: expected a value, got null (length -1)",
     );
     check::<MetadataRequest>(
         0,
         &[0xff, 0xff, 0xff, 0xff],
-        "MetadataRequest v0, field topics at byte 0: expected a value, null (length -1) came",
+        "MetadataRequest v0, field topics at byte 0: expected a value, got null (length -1)",
     );
 }
 

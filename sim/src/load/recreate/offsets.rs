@@ -98,7 +98,8 @@ impl Offsets {
             let is_lost = found < 0 && !one.may_be_gone && ctx.ledger.wall_jumped.is_none();
             let is_gone = one.gone_ms.is_some_and(|gone| gone < ctx.asked_ms(asked));
             if is_lost || is_gone && found == offset {
-                let what = format!("offset {offset} was committed, {found} is fetched: {one:?}");
+                let what =
+                    format!("offset {offset} was committed, but {found} was fetched: {one:?}");
                 return Err(Failure::new("groups", what));
             }
         }

@@ -92,7 +92,7 @@ impl Probe<'_> {
             })
         };
         if let Some(id) = shown.isr_nodes.iter().find(is_behind) {
-            return Some(format!("node {id} is down or lacks committed records"));
+            return Some(format!("node {id} is down or is missing committed records"));
         }
         // A leader outside the majority may be unable to reach some of it.
         let voters = partition.members.voters.iter();

@@ -226,11 +226,12 @@ impl Probe<'_> {
             let mut routes = Routes::default();
             let mut body = self.exchange(node, lookup.frame, &lookup.asked)?;
             routes.update(&to, &lookup.asked, &mut body)?;
-            node =
-                routes.resolve(&to).ok_or(Miss::Retry(format!("node {node} names no {to:?}")))?;
+            node = routes
+                .resolve(&to)
+                .ok_or(Miss::Retry(format!("node {node} does not know {to}")))?;
         }
         self.ask_node(node, request, version).map_err(|miss| match miss {
-            Miss::Retry(why) => Miss::Retry(format!("{why}, as {to:?}")),
+            Miss::Retry(why) => Miss::Retry(format!("{why}, as {to}")),
             fatal => fatal,
         })
     }

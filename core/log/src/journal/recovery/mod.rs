@@ -238,7 +238,7 @@ impl<'a> Recovery<'a> {
                     && (gap == 0 || missing > 0)
             });
             if !fits || b.lap < a.lap {
-                let what = format!("does not follow group {} at LSN {}", a.seq.0, a.lsn.0);
+                let what = format!("does not follow commit batch {} at LSN {}", a.seq.0, a.lsn.0);
                 return Err(JournalError::Inconsistent { at: self.place_of(b), what });
             }
         }
@@ -281,7 +281,7 @@ impl<'a> Recovery<'a> {
             return Err(JournalError::Newer { file: self.survey.number(&c), newer });
         }
         if footer.as_ref().is_some_and(|f| f.synced_through >= f.seq) {
-            let what = "says that it was durable before it was written".into();
+            let what = "claims to have been synced before it was written".into();
             return Err(JournalError::Inconsistent { at: self.place_of(&c), what });
         }
         Ok(Suspect { seq, candidate: at, damage, payload, footer })

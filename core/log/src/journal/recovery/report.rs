@@ -68,40 +68,40 @@ pub enum Finding {
 #[allow(missing_docs)] // a variant says what its fields are
 pub enum JournalError {
     #[error(
-        "journal/{file:08}.journal is not a journal file: expected magic \"SORDJRNL\" at byte 0. Something \
-         else has written it, over records that were acknowledged; put the original back"
+        "journal/{file:08}.journal is not a journal file: expected magic \"SORDJRNL\" at byte 0. \
+         It held acknowledged records and was overwritten; restore the original file"
     )]
     Foreign { file: u32 },
     #[error("journal/{file:08}.journal: {newer}")]
     Newer { file: u32, newer: Newer },
     #[error(
-        "journal file {file} says that it is file {found}: files were renamed, or copied over each \
-         other. Give them their names back"
+        "journal file {file} has the header of file {found}: files were renamed or copied over \
+         each other. Restore their original names"
     )]
     Renamed { file: u32, found: u32 },
     #[error(
-        "{first} and {second} of the journal are both incomplete, and no crash can do that: the disk \
-         reported a sync too early, or files are from different times. Restore the data directory \
-         from a backup, and do not trust this disk"
+        "{first} and {second} of the journal are both incomplete, which a crash cannot cause: the \
+         disk acknowledged a sync too early, or the files are from different times. Restore the \
+         data directory from a backup and check the disk"
     )]
     Incomplete { first: Where, second: Where },
     #[error(
-        "the checkpoint needs the journal from group {} on, but the journal {}: journal files are \
-         missing, or the checkpoint is from another time. Put the missing files back",
+        "the checkpoint needs the journal from commit batch {}, but the journal {}: journal files \
+         are missing, or the checkpoint is from a different time. Restore the missing files",
         from.0,
-        first.map_or("is empty or ends before".into(), |f| format!("begins with group {}", f.0))
+        first.map_or("is empty or ends earlier".into(), |f| format!("starts at commit batch {}", f.0))
     )]
     Missing { from: GroupSeq, first: Option<GroupSeq> },
     #[error(
-        "the newest checkpoint is damaged or cannot be read, and the one before it needs group {} of the journal, which is \
-         lost, or was written over since the newest one made it free. Start again if the disk may read better; \
-         else restore the data directory from a backup",
+        "the newest checkpoint is corrupt or unreadable, and the previous one needs commit batch \
+         {} of the journal, which is lost or overwritten. Restart if the read error may be \
+         transient; otherwise restore the data directory from a backup",
         seq.0
     )]
     UsedUp { seq: GroupSeq },
     #[error(
-        "{at} of the journal {what}: another version of the program has written it, or files of \
-         different journals are mixed. Put the right files back"
+        "{at} of the journal {what}: a different version wrote it, or files of different journals \
+         are mixed. Restore the original files"
     )]
     Inconsistent { at: Where, what: String },
 }
@@ -132,7 +132,7 @@ impl Damage {
 impl fmt::Display for Damage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Damage { new, old, torn, rotten } = self;
-        write!(f, "{new} blocks new, {old} old, {torn} torn, {rotten} rotten")
+        write!(f, "{new} blocks new, {old} old, {torn} torn, {rotten} corrupt")
     }
 }
 
@@ -147,30 +147,34 @@ impl fmt::Display for Finding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Finding::Cut { seq, lsn, at: (file, block), damage } => {
-                write!(f, "group {} (LSN {}, file {file} block {block})", seq.0, lsn.0)?;
-                write!(f, " was not whole and is cut: {damage}")?;
+                write!(f, "commit batch {} (LSN {}, file {file} block {block})", seq.0, lsn.0)?;
+                write!(f, " was incomplete and is truncated: {damage}")?;
                 match damage.rotten {
-                    0 => f.write_str("; its sync never returned, so nobody was told of it"),
-                    _ => f.write_str("; it may have been acknowledged, and nobody else has it"),
+                    0 => f.write_str("; its sync never completed, so it was not acknowledged"),
+                    _ => f.write_str("; it may have been acknowledged, and there is no other copy"),
                 }
             }
             Finding::Faulty { seq, lsn, at, damage, lost, unknown } => {
-                write!(f, "group {} (LSN {}", seq.0, lsn.0)?;
+                write!(f, "commit batch {} (LSN {}", seq.0, lsn.0)?;
                 if let Some((file, block)) = at {
                     write!(f, ", file {file} block {block}")?;
                 }
-                write!(f, ") was durable and is damaged: {damage}; lost: ")?;
+                write!(f, ") was durable and is corrupt: {damage}; lost: ")?;
                 for (i, id) in lost.iter().enumerate() {
                     write!(f, "{}{id}", if i == 0 { "" } else { ", " })?;
                 }
                 match (lost.is_empty(), unknown) {
-                    (_, true) => f.write_str(" and more that cannot be named"),
+                    (_, true) => f.write_str(" and more that cannot be identified"),
                     (true, false) => f.write_str("nothing"),
                     (false, false) => Ok(()),
                 }
             }
             Finding::Header { file } => {
-                write!(f, "the header of journal file {file} is unreadable; its groups are not")
+                write!(
+                    f,
+                    "the header of journal file {file} is unreadable; its commit batches are \
+                     intact"
+                )
             }
             Finding::Short { file, have, want } => {
                 write!(f, "journal file {file} has {have} blocks instead of {want}")
@@ -181,6 +185,6 @@ impl fmt::Display for Finding {
 
 impl fmt::Display for Where {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "group {} (LSN {} in file {})", self.seq.0, self.lsn.0, self.file)
+        write!(f, "commit batch {} (LSN {} in file {})", self.seq.0, self.lsn.0, self.file)
     }
 }

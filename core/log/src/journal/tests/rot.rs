@@ -308,7 +308,7 @@ fn the_header_of_a_file_says_what_is_wrong_with_it() {
 
 /// Gives the first frame of a group of one block another kind, and everything a right checksum.
 fn change_kind(bytes: &mut [u8], kind: u8) {
-    let Found::Valid(head) = block::read(bytes) else { panic!("not a block") };
+    let Found::Valid(head) = block::read(bytes) else { panic!("entirely unreadable") };
     let mut payload = vec![];
     block::unstripe(bytes, &mut payload);
     let trailer = payload.len() - TRAILER_BYTES;
@@ -416,16 +416,16 @@ fn a_dump_names_everything() {
     assert_eq!(rig.platter[&1][..8], MAGIC);
     expect_test::expect![[r#"
         journal file 1, format 1, 6 blocks
-        block 1: group 1 (LSN 0, lap 1, 1 blocks)
+        block 1: commit batch 1 (LSN 0, lap 1, 1 blocks)
           byte 0: Boot 1, 44 bytes
           byte 44: Append log 1 offsets 0..=3 epoch 3 crc ddf68fbb, 244 bytes
-          footer: 2 frames, synced through group 0; the group before held nothing
-        block 2: bad checksum, laps of its sectors [1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1]
-        block 3: 1 of 3 of group 2 (LSN 8192, lap 1), which is not whole here
-        block 4: 2 of 3 of group 2 (LSN 12288, lap 1), which is not whole here
-        block 5: group 3 (LSN 16384, lap 1, 1 blocks)
+          footer: 2 frames, synced through commit batch 0; the previous one held nothing
+        block 2: bad checksum, sector laps [1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1]
+        block 3: 1 of 3 of commit batch 2 (LSN 8192, lap 1), incomplete in this file
+        block 4: 2 of 3 of commit batch 2 (LSN 12288, lap 1), incomplete in this file
+        block 5: commit batch 3 (LSN 16384, lap 1, 1 blocks)
           byte 0: Append log 2 offsets 1..=7 epoch 3 crc 8dad61be, 944 bytes
           byte 944: Append log 1 offsets 11..=12 epoch 3 crc 1e09fb21, 344 bytes
           byte 1288: Append log 2 offsets 8..=8 epoch 3 crc 783aeb2c, 744 bytes
-          footer: 3 frames, synced through group 2; the group before held Append log 1 offsets 4..=10 epoch 3, Append log 2 offsets 0..=0 epoch 3 crc 79ad0744"#]].assert_eq(&text);
+          footer: 3 frames, synced through commit batch 2; the previous one held Append log 1 offsets 4..=10 epoch 3, Append log 2 offsets 0..=0 epoch 3 crc 79ad0744"#]].assert_eq(&text);
 }

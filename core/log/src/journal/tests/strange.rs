@@ -37,13 +37,13 @@ fn a_group_follows_the_one_before_it_without_a_gap() {
     clear(&mut platter, 3);
     copy(&long.platter, &mut platter, 4);
     for from in [1, 2, 3] {
-        assert!(refused(&platter, from).contains("does not follow group 2"), "from {from}");
+        assert!(refused(&platter, from).contains("does not follow commit batch 2"), "from {from}");
     }
     // And one that begins before the one before it ends.
     let mut platter = long.platter.clone();
     clear(&mut platter, 4);
     copy(&short.platter, &mut platter, 3);
-    assert!(refused(&platter, 1).contains("does not follow group 2"));
+    assert!(refused(&platter, 1).contains("does not follow commit batch 2"));
 }
 
 #[test]
@@ -55,7 +55,7 @@ fn a_later_group_is_never_of_an_earlier_life() {
     let mut second = Rig::boot(small(), torn, &image);
     second.group([append(1, 0, 0, 1700)]);
     copy(&first.platter, &mut second.platter, 2);
-    assert!(refused(&second.platter, 1).contains("does not follow group 1"));
+    assert!(refused(&second.platter, 1).contains("does not follow commit batch 1"));
 }
 
 #[test]
@@ -82,7 +82,7 @@ fn where_two_groups_are_gone_there_must_have_been_room_for_them() {
     changed.0.copy_from_slice(third);
     block::seal(&mut changed, &Head { group: GroupSeq(4), ..head });
     third.copy_from_slice(&changed.0);
-    assert!(refused(&platter, 1).contains("does not follow group 1"));
+    assert!(refused(&platter, 1).contains("does not follow commit batch 1"));
 }
 
 /// The footer of the last group proves two groups of which nothing is left. It is torn itself.

@@ -83,7 +83,7 @@ fn the_last_group_is_cut_when_it_is_torn() {
         panic!("{:?}", image.findings);
     };
     assert_eq!((damage.new, damage.torn, damage.rotten), (1, 1, 0));
-    assert!(image.findings[0].to_string().contains("1 blocks new, 0 old, 1 torn, 0 rotten"));
+    assert!(image.findings[0].to_string().contains("1 blocks new, 0 old, 1 torn, 0 corrupt"));
     assert_eq!(image.groups.len(), 2);
 }
 
@@ -127,6 +127,6 @@ fn a_second_incomplete_group_is_refused() {
         assert_eq!((first.seq, second.seq), (GroupSeq(2), GroupSeq(3)));
         assert_eq!(second.file, writes[2].file);
         assert!(error.to_string().contains("Restore"), "{error}");
-        assert!(error.to_string().contains("group 3 (LSN 16384 in file 2)"), "{error}");
+        assert!(error.to_string().contains("commit batch 3 (LSN 16384 in file 2)"), "{error}");
     }
 }

@@ -173,7 +173,7 @@ fn a_group_that_arrived_in_part_is_cut_and_its_place_written_again() {
     let image = recovered(&rig.platter, GroupSeq(1)).expect("one group is in flight");
     assert_eq!(image.groups.len(), 1);
     assert!(matches!(image.findings[..], [Finding::Cut { seq: GroupSeq(2), .. }]), "{image:?}");
-    assert!(image.findings[0].to_string().contains("nobody was told"));
+    assert!(image.findings[0].to_string().contains("was not acknowledged"));
     let mut rig = Rig::boot(small(), rig.platter, &image);
     rig.group([Frame::Boot { boot: 2, rolls: false }]);
     let image = recovered(&rig.platter, GroupSeq(1)).expect("intact");
@@ -204,7 +204,7 @@ fn more_logs_than_an_echo_holds_are_written_all_the_same() {
         panic!("{:?}", image.findings);
     };
     assert_eq!(lost.len(), 100);
-    assert!(image.findings[0].to_string().ends_with("and more that cannot be named"));
+    assert!(image.findings[0].to_string().ends_with("and more that cannot be identified"));
 }
 
 #[test]

@@ -85,12 +85,12 @@ fn each_kind_of_damage_is_named() {
     use Severity::{Damage, Remark};
     one(&flip("orders-0/00000000000000000000.log", 100), Damage, &log, "CRC-32C");
     one(&flip("orders-0/00000000000000000000.log", 16), Damage, &log, "magic");
-    one(&|d| d.file(&log).expect("there").truncate(500), Damage, &log, "cut off");
+    one(&|d| d.file(&log).expect("there").truncate(500), Damage, &log, "truncated");
     one(&|d| d.remove(&log), Damage, &log, "00000");
     one(&flip("orders-0/00000000000000000000.index", 6), Remark, &format!("{first}.index"), "1 of");
     one(&|d| d.remove(&format!("{first}.timeindex")), Remark, &format!("{first}.timeindex"), "of");
     one(&flip("orders-0/partition.metadata", 46), Damage, "orders-0/partition.metadata", "log");
-    one(&flip("checkpoint/current", 90), Damage, "checkpoint", "damaged");
+    one(&flip("checkpoint/current", 90), Damage, "checkpoint", "corrupt");
     let all = |d: &mut Mem| {
         d.list("journal").iter().for_each(|name| d.remove(&format!("journal/{name}")));
     };
@@ -117,7 +117,7 @@ fn dumps_say_what_files_hold() {
     let mut index =
         crate::segment::dump_index(read("orders-0/00000000000000000000.index").slice(..9), 0);
     assert!(index.next().expect("an entry").contains("last offset"));
-    assert_eq!(index.next().as_deref(), Some("1: cut off after 1 of 8 bytes"));
+    assert_eq!(index.next().as_deref(), Some("1: truncated after 1 of 8 bytes"));
     let mut times =
         crate::segment::dump_timeindex(read("orders-0/00000000000000000000.timeindex"), 0);
     assert!(times.next().expect("an entry").contains("timestamp 10"));

@@ -251,7 +251,7 @@ fn a_journal_file_that_cannot_be_read_at_all_is_not_taken_for_none() {
         let mut disk = rig.disk.clone();
         disk.withheld = Some(path.into());
         let why = refusal(&disk).expect("nobody knows what is in it");
-        assert!(why.contains(path) && why.contains("start again"), "{why}");
+        assert!(why.contains(path) && why.contains("restart"), "{why}");
     }
     assert_eq!(Rig::booted(rig.disk.clone()).read_all(log), expected(0, sent, 100));
 }
@@ -300,7 +300,7 @@ fn a_last_group_of_which_the_disk_does_not_give_a_block_is_not_cut() {
         disk.unreadable = Some(("journal/00000001.journal".into(), at));
         let why = refusal(&disk);
         assert_eq!(why.is_some(), refused, "{at}: {why:?}");
-        assert!(why.is_none_or(|why| why.contains("start again") && why.contains("zeroes")));
+        assert!(why.is_none_or(|why| why.contains("restart") && why.contains("zeroes")));
     }
     assert_eq!(Rig::booted(rig.disk.clone()).read_all(LogId(1)), expected(0, end, 100));
 }
@@ -353,6 +353,6 @@ fn a_directory_that_says_that_it_is_another_logs_is_not_written_to() {
     let mut rig = Rig::booted(disk);
     rig.run();
     let why = rig.fatal().expect("it is another log's");
-    assert!(why.contains("orders-0/partition.metadata: expected log 1, it names log 7"), "{why}");
+    assert!(why.contains("orders-0/partition.metadata: expected log 1, found log 7"), "{why}");
     assert_eq!(rig.disk.list("orders-0"), before);
 }

@@ -148,6 +148,7 @@ fn indexes_that_are_gone_are_made_again() {
             assert!(if n == 3 { made.is_none() } else { made == was }, "{file}");
         }
     }
-    let warned = |n: &Note| matches!(n, Note::Warning(what) if what.contains("lookups walk it"));
+    let warned =
+        |n: &Note| matches!(n, Note::Warning(what) if what.contains("lookups scan the segment"));
     assert_eq!(again.notes.iter().filter(|n| warned(n)).count(), 1, "{:?}", again.notes);
 }

@@ -14,7 +14,7 @@ fn refused(disk: &Mem) -> String {
         rig.step();
     }
     let why = rig.fatal().expect("refused").to_owned();
-    assert!(why.contains("a newer sordini has written it. Start that version"), "{why}");
+    assert!(why.contains("Run the newer sordini that wrote it"), "{why}");
     why
 }
 

@@ -129,17 +129,17 @@ fn bases(rebuilt: &Rebuilt) -> Vec<u64> {
 fn what_does_not_fit_its_log_is_refused() {
     let (start, to) = (Offset(5), Offset(1));
     let cases = [
-        (append(LOG, 3, 1), "ends at 4 and goes on at 3"),
-        (append(LOG, 5, 1), "ends at 4 and goes on at 5"),
-        (stored(LOG, 3, 1), "ends at 4 and goes on at 3"),
-        (stored(LOG, 5, 1), "ends at 4 and goes on at 5"),
-        (Frame::Truncate { log: LOG, to }, "reaches from 2 to 4 and was cut at 1"),
-        (Frame::Truncate { log: LOG, to: start }, "reaches from 2 to 4 and was cut at 5"),
+        (append(LOG, 3, 1), "ends at 4 but continues at 3"),
+        (append(LOG, 5, 1), "ends at 4 but continues at 5"),
+        (stored(LOG, 3, 1), "ends at 4 but continues at 3"),
+        (stored(LOG, 5, 1), "ends at 4 but continues at 5"),
+        (Frame::Truncate { log: LOG, to }, "spans 2..4 but was truncated to 1"),
+        (Frame::Truncate { log: LOG, to: start }, "spans 2..4 but was truncated to 5"),
         (Frame::LogStart { log: LOG, start }, "ends at 4 and starts at 5"),
         (create(LOG), "was created twice"),
         (create(GONE), "was created twice"),
-        (state(GONE, 1), "is not known"),
-        (Frame::LogDelete { log: GONE }, "is not there"),
+        (state(GONE, 1), "is unknown"),
+        (Frame::LogDelete { log: GONE }, "does not exist"),
     ];
     for (frame, why) in cases {
         let (seen, frames) = ([state(LOG, 1)], [frame]);
