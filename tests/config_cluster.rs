@@ -176,7 +176,7 @@ fn only_an_existing_single_broker_is_exempt_and_only_from_membership_refusals() 
         assert_eq!(client(&["consume", "t", "--broker", &at], ""), "kept\n");
     }
     let said = layout.plain(dir, 1, &format!("{foreign}principal.builder.class=a.B")).refusal();
-    assert!(said.contains("principal.builder.class cannot be obeyed"), "{said}");
+    assert!(said.contains("principal.builder.class is not supported"), "{said}");
     // Once it has grown into a cluster, it is a single broker no more.
     let nodes = [1, 2, 3].map(|node| layout.plain(dir, node, &layout.voters()));
     wait_until_whole(&at);
@@ -289,5 +289,5 @@ fn listeners_are_matched_by_name_whatever_their_order() {
             });
         }
     }
-    nodes[0].logs("node 3 has no listener called IN");
+    nodes[0].logs("node 3 has no listener named IN");
 }

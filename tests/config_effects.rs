@@ -245,7 +245,7 @@ fn a_dynamic_change_is_obeyed_logged_or_refused() {
         ("listener.name.plaintext.ssl.client.auth", "required", "Cannot update these configs"),
         ("compression.type", "brotli", "must be one of"),
         ("config.providers", "env", "Cannot update these configs"),
-        ("listener.name.other.max.connections", "1", "no client listener is called other"),
+        ("listener.name.other.max.connections", "1", "unknown client listener other"),
         ("max.connections.per.ip.overrides", "localhost:0", "expected IP-ADDRESS:COUNT"),
         ("max.connections.per.ip", "0", "no client could connect"),
         ("max.connections", "0", "no client could connect"),

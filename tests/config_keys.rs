@@ -120,7 +120,7 @@ fn values_that_are_satisfied_are_accepted_and_others_refused() {
         assert!(matches!(verdict, Ok(Verdict::Satisfied(_))), "{key}: {verdict:?}");
         let error = BrokerConfig::judge(key, refused).expect_err(key);
         let said = error.to_string();
-        assert!(said.starts_with(&format!("{key} cannot be obeyed")), "{said}");
+        assert!(said.starts_with(&format!("{key} is not supported")), "{said}");
         assert!(!error.is_skippable() && !said.contains("xyzzy"), "{said}");
     }
 }

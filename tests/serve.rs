@@ -88,7 +88,7 @@ fn a_broker_that_cannot_start_says_why_and_what_to_do() {
     fs::remove_file(path.join(".sordini")).expect("removed");
     fs::write(path.join("thesis.tex"), "").expect("written");
     let said = serve(&["127.0.0.1:0"]);
-    assert!(said.contains("holds \"thesis.tex\""), "{said}");
+    assert!(said.contains("contains \"thesis.tex\""), "{said}");
     assert_eq!(fs::read_dir(&path).expect("there").count(), 1, "something was left there");
     fs::remove_file(path.join("thesis.tex")).expect("removed");
     let first = Shell { broker: Broker::start(&path, &["--set", "cluster.id=castle"]) };
@@ -118,7 +118,7 @@ fn refused(args: &[&str]) -> String {
 #[test]
 fn a_broker_that_cannot_protect_as_it_is_told_does_not_start() {
     for (key, words) in [
-        ("listener.name.plaintext.max.connections.per.ip=1", "no such setting of its own"),
+        ("listener.name.plaintext.max.connections.per.ip=1", "cannot be overridden per listener"),
         ("listeners=SASL_PLAINTEXT://127.0.0.1:0", "expected PLAIN, SCRAM-SHA-256"),
         ("authorizer.class.name=a.Strict", "StandardAuthorizer"),
     ] {

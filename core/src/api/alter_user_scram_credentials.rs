@@ -59,7 +59,10 @@ pub fn answer(
             let strings = records.iter().map(|record| record.encode().len()).sum();
             match admin.draft.has_room(records.len(), strings) {
                 true => Ok(records),
-                false => Err(Refusal::new(ErrorCode::POLICY_VIOLATION, "this is too much at once")),
+                false => Err(Refusal::new(
+                    ErrorCode::POLICY_VIOLATION,
+                    "too many changes in one request; split it",
+                )),
             }
         });
         let why = change.map(|all| all.into_iter().for_each(|one| admin.draft.put(one))).err();

@@ -75,7 +75,7 @@ pub fn acl(asked: &AclCreation) -> Result<Acl, Refusal> {
         Refusal::invalid(format!("expected a principal as User:NAME, got {:?}", asked.principal))
     })?;
     if asked.host.is_empty() {
-        return Err(Refusal::invalid("expected an address as host, or *"));
+        return Err(Refusal::invalid("the host must be an IP address or *"));
     }
     // It outlives the request, whose memory its names would keep.
     let principal = Principal { kind: principal.kind.detached(), name: principal.name.detached() };

@@ -58,7 +58,7 @@ fn grow(
     let topic = admin.metadata().topic(&asked.name).ok_or(unknown)?;
     if topic.internal() {
         // Groups would be looked for where they are not.
-        let words = "the partitions of a topic that belongs to the broker stay as they are";
+        let words = "the partition count of an internal topic cannot be changed";
         return Err(Refusal::invalid(words));
     }
     let id = topic.id;

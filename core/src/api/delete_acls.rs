@@ -95,7 +95,9 @@ fn delete<'a>(
         permission: asked.permission_type,
     };
     if !filter.is_complete() {
-        return Err(Refusal::invalid("a filter names what it wants, or 1 for anything"));
+        return Err(Refusal::invalid(
+            "the filter contains an UNKNOWN value; use a specific value or ANY (1)",
+        ));
     }
     let gone = index.matching(&filter)?;
     check_room(admin, &gone)?;

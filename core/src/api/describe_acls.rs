@@ -46,7 +46,9 @@ fn found(
         permission: request.permission_type,
     };
     if !filter.is_complete() {
-        return Err(Refusal::invalid("a filter names what it wants, or 1 for anything"));
+        return Err(Refusal::invalid(
+            "the filter contains an UNKNOWN value; use a specific value or ANY (1)",
+        ));
     }
     let mut found: BTreeMap<Pattern, Vec<Acl>> = BTreeMap::new();
     for acl in admin.metadata().acls().iter().filter(|acl| filter.matches(acl)) {

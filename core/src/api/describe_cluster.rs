@@ -21,7 +21,7 @@ pub fn answer(admin: &Admin<'_>, request: &DescribeClusterRequest) -> DescribeCl
         BROKERS => described(admin, request),
         CONTROLLERS => refused(Refusal::new(
             ErrorCode::MISMATCHED_ENDPOINT_TYPE,
-            "this endpoint is a broker's, the request wants a controller's",
+            "the request is for a controller endpoint, but this is a broker endpoint",
         )),
         other => refused(Refusal::new(
             ErrorCode::UNSUPPORTED_ENDPOINT_TYPE,

@@ -136,9 +136,9 @@ fn describe(admin: &Admin<'_>, asked: &DescribeConfigsResource) -> Result<Vec<En
         }
         Some(ResourceKind::Group) => Ok(of_group(admin, name)),
         Some(ResourceKind::ClientMetrics) => {
-            Err(Refusal::invalid("this broker takes no metrics of clients"))
+            Err(Refusal::invalid("client metrics are not supported"))
         }
-        None => Err(Refusal::invalid(format!("there is no resource type {}", asked.resource_type))),
+        None => Err(Refusal::invalid(format!("unknown resource type {}", asked.resource_type))),
     }
 }
 

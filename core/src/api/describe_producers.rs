@@ -50,7 +50,7 @@ pub fn handle(
                     Ok(()) if node.metadata.topic(&topic.name).is_some() => {
                         Refusal { code, message: None }
                     }
-                    Ok(()) => Refusal::new(code, "there is no such topic"),
+                    Ok(()) => Refusal::new(code, "the topic does not exist"),
                     Err(why) => why.into(),
                 };
                 return PartitionResponse {

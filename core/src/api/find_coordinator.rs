@@ -127,8 +127,12 @@ fn home(
     topic: &str,
     key: &str,
 ) -> Result<(NodeId, Endpoint), Refusal> {
-    let nobody =
-        || Refusal::new(ErrorCode::COORDINATOR_NOT_AVAILABLE, "nobody leads its partition");
+    let nobody = || {
+        Refusal::new(
+            ErrorCode::COORDINATOR_NOT_AVAILABLE,
+            "the coordinator's partition has no leader",
+        )
+    };
     if !node.is_clustered() {
         return Ok((node.config.node_id, node.config.endpoint(listener).clone()));
     }

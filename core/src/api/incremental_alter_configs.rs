@@ -56,7 +56,7 @@ fn alter(
     let unknown = asked.configs.iter().find(|c| !(SET..=SUBTRACT).contains(&c.config_operation));
     if let Some(config) = unknown {
         let (operation, key) = (config.config_operation, &config.name);
-        let words = format!("there is no operation {operation}, as asked for {key}");
+        let words = format!("unknown operation {operation} for {key}");
         return Err(Refusal::invalid(words));
     }
     admin.check_resource(&resource)?;

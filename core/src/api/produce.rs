@@ -51,8 +51,8 @@ const RECORD_OVERHEAD_MIN: i32 = 14;
 const TRANSFER_WAIT_MS: u64 = 5000;
 
 /// What a producer is told while the disk is full.
-const DISK_FULL: &str = "the broker's disk is nearly full: records are refused until space is freed; \
-     delete topics, lower their retention, or enlarge the file system";
+const DISK_FULL: &str = "the broker's disk is nearly full: writes are rejected until space is freed; delete topics, \
+     lower their retention, or enlarge the file system";
 
 const TOO_MANY_PRODUCERS: &str = "the broker has reached max.producer.states: reuse producers, \
      lower producer.id.expiration.ms, or raise the cap";
@@ -138,7 +138,8 @@ impl Produce {
         match bad {
             None => Served::Silence,
             Some(((.., index), answer)) => Served::Close(format!(
-                "partition {index} was refused with error {} and acks=0 has no other way to tell",
+                "partition {index} failed with error {}; closing the connection because acks=0 has \
+                 no response",
                 answer.error_code
             )),
         }
@@ -399,7 +400,7 @@ fn failed(code: ErrorCode) -> Answer {
 fn excluded(code: ErrorCode) -> Answer {
     let mut answer = failed(code);
     if code == ErrorCode::INVALID_TXN_STATE {
-        answer.0.error_message = Some(Str::of("the partition is no part of the transaction"));
+        answer.0.error_message = Some(Str::of("the partition was not added to the transaction"));
     }
     answer
 }

@@ -231,7 +231,7 @@ impl Accounts {
     fn judge_plain(&self, listener: ListenerId, token: &[u8]) -> Verdict {
         let parts = std::str::from_utf8(token).map(|text| text.split('\0').collect::<Vec<_>>());
         let Ok([authority, user, password]) = parts.as_deref() else {
-            return Verdict::Unknown(Str::of("it says nothing that PLAIN has"));
+            return Verdict::Unknown(Str::of("malformed SASL/PLAIN message"));
         };
         let known = self.passwords.get(&(listener, (*user).to_owned()));
         let is_it = self.seal(password).ct_eq(known.unwrap_or(&[0; 32]));
@@ -247,11 +247,11 @@ impl Accounts {
 }
 
 fn wrong(user: &str) -> Verdict {
-    let why = format!("login as {user:?} failed: nobody has this name and this password");
+    let why = format!("login as {user:?} failed: invalid username or password");
     Verdict::Unknown(Str::message(&why))
 }
 
 /// What RFC 7628 says to whom nobody knows.
 const INVALID_TOKEN: &[u8] = br#"{"status":"invalid_token"}"#;
-const NO_KEYS: &str = "no keys are known yet (sasl.oauthbearer.jwks.endpoint.url)";
-const NO_SCRAM: Verdict = Verdict::Unknown(Str::of("it says nothing that SCRAM has"));
+const NO_KEYS: &str = "no signing keys have been loaded yet (sasl.oauthbearer.jwks.endpoint.url)";
+const NO_SCRAM: Verdict = Verdict::Unknown(Str::of("malformed SASL/SCRAM message"));

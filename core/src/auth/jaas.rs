@@ -19,7 +19,7 @@ pub struct Login {
 
 /// Why a text is no such line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("expected CLASS required NAME=\"VALUE\" ...; with a semicolon at its end")]
+#[error("expected CLASS required NAME=\"VALUE\" ...; with a final semicolon")]
 pub struct NoLogin;
 
 impl Login {

@@ -95,8 +95,7 @@ impl SubjectRules {
 impl Rewrite {
     /// Reads a rule behind its first word, and gives what comes after it.
     fn read(text: &str) -> Result<(Rewrite, &str), String> {
-        let slash =
-            || "expected RULE:EXPRESSION/NAME/, with L or U behind it or nothing".to_owned();
+        let slash = || "expected RULE:EXPRESSION/NAME/, optionally followed by L or U".to_owned();
         let (expression, rest) = until_slash(text).ok_or_else(slash)?;
         let (replacement, rest) = until_slash(rest).ok_or_else(slash)?;
         let (case, rest) = match rest.as_bytes().first() {
@@ -107,7 +106,7 @@ impl Rewrite {
         let build = |expression: &str| {
             let mut builder = RegexBuilder::new(expression);
             let built = builder.unicode(false).size_limit(COMPILED_BYTES_MAX).build();
-            built.map_err(|error| format!("{expression} is no expression: {error}"))
+            built.map_err(|error| format!("invalid regular expression {expression}: {error}"))
         };
         let part = build(expression)?;
         let whole = build(&format!(r"\A(?:{expression})\z"))?;

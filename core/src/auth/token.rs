@@ -74,8 +74,8 @@ impl Keys {
     /// # Errors
     /// If it is none, or has no key that can be used.
     pub fn read(json: &[u8]) -> Result<Keys, &'static str> {
-        let set: Value = serde_json::from_slice(json).map_err(|_| "it is no JSON")?;
-        let keys = set["keys"].as_array().ok_or("it has no list of keys")?;
+        let set: Value = serde_json::from_slice(json).map_err(|_| "it is not valid JSON")?;
+        let keys = set["keys"].as_array().ok_or("it has no \"keys\" array")?;
         let signs = |key: &&Value| key["use"].as_str().is_none_or(|word| word == "sig");
         let read = |key: &Value| {
             // Some providers pad their base64, or use the standard alphabet.
@@ -130,7 +130,11 @@ impl Keys {
         }
         let bearer = self.check(token.trim(), rules, now)?;
         let speaks_for = authority.strip_prefix("a=").is_none_or(|named| named == bearer.user);
-        if speaks_for { Ok(bearer) } else { Err("its token is for another user than it names") }
+        if speaks_for {
+            Ok(bearer)
+        } else {
+            Err("the token's subject differs from the authorization ID")
+        }
     }
 
     fn check(&self, token: &str, rules: &TokenRules, now: Wall) -> Result<Bearer, &'static str> {
@@ -146,19 +150,19 @@ impl Keys {
         let mut keys = self.0.iter().filter(has_id);
         if !keys.any(|key| key.shape.has_signed(algorithm, signed.as_bytes(), &signature)) {
             let is_named = id.is_some() && self.0.iter().any(|key| key.id.as_deref() == id);
-            return Err(if is_named { "its token has an invalid signature" } else { UNKNOWN_KEY });
+            return Err(if is_named { "the token has an invalid signature" } else { UNKNOWN_KEY });
         }
         let time = |name: &str| claims[name].as_f64().map(|s| s as i64);
-        let until = time("exp").ok_or("its token does not say when it ends")?;
+        let until = time("exp").ok_or("the token has no expiration time (exp)")?;
         let now_s = now.0 / 1000;
         if until.saturating_add(rules.skew_s) <= now_s {
-            return Err("its token has ended");
+            return Err("the token has expired");
         }
         if time("nbf").is_some_and(|from| from.saturating_sub(rules.skew_s) > now_s) {
-            return Err("its token does not count yet");
+            return Err("the token is not valid yet (nbf)");
         }
         if rules.issuer.as_deref().is_some_and(|issuer| claims["iss"] != issuer) {
-            return Err("its token is of another issuer (sasl.oauthbearer.expected.issuer)");
+            return Err("the token has the wrong issuer (sasl.oauthbearer.expected.issuer)");
         }
         let is_for = |name: &String| match &claims["aud"] {
             Value::Array(all) => all.iter().any(|one| one == name),
@@ -166,24 +170,26 @@ impl Keys {
         };
         // RFC 7519, 4.1.3: a recipient that is not among the audiences must refuse the token.
         if rules.audience.is_empty() && !claims["aud"].is_null() {
-            return Err("its token has an audience: set sasl.oauthbearer.expected.audience to it");
+            return Err(
+                "the token has an audience, but sasl.oauthbearer.expected.audience is not set",
+            );
         }
         if !rules.audience.is_empty() && !rules.audience.iter().any(is_for) {
-            return Err("its token is for others (sasl.oauthbearer.expected.audience)");
+            return Err("the token has the wrong audience (sasl.oauthbearer.expected.audience)");
         }
         let user = claims[&rules.name].as_str().filter(|name| !name.is_empty());
-        let user = user.ok_or("its token names nobody (sasl.oauthbearer.sub.claim.name)")?;
+        let user = user.ok_or("the token has no subject (sasl.oauthbearer.sub.claim.name)")?;
         Ok(Bearer { user: user.to_owned(), until: Wall(until.saturating_mul(1000)) })
     }
 }
 
 /// The refusal after which the key set should be fetched again.
-pub const UNKNOWN_KEY: &str = "its token is signed by a key that is not in the key set";
+pub const UNKNOWN_KEY: &str = "the token is signed by a key that is not in the key set";
 /// The RSA key sizes that ring verifies.
 const MODULUS_BYTES: std::ops::RangeInclusive<usize> = 256..=1024;
 const NO_USABLE_KEY: &str =
     "it has no signing key of type RSA (2048 to 8192 bits), P-256, P-384 or Ed25519";
-const NO_TOKEN: &str = "it says nothing that OAUTHBEARER has";
+const NO_TOKEN: &str = "malformed SASL/OAUTHBEARER message";
 
 impl Shape {
     /// Whether this key has signed a message by an algorithm, which must be one of its own kind.

@@ -104,7 +104,7 @@ pub struct BrokerConfig {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum GivenError {
     /// A key that nobody knows.
-    #[error("no configuration key is called {name}{}", suggestion(.near))]
+    #[error("unknown configuration key {name}{}", suggestion(.near))]
     Unknown {
         /// The key.
         name: String,
@@ -115,7 +115,7 @@ pub enum GivenError {
     #[error(transparent)]
     Value(#[from] ValueError),
     /// A setting that Sordini cannot obey and must not ignore.
-    #[error("{name} cannot be obeyed: {why}")]
+    #[error("{name} is not supported: {why}")]
     Refused {
         /// The key.
         name: String,
@@ -131,7 +131,7 @@ pub enum GivenError {
         value: String,
     },
     /// Two data directories.
-    #[error("log.dirs={0}: one data directory is used, give one")]
+    #[error("log.dirs={0}: only one data directory is supported")]
     Dirs(String),
 }
 
@@ -362,15 +362,15 @@ fn authorizer(
     let super_users = Authorizer::super_users(&list).map_err(|value| ValueError {
         name: "super.users".into(),
         value,
-        why: "expected User:NAME, and semicolons between several".into(),
+        why: "expected User:NAME entries separated by semicolons".into(),
     })?;
     Ok(class.map(|_| Authorizer { super_users, allows_without_acl }))
 }
 
 fn unknown(name: &str) -> GivenError {
     if name.starts_with("listener.name.") {
-        let why = "A listener or SASL mechanism has no such setting of its own. Check the \
-                   spelling, which is in lower case, or set the key without its prefix.";
+        let why = "This setting cannot be overridden per listener or SASL mechanism. Check the spelling \
+             (the prefix is lower case), or set the key without its prefix.";
         return GivenError::Refused { name: name.to_owned(), why };
     }
     let known = table::BROKER.iter().chain(table::FIXED).map(|row| row.name).chain([CLUSTER_ID]);
@@ -463,9 +463,9 @@ mod tests {
     fn a_misspelt_key_is_told_which_one_was_meant() {
         refused(
             &[("num.partition", "3")],
-            "no configuration key is called num.partition; did you mean num.partitions?",
+            "unknown configuration key num.partition; did you mean num.partitions?",
         );
-        refused(&[("xyzzy", "3")], "no configuration key is called xyzzy");
+        refused(&[("xyzzy", "3")], "unknown configuration key xyzzy");
     }
 
     #[test]
@@ -478,7 +478,7 @@ mod tests {
             &[("advertised.listeners", "localhost:9092")],
             "advertised.listeners=localhost:9092: expected PLAINTEXT://HOST:PORT",
         );
-        refused(&[("log.dirs", "/a,/b")], "log.dirs=/a,/b: one data directory is used, give one");
+        refused(&[("log.dirs", "/a,/b")], "log.dirs=/a,/b: only one data directory is supported");
     }
 
     #[test]

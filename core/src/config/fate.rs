@@ -31,7 +31,7 @@ pub fn verdict(name: &str, row: &Row, value: &Value) -> Verdict {
     match row.fate {
         Fate::Obeyed => exception(name, row, &text).unwrap_or(Verdict::Obeyed),
         Fate::Irrelevant => Verdict::Irrelevant(row.doc),
-        Fate::Warned if is_default => Verdict::Satisfied("The default asks for nothing."),
+        Fate::Warned if is_default => Verdict::Satisfied("The default value has no effect."),
         Fate::Warned => Verdict::Warned(row.doc),
         Fate::Fixed(satisfied) => {
             let is_satisfied = match (satisfied, value) {
@@ -42,7 +42,7 @@ pub fn verdict(name: &str, row: &Row, value: &Value) -> Verdict {
                 _ => false,
             };
             match is_default || is_satisfied {
-                true => Verdict::Satisfied("Sordini already behaves as this value asks."),
+                true => Verdict::Satisfied("Sordini already behaves this way."),
                 false => Verdict::Refused(row.doc),
             }
         }
@@ -64,7 +64,9 @@ fn exception(name: &str, row: &Row, text: &str) -> Option<Verdict> {
                     "Users are read only from listener.name.LISTENER.MECHANISM.sasl.jaas.config; \
                      move them there.",
                 ),
-                false => Verdict::Satisfied("It defines no users, and the broker logs in nowhere."),
+                false => Verdict::Satisfied(
+                    "It defines no users, and the broker makes no outgoing SASL connections.",
+                ),
             })
         }
         _ => None,

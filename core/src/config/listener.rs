@@ -171,7 +171,7 @@ impl SaslConfig {
         let read = |name: &str| {
             Mechanism::parse(name.trim()).ok_or_else(|| {
                 let known = Mechanism::ALL.map(Mechanism::name).join(", ");
-                let why = format!("{listener} has to ask clients who they are: expected {known}");
+                let why = format!("{listener} needs a SASL mechanism: expected {known}");
                 ValueError { name: ENABLED.into(), value: name.trim().into(), why }
             })
         };
@@ -221,8 +221,7 @@ impl SaslConfig {
                 retry_max: time("retry.backoff.max.ms", 10_000),
             }),
             None => {
-                let why = "OAUTHBEARER needs sasl.oauthbearer.jwks.endpoint.url, for the keys that \
-                           sign tokens";
+                let why = "OAUTHBEARER needs sasl.oauthbearer.jwks.endpoint.url to verify tokens";
                 let (name, value) = (ENABLED.into(), named.into());
                 return Err(ValueError { name, value, why: why.into() });
             }

@@ -250,7 +250,7 @@ impl Metadata {
 
     pub(super) fn node_joined(&mut self, node: NodeId, life: u64) -> Result<(), RecordError> {
         if self.nodes.insert(node, Member { life }) == Some(Member { life }) {
-            let what = format!("node {} joins with the directory that it has", node.0);
+            let what = format!("node {} joins again with the same directory ID", node.0);
             return Err(RecordError::Contradiction(what));
         }
         Ok(())
@@ -270,7 +270,8 @@ impl Metadata {
         target: &[NodeId],
     ) -> Result<(), RecordError> {
         if self.topic_by_id(topic).and_then(|topic| topic.partition(partition)).is_none() {
-            let what = format!("partition {partition} of {topic} moves, and does not exist");
+            let what =
+                format!("reassignment of partition {partition} of {topic}, which does not exist");
             return Err(RecordError::Contradiction(what));
         }
         let topic = self.topics.get_mut(&topic).expect("as above");
@@ -292,7 +293,7 @@ impl Metadata {
         };
         let follows = |now: &Configuration| now.version == 0 || now.version + 1 == members.version;
         if !known.is_some_and(follows) || members.voters.is_empty() {
-            let what = format!("members of partition {partition} of {topic}: {members:?}");
+            let what = format!("replica set of partition {partition} of {topic}: {members:?}");
             return Err(RecordError::Contradiction(what));
         }
         let Some(topic) = self.topics.get_mut(&topic) else {
@@ -339,12 +340,12 @@ pub enum LeaveError {
     #[error("node {0} does not belong to the cluster")]
     Unknown(i32),
     /// It would come back at once.
-    #[error("node {0} is still there: stop it first")]
+    #[error("node {0} is still running: stop it first")]
     Alive(i32),
     /// Replicas would be missing.
     #[error(
-        "node {node} has replicas of {partitions} partitions: move them first, as with \
-         kafka-reassign-partitions"
+        "node {node} has replicas of {partitions} partitions: reassign them first, for example \
+         with kafka-reassign-partitions"
     )]
     Needed {
         /// The node.

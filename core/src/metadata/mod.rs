@@ -394,20 +394,20 @@ impl Fold for Metadata {
         let contradiction = |what: String| Err(RecordError::Contradiction(what));
         if at != self.end {
             return contradiction(format!(
-                "the record at offset {at} came where {} was next",
+                "got the record at offset {at}, expected offset {}",
                 self.end
             ));
         }
         match record {
             MetadataRecord::ClusterId { id } => {
                 if let Some(old) = &self.cluster_id {
-                    return contradiction(format!("the cluster is {old} already, now {id}"));
+                    return contradiction(format!("the cluster ID changes from {old} to {id}"));
                 }
                 self.cluster_id = Some(id.clone());
             }
             MetadataRecord::TopicCreated { topic, name } => {
                 if self.names.contains_key(name.as_str()) || self.topics.contains_key(topic) {
-                    return contradiction(format!("topic {name} ({topic}) is there already"));
+                    return contradiction(format!("topic {name} ({topic}) already exists"));
                 }
                 let name: Arc<str> = name.as_str().into();
                 self.add(Topic { id: *topic, name, partitions: Vec::new() });
@@ -489,19 +489,19 @@ impl Fold for Metadata {
             MetadataRecord::ProducerIdBlock { next } => {
                 if *next <= self.producer_id_next {
                     return contradiction(format!(
-                        "producer ids up to {next} are given out already"
+                        "producer IDs up to {next} are already allocated"
                     ));
                 }
                 self.producer_id_next = *next;
             }
             MetadataRecord::AclAdded { acl } => {
                 if !self.acls.add(acl) {
-                    return contradiction(format!("{acl:?} is there already"));
+                    return contradiction(format!("{acl:?} already exists"));
                 }
             }
             MetadataRecord::AclRemoved { acl } => {
                 if !self.acls.remove(acl) {
-                    return contradiction(format!("removal of {acl:?}, which is not there"));
+                    return contradiction(format!("removal of {acl:?}, which does not exist"));
                 }
             }
             MetadataRecord::QuotaSet { entity, limit, amount } => {
@@ -509,7 +509,9 @@ impl Fold for Metadata {
             }
             MetadataRecord::QuotaRemoved { entity, limit } => {
                 if !self.remove_quota(entity, *limit) {
-                    return contradiction(format!("removal of a quota that {entity:?} has not"));
+                    return contradiction(format!(
+                        "removal of a quota that {entity:?} does not have"
+                    ));
                 }
             }
             MetadataRecord::UserSet { name, hash, credential } => {

@@ -73,7 +73,8 @@ pub enum MetadataRecord {
 pub enum RecordError {
     /// Written by a newer program.
     #[error(
-        "metadata record of kind {kind} version {version} is not known: it was written by a newer sordini; start that one"
+        "unknown metadata record of kind {kind} version {version}: it was written by a newer \
+         sordini; run that version"
     )]
     Unknown {
         /// Kind as read.
@@ -83,14 +84,15 @@ pub enum RecordError {
     },
     /// A checkpoint's section written by a newer program.
     #[error(
-        "metadata section of version {version} is not known: it was written by a newer sordini; start that one"
+        "unknown metadata section version {version}: it was written by a newer sordini; run that \
+         version"
     )]
     UnknownSave {
         /// Version as read.
         version: u16,
     },
     /// The bytes end early, or hold what cannot be.
-    #[error("metadata record is damaged: {what} at byte {at} of {len}")]
+    #[error("metadata record is corrupt: {what} at byte {at} of {len}")]
     Damaged {
         /// Which field, and what is wrong with it.
         what: &'static str,
@@ -100,7 +102,7 @@ pub enum RecordError {
         len: usize,
     },
     /// The record is sound, but contradicts the state that it is applied to.
-    #[error("metadata record contradicts what came before it: {0}")]
+    #[error("metadata record conflicts with earlier records: {0}")]
     Contradiction(String),
 }
 

@@ -63,9 +63,7 @@ pub enum AlterError {
     #[error("{0} have no settings that can be altered here")]
     Nothing(&'static str),
     /// More than one batch of the metadata log holds.
-    #[error(
-        "the request changes more at once than one batch of the metadata can hold: ask in several requests"
-    )]
+    #[error("the changes exceed one metadata batch: split the request")]
     TooMuch,
     /// A list is appended to a key that holds none.
     #[error("Can't {operation} to key {key} because its type is not LIST.")]
@@ -203,7 +201,7 @@ impl Admin<'_> {
         };
         let exists = |name| self.config.listeners.iter().any(|l| l.name.to_lowercase() == name);
         if let Some(listener) = key.listener.filter(|listener| !exists(*listener)) {
-            return refused(format!("no client listener is called {listener}"));
+            return refused(format!("unknown client listener {listener}"));
         }
         match BrokerConfig::judge(name, value) {
             Ok(_) => Ok(()),

@@ -96,19 +96,18 @@ pub enum TopicError {
     #[error("Excessively large number of partitions per request.")]
     TooManyPartitions,
     /// More than one batch of the metadata log holds.
-    #[error(
-        "the request changes more at once than one batch of the metadata can hold: ask in several requests"
-    )]
+    #[error("the changes exceed one metadata batch: split the request")]
     TooMuch,
     /// The node holds as many partitions as it can.
-    #[error("this broker holds as many partitions as it can; deleting topics makes room")]
+    #[error("this broker has reached its partition limit; delete topics first")]
     NodeFull,
     /// No replicas at all.
     #[error("Replication factor must be larger than 0, or -1 to use the default value.")]
     Replicas,
     /// More replicas than nodes.
     #[error(
-        "Unable to replicate the partition {wanted} time(s): The target replication factor of {wanted} cannot be marks because only {nodes} broker(s) are registered."
+        "Unable to replicate the partition {wanted} time(s): The target replication factor of \
+         {wanted} cannot be reached because only {nodes} broker(s) are registered."
     )]
     TooFewNodes {
         /// How many replicas are wanted.
@@ -121,7 +120,8 @@ pub enum TopicError {
     Assignment(#[from] AssignmentError),
     /// Nothing is created while the disk is full.
     #[error(
-        "the disk is nearly full: nothing can be created before there is room; deleting topics makes some"
+        "the disk is nearly full: free some space, for example by deleting topics, before creating \
+         partitions"
     )]
     DiskFull,
 }

@@ -163,12 +163,12 @@ pub enum Frame {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Malformed {
     /// They are nothing that is ever said.
-    #[error("no frame of this protocol")]
+    #[error("not a frame of the peer protocol")]
     Nonsense,
     /// The sender is of another time.
     #[error(
-        "it speaks version {0} of what nodes say to each other, and this one version {VERSION}: \
-         give both the same sordini"
+        "it uses peer protocol version {0}, but this node uses version {VERSION}: run the same \
+         sordini version on both"
     )]
     Version(u16),
     /// An extension frame of a later release. It is skipped, and the connection stays open.

@@ -75,8 +75,8 @@ impl Peers {
         }
         (!missing.is_empty()).then(|| {
             format!(
-                "node {} has no listener called {missing}, so clients of that listener are told \
-                 another of its addresses; give all nodes the same listener names",
+                "node {} has no listener named {missing}, so clients of that listener get another \
+                 of its addresses; give all nodes the same listener names",
                 from.0
             )
         })
@@ -154,7 +154,7 @@ mod tests {
         let (mut peers, only) = (node(&[("IN", 11), ("OUT", 12)]), [("OUT", 22)]);
         greet(&mut peers, &only);
         let warning = peers.listeners_received(PEER, listeners(&only)).unwrap();
-        assert!(warning.starts_with("node 2 has no listener called IN,"), "{warning}");
+        assert!(warning.starts_with("node 2 has no listener named IN,"), "{warning}");
         assert_eq!(peers.listeners_received(PEER, listeners(&only)), None);
         assert_eq!(ports(&peers), [22; 3]);
     }

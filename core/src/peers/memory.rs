@@ -18,7 +18,7 @@ const PROCESSES_MAX: usize = 4;
 const DIRECTORIES_MAX: usize = 4096;
 
 /// Part of the message with which a process stops on a stale directory.
-pub const OLDER_COPY: &str = "the data directory is an older copy of itself";
+pub const OLDER_COPY: &str = "stale data directory";
 
 /// Known positions, and this node's own start.
 #[derive(Clone, Debug, Default)]

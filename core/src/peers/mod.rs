@@ -408,7 +408,7 @@ impl Peers {
         }
         for (conn, why) in self.refused.drain(..) {
             if let Some(why) = why.as_ref().filter(|why| !self.complaints.contains(why)) {
-                out.facts.push(Fact::Warning(format!("another node is not heard: {why}")));
+                out.facts.push(Fact::Warning(format!("rejected peer connection: {why}")));
                 self.complaints.truncate(COMPLAINTS_MAX - 1);
                 self.complaints.insert(0, why.clone());
             }
@@ -498,7 +498,7 @@ mod tests {
             out.facts
         });
         let [Fact::Warning(why)] = &said[0][..] else { panic!("{said:?}") };
-        assert!(why.contains("speaks version 7") && why.contains("this one version 1"), "{why}");
+        assert!(why.contains("protocol version 7") && why.contains("uses version 1"), "{why}");
         assert!(said[1].is_empty(), "{said:?}");
     }
 }

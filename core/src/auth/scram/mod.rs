@@ -141,7 +141,7 @@ impl fmt::Debug for Credential {
 
 /// What a client has said that is no message of SCRAM.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("expected a message of SCRAM (RFC 5802)")]
+#[error("expected a SCRAM message (RFC 5802)")]
 pub struct Malformed;
 
 /// A client's first message.

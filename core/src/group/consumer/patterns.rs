@@ -40,7 +40,7 @@ pub fn check(pattern: &str) -> Result<(), String> {
 
 fn compile(pattern: &str) -> Result<Pattern, String> {
     if pattern.len() > PATTERN_BYTES_MAX {
-        return Err(format!("it has more than {PATTERN_BYTES_MAX} bytes"));
+        return Err(format!("it is longer than {PATTERN_BYTES_MAX} bytes"));
     }
     Pattern::new(pattern, false, COMPILED_BYTES_MAX)
 }
