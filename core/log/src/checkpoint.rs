@@ -10,7 +10,7 @@ use crate::format::{self, Newer, Part};
 use crate::id::{GroupSeq, LogDir, LogId, Offset, SegmentName};
 use crate::segment::{LogConfig, Segment};
 use crate::span::Spans;
-use crate::storage::Section;
+
 use crate::time::Wall;
 use bytes::Bytes;
 use std::sync::Arc;
@@ -454,5 +454,27 @@ impl Reader {
         let name = self.bytes()?;
         let name = std::str::from_utf8(&name).map_err(|_| self.nonsense("a name is not UTF-8"))?;
         Ok(LogDir { name: Arc::from(name), log })
+    }
+}
+
+/// A piece of the checkpoint that is somebody else's: state that was folded from logs.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Section {
+    /// What it is: one of [`crate::format::section`].
+    pub name: u16,
+    /// Which log it belongs to, if it is about one.
+    pub log: Option<LogId>,
+    /// Version of its own format.
+    pub version: u16,
+    /// Its bytes, opaque here.
+    pub bytes: Bytes,
+}
+
+impl Section {
+    /// A section in the version that is written now; its name has a row in [`crate::format`].
+    pub fn new(name: u16, log: Option<LogId>, bytes: Bytes) -> Section {
+        let version = format::version(Part::Section(name));
+        let version = u16::try_from(version).expect("a row has a version that fits");
+        Section { name, log, version, bytes }
     }
 }

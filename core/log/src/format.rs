@@ -11,11 +11,7 @@
 //! `.sordini` is raised before anything new is written, and older programs refuse the directory
 //! instead of dropping what they do not know. `docs/formats.md` lists what each format has.
 
-use crate::checkpoint::Checkpoint;
-use crate::id::LogId;
-use crate::journal::{Frame, JournalImage};
-use bytes::Bytes;
-use sordini_wire::batch::Batch;
+pub use crate::compatibility::check;
 use std::fmt;
 
 /// A format: what it brought.
@@ -116,42 +112,6 @@ impl Part {
             false => Err(Newer { part: self, version }),
         }
     }
-}
-
-/// Refuses a checkpoint and the journal behind it if a newer program has put something into them.
-/// The contents are their owner's; only the versions at their front are read here.
-pub fn check(checkpoint: &Checkpoint, image: &JournalImage) -> Result<(), Newer> {
-    for section in &checkpoint.sections {
-        Part::Section(section.name).known(section.version.into())?;
-    }
-    checkpoint.logs.iter().try_for_each(|log| hard_state(&log.hard_state))?;
-    image.groups.iter().flat_map(|group| &group.frames).try_for_each(|frame| match frame {
-        Frame::HardState { state, .. } => hard_state(state),
-        Frame::Append { log: LogId::METADATA, bytes, .. } => records(bytes),
-        _ => Ok(()),
-    })
-}
-
-/// A hard state begins with its version; there may be none.
-fn hard_state(state: &[u8]) -> Result<(), Newer> {
-    match state.first_chunk() {
-        Some(version) => Part::HardState.known(u16::from_be_bytes(*version).into()),
-        None => Ok(()),
-    }
-}
-
-/// A record of the metadata log begins with its kind and version. One that cannot be read is
-/// damaged, which others find.
-fn records(batch: &Bytes) -> Result<(), Newer> {
-    let Ok(batch) = Batch::parse(batch.clone()) else { return Ok(()) };
-    let Ok(records) = batch.records(batch.bytes().len()) else { return Ok(()) };
-    for value in records.map_while(Result::ok).filter_map(|record| record.value) {
-        if let Some([a, b, c, d]) = value.first_chunk() {
-            let (kind, version) = (u16::from_be_bytes([*a, *b]), u16::from_be_bytes([*c, *d]));
-            Part::Record(kind).known(version.into())?;
-        }
-    }
-    Ok(())
 }
 
 impl fmt::Display for Part {

@@ -9,6 +9,8 @@ pub mod checkpoint;
 #[cfg(test)]
 mod checkpoint_tests;
 pub mod clean;
+mod compatibility;
+mod config;
 pub mod directory_owner;
 pub mod disk;
 pub mod format;

@@ -19,13 +19,13 @@
 //! written is in [`crate::writer`]; who gives it its turn is the storage.
 
 use crate::cache::{Cache, Cached};
-use crate::clean::CleanPoint;
+use crate::clean::{CleanPoint, Cleaned};
 use crate::disk::Query;
 use crate::id::{Generation, GroupSeq, LogDir, Offset, SegmentName};
 use crate::journal::Stored;
 use crate::segment::{Head, LogConfig, Mark, Segment};
 use crate::span::Spans;
-use crate::storage::{Expected, Unnamed};
+
 use crate::tail::Tail;
 use crate::time::Wall;
 use crate::writer::{Stale, Writer};
@@ -557,4 +557,34 @@ impl Log {
         let grows = self.pending.windows(2).all(|next| next[0].end <= next[1].end);
         assert!(grows, "{log}: a group stands for records that were cut off");
     }
+}
+
+/// What a log's files must have held when the process started.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Expected {
+    /// Everything below this offset.
+    pub end: Offset,
+    /// Bytes of the last segment below `end`.
+    pub last_bytes: u64,
+}
+
+impl Expected {
+    pub fn of(log: &Log) -> Expected {
+        let last = log.segments.iter().rfind(|segment| segment.base < log.written);
+        Expected { end: log.written, last_bytes: last.map_or(0, |last| log.believed_bytes(last)) }
+    }
+
+    pub fn truncate(&mut self, to: Offset) {
+        if to < self.end {
+            *self = Expected { end: to, last_bytes: 0 };
+        }
+    }
+}
+
+/// What a cleaning has written and no durable checkpoint names yet.
+#[derive(Clone, Debug)]
+pub(crate) struct Unnamed {
+    pub cleaned: Cleaned,
+    /// The checkpoint that will.
+    pub checkpoint: Option<u64>,
 }

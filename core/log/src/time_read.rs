@@ -9,7 +9,7 @@ use crate::disk::{Found, Query};
 use crate::id::Offset;
 use crate::log::Log;
 use crate::segment::{Segment, later, latest_of, record_at};
-use crate::storage::{Latest, TimeQuery};
+
 use sordini_wire::batch::Batch;
 use std::cmp::Reverse;
 
@@ -147,4 +147,44 @@ impl Log {
 /// A cached batch, unless its bytes are lost.
 fn opened(entry: &Cached) -> Option<Batch> {
     Batch::parse(entry.bytes.clone()).ok()
+}
+
+/// Which record is looked for, and how far the search has come.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum TimeQuery {
+    /// The first one with at least this timestamp, ms.
+    At(i64),
+    /// The first one with the largest timestamp.
+    Max(Latest),
+}
+
+/// How far a search for the largest timestamp has come. Segments are searched from the one that
+/// promises most on; what a segment promises is an upper bound, so the search ends when none
+/// promises more than was found.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Latest {
+    /// The best record so far, or nothing.
+    pub(crate) best: Found,
+    /// The segment that was searched last: what it promised, and its base.
+    pub(crate) passed: Option<(i64, Offset)>,
+}
+
+impl Default for Latest {
+    fn default() -> Latest {
+        Latest { best: Found::Nothing, passed: None }
+    }
+}
+
+impl TimeQuery {
+    /// A segment was searched; whether what was found is the answer.
+    pub fn found(&mut self, found: Found) -> bool {
+        match self {
+            TimeQuery::At(_) => found != Found::Nothing,
+            TimeQuery::Max(latest) => {
+                let best = std::mem::replace(&mut latest.best, Found::Nothing);
+                latest.best = later(best, found);
+                false
+            }
+        }
+    }
 }

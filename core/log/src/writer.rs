@@ -19,12 +19,12 @@
 //! names it; a segment is synced when it closes, its indexes then and now and then. Remains of an earlier life are cut off before the
 //! first piece: recovery believes a segment only up to the checkpoint.
 
+use crate::config::StorageConfig;
 use crate::disk::{Data, DirName, DiskOp, Done, FileName, LogFile, OpKind, SegmentStep};
 use crate::id::{Generation, Offset};
 use crate::journal::Stored;
 use crate::log::Log;
 use crate::segment::{INDEX_ENTRY_BYTES, Segment, TIME_ENTRY_BYTES};
-use crate::storage::StorageConfig;
 use crate::tail::Tail;
 use crate::time::Mono;
 use bytes::Bytes;

@@ -16,7 +16,7 @@ use super::{Note, Storage};
 use crate::clean::{CleanPoint, Cleaned};
 use crate::disk::{DiskOp, Done, FileName, OpKind};
 use crate::id::{LogId, Offset, SegmentName};
-use crate::log::Log;
+use crate::log::{Log, Unnamed};
 use crate::segment::Segment;
 use crate::span::{Span, Spans};
 use crate::time::Now;
@@ -26,14 +26,6 @@ use sordini_mutant::mutant;
 
 /// How long replaced files are kept.
 const LINGER_MS: u64 = 5000;
-
-/// What a cleaning has written and no durable checkpoint names yet.
-#[derive(Clone, Debug)]
-pub(crate) struct Unnamed {
-    pub cleaned: Cleaned,
-    /// The checkpoint that will.
-    checkpoint: Option<u64>,
-}
 
 impl Log {
     /// The segments as they will be, and how far they are compacted then.

@@ -6,30 +6,8 @@
 use super::{Note, Storage};
 use crate::disk::{DirEntry, LogFile};
 use crate::id::{LogId, Offset, SegmentName};
-use crate::log::Log;
+use crate::log::Expected;
 use std::collections::BTreeMap;
-
-/// What a log's files must have held when the process started.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Expected {
-    /// Everything below this offset.
-    end: Offset,
-    /// Bytes of the last segment below `end`.
-    last_bytes: u64,
-}
-
-impl Expected {
-    pub fn of(log: &Log) -> Expected {
-        let last = log.segments.iter().rfind(|segment| segment.base < log.written);
-        Expected { end: log.written, last_bytes: last.map_or(0, |last| log.believed_bytes(last)) }
-    }
-
-    pub fn truncate(&mut self, to: Offset) {
-        if to < self.end {
-            *self = Expected { end: to, last_bytes: 0 };
-        }
-    }
-}
 
 impl Storage {
     /// Reports the segments that a listing lacks or shows too short.

@@ -17,7 +17,7 @@ pub mod check;
 mod checkpointing;
 mod cleaned;
 mod completions;
-mod config;
+
 mod holdings;
 mod life;
 mod mend;
@@ -34,13 +34,12 @@ mod tests;
 mod truncate;
 mod write;
 
-pub(crate) use cleaned::Unnamed;
-pub use config::StorageConfig;
+pub use crate::checkpoint::Section;
+pub use crate::config::StorageConfig;
+pub use crate::time_read::{Latest, TimeQuery};
 pub use holdings::{Holdings, Levels};
-pub(crate) use missing::Expected;
-pub use notes::{
-    Latest, Lookup, Note, Read, Recovered, RecoveredLog, Replay, Replayed, Room, Section, TimeQuery,
-};
+
+pub use notes::{Lookup, Note, Read, Recovered, RecoveredLog, Replay, Replayed, Room};
 
 use crate::disk::{DiskOp, Found, LogFile, OpKind};
 use crate::id::{Epoch, Generation, GroupSeq, LogDir, LogId, Offset, SegmentName};

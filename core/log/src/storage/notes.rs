@@ -1,10 +1,10 @@
 //! What the storage says to its owner, and what it answers.
 
+use crate::checkpoint::Section;
 use crate::disk::{Found, OpKind};
-use crate::format::{self, Part};
 use crate::id::{Epoch, GroupSeq, LogDir, LogId, Offset, SegmentName};
-use crate::segment::later;
 use crate::time::Wall;
+use crate::time_read::TimeQuery;
 use bytes::Bytes;
 use smallvec::SmallVec;
 use sordini_wire::batch::Batch;
@@ -93,28 +93,6 @@ pub enum Room {
     Full,
     /// No: the disk is nearly full. Reads, deletes and retention go on, and it ends by itself.
     ReadOnly,
-}
-
-/// A piece of the checkpoint that is somebody else's: state that was folded from logs.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Section {
-    /// What it is: one of [`crate::format::section`].
-    pub name: u16,
-    /// Which log it belongs to, if it is about one.
-    pub log: Option<LogId>,
-    /// Version of its own format.
-    pub version: u16,
-    /// Its bytes, opaque here.
-    pub bytes: Bytes,
-}
-
-impl Section {
-    /// A section in the version that is written now; its name has a row in [`crate::format`].
-    pub fn new(name: u16, log: Option<LogId>, bytes: Bytes) -> Section {
-        let version = format::version(Part::Section(name));
-        let version = u16::try_from(version).expect("a row has a version that fits");
-        Section { name, log, version, bytes }
-    }
 }
 
 /// What recovery found.
@@ -222,44 +200,4 @@ pub enum Lookup {
     Cold { op: OpKind, query: TimeQuery, next: Offset },
     /// The next batch that could hold the answer is lost.
     Faulty,
-}
-
-/// Which record is looked for, and how far the search has come.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum TimeQuery {
-    /// The first one with at least this timestamp, ms.
-    At(i64),
-    /// The first one with the largest timestamp.
-    Max(Latest),
-}
-
-/// How far a search for the largest timestamp has come. Segments are searched from the one that
-/// promises most on; what a segment promises is an upper bound, so the search ends when none
-/// promises more than was found.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Latest {
-    /// The best record so far, or nothing.
-    pub(crate) best: Found,
-    /// The segment that was searched last: what it promised, and its base.
-    pub(crate) passed: Option<(i64, Offset)>,
-}
-
-impl Default for Latest {
-    fn default() -> Latest {
-        Latest { best: Found::Nothing, passed: None }
-    }
-}
-
-impl TimeQuery {
-    /// A segment was searched; whether what was found is the answer.
-    pub fn found(&mut self, found: Found) -> bool {
-        match self {
-            TimeQuery::At(_) => found != Found::Nothing,
-            TimeQuery::Max(latest) => {
-                let best = std::mem::replace(&mut latest.best, Found::Nothing);
-                latest.best = later(best, found);
-                false
-            }
-        }
-    }
 }

@@ -4,14 +4,14 @@
 //! go on and says where. What was replayed is durable, and nothing of it is believed to be in
 //! segments: these are cut at the checkpoint and refilled.
 
+use super::Recovered;
 use super::notes::{RecoveredLog, Replay, Replayed};
 use super::remove::Removal;
-use super::{Expected, Recovered};
 use crate::checkpoint::{Checkpoint, SavedLog};
-use crate::format;
+use crate::compatibility;
 use crate::id::{Epoch, GroupSeq, LogId, Offset};
 use crate::journal::{Finding, Frame, FrameKind, Identity, JournalImage};
-use crate::log::Log;
+use crate::log::{Expected, Log};
 use crate::segment::{Head, LogConfig};
 use crate::span::Spans;
 use crate::tail::Tail;
@@ -58,7 +58,7 @@ pub(super) fn rebuild(
     is_replicated: bool,
 ) -> Result<Rebuilt, String> {
     let checkpoint = checkpoint.unwrap_or_default();
-    format::check(&checkpoint, &image).map_err(|newer| newer.to_string())?;
+    compatibility::check(&checkpoint, &image).map_err(|newer| newer.to_string())?;
     // The newest time that somebody vouches for.
     let segments = checkpoint.logs.iter().filter_map(|l| l.segments.last());
     let known = image.wall_before.or(image.groups.iter().find_map(|group| group.wall));

@@ -3,7 +3,7 @@
 use crate::disk::BLOCK_BYTES;
 use crate::journal::JournalConfig;
 
-/// Configuration of [`super::Storage`].
+/// Configuration of [`crate::Storage`].
 #[derive(Clone, Debug)]
 pub struct StorageConfig {
     /// The journal's own.
