@@ -1,6 +1,5 @@
 //! Who a client says that it is: its address, its id and its software. For logs only.
 
-use crate::api::api_versions;
 use bytes::Bytes;
 use sordini_wire::api::{ApiKey, request_header_version};
 use sordini_wire::message::Message;
@@ -15,7 +14,7 @@ const NAME_CHARS_MAX: usize = 64;
 /// The name and the version of the client's software, if the request is one that tells them
 /// (ApiVersions since version 3, KIP-511).
 pub fn software(request: &Bytes) -> Option<String> {
-    if !request.starts_with(&api_versions::KEY.to_be_bytes()) {
+    if !request.starts_with(&ApiKey::API_VERSIONS.0.to_be_bytes()) {
         return None;
     }
     let (version, _, mut body) = open(request)?;

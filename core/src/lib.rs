@@ -7,6 +7,7 @@
 pub mod acl;
 pub mod api;
 pub mod auth;
+pub mod base;
 pub mod caps;
 pub mod config;
 pub mod counts;
@@ -24,12 +25,14 @@ mod pattern;
 pub mod peers;
 pub mod quota;
 pub mod report;
+pub mod response;
 pub mod seam;
 pub mod session;
 pub mod shard;
 pub mod snapshot;
 pub mod trace;
 pub mod txn;
+pub mod validation;
 pub mod waits;
 
 pub use shard::Shard;

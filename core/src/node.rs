@@ -21,13 +21,17 @@ mod dynamic;
 mod elections;
 mod epochs;
 pub mod fencing;
+mod fetch;
+mod fetch_response;
 mod forwarding;
+mod gaps;
 pub mod groups;
 mod health;
 mod leaders;
 mod log_reader;
 mod members;
 mod notes;
+mod offsets;
 mod orphans;
 pub mod owner;
 pub mod parts;
@@ -43,9 +47,9 @@ mod transfer;
 mod upkeep;
 pub mod work;
 
-use crate::api;
 use crate::auth::accounts::Accounts;
 use crate::auth::confidence::Confidence;
+use crate::base::{Call, ConnId, Need, Needs, RequestId};
 use crate::config::broker::BrokerConfig;
 use crate::counts::Traffic;
 use crate::fetch::ReadError;
@@ -54,14 +58,13 @@ use crate::group::Groups;
 use crate::limits::Limits;
 use crate::metadata::{Committed, Metadata};
 use crate::partition::{Partition, Saved};
-use crate::partition_answers::Call;
 use crate::peers::Peers;
 use crate::peers::listeners::Listeners;
 use crate::quota::{Meters, Quotas};
-use crate::seam::{Body, Completion, ConnId, DiskOp, DiskResult, Done};
-use crate::session::RequestId;
+pub use crate::response::Reply;
+use crate::seam::{Completion, DiskOp, DiskResult, Done};
 use crate::txn::Transactions;
-use crate::waits::{Need, Needs, Served, Wait, Waits};
+use crate::waits::{Served, Wait, Waits};
 use aborted::AbortedFiles;
 use admission::Admission;
 use cluster::Cluster;
@@ -121,18 +124,6 @@ pub enum Ticket {
     Repair(u64),
     /// A piece of a segment that is looked at now and then.
     Scrub(Suspicion),
-}
-
-/// How a request ends.
-#[derive(Clone, Debug)]
-#[allow(clippy::large_enum_variant)] // nearly always an answer
-pub enum Reply {
-    /// With an answer.
-    Answer(Body),
-    /// Without one (acks=0).
-    Silence,
-    /// With its connection; why, for people.
-    Close(String),
 }
 
 /// The node's state.
@@ -433,7 +424,7 @@ impl Node {
                 false => (fetch.call, Served::Waits(Wait::Fetch(fetch))),
             },
             Wait::Lookup(mut lookup) => match self.offsets_read(ctx, &mut lookup, slot, result) {
-                true => (lookup.answers.call, api::list_offsets::answer(self, *lookup)),
+                true => (lookup.answers.call, self.lookup_response(*lookup)),
                 false => (lookup.answers.call, Served::Waits(Wait::Lookup(lookup))),
             },
             wait => unreachable!("nothing is read for {wait:?}"),
@@ -471,7 +462,7 @@ impl Node {
                 }
                 Wait::Lookup(mut lookup) => {
                     lookup.answers.fill_rest(&Err(ReadError::TimedOut));
-                    (lookup.answers.call, api::list_offsets::answer(self, *lookup))
+                    (lookup.answers.call, self.lookup_response(*lookup))
                 }
                 Wait::Produce(produce) => {
                     self.storage.marks.mark(Mark::AnswerExpired);

@@ -4,25 +4,12 @@
 //! event. A request changes a partition by a [`PartOp`] and in no other way, so that partitions can live on other
 //! shards than the session that asks. What only reads looks at the partition, which it cannot change.
 
+pub use crate::base::Call;
+use crate::base::{Need, Needs};
 use crate::partition::produce::{Appended, Refusal};
 use crate::partition::queue::Asker;
-use crate::session::RequestId;
-use crate::waits::{Need, Needs};
 use sordini_log::{LogId, Offset};
 use sordini_wire::batch::Batch;
-
-/// What identifies a request and shapes its answer.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Call {
-    /// Whose answer it is.
-    pub id: RequestId,
-    /// The API.
-    pub key: i16,
-    /// The request's version: the answer has the same.
-    pub version: i16,
-    /// Echoed in the answer.
-    pub correlation: i32,
-}
 
 /// A change of one partition that a request asks for.
 #[derive(Clone, Debug)]

@@ -6,8 +6,9 @@
 //! lost completions are inside the simulation.
 
 pub use crate::auth::confidence::{Hidden, Outcomes};
+pub use crate::base::{ConnId, ListenerId};
 use crate::config::connections::ConnectionLimits;
-use crate::partition::check::{Check, Unfit};
+use crate::validation::{Check, Unfit};
 use bytes::{Bytes, BytesMut};
 use smallvec::SmallVec;
 use sordini_log::clean::{Output, Task};
@@ -18,21 +19,6 @@ pub use sordini_raft::NodeId;
 use sordini_wire::batch::Batch;
 use std::fmt;
 use std::net::SocketAddr;
-
-/// A connection, as the adapter numbers them; never reused within a process.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct ConnId(pub u64);
-
-/// Which configured listener accepted a connection.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct ListenerId(pub u16);
-
-impl ListenerId {
-    /// Where other nodes of the cluster connect.
-    pub const PEERS: ListenerId = ListenerId(u16::MAX);
-    /// Where the program itself comes in, and nobody else can.
-    pub const OWN: ListenerId = ListenerId(u16::MAX - 1);
-}
 
 /// Which of the two connections to another node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -7,9 +7,11 @@
 
 use crate::auth::Principal;
 use crate::auth::entry::{Entry, Proof, Stage};
+pub use crate::base::RequestId;
+use crate::base::{ConnId, ListenerId};
 use crate::introduction;
 use crate::limits::Limits;
-use crate::seam::{Body, CloseReason, ConnId, ListenerId, NetOp};
+use crate::seam::{Body, CloseReason, NetOp};
 use bytes::{Bytes, BytesMut};
 use sordini_log::Mono;
 use sordini_mutant::mutant;
@@ -24,15 +26,6 @@ const EXPECT_BYTES_MIN: u32 = 8 * 1024;
 /// Longest request of somebody who has to say who it is and has not, and the most bytes of answers
 /// that wait for him.
 const STRANGER_BYTES_MAX: u32 = 64 * 1024;
-
-/// A request's place: its connection, and its number there.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct RequestId {
-    /// The connection it came from.
-    pub conn: ConnId,
-    /// Counts the requests of the connection from 0.
-    pub seq: u64,
-}
 
 /// What became of a request.
 #[derive(Clone, Debug)]

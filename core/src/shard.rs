@@ -13,20 +13,19 @@ use crate::api::{self, Head, Stop, api_versions};
 use crate::auth::confidence::{Confidence, Outcomes};
 use crate::auth::token::Keys;
 use crate::auth::{self, Principal};
+use crate::base::{Call, ConnId, ListenerId, Need, RequestId, Scarce};
 use crate::config::broker::BrokerConfig;
 use crate::counts::{Refusals, Requests};
 use crate::digest;
 use crate::group::Client;
 use crate::limits::Limits;
 use crate::node::cluster::PassedOn;
-use crate::node::{Node, Reply, Stage, TurnContext};
-use crate::partition_answers::Call;
-use crate::seam::{
-    CloseReason, ConnId, Event, Fact, ListenerId, Machine, Mono, NetOp, Now, Outbox,
-};
-use crate::session::{RequestId, Session};
+use crate::node::{Node, Stage, TurnContext};
+use crate::response::Reply;
+use crate::seam::{CloseReason, Event, Fact, Machine, Mono, NetOp, Now, Outbox};
+use crate::session::Session;
 use crate::snapshot::Snapshot;
-use crate::waits::{Need, Scarce, Served, Wait};
+use crate::waits::{Served, Wait};
 use bytes::Bytes;
 use entry::{Dismissal, Entered};
 use sordini_log::{LogId, Room, StorageConfig};

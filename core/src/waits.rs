@@ -6,126 +6,15 @@
 //! connection go with it in one stroke. What wakes a wait is a position of a log that moved, a read
 //! that came back, or its time.
 
-use crate::api::answer::Answer;
-use crate::api::produce::Produce;
+use crate::base::{Call, ConnId, RequestId};
+pub use crate::base::{Need, Needs, Scarce};
 use crate::fetch::Fetch;
 use crate::offsets::Lookup;
-use crate::partition_answers::Call;
-use crate::seam::ConnId;
-use crate::session::RequestId;
-use smallvec::SmallVec;
-use sordini_log::{Epoch, LogId, Mono, Offset};
+use crate::response::Response;
+use crate::response::produce::Produce;
+use sordini_log::{LogId, Mono, Offset};
 use sordini_mutant::mutant;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-
-/// A position of a log that a response depends on. One with an epoch can be met only while this
-/// node leads the log in that epoch.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[allow(missing_docs)] // a variant says what its fields are
-pub enum Need {
-    /// Always met.
-    Nothing,
-    /// All records below this offset are committed.
-    Committed { log: LogId, epoch: Epoch, end: Offset },
-    /// All records below this offset are on as many disks as their topic wants.
-    Copied { log: LogId, epoch: Epoch, end: Offset },
-    /// A quorum has all records below this offset, synced or not. With `min_isr`, so have
-    /// `min.insync.replicas` voters.
-    Received { log: LogId, epoch: Epoch, end: Offset, min_isr: bool },
-    /// The log starts here, durably.
-    Started { log: LogId, epoch: Epoch, start: Offset },
-    /// A coordinator has verified a transaction, or a transfer of the log has ended. For
-    /// requests that are held: it is never true, but it comes to pass.
-    Told { log: LogId },
-    /// A majority has said that this node leads the log still, in a round that began after the
-    /// request came.
-    Led { log: LogId, epoch: Epoch, round: u64 },
-    /// Every node that lives knows the metadata up to here, or was waited for long enough.
-    Spread { end: Offset },
-}
-
-impl Need {
-    /// The log that it speaks of.
-    pub fn log(self) -> LogId {
-        match self {
-            Need::Committed { log, .. }
-            | Need::Copied { log, .. }
-            | Need::Received { log, .. }
-            | Need::Started { log, .. }
-            | Need::Led { log, .. }
-            | Need::Told { log } => log,
-            Need::Nothing | Need::Spread { .. } => LogId::METADATA,
-        }
-    }
-
-    /// The leader epoch that it belongs to.
-    pub fn epoch(self) -> Option<Epoch> {
-        match self {
-            Need::Committed { epoch, .. }
-            | Need::Copied { epoch, .. }
-            | Need::Received { epoch, .. }
-            | Need::Started { epoch, .. }
-            | Need::Led { epoch, .. } => Some(epoch),
-            Need::Nothing | Need::Told { .. } | Need::Spread { .. } => None,
-        }
-    }
-}
-
-/// With how many of the others a need is compared: an answer may speak of thousands of partitions.
-const NEEDS_COMPARED: usize = 8;
-
-/// All that must be true before an answer may leave.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Needs(SmallVec<[Need; 1]>);
-
-impl Needs {
-    /// Nothing: the answer tells only of what is committed.
-    pub fn none() -> Needs {
-        Needs::default()
-    }
-
-    /// Whether nothing is needed.
-    pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
-
-    /// Each need.
-    pub fn iter(&self) -> impl Iterator<Item = Need> {
-        self.0.iter().copied()
-    }
-
-    /// Adds what another part of the same answer needs. Parts of one log follow each other, so the same need comes again at
-    /// once; otherwise it is kept twice, which does no harm.
-    pub fn add(&mut self, more: impl IntoIterator<Item = Need>) {
-        for need in more {
-            if !self.0.iter().rev().take(NEEDS_COMPARED).any(|known| *known == need) {
-                self.0.push(need);
-            }
-        }
-    }
-}
-
-impl From<Need> for Needs {
-    fn from(need: Need) -> Needs {
-        Needs(SmallVec::from_iter([need]))
-    }
-}
-
-impl IntoIterator for Needs {
-    type Item = Need;
-    type IntoIter = smallvec::IntoIter<[Need; 1]>;
-    fn into_iter(self) -> Self::IntoIter {
-        self.0.into_iter()
-    }
-}
-
-impl FromIterator<Need> for Needs {
-    fn from_iter<I: IntoIterator<Item = Need>>(needs: I) -> Needs {
-        let mut all = Needs::none();
-        all.add(needs);
-        all
-    }
-}
 
 /// What a handler made of a request.
 #[derive(Debug)]
@@ -133,7 +22,7 @@ impl FromIterator<Need> for Needs {
 pub enum Served {
     /// An answer. It leaves once all that it needs is true, or at `due` with the word that time is up.
     #[allow(missing_docs)] // as above
-    Answer { answer: Answer, needs: Needs, due: Option<Mono> },
+    Answer { answer: Response, needs: Needs, due: Option<Mono> },
     /// The client wants no answer.
     Silence,
     /// The client wants no answer, and must know that something is wrong: the connection ends. Why,
@@ -145,23 +34,14 @@ pub enum Served {
 
 impl Served {
     /// An answer that may leave at once.
-    pub fn now(answer: impl Into<Answer>) -> Served {
+    pub fn now(answer: impl Into<Response>) -> Served {
         Served::after(Needs::none(), answer)
     }
 
     /// An answer that may leave once all that it needs is true.
-    pub fn after(needs: impl Into<Needs>, answer: impl Into<Answer>) -> Served {
+    pub fn after(needs: impl Into<Needs>, answer: impl Into<Response>) -> Served {
         Served::Answer { answer: answer.into(), needs: needs.into(), due: None }
     }
-}
-
-/// What a request that was not taken waits for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Scarce {
-    /// Room in the journal.
-    Room,
-    /// Workers: they have enough to do.
-    Workers,
 }
 
 /// A request that waits.
@@ -173,7 +53,7 @@ pub enum Wait {
         /// The request.
         call: Call,
         /// The answer, as it will leave if all goes well.
-        answer: Answer,
+        answer: Response,
         /// How many positions have not been reached.
         missing: usize,
     },
@@ -252,8 +132,8 @@ pub struct Waits {
 
 impl Waits {
     /// Keeps an answer until all of `needs`, none of which is true yet, have come true.
-    pub fn keep_answer(&mut self, call: Call, answer: Answer, needs: Needs, due: Option<Mono>) {
-        let missing = needs.0.len();
+    pub fn keep_answer(&mut self, call: Call, answer: Response, needs: Needs, due: Option<Mono>) {
+        let missing = needs.iter().count();
         for need in needs {
             self.need(need, call.id);
         }
@@ -358,7 +238,7 @@ impl Waits {
 
     /// A log is committed up to `end`. Takes out the answers that lack nothing any more, in the order
     /// of their ends; fetches that watch the log look again.
-    pub fn committed(&mut self, log: LogId, end: Offset, free: &mut impl FnMut(Call, Answer)) {
+    pub fn committed(&mut self, log: LogId, end: Offset, free: &mut impl FnMut(Call, Response)) {
         let Some(of_log) = self.logs.get_mut(&log) else { return };
         self.moved.extend(&of_log.watching);
         while let Some((_, id)) =
@@ -373,7 +253,7 @@ impl Waits {
         &mut self,
         log: LogId,
         holds: impl Fn(Need) -> bool,
-        free: &mut impl FnMut(Call, Answer),
+        free: &mut impl FnMut(Call, Response),
     ) {
         let Some(of_log) = self.logs.get_mut(&log) else { return };
         let met: Vec<_> = of_log.copies.extract_if(.., |(need, _)| holds(*need)).collect();
@@ -387,7 +267,7 @@ impl Waits {
     }
 
     /// A log starts at `start` durably. Takes out the answers that lack nothing any more.
-    pub fn started(&mut self, log: LogId, start: Offset, free: &mut impl FnMut(Call, Answer)) {
+    pub fn started(&mut self, log: LogId, start: Offset, free: &mut impl FnMut(Call, Response)) {
         let Some(of_log) = self.logs.get_mut(&log) else { return };
         let met: Vec<_> = of_log.starts.extract_if(.., |(need, _)| *need <= start).collect();
         met.into_iter().for_each(|(_, id)| self.met(id, free));
@@ -395,14 +275,14 @@ impl Waits {
 
     /// A majority has confirmed the leader of a log. Takes out the answers that lack nothing any
     /// more.
-    pub fn led(&mut self, log: LogId, round: u64, free: &mut impl FnMut(Call, Answer)) {
+    pub fn led(&mut self, log: LogId, round: u64, free: &mut impl FnMut(Call, Response)) {
         let Some(of_log) = self.logs.get_mut(&log) else { return };
         let met: Vec<_> = of_log.rounds.extract_if(.., |(need, _)| *need <= round).collect();
         met.into_iter().for_each(|(_, id)| self.met(id, free));
     }
 
     /// Every node knows the metadata up to `end`. Takes out the answers that lack nothing any more.
-    pub fn spread(&mut self, end: Offset, free: &mut impl FnMut(Call, Answer)) {
+    pub fn spread(&mut self, end: Offset, free: &mut impl FnMut(Call, Response)) {
         let met: Vec<_> = self.spreads.extract_if(.., |(need, _)| *need <= end).collect();
         met.into_iter().for_each(|(_, id)| self.met(id, free));
     }
@@ -426,7 +306,7 @@ impl Waits {
     }
 
     /// One need of an answer is true.
-    fn met(&mut self, id: RequestId, free: &mut impl FnMut(Call, Answer)) {
+    fn met(&mut self, id: RequestId, free: &mut impl FnMut(Call, Response)) {
         if self.goes_on(id) {
             return;
         }
@@ -453,7 +333,7 @@ impl Waits {
     }
 
     /// This node no longer leads a log. Takes out the responses that needed something of it.
-    pub fn deposed(&mut self, log: LogId, free: &mut impl FnMut(Call, Answer)) {
+    pub fn deposed(&mut self, log: LogId, free: &mut impl FnMut(Call, Response)) {
         let of_log = self.logs.remove(&log).unwrap_or_default();
         self.moved.extend(&of_log.watching);
         for id in of_log.into_answers() {

@@ -4,7 +4,7 @@ use super::authorizer::{Asker, Authorizer};
 use super::{Acls, CLUSTER, Kind, Operation};
 use crate::config::broker::BrokerConfig;
 use crate::metadata::Metadata;
-use crate::node::{Node, TurnContext};
+
 use sordini_wire::primitive::Str;
 use std::cell::OnceCell;
 
@@ -100,20 +100,5 @@ impl<'a> Rights<'a> {
             true => self.operations(Kind::Cluster, CLUSTER),
             false => 0,
         }
-    }
-}
-
-impl Node {
-    /// The rights of whoever sent the request at hand.
-    pub fn rights<'a>(&'a self, ctx: &'a TurnContext<'_>) -> Rights<'a> {
-        Rights::of(&self.config, &self.metadata, ctx.asker())
-    }
-}
-
-impl TurnContext<'_> {
-    /// Who sent the request at hand.
-    pub fn asker(&self) -> Asker<'_> {
-        let denials = Some(&self.denials);
-        Asker { principal: &self.principal, host: self.client.host, asks: self.asks, denials }
     }
 }

@@ -8,11 +8,11 @@
 use super::transactions::{busy, code};
 use super::{Stop, wait_for_room};
 use crate::acl::{Kind, Operation};
+use crate::base::{Call, Needs};
 use crate::metadata::is_internal;
 use crate::node::{Node, TurnContext};
-use crate::partition_answers::Call;
 use crate::txn::{Producer, Refusal};
-use crate::waits::{Needs, Served};
+use crate::waits::Served;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::add_partitions_to_txn::{
     AddPartitionsToTxnPartitionResult, AddPartitionsToTxnRequest, AddPartitionsToTxnResponse,

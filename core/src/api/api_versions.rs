@@ -10,8 +10,8 @@
 //! version 0 with UNSUPPORTED_VERSION and the range that it does know: the client cannot know better before.
 
 use super::{Stop, TABLE};
+use crate::base::Call;
 use crate::node::{Node, TurnContext};
-use crate::partition_answers::Call;
 use crate::txn::OWN_EPOCHS;
 use crate::waits::Served;
 use sordini_wire::error::ErrorCode;

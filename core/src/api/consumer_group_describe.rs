@@ -8,9 +8,9 @@
 use super::Stop;
 use super::metadata::NOT_ASKED;
 use crate::acl::{Kind, Operation};
+use crate::base::{Call, Needs};
 use crate::node::{Node, TurnContext};
-use crate::partition_answers::Call;
-use crate::waits::{Needs, Served};
+use crate::waits::Served;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::consumer_group_describe::{
     ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, DescribedGroup,

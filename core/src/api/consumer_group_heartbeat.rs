@@ -11,12 +11,12 @@
 
 use super::Stop;
 use crate::acl::{Kind, Operation};
+use crate::base::{Call, Needs};
+use crate::config::group_coordinator::GroupSettings;
 use crate::group::consumer::{Heard, check_pattern};
-use crate::group::settings::GroupSettings;
 use crate::group::{Leaves, consumer};
 use crate::node::{Node, TurnContext};
-use crate::partition_answers::Call;
-use crate::waits::{Needs, Served};
+use crate::waits::Served;
 use sordini_log::Room;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::consumer_group_heartbeat::{

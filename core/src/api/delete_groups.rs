@@ -5,9 +5,9 @@
 
 use super::Stop;
 use crate::acl::{Kind, Operation};
+use crate::base::{Call, Needs};
 use crate::node::{Node, TurnContext};
-use crate::partition_answers::Call;
-use crate::waits::{Needs, Served};
+use crate::waits::Served;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::delete_groups::{
     DeletableGroupResult, DeleteGroupsRequest, DeleteGroupsResponse,

@@ -5,11 +5,11 @@
 
 use super::{Stop, due, wait_for_room};
 use crate::acl::{Kind, Operation};
-use crate::metadata::is_internal;
-use crate::node::parts::TopicRef;
+use crate::base::{Call, Need};
+use crate::metadata::{TopicRef, is_internal};
 use crate::node::{Node, TurnContext};
-use crate::partition_answers::{Call, PartDone, PartOp, PartitionAnswers};
-use crate::waits::{Need, Served};
+use crate::partition_answers::{PartDone, PartOp, PartitionAnswers};
+use crate::waits::Served;
 use sordini_log::Offset;
 use sordini_mutant::mutant;
 use sordini_wire::error::ErrorCode;

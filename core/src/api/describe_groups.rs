@@ -7,10 +7,10 @@
 use super::Stop;
 use super::metadata::NOT_ASKED;
 use crate::acl::{Kind, Operation};
+use crate::base::{Call, Need, Needs};
 use crate::group::describe::Described;
 use crate::node::{Node, TurnContext};
-use crate::partition_answers::Call;
-use crate::waits::{Need, Needs, Served};
+use crate::waits::Served;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::describe_groups::{
     DescribeGroupsRequest, DescribeGroupsResponse, DescribedGroup,

@@ -4,11 +4,11 @@
 use super::Stop;
 use super::refusal::Refusal;
 use crate::acl::{Kind, Operation};
+use crate::base::{Call, Needs};
+use crate::metadata::TopicRef;
 use crate::metadata::topics::check_name;
-use crate::node::parts::TopicRef;
 use crate::node::{Node, TurnContext};
-use crate::partition_answers::Call;
-use crate::waits::{Needs, Served};
+use crate::waits::Served;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::describe_producers::{
     DescribeProducersRequest, DescribeProducersResponse, PartitionResponse, ProducerState,

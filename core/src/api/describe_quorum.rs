@@ -7,10 +7,10 @@
 use super::refusal::Refusal;
 use super::{Stop, needs_controller};
 use crate::acl::Operation;
+use crate::base::Call;
 use crate::metadata::topics::METADATA_TOPIC;
 use crate::node::{Node, TurnContext};
 use crate::partition::replica::TICK_MS;
-use crate::partition_answers::Call;
 use crate::waits::Served;
 use sordini_log::LogId;
 use sordini_raft::consensus::ReplicaId;

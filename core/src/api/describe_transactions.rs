@@ -4,9 +4,9 @@
 use super::Stop;
 use super::transactions::code;
 use crate::acl::{Kind, Operation};
+use crate::base::{Call, Needs};
 use crate::node::{Node, TurnContext};
-use crate::partition_answers::Call;
-use crate::waits::{Needs, Served};
+use crate::waits::Served;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::describe_transactions::{
     DescribeTransactionsRequest, DescribeTransactionsResponse, TopicData, TransactionState,

@@ -8,11 +8,10 @@ use super::Stop;
 use super::metadata::{Led, led};
 use super::refusal::Refusal;
 use crate::acl::Operation;
-use crate::metadata::Topic;
+use crate::base::Call;
 use crate::metadata::draft::Admin;
-use crate::node::parts::TopicRef;
+use crate::metadata::{Topic, TopicRef};
 use crate::node::{Node, TurnContext};
-use crate::partition_answers::Call;
 use crate::waits::Served;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::elect_leaders::{

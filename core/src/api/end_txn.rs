@@ -9,8 +9,8 @@
 use super::transactions::{busy, code};
 use super::{Stop, wait_for_room};
 use crate::acl::{Kind, Operation};
+use crate::base::Call;
 use crate::node::{Node, TurnContext};
-use crate::partition_answers::Call;
 use crate::txn::{OWN_EPOCHS, Producer};
 use crate::waits::Served;
 use sordini_wire::error::ErrorCode;

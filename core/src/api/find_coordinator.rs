@@ -10,6 +10,7 @@
 use super::refusal::Refusal;
 use super::{Stop, needs_controller};
 use crate::acl::{Kind, Operation};
+use crate::base::{Call, ListenerId, Need, Needs};
 use crate::config::broker::Endpoint;
 use crate::metadata::NodeId;
 use crate::metadata::topics::TopicError;
@@ -17,9 +18,7 @@ use crate::node::coordinators::partition_of;
 use crate::node::groups::OFFSETS_TOPIC;
 use crate::node::transactions::TRANSACTION_TOPIC;
 use crate::node::{Node, TurnContext};
-use crate::partition_answers::Call;
-use crate::seam::ListenerId;
-use crate::waits::{Need, Needs, Served};
+use crate::waits::Served;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::find_coordinator::{
     Coordinator, FindCoordinatorRequest, FindCoordinatorResponse,

@@ -7,8 +7,8 @@
 
 use super::Stop;
 use crate::acl::{Kind, Operation};
+use crate::base::Call;
 use crate::node::{Node, TurnContext};
-use crate::partition_answers::Call;
 use crate::waits::Served;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::heartbeat::{HeartbeatRequest, HeartbeatResponse};

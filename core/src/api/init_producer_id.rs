@@ -10,10 +10,10 @@
 use super::transactions::{busy, code};
 use super::{Stop, wait_for_room};
 use crate::acl::{Kind, Operation};
+use crate::base::{Call, Needs};
 use crate::node::{Node, TurnContext};
-use crate::partition_answers::Call;
 use crate::txn::Producer;
-use crate::waits::{Needs, Served};
+use crate::waits::Served;
 use sordini_mutant::mutant;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};

@@ -11,16 +11,14 @@
 
 use super::Stop;
 use crate::acl::{Kind, Operation};
+use crate::base::Call;
 use crate::group::Refusal;
 use crate::node::{Node, TurnContext};
-use crate::partition_answers::Call;
+use crate::response::group::join_error;
+pub use crate::response::group::join_response as answer;
 use crate::waits::Served;
 use sordini_wire::error::ErrorCode;
-use sordini_wire::message::join_group::{JoinGroupRequest, JoinGroupResponse};
-use sordini_wire::primitive::Str;
-
-/// From this version on, a protocol that there is not is null.
-const NULL_PROTOCOL: i16 = 7;
+use sordini_wire::message::join_group::JoinGroupRequest;
 
 /// Serves a request.
 pub fn handle(
@@ -43,30 +41,12 @@ pub fn handle(
     };
     let member = request.member_id.clone();
     if let Some(code) = wrong {
-        return Ok(Served::now(refused(call.version, member, code)));
+        return Ok(Served::now(join_error(call.version, member, code)));
     }
     let client = ctx.client.clone();
     let served = node.gather(ctx, call, &request.group_id, |groups, turn| {
         groups.join(turn, call, &client, &request);
     });
-    let refused = |why: Refusal| Served::now(refused(call.version, member, why.into()));
+    let refused = |why: Refusal| Served::now(join_error(call.version, member, why.into()));
     Ok(served.unwrap_or_else(refused))
-}
-
-/// What a member is told.
-pub fn answer(
-    version: i16,
-    member: Str,
-    done: Result<JoinGroupResponse, Refusal>,
-) -> JoinGroupResponse {
-    done.unwrap_or_else(|why| refused(version, member, why.into()))
-}
-
-fn refused(version: i16, member_id: Str, code: ErrorCode) -> JoinGroupResponse {
-    JoinGroupResponse {
-        error_code: code.0,
-        protocol_name: (version < NULL_PROTOCOL).then_some(Str::EMPTY),
-        member_id,
-        ..JoinGroupResponse::default()
-    }
 }

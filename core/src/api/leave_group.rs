@@ -6,10 +6,10 @@
 
 use super::Stop;
 use crate::acl::{Kind, Operation};
+use crate::base::{Call, Need};
 use crate::group::Refusal;
 use crate::node::{Node, TurnContext};
-use crate::partition_answers::Call;
-use crate::waits::{Need, Served};
+use crate::waits::Served;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::leave_group::{
     LeaveGroupRequest, LeaveGroupResponse, MemberIdentity, MemberResponse,

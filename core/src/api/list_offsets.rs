@@ -7,20 +7,20 @@
 //! timestamp that the request's version does not know yet is UNSUPPORTED_VERSION, a partition that is named twice INVALID_REQUEST.
 
 use super::Stop;
-use super::fetch::error_code;
 use crate::acl::{Kind, Operation};
-use crate::fetch::ReadError;
-use crate::fetch::evaluate::check_epoch;
-use crate::node::parts::TopicRef;
+use crate::base::Call;
+use crate::fetch::check_epoch;
+use crate::metadata::TopicRef;
 use crate::node::{Node, TurnContext};
-use crate::offsets::{Lookup, Search, Timed};
-use crate::partition_answers::Call;
-use crate::waits::{Needs, Served};
+use crate::offsets::Asked;
+use crate::offsets::Search;
+pub use crate::offsets::Shape;
+use crate::response::read_error_code;
+use crate::waits::Served;
 use sordini_log::{Latest, TimeQuery};
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::list_offsets::{
-    ListOffsetsPartition, ListOffsetsPartitionResponse, ListOffsetsRequest, ListOffsetsResponse,
-    ListOffsetsTopicResponse,
+    ListOffsetsPartition, ListOffsetsPartitionResponse, ListOffsetsRequest,
 };
 use sordini_wire::primitive::Str;
 use std::collections::{BTreeMap, BTreeSet};
@@ -37,21 +37,6 @@ const EARLIEST_LOCAL: i64 = -4;
 const LATEST_TIERED: i64 = -5;
 /// The start of what is to be tiered: nothing is.
 const EARLIEST_PENDING_UPLOAD: i64 = -6;
-
-/// Names and numbers of the partitions that were asked for, and answers that were known at once.
-#[derive(Clone, Debug, Default)]
-pub struct Shape {
-    topics: Vec<(Str, Vec<Asked>)>,
-    /// What an answer needs that shows where logs start.
-    needs: Needs,
-}
-
-/// A partition's place: an answer, or the search that gives it.
-#[derive(Clone, Debug)]
-struct Asked {
-    partition: i32,
-    ready: Option<ListOffsetsPartitionResponse>,
-}
 
 /// Serves a request.
 pub fn handle(
@@ -144,7 +129,7 @@ fn ask(
         return Err(failed(ErrorCode::NOT_LEADER_OR_FOLLOWER));
     }
     let partition = node.partition(log);
-    check_epoch(partition, asked.current_leader_epoch).map_err(|e| failed(error_code(e)))?;
+    check_epoch(partition, asked.current_leader_epoch).map_err(|e| failed(read_error_code(e)))?;
     let until = match isolation_level {
         1 => partition.last_stable_offset(),
         _ => partition.high_watermark(),
@@ -165,46 +150,4 @@ fn ask(
     };
     let generation = node.storage.generation(log);
     Ok(Search { log, generation, query, from: start, until })
-}
-
-/// Shapes the answer of a lookup that is complete.
-pub fn answer(node: &Node, lookup: Lookup) -> Served {
-    let logs = lookup.logs();
-    let (found, mut needs) = lookup.answers.finish();
-    needs.add(lookup.shape.needs);
-    needs.add(logs.iter().filter_map(|log| node.started(Some(*log))));
-    let mut found = found.into_iter().zip(logs);
-    let mut answer = ListOffsetsResponse::default();
-    for (name, partitions) in lookup.shape.topics {
-        let mut topic = ListOffsetsTopicResponse { name, ..Default::default() };
-        for asked in partitions {
-            topic.partitions.push(asked.ready.unwrap_or_else(|| {
-                let (found, log) = found.next().expect("a slot per search");
-                let epoch_of = |t: Timed| {
-                    let partition = node.partitions.get(&log)?;
-                    partition.epoch_of(t.offset)
-                };
-                let partition_index = asked.partition;
-                match found {
-                    Ok(Some(t)) => ListOffsetsPartitionResponse {
-                        partition_index,
-                        offset: t.offset.wire(),
-                        timestamp: t.timestamp,
-                        leader_epoch: epoch_of(t).map_or(-1, |e| e as i32),
-                        ..Default::default()
-                    },
-                    Ok(None) => {
-                        ListOffsetsPartitionResponse { partition_index, ..Default::default() }
-                    }
-                    Err(why) => nothing(partition_index, why),
-                }
-            }));
-        }
-        answer.topics.push(topic);
-    }
-    Served::after(needs, answer)
-}
-
-fn nothing(partition_index: i32, why: ReadError) -> ListOffsetsPartitionResponse {
-    ListOffsetsPartitionResponse { partition_index, ..failed(error_code(why)) }
 }

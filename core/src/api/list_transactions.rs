@@ -4,8 +4,8 @@
 
 use super::Stop;
 use crate::acl::{Kind, Operation};
+use crate::base::Call;
 use crate::node::{Node, TurnContext};
-use crate::partition_answers::Call;
 use crate::pattern::{Pattern, Work};
 use crate::txn::Status;
 use crate::txn::saved::Saved;

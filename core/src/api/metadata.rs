@@ -11,12 +11,11 @@
 use super::refusal::Refusal;
 use super::{Stop, needs_controller};
 use crate::acl::{Kind, Operation};
+use crate::base::{Call, Condition};
 use crate::metadata::draft::{Admin, Broker};
 use crate::metadata::topics::{Size, TopicError, check_name};
 use crate::metadata::{Metadata, NodeId, Partition, Topic, TopicId, is_internal};
 use crate::node::{Node, TurnContext};
-use crate::partition_answers::Call;
-use crate::peers::status::Condition;
 use crate::waits::Served;
 use sordini_mutant::mutant;
 use sordini_wire::error::ErrorCode;

@@ -9,7 +9,7 @@ pub mod alter_client_quotas;
 pub mod alter_configs;
 pub mod alter_partition_reassignments;
 pub mod alter_user_scram_credentials;
-pub mod answer;
+
 pub mod api_versions;
 pub mod consumer_group_describe;
 pub mod consumer_group_heartbeat;
@@ -60,43 +60,20 @@ pub mod unregister_broker;
 pub mod write_txn_markers;
 
 use crate::acl::{Asks, Kind, Operation};
-use crate::api::answer::Answer;
+pub use crate::base::Stop;
+use crate::base::{Call, Need, Needs, RequestId, Scarce};
 use crate::metadata::draft::Admin;
 use crate::node::{Node, TurnContext};
-use crate::partition_answers::Call;
-use crate::session::RequestId;
-use crate::waits::{Need, Needs, Scarce, Served};
+use crate::response::Response;
+use crate::waits::Served;
 use bytes::Bytes;
 use sordini_log::{LogId, Mono, Room};
 use sordini_wire::api::{ApiKey, request_header_version};
 use sordini_wire::message::Message;
 use sordini_wire::message::header::RequestHeader;
-use sordini_wire::primitive::{DecodeError, Reader};
+use sordini_wire::primitive::Reader;
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
-
-/// Why a request gets no ordinary answer.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Stop {
-    /// The connection ends; the text says what was wrong.
-    Close(String),
-    /// It cannot be taken now: it must come again, unchanged, when it can, or when it has waited
-    /// for so many milliseconds in all.
-    #[allow(missing_docs)] // as above
-    Stalled { scarce: Scarce, wait_ms: u64 },
-    /// Somebody else must be done first: it must come again, unchanged, when this is true, or when
-    /// it has waited for so many milliseconds in all.
-    #[allow(missing_docs)] // as above
-    Until { need: Need, wait_ms: u64 },
-    /// Only the leader of the metadata log can serve it.
-    Elsewhere,
-}
-
-impl From<DecodeError> for Stop {
-    fn from(e: DecodeError) -> Stop {
-        Stop::Close(e.to_string())
-    }
-}
 
 /// An API that is served.
 pub struct Row {
@@ -129,7 +106,7 @@ fn decoded<M: Message>(
 
 /// Decodes a body and lends its handler the committed metadata. If it finds something to change, it is
 /// asked again with those that will be.
-fn administered<M: Message, A: Into<Answer>>(
+fn administered<M: Message, A: Into<Response>>(
     node: &mut Node,
     ctx: &mut TurnContext<'_>,
     call: Call,
@@ -147,7 +124,7 @@ fn administered<M: Message, A: Into<Answer>>(
 
 /// Decodes a body and lends its handler the metadata as they will be. The answer needs what the
 /// handler saw and changed to be committed. What changes them waits for room like records.
-fn changed<M: Message, A: Into<Answer>>(
+fn changed<M: Message, A: Into<Response>>(
     node: &mut Node,
     ctx: &mut TurnContext<'_>,
     call: Call,
@@ -162,7 +139,7 @@ fn changed<M: Message, A: Into<Answer>>(
 }
 
 /// The same for requests that say how long they may take.
-fn changed_in_time<M: Message, A: Into<Answer>>(
+fn changed_in_time<M: Message, A: Into<Response>>(
     node: &mut Node,
     ctx: &mut TurnContext<'_>,
     call: Call,
@@ -377,4 +354,9 @@ pub fn read<M: Message>(id: RequestId, frame: &Bytes) -> Result<(Call, M), Stop>
 pub fn peek(frame: &Bytes) -> Result<Head, Stop> {
     let mut r = Reader::new(frame.clone());
     Ok(Head { key: r.i16()?, version: r.i16()?, correlation: r.i32()? })
+}
+
+/// The former home of [`Response`].
+pub mod answer {
+    pub use crate::response::Response as Answer;
 }

@@ -12,11 +12,11 @@
 
 use super::{Stop, wait_for_room};
 use crate::acl::{Kind, Operation};
+use crate::base::{Call, Needs};
 use crate::group::offsets::{Commit, Committer};
 use crate::metadata::{Topic, TopicId};
 use crate::node::{Node, TurnContext};
-use crate::partition_answers::Call;
-use crate::waits::{Needs, Served};
+use crate::waits::Served;
 use sordini_log::Room;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::offset_commit::{

@@ -6,9 +6,9 @@
 
 use super::Stop;
 use crate::acl::{Kind, Operation};
+use crate::base::Call;
 use crate::group::offsets::Forgotten;
 use crate::node::{Node, TurnContext};
-use crate::partition_answers::Call;
 use crate::waits::Served;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::offset_delete::{

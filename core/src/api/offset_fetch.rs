@@ -9,12 +9,12 @@
 
 use super::Stop;
 use crate::acl::{Kind, Operation};
+use crate::base::{Call, Need, Needs};
 use crate::group::Groups;
 use crate::group::saved::Saved;
 use crate::metadata::{Metadata, TopicId};
 use crate::node::{Node, TurnContext};
-use crate::partition_answers::Call;
-use crate::waits::{Need, Needs, Served};
+use crate::waits::Served;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics, OffsetFetchResponse,

@@ -7,12 +7,11 @@
 use super::Stop;
 use super::fetch::error_code;
 use crate::acl::{Kind, Operation};
-use crate::fetch::ReadError;
-use crate::fetch::evaluate::check_epoch;
-use crate::node::parts::TopicRef;
+use crate::base::{Call, Needs};
+use crate::fetch::{ReadError, check_epoch};
+use crate::metadata::TopicRef;
 use crate::node::{Node, TurnContext};
-use crate::partition_answers::Call;
-use crate::waits::{Needs, Served};
+use crate::waits::Served;
 use sordini_wire::message::offset_for_leader_epoch::{
     EpochEndOffset, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse,
     OffsetForLeaderPartition, OffsetForLeaderTopicResult,

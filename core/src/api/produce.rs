@@ -17,42 +17,35 @@
 //! Refused: records for the broker's own topics (INVALID_TOPIC_EXCEPTION), and everything while the
 //! disk is full (KAFKA_STORAGE_ERROR, with the cause and the remedy in words).
 
+use super::Stop;
 use super::transactions::{self, Knows};
-use super::{Stop, answer};
 use crate::acl::{Kind, Operation};
-use crate::metadata::{TopicId, is_internal};
-use crate::node::parts::TopicRef;
+use crate::base::{Call, Need, Scarce};
+use crate::metadata::{TopicId, TopicRef, is_internal};
 use crate::node::{Node, TurnContext};
-use crate::partition::check::Unfit;
 use crate::partition::produce::Refusal;
 use crate::partition::queue::Asker;
-use crate::partition_answers::{Call, PartDone, PartOp, PartitionAnswers};
+use crate::partition_answers::{PartOp, PartitionAnswers};
+pub use crate::response::produce::Produce;
+use crate::response::produce::{
+    BY_ID, PartitionResult, batch_error_code, batch_result, disk_full, failed, unknown,
+    with_message,
+};
 use crate::txn::Producer;
-use crate::waits::{Need, Needs, Scarce, Served, Wait};
-use sordini_log::{Mono, Now, Room};
+use crate::waits::{Served, Wait};
+use sordini_log::{Now, Room};
 use sordini_marks::Mark;
+use sordini_wire::batch::Batch;
 use sordini_wire::batch::validate::from_client;
-use sordini_wire::batch::{Batch, BatchError};
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::produce::{
-    BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint, PartitionProduceData,
-    PartitionProduceResponse, ProduceRequest, ProduceResponse, TopicProduceResponse,
+    LeaderIdAndEpoch, NodeEndpoint, PartitionProduceData, ProduceRequest,
 };
 use sordini_wire::primitive::{Str, Uuid};
 use std::collections::BTreeMap;
 
-/// Versions from this one on name topics by id.
-const BY_ID: i16 = 13;
-
-/// Bytes that a record of Kafka's first formats takes at least: a batch that claims less is told so.
-const RECORD_OVERHEAD_MIN: i32 = 14;
-
 /// How long a request is held for leadership transfers, ms.
 const TRANSFER_WAIT_MS: u64 = 5000;
-
-/// What a producer is told while the disk is full.
-const DISK_FULL: &str = "the broker's disk is nearly full: writes are rejected until space is freed; delete topics, \
-     lower their retention, or enlarge the file system";
 
 const TOO_MANY_PRODUCERS: &str = "the broker has reached max.producer.states: reuse producers, \
      lower producer.id.expiration.ms, or raise the cap";
@@ -74,74 +67,6 @@ impl Place {
         match version >= BY_ID {
             true => TopicRef::Id(TopicId(self.id.0)),
             false => TopicRef::Name(&self.name),
-        }
-    }
-}
-
-/// A request whose answer is in the making: while workers look at its batches, or at those that
-/// came before them.
-#[derive(Clone, Debug)]
-pub struct Produce {
-    answers: PartitionAnswers<PartitionProduceResponse>,
-    /// Name or id of the topic, and the partition, of each part.
-    places: Vec<(Str, Uuid, i32)>,
-    /// Who leads partitions that this node does not lead.
-    leaders: Vec<NodeEndpoint>,
-    /// Whether the client wants no answer (acks=0).
-    silent: bool,
-    /// Whether what is committed is not enough: the topic wants more copies than a majority has.
-    wants_copies: bool,
-    /// When its own time is up; never for those who want no answer.
-    pub due: Option<Mono>,
-}
-
-impl Produce {
-    /// The request.
-    pub fn call(&self) -> Call {
-        self.answers.call
-    }
-
-    /// A batch that waited is appended or refused. Says whether it was the last.
-    pub fn fill(&mut self, slot: usize, done: PartDone) -> bool {
-        let (answer, needs) = told(done, self.call().version).expect("it says what became of it");
-        self.answers.fill(slot, answer, needs);
-        self.answers.is_complete()
-    }
-
-    /// Its time is up. What waits for workers may still be appended.
-    pub fn time_out(mut self) -> Served {
-        self.answers.fill_rest(&failed(ErrorCode::REQUEST_TIMED_OUT).0);
-        let (answers, _) = self.answers.finish();
-        let mut answer = answer::Answer::from(shape(self.places, answers, self.leaders));
-        answer.time_out();
-        Served::now(answer)
-    }
-
-    /// What is to be said now that everything is known.
-    pub fn finish(self) -> Served {
-        let (answers, mut needs) = self.answers.finish();
-        if self.wants_copies {
-            let copied = |need| match need {
-                Need::Committed { log, epoch, end } => Some(Need::Copied { log, epoch, end }),
-                Need::Received { log, epoch, end, .. } => {
-                    Some(Need::Received { log, epoch, end, min_isr: true })
-                }
-                _ => None,
-            };
-            needs.add(needs.clone().into_iter().filter_map(copied).collect::<Needs>());
-        }
-        if !self.silent {
-            let answer = shape(self.places, answers, self.leaders).into();
-            return Served::Answer { answer, needs, due: self.due };
-        }
-        let bad = self.places.iter().zip(&answers).find(|(_, answer)| answer.error_code != 0);
-        match bad {
-            None => Served::Silence,
-            Some(((.., index), answer)) => Served::Close(format!(
-                "partition {index} failed with error {}; closing the connection because acks=0 has \
-                 no response",
-                answer.error_code
-            )),
         }
     }
 }
@@ -384,31 +309,12 @@ fn places(request: ProduceRequest, version: i16) -> Vec<Place> {
     places
 }
 
-type Answer = (PartitionProduceResponse, Needs);
-
-/// An error that was found before the log was looked at.
-fn failed(code: ErrorCode) -> Answer {
-    let answer = PartitionProduceResponse {
-        error_code: code.0,
-        base_offset: -1,
-        ..PartitionProduceResponse::default()
-    };
-    (answer, Needs::none())
-}
-
 /// The batch is no part of its producer's transaction.
-fn excluded(code: ErrorCode) -> Answer {
+fn excluded(code: ErrorCode) -> PartitionResult {
     let mut answer = failed(code);
     if code == ErrorCode::INVALID_TXN_STATE {
         answer.0.error_message = Some(Str::of("the partition was not added to the transaction"));
     }
-    answer
-}
-
-/// The records are not to blame, and none is named.
-fn disk_full() -> Answer {
-    let mut answer = failed(ErrorCode::KAFKA_STORAGE_ERROR);
-    answer.0.error_message = Some(Str::of(DISK_FULL));
     answer
 }
 
@@ -420,7 +326,7 @@ fn append(
     slot: usize,
     place: &mut Place,
     has_transactional_id: bool,
-) -> Option<Answer> {
+) -> Option<PartitionResult> {
     let records = place.data.records.take().and_then(|r| r.contiguous()).unwrap_or_default();
     let batch = match from_client(records, call.version) {
         Ok(batch) => batch,
@@ -455,129 +361,5 @@ fn append(
         return Some(answer);
     }
     let asker = Asker { id: call.id, slot };
-    told(node.run(ctx, PartOp::Append { log, batch, asker }), call.version)
-}
-
-/// The topic or the partition is not there. `no_id`: the topic was named by an id that nobody has.
-fn unknown(no_id: bool) -> Answer {
-    failed(match no_id {
-        true => ErrorCode::UNKNOWN_TOPIC_ID,
-        false => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
-    })
-}
-
-/// What a producer is told of its batch; none if that is not known yet.
-fn told(done: PartDone, version: i16) -> Option<Answer> {
-    Some(match done {
-        PartDone::Later => return None,
-        PartDone::Deleted => unknown(version >= BY_ID),
-        PartDone::NotLeader => failed(ErrorCode::NOT_LEADER_OR_FOLLOWER),
-        PartDone::Full => disk_full(),
-        PartDone::Appended { done, log_start } => {
-            let answer = PartitionProduceResponse {
-                base_offset: done.base.wire(),
-                log_append_time_ms: done.append_time,
-                log_start_offset: log_start.wire(),
-                ..PartitionProduceResponse::default()
-            };
-            (answer, done.needs)
-        }
-        PartDone::Refused { why, log_start, need } => {
-            let mut answer = failed(refusal_code(&why));
-            if !matches!(why, Refusal::Batch(BatchError::TooLarge { .. })) {
-                answer.0.log_start_offset = log_start.wire();
-            }
-            answer.1.add(need);
-            answer.0.record_errors = record_errors(&why);
-            with_message(answer, &why)
-        }
-        PartDone::Trimmed { .. } | PartDone::OutOfRange => unreachable!("not what was asked"),
-    })
-}
-
-/// Says why where Kafka does: a client takes a message for the sign that single records are to blame.
-fn with_message(mut answer: Answer, why: &Refusal) -> Answer {
-    let told = match why {
-        Refusal::Unfit(Unfit::Records { .. }) | Refusal::Batch(BatchError::MagicUnknown(_)) => true,
-        Refusal::Batch(BatchError::Length(length)) => *length < RECORD_OVERHEAD_MIN,
-        _ => false,
-    };
-    answer.0.error_message = told.then(|| why.to_string().into());
-    answer
-}
-
-/// The records to blame, if the header tells.
-fn record_errors(why: &Refusal) -> Vec<BatchIndexAndErrorMessage> {
-    match why {
-        Refusal::Unfit(Unfit::Records { bad, .. }) => bad
-            .iter()
-            .map(|(index, message)| BatchIndexAndErrorMessage {
-                batch_index: *index,
-                batch_index_error_message: Some(message.clone().into()),
-                ..BatchIndexAndErrorMessage::default()
-            })
-            .collect(),
-        _ => Vec::new(),
-    }
-}
-
-fn refusal_code(why: &Refusal) -> ErrorCode {
-    match why {
-        Refusal::Batch(why) => batch_error_code(why),
-        Refusal::Unfit(Unfit::Records { timestamp: true, .. }) => ErrorCode::INVALID_TIMESTAMP,
-        Refusal::Unfit(Unfit::Codec(_)) => ErrorCode::UNKNOWN_SERVER_ERROR,
-        Refusal::Unfit(_) => ErrorCode::INVALID_RECORD,
-        Refusal::Transaction { .. } => ErrorCode::INVALID_TXN_STATE,
-        Refusal::OutOfOrder { .. } => ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER,
-        Refusal::Fenced { .. } => ErrorCode::INVALID_PRODUCER_EPOCH,
-    }
-}
-
-/// Kafka's name for what is wrong with a batch.
-fn batch_error_code(why: &BatchError) -> ErrorCode {
-    match why {
-        BatchError::Empty
-        | BatchError::Partial { .. }
-        | BatchError::MoreThanOne { .. }
-        | BatchError::MagicLegacy(_)
-        | BatchError::BaseOffset(_)
-        | BatchError::Count { .. }
-        | BatchError::Crowded { .. }
-        | BatchError::Control
-        | BatchError::Sequence { .. }
-        | BatchError::TransactionalWithoutProducer => ErrorCode::INVALID_RECORD,
-        BatchError::Length(_) | BatchError::MagicUnknown(_) | BatchError::Crc { .. } => {
-            ErrorCode::CORRUPT_MESSAGE
-        }
-        BatchError::TooLarge { .. } => ErrorCode::MESSAGE_TOO_LARGE,
-        BatchError::Codec(_) | BatchError::ZstdTooEarly(_) => {
-            ErrorCode::UNSUPPORTED_COMPRESSION_TYPE
-        }
-        BatchError::AppendTimeFromClient | BatchError::Timestamp { .. } => {
-            ErrorCode::INVALID_TIMESTAMP
-        }
-    }
-}
-
-/// Puts the partitions of a topic together again.
-fn shape(
-    places: Vec<(Str, Uuid, i32)>,
-    answers: Vec<PartitionProduceResponse>,
-    node_endpoints: Vec<NodeEndpoint>,
-) -> ProduceResponse {
-    let mut responses: Vec<TopicProduceResponse> = Vec::new();
-    for ((name, topic_id, index), mut answer) in places.into_iter().zip(answers) {
-        answer.index = index;
-        let same = |t: &&mut TopicProduceResponse| t.name == name && t.topic_id == topic_id;
-        match responses.last_mut().filter(same) {
-            Some(topic) => topic.partition_responses.push(answer),
-            None => responses.push(TopicProduceResponse {
-                topic_id,
-                name,
-                partition_responses: vec![answer],
-                ..TopicProduceResponse::default()
-            }),
-        }
-    }
-    ProduceResponse { responses, node_endpoints, ..ProduceResponse::default() }
+    batch_result(node.run(ctx, PartOp::Append { log, batch, asker }), call.version)
 }

@@ -1,7 +1,6 @@
 //! Domain errors of the admin APIs and of groups as Kafka's error codes: one table for each.
 
 use crate::acl::{Operation, Rights};
-use crate::group;
 use crate::metadata::draft::Admin;
 use crate::metadata::settings::AlterError;
 use crate::metadata::topics::{NameError, TopicError};
@@ -55,31 +54,6 @@ impl Refusal {
     /// The message as it goes into an answer.
     pub fn text(&self) -> Option<Str> {
         self.message.as_deref().map(Str::message)
-    }
-}
-
-impl From<group::Refusal> for ErrorCode {
-    fn from(why: group::Refusal) -> ErrorCode {
-        match why {
-            group::Refusal::NotCoordinator => ErrorCode::NOT_COORDINATOR,
-            group::Refusal::NotAvailable => ErrorCode::COORDINATOR_NOT_AVAILABLE,
-            group::Refusal::Loading => ErrorCode::COORDINATOR_LOAD_IN_PROGRESS,
-            group::Refusal::NotFound => ErrorCode::GROUP_ID_NOT_FOUND,
-            group::Refusal::NotEmpty => ErrorCode::NON_EMPTY_GROUP,
-            group::Refusal::UnknownMember => ErrorCode::UNKNOWN_MEMBER_ID,
-            group::Refusal::Fenced => ErrorCode::FENCED_INSTANCE_ID,
-            group::Refusal::Generation => ErrorCode::ILLEGAL_GENERATION,
-            group::Refusal::Rebalancing => ErrorCode::REBALANCE_IN_PROGRESS,
-            group::Refusal::Protocol => ErrorCode::INCONSISTENT_GROUP_PROTOCOL,
-            group::Refusal::IdRequired => ErrorCode::MEMBER_ID_REQUIRED,
-            group::Refusal::Full => ErrorCode::GROUP_MAX_SIZE_REACHED,
-            group::Refusal::MemberEpoch => ErrorCode::FENCED_MEMBER_EPOCH,
-            group::Refusal::StaleEpoch => ErrorCode::STALE_MEMBER_EPOCH,
-            group::Refusal::InstanceTaken => ErrorCode::UNRELEASED_INSTANCE_ID,
-            group::Refusal::Capped => ErrorCode::POLICY_VIOLATION,
-            group::Refusal::TooLarge => ErrorCode::RECORD_LIST_TOO_LARGE,
-            group::Refusal::Version => ErrorCode::UNSUPPORTED_VERSION,
-        }
     }
 }
 

@@ -7,10 +7,10 @@
 //! has answered already, it is ILLEGAL_SASL_STATE.
 
 use super::Stop;
-use super::answer::Answer;
 use crate::auth::accounts::Verdict;
+use crate::base::Call;
 use crate::node::{Node, TurnContext};
-use crate::partition_answers::Call;
+use crate::response::Response;
 use crate::waits::Served;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
@@ -34,7 +34,7 @@ pub fn handle(
 }
 
 /// What a client is told; a proof holds for so many milliseconds, 0 is for ever.
-pub fn answer(verdict: &Verdict, lifetime_ms: u64) -> Answer {
+pub fn answer(verdict: &Verdict, lifetime_ms: u64) -> Response {
     let answer = match verdict {
         Verdict::More(word) | Verdict::UnknownKey(word) => {
             SaslAuthenticateResponse { auth_bytes: word.0.clone(), ..Default::default() }

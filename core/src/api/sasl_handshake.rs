@@ -6,15 +6,14 @@
 //! connection. Where nobody is asked who he is, it is ILLEGAL_SASL_STATE.
 
 use super::Stop;
-use crate::auth::accounts::Mechanism;
+use crate::auth::mechanism::Mechanism;
+use crate::base::Call;
 use crate::node::{Node, TurnContext};
-use crate::partition_answers::Call;
+use crate::response::Response;
 use crate::waits::Served;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
 use sordini_wire::primitive::Str;
-
-use crate::api::answer::Answer;
 
 /// The API key.
 pub const KEY: i16 = 17;
@@ -31,7 +30,7 @@ pub fn handle(
 }
 
 /// What a client is told that has chosen one of these mechanisms, or another one.
-pub fn answer(enabled: &[Mechanism], chosen: Option<Mechanism>) -> Answer {
+pub fn answer(enabled: &[Mechanism], chosen: Option<Mechanism>) -> Response {
     let code = match chosen {
         Some(_) => ErrorCode::NONE,
         None => ErrorCode::UNSUPPORTED_SASL_MECHANISM,

@@ -7,12 +7,13 @@
 
 use super::Stop;
 use crate::acl::{Kind, Operation};
-use crate::group::Refusal;
+use crate::base::Call;
 use crate::node::{Node, TurnContext};
-use crate::partition_answers::Call;
+use crate::response::group::sync_error;
+pub use crate::response::group::sync_response as answer;
 use crate::waits::Served;
 use sordini_wire::error::ErrorCode;
-use sordini_wire::message::sync_group::{SyncGroupRequest, SyncGroupResponse};
+use sordini_wire::message::sync_group::SyncGroupRequest;
 
 /// From this version on, the request must name protocol type and protocol.
 const NAMES_PROTOCOL: i16 = 5;
@@ -36,19 +37,10 @@ pub fn handle(
         () => None,
     };
     if let Some(code) = wrong {
-        return Ok(Served::now(refused(code)));
+        return Ok(Served::now(sync_error(code)));
     }
     let served = node.gather(ctx, call, &request.group_id, |groups, turn| {
         groups.sync(turn, call, &request);
     });
-    Ok(served.unwrap_or_else(|why| Served::now(refused(why.into()))))
-}
-
-/// What a member is told.
-pub fn answer(done: Result<SyncGroupResponse, Refusal>) -> SyncGroupResponse {
-    done.unwrap_or_else(|why| refused(why.into()))
-}
-
-fn refused(code: ErrorCode) -> SyncGroupResponse {
-    SyncGroupResponse { error_code: code.0, ..SyncGroupResponse::default() }
+    Ok(served.unwrap_or_else(|why| Served::now(sync_error(why.into()))))
 }

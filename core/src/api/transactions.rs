@@ -1,10 +1,10 @@
 //! What the APIs of transactions have in common.
 
 use super::Stop;
+use crate::base::Need;
 use crate::node::{Node, TurnContext};
 use crate::partition::joined::ASK_AGAIN_MS;
 use crate::txn::{Producer, Refusal};
-use crate::waits::Need;
 use sordini_log::LogId;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::primitive::Str;

@@ -7,13 +7,13 @@
 
 use super::{Stop, wait_for_room};
 use crate::acl::Operation;
-use crate::node::parts::TopicRef;
+use crate::base::{Call, Needs};
+use crate::metadata::TopicRef;
 use crate::node::{Node, TurnContext};
 use crate::partition::produce::Stale;
-use crate::partition_answers::Call;
 use crate::txn::Producer;
 use crate::txn::messages::Marker;
-use crate::waits::{Needs, Served};
+use crate::waits::Served;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::write_txn_markers::{
     WritableTxnMarkerPartitionResult, WritableTxnMarkerResult, WritableTxnMarkerTopicResult,

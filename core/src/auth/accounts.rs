@@ -5,12 +5,13 @@
 //! same.
 
 use super::confidence::Hidden;
+pub use super::mechanism::Mechanism;
 use super::scram::{Challenge, Credential, Greeting, Hash, ITERATIONS_MIN, Malformed, SALT_BYTES};
 use super::token::{Bearer, Keys, UNKNOWN_KEY};
+use crate::base::ListenerId;
 use crate::config::broker::BrokerConfig;
 use crate::config::listener::SaslConfig;
 use crate::metadata::Metadata;
-use crate::seam::ListenerId;
 use bytes::Bytes;
 use hmac::{Hmac, KeyInit, Mac};
 use rand_chacha::ChaCha8Rng;
@@ -25,41 +26,6 @@ use subtle::ConstantTimeEq;
 const STREAM: u64 = 1;
 /// Random bytes in the broker's part of an exchange.
 const NONCE_BYTES: usize = 24;
-
-/// A way to say who one is.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Mechanism {
-    /// The password itself is said (RFC 4616).
-    Plain,
-    /// The password is proved.
-    Scram(Hash),
-    /// Somebody else says who it is, and has signed it.
-    Bearer,
-}
-
-impl Mechanism {
-    /// All that are spoken.
-    pub const ALL: [Mechanism; 4] = [
-        Mechanism::Plain,
-        Mechanism::Scram(Hash::Sha256),
-        Mechanism::Scram(Hash::Sha512),
-        Mechanism::Bearer,
-    ];
-
-    /// Its name.
-    pub fn name(self) -> &'static str {
-        match self {
-            Mechanism::Plain => "PLAIN",
-            Mechanism::Scram(hash) => hash.mechanism(),
-            Mechanism::Bearer => "OAUTHBEARER",
-        }
-    }
-
-    /// The mechanism of this name.
-    pub fn parse(name: &str) -> Option<Mechanism> {
-        Mechanism::ALL.into_iter().find(|mechanism| mechanism.name() == name)
-    }
-}
 
 /// What somebody who has named a mechanism has said since.
 #[derive(Clone, Debug)]

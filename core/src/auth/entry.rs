@@ -1,6 +1,7 @@
 //! How far a connection is with saying who it is.
 
-use super::accounts::{Exchange, Mechanism};
+use super::accounts::Exchange;
+use super::mechanism::Mechanism;
 use sordini_log::Mono;
 
 /// See the module.

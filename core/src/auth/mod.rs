@@ -7,6 +7,7 @@ pub mod confidence;
 pub mod entry;
 pub mod jaas;
 pub mod mapping;
+pub mod mechanism;
 pub mod scram;
 pub mod token;
 

@@ -1,16 +1,16 @@
 //! The broker's own configuration: what it was started with, typed.
 
 use super::connections::{self, ConnectionLimits, OVERRIDES};
+use super::consumer_groups::ConsumerSettings;
 use super::fate::{self, RACK_SELECTOR, Verdict};
+use super::group_coordinator::GroupSettings;
 use super::listener::{ListenerConfig, SaslConfig};
 use super::table::{self, Value, ValueError};
+use super::transaction_coordinator::TransactionSettings;
 use crate::acl::Authorizer;
+use crate::base::ListenerId;
 use crate::caps::Caps;
-use crate::group::consumer::settings::ConsumerSettings;
-use crate::group::settings::GroupSettings;
 use crate::metadata::NodeId;
-use crate::seam::ListenerId;
-use crate::txn::settings::TransactionSettings;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -2,7 +2,7 @@
 
 use super::listener::{ListenerConfig, own_key};
 use super::table::ValueError;
-use crate::seam::ListenerId;
+use crate::base::ListenerId;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 

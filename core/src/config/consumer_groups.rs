@@ -1,6 +1,5 @@
-//! What an operator says of groups of the new protocol.
+//! Settings of consumer groups (KIP-848).
 
-use super::assignor::Assignor;
 use crate::config::group;
 use crate::config::table::Value;
 use crate::metadata::{Metadata, Resource, ResourceKind};
@@ -86,4 +85,26 @@ fn set_on(
     let resource = Resource { kind: ResourceKind::Group, name: group.to_owned() };
     let set = metadata.configs(&resource).get(key).and_then(|value| value.parse::<i32>().ok());
     set.map_or(default, |ms| ms.max(*bounds.start()).min(*bounds.end()))
+}
+
+/// An assignor.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Assignor {
+    /// Everybody gets about as many partitions, and as few as possible move.
+    Uniform,
+    /// Of each topic everybody gets a range, the same of topics that are alike.
+    Range,
+}
+
+impl Assignor {
+    /// Every one.
+    pub const ALL: [Assignor; 2] = [Assignor::Uniform, Assignor::Range];
+
+    /// Its name, as members ask for it.
+    pub fn name(self) -> &'static str {
+        match self {
+            Assignor::Uniform => "uniform",
+            Assignor::Range => "range",
+        }
+    }
 }

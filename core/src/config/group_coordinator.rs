@@ -1,6 +1,6 @@
-//! What an operator says of groups.
+//! Settings of the group coordinator.
 
-use super::consumer::settings::ConsumerSettings;
+use super::consumer_groups::ConsumerSettings;
 
 /// Settings of the coordinator; each is a key of the broker.
 #[derive(Clone, Debug, PartialEq, Eq)]

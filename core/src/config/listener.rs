@@ -2,9 +2,9 @@
 //! is.
 
 use super::table::ValueError;
-use crate::auth::accounts::Mechanism;
 use crate::auth::jaas::Login;
 use crate::auth::mapping::SubjectRules;
+use crate::auth::mechanism::Mechanism;
 use crate::auth::token::TokenRules;
 use std::collections::BTreeMap;
 use std::fmt;

@@ -5,9 +5,12 @@
 
 pub mod broker;
 pub mod connections;
+pub mod consumer_groups;
 pub mod fate;
 pub mod group;
+pub mod group_coordinator;
 pub mod listener;
 pub mod lookup;
 pub mod table;
 pub mod topic;
+pub mod transaction_coordinator;

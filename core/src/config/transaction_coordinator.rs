@@ -1,4 +1,4 @@
-//! What an operator says of transactions.
+//! Settings of the transaction coordinator.
 
 /// Settings of the coordinator; each is a key of the broker.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -4,14 +4,17 @@
 //! the disk first, and its bytes are read when they are sent. A fetch without enough to say waits for a high
 //! watermark to move or for its deadline, and costs nothing meanwhile.
 
-pub mod evaluate;
-mod gaps;
 pub mod session;
 
-use crate::metadata::TopicId;
-use crate::node::parts::TopicRef;
-use crate::partition_answers::Call;
-use crate::seam::{FileSlice, ListenerId};
+/// The former home of [`check_epoch`].
+pub mod evaluate {
+    pub use super::check_epoch;
+}
+
+use crate::base::{Call, ListenerId};
+use crate::metadata::{TopicId, TopicRef};
+use crate::partition::Partition;
+use crate::seam::FileSlice;
 use bytes::Bytes;
 use session::SessionUse;
 use smallvec::SmallVec;
@@ -167,11 +170,22 @@ impl Fetch {
 
     /// Forgets what lies in memory: a fetch that waits for more reads it anew, and memory that is lent
     /// to it could not be used for anything else.
-    fn release(&mut self) {
+    pub(crate) fn release(&mut self) {
         for read in &mut self.reads {
             if let Outcome::Hot(_) = read.outcome {
                 read.outcome = Outcome::Empty;
             }
         }
+    }
+}
+
+/// Compares the leader epoch that a client knows with the leader's (KIP-320); -1 is no epoch, and an epoch that a
+/// client made up is an old one.
+pub fn check_epoch(partition: &Partition, known: i32) -> Result<(), ReadError> {
+    match known.cmp(&partition.epoch().wire()) {
+        _ if known == -1 => Ok(()),
+        std::cmp::Ordering::Less => Err(ReadError::FencedEpoch),
+        std::cmp::Ordering::Greater => Err(ReadError::UnknownEpoch),
+        std::cmp::Ordering::Equal => Ok(()),
     }
 }

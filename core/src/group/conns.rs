@@ -1,7 +1,7 @@
 //! Member ids that nobody knows but the client at the other end of one connection, and perhaps not
 //! even that.
 
-use crate::seam::ConnId;
+use crate::base::ConnId;
 use sordini_wire::primitive::Str;
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -3,7 +3,7 @@
 use super::classic::Classic;
 use super::consumer::show;
 use super::{Group, Groups, Members, Turn};
-use crate::report::{GroupPlace, GroupRow, OffsetRow, Row};
+use crate::base::rows::{GroupPlace, GroupRow, OffsetRow, Row};
 use sordini_wire::message::consumer_group_describe::DescribedGroup;
 use sordini_wire::message::describe_groups::DescribedGroupMember;
 use sordini_wire::primitive::Str;

@@ -21,7 +21,7 @@ mod expire;
 pub mod offsets;
 pub mod pending;
 pub mod saved;
-pub mod settings;
+
 mod timers;
 
 #[cfg(test)]
@@ -30,10 +30,10 @@ mod stored_tests;
 mod tests;
 
 use crate::acl::Rights;
+use crate::base::{Call, ConnId};
 use crate::caps::Budget;
+pub use crate::config::group_coordinator as settings;
 use crate::metadata::Metadata;
-use crate::partition_answers::Call;
-use crate::seam::ConnId;
 use crate::txn::Producer;
 use classic::Classic;
 use conns::Conns;

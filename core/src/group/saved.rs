@@ -1,6 +1,7 @@
 //! What of a group outlasts a crash, and the records that say it, in Kafka's formats.
 
 use super::consumer::saved as consumer;
+pub use crate::base::Record;
 use sordini_wire::message::Message;
 use sordini_wire::primitive::{Bytes, Str};
 use sordini_wire::record::group::{
@@ -13,27 +14,8 @@ use std::collections::BTreeMap;
 /// Version of a committed offset that may have a time of its own to expire at.
 const EXPIRES: i16 = 1;
 
-/// The most that a batch puts around a record without headers.
-const BATCHED_BYTES: usize = 32;
-
 /// Memory of a record's state beside its strings and arrays, in bytes.
 pub(super) const ENTRY_BYTES: usize = 250;
-
-/// Key and value of a record; without a value it deletes what the key stands for.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Record {
-    /// The key.
-    pub key: Bytes,
-    /// The value.
-    pub value: Option<Bytes>,
-}
-
-impl Record {
-    /// What it takes in a batch, at most.
-    pub fn bytes(&self) -> usize {
-        BATCHED_BYTES + self.key.len() + self.value.as_ref().map_or(0, |value| value.len())
-    }
-}
 
 /// A change of one group.
 #[derive(Clone, Debug, PartialEq)]

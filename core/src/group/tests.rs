@@ -2,15 +2,13 @@
 //! coordinator.
 
 use super::offsets::{Commit, Committer};
-use super::saved::{Record, Saved};
-use super::settings::GroupSettings;
+use super::saved::Saved;
 use super::{Answer, Client, Groups, Leaves, Refusal, Reply, Turn};
 use crate::acl::Rights;
+use crate::base::{Call, ConnId, Record, RequestId};
 use crate::config::broker::BrokerConfig;
+use crate::config::group_coordinator::GroupSettings;
 use crate::metadata::{Fold, Metadata, MetadataRecord, TopicId};
-use crate::partition_answers::Call;
-use crate::seam::ConnId;
-use crate::session::RequestId;
 use rand_chacha::ChaCha8Rng;
 use rand_core::SeedableRng;
 use sordini_log::{Mono, Now, Offset, Wall};

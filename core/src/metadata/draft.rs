@@ -10,10 +10,9 @@
 use super::{Fold, Metadata, MetadataRecord, NodeId, TopicId};
 use crate::acl::{Asker, Rights};
 use crate::auth::confidence::Confidence;
+use crate::base::{Condition, ListenerId};
 use crate::config::broker::{BrokerConfig, Endpoint};
-use crate::peers::status::Condition;
 use crate::quota::Purse;
-use crate::seam::ListenerId;
 use bytes::Bytes;
 use rand_chacha::ChaCha8Rng;
 use rand_core::Rng;

@@ -537,3 +537,13 @@ impl Fold for Metadata {
         Ok(())
     }
 }
+
+/// How a request names a topic.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[allow(missing_docs)] // a variant says what its fields are
+pub enum TopicRef<'a> {
+    /// By its name.
+    Name(&'a str),
+    /// By its id (from Produce 13 and Fetch 13 on).
+    Id(TopicId),
+}

@@ -18,7 +18,7 @@ use super::{Compaction, NodeId, Resource, ResourceKind, TopicId};
 use crate::acl::{Acl, Grant, Kind, Operation, Pattern};
 use crate::auth::Principal;
 use crate::auth::scram::{Credential, Hash};
-use crate::partition::hard_state;
+use crate::base::replica_set;
 use crate::quota::{Amount, Entity, Limit};
 use bytes::{BufMut, Bytes, BytesMut};
 use sordini_log::clean::CleanPoint;
@@ -190,7 +190,7 @@ impl MetadataRecord {
                 head(&mut out, MEMBERS_CHANGED);
                 out.put_slice(&topic.0);
                 out.put_i32(*partition);
-                hard_state::put_configuration(&mut out, members);
+                replica_set::put_configuration(&mut out, members);
             }
             MetadataRecord::AclAdded { acl } => {
                 head(&mut out, ACL_ADDED);
@@ -428,7 +428,7 @@ impl<'a> Reader<'a> {
     pub(super) fn members(&mut self) -> Result<Configuration, RecordError> {
         let mut rest = &self.bytes[self.at..];
         let members =
-            hard_state::configuration(&mut rest).ok_or_else(|| self.damaged("members"))?;
+            replica_set::configuration(&mut rest).ok_or_else(|| self.damaged("members"))?;
         self.at = self.bytes.len() - rest.len();
         Ok(members)
     }

@@ -27,7 +27,7 @@ use super::{
     Committed, Compaction, Member, Metadata, MetadataRecord, NodeId, Partition, RecordError,
 };
 use super::{Resource, Topic};
-use crate::partition::hard_state::put_configuration;
+use crate::base::replica_set::put_configuration;
 use crate::quota::Quotas;
 use bytes::{BufMut, Bytes, BytesMut};
 use sordini_log::format::{self, Part, section};

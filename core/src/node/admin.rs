@@ -2,16 +2,14 @@
 
 use super::cluster::Cluster;
 use super::{Node, TurnContext};
+use crate::base::{Condition, ListenerId, Need};
 use crate::config::broker::BrokerConfig;
 use crate::metadata::Effect;
 use crate::metadata::draft::{Admin, Broker, Draft, Drafted, PartitionFacts};
 use crate::partition::replica::TICK_MS;
 use crate::partition::{About, Partition, log_config};
 use crate::peers::Peers;
-use crate::peers::status::Condition;
 use crate::quota::{self, Client, Limit};
-use crate::seam::ListenerId;
-use crate::waits::Need;
 use sordini_log::{Epoch, LogId, Now, Offset, Room, Storage};
 use sordini_raft::NodeId;
 use sordini_wire::batch::BatchBuilder;

@@ -7,9 +7,10 @@
 
 use super::fencing::Conflict;
 use super::{Node, TurnContext};
+use crate::base::ConnId;
 use crate::peers::frame::{Directory, Frame, Handshake, Hello};
 use crate::peers::history::{History, Position};
-use crate::seam::{ConnId, Lane};
+use crate::seam::Lane;
 use bytes::BytesMut;
 use sordini_log::{GroupSeq, LogId, Room};
 use sordini_raft::NodeId;

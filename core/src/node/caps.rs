@@ -2,9 +2,9 @@
 //! operator.
 
 use super::{Node, TurnContext};
-use crate::api;
 use crate::seam::Fact;
 use sordini_log::{LogId, Mono};
+use sordini_wire::api::ApiKey;
 
 /// Pause between two warnings about one cap, ms.
 const WARN_MS: u64 = 60_000;
@@ -70,7 +70,7 @@ impl Node {
         // Deleted partitions count, since clients go on naming them.
         let partitions = ITEMS_PER_PARTITION.saturating_mul(self.metadata.log_next().0 as usize);
         let (users, nodes) = (self.metadata.users().len(), self.metadata.nodes().len().max(1));
-        let items = match api::row(key).map_or("", |row| row.name) {
+        let items = match ApiKey(key).api().map_or("", |api| api.name) {
             "JoinGroup" | "SyncGroup" | "LeaveGroup" => ITEMS_MAX,
             "Fetch" | "OffsetFetch" | "ConsumerGroupHeartbeat" => {
                 100_000 + partitions + coordinated

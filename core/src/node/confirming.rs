@@ -7,9 +7,9 @@
 //! Access to a coordinator notes a [`LeaderRead`], so no handler can forget the confirmation.
 
 use super::{Node, TurnContext};
+use crate::base::{Need, Needs};
 use crate::partition::Partition;
 use crate::peers::frame::Frame;
-use crate::waits::{Need, Needs};
 use sordini_log::{LogId, Offset};
 use sordini_raft::NodeId;
 use std::collections::BTreeSet;

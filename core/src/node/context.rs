@@ -1,10 +1,11 @@
 //! The context of one step, and of the request that it serves.
 
 use super::confirming::LeaderRead;
-use crate::acl::{Asks, Denials};
+use crate::acl::{Asker, Asks, Denials};
 use crate::auth::Principal;
+use crate::base::ListenerId;
 use crate::group::Client;
-use crate::seam::{DiskOp, Fact, Job, ListenerId};
+use crate::seam::{DiskOp, Fact, Job};
 use sordini_log::Now;
 
 /// What a step lends to whatever it calls.
@@ -35,4 +36,12 @@ pub struct TurnContext<'a> {
     pub listener: ListenerId,
     /// Leader state that it has read, to be confirmed before the response leaves.
     pub reads: Vec<LeaderRead>,
+}
+
+impl TurnContext<'_> {
+    /// Who sent the request at hand.
+    pub fn asker(&self) -> Asker<'_> {
+        let denials = Some(&self.denials);
+        Asker { principal: &self.principal, host: self.client.host, asks: self.asks, denials }
+    }
 }

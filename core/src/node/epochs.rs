@@ -3,10 +3,10 @@
 //! A deposed leader's log may be truncated and refilled, so an offset means nothing without the
 //! epoch in which it was taken. Whatever outlasts a step therefore carries a [`Scope`].
 
-use super::{Node, Reply, Ticket};
-use crate::api::answer::Answer;
-use crate::partition_answers::{Call, PartDone};
-use crate::waits::{Need, Needs};
+use super::{Node, Ticket};
+use crate::base::{Call, Need, Needs};
+use crate::partition_answers::PartDone;
+use crate::response::{Reply, Response};
 use sordini_log::{Epoch, LogId, Offset};
 use sordini_mutant::mutant;
 
@@ -84,7 +84,7 @@ impl Node {
 }
 
 /// The response to a request whose outcome this node will never learn.
-pub(super) fn deposed(call: Call, mut answer: Answer) -> Reply {
+pub(super) fn deposed(call: Call, mut answer: Response) -> Reply {
     match answer.depose() {
         true => answer.reply(call),
         false => Reply::Close("another node leads the partition now".into()),

@@ -5,10 +5,11 @@
 //! only when the majority is against it, so a single wrong directory stops no healthy node.
 
 use super::{Node, TurnContext};
+use crate::base::ConnId;
 use crate::metadata::{RecordError, TopicId};
 use crate::peers::frame::{Directory, Frame, Handshake, Hello};
 use crate::peers::memory::OLDER_COPY;
-use crate::seam::{ConnId, Fact};
+use crate::seam::Fact;
 use sordini_log::LogId;
 use sordini_raft::NodeId;
 use sordini_raft::consensus::{Configuration, ReplicaId};

@@ -1,7 +1,9 @@
 //! Looking at the partitions of a fetch, and deciding whether there is enough to answer.
 
-use super::{Fetch, FetchOptions, Outcome, PartRead, ReadError, Target, TopicKey, gaps};
-use crate::api;
+use super::gaps;
+use crate::fetch::{
+    Fetch, FetchOptions, Outcome, PartRead, ReadError, Target, TopicKey, check_epoch,
+};
 use crate::node::damage::Suspicion;
 use crate::node::{Node, Ticket, TurnContext};
 use crate::partition::Partition;
@@ -62,7 +64,7 @@ impl Node {
         let most: u64 = fetch.targets.iter().map(|t| t.bytes_max.max(0) as u64).sum();
         let enough = look.bytes >= fetch.options.bytes_min.min(most.max(1));
         if over || look.urgent || nothing_to_wait_for || enough {
-            return api::fetch::answer(self, fetch);
+            return self.fetch_response(fetch);
         }
         fetch.release();
         Served::Waits(Wait::Fetch(Box::new(fetch)))
@@ -72,7 +74,7 @@ impl Node {
     pub(crate) fn fetch_located(&mut self, ctx: &mut TurnContext<'_>, fetch: Fetch) -> Served {
         match fetch.reads.iter().any(|read| matches!(read.outcome, Outcome::Gap)) {
             true => self.fetch(ctx, fetch),
-            false => api::fetch::answer(self, fetch),
+            false => self.fetch_response(fetch),
         }
     }
 
@@ -324,17 +326,6 @@ fn admit_to_follower(partition: &Partition, target: &Target) -> Result<Offset, O
     let from = u64::try_from(target.offset).ok().map(Offset);
     let from = from.filter(|from| *from >= partition.start());
     from.ok_or(Outcome::Error(ReadError::OutOfRange))
-}
-
-/// Compares the leader epoch that a client knows with the leader's (KIP-320); -1 is no epoch, and an epoch that a
-/// client made up is an old one.
-pub fn check_epoch(partition: &Partition, known: i32) -> Result<(), ReadError> {
-    match known.cmp(&partition.epoch().wire()) {
-        _ if known == -1 => Ok(()),
-        std::cmp::Ordering::Less => Err(ReadError::FencedEpoch),
-        std::cmp::Ordering::Greater => Err(ReadError::UnknownEpoch),
-        std::cmp::Ordering::Equal => Ok(()),
-    }
 }
 
 impl PartRead {

@@ -3,11 +3,11 @@
 //! A node that is not the controller, or is handing that role over, declines a request without
 //! carrying it out. The forwarding node then sends it again, so clients do not see the change.
 
-use super::{Node, Reply, TurnContext};
+use super::{Node, TurnContext};
 use crate::auth::Principal;
+use crate::base::{ConnId, RequestId};
 use crate::peers::frame::Frame;
-use crate::seam::ConnId;
-use crate::session::RequestId;
+use crate::response::Reply;
 use bytes::Bytes;
 use sordini_log::{LogId, Mono};
 use sordini_raft::NodeId;

@@ -10,16 +10,15 @@ use super::caps::Cap;
 use super::coordinators::{Absent, Coordinators, Fold, partition_of};
 use super::{Node, Stage, Ticket, TurnContext};
 use crate::acl::Rights;
-use crate::api;
+use crate::base::{Call, ConnId, Need, Needs};
 use crate::digest;
 use crate::group::describe::Listed;
 use crate::group::{Answer, Groups, Leaves, Refusal, Reply, Turn};
 use crate::metadata::Metadata;
 use crate::metadata::topics::TopicError;
 use crate::partition::marker_of;
-use crate::partition_answers::Call;
-use crate::seam::ConnId;
-use crate::waits::{Need, Needs, Served, Wait};
+use crate::response::group::{join_response, sync_response};
+use crate::waits::{Served, Wait};
 use sordini_log::{LogId, Mono};
 use sordini_mutant::mutant;
 use sordini_wire::batch::{Batch, Marker};
@@ -378,8 +377,8 @@ fn served(answer: Answer, need: Need) -> Served {
     };
     match reply {
         Reply::Join { member, done } => {
-            Served::after(needs, api::join_group::answer(call.version, member, done))
+            Served::after(needs, join_response(call.version, member, done))
         }
-        Reply::Sync(done) => Served::after(needs, api::sync_group::answer(done)),
+        Reply::Sync(done) => Served::after(needs, sync_response(done)),
     }
 }

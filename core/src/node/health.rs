@@ -2,10 +2,11 @@
 //!
 //! Everything is counted in ticks, so a paused process does not take its pause for a stall.
 
-use super::{Node, Reply, Stage, Ticket, TurnContext};
+use super::{Node, Stage, Ticket, TurnContext};
+use crate::base::Condition;
 use crate::metadata::members::directory;
 use crate::partition::replica::TICK_MS;
-use crate::peers::status::Condition;
+use crate::response::Reply;
 use crate::seam::{DiskError, DiskErrorKind, Fact};
 use sordini_log::{LogId, Room};
 use sordini_mutant::mutant;

@@ -6,13 +6,13 @@
 
 use super::transactions::TRANSACTION_TOPIC;
 use super::{Node, Stage, TurnContext};
+use crate::base::Needs;
 use crate::partition::Partition;
 use crate::partition::leadership::Inquiry;
 use crate::peers::frame::{Frame, Query};
 use crate::seam::Fact;
 use crate::txn::Producer;
 use crate::txn::outcomes::{Outcome, Question};
-use crate::waits::Needs;
 use sordini_log::{LogId, Mono};
 use sordini_mutant::mutant;
 use sordini_raft::NodeId;

@@ -1,22 +1,13 @@
 //! Finding partitions, and carrying out [`PartOp`]s: the only way in which a request changes one.
 
 use super::{Node, TurnContext};
-use crate::metadata::TopicId;
+use crate::acl::Rights;
+use crate::base::ListenerId;
+pub use crate::metadata::TopicRef;
 use crate::metadata::draft::Broker;
 use crate::partition::Partition;
 use crate::partition_answers::{PartDone, PartOp};
-use crate::seam::ListenerId;
 use sordini_log::{Epoch, LogId, Offset};
-
-/// How a request names a topic.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[allow(missing_docs)] // a variant says what its fields are
-pub enum TopicRef<'a> {
-    /// By its name.
-    Name(&'a str),
-    /// By its id (from Produce 13 and Fetch 13 on).
-    Id(TopicId),
-}
 
 impl Node {
     /// The log of a partition that a request names.
@@ -100,5 +91,12 @@ impl Node {
         }
         partition.trim(to, &mut self.storage);
         PartDone::Trimmed { low_watermark: to, need: partition.started() }
+    }
+}
+
+impl Node {
+    /// The rights of whoever sent the request at hand.
+    pub fn rights<'a>(&'a self, ctx: &'a TurnContext<'_>) -> Rights<'a> {
+        Rights::of(&self.config, &self.metadata, ctx.asker())
     }
 }

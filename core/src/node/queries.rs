@@ -4,8 +4,8 @@
 //! deletion first passes a [`Barrier`].
 
 use super::{Node, TurnContext};
+use crate::base::Needs;
 use crate::peers::frame::{Frame, Query};
-use crate::waits::Needs;
 use sordini_log::{LogId, Offset};
 use sordini_raft::NodeId;
 use std::collections::BTreeSet;

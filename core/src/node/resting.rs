@@ -8,8 +8,8 @@
 //! the leader's word times out, and its pre-vote wakes the leader.
 
 use super::{Node, TurnContext};
+use crate::base::ConnId;
 use crate::peers::frame::Frame;
-use crate::seam::ConnId;
 use sordini_log::{LogId, Offset};
 use sordini_marks::Mark;
 use sordini_raft::NodeId;

@@ -6,9 +6,9 @@
 //! and are told the new leader. If the target does not catch up in time, the leader goes on.
 
 use super::{Node, Stage, TurnContext};
+use crate::base::Condition;
 use crate::partition::replica::TICK_MS;
 use crate::peers::frame::Frame;
-use crate::peers::status::Condition;
 use sordini_log::{LogId, Mono};
 use sordini_marks::Mark;
 use sordini_raft::NodeId;

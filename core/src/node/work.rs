@@ -7,11 +7,11 @@
 
 use super::epochs::Scope;
 use super::{Node, TurnContext};
-use crate::partition::check::Unfit;
 use crate::partition::produce::{Refusal, Taken};
 use crate::partition::queue::Asker;
 use crate::partition_answers::PartDone;
 use crate::seam::Job;
+use crate::validation::Unfit;
 use crate::waits::Wait;
 use bytes::Bytes;
 use sordini_log::{Epoch, LogId, Now, Room};

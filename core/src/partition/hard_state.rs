@@ -13,10 +13,12 @@
 //! log_epoch u32.
 
 use super::Offset;
+pub use crate::base::replica_set::{configuration, put_configuration};
+use crate::base::replica_set::{put, replica, take, take_life};
 use bytes::{BufMut, Bytes};
 use sordini_log::format::{self, Part};
 use sordini_raft::NodeId;
-use sordini_raft::consensus::{Configuration, HardState, ReplicaId};
+use sordini_raft::consensus::{HardState, ReplicaId};
 
 /// What is kept.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -97,53 +99,10 @@ impl Kept {
     }
 }
 
-/// Appends a log's members; see the module.
-pub fn put_configuration(out: &mut impl BufMut, configuration: &Configuration) {
-    let Configuration { version, voters, incoming, learners } = configuration;
-    out.put_u64(*version);
-    for members in [voters, incoming, learners] {
-        out.put_u16(members.len() as u16);
-        members.iter().for_each(|id| put(out, *id));
-    }
-}
-
-/// Takes a log's members from the front of `bytes`; `None` if they are something else.
-pub fn configuration(bytes: &mut &[u8]) -> Option<Configuration> {
-    let version = u64::from_be_bytes(take(bytes)?);
-    let [voters, incoming, learners] = [members(bytes)?, members(bytes)?, members(bytes)?];
-    Some(Configuration { version, voters, incoming, learners })
-}
-
-fn put(out: &mut impl BufMut, id: ReplicaId) {
-    out.put_i32(id.node.0);
-    out.put_u64(id.life);
-}
-
-fn take<const N: usize>(bytes: &mut &[u8]) -> Option<[u8; N]> {
-    let (head, rest) = bytes.split_first_chunk::<N>()?;
-    *bytes = rest;
-    Some(*head)
-}
-
-fn take_life(bytes: &mut &[u8]) -> Option<u64> {
-    take(bytes).map(u64::from_be_bytes)
-}
-
-/// A replica, or that there is none.
-fn replica(bytes: &mut &[u8], life: fn(&mut &[u8]) -> Option<u64>) -> Option<Option<ReplicaId>> {
-    let node = i32::from_be_bytes(take(bytes)?);
-    let life = life(bytes)?;
-    Some((node >= 0).then_some(ReplicaId { node: NodeId(node), life }))
-}
-
-fn members(bytes: &mut &[u8]) -> Option<Vec<ReplicaId>> {
-    // The vector grows as its elements are read, so a wrong count costs nothing.
-    (0..u16::from_be_bytes(take(bytes)?)).map(|_| replica(bytes, take_life)?).collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use sordini_raft::consensus::Configuration;
 
     fn id(node: i32) -> ReplicaId {
         ReplicaId { node: NodeId(node), life: 1 << 40 }

@@ -6,7 +6,7 @@
 //! holds is decided by its replica ([`replica`]).
 
 pub mod aborted;
-pub mod check;
+
 pub mod compaction;
 pub mod hard_state;
 pub mod isr;
@@ -20,10 +20,11 @@ pub mod retention;
 pub mod saved;
 pub mod transactions;
 
+use crate::base::Need;
 use crate::config::topic::TopicConfig;
 use crate::counts::Traffic;
 use crate::metadata::TopicId;
-use crate::waits::Need;
+pub use crate::validation as check;
 use leadership::Leadership;
 use producers::{Producers, Sequenced};
 use queue::Queue;

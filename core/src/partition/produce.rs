@@ -4,13 +4,14 @@
 //! Where a look at its records would take too long, it goes to a worker first, and comes back with
 //! [`Partition::append_checked`]. Then it meets the producer's window again: as it is now.
 
-use super::check::{Check, DECOMPRESSED_BYTES_MAX, Tried, Unfit};
+use super::check::{DECOMPRESSED_BYTES_MAX, Tried};
 use super::producers::Verdict;
 use super::{Partition, remember, sequenced};
+use crate::base::{Need, Needs};
 use crate::config::topic::{BatchCheck, Compression, Flush, TimestampType};
 use crate::limits::Limits;
 use crate::txn;
-use crate::waits::{Need, Needs};
+use crate::validation::{Check, Unfit};
 use sordini_log::{Now, Offset, Storage, Wall};
 use sordini_marks::{Mark, MarkCounts};
 use sordini_mutant::mutant;

@@ -4,7 +4,7 @@
 //! A partition has one batch with the workers at most, as Kafka looks at one at a time. So its log
 //! says which job a result belongs to, and each batch is judged by what those before it left.
 
-use crate::session::RequestId;
+use crate::base::RequestId;
 use sordini_mutant::mutant;
 use sordini_wire::batch::Batch;
 use std::collections::VecDeque;

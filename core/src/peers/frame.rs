@@ -9,10 +9,10 @@
 //! it does not know them, so that releases can be mixed during a rolling upgrade.
 
 use crate::auth::Principal;
+use crate::base::replica_set;
 use crate::config::broker::Endpoint;
 use crate::metadata::TopicId;
 use crate::metadata::members::Progress;
-use crate::partition::hard_state;
 use crate::peers::listeners::Listeners;
 use crate::peers::memory::Beginning;
 use crate::peers::status::Status;
@@ -196,7 +196,7 @@ impl Frame {
             Frame::Handshake(frame) => put_handshake(out, frame),
             Frame::Members(members) => {
                 out.put_u8(1);
-                hard_state::put_configuration(out, members);
+                replica_set::put_configuration(out, members);
             }
             Frame::Log { log, lives, message, .. } => {
                 out.put_u8(2);
@@ -277,7 +277,7 @@ impl Frame {
                 out.put_u64(log.0);
                 let (version, learners) = (progress.version, progress.ready.clone());
                 let ready = Configuration { version, learners, ..Configuration::default() };
-                hard_state::put_configuration(out, &ready);
+                replica_set::put_configuration(out, &ready);
             }
             Frame::Query(query) => {
                 out.put_slice(&EXTENSION);
@@ -403,7 +403,7 @@ fn numbers<const N: usize>(bytes: &mut Bytes) -> Option<[u64; N]> {
 
 fn members(bytes: &mut Bytes) -> Option<Configuration> {
     let mut rest = &bytes[..];
-    let members = hard_state::configuration(&mut rest)?;
+    let members = replica_set::configuration(&mut rest)?;
     let read = bytes.len() - rest.len();
     bytes.advance(read);
     Some(members)

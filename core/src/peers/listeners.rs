@@ -5,8 +5,8 @@
 
 use super::frame::{Frame, Hello};
 use super::{Peer, Peers};
+use crate::base::ListenerId;
 use crate::config::broker::{BrokerConfig, Endpoint};
-use crate::seam::ListenerId;
 use sordini_raft::NodeId;
 
 /// The client listeners of a node in their order, each with its name and advertised address.

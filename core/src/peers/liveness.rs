@@ -4,9 +4,10 @@
 //! learns when its own connection has stalled, closes it and dials again.
 
 use super::frame::{Frame, Hello};
-use super::status::{Condition, Link, Status};
+use super::status::{Link, Status};
 use super::{Peer, Peers, State};
-use crate::seam::{ConnId, Lane};
+use crate::base::{Condition, ConnId};
+use crate::seam::Lane;
 use sordini_log::Mono;
 use sordini_mutant::mutant;
 use sordini_raft::NodeId;

@@ -12,8 +12,9 @@ mod liveness;
 pub mod memory;
 pub mod status;
 
+use crate::base::{ConnId, ListenerId};
 use crate::metadata::draft::Broker;
-use crate::seam::{Body, CloseReason, ConnId, Fact, Lane, ListenerId, NetOp, Outbox, Part};
+use crate::seam::{Body, CloseReason, Fact, Lane, NetOp, Outbox, Part};
 use bytes::{Bytes, BytesMut};
 use frame::{Frame, Handshake, Hello, Malformed};
 use history::Position;

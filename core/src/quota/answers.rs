@@ -73,10 +73,9 @@ fn produced(version: i16, frame: &Bytes, ms: i32) -> Option<Bytes> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::{TABLE, answer::Answer};
-    use crate::partition_answers::Call;
-    use crate::seam::ConnId;
-    use crate::session::RequestId;
+    use crate::api::TABLE;
+    use crate::base::{Call, ConnId, RequestId};
+    use crate::response::Response;
     use sordini_wire::message::api_versions::ApiVersionsResponse;
     use sordini_wire::message::metadata::MetadataResponse;
     use sordini_wire::message::offset_delete::OffsetDeleteResponse;
@@ -100,7 +99,7 @@ mod tests {
 
     #[test]
     fn an_answer_says_how_long_a_client_is_held_back_and_nothing_else_changes() {
-        fn check<M: Message + Clone + Into<Answer>>(message: &M, read: fn(&mut M) -> &mut i32) {
+        fn check<M: Message + Clone + Into<Response>>(message: &M, read: fn(&mut M) -> &mut i32) {
             for version in M::VERSIONS {
                 let id = RequestId { conn: ConnId(1), seq: 0 };
                 let call = Call { id, key: M::API_KEY, version, correlation: 7 };

@@ -1,12 +1,16 @@
-//! Answers as the values that they are, until they leave: only then are they encoded, once.
+//! Responses as values. Each is encoded once, when it is sent.
 //!
-//! An answer that waits can be told that its time is up ([`Answer::time_out`]). What it then says of
-//! each item that was granted is that nobody knows yet whether it will last.
+//! A response that waits can still time out ([`Response::time_out`]) or lose its leader
+//! ([`Response::depose`]). Its successful items then get an error that leaves the outcome open.
 
-use crate::node::Reply;
-use crate::partition_answers::Call;
+pub mod group;
+pub mod produce;
+
+use crate::base::Call;
+use crate::fetch::ReadError;
 use crate::seam::{Body, Part};
 use smallvec::SmallVec;
+use sordini_wire::api::ApiKey;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::Message;
 use sordini_wire::message::add_offsets_to_txn::AddOffsetsToTxnResponse;
@@ -86,8 +90,8 @@ fn late<'a>(codes: impl Iterator<Item = &'a mut i16>, unconfirmed: ErrorCode, wh
     codes.for_each(|code| *code = why.code(ErrorCode::NOT_LEADER_OR_FOLLOWER));
 }
 
-/// The same for answers about topics: also a refusal that tells whether there is a topic, or how many
-/// partitions it has, speaks of what is not committed and may never have been.
+/// The same for topic changes. An error that shows whether a topic exists, or its partition count,
+/// also depends on metadata that may never be committed.
 fn late_topics<'a>(codes: impl Iterator<Item = &'a mut i16>, why: Unknown) {
     let tells = [
         ErrorCode::NONE,
@@ -100,40 +104,40 @@ fn late_topics<'a>(codes: impl Iterator<Item = &'a mut i16>, why: Unknown) {
     telling.for_each(|code| *code = why.code(ErrorCode::NOT_CONTROLLER));
 }
 
-macro_rules! answers {
+macro_rules! responses {
     ($($name:ident($type:ty) $(late $codes:expr)?;)*) => {
-        /// The answer to a request.
+        /// The response to a request.
         #[derive(Clone, Debug)]
         #[allow(missing_docs)] // a variant says what its field is
-        pub enum Answer {
+        pub enum Response {
             $($name($type),)*
             /// Record batches that lie in files are named by their place in the list.
             Fetch(FetchResponse, Vec<Part>),
-            /// As long as two of the others.
+            /// Boxed: it is twice as large as the others.
             FindCoordinator(Box<FindCoordinatorResponse>),
             /// The same.
             JoinGroup(Box<JoinGroupResponse>),
         }
 
-        $(impl From<$type> for Answer {
-            fn from(answer: $type) -> Answer {
-                Answer::$name(answer)
+        $(impl From<$type> for Response {
+            fn from(response: $type) -> Response {
+                Response::$name(response)
             }
         })*
 
-        impl Answer {
+        impl Response {
             /// The response as a frame.
             fn try_encode(&self, call: Call) -> Result<Body, EncodeError> {
                 match self {
-                    $(Answer::$name(answer) => encode(call, answer, &[]),)*
-                    Answer::Fetch(answer, files) => encode(call, answer, files),
-                    Answer::FindCoordinator(answer) => encode(call, &**answer, &[]),
-                    Answer::JoinGroup(answer) => encode(call, &**answer, &[]),
+                    $(Response::$name(response) => encode(call, response, &[]),)*
+                    Response::Fetch(response, files) => encode(call, response, files),
+                    Response::FindCoordinator(response) => encode(call, &**response, &[]),
+                    Response::JoinGroup(response) => encode(call, &**response, &[]),
                 }
             }
 
-            /// The request's own time is up before what it was granted was committed. False: the
-            /// API has no error for it.
+            /// The request has timed out before its changes were committed. False if the API has
+            /// no error for that.
             pub fn time_out(&mut self) -> bool {
                 self.take_back(Unknown::TimedOut)
             }
@@ -145,9 +149,9 @@ macro_rules! answers {
 
             fn take_back(&mut self, why: Unknown) -> bool {
                 match self {
-                    $($(Answer::$name(answer) => {
+                    $($(Response::$name(response) => {
                         let codes: fn(&mut $type, Unknown) = $codes;
-                        codes(answer, why);
+                        codes(response, why);
                         true
                     })?)*
                     _ => false,
@@ -157,7 +161,7 @@ macro_rules! answers {
     };
 }
 
-answers! {
+responses! {
     Produce(ProduceResponse) late |a, why| {
         let partitions = a.responses.iter_mut().flat_map(|t| &mut t.partition_responses);
         late(partitions.map(|p| &mut p.error_code), ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER, why);
@@ -230,7 +234,7 @@ answers! {
     UnregisterBroker(UnregisterBrokerResponse);
 }
 
-impl Answer {
+impl Response {
     /// Sends the response, or closes the connection if the wire format cannot hold it.
     pub fn reply(&self, call: Call) -> Reply {
         match self.try_encode(call) {
@@ -248,37 +252,37 @@ impl Answer {
     pub fn lacks_leader(&self) -> bool {
         let absent = ErrorCode::COORDINATOR_NOT_AVAILABLE.0;
         match self {
-            Answer::Metadata(answer) => {
-                answer.topics.iter().flat_map(|t| &t.partitions).any(|p| p.leader_id < 0)
+            Response::Metadata(response) => {
+                response.topics.iter().flat_map(|t| &t.partitions).any(|p| p.leader_id < 0)
             }
-            Answer::FindCoordinator(answer) => {
-                answer.error_code == absent
-                    || answer.coordinators.iter().any(|one| one.error_code == absent)
+            Response::FindCoordinator(response) => {
+                response.error_code == absent
+                    || response.coordinators.iter().any(|one| one.error_code == absent)
             }
             _ => false,
         }
     }
 }
 
-impl From<FindCoordinatorResponse> for Answer {
-    fn from(answer: FindCoordinatorResponse) -> Answer {
-        Answer::FindCoordinator(Box::new(answer))
+impl From<FindCoordinatorResponse> for Response {
+    fn from(response: FindCoordinatorResponse) -> Response {
+        Response::FindCoordinator(Box::new(response))
     }
 }
 
-impl From<JoinGroupResponse> for Answer {
-    fn from(answer: JoinGroupResponse) -> Answer {
-        Answer::JoinGroup(Box::new(answer))
+impl From<JoinGroupResponse> for Response {
+    fn from(response: JoinGroupResponse) -> Response {
+        Response::JoinGroup(Box::new(response))
     }
 }
 
-/// Encodes an answer as a frame. `files` are the parts that the message names by their token.
+/// Encodes a response as a frame. `files` are the parts that the message names by their token.
 fn encode<M: Message>(call: Call, message: &M, files: &[Part]) -> Result<Body, EncodeError> {
     let mut out = Writer::frame();
     out.i32(call.correlation);
     // The header of ApiVersions stays at version 0: the client does not know yet what the broker
     // speaks.
-    if M::FLEXIBLE <= call.version && call.key != crate::api::api_versions::KEY {
+    if M::FLEXIBLE <= call.version && call.key != ApiKey::API_VERSIONS.0 {
         out.uvarint(0);
     }
     message.encode(&mut out, call.version);
@@ -292,8 +296,35 @@ fn encode<M: Message>(call: Call, message: &M, files: &[Part]) -> Result<Body, E
     Ok(Body { parts })
 }
 
-// An answer moves by value into the table of those that wait, and out of it.
-const _: () = assert!(size_of::<Answer>() <= 128);
+// A response moves by value into the table of waiting requests, and out of it.
+const _: () = assert!(size_of::<Response>() <= 128);
+
+/// How a request ends.
+#[derive(Clone, Debug)]
+#[allow(clippy::large_enum_variant)] // nearly always a response
+pub enum Reply {
+    /// With an encoded response.
+    Answer(Body),
+    /// Without one (acks=0).
+    Silence,
+    /// With its connection, for this reason.
+    Close(String),
+}
+
+/// Kafka's error code for a failed read.
+pub fn read_error_code(why: ReadError) -> ErrorCode {
+    match why {
+        ReadError::UnknownPartition => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+        ReadError::UnknownTopicId => ErrorCode::UNKNOWN_TOPIC_ID,
+        ReadError::FencedEpoch => ErrorCode::FENCED_LEADER_EPOCH,
+        ReadError::UnknownEpoch => ErrorCode::UNKNOWN_LEADER_EPOCH,
+        ReadError::OutOfRange => ErrorCode::OFFSET_OUT_OF_RANGE,
+        ReadError::Storage => ErrorCode::KAFKA_STORAGE_ERROR,
+        ReadError::NotLeader => ErrorCode::NOT_LEADER_OR_FOLLOWER,
+        ReadError::TimedOut => ErrorCode::REQUEST_TIMED_OUT,
+        ReadError::Denied => ErrorCode::TOPIC_AUTHORIZATION_FAILED,
+    }
+}
 
 #[cfg(test)]
 mod tests {
@@ -307,11 +338,11 @@ mod tests {
         let codes =
             [ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, ErrorCode::NONE, ErrorCode::INVALID_REQUEST];
         let responses = codes.into_iter().map(topic).collect();
-        let mut answer = Answer::from(DeleteTopicsResponse { responses, ..Default::default() });
-        answer.time_out();
-        let Answer::DeleteTopics(answer) = answer else { panic!("another answer") };
+        let mut response = Response::from(DeleteTopicsResponse { responses, ..Default::default() });
+        response.time_out();
+        let Response::DeleteTopics(response) = response else { panic!("another response") };
         let late = ErrorCode::REQUEST_TIMED_OUT.0;
-        let told: Vec<i16> = answer.responses.iter().map(|topic| topic.error_code).collect();
+        let told: Vec<i16> = response.responses.iter().map(|topic| topic.error_code).collect();
         assert_eq!(told, [late, late, ErrorCode::INVALID_REQUEST.0], "what nobody can undo stays");
     }
 }

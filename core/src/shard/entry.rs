@@ -9,11 +9,12 @@
 use super::Shard;
 use crate::api::{self, Stop, api_versions, sasl_authenticate, sasl_handshake};
 use crate::auth::Principal;
-use crate::auth::accounts::{Exchange, Mechanism, Verdict};
+use crate::auth::accounts::{Exchange, Verdict};
 use crate::auth::entry::{Proof, Stage};
+use crate::auth::mechanism::Mechanism;
+use crate::base::{ConnId, RequestId};
 use crate::node::Node;
-use crate::seam::{Body, CloseReason, ConnId, Fact, Now, Outbox};
-use crate::session::RequestId;
+use crate::seam::{Body, CloseReason, Fact, Now, Outbox};
 use bytes::{BufMut, Bytes, BytesMut};
 use sordini_log::Mono;
 use sordini_wire::message::sasl_authenticate::SaslAuthenticateRequest;

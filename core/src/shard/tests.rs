@@ -13,11 +13,12 @@ mod settings;
 mod work;
 
 use super::Shard;
+use crate::base::{ConnId, ListenerId};
 use crate::config::broker::BrokerConfig;
 use crate::limits::Limits;
 use crate::seam::{
-    CloseReason, Completion, ConnId, DiskError, DiskErrorKind, DiskOp, DiskResult, Event, Fact,
-    Hidden, Job, ListenerId, Machine, Mono, NetOp, Now, Outbox, Part, Wall,
+    CloseReason, Completion, DiskError, DiskErrorKind, DiskOp, DiskResult, Event, Fact, Hidden,
+    Job, Machine, Mono, NetOp, Now, Outbox, Part, Wall,
 };
 use bytes::{Bytes, BytesMut};
 use sordini_log::StorageConfig;

@@ -5,11 +5,12 @@
 //! of its answer, since this state machine knows no clock but that of its turns.
 
 use super::{Shard, entry::Dismissal};
-use crate::node::Reply;
+use crate::base::{ConnId, ListenerId};
 use crate::quota::answers::{tell, told};
 use crate::quota::meters::ms;
 use crate::quota::{Client, Limit, account, account_of_address};
-use crate::seam::{ConnId, ListenerId, Now};
+use crate::response::Reply;
+use crate::seam::Now;
 use bytes::Bytes;
 use sordini_log::Mono;
 use sordini_wire::message::Message;

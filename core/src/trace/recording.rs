@@ -24,9 +24,10 @@
 use super::sieve::{Piece, Stream};
 use super::{BadTrace, Sink, VERSION, decode, encode};
 use crate::auth::confidence::Outcomes;
+use crate::base::ConnId;
 use crate::config::broker::BrokerConfig;
 use crate::limits::Limits;
-use crate::seam::{ConnId, Event, Machine, Mono, Now, Outbox};
+use crate::seam::{Event, Machine, Mono, Now, Outbox};
 use crate::shard::Shard;
 use bytes::BytesMut;
 use sordini_log::StorageConfig;

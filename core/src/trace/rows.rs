@@ -5,14 +5,14 @@ use super::{DecodeError, Decoding, EncodeError, Encoding, Sink, Traced, read_byt
 use crate::auth::accounts::Verdict;
 use crate::auth::confidence::{Hidden, Outcomes};
 use crate::auth::scram::Credential;
+use crate::base::{ConnId, ListenerId};
 use crate::config::connections::{Capacity, ConnectionLimits};
 use crate::limits::Limits;
-use crate::partition::check::{Check, Unfit};
 use crate::seam::{
-    Body, CloseReason, Completion, ConnId, DiskError, DiskErrorKind, DiskOp, Done, Event, Fact,
-    FileName, FileSlice, Generation, Job, Lane, ListenerId, LogId, Mono, NetOp, NodeId, Now,
-    Offset, Part, Wall,
+    Body, CloseReason, Completion, DiskError, DiskErrorKind, DiskOp, Done, Event, Fact, FileName,
+    FileSlice, Generation, Job, Lane, LogId, Mono, NetOp, NodeId, Now, Offset, Part, Wall,
 };
+use crate::validation::{Check, Unfit};
 use bytes::{Bytes, BytesMut};
 use smallvec::{Array, SmallVec};
 use sordini_log::clean::{Aborted, Aim, Carry, Keys, Output, Rules, Task};

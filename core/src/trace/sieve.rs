@@ -5,8 +5,7 @@
 //! their place. Whatever else clients say passes as it came.
 
 use crate::api::{self, alter_user_scram_credentials, sasl_authenticate, sasl_handshake};
-use crate::seam::ConnId;
-use crate::session::RequestId;
+use crate::base::{ConnId, RequestId};
 use bytes::{Bytes, BytesMut};
 use smallvec::SmallVec;
 use sordini_wire::message::alter_user_scram_credentials::AlterUserScramCredentialsRequest;

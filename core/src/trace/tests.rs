@@ -2,14 +2,14 @@
 
 use super::recording::{MachineSetup, Next, Reader, Recorder, RecordingSink, hash};
 use super::{BadTrace, Traced, decode, encode};
+use crate::base::{ConnId, ListenerId};
 use crate::config::broker::BrokerConfig;
 use crate::limits::Limits;
-use crate::partition::check::{Check, Unfit};
 use crate::seam::{
-    Body, CloseReason, Completion, ConnId, DiskError, DiskErrorKind, DiskOp, Done, Event, Fact,
-    FileName, FileSlice, Generation, Job, ListenerId, LogId, Machine, Mono, NetOp, Now, Offset,
-    Outbox, Part, Wall,
+    Body, CloseReason, Completion, DiskError, DiskErrorKind, DiskOp, Done, Event, Fact, FileName,
+    FileSlice, Generation, Job, LogId, Machine, Mono, NetOp, Now, Offset, Outbox, Part, Wall,
 };
+use crate::validation::{Check, Unfit};
 use bytes::{Bytes, BytesMut};
 use sordini_log::disk::{
     Block, BootStep, CheckpointStep, Data, DirEntry, DirName, DiskOk, Found, LogFile, OpKind,

@@ -19,13 +19,13 @@ pub mod end;
 pub mod messages;
 pub mod outcomes;
 pub mod saved;
-pub mod settings;
 
 #[cfg(test)]
 mod tests;
 
+use crate::base::Record;
 use crate::caps::Budget;
-use crate::group::saved::Record;
+pub use crate::config::transaction_coordinator as settings;
 use messages::Place;
 use outcomes::Decisions;
 use saved::{NONE, Saved};

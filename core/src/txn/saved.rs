@@ -1,7 +1,7 @@
 //! What of a transactional id outlasts a crash, and the record that says it, in Kafka's format.
 
 use super::{Producer, Status};
-use crate::group::saved::Record;
+use crate::base::Record;
 use sordini_wire::primitive::{Bytes, Str};
 use sordini_wire::record::RecordKey;
 use sordini_wire::record::transaction::{

@@ -1,8 +1,8 @@
 //! What Kafka answers, and what it promises, on a coordinator alone.
 
 use super::messages::Marker;
-use super::settings::TransactionSettings;
 use super::*;
+use crate::config::transaction_coordinator::TransactionSettings;
 use proptest::prelude::*;
 
 struct Rig {

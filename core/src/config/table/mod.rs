@@ -16,7 +16,7 @@ pub use inert::INERT;
 pub use topic::TOPIC;
 pub use unlisted::UNLISTED;
 
-use crate::auth::accounts::Mechanism;
+use crate::auth::mechanism::Mechanism;
 
 /// All tables of broker keys.
 pub const BROKER_TABLES: [&[Row]; 4] = [BROKER, FIXED, INERT, UNLISTED];

@@ -2,10 +2,10 @@
 
 use super::{Classic, FirstMembers, Joining, MEMBER_MEMORY, Member, Phase, Promise, Protocol};
 use super::{protocols_memory, waits_ms};
+use crate::base::Call;
 use crate::group::consumer::Consumers;
 use crate::group::timers::Timer;
 use crate::group::{Client, Draft, Groups, Leaves, Members, Refusal, Reply, Turn};
-use crate::partition_answers::Call;
 use rand_core::Rng;
 use sordini_log::Mono;
 use sordini_wire::message::join_group::{

@@ -1,9 +1,9 @@
 //! SyncGroup, Heartbeat and LeaveGroup: members fetch their part, say that they are alive, and go.
 
 use super::{Classic, Phase};
+use crate::base::Call;
 use crate::group::timers::Timer;
 use crate::group::{Draft, Groups, Leaves, Members, Refusal, Reply, Turn};
-use crate::partition_answers::Call;
 use sordini_mutant::mutant;
 use sordini_wire::message::heartbeat::HeartbeatRequest;
 use sordini_wire::message::leave_group::MemberIdentity;

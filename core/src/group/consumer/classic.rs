@@ -7,9 +7,9 @@
 use super::heartbeat::{nobody, sorted};
 use super::saved::{Progress, detached};
 use super::{Consumers, Member, check_size, common_protocols, is_classic, plain};
+use crate::base::Call;
 use crate::group::classic::{ID_REQUIRED, new_id};
 use crate::group::{Client, Draft, Leaves, Refusal, Reply};
-use crate::partition_answers::Call;
 use sordini_wire::message::consumer_group_heartbeat::TopicPartitions;
 use sordini_wire::message::heartbeat::HeartbeatRequest;
 use sordini_wire::message::join_group::{JoinGroupRequest, JoinGroupResponse};

@@ -18,13 +18,14 @@ mod migrate;
 mod patterns;
 mod reconcile;
 pub mod saved;
-pub mod settings;
+
 pub mod show;
 mod target;
 
 #[cfg(test)]
 mod tests;
 
+pub use crate::config::consumer_groups as settings;
 pub use heartbeat::{Heard, Refused};
 pub(super) use migrate::Mover;
 pub use patterns::check as check_pattern;

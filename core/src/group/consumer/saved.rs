@@ -4,7 +4,7 @@
 //! itself, what it is to read in the end, what it holds now. So a heartbeat writes little, however
 //! large the group is.
 
-use crate::group::saved::Record;
+use crate::base::Record;
 use sordini_wire::primitive::{Bytes, Str, Uuid};
 use sordini_wire::record::RecordKey;
 use sordini_wire::record::group::{

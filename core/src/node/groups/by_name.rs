@@ -12,12 +12,12 @@
 //! The round runs beside the replication of the commit, serves all requests that wait, and involves
 //! neither a disk nor the controller.
 
-use crate::api::answer::Answer;
+use crate::base::{Call, Needs};
 use crate::metadata::TopicId;
 use crate::node::{Node, TurnContext};
-use crate::partition_answers::Call;
 use crate::peers::frame::Frame;
-use crate::waits::{Needs, Served, Wait};
+use crate::response::Response;
+use crate::waits::{Served, Wait};
 use sordini_log::{LogId, Mono, Offset};
 use sordini_raft::NodeId;
 use sordini_raft::consensus::ReplicaId;
@@ -48,7 +48,7 @@ struct Round {
 #[derive(Clone, Debug)]
 struct Held {
     call: Call,
-    answer: Answer,
+    answer: Response,
     needs: Needs,
     /// What the names were resolved to.
     topics: Vec<TopicId>,
@@ -70,7 +70,7 @@ impl Node {
         call: Call,
         topics: Vec<TopicId>,
         mut needs: Needs,
-        answer: impl Into<Answer>,
+        answer: impl Into<Response>,
     ) -> Served {
         if topics.is_empty() || !self.is_clustered() {
             return Served::after(needs, answer);

@@ -1,10 +1,11 @@
 //! Extension frames about the health and listeners of nodes, leaders and lost replicas.
 
 use super::{EXTENSION, Frame, flag, numbers, put_text, text};
+use crate::base::Condition;
 use crate::config::broker::Endpoint;
 use crate::metadata::TopicId;
 use crate::peers::listeners::Listeners;
-use crate::peers::status::{Condition, Link, Status};
+use crate::peers::status::{Link, Status};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use sordini_log::{LogId, Offset};
 use sordini_raft::NodeId;

@@ -1,8 +1,8 @@
 //! Extension frames with which nodes check each other's data directories.
 
 use super::{EXTENSION, flag, members, numbers};
+use crate::base::replica_set::put_configuration;
 use crate::metadata::TopicId;
-use crate::partition::hard_state::put_configuration;
 use crate::peers::history::{Position, list, position, put_list, put_position, put_run, run};
 use crate::peers::memory::Beginning;
 use bytes::{Buf, BufMut, Bytes, BytesMut};

@@ -1,9 +1,10 @@
 //! Encoding and decoding of peer frames.
 
 use super::*;
+use crate::base::Condition;
 use crate::metadata::TopicId;
 use crate::peers::history::Position;
-use crate::peers::status::{Condition, Link};
+use crate::peers::status::Link;
 use crate::txn::messages::{End, Join, Marker};
 use crate::txn::{Producer, Refusal};
 use sordini_raft::consensus::ReplicaId;

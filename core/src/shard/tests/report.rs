@@ -1,7 +1,8 @@
 //! What an operator is shown: all of it, in pieces of any size, and as true as a client sees it.
 
 use super::*;
-use crate::report::{OffsetRow, Place, Row};
+use crate::base::rows::{OffsetRow, Row};
+use crate::report::Place;
 use sordini_wire::message::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
 use sordini_wire::message::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,

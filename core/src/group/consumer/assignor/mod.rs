@@ -11,30 +11,11 @@ mod uniform;
 mod tests;
 
 use super::saved::Parts;
+pub use crate::config::consumer_groups::Assignor;
 use sordini_wire::primitive::{Str, Uuid};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// An assignor.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Assignor {
-    /// Everybody gets about as many partitions, and as few as possible move.
-    Uniform,
-    /// Of each topic everybody gets a range, the same of topics that are alike.
-    Range,
-}
-
 impl Assignor {
-    /// Every one.
-    pub const ALL: [Assignor; 2] = [Assignor::Uniform, Assignor::Range];
-
-    /// Its name, as members ask for it.
-    pub fn name(self) -> &'static str {
-        match self {
-            Assignor::Uniform => "uniform",
-            Assignor::Range => "range",
-        }
-    }
-
     /// Deals out the partitions; one part for each member, in their order.
     pub fn assign(self, task: &Task<'_>) -> Vec<Parts> {
         match self {

@@ -1,0 +1,13 @@
+//! Definitions that every layer uses, and that depend on nothing else in this crate.
+
+mod condition;
+mod ids;
+mod need;
+mod record;
+pub(crate) mod replica_set;
+pub mod rows;
+
+pub use condition::Condition;
+pub use ids::{Call, ConnId, ListenerId, RequestId};
+pub use need::{Need, Needs, Scarce, Stop};
+pub use record::Record;
