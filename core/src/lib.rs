@@ -5,17 +5,22 @@
 //! ([`partition`]) whose records lie in the log crate, and on the metadata ([`metadata`]).
 
 pub mod acl;
+mod admission;
 pub mod api;
 pub mod auth;
 pub mod base;
 pub mod caps;
 pub mod config;
+mod controller;
+mod coordinator;
 pub mod counts;
 pub mod digest;
+mod env;
 pub mod fetch;
 pub mod group;
 mod introduction;
 pub mod limits;
+mod maintenance;
 pub mod metadata;
 pub mod node;
 pub mod offsets;
@@ -24,6 +29,8 @@ pub mod partition_answers;
 mod pattern;
 pub mod peers;
 pub mod quota;
+mod read;
+mod replicas;
 pub mod report;
 pub mod response;
 pub mod seam;

@@ -3,7 +3,7 @@
 //! A lookup has one slot per partition. What lies in memory is answered at once; a cold segment is asked where
 //! its bytes are, and if nothing there fits, the next one is.
 
-use crate::base::Needs;
+use crate::base::{Call, Needs};
 use crate::fetch::ReadError;
 use crate::partition_answers::PartitionAnswers;
 use sordini_log::{Generation, LogId, Mono, Offset, TimeQuery};
@@ -50,6 +50,11 @@ pub struct Lookup {
 }
 
 impl Lookup {
+    /// A lookup with one slot for each search.
+    pub fn new(call: Call, shape: Shape, searches: Vec<Search>, due: Option<Mono>) -> Lookup {
+        Lookup { answers: PartitionAnswers::new(call, searches.len()), searches, shape, due }
+    }
+
     /// The log of each slot.
     pub fn logs(&self) -> Vec<LogId> {
         self.searches.iter().map(|s| s.log).collect()

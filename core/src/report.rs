@@ -49,21 +49,21 @@ impl Shard {
 
     fn broker_row(&self, now: Now) -> BrokerRow {
         let node = self.node();
-        let levels = node.storage.levels();
+        let levels = node.storage().levels();
         BrokerRow {
-            node_id: node.config.node_id.0,
-            cluster_id: node.metadata.cluster_id().unwrap_or_default().to_owned(),
+            node_id: node.config().node_id.0,
+            cluster_id: node.metadata().cluster_id().unwrap_or_default().to_owned(),
             up_ms: now.mono.0 / 1_000_000,
-            is_serving: node.stage == Stage::Serving,
+            is_serving: node.stage() == Stage::Serving,
             connections: self.connections(),
-            partitions: node.partitions.len().saturating_sub(1), // the metadata log is no topic's
+            partitions: node.partitions().len().saturating_sub(1), // the metadata log is no topic's
             disk_free: now.disk_free,
-            disk_bytes: node.config.disk_bytes,
-            read_only: node.storage.room() == Room::ReadOnly,
+            disk_bytes: node.config().disk_bytes,
+            read_only: node.storage().room() == Room::ReadOnly,
             journal: (levels.journal_bytes, levels.journal_used),
             cached: (levels.cached_bytes, levels.unwritten_bytes),
             requests: self.requests().clone(),
-            deleted: node.deleted_traffic,
+            deleted: node.replicas().deleted_traffic(),
             refusals: self.refusals(),
             state_bytes: node.coordinator_memory(),
         }
@@ -71,17 +71,17 @@ impl Shard {
 }
 
 fn partitions(node: &Node, from: Bound<LogId>, left: &mut usize, into: &mut Vec<Row>) -> Place {
-    for (log, partition) in node.partitions.range((from, Bound::Unbounded)) {
+    for (log, partition) in node.partitions().range((from, Bound::Unbounded)) {
         if *log == LogId::METADATA {
             continue;
         }
-        let segments = node.storage.segments(*log).len();
+        let segments = node.storage().segments(*log).len();
         into.push(Row::Partition(PartitionRow {
             topic: partition.name.clone(),
             partition: partition.index,
             start: partition.start(),
             end: partition.high_watermark(),
-            bytes: node.storage.size(*log),
+            bytes: node.storage().size(*log),
             segments,
             traffic: partition.traffic,
         }));
@@ -100,15 +100,15 @@ fn groups(
     left: &mut usize,
     into: &mut Vec<Row>,
 ) -> Place {
-    let Some((found, groups)) = node.groups.from(index) else { return Place::End };
+    let Some((found, groups)) = node.groups().from(index) else { return Place::End };
     let within = within.filter(|_| found == index);
     let before = into.len();
     let rest = groups.show(within, *left, into);
     for row in &mut into[before..] {
         if let Row::Offset(row) = row {
-            let topic = node.metadata.topic(&row.topic);
+            let topic = node.metadata().topic(&row.topic);
             let log = topic.and_then(|topic| topic.partition(row.partition)).map(|p| p.log);
-            let end = log.and_then(|log| node.partitions.get(&log)).map(|p| p.high_watermark().0);
+            let end = log.and_then(|log| node.partitions().get(&log)).map(|p| p.high_watermark().0);
             row.lag = end.map(|end| end as i64 - row.committed);
         }
     }

@@ -8,18 +8,18 @@ mod entry;
 mod tests;
 mod throttle;
 
-use crate::acl::Denials;
 use crate::api::{self, Head, Stop, api_versions};
 use crate::auth::confidence::{Confidence, Outcomes};
 use crate::auth::token::Keys;
 use crate::auth::{self, Principal};
 use crate::base::{Call, ConnId, ListenerId, Need, RequestId, Scarce};
 use crate::config::broker::BrokerConfig;
+use crate::controller::forwarding::ForwardedRequest;
 use crate::counts::{Refusals, Requests};
 use crate::digest;
+use crate::env::RequestContext;
 use crate::group::Client;
 use crate::limits::Limits;
-use crate::node::cluster::PassedOn;
 use crate::node::{Node, Stage, TurnContext};
 use crate::response::Reply;
 use crate::seam::{CloseReason, Event, Fact, Machine, Mono, NetOp, Now, Outbox};
@@ -95,7 +95,7 @@ impl Shard {
     /// Says what came of things that are said in confidence in the turn that follows, where a life
     /// is lived again.
     pub fn foretell(&mut self, outcomes: Outcomes) {
-        self.node.confidence = Confidence::Foretold(outcomes);
+        self.node.env_mut().confidence = Confidence::Foretold(outcomes);
     }
 
     /// The node, to be looked at.
@@ -105,13 +105,13 @@ impl Shard {
 
     /// A number that two shards share if all that decides what follows is the same in both; see [`digest`].
     pub fn digest(&self) -> u64 {
-        let rng = &self.node.rng;
+        let rng = &self.node.env().rng;
         digest::of(&(self, rng.get_seed(), rng.get_word_pos()))
     }
 
     /// Rare states that it came to.
     pub fn marks(&self) -> MarkCounts {
-        self.node.storage.all_marks()
+        self.node.storage().all_marks()
     }
 
     /// What is held for others now.
@@ -148,7 +148,7 @@ impl Shard {
     fn serve(&mut self, now: Now, conn: ConnId, out: &mut Outbox) {
         loop {
             let Some(session) = self.sessions.get_mut(&conn) else { return };
-            let next = session.next_frame(now.mono, &self.node.limits);
+            let next = session.next_frame(now.mono, self.node.limits());
             let (id, frame) = match next {
                 Ok(Some(next)) => next,
                 Ok(None) => break,
@@ -157,7 +157,7 @@ impl Shard {
                     break;
                 }
             };
-            let is_asked = self.node.config.sasl(session.listener).is_some();
+            let is_asked = self.node.config().sasl(session.listener).is_some();
             match if is_asked { self.enter(now, id, &frame, out) } else { Ok(Entered::AsUsual) } {
                 Ok(Entered::AsUsual) => {}
                 Ok(Entered::Answered) => continue,
@@ -174,18 +174,19 @@ impl Shard {
             let session = self.sessions.get_mut(&conn).expect("still there");
             let stalled_ms = session.stalled_since.map_or(0, |since| now.mono.ms_since(since));
             let client = Client { host: Some(session.peer.ip()), ..Client::default() };
-            let mut ctx = TurnContext {
+            let request_context = RequestContext {
                 stalled_ms,
-                request_bytes: frame.len(),
+                bytes: frame.len(),
                 client,
                 principal: session.principal.clone(),
                 listener: session.listener,
                 has_waited: session.has_waited,
-                ..context(now, out)
+                ..RequestContext::default()
             };
+            let mut ctx = TurnContext { request: request_context, ..context(now, out) };
             let served = request(&mut self.node, &mut ctx, id, &frame);
             report_denials(&mut ctx, conn, &served, &mut self.refusals);
-            let client_id = ctx.client.id;
+            let client_id = ctx.request.client.id;
             let session = self.sessions.get_mut(&conn).expect("still there");
             if session.client_id != client_id {
                 // It outlives the request, whose memory it would keep.
@@ -207,24 +208,26 @@ impl Shard {
                     }
                 }
                 Err(Stop::Stalled { scarce, wait_ms }) => {
-                    let marks = &mut self.node.storage.marks;
+                    let marks = self.node.marks();
                     marks.mark(Mark::RequestStalled);
                     marks.mark_if(Mark::WorkersBusy, scarce == Scarce::Workers);
                     let since = session.hold(frame, now.mono);
                     let due = Some(since.after_ms(wait_ms));
-                    self.node.waits.keep(id, due, Wait::Stalled(scarce));
+                    self.node.env_mut().waits.keep(id, due, Wait::Stalled(scarce));
                     break;
                 }
                 Err(Stop::Until { need, wait_ms }) => {
                     let since = session.hold(frame, now.mono);
-                    self.node.waits.hold(id, Some(since.after_ms(wait_ms)), need);
+                    self.node.env_mut().waits.hold(id, Some(since.after_ms(wait_ms)), need);
                     break;
                 }
                 Err(Stop::Elsewhere) => {
                     let client = Client { host: Some(session.peer.ip()), ..Client::default() };
                     let listener = session.listener;
                     let principal = session.principal.clone();
-                    let ctx = TurnContext { client, principal, listener, ..context(now, out) };
+                    let request =
+                        RequestContext { client, principal, listener, ..RequestContext::default() };
+                    let ctx = TurnContext { request, ..context(now, out) };
                     if self.node.pass_on(&ctx, id, &frame) {
                         session.stalled_since = None;
                     } else if stalled_ms > LEADERLESS_MS_MAX
@@ -236,7 +239,11 @@ impl Shard {
                     } else {
                         session.hold(frame, now.mono);
                         let need = Need::Told { log: LogId::METADATA };
-                        self.node.waits.hold(id, Some(now.mono.after_ms(LEADERLESS_MS)), need);
+                        self.node.env_mut().waits.hold(
+                            id,
+                            Some(now.mono.after_ms(LEADERLESS_MS)),
+                            need,
+                        );
                         break;
                     }
                 }
@@ -248,8 +255,8 @@ impl Shard {
             self.answer(now, out);
         }
         if let Some(session) = self.sessions.get_mut(&conn) {
-            session.steer(&self.node.limits, &mut out.net);
-            session.invariants(&self.node.limits);
+            session.steer(self.node.limits(), &mut out.net);
+            session.invariants(self.node.limits());
         }
     }
 
@@ -259,7 +266,7 @@ impl Shard {
         let (sessions, requests) = (&mut self.sessions, &mut self.requests);
         let mut done = |key, since| requests.add(key, now.mono - since);
         let mut of_peers = Vec::new();
-        for (id, reply) in self.node.replies() {
+        for (id, reply) in self.node.env_mut().waits.take_replies() {
             let Some(session) = sessions.get_mut(&id.conn) else {
                 of_peers.push((id, reply));
                 continue;
@@ -278,24 +285,26 @@ impl Shard {
 
     /// Serves the requests that other nodes have passed on.
     fn serve_peers(&mut self, now: Now, out: &mut Outbox) {
-        for asked in self.node.cluster.asked() {
+        for asked in self.node.take_forwarded() {
             // A node that has lost its directory would answer from empty metadata.
-            if !matches!(self.node.stage, Stage::Serving | Stage::Draining) {
+            if !matches!(self.node.stage(), Stage::Serving | Stage::Draining) {
                 self.node.decline(asked);
                 continue;
             }
-            let PassedOn { id, listener, host, principal, request: frame, .. } = asked.clone();
-            let mut ctx = TurnContext {
-                request_bytes: frame.len(),
+            let ForwardedRequest { id, listener, host, principal, request: frame, .. } =
+                asked.clone();
+            let request_context = RequestContext {
+                bytes: frame.len(),
                 client: Client { host, ..Client::default() },
                 principal,
                 listener: ListenerId(listener),
-                ..context(now, out)
+                ..RequestContext::default()
             };
+            let mut ctx = TurnContext { request: request_context, ..context(now, out) };
             let mut served = request(&mut self.node, &mut ctx, id, &frame);
             if matches!(served, Err(Stop::Until { .. })) && !self.node.will_resend(id) {
                 // An older node cannot retry, so respond as if the wait had timed out.
-                ctx.stalled_ms = u64::from(u32::MAX);
+                ctx.request.stalled_ms = u64::from(u32::MAX);
                 served = request(&mut self.node, &mut ctx, id, &frame);
             }
             report_denials(&mut ctx, id.conn, &served, &mut self.refusals);
@@ -313,25 +322,26 @@ impl Shard {
     fn serve_stalled(&mut self, now: Now, out: &mut Outbox) {
         self.node.take_up_held(&mut context(now, out));
         self.answer(now, out);
-        for conn in self.node.impatient().into_iter().chain(self.node.waits.again()) {
+        let waits = &mut self.node.env_mut().waits;
+        for conn in waits.take_timed_out().into_iter().chain(waits.again()) {
             self.serve(now, conn, out);
         }
         while self.node.room() != Room::Full {
-            let Some(id) = self.node.waits.first_for(Scarce::Room) else { break };
+            let Some(id) = self.node.env().waits.first_for(Scarce::Room) else { break };
             self.serve_again(now, id, Scarce::Room, out);
         }
         while !self.node.workers_are_busy() {
-            let Some(id) = self.node.waits.first_for(Scarce::Workers) else { break };
+            let Some(id) = self.node.env().waits.first_for(Scarce::Workers) else { break };
             self.serve_again(now, id, Scarce::Workers, out);
         }
     }
 
     /// Takes up the request that has waited longest.
     fn serve_again(&mut self, now: Now, id: RequestId, scarce: Scarce, out: &mut Outbox) {
-        self.node.waits.take(id);
+        self.node.env_mut().waits.take(id);
         self.serve(now, id.conn, out);
         // One that found too little stays the first; a later one of its connection is the last.
-        self.node.waits.stay_first(scarce, id);
+        self.node.env_mut().waits.stay_first(scarce, id);
     }
 
     /// Everything that follows from an event: answers, and who can go on because of them.
@@ -346,7 +356,7 @@ impl Shard {
             while let Some(conn) = self.ready.pop_first() {
                 let is_stalled = self.sessions.get(&conn).is_some_and(Session::is_stalled);
                 // One that waits for nothing any more is only held up by answers not taken.
-                if !is_stalled || !self.node.waits.has_stalled(conn) {
+                if !is_stalled || !self.node.env().waits.has_stalled(conn) {
                     self.serve(now, conn, out);
                 }
             }
@@ -358,14 +368,14 @@ impl Shard {
             self.listening_to_peers = true;
             out.net.push(NetOp::ListenToPeers);
         }
-        if self.node.stage == Stage::Serving {
+        if self.node.stage() == Stage::Serving {
             self.node.apply_dynamic_settings(out);
         }
-        if !self.listening && self.node.stage == Stage::Serving {
+        if !self.listening && self.node.stage() == Stage::Serving {
             self.listening = true;
             out.net.push(NetOp::Listen);
         }
-        if !self.deaf && self.node.stage == Stage::Draining {
+        if !self.deaf && self.node.stage() == Stage::Draining {
             self.deaf = true;
             out.net.push(NetOp::Deafen);
         }
@@ -374,7 +384,7 @@ impl Shard {
 
     /// Says once that nothing is under way any more.
     fn report_end(&mut self, out: &mut Outbox) {
-        if self.node.stage != Stage::Draining || self.drained {
+        if self.node.stage() != Stage::Draining || self.drained {
             return;
         }
         let owed = self.sessions.values().any(|s| !s.is_closing() && s.unsent() > 0);
@@ -403,21 +413,7 @@ impl Shard {
 /// What a step lends that serves no request.
 fn context(now: Now, out: &mut Outbox) -> TurnContext<'_> {
     let Outbox { disk, jobs, facts, .. } = out;
-    TurnContext {
-        now,
-        disk,
-        jobs,
-        facts,
-        stalled_ms: 0,
-        request_bytes: 0,
-        client: Client::default(),
-        principal: Principal::default(),
-        asks: &[],
-        denials: Denials::default(),
-        has_waited: false,
-        reads: Vec::new(),
-        listener: ListenerId::default(),
-    }
+    TurnContext { now, disk, jobs, facts, request: RequestContext::default() }
 }
 
 /// Ends a connection because of what came over it, and says so.
@@ -434,13 +430,15 @@ fn report_denials(
     served: &Result<(Call, Served), Stop>,
     refusals: &mut Refusals,
 ) {
-    let Some(denial) = ctx.denials.take().filter(|_| matches!(served, Ok(_) | Err(Stop::Close(_))))
+    let Some(denial) =
+        ctx.request.denials.take().filter(|_| matches!(served, Ok(_) | Err(Stop::Close(_))))
     else {
         return;
     };
     refusals.denied_requests += 1;
-    let address = ctx.client.host.map_or("an unknown address".into(), |host| host.to_string());
-    let principal = Str::message(&ctx.principal.to_string());
+    let address =
+        ctx.request.client.host.map_or("an unknown address".into(), |host| host.to_string());
+    let principal = Str::message(&ctx.request.principal.to_string());
     let what = format!("access denied: {principal:?} from {address} lacks an ACL for {denial}");
     ctx.facts.push(Fact::Client { conn, what });
 }
@@ -467,8 +465,8 @@ fn request(
     }
     let mut body = Reader::new(frame.clone());
     let header = request_header_version(ApiKey(key), version).expect("a row of the table");
-    ctx.client.id = RequestHeader::decode(&mut body, header)?.client_id.unwrap_or_default();
-    ctx.asks = row.asks;
+    ctx.request.client.id = RequestHeader::decode(&mut body, header)?.client_id.unwrap_or_default();
+    ctx.request.asks = row.asks;
     body.limit_request(node.request_items_max(key));
     let mut served = (row.serve)(node, ctx, call, body)?;
     if let Served::Answer { needs, .. } = &mut served {
@@ -484,14 +482,12 @@ impl Machine for Shard {
             Event::Boot => self.node.boot(&mut ctx),
             Event::Disk(completion) => self.node.disk(&mut ctx, completion),
             Event::Checked { log, epoch, result } => {
-                self.node.cluster.health.checked += 1;
                 self.node.checked(&mut ctx, (log, epoch), result)
             }
             Event::Compacted { number, output } => self.node.compacted(&mut ctx, number, output),
             Event::Tick => self.node.tick(&mut ctx),
             Event::Checkpoint => self.node.want_checkpoint(),
             Event::FileFailed { log, generation, slice, error } => {
-                self.node.cluster.health.read_failed(&error);
                 self.node.file_failed(&mut ctx, (log, generation), &slice, error);
             }
             Event::Shutdown => self.node.shut_down(&mut ctx),
@@ -500,17 +496,17 @@ impl Machine for Shard {
             }
             Event::Dialled { node, lane, conn } => self.node.dialled(&ctx, (node, lane), conn),
             Event::Opened { conn, listener, peer } => {
-                let mut session = Session::new(conn, listener, peer, &self.node.limits);
+                let mut session = Session::new(conn, listener, peer, self.node.limits());
                 if listener == ListenerId::OWN {
                     session.principal = Principal::PROGRAM;
-                } else if self.node.config.sasl(listener).is_some() {
+                } else if self.node.config().sasl(listener).is_some() {
                     session.guard();
                 }
                 self.sessions.insert(conn, session);
                 self.count_connection(now, conn);
             }
             Event::Keys { listener, keys } => match Keys::read(&keys) {
-                Ok(keys) => self.node.accounts.trust(listener, keys),
+                Ok(keys) => self.node.accounts_mut().0.trust(listener, keys),
                 Err(why) => {
                     let key = "sasl.oauthbearer.jwks.endpoint.url";
                     out.facts.push(Fact::Warning(format!("{key}: {why}; the keys before stay")));
@@ -526,7 +522,7 @@ impl Machine for Shard {
                     session.sent(bytes);
                     self.ready.insert(conn);
                 }
-                None => self.node.peers.sent(conn, bytes),
+                None => self.node.env_mut().peers.sent(conn, bytes),
             },
             Event::Bytes { conn, bytes } => match self.sessions.get_mut(&conn) {
                 Some(session) => {
@@ -543,7 +539,7 @@ impl Machine for Shard {
         self.node.flush(&mut context(now, out));
         self.settle(now, out);
         if self.node.speaks_to_peers() {
-            self.node.peers.flush(now.mono, out);
+            self.node.env_mut().peers.flush(now.mono, out);
         }
     }
 
@@ -558,7 +554,7 @@ impl Machine for Shard {
     }
 
     fn confided(&mut self) -> Outcomes {
-        self.node.confidence.noted()
+        self.node.env_mut().confidence.noted()
     }
 
     fn expects_token(&self, conn: ConnId) -> bool {

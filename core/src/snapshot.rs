@@ -67,10 +67,10 @@ impl Knowledge {
         Knowledge {
             partition: (partition.name.to_string(), partition.index),
             start: partition.start(),
-            durable_start: node.storage.durable_start(partition.log),
+            durable_start: node.storage().durable_start(partition.log),
             end: partition.end(),
             committed: partition.high_watermark(),
-            faulty: node.storage.faulty(partition.log).iter().copied().collect(),
+            faulty: node.storage().faulty(partition.log).iter().copied().collect(),
             producers: partition.producers.windows().collect(),
         }
     }
@@ -79,20 +79,20 @@ impl Knowledge {
 impl Snapshot {
     /// A node's part of it.
     pub fn of(node: &Node) -> Snapshot {
-        let [parked, fetches, lookups, stalled, members, held] = node.waits.count();
+        let [parked, fetches, lookups, stalled, members, held] = node.env().waits.count();
         Snapshot {
             stalled: stalled + held,
             parked,
-            queued: node.work.batches(),
+            queued: node.replicas().queued_batches(),
             reads: node.reads(),
             fetches,
             lookups,
             members,
-            storage: node.storage.holdings(),
+            storage: node.storage().holdings(),
             left_logs: node.left_logs(),
-            metadata: node.metadata.digest(),
-            groups: node.groups.digest(),
-            logs: node.partitions.values().map(|p| (p.log, Knowledge::of(node, p))).collect(),
+            metadata: node.metadata().digest(),
+            groups: node.groups().digest(),
+            logs: node.partitions().values().map(|p| (p.log, Knowledge::of(node, p))).collect(),
             ..Snapshot::default()
         }
     }

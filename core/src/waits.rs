@@ -10,6 +10,7 @@ use crate::base::{Call, ConnId, RequestId};
 pub use crate::base::{Need, Needs, Scarce};
 use crate::fetch::Fetch;
 use crate::offsets::Lookup;
+use crate::response::Reply;
 use crate::response::Response;
 use crate::response::produce::Produce;
 use sordini_log::{LogId, Mono, Offset};
@@ -128,6 +129,14 @@ pub struct Waits {
     spreads: Vec<(Offset, RequestId)>,
     /// How many answers wait.
     answers: usize,
+    /// Responses that are ready to be sent.
+    replies: Vec<(RequestId, Reply)>,
+    /// Metadata offsets that the controller is propagating, and when it stops waiting for each.
+    propagating: VecDeque<(Offset, Mono)>,
+    /// The propagation of the metadata is over below this offset.
+    propagated: Offset,
+    /// Connections whose stalled or held request has timed out.
+    timed_out: Vec<ConnId>,
 }
 
 impl Waits {
@@ -145,6 +154,72 @@ impl Waits {
     pub fn hold(&mut self, id: RequestId, due: Option<Mono>, need: Need) {
         self.need(need, id);
         self.keep(id, due, Wait::Held(need.log()));
+    }
+
+    /// Queues the outcome of a request for its session.
+    pub fn respond(&mut self, id: RequestId, reply: Reply) {
+        self.replies.push((id, reply));
+    }
+
+    /// Responds to a request whose outcome this node will never learn.
+    pub fn respond_deposed(&mut self, call: Call, mut response: Response) {
+        let reply = match response.depose() {
+            true => response.reply(call),
+            false => Reply::Close("another node leads the partition now".into()),
+        };
+        self.respond(call.id, reply);
+    }
+
+    /// The responses that are ready to be sent.
+    pub fn replies_mut(&mut self) -> &mut [(RequestId, Reply)] {
+        &mut self.replies
+    }
+
+    /// Takes the responses that are ready to be sent.
+    pub fn take_replies(&mut self) -> std::vec::Drain<'_, (RequestId, Reply)> {
+        let () = mutant!(N01, (), sordini_mutant::shuffle(&mut self.replies));
+        self.replies.drain(..)
+    }
+
+    /// Whether any response waits, or is ready and not yet taken.
+    pub fn owes_responses(&self) -> bool {
+        self.has_answers() || !self.replies.is_empty()
+    }
+
+    /// Has a stalled or held request served again because it has timed out.
+    pub fn stop_holding(&mut self, conn: ConnId) {
+        self.timed_out.push(conn);
+    }
+
+    /// Takes the connections whose stalled or held request has timed out.
+    pub fn take_timed_out(&mut self) -> Vec<ConnId> {
+        std::mem::take(&mut self.timed_out)
+    }
+
+    /// The controller has committed the metadata up to `end`, and waits for the others until `due`.
+    pub fn begin_propagation(&mut self, end: Offset, due: Mono) {
+        self.propagating.push_back((end, due));
+    }
+
+    /// Every live node has applied the metadata up to `applied`.
+    pub fn advance_propagation(&mut self, applied: Offset, now: Mono) {
+        let is_over = |(end, due): &mut (Offset, Mono)| *end <= applied || *due <= now;
+        while let Some((end, _)) = self.propagating.pop_front_if(is_over) {
+            self.propagated = self.propagated.max(end);
+        }
+        self.spread(self.propagated);
+    }
+
+    /// This node is no longer the controller. Whatever still waits for propagation is committed.
+    pub fn end_propagation(&mut self) {
+        self.propagating.clear();
+        self.spread(Offset(u64::MAX));
+    }
+
+    /// Whether [`Need::Spread`] holds for `end`, where the metadata are `committed` so far.
+    pub fn is_propagated(&self, end: Offset, committed: Offset) -> bool {
+        // What an earlier controller committed is not in the list.
+        end <= self.propagated || self.propagating.is_empty() && end <= committed
     }
 
     /// Takes the connections whose held request is to be served again.
@@ -238,26 +313,21 @@ impl Waits {
 
     /// A log is committed up to `end`. Takes out the answers that lack nothing any more, in the order
     /// of their ends; fetches that watch the log look again.
-    pub fn committed(&mut self, log: LogId, end: Offset, free: &mut impl FnMut(Call, Response)) {
+    pub fn committed(&mut self, log: LogId, end: Offset) {
         let Some(of_log) = self.logs.get_mut(&log) else { return };
         self.moved.extend(&of_log.watching);
         while let Some((_, id)) =
             self.logs.get_mut(&log).and_then(|l| l.ends.pop_front_if(|(need, _)| *need <= end))
         {
-            self.met(id, free);
+            self.met(id);
         }
     }
 
     /// The replicas of a log may have progressed. Releases the responses whose needs all hold.
-    pub fn copied(
-        &mut self,
-        log: LogId,
-        holds: impl Fn(Need) -> bool,
-        free: &mut impl FnMut(Call, Response),
-    ) {
+    pub fn copied(&mut self, log: LogId, holds: impl Fn(Need) -> bool) {
         let Some(of_log) = self.logs.get_mut(&log) else { return };
         let met: Vec<_> = of_log.copies.extract_if(.., |(need, _)| holds(*need)).collect();
-        met.into_iter().for_each(|(_, id)| self.met(id, free));
+        met.into_iter().for_each(|(_, id)| self.met(id));
     }
 
     /// More can be said of a log than before: fetches that watch it look again.
@@ -267,24 +337,24 @@ impl Waits {
     }
 
     /// A log starts at `start` durably. Takes out the answers that lack nothing any more.
-    pub fn started(&mut self, log: LogId, start: Offset, free: &mut impl FnMut(Call, Response)) {
+    pub fn started(&mut self, log: LogId, start: Offset) {
         let Some(of_log) = self.logs.get_mut(&log) else { return };
         let met: Vec<_> = of_log.starts.extract_if(.., |(need, _)| *need <= start).collect();
-        met.into_iter().for_each(|(_, id)| self.met(id, free));
+        met.into_iter().for_each(|(_, id)| self.met(id));
     }
 
     /// A majority has confirmed the leader of a log. Takes out the answers that lack nothing any
     /// more.
-    pub fn led(&mut self, log: LogId, round: u64, free: &mut impl FnMut(Call, Response)) {
+    pub fn led(&mut self, log: LogId, round: u64) {
         let Some(of_log) = self.logs.get_mut(&log) else { return };
         let met: Vec<_> = of_log.rounds.extract_if(.., |(need, _)| *need <= round).collect();
-        met.into_iter().for_each(|(_, id)| self.met(id, free));
+        met.into_iter().for_each(|(_, id)| self.met(id));
     }
 
     /// Every node knows the metadata up to `end`. Takes out the answers that lack nothing any more.
-    pub fn spread(&mut self, end: Offset, free: &mut impl FnMut(Call, Response)) {
+    fn spread(&mut self, end: Offset) {
         let met: Vec<_> = self.spreads.extract_if(.., |(need, _)| *need <= end).collect();
-        met.into_iter().for_each(|(_, id)| self.met(id, free));
+        met.into_iter().for_each(|(_, id)| self.met(id));
     }
 
     /// A coordinator has said something of a transaction that wants to write to the log.
@@ -306,7 +376,7 @@ impl Waits {
     }
 
     /// One need of an answer is true.
-    fn met(&mut self, id: RequestId, free: &mut impl FnMut(Call, Response)) {
+    fn met(&mut self, id: RequestId) {
         if self.goes_on(id) {
             return;
         }
@@ -316,7 +386,7 @@ impl Waits {
         if *missing == 0
             && let Some(Wait::Answer { call, answer, .. }) = self.take(id)
         {
-            free(call, answer);
+            self.respond(call.id, answer.reply(call));
         }
     }
 
@@ -333,7 +403,7 @@ impl Waits {
     }
 
     /// This node no longer leads a log. Takes out the responses that needed something of it.
-    pub fn deposed(&mut self, log: LogId, free: &mut impl FnMut(Call, Response)) {
+    pub fn deposed(&mut self, log: LogId) {
         let of_log = self.logs.remove(&log).unwrap_or_default();
         self.moved.extend(&of_log.watching);
         for id in of_log.into_answers() {
@@ -341,7 +411,7 @@ impl Waits {
                 && let Some(Wait::Answer { .. }) = self.get_mut(id)
                 && let Some(Wait::Answer { call, answer, .. }) = self.take(id)
             {
-                free(call, answer);
+                self.respond_deposed(call, answer);
             }
         }
     }

@@ -211,7 +211,7 @@ impl FaultyMachine {
             let subject = answers::subject(key, version, &body);
             let is_read = subject.is_ok();
             let mut subject = subject.unwrap_or_default();
-            let topics = &self.shard.node().metadata;
+            let topics = self.shard.node().metadata();
             let ids = std::mem::take(&mut subject.ids).into_iter();
             let names = ids.filter_map(|id| topics.topic_by_id(TopicId::from(id)));
             subject.topics.extend(names.map(|topic| Str::from(&*topic.name)));

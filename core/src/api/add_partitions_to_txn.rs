@@ -98,7 +98,7 @@ fn add(
         !is_client || !is_internal(topic) && rights.may(Operation::Write, Kind::Topic, topic)
     };
     let is_known = |(topic, index): &(Str, i32)| {
-        let topic = node.metadata.topic(topic);
+        let topic = node.metadata().topic(topic);
         topic.is_some_and(|topic| !is_internal(&topic.name) && topic.partition(*index).is_some())
     };
     if !partitions.iter().all(|partition| may_write(partition) && is_known(partition)) {

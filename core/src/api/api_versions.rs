@@ -33,7 +33,7 @@ pub fn handle(
     let software = [&request.client_software_name, &request.client_software_version];
     let is_half_an_address = request.cluster_id.is_some() != (request.node_id >= 0);
     let is_misled = request.cluster_id.as_deref().is_some_and(|cluster| {
-        let here = (node.metadata.cluster_id(), node.config.node_id.0);
+        let here = (node.metadata().cluster_id(), node.config().node_id.0);
         here != (Some(cluster), request.node_id)
     });
     let refused = match () {

@@ -51,13 +51,13 @@ pub fn handle(
     if !names.all(|name| rights.may(Operation::Describe, Kind::Topic, name)) {
         return Ok(Served::now(refused(ErrorCode::TOPIC_AUTHORIZATION_FAILED, None)));
     }
-    if let Err((code, words)) = check(call.version, &node.config.groups, &request) {
+    if let Err((code, words)) = check(call.version, &node.config().groups, &request) {
         return Ok(Served::now(refused(code, Some(words))));
     }
     if request.member_epoch == JOINS && node.room() == Room::ReadOnly {
         return Ok(Served::now(refused(ErrorCode::COORDINATOR_NOT_AVAILABLE, None)));
     }
-    let client = ctx.client.clone();
+    let client = ctx.request.client.clone();
     let heard = node.coordinate(ctx, &request.group_id, |groups, turn| {
         groups.consumer_heartbeat(turn, &client, &request)
     });

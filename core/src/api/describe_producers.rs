@@ -47,7 +47,7 @@ pub fn handle(
                 let code = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
                 let why = match check_name(&topic.name) {
                     // As Kafka: words only where the whole topic is unknown.
-                    Ok(()) if node.metadata.topic(&topic.name).is_some() => {
+                    Ok(()) if node.metadata().topic(&topic.name).is_some() => {
                         Refusal { code, message: None }
                     }
                     Ok(()) => Refusal::new(code, "the topic does not exist"),

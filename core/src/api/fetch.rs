@@ -20,7 +20,7 @@ use crate::quota::{self, Client, Limit};
 use crate::response::Response;
 pub use crate::response::read_error_code as error_code;
 use crate::waits::Served;
-use rand_core::Rng;
+
 use sordini_log::Offset;
 use sordini_raft::NodeId;
 use sordini_wire::error::ErrorCode;
@@ -45,19 +45,19 @@ pub fn handle(
 ) -> Result<Served, Stop> {
     let (allowance, is_in_debt) = allowance(node, ctx);
     // A client must not escape its quota by connecting again.
-    let is_throttled = is_in_debt && !ctx.has_waited;
+    let is_throttled = is_in_debt && !ctx.request.has_waited;
     let wait_ms = if is_throttled { 0 } else { request.max_wait_ms.max(0) as u64 };
-    let wait_ms = wait_ms.min(node.limits.fetch_wait_ms_max);
-    let bytes_max = u64::from(node.limits.fetch_bytes_max).min(request.max_bytes.max(0) as u64);
+    let wait_ms = wait_ms.min(node.limits().fetch_wait_ms_max);
+    let bytes_max = u64::from(node.limits().fetch_bytes_max).min(request.max_bytes.max(0) as u64);
     let bytes_max = bytes_max.min(allowance);
     let options = FetchOptions {
         bytes_min: bytes_max.min(request.min_bytes.max(0) as u64),
         bytes_max,
         read_committed: request.isolation_level == 1,
         deadline: ctx.now.mono.after_ms(wait_ms),
-        listener: ctx.listener,
+        listener: ctx.request.listener,
         is_throttled,
-        knows_followers: call.version >= KNOWS_FOLLOWERS && node.config.reads_nearby,
+        knows_followers: call.version >= KNOWS_FOLLOWERS && node.config().reads_nearby,
     };
     let by_id = call.version >= BY_ID;
     let mut session = SessionRequest {
@@ -67,18 +67,14 @@ pub fn handle(
         targets: targets(&request, by_id),
         forgotten: forgotten(&request, by_id),
     };
-    let (now, cap) = (ctx.now.mono, node.config.caps.session_partitions);
+    let (now, cap) = (ctx.now.mono, node.config().caps.session_partitions);
     if session.epoch == 0 {
-        node.fetch_sessions.close(session.id);
+        node.fetch_sessions().close(session.id);
         let is_cached = authorize(node, ctx, &mut session.targets)
-            && node.fetch_sessions.fit(now, session.targets.len(), cap);
+            && node.fetch_sessions().fit(now, session.targets.len(), cap);
         session.epoch = if is_cached { 0 } else { -1 };
     }
-    let rng = &mut node.rng;
-    let opened =
-        node.fetch_sessions.open(ctx.now.mono, session, node.limits.fetch_sessions_max, || {
-            (rng.next_u32() >> 1) as i32
-        });
+    let opened = node.open_fetch_session(now, session);
     let (mut session, mut targets) = match opened {
         Ok(opened) => opened,
         Err(why) => {
@@ -93,9 +89,9 @@ pub fn handle(
     };
     let may_cache = authorize(node, ctx, &mut targets);
     if let SessionUse::Incremental { id } = session
-        && !(may_cache && node.fetch_sessions.fit(now, 0, cap))
+        && !(may_cache && node.fetch_sessions().fit(now, 0, cap))
     {
-        node.fetch_sessions.close(id);
+        node.fetch_sessions().close(id);
         session = SessionUse::None;
     }
     if options.knows_followers && !request.rack_id.is_empty() {
@@ -117,7 +113,7 @@ fn authorize(node: &Node, ctx: &TurnContext<'_>, targets: &mut [Target]) -> bool
         let is_denied = name.is_some_and(|name| !rights.may(Operation::Read, Kind::Topic, name));
         may_cache &=
             !is_denied && name.map_or(!rights.are_checked(), |n| n.len() <= NAME_BYTES_MAX);
-        let topic = name.and_then(|name| node.metadata.topic(name));
+        let topic = name.and_then(|name| node.metadata().topic(name));
         for target in of_topic {
             target.is_denied = is_denied;
             missing += usize::from(topic.and_then(|t| t.partition(target.partition)).is_none());
@@ -132,7 +128,7 @@ fn nearer(node: &Node, target: &Target, rack: &str) -> Option<NodeId> {
     let topic = target.topic.as_ref();
     let log = node.log_of(&topic, target.partition).filter(|log| node.leads(*log))?;
     let from = Offset(u64::try_from(target.offset).ok()?);
-    (node.config.rack.as_deref() != Some(rack)).then(|| node.follower_in(log, rack, from))?
+    (node.config().rack.as_deref() != Some(rack)).then(|| node.follower_in(log, rack, from))?
 }
 
 fn key(by_id: bool, name: &Str, id: Uuid) -> TopicKey {
@@ -141,13 +137,13 @@ fn key(by_id: bool, name: &Str, id: Uuid) -> TopicKey {
 
 /// The most bytes that a client's quota lets it get at once, and whether it has exceeded the quota.
 fn allowance(node: &mut Node, ctx: &TurnContext<'_>) -> (u64, bool) {
-    let client = Client { user: &ctx.principal.name, id: &ctx.client.id };
-    let Some(account) = quota::account(node.metadata.quotas(), Limit::Fetched, client) else {
+    let client = Client { user: &ctx.request.principal.name, id: &ctx.request.client.id };
+    let Some(account) = quota::account(node.metadata().quotas(), Limit::Fetched, client) else {
         return (u64::MAX, false);
     };
-    let window = node.config.quota_windows.requests;
+    let window = node.config().quota_windows.requests;
     let bytes = (account.rate * window.as_secs_f64()) as u64;
-    (bytes, !node.meters.purse(ctx.now.mono, window, Some(account)).owed().is_zero())
+    (bytes, node.exceeds_quota(ctx.now.mono, account))
 }
 
 fn targets(request: &FetchRequest, by_id: bool) -> Vec<Target> {

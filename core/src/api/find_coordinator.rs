@@ -64,7 +64,7 @@ pub fn handle(
     let denied: Vec<Option<Refusal>> = keys.iter().map(|key| denied(node, key)).collect();
     let may_none = !denied.is_empty() && denied.iter().all(Option::is_some);
     let mut denied = denied.into_iter();
-    if !may_none && !topic.is_empty() && node.metadata.topic(topic).is_none() {
+    if !may_none && !topic.is_empty() && node.metadata().topic(topic).is_none() {
         needs_controller(node)?;
     }
     let (found, needs) = match request.key_type {
@@ -78,7 +78,7 @@ pub fn handle(
     };
     let mut place = |key: &Str| match (denied.next().flatten(), &found) {
         (Some(why), _) => Err(why),
-        (None, Ok(())) => home(node, ctx.listener, topic, key),
+        (None, Ok(())) => home(node, ctx.request.listener, topic, key),
         (None, Err(why)) => Err(why.clone()),
     };
     let answer = match call.version {
@@ -133,9 +133,9 @@ fn home(
         )
     };
     if !node.is_clustered() {
-        return Ok((node.config.node_id, node.config.endpoint(listener).clone()));
+        return Ok((node.config().node_id, node.config().endpoint(listener).clone()));
     }
-    let partitions = &node.metadata.topic(topic).ok_or_else(nobody)?.partitions;
+    let partitions = &node.metadata().topic(topic).ok_or_else(nobody)?.partitions;
     let log = partitions[partition_of(key, partitions.len()) as usize].log;
     let (leader, _) = node.leader_of(log).ok_or_else(nobody)?;
     let endpoint = node.endpoint_of(leader, listener).ok_or_else(nobody)?;

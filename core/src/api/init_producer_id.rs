@@ -37,7 +37,7 @@ pub fn handle(
     }
     let Some(id) = &request.transactional_id else {
         let needs = mutant!(B16, Needs::from(node.producer_ids_last()), Needs::none());
-        let id = node.producer_ids.next().expect("a block was set aside");
+        let id = node.next_producer_id();
         return Ok(Served::after(needs, granted(Producer { id, epoch: 0 })));
     };
     let (id_now, epoch) = (request.producer_id, request.producer_epoch);
@@ -92,7 +92,7 @@ fn refused(
     if request.transactional_id.as_deref()?.is_empty() {
         return Some(ErrorCode::INVALID_REQUEST);
     }
-    let allowed = 1..=node.config.transactions.timeout_ms_max;
+    let allowed = 1..=node.config().transactions.timeout_ms_max;
     let timeout = allowed.contains(&request.transaction_timeout_ms);
     (!timeout).then_some(ErrorCode::INVALID_TRANSACTION_TIMEOUT)
 }

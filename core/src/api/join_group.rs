@@ -27,7 +27,7 @@ pub fn handle(
     call: Call,
     request: JoinGroupRequest,
 ) -> Result<Served, Stop> {
-    let settings = &node.config.groups;
+    let settings = &node.config().groups;
     let session = settings.session_ms_min..=settings.session_ms_max;
     let wrong = match () {
         () if !node.rights(ctx).may(Operation::Read, Kind::Group, &request.group_id) => {
@@ -43,7 +43,7 @@ pub fn handle(
     if let Some(code) = wrong {
         return Ok(Served::now(join_error(call.version, member, code)));
     }
-    let client = ctx.client.clone();
+    let client = ctx.request.client.clone();
     let served = node.gather(ctx, call, &request.group_id, |groups, turn| {
         groups.join(turn, call, &client, &request);
     });

@@ -148,6 +148,6 @@ fn ask(
         MAX_TIMESTAMP => TimeQuery::Max(Latest::default()),
         timestamp => TimeQuery::At(timestamp),
     };
-    let generation = node.storage.generation(log);
+    let generation = node.storage().generation(log);
     Ok(Search { log, generation, query, from: start, until })
 }

@@ -31,7 +31,7 @@ pub fn handle(
         let answer = ListTransactionsResponse { error_code: code.0, ..Default::default() };
         Ok(Served::now(answer))
     };
-    if !node.transactions.is_loaded() {
+    if !node.transactions().is_loaded() {
         return failed(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS);
     }
     let pattern = request.transactional_id_pattern.as_deref().filter(|text| !text.is_empty());

@@ -47,8 +47,8 @@ pub fn handle(
     }
     needs_controller(node)?;
     // A partition has its leader once it is committed, so the request is served again then.
-    if ctx.stalled_ms < CREATION_MS {
-        let missing = missing(&node.metadata, &request);
+    if ctx.request.stalled_ms < CREATION_MS {
+        let missing = missing(node.metadata(), &request);
         let (exists_soon, need) = node.admin(ctx, |admin| {
             let mut exists_soon = false;
             for name in missing {

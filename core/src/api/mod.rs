@@ -171,13 +171,13 @@ fn distinct<T, K: Ord>(mut items: Vec<T>, key: impl Fn(&T) -> K) -> Vec<T> {
 
 /// Only one node changes the metadata.
 pub fn needs_controller(node: &Node) -> Result<(), Stop> {
-    let is_open = node.is_controller() && !node.cluster.transfers.has(LogId::METADATA);
+    let is_open = node.is_controller() && !node.replicas().is_transferring(LogId::METADATA);
     if is_open { Ok(()) } else { Err(Stop::Elsewhere) }
 }
 
 /// When a request's own time is up. What it waited for room counts.
 fn due(ctx: &TurnContext<'_>, timeout_ms: i32) -> Mono {
-    let left_ms = (timeout_ms.max(0) as u64).saturating_sub(ctx.stalled_ms);
+    let left_ms = (timeout_ms.max(0) as u64).saturating_sub(ctx.request.stalled_ms);
     ctx.now.mono.after_ms(left_ms.max(TIMEOUT_MS_MIN))
 }
 
@@ -188,7 +188,7 @@ const TIMEOUT_MS_MIN: u64 = 100;
 /// Has what is small and journalled wait while there is no room, but not for long: it finds a place in
 /// the end, and a journal that grows by that little is better than no answer.
 fn wait_for_room(node: &Node, ctx: &TurnContext<'_>) -> Result<(), Stop> {
-    match node.room() == Room::Full && ctx.stalled_ms < CHANGE_WAIT_MS {
+    match node.room() == Room::Full && ctx.request.stalled_ms < CHANGE_WAIT_MS {
         true => Err(Stop::Stalled { scarce: Scarce::Room, wait_ms: CHANGE_WAIT_MS }),
         false => Ok(()),
     }

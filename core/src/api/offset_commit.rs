@@ -45,8 +45,8 @@ pub fn handle(
     let may_join = rights.may(Operation::Read, Kind::Group, &request.group_id);
     for topic in &request.topics {
         let known = match by_id {
-            true => node.metadata.topic_by_id(TopicId(topic.topic_id.0)),
-            false => node.metadata.topic(&topic.name),
+            true => node.metadata().topic_by_id(TopicId(topic.topic_id.0)),
+            false => node.metadata().topic(&topic.name),
         };
         let name = known.map_or(&*topic.name, |topic| &topic.name);
         let denied = match () {
@@ -148,7 +148,7 @@ pub(super) fn check(
         return Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
     }
     let metadata = asked.committed_metadata.clone().unwrap_or_default();
-    if metadata.len() > node.config.groups.metadata_bytes_max {
+    if metadata.len() > node.config().groups.metadata_bytes_max {
         return Err(ErrorCode::OFFSET_METADATA_TOO_LARGE);
     }
     Ok(Commit {

@@ -58,7 +58,7 @@ pub fn handle(
                 topic.partitions.iter().any(|partition| partition.committed_offset >= 0)
             };
             let topics = answer.topics.iter().filter(has_offset);
-            named.extend(topics.filter_map(|topic| Some(node.metadata.topic(&topic.name)?.id)));
+            named.extend(topics.filter_map(|topic| Some(node.metadata().topic(&topic.name)?.id)));
         }
         answer
     };
@@ -169,7 +169,7 @@ fn conceal(
         return;
     }
     let may_see = |topic: &OffsetFetchResponseTopics| {
-        let by_id = node.metadata.topic_by_id(TopicId(topic.topic_id.0));
+        let by_id = node.metadata().topic_by_id(TopicId(topic.topic_id.0));
         let name = by_id.map_or(&*topic.name, |topic| &topic.name);
         by_id.is_none() && !topic.topic_id.is_zero()
             || rights.may(Operation::Describe, Kind::Topic, name)

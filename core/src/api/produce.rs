@@ -104,7 +104,7 @@ pub fn handle(
         _ => None,
     };
     if let Some(scarce) = scarce
-        && ctx.stalled_ms < timeout_ms
+        && ctx.request.stalled_ms < timeout_ms
     {
         return Err(Stop::Stalled { scarce, wait_ms: timeout_ms });
     }
@@ -114,7 +114,7 @@ pub fn handle(
         -1..=1 => None,
         _ => Some(ErrorCode::INVALID_REQUIRED_ACKS),
     };
-    node.storage.marks.mark_if(Mark::WriteRefused, room == Room::ReadOnly);
+    node.marks().mark_if(Mark::WriteRefused, room == Room::ReadOnly);
     if let (Some(id), None) = (&transactional_id, refused) {
         join(node, ctx, call.version, id, &mut places)?;
     }
@@ -165,13 +165,13 @@ fn hold_for_transfer(
     version: i16,
     timeout_ms: u64,
 ) -> Result<(), Stop> {
-    let (transfers, wait_ms) = (&node.cluster.transfers, timeout_ms.min(TRANSFER_WAIT_MS));
-    if !transfers.is_active() || ctx.stalled_ms >= wait_ms {
+    let (replicas, wait_ms) = (node.replicas(), timeout_ms.min(TRANSFER_WAIT_MS));
+    if !replicas.has_transfers() || ctx.request.stalled_ms >= wait_ms {
         return Ok(());
     }
     let mut logs =
         places.iter().filter_map(|place| node.log_of(&place.topic(version), place.index));
-    match logs.find(|log| transfers.has(*log)) {
+    match logs.find(|log| replicas.is_transferring(*log)) {
         Some(log) => Err(Stop::Until { need: Need::Told { log }, wait_ms }),
         None => Ok(()),
     }
@@ -198,7 +198,7 @@ fn leader(
     produce: &mut Produce,
 ) -> Option<LeaderIdAndEpoch> {
     let log = node.log_of(&place.topic(produce.call().version), place.index)?;
-    let (broker, epoch) = node.leader_for(log, ctx.listener)?;
+    let (broker, epoch) = node.leader_for(log, ctx.request.listener)?;
     if produce.leaders.iter().all(|leader| leader.node_id != broker.node.0) {
         produce.leaders.push(NodeEndpoint {
             node_id: broker.node.0,
@@ -343,7 +343,7 @@ fn append(
             // It may be too new for this node to have heard of it.
             return Some(failed(ErrorCode::NOT_LEADER_OR_FOLLOWER));
         }
-        let no_id = matches!(topic, TopicRef::Id(id) if node.metadata.topic_by_id(id).is_none());
+        let no_id = matches!(topic, TopicRef::Id(id) if node.metadata().topic_by_id(id).is_none());
         return Some(unknown(no_id));
     };
     if !node.leads(log) {

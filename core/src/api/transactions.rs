@@ -18,7 +18,7 @@ const WAIT_MS: u64 = 5000;
 /// # Errors
 /// If it is to come again.
 pub fn busy(node: &mut Node, ctx: &TurnContext<'_>, id: &str, why: Refusal) -> Result<(), Stop> {
-    if why != Refusal::Ending || ctx.stalled_ms >= WAIT_MS {
+    if why != Refusal::Ending || ctx.request.stalled_ms >= WAIT_MS {
         return Ok(());
     }
     match node.transaction_moves(id) {
@@ -70,8 +70,8 @@ pub fn join(
 ) -> Result<Result<(), ErrorCode>, Stop> {
     match node.join(ctx, log, id, producer, knows.joining) {
         Some(Ok(())) => Ok(Ok(())),
-        None if ctx.stalled_ms < WAIT_MS => {
-            let wait_ms = ctx.stalled_ms + ASK_AGAIN_MS;
+        None if ctx.request.stalled_ms < WAIT_MS => {
+            let wait_ms = ctx.request.stalled_ms + ASK_AGAIN_MS;
             Err(Stop::Until { need: Need::Told { log }, wait_ms })
         }
         None => Ok(Err(knows.again)),

@@ -53,8 +53,8 @@ pub fn handle(
     };
     for topic in &request.topics {
         let known = match by_id {
-            true => node.metadata.topic_by_id(TopicId(topic.topic_id.0)),
-            false => node.metadata.topic(&topic.name),
+            true => node.metadata().topic_by_id(TopicId(topic.topic_id.0)),
+            false => node.metadata().topic(&topic.name),
         };
         let name = known.map_or(&*topic.name, |topic| &topic.name);
         // Whoever names an id that nobody has is told of nothing.

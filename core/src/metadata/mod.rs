@@ -547,3 +547,6 @@ pub enum TopicRef<'a> {
     /// By its id (from Produce 13 and Fetch 13 on).
     Id(TopicId),
 }
+
+/// A partition, by the id of its topic and its index.
+pub type PartitionId = (TopicId, i32);

@@ -1,11 +1,11 @@
 //! Puts dynamic broker settings into effect outside the core, and reports those that have none.
 
-use super::Node;
 use crate::config::broker::BrokerConfig;
 use crate::config::connections::ConnectionLimits;
 use crate::config::fate::Verdict;
 use crate::config::lookup::Lookup;
 use crate::config::table::{self, Mode};
+use crate::env::Env;
 use crate::metadata::Resource;
 use crate::metadata::settings::{INSYNC, Settings};
 use crate::seam::{Fact, NetOp, Outbox};
@@ -13,7 +13,7 @@ use sordini_log::Offset;
 
 /// What was last put into effect.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Applied {
+pub(super) struct DynamicSettings {
     /// The end of the committed metadata at that time; none before the first time.
     end: Option<Offset>,
     /// The settings of this broker, and of all brokers.
@@ -21,17 +21,17 @@ pub(super) struct Applied {
     limits: ConnectionLimits,
 }
 
-impl Node {
+impl DynamicSettings {
     /// Follows the committed metadata. Cheap if those have not changed.
-    pub fn apply_dynamic_settings(&mut self, out: &mut Outbox) {
-        let (applied, end) = (&mut self.upkeep.applied, self.metadata.end());
-        if applied.end.replace(end) == Some(end) {
+    pub fn apply(&mut self, env: &Env, out: &mut Outbox) {
+        let end = env.metadata.end();
+        if self.end.replace(end) == Some(end) {
             return;
         }
-        let resources = [Some(self.config.node_id), None].map(Resource::broker);
+        let resources = [Some(env.config.node_id), None].map(Resource::broker);
         let mut has_changed = false;
-        for (resource, old) in resources.iter().zip(&mut applied.settings) {
-            let new = self.metadata.configs(resource);
+        for (resource, old) in resources.iter().zip(&mut self.settings) {
+            let new = env.metadata.configs(resource);
             if new != old {
                 let changed = new.iter().filter(|(key, value)| old.get(*key) != Some(*value));
                 let warnings = changed.filter_map(|(key, value)| warning(key, value));
@@ -40,10 +40,10 @@ impl Node {
                 has_changed = true;
             }
         }
-        let lookup = Lookup { metadata: &self.metadata, config: &self.config };
+        let lookup = Lookup { metadata: &env.metadata, config: &env.config };
         let value = |key: &str| lookup.broker(key).map(|(value, _)| value);
         // Founding stores this key unasked, so an operator expects the file to count.
-        if let Some((given, stored)) = self.config.given.get(INSYNC).zip(value(INSYNC))
+        if let Some((given, stored)) = env.config.given.get(INSYNC).zip(value(INSYNC))
             && has_changed
             && given.trim() != stored.trim()
         {
@@ -53,17 +53,17 @@ impl Node {
                  --entity-default"
             )));
         }
-        let mut limits = ConnectionLimits::read(&self.config.listeners, value);
+        let mut limits = ConnectionLimits::read(&env.config.listeners, value);
         // Older releases stored such limits unchecked, and only a client can delete them.
-        if let Err(error) = limits.check(self.config.listeners.len()) {
+        if let Err(error) = limits.check(env.config.listeners.len()) {
             if has_changed {
                 let what = format!("the dynamic connection limits have no effect: {error}");
                 out.facts.push(Fact::Warning(what));
             }
-            limits = self.config.connections.clone();
+            limits = env.config.connections.clone();
         }
-        if limits != applied.limits {
-            applied.limits = limits.clone();
+        if limits != self.limits {
+            self.limits = limits.clone();
             out.net.push(NetOp::Limit(Box::new(limits)));
         }
     }

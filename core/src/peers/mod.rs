@@ -27,7 +27,7 @@ use sordini_raft::NodeId;
 use sordini_raft::consensus::Configuration;
 use sordini_wire::frame::FrameSplitter;
 use status::Condition;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// How long a node rests before it dials again, ms.
 const REDIAL_MS: u64 = 100;
@@ -63,6 +63,8 @@ pub struct Peers {
     pub durable: u64,
     /// The response to [`frame::ROSTER_REQUEST`], and the connections that wait for it.
     roster: (Bytes, Vec<ConnId>),
+    /// Peers whose release predates queries.
+    legacy: BTreeSet<NodeId>,
 }
 
 /// One of them.
@@ -145,6 +147,19 @@ impl Peers {
         let is_it = |way: &Way| way.state == State::Open(conn);
         self.accepted.contains_key(&conn)
             || self.all.values().any(|peer| peer.lanes.iter().any(is_it))
+    }
+
+    /// Records what a peer's handshake showed of its release.
+    pub fn note_release(&mut self, node: NodeId, is_legacy: bool) {
+        match is_legacy {
+            true => self.legacy.insert(node),
+            false => self.legacy.remove(&node),
+        };
+    }
+
+    /// Whether a peer runs a release that ignores queries, as during a rolling upgrade.
+    pub fn predates_queries(&self, node: NodeId) -> bool {
+        self.legacy.contains(&node)
     }
 
     /// All other nodes.

@@ -13,7 +13,7 @@ use crate::auth::accounts::{Exchange, Verdict};
 use crate::auth::entry::{Proof, Stage};
 use crate::auth::mechanism::Mechanism;
 use crate::base::{ConnId, RequestId};
-use crate::node::Node;
+use crate::env::Env;
 use crate::seam::{Body, CloseReason, Fact, Now, Outbox};
 use bytes::{BufMut, Bytes, BytesMut};
 use sordini_log::Mono;
@@ -48,7 +48,7 @@ impl Shard {
         out: &mut Outbox,
     ) -> Result<Entered, Stop> {
         let session = self.sessions.get_mut(&id.conn).expect("its request was just taken");
-        let Some(sasl) = self.node.config.sasl(session.listener) else {
+        let Some(sasl) = self.node.config().sasl(session.listener) else {
             return Ok(Entered::AsUsual);
         };
         if matches!(session.entry.stage, Stage::Telling { is_bare: true, .. }) {
@@ -106,7 +106,7 @@ impl Shard {
     /// Whoever has a certificate is known by it, if he does not have to say who he is besides.
     pub(super) fn certified(&mut self, conn: ConnId, subject: &str, out: &mut Outbox) {
         let Some(session) = self.sessions.get_mut(&conn) else { return };
-        let listener = self.node.config.listeners.get(usize::from(session.listener.0));
+        let listener = self.node.config().listeners.get(usize::from(session.listener.0));
         let Some(listener) = listener.filter(|listener| listener.sasl.is_none()) else { return };
         match listener.subjects.name(subject) {
             Some(name) => session.principal = Principal::user(name),
@@ -133,7 +133,7 @@ impl Shard {
             unreachable!("a token is taken only where one is expected");
         };
         let mechanism = exchange.mechanism();
-        let Node { accounts, confidence, config, metadata, .. } = &mut self.node;
+        let (accounts, Env { confidence, config, metadata, .. }) = self.node.accounts_mut();
         let listener = (session.listener, config.sasl(session.listener));
         let listener = (listener.0, listener.1.expect("it asks who he is"));
         let judge = || accounts.judge(now.wall, listener, exchange, token, metadata);
@@ -153,7 +153,7 @@ impl Shard {
                 let shortest_ms = left_ms.into_iter().chain(reauth_ms).min();
                 let until = shortest_ms.map(|ms| now.mono.after_ms(ms));
                 lifetime_ms = shortest_ms.unwrap_or(0);
-                session.let_in(principal, Proof { mechanism, until }, &self.node.limits);
+                session.let_in(principal, Proof { mechanism, until }, self.node.limits());
             }
         }
         let answer = said(&verdict, lifetime_ms).map(Body::secret);
@@ -165,7 +165,7 @@ impl Shard {
         self.refusals.failed_logins += 1;
         let what = session.complain(None, &format!("{why} ({})", mechanism.name()));
         out.facts.push(Fact::Client { conn: id.conn, what });
-        let due = now.mono.after_ms(self.node.config.failed_authentication_ms);
+        let due = now.mono.after_ms(self.node.config().failed_authentication_ms);
         let answer = answer.map(|answer| (id.seq, answer));
         let dismissal = Dismissal { answer, why: "nobody knows it".into() };
         self.dismissals.insert((due, id.conn), dismissal);

@@ -6,6 +6,7 @@
 
 use super::{Shard, entry::Dismissal};
 use crate::base::{ConnId, ListenerId};
+use crate::env::Env;
 use crate::quota::answers::{tell, told};
 use crate::quota::meters::ms;
 use crate::quota::{Client, Limit, account, account_of_address};
@@ -30,8 +31,9 @@ const BYTE_S: f64 = 0.7e-9;
 impl Shard {
     /// Charges whoever asked for the answers that are about to leave.
     pub(super) fn charge(&mut self, now: Now) {
-        let windows = self.node.config.quota_windows;
-        let (replies, meters, quotas) = self.node.bills();
+        let windows = self.node.config().quota_windows;
+        let Env { waits, meters, metadata, .. } = self.node.env_mut();
+        let (replies, quotas) = (waits.replies_mut(), metadata.quotas());
         if quotas.is_empty() {
             return;
         }
@@ -82,8 +84,9 @@ impl Shard {
 
     /// Charges the Produce requests of a connection that closes before their responses.
     pub(super) fn charge_unanswered(&mut self, now: Mono, conn: ConnId) {
-        let window = self.node.config.quota_windows.requests;
-        let (_, meters, quotas) = self.node.bills();
+        let window = self.node.config().quota_windows.requests;
+        let Env { meters, metadata, .. } = self.node.env_mut();
+        let quotas = metadata.quotas();
         let session = &self.sessions[&conn];
         let client = Client { user: &session.principal.name, id: &session.client_id };
         if session.listener != ListenerId::OWN
@@ -111,7 +114,8 @@ impl Shard {
     /// Holds a connection's first Produce request until its client has paid for what it sent on
     /// earlier ones. Returns whether it does.
     pub(super) fn inherit_debt(&mut self, now: Mono, conn: ConnId, frame: &Bytes) -> bool {
-        let quotas = self.node.metadata.quotas();
+        let Env { meters, metadata, config, .. } = self.node.env_mut();
+        let quotas = metadata.quotas();
         if quotas.is_empty() {
             return false;
         }
@@ -127,9 +131,8 @@ impl Shard {
         session.has_produced = true;
         let client =
             Client { user: &session.principal.name, id: &header.client_id.unwrap_or_default() };
-        let window = self.node.config.quota_windows.requests;
-        let owed =
-            self.node.meters.purse(now, window, account(quotas, Limit::Produced, client)).owed();
+        let window = config.quota_windows.requests;
+        let owed = meters.purse(now, window, account(quotas, Limit::Produced, client)).owed();
         if owed.is_zero() {
             return false;
         }
@@ -142,8 +145,9 @@ impl Shard {
     /// Counts a new connection; one too many from its address is not served, and ends a little
     /// later.
     pub(super) fn count_connection(&mut self, now: Now, conn: ConnId) {
-        let window = self.node.config.quota_windows.requests;
-        let (_, meters, quotas) = self.node.bills();
+        let window = self.node.config().quota_windows.requests;
+        let Env { meters, metadata, .. } = self.node.env_mut();
+        let quotas = metadata.quotas();
         if quotas.is_empty() {
             return;
         }

@@ -306,5 +306,5 @@ fn a_recording_stays_within_its_bound_and_says_so() {
 fn a_birth_makes_the_machine_that_was_recorded() {
     let shard = birth().shard().expect("known keys");
     let config = BrokerConfig::new(birth().given).expect("known keys");
-    assert_eq!(shard.node().config, config);
+    assert_eq!(*shard.node().config(), config);
 }

@@ -74,7 +74,8 @@ impl Cluster {
 
     /// The node that coordinates a group or a transactional id.
     pub fn coordinator(&self, topic: &str, key: &str) -> Option<usize> {
-        let partitions = self.nodes().find_map(|node| node.metadata.topic(topic))?.partitions.len();
+        let partitions =
+            self.nodes().find_map(|node| node.metadata().topic(topic))?.partitions.len();
         self.leader(topic, partition_of(key, partitions))
     }
 
@@ -84,7 +85,7 @@ impl Cluster {
             let is_led = |topic| (0..COORDINATORS).all(|p| cluster.leader(topic, p).is_some());
             is_led(OFFSETS_TOPIC)
                 && is_led(TRANSACTION_TOPIC)
-                && cluster.nodes().all(|n| n.groups.is_loaded() && n.transactions.is_loaded())
+                && cluster.nodes().all(|n| n.groups().is_loaded() && n.transactions().is_loaded())
         })
     }
 
@@ -102,9 +103,9 @@ impl Cluster {
         for _ in 0..20 {
             self.await_coordinators()?;
             let n = self.coordinator(OFFSETS_TOPIC, BYSTANDER).expect("it was awaited");
-            let groups = self
-                .node(n)
-                .and_then(|node| node.groups.from(partition_of(BYSTANDER, COORDINATORS as usize)));
+            let groups = self.node(n).and_then(|node| {
+                node.groups().from(partition_of(BYSTANDER, COORDINATORS as usize))
+            });
             let saved = groups.and_then(|(_, groups)| groups.committed(BYSTANDER));
             let last = saved.and_then(|saved| saved.offsets.get(BYSTANDER)?.get(&0));
             if last.map_or(-1, |last| last.offset) < offset - 1 {
@@ -123,17 +124,17 @@ impl Cluster {
     /// Checks that the metadata and each coordinator's state equal what is loaded from disk.
     pub fn check_reload(&mut self) -> Result<(), Failure> {
         for node in self.nodes() {
-            let loaded = Metadata::given(&node.metadata.give());
-            if loaded.map(|loaded| loaded.digest()) != Ok(node.metadata.digest()) {
+            let loaded = Metadata::given(&node.metadata().give());
+            if loaded.map(|loaded| loaded.digest()) != Ok(node.metadata().digest()) {
                 return Err(Failure::new("reloads", "the metadata differs after a reload"));
             }
         }
         for index in 0..COORDINATORS {
             let (n, loaded) = self.fold::<Groups>(index)?;
             let node = self.node(n).expect("it leads");
-            let (_, live) = node.groups.from(index).expect("it is loaded");
+            let (_, live) = node.groups().from(index).expect("it is loaded");
             // Loading forgets the offsets of deleted topics in a step of its own.
-            let differs = loaded.agrees_with(&node.metadata) && !loaded.saved().eq(live.saved());
+            let differs = loaded.agrees_with(node.metadata()) && !loaded.saved().eq(live.saved());
             if differs {
                 let shown = [live, &loaded].map(|all| format!("{:?}", Vec::from_iter(all.saved())));
                 let same = shown[0].chars().zip(shown[1].chars()).take_while(|(a, b)| a == b);
@@ -144,7 +145,8 @@ impl Cluster {
                 return Err(Failure::new("reloads", what));
             }
             let (n, loaded) = self.fold::<Transactions>(index)?;
-            let (_, live) = self.node(n).and_then(|n| n.transactions.from(index)).expect("loaded");
+            let (_, live) =
+                self.node(n).and_then(|n| n.transactions().from(index)).expect("loaded");
             if !loaded.all().eq(live.all()) {
                 return Err(Failure::new("reloads", "a transaction differs after a reload"));
             }
@@ -160,7 +162,7 @@ impl Cluster {
             let n = self.leader(F::TOPIC, index).expect("it was awaited");
             let node = self.node(n).expect("it leads");
             let log =
-                node.metadata.topic(F::TOPIC).expect("it is led").partitions[index as usize].log;
+                node.metadata().topic(F::TOPIC).expect("it is led").partitions[index as usize].log;
             if offset >= node.partition(log).end().wire() {
                 return Ok((n, state));
             }

@@ -111,8 +111,8 @@ impl Cluster {
     /// The node that leads a partition.
     pub fn leader(&self, topic: &str, partition: i32) -> Option<usize> {
         let leads = |node: &Node| {
-            let log = node.metadata.topic(topic)?.partition(partition)?.log;
-            node.partitions.get(&log)?.leads()
+            let log = node.metadata().topic(topic)?.partition(partition)?.log;
+            node.partitions().get(&log)?.leads()
         };
         (0..self.len()).find(|n| self.node(*n).and_then(leads).is_some())
     }
@@ -125,7 +125,7 @@ impl Cluster {
             }
         }
         self.until("all nodes serve", |cluster| {
-            cluster.nodes().filter(|node| node.stage == Stage::Serving).count() == cluster.len()
+            cluster.nodes().filter(|node| node.stage() == Stage::Serving).count() == cluster.len()
         })
     }
 

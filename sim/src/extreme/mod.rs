@@ -241,7 +241,7 @@ impl Clients {
 
     fn generator(&mut self, n: usize, extremes: u64) -> Generator<'_> {
         let (actor, cluster) = (&self.actors[n], &self.cluster);
-        let topic = cluster.nodes().find_map(|node| node.metadata.topic(&actor.topic));
+        let topic = cluster.nodes().find_map(|node| node.metadata().topic(&actor.topic));
         Generator {
             ordinary: Ordinary::new(actor, cluster.len(), cluster.wall_ms()),
             chance: &mut self.chance,

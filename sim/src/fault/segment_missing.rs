@@ -51,8 +51,8 @@ impl Fault for Missing {
         let is_cluster = world.scenario.cluster;
         let node = &mut world.nodes[hit.node as usize];
         let (broker, platter) = (node.shard.node(), &mut node.platter);
-        let storage = &broker.storage;
-        let logs = broker.partitions.keys().filter(|log| platter.has_log(storage.dir(**log)));
+        let storage = &broker.storage();
+        let logs = broker.partitions().keys().filter(|log| platter.has_log(storage.dir(**log)));
         let all = logs.flat_map(|log| storage.segments(*log).iter().map(|s| (*log, *s)));
         let all: Vec<_> = all.collect();
         if all.is_empty() {

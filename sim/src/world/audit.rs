@@ -206,7 +206,7 @@ impl World {
                     && !self.nodes[node as usize]
                         .shard
                         .node()
-                        .partitions
+                        .partitions()
                         .values()
                         .any(|p| leads(p, topic, part))
                 {
@@ -304,7 +304,7 @@ impl World {
         let topic = &self.ledger.topics[usize::from(part.topic.0)];
         let leads = |node: &&Node| {
             node.listening
-                && node.shard.node().partitions.values().any(|p| leads(p, &topic.name, part))
+                && node.shard.node().partitions().values().any(|p| leads(p, &topic.name, part))
         };
         let node = self.nodes.iter().find(leads).map(|node| node.id);
         *conn = self.connect(None, node.unwrap_or_else(|| self.home(topic.node)));

@@ -91,21 +91,21 @@ impl World {
     /// The healthy node with the newest metadata.
     fn informed(&self, majority: &Majority) -> Option<&sordini_core::node::Node> {
         let serving = majority.0.iter().map(|id| &self.nodes[*id as usize]).filter(|n| n.listening);
-        serving.map(|node| node.shard.node()).max_by_key(|node| node.metadata.end())
+        serving.map(|node| node.shard.node()).max_by_key(|node| node.metadata().end())
     }
 
     /// Whether a replica is on a healthy node. One that is still starting is given the benefit.
     fn is_healthy(&self, majority: &Majority, id: ReplicaId) -> bool {
         majority.0.contains(&(id.node.0 as u32)) && {
             let node = self.nodes[id.node.0 as usize].shard.node();
-            !node.partitions.contains_key(&LogId::METADATA) || node.life() == directory(id.life)
+            !node.partitions().contains_key(&LogId::METADATA) || node.life() == directory(id.life)
         }
     }
 
     /// Whether the majority can elect a controller, and has disk space.
     fn can_control(&self, majority: &Majority) -> bool {
         let nodes = majority.0.iter().map(|id| self.nodes[*id as usize].shard.node());
-        let replicas = nodes.clone().filter_map(|node| node.partitions.get(&LogId::METADATA));
+        let replicas = nodes.clone().filter_map(|node| node.partitions().get(&LogId::METADATA));
         let sets = replicas.clone().map(|p| &p.replicated.replica.hard().configuration);
         let is_quorum = |set: &Configuration| set.is_quorum(|id| self.is_healthy(majority, id));
         let has_space = nodes.clone().all(|node| node.room() != Room::ReadOnly)
@@ -118,14 +118,14 @@ impl World {
     /// Whether the majority holds enough replicas of a partition to write to it.
     fn can_serve(&self, majority: &Majority, partition: &Partition) -> bool {
         let Some(informed) = self.informed(majority) else { return true };
-        let rebuilt = informed.metadata.retirement(partition);
+        let rebuilt = informed.metadata().retirement(partition);
         let members = rebuilt.as_ref().unwrap_or(&partition.members);
         let counts = |id: ReplicaId| {
             self.is_healthy(majority, id)
-                && (rebuilt.is_some() || informed.metadata.has_replica(partition, id.node))
+                && (rebuilt.is_some() || informed.metadata().has_replica(partition, id.node))
         };
         let nodes = majority.0.iter().map(|id| self.nodes[*id as usize].shard.node());
-        let replicas = nodes.filter_map(|node| node.partitions.get(&partition.log));
+        let replicas = nodes.filter_map(|node| node.partitions().get(&partition.log));
         let wanted = replicas.filter_map(|replica| replica.copies_wanted()).max().unwrap_or(0);
         members.is_quorum(counts)
             && self.can_append(majority, partition.log)
@@ -134,7 +134,7 @@ impl World {
 
     fn healthy_replicas(&self, majority: &Majority, log: LogId) -> Vec<&Replica> {
         let nodes = majority.0.iter().map(|id| self.nodes[*id as usize].shard.node());
-        let partitions = nodes.filter_map(|node| node.partitions.get(&log));
+        let partitions = nodes.filter_map(|node| node.partitions().get(&log));
         partitions.map(|partition| &partition.replicated.replica).collect()
     }
 
@@ -147,7 +147,7 @@ impl World {
     /// be committed, or all if one has to rebuild its producer state.
     fn can_append(&self, majority: &Majority, log: LogId) -> bool {
         let nodes = majority.0.iter().map(|id| self.nodes[*id as usize].shard.node());
-        let partitions = nodes.filter_map(|node| node.partitions.get(&log));
+        let partitions = nodes.filter_map(|node| node.partitions().get(&log));
         let voters = partitions.filter(|p| damage::is_voter(&p.replicated.replica));
         let known = voters.map(|p| p.lacks().map_or(p.replicated.replica.high_watermark(), |_| 0));
         !damage::is_irreparable(&self.healthy_replicas(majority, log), known.min().unwrap_or(0))
@@ -175,7 +175,7 @@ impl World {
             }
         }
         // A single replica begins an epoch at each start of its node.
-        let topics = self.informed(majority).into_iter().flat_map(|node| node.metadata.topics());
+        let topics = self.informed(majority).into_iter().flat_map(|node| node.metadata().topics());
         let served = topics.flat_map(|t| &t.partitions).filter(|p| self.can_serve(majority, p));
         let served: BTreeSet<LogId> = served.map(|p| p.log).chain([LogId::METADATA]).collect();
         elections.retain(|log, _| served.contains(log));

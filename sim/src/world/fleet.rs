@@ -45,7 +45,7 @@ impl World {
     pub(super) fn finish_commands(&mut self) {
         let members = self.ledger.fleet.members.clone();
         for id in &members {
-            let peers = &self.nodes[*id as usize].shard.node().config.members;
+            let peers = &self.nodes[*id as usize].shard.node().config().members;
             let knows = |member: &u32| peers.iter().any(|peer| peer.0 as u32 == *member);
             let is_outdated = self.scenario.cluster && !members.iter().all(knows);
             if self.ledger.fleet.parked.remove(id) || is_outdated {

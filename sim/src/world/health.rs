@@ -32,14 +32,14 @@ impl World {
 
     /// The node that leads a log in the highest epoch.
     pub(super) fn leader(&self, log: LogId) -> Option<&Node> {
-        let epoch = |node: &Node| node.shard.node().partitions.get(&log)?.leads();
+        let epoch = |node: &Node| node.shard.node().partitions().get(&log)?.leads();
         let serving = self.nodes.iter().filter(|node| node.listening);
         serving.filter(|node| epoch(node).is_some()).max_by_key(|node| epoch(node))
     }
 
     /// Whether a node is the current leader of a partition, and no deposed leader in its topic.
     pub(super) fn is_current_leader(&self, node: u32, topic: &str, index: i32) -> bool {
-        let replicas = self.nodes[node as usize].shard.node().partitions.values();
+        let replicas = self.nodes[node as usize].shard.node().partitions().values();
         let mut led = replicas.filter(|p| &*p.name == topic && p.leads().is_some());
         led.clone().any(|p| p.index == index)
             && led.all(|p| Some(p.epoch().0) >= self.replicas.newest_epoch(p.log))
@@ -48,7 +48,7 @@ impl World {
     /// Logs without a leader, except those that lost the disks of a majority.
     fn leaderless(&self) -> Vec<LogId> {
         let Some(controller) = self.leader(LogId::METADATA) else { return vec![LogId::METADATA] };
-        let metadata = &controller.shard.node().metadata;
+        let metadata = &controller.shard.node().metadata();
         let can_elect = |p: &&Partition| p.members.is_quorum(|id| metadata.has_replica(p, id.node));
         let partitions = metadata.topics().flat_map(|topic| &topic.partitions);
         let leaderless = partitions.filter(|partition| self.leader(partition.log).is_none());
@@ -71,7 +71,7 @@ impl World {
         if !self.scenario.cluster {
             return;
         }
-        let applied = |node: &Node| node.shard.node().metadata.end().0;
+        let applied = |node: &Node| node.shard.node().metadata().end().0;
         let newest = self.nodes.iter().filter(|node| node.up).map(applied).max();
         let serves = |node: &&Node| node.up && (node.listening || node.stopping);
         let oldest = self.nodes.iter().filter(serves).map(applied).min();
@@ -83,7 +83,7 @@ impl World {
     pub(super) fn troubled_replicas(&self) -> Vec<String> {
         let mut lines = Vec::new();
         for node in self.nodes.iter().filter(|node| node.up) {
-            for (log, partition) in &node.shard.node().partitions {
+            for (log, partition) in node.shard.node().partitions() {
                 let replica = &partition.replicated.replica;
                 let (faulty, leader) = (replica.log().faulty(), replica.standing().leader);
                 if !faulty.is_empty() || self.leader(*log).is_none() {
@@ -106,7 +106,7 @@ impl World {
 
     /// The partition of a cluster's log, or the log's number if no node has a replica.
     fn partition_name(&self, log: LogId) -> String {
-        let found = self.nodes.iter().find_map(|node| node.shard.node().partitions.get(&log));
+        let found = self.nodes.iter().find_map(|node| node.shard.node().partitions().get(&log));
         found.map_or_else(|| log.to_string(), |found| format!("{}-{}", found.name, found.index))
     }
 
@@ -119,7 +119,7 @@ impl World {
             let leaderless = self.leaderless().into_iter().map(|log| self.partition_name(log));
             causes.extend(leaderless.map(|name| format!("{name} has no leader")));
             for node in self.members().filter(|n| n.listening && !n.shard.node().is_whole()) {
-                let changing = node.shard.node().metadata.changing();
+                let changing = node.shard.node().metadata().changing();
                 let logs: Vec<_> =
                     changing.iter().map(|(.., log)| self.partition_name(*log)).collect();
                 causes.push(match logs.is_empty() {

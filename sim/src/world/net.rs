@@ -425,7 +425,7 @@ impl World {
         let FileName::Log(dir, kind) = file else { return false };
         let topic = dir.name.rsplit_once('-').map_or("", |(topic, _)| topic);
         if topic.starts_with(TRANSACTIONS) || self.scenario.cluster {
-            let storage = &self.nodes[id as usize].shard.node().storage;
+            let storage = self.nodes[id as usize].shard.node().storage();
             let is_it = |s: &Segment| *kind == LogFile::Segment(s.name());
             return !storage.contains(dir.log) || !storage.segments(dir.log).iter().any(is_it);
         }

@@ -204,7 +204,8 @@ impl Node {
 
     /// Whether the process has nothing to think about, and all that was appended is in its journal.
     pub(super) fn has_synced(&self) -> bool {
-        let (storage, journal) = (&self.shard.node().storage, self.platter.ready_in(Lane::Journal));
+        let (storage, journal) =
+            (self.shard.node().storage(), self.platter.ready_in(Lane::Journal));
         let is_told = storage.is_synced() || storage.room() == Room::ReadOnly;
         is_told && journal == 0 && self.inbox.is_empty() && self.jobs.is_empty()
     }

@@ -47,7 +47,8 @@ impl World {
             return;
         }
         let witness = |node: &Node| {
-            let known = node.shard.node().peers.memory.of(NodeId(id as i32), directory).first()?;
+            let known =
+                node.shard.node().peers().memory.of(NodeId(id as i32), directory).first()?;
             node.up.then_some(Witness { node: node.id, life: node.life, groups: known.groups })
         };
         self.old_disks.witnesses = self.nodes.iter().filter_map(witness).collect();
@@ -68,7 +69,7 @@ impl World {
         let node = &self.nodes[id as usize];
         let admitted_by = node.shard.node().admitted_by().filter(|_| node.up && node.is_older_copy);
         let Some(admitted_by) = admitted_by else { return Ok(()) };
-        let found = node.shard.node().peers.memory.own.groups;
+        let found = node.shard.node().peers().memory.own.groups;
         let knew_better = self.old_disks.witnesses.iter().any(|witness| {
             witness.groups > found
                 && witness.life == self.nodes[witness.node as usize].life

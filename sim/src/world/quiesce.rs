@@ -82,7 +82,7 @@ impl World {
     fn cleaned(&self) -> u64 {
         let nodes = self.nodes.iter().filter(|node| node.up).map(|node| node.shard.node());
         let points = nodes.flat_map(|node| {
-            node.partitions.keys().map(|log| node.storage.clean_point(*log).through.0)
+            node.partitions().keys().map(|log| node.storage().clean_point(*log).through.0)
         });
         points.sum()
     }

@@ -25,9 +25,9 @@ impl World {
             let (mut start, mut dirty) = (Offset(0), Offset(0));
             for (node, partition) in &replicas {
                 start = start.max(partition.start());
-                dirty = dirty.max(start).max(node.shard.node().storage.clean_point(log).through);
+                dirty = dirty.max(start).max(node.shard.node().storage().clean_point(log).through);
                 // A repair or an unfinished cleaning leaves segments ahead of the clean point.
-                let topic = node.shard.node().metadata.topic_by_id(partition.topic);
+                let topic = node.shard.node().metadata().topic_by_id(partition.topic);
                 if let Some(decided) = topic.and_then(|topic| topic.partition(partition.index)) {
                     dirty = dirty.max(decided.compaction.point.through);
                 }
@@ -52,7 +52,7 @@ impl World {
     fn replicas_by_log(&self) -> BTreeMap<LogId, Replicas<'_>> {
         let mut logs = BTreeMap::<LogId, Replicas<'_>>::new();
         for node in self.members() {
-            for (log, partition) in &node.shard.node().partitions {
+            for (log, partition) in node.shard.node().partitions() {
                 logs.entry(*log).or_default().push((node, partition));
             }
         }
@@ -65,7 +65,7 @@ impl World {
             let end = replicas[0].1.end();
             replicas.iter().all(|(_, p)| p.end() == end && p.high_watermark() == end)
         };
-        let is_written = |node: &Node| node.shard.node().storage.holdings().unwritten_bytes == 0;
+        let is_written = |node: &Node| node.shard.node().storage().holdings().unwritten_bytes == 0;
         self.is_whole()
             && self.is_led()
             && self.replicas_by_log().values().all(is_level)
@@ -88,7 +88,7 @@ fn state(
         producers: partition.producers.windows().collect(),
         open: transactions.open().filter_map(first).collect(),
         aborted: aborted.map(|a| (a.marker.0, (a.producer_id, a.first.max(dirty).0))).collect(),
-        metadata: (partition.log == LogId::METADATA).then(|| node.shard.node().metadata.digest()),
+        metadata: (partition.log == LogId::METADATA).then(|| node.shard.node().metadata().digest()),
         ..ReplicaState::default()
     };
     for batch in batches(node, partition.log, start)? {
@@ -124,7 +124,7 @@ fn is_visible(partition: &Partition, batch: &Batch) -> bool {
 /// Whether a truncated segment was written to again before its length was checked. The hole is
 /// latent damage, which the next read or scrub finds.
 fn has_unread_hole(node: &Node, log: LogId) -> bool {
-    let storage = &node.shard.node().storage;
+    let storage = node.shard.node().storage();
     storage.segments(log).iter().any(|segment| {
         let path = FileName::Log(storage.dir(log).clone(), LogFile::Segment(segment.name())).path();
         node.platter.was_shortened(&path)
@@ -134,7 +134,7 @@ fn has_unread_hole(node: &Node, log: LogId) -> bool {
 
 /// The batches as they were written: damage that nobody has read yet does not count.
 fn batches(node: &Node, log: LogId, start: Offset) -> Result<Vec<Batch>, String> {
-    let storage = &node.shard.node().storage;
+    let storage = node.shard.node().storage();
     let mut all = Vec::new();
     for segment in storage.segments(log).iter().filter(|s| s.bytes > 0 && s.next > start) {
         let path = FileName::Log(storage.dir(log).clone(), LogFile::Segment(segment.name())).path();

@@ -88,7 +88,7 @@ impl World {
             let name = format!("{}-{}", partition.name, partition.index);
             Err(Failure::new(check, format!("node {id}, {name}: {what}")))
         };
-        let partitions = &node.shard.node().partitions;
+        let partitions = node.shard.node().partitions();
         replicas.horizons.observe(node);
         let mut checked = std::mem::take(replicas.checked.entry(id).or_default());
         // A replica may sync, acknowledge and be removed in one turn, which hides that last sync.
@@ -116,7 +116,7 @@ impl World {
             if *log == LogId::METADATA {
                 replicas.horizons.check(node)?;
             }
-            let synced = node.shard.node().storage.synced(*log).0;
+            let synced = node.shard.node().storage().synced(*log).0;
             let disk = Disk {
                 me: replica.me(),
                 life: node.life,
@@ -162,7 +162,7 @@ impl World {
 impl Node {
     /// Whether no client can connect, and peers are sent nothing but the handshake.
     fn is_hidden(&self) -> bool {
-        !self.listening && !self.shard.node().peers.is_admitted
+        !self.listening && !self.shard.node().peers().is_admitted
     }
 
     /// Whether nothing that its disk said was durable may be gone.

@@ -86,7 +86,7 @@ impl World {
         self.boot(id);
         let done = |world: &World| {
             let node = &world.nodes[id as usize];
-            node.listening && node.shard.node().groups.is_loaded() || node.is_lost()
+            node.listening && node.shard.node().groups().is_loaded() || node.is_lost()
         };
         self.run_until(super::audit::PATIENCE, "liveness", "recovery", done)?;
         let node = &self.nodes[id as usize];

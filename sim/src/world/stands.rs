@@ -41,7 +41,7 @@ pub enum Role {
 impl Node {
     /// How the replicas that it has stand, if its process runs.
     fn stands(&self) -> impl Iterator<Item = (LogId, Stand)> {
-        let partitions = self.up.then(|| self.shard.node().partitions.iter());
+        let partitions = self.up.then(|| self.shard.node().partitions().iter());
         partitions.into_iter().flatten().map(|(log, partition)| {
             let replica = &partition.replicated.replica;
             let standing = replica.standing();

@@ -58,7 +58,8 @@ impl World {
             Some(Trigger::Worker) => !node.jobs.is_empty(),
             Some(Trigger::Read) => broker.reads() > 0,
         };
-        node.listening && broker.partitions.values().any(|p| has_role(p, target) && is_triggered(p))
+        node.listening
+            && broker.partitions().values().any(|p| has_role(p, target) && is_triggered(p))
     }
 
     fn strike(&mut self, n: u32, node: u32) {

@@ -188,13 +188,13 @@ impl Broker {
     pub fn log_of(&self, topic: &str) -> LogDir {
         let name = format!("{topic}-0");
         let node = self.shard.node();
-        let dirs = node.partitions.keys().map(|log| node.storage.dir(*log));
+        let dirs = node.partitions().keys().map(|log| node.storage().dir(*log));
         dirs.into_iter().find(|dir| *dir.name == *name).expect("it was created").clone()
     }
 
     /// Which life of a log it is.
     pub fn generation(&self, log: LogId) -> Generation {
-        self.shard.node().storage.generation(log)
+        self.shard.node().storage().generation(log)
     }
 
     pub fn connect(&mut self) -> ConnId {
@@ -276,7 +276,7 @@ impl Broker {
     /// How many partitions the broker knows, that of the metadata among them, and how many logs its storage has.
     pub fn partitions_and_logs(&self) -> (usize, usize) {
         let node = self.shard.node();
-        (node.partitions.len(), node.storage.holdings().logs)
+        (node.partitions().len(), node.storage().holdings().logs)
     }
 
     /// Makes a topic with one partition.

@@ -158,7 +158,7 @@ fn about_the_cluster(
 
 /// A frame with values near the receiver's, and its payload.
 fn frame(chance: &mut Chance, sender: &Node, receiver: &Node) -> (Frame, Bytes) {
-    let partition = *chance.pick(&receiver.partitions.values().collect::<Vec<_>>());
+    let partition = *chance.pick(&receiver.partitions().values().collect::<Vec<_>>());
     let log = LogId(near(chance, partition.log.0));
     let epoch = near(chance, partition.epoch().0.into()) as u32;
     let (end, number) = (Offset(near(chance, partition.end().0)), near(chance, 0));
@@ -183,7 +183,7 @@ fn frame(chance: &mut Chance, sender: &Node, receiver: &Node) -> (Frame, Bytes) 
         }
         13 | 14 => {
             let state = match log {
-                LogId::METADATA => sender.metadata.give(),
+                LogId::METADATA => sender.metadata().give(),
                 _ => partition.give().unwrap_or_default().1,
             };
             let len = near(chance, state.len() as u64);

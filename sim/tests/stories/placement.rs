@@ -13,7 +13,7 @@ use sordini_wire::message::produce::ProduceResponse;
 
 fn replicas(trio: &Trio, topic: &str) -> Vec<usize> {
     let node = (0..3).find_map(|n| trio.node(n)).expect("a node runs");
-    let partition = &node.metadata.topic(topic).expect("it exists").partitions[0];
+    let partition = &node.metadata().topic(topic).expect("it exists").partitions[0];
     partition.replicas.iter().map(|node| node.0 as usize).collect()
 }
 
@@ -166,7 +166,7 @@ fn a_replica_with_an_unreadable_hard_state_is_rebuilt_alone() {
 
 /// The identities of a node's replicas, by topic.
 fn identities(trio: &Trio, n: usize) -> Vec<(String, u64)> {
-    let partitions = trio.node(n).expect("it runs").partitions.values();
+    let partitions = trio.node(n).expect("it runs").partitions().values();
     partitions.map(|p| (p.name.to_string(), p.replicated.replica.me().life)).collect()
 }
 

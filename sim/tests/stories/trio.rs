@@ -119,17 +119,17 @@ impl Trio {
     }
 
     pub fn serving(&self) -> [bool; 3] {
-        [0, 1, 2].map(|n| self.node(n).is_some_and(|node| node.stage == Stage::Serving))
+        [0, 1, 2].map(|n| self.node(n).is_some_and(|node| node.stage() == Stage::Serving))
     }
 
     /// A node's replica of `t`.
     pub fn replica(&self, n: usize) -> Option<&Partition> {
-        self.node(n)?.partitions.values().find(|partition| &*partition.name == "t")
+        self.node(n)?.partitions().values().find(|partition| &*partition.name == "t")
     }
 
     pub fn create(&mut self, n: usize, name: &'static str, replication_factor: i16) {
         self.request(n, create(name, replication_factor));
-        assert!(self.node(n).expect("it runs").metadata.topic(name).is_some());
+        assert!(self.node(n).expect("it runs").metadata().topic(name).is_some());
     }
 
     /// Commits a record to `t`, and returns the high watermark.

@@ -129,13 +129,14 @@ fn who_knows_an_old_leader_is_told_the_new_one() {
     let mut rig = Rig::new();
     rig.create("orders", &[]);
     let node = &mut rig.shard.node;
-    let topic = node.metadata.topic("orders").expect("created");
+    let topic = node.metadata().topic("orders").expect("created");
     let (id, log) = (topic.id, topic.partitions[0].log);
-    let (me, port) = (node.config.node_id.0, i32::from(node.config.endpoints[0].port));
-    let replicated = &mut node.partitions.get_mut(&log).expect("created").replicated;
+    let (me, port) = (node.config().node_id.0, i32::from(node.config().endpoints[0].port));
+    let (partitions, storage) = node.replicas_mut().parts_for_test();
+    let replicated = &mut partitions.get_mut(&log).expect("created").replicated;
     let kept = Kept { hard: replicated.replica.hard().clone(), ..Kept::default() };
     let mut saved = Saved { kept, ..Saved::default() };
-    *replicated = Replicated::recover(NodeId(me), log, &mut saved, &mut node.storage);
+    *replicated = Replicated::recover(NodeId(me), log, &mut saved, storage);
     let mut request = fetch("", 0);
     request.topics[0].topic_id = id.into();
     request.topics[0].partitions[0].current_leader_epoch = 0;

@@ -52,7 +52,7 @@ impl Rig {
 
     /// How far a log is clean.
     fn clean(&self, log: u64) -> u64 {
-        self.shard.node.storage.clean_point(LogId(log)).through.0
+        self.shard.node.storage().clean_point(LogId(log)).through.0
     }
 }
 

@@ -151,10 +151,10 @@ fn the_first_response_describes_an_auto_created_topic() {
         let topic = rig.ask::<_, MetadataResponse>(&request, 9).topics.remove(0);
         let leaders: Vec<_> =
             topic.partitions.iter().map(|p| (p.error_code, p.leader_id)).collect();
-        let own = rig.shard.node.config.node_id.0;
+        let own = rig.shard.node.config().node_id.0;
         assert_eq!((topic.error_code, leaders), (0, vec![(0, own); partitions]), "{name}");
     }
-    assert!(rig.shard.node.partitions.values().any(|p| p.config.cleanup_compact && p.index == 2));
+    assert!(rig.shard.node.partitions().values().any(|p| p.config.cleanup_compact && p.index == 2));
 }
 
 #[test]

@@ -14,7 +14,7 @@ const GROUP_MAX_SIZE_REACHED: i16 = 81;
 
 impl Rig {
     pub(super) fn log_end(&self, topic: &str) -> u64 {
-        let partition = self.shard.node.partitions.values().find(|p| &*p.name == topic);
+        let partition = self.shard.node.partitions().values().find(|p| &*p.name == topic);
         partition.expect("the topic exists").end().0
     }
 
@@ -80,7 +80,7 @@ fn fetch_sessions_hold_only_what_is_authorized_and_fits() {
 
     let mut rig = denying_everybody();
     assert_eq!(rig.open_session("t", 1), 0);
-    assert!(rig.shard.node.fetch_sessions.is_empty());
+    assert!(rig.shard.node.fetch_sessions().is_empty());
 }
 
 fn denying_everybody() -> Rig {

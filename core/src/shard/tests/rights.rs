@@ -201,8 +201,8 @@ fn broker(denied: &[(Operation, Kind)]) -> Rig {
 /// All that a broker holds: its metadata, and how far its logs go.
 fn state(rig: &Rig) -> (u64, Vec<(u64, u64)>) {
     let node = rig.shard.node();
-    let logs = node.partitions.values().map(|part| (part.start().0, part.end().0)).collect();
-    (node.metadata.digest(), logs)
+    let logs = node.partitions().values().map(|part| (part.start().0, part.end().0)).collect();
+    (node.metadata().digest(), logs)
 }
 
 fn send(rig: &mut Rig, row: &Row, asked: &Asked) -> (Seen, Bytes) {

@@ -79,7 +79,7 @@ fn stored_settings_that_are_refused_now_are_reported_and_block_no_change() {
         ("ssl.cipher.suites", "TLS_AES_256_GCM_SHA384"),
     ];
     let mut set: BTreeMap<String, String> = old.map(|(k, v)| (k.into(), v.into())).into();
-    let resource = Resource::broker(Some(rig.shard.node.config.node_id));
+    let resource = Resource::broker(Some(rig.shard.node.config().node_id));
     let mut out = Outbox::default();
     let ctx = &mut crate::shard::context(rig.now, &mut out);
     rig.shard.node.admin(ctx, |admin| admin.replace_settings(&resource, &set));

@@ -34,7 +34,7 @@ impl Probe<'_> {
             return Err(Miss::Retry(format!("node {id} is not listed")));
         }
         let Some(informed) = self.world.informed(self.majority) else { return Ok(()) };
-        for topic in informed.metadata.topics() {
+        for topic in informed.metadata().topics() {
             let shown = response.topics.iter().find(|t| t.name.as_deref() == Some(&*topic.name));
             for (index, partition) in topic.partitions.iter().enumerate() {
                 let shown = shown.and_then(|topic| topic.partitions.get(index));
@@ -55,7 +55,7 @@ impl Probe<'_> {
         let (world, log) = (&*self.world, partition.log);
         let replica_at = |id: i32| {
             let node = world.nodes.get(usize::try_from(id).ok()?).filter(|node| node.up)?;
-            node.shard.node().partitions.get(&log)
+            node.shard.node().partitions().get(&log)
         };
         let is_healthy = |id: i32| self.majority.0.contains(&(id as u32));
         let must_serve = world.can_serve(self.majority, partition);
@@ -63,7 +63,7 @@ impl Probe<'_> {
         let is_known = world.leader(log).is_some_and(|leader| {
             let mut healthy =
                 self.majority.0.iter().map(|id| world.nodes[*id as usize].shard.node());
-            healthy.any(|node| node.peers.is_linked(NodeId(leader.id as i32)))
+            healthy.any(|node| node.peers().is_linked(NodeId(leader.id as i32)))
         });
         let Some(leader) = replica_at(shown.leader_id) else {
             let describe = |id: i32| {
@@ -87,7 +87,7 @@ impl Probe<'_> {
         }
         let is_behind = |id: &&i32| {
             replica_at(**id).is_none_or(|replica| {
-                let synced = world.nodes[**id as usize].shard.node().storage.synced(log);
+                let synced = world.nodes[**id as usize].shard.node().storage().synced(log);
                 **id != shown.leader_id && synced.max(replica.start()) < leader.high_watermark()
             })
         };

@@ -152,7 +152,7 @@ impl Probe<'_> {
     fn is_possible(&self, needs: &[Need<'_>]) -> bool {
         let (world, majority) = (&*self.world, self.majority);
         let is_met = |need: &Need<'_>| {
-            let Some(metadata) = world.informed(majority).map(|node| &node.metadata) else {
+            let Some(metadata) = world.informed(majority).map(|node| node.metadata()) else {
                 return true;
             };
             let can_serve = |partition: &Partition| world.can_serve(majority, partition);
@@ -238,7 +238,7 @@ impl Probe<'_> {
 
     fn sample_partitions(&mut self) -> Vec<(String, i32)> {
         let topics =
-            self.world.informed(self.majority).into_iter().flat_map(|n| n.metadata.topics());
+            self.world.informed(self.majority).into_iter().flat_map(|n| n.metadata().topics());
         let mut all: Vec<(String, i32)> = topics
             .filter(|topic| !topic.internal())
             .flat_map(|t| (0..t.partitions.len() as i32).map(|index| (t.name.to_string(), index)))

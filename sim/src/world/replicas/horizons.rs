@@ -28,16 +28,16 @@ impl Horizons {
     pub fn observe(&mut self, node: &Node) {
         let node = node.shard.node();
         for (log, seen) in &mut self.0 {
-            if let Some(partition) = node.partitions.get(log) {
+            if let Some(partition) = node.partitions().get(log) {
                 let cleaned = seen.cleaned.entry(partition.replicated.replica.me()).or_default();
-                *cleaned = node.storage.clean_point(*log).through.max(*cleaned);
+                *cleaned = node.storage().clean_point(*log).through.max(*cleaned);
             }
         }
     }
 
     /// Judges the decisions in a node's metadata that no node had before.
     pub fn check(&mut self, node: &Node) -> Result<(), Failure> {
-        for topic in node.shard.node().metadata.topics() {
+        for topic in node.shard.node().metadata().topics() {
             for (index, partition) in topic.partitions.iter().enumerate() {
                 let (decided, voters) = (partition.compaction.point, &partition.members.voters);
                 let known = self.0.get(&partition.log).map_or(Offset(0), |l| l.decided.through);

@@ -99,5 +99,5 @@ fn a_batch_that_a_diverged_leader_splits_is_found_when_it_is_read() {
     // It is elected, and reads the batch for its follower.
     trio.kill(&[from, other]);
     trio.start(&[other]);
-    assert!(trio.node(to).expect("it runs").storage.faulty(log).touches(Offset(1), Offset(2)));
+    assert!(trio.node(to).expect("it runs").storage().faulty(log).touches(Offset(1), Offset(2)));
 }

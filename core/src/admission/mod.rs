@@ -1,0 +1,311 @@
+//! The handshake between nodes, and the admission of a starting node to its cluster.
+//!
+//! A connection begins with the sender's [`Hello`] and [`Directory`], which the receiver checks
+//! ([`fencing`]). A starting node neither votes nor replicates until its peers have accepted
+//! it, since any one of them may be the only one to know that its directory is stale. Peers that
+//! do not respond are waited for only briefly, or no node could restart while another is down.
+
+mod fencing;
+
+pub use fencing::CONFLICT;
+pub(crate) use fencing::diverged_metadata;
+
+use crate::base::ConnId;
+use crate::env::{Env, TurnContext};
+use crate::peers::frame::{Directory, Frame, Handshake, Hello};
+use crate::peers::history::{History, Position};
+use crate::replicas::Replicas;
+use crate::seam::Lane;
+use fencing::Conflict;
+use sordini_log::{GroupSeq, Room};
+use sordini_raft::NodeId;
+use sordini_raft::consensus::{Configuration, ReplicaId};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Ticks that admission waits for a peer that cannot be dialled.
+const DOWN_TICKS: u16 = 3;
+/// Ticks that it waits for a peer that is silent.
+const SILENT_TICKS: u16 = 20;
+/// Ticks that it waits for any peer during a restore: the absent one may have the newest copy.
+const RESTORE_TICKS: u16 = 50;
+/// How often positions are passed on and stored, in ticks.
+const POSITION_TICKS: u64 = 10;
+/// So many of the oldest topics, and of the newest, are compared in the handshake.
+const TOPIC_SAMPLE: usize = 32;
+
+/// What this process knows about its own directory and those of its peers.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Admission {
+    history: History,
+    /// The journal sequence number with which the history was last stored.
+    stored_in: GroupSeq,
+    /// This node is admitted once the journal is durable up to here.
+    admitted_in: Option<GroupSeq>,
+    /// Peers that have accepted this process.
+    accepted_by: BTreeSet<NodeId>,
+    /// Ticks since the first of them did.
+    waited: u16,
+    /// Whether accepted peers still had the position that this directory stores of them.
+    is_intact: BTreeMap<NodeId, bool>,
+    /// Peers whose directories conflict with this one, and the ticks since that was last seen.
+    conflicts: BTreeMap<NodeId, (Conflict, u16)>,
+}
+
+impl Admission {
+    /// The peers that have accepted this process, once it has stopped waiting for more.
+    pub(crate) fn admitted_by(&self) -> Option<&BTreeSet<NodeId>> {
+        self.admitted_in.map(|_| &self.accepted_by)
+    }
+
+    /// A connection to a peer was opened, or has failed.
+    pub(crate) fn dialled(
+        &self,
+        replicas: &Replicas,
+        env: &mut Env,
+        ctx: &TurnContext<'_>,
+        to: (NodeId, Lane),
+        conn: Option<ConnId>,
+    ) {
+        let opened = conn.map(|conn| (conn, self.introduction(replicas, env, to)));
+        env.peers.dialled(ctx.now.mono, to, opened);
+        if to.1 == Lane::Words && conn.is_some() {
+            announce(replicas, env, to.0);
+        }
+    }
+
+    /// The first frames of a connection.
+    fn introduction(
+        &self,
+        replicas: &Replicas,
+        env: &Env,
+        (to, lane): (NodeId, Lane),
+    ) -> [Frame; 2] {
+        let mut topics: Vec<_> = env.first_logs().into_iter().collect();
+        if topics.len() > 2 * TOPIC_SAMPLE {
+            topics.drain(TOPIC_SAMPLE..topics.len() - TOPIC_SAMPLE);
+        }
+        let directory = Directory {
+            runs: self.history.runs.clone(),
+            missed_receiver: self.history.missed.contains(&to),
+            members: replicas.metadata_replicas().clone(),
+            topics,
+        };
+        [Frame::Hello(replicas.hello(env, lane)), Frame::Handshake(Handshake::Directory(directory))]
+    }
+
+    /// Takes a frame about the data directory of a peer, or about this node's.
+    pub(crate) fn on_handshake_frame(
+        &mut self,
+        replicas: &mut Replicas,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+        conn: ConnId,
+        from: NodeId,
+        frame: Frame,
+    ) {
+        // A frame may have been meant for an earlier process.
+        let own = env.peers.memory.own.process;
+        match frame {
+            Frame::Alive { groups } => {
+                let position = env.peers.is_there(conn, groups);
+                if position.is_some_and(|position| self.history.record(position)) {
+                    self.store_history(replicas);
+                }
+            }
+            Frame::Handshake(Handshake::Accepted { process, positions }) => {
+                self.learn_positions(replicas, env, ctx, from, positions);
+                if process == own {
+                    self.accepted_by.insert(from);
+                    self.try_admission(replicas, env);
+                }
+            }
+            Frame::Handshake(Handshake::Conflict { process, log, has_quorum })
+                if process == own =>
+            {
+                self.conflict_reported(replicas, env, ctx, from, log, has_quorum);
+            }
+            Frame::Forgotten { process, groups } if process == own => {
+                self.stop_if_stale(ctx, from, groups);
+            }
+            _ => {}
+        }
+    }
+
+    /// Takes the history that recovery has read.
+    pub(crate) fn restore_history(&mut self, history: History) {
+        self.history = history;
+    }
+
+    /// Whether the directory of any peer conflicts with this node's.
+    pub(crate) fn has_conflicts(&self) -> bool {
+        !self.conflicts.is_empty()
+    }
+
+    /// Checks the hello of a peer. Returns whether the peer is accepted.
+    pub(crate) fn on_hello(
+        &mut self,
+        replicas: &mut Replicas,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+        conn: ConnId,
+        hello: Hello,
+        sent: Option<Directory>,
+    ) -> bool {
+        let (node, has_words) = (hello.node, hello.has_words);
+        let is_legacy = sent.is_none();
+        let directory =
+            sent.unwrap_or_else(|| Directory { runs: vec![hello.began], ..Directory::default() });
+        if !self.check_peer(replicas, env, ctx, conn, &hello, &directory) {
+            return false;
+        }
+        if !env.peers.greeted(ctx.now.mono, conn, hello, directory.members) {
+            return false;
+        }
+        env.peers.note_release(node, is_legacy);
+        // Releases without this handshake send no response.
+        if is_legacy {
+            self.accepted_by.insert(node);
+        }
+        if has_words {
+            replicas.reset_leaders(node);
+            announce(replicas, env, node);
+        }
+        self.try_admission(replicas, env);
+        true
+    }
+
+    fn learn_positions(
+        &self,
+        replicas: &Replicas,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+        from: NodeId,
+        all: Vec<Position>,
+    ) {
+        for position in all {
+            let is_own = (position.node, position.life) == (env.me(), replicas.directory_id());
+            if is_own && position.is_lost_in(&self.history.runs) {
+                return ctx.facts.push(self.stale(from, position.groups));
+            }
+            env.peers.memory.record(position);
+        }
+    }
+
+    /// A tick of the cluster; `ticks` counts them.
+    pub(crate) fn admission_tick(
+        &mut self,
+        replicas: &mut Replicas,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+        ticks: u64,
+    ) {
+        self.age_conflicts();
+        if !env.peers.is_admitted {
+            let is_quorum = replicas.metadata_replicas().is_quorum(|id| id.node == env.me());
+            let counts = is_quorum || !self.accepted_by.is_empty();
+            self.waited = self.waited.saturating_add(counts.into());
+            if self.is_rejected() && self.waited >= SILENT_TICKS {
+                ctx.facts.push(self.fenced());
+            }
+            return self.try_admission(replicas, env);
+        }
+        if ticks.is_multiple_of(POSITION_TICKS) {
+            for node in env.peers.nodes().collect::<Vec<_>>() {
+                env.peers.send_accepted(node);
+            }
+            // Only after other writes, so that an idle node writes nothing. A seal follows each.
+            let has_written = replicas.storage().durable().0 > self.stored_in.0 + 1;
+            if has_written && replicas.storage().room() == Room::Free {
+                self.store_history(replicas);
+            }
+        }
+    }
+
+    /// Whether all peers met so far conflict with this node. A former single broker is its own
+    /// quorum, and would otherwise serve beside them under the same cluster id.
+    fn is_rejected(&self) -> bool {
+        self.accepted_by.is_empty() && !self.conflicts.is_empty()
+    }
+
+    fn try_admission(&mut self, replicas: &mut Replicas, env: &Env) {
+        if self.is_rejected() {
+            return;
+        }
+        let Admission { admitted_in: None, accepted_by, waited, is_intact, .. } = self else {
+            return;
+        };
+        let is_restore = is_intact.values().any(|is_intact| !is_intact);
+        let timeout = |node| match env.peers.is_down(node) {
+            _ if is_restore => RESTORE_TICKS,
+            true => DOWN_TICKS,
+            false => SILENT_TICKS,
+        };
+        if env.peers.nodes().all(|node| accepted_by.contains(&node) || *waited >= timeout(node)) {
+            // Peers must not learn positions of a run that the next start would replace.
+            self.history.joined = true;
+            self.store_history(replicas);
+            self.admitted_in = Some(self.stored_in);
+        }
+    }
+
+    /// The journal is durable up to `through`. Returns whether that has admitted this node.
+    pub(crate) fn finish_admission(
+        &self,
+        replicas: &Replicas,
+        env: &mut Env,
+        through: GroupSeq,
+    ) -> bool {
+        if env.peers.is_admitted || self.admitted_in.is_none_or(|seq| seq > through) {
+            return false;
+        }
+        env.peers.is_admitted = true;
+        for node in env.peers.nodes().collect::<Vec<_>>() {
+            announce(replicas, env, node);
+        }
+        true
+    }
+
+    /// Records which peers are absent as this node begins to serve clients.
+    pub(crate) fn record_missed_peers(&mut self, replicas: &mut Replicas, env: &Env) {
+        let absent = env.peers.nodes().filter(|node| env.peers.hello(*node).is_none());
+        let missed = &mut self.history.missed;
+        let new: Vec<NodeId> = absent.filter(|node| !missed.contains(node)).collect();
+        if !new.is_empty() {
+            missed.extend(new);
+            self.store_history(replicas);
+        }
+    }
+
+    fn store_history(&mut self, replicas: &mut Replicas) {
+        self.stored_in = replicas.store_directory_history(&self.history);
+    }
+
+    /// The voters of a new cluster, if this node is to name them and has met them all.
+    pub(crate) fn founders(&self, replicas: &Replicas, env: &mut Env) -> Option<Configuration> {
+        let is_first = env.config.members.iter().min() == Some(&env.me());
+        if !is_first || !env.peers.is_admitted || replicas.metadata_replicas().version > 0 {
+            return None;
+        }
+        let mut voters = vec![ReplicaId { node: env.me(), life: replicas.directory_id() }];
+        for node in env.peers.nodes() {
+            let hello = env.peers.hello(node).filter(|hello| hello.members == 0)?;
+            voters.push(ReplicaId { node, life: hello.life });
+        }
+        voters.sort_unstable();
+        let members = Configuration { version: 1, voters, ..Configuration::default() };
+        env.peers.say_all(&Frame::Members(members.clone()));
+        Some(members)
+    }
+}
+
+/// Sends a peer what it may have missed while the two could not talk.
+fn announce(replicas: &Replicas, env: &mut Env, to: NodeId) {
+    env.peers.send_listeners(to);
+    env.peers.send_accepted(to);
+    env.peers.send_alive(to);
+    let members = replicas.metadata_replicas().clone();
+    if members.version > 0 {
+        env.peers.say(to, &Frame::Members(members), &[]);
+    }
+    replicas.announce_leaders(env, to);
+}

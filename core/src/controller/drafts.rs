@@ -1,0 +1,185 @@
+//! Proposes metadata changes: a handler drafts records, and this appends them.
+
+use super::Controller;
+use crate::base::{Condition, ListenerId, Need};
+use crate::config::broker::BrokerConfig;
+use crate::env::{Env, TurnContext};
+use crate::metadata::MetadataRecord;
+use crate::metadata::draft::{Admin, Broker, Draft, Drafted, PartitionFacts};
+use crate::partition::replica::TICK_MS;
+use crate::peers::Peers;
+use crate::quota::{self, Client, Limit};
+use crate::replicas::Replicas;
+use sordini_log::{Epoch, LogId, Room};
+use sordini_raft::NodeId;
+
+/// What the node knows, for answers.
+struct Facts<'a> {
+    replicas: &'a Replicas,
+
+    peers: &'a Peers,
+    config: &'a BrokerConfig,
+    is_cut_off: bool,
+}
+
+impl Facts<'_> {
+    /// This node, those that are alive, and those that were heard in the last so many milliseconds.
+    fn heard_within(&self, ms: u64, listener: ListenerId) -> Vec<Broker> {
+        let own = Broker {
+            node: self.config.node_id,
+            endpoint: self.config.endpoint(listener).clone(),
+            rack: self.config.rack.clone(),
+        };
+        let ticks = u32::try_from(ms / TICK_MS).unwrap_or(u32::MAX);
+        let of = |node| self.peers.recent_broker(node, listener, ticks);
+        let mut all: Vec<Broker> = self.peers.nodes().filter_map(of).chain([own]).collect();
+        all.sort_by_key(|broker| broker.node);
+        all
+    }
+}
+
+impl PartitionFacts for Facts<'_> {
+    fn bytes(&self, log: LogId) -> Option<u64> {
+        let storage = self.replicas.storage();
+        storage.contains(log).then(|| storage.size(log))
+    }
+
+    fn leader(&self, log: LogId) -> Option<(NodeId, Epoch)> {
+        self.replicas.leader_of(log)
+    }
+
+    fn isr(&self, log: LogId) -> Option<&[NodeId]> {
+        self.replicas.isr(log)
+    }
+
+    fn condition(&self, node: NodeId) -> Option<Condition> {
+        match node == self.config.node_id {
+            true => Some(self.replicas.condition()),
+            false => self.peers.condition(node),
+        }
+    }
+
+    fn rack(&self, node: NodeId) -> Option<&str> {
+        match node == self.config.node_id {
+            true => self.config.rack.as_deref(),
+            false => self.peers.hello(node)?.rack.as_deref(),
+        }
+    }
+
+    fn controller(&self) -> Option<NodeId> {
+        self.leader(LogId::METADATA).map(|(node, _)| node)
+    }
+
+    fn brokers(&self, listener: ListenerId) -> Vec<Broker> {
+        self.heard_within(0, listener)
+    }
+
+    fn recent_brokers(&self, listener: ListenerId) -> Vec<Broker> {
+        // A node that is cut off cannot tell who is gone, and its clients need the others.
+        let ms = if self.is_cut_off { u64::MAX } else { self.config.session_ms };
+        self.heard_within(ms, listener)
+    }
+}
+
+impl Controller {
+    /// Lends the proposed metadata to `change`, and appends its records as one batch. The response
+    /// needs the result: until that commit, what it saw can still be lost.
+    pub(crate) fn propose<R>(
+        &mut self,
+        replicas: &mut Replicas,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+        change: impl FnOnce(&mut Admin<'_>) -> R,
+    ) -> (R, Need) {
+        replicas.note_read(ctx, LogId::METADATA);
+        let (answer, drafted, _) = self.lend_metadata(replicas, env, ctx, true, change);
+        if !drafted.is_empty() {
+            replicas.append_metadata(env, ctx.now, &drafted);
+            assert_eq!(replicas.partition(LogId::METADATA).end(), self.proposed.end());
+        }
+        (answer, replicas.partition(LogId::METADATA).all_committed())
+    }
+
+    /// Lends the committed metadata to a reader. `None` if it would have changed something.
+    pub(crate) fn read_metadata<R>(
+        &mut self,
+        replicas: &Replicas,
+        env: &mut Env,
+        ctx: &TurnContext<'_>,
+        read: impl FnOnce(&mut Admin<'_>) -> R,
+    ) -> Option<R> {
+        let (answer, drafted, wants_change) = self.lend_metadata(replicas, env, ctx, false, read);
+        assert!(drafted.is_empty(), "who may only read has put something");
+        (!wants_change).then_some(answer)
+    }
+
+    /// Lends the proposed or the committed metadata. Also returns the new records, and whether a
+    /// reader wanted a change.
+    fn lend_metadata<R>(
+        &mut self,
+        replicas: &Replicas,
+        env: &mut Env,
+        ctx: &TurnContext<'_>,
+        may_change: bool,
+        act: impl FnOnce(&mut Admin<'_>) -> R,
+    ) -> (R, Drafted, bool) {
+        let client = Client { user: &ctx.request.principal.name, id: &ctx.request.client.id };
+        let account = quota::account(env.metadata.quotas(), Limit::Mutations, client);
+        let is_cut_off = replicas.is_cut_off();
+        let (storage, peers, config) = (replicas.storage(), &env.peers, &env.config);
+        let (batch_bytes_max, read_only) =
+            (storage.batch_bytes_max(), storage.room() == Room::ReadOnly);
+        // Those that were drafted have no partition yet.
+        let held = replicas.partitions().len() + env.metadata.tail().len();
+        let facts = Facts { replicas, peers, config, is_cut_off };
+        let metadata = match may_change {
+            true => &mut self.proposed,
+            false => env.metadata.state_mut(),
+        };
+        let nodes = match metadata.nodes() {
+            none if none.is_empty() => vec![config.node_id],
+            nodes => nodes.keys().copied().collect(),
+        };
+        let window = config.quota_windows.mutations;
+        let mut admin = Admin {
+            draft: Draft::new(metadata, &mut env.rng, batch_bytes_max),
+            config,
+            asker: ctx.asker(),
+            mutations: env.meters.purse(ctx.now.mono, window, account),
+            confidence: &mut env.confidence,
+            listener: ctx.request.listener,
+            now: ctx.now,
+            partitions: &facts,
+            partitions_left: env.limits.partitions_max.saturating_sub(held),
+            read_only,
+            nodes,
+            may_change,
+            wants_change: false,
+        };
+        let answer = act(&mut admin);
+        let wants_change = admin.wants_change;
+        env.meters.put(admin.mutations);
+        (answer, admin.draft.finish(), wants_change)
+    }
+
+    /// A partition's leader proposes a compaction decision. It may be a duplicate, or from a
+    /// deposed leader.
+    pub(crate) fn propose_compaction(
+        &mut self,
+        replicas: &mut Replicas,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+        record: &[u8],
+    ) {
+        let Ok(record) = MetadataRecord::decode(record) else { return };
+        let MetadataRecord::PartitionCompacted { topic, partition, compaction } = &record else {
+            return;
+        };
+        let topic = self.proposed.topic_by_id(*topic);
+        let known = topic.and_then(|topic| topic.partition(*partition));
+        let is_news = known.is_some_and(|p| p.compaction.point.through < compaction.point.through);
+        if replicas.is_controller() && is_news {
+            self.propose(replicas, env, ctx, |admin| admin.draft.put(record));
+        }
+    }
+}

@@ -1,0 +1,190 @@
+//! Nodes and reassignments: leaders report progress, and the controller proposes the next step.
+//!
+//! A node whose data directory was lost returns with an empty one. The controller records the new
+//! directory id, and each log with a replica on the old one gets a new replica, step by step
+//! ([`crate::metadata::members`]). Messages may be lost, so all are repeated until the change ends.
+
+use super::Controller;
+use super::internal_topics::INTERNAL_REPLICAS;
+use crate::env::{Env, TurnContext};
+use crate::metadata::members::Progress;
+use crate::metadata::{MetadataRecord, PartitionId, TopicId};
+use crate::peers::frame::{Frame, Loss};
+use crate::replicas::Replicas;
+use crate::seam::Fact;
+use sordini_log::{LogId, Offset};
+use sordini_raft::NodeId;
+use sordini_raft::consensus::Follower;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Who learns may vote once it lacks no more records than this.
+const READY_RECORDS: u64 = 1000;
+/// What a change of members takes in a batch, at most, beyond what every record takes.
+const MEMBERS_BYTES: usize = 400;
+
+/// Logs whose members change.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Reassignments {
+    /// The end of the committed metadata that the rest was found in.
+    seen: Offset,
+    logs: Vec<(TopicId, i32, LogId)>,
+    /// This node's replicas that lost their hard state and are still members.
+    pub quarantined: Vec<(PartitionId, LogId)>,
+    /// The losses that nodes have reported, for the controller.
+    pub losses: BTreeMap<PartitionId, (NodeId, Loss)>,
+    /// What the leaders of such logs have said, for the controller.
+    progress: BTreeMap<LogId, Progress>,
+}
+
+impl Controller {
+    /// Reports the progress of reassignments. The controller proposes their next steps.
+    pub(crate) fn reassignments_tick(
+        &mut self,
+        replicas: &mut Replicas,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+        has_conflicts: bool,
+    ) {
+        let end = env.metadata.end();
+        if self.reassignments.seen != end {
+            self.reassignments.logs = env.metadata.changing();
+            self.reassignments.quarantined = replicas.quarantined(env);
+            self.reassignments.seen = end;
+        }
+        for (topic, index, log) in self.reassignments.logs.clone() {
+            self.report_progress(replicas, env, log);
+            self.report_survival(replicas, env, (topic, index), has_conflicts);
+        }
+        self.report_quarantined(replicas, env);
+        replicas.retry_removals(env);
+        if replicas.is_controller() && !replicas.is_transferring(LogId::METADATA) {
+            resend_voters(replicas, env);
+            self.propose_membership(replicas, env, ctx);
+        }
+    }
+
+    /// The leader of a log tells the controller which replicas have caught up.
+    fn report_progress(&mut self, replicas: &Replicas, env: &mut Env, log: LogId) {
+        let Some(partition) = replicas.partitions().get(&log).filter(|p| p.leads().is_some())
+        else {
+            return;
+        };
+        let replica = &partition.replicated.replica;
+        let Some(version) = replica.settled() else { return };
+        let end = replica.log().end();
+        let is_ready = |f: &&Follower| f.ack.held.is_some_and(|held| held + READY_RECORDS >= end);
+        let ready = replica.followers().iter().filter(is_ready).map(|f| f.id).collect();
+        let progress = Progress { version, ready };
+        match replicas.leader_of(LogId::METADATA) {
+            Some((node, _)) if node == env.me() => self.on_progress(log, progress),
+            Some((node, _)) => env.peers.say(node, &Frame::Progress { log, progress }, &[]),
+            None => {}
+        }
+    }
+
+    /// Proposes the nodes that have joined, and the next step of each reassignment.
+    fn propose_membership(
+        &mut self,
+        replicas: &mut Replicas,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+    ) {
+        let mut records = self.newcomers(env, ctx);
+        // What is drafted and not committed yet is looked at when it is.
+        let mut losses = std::mem::take(&mut self.reassignments.losses);
+        if records.is_empty() && !(self.reassignments.logs.is_empty() && losses.is_empty()) {
+            let changing = self.proposed.changing();
+            let logs: BTreeSet<LogId> = changing.iter().map(|(_, _, log)| *log).collect();
+            self.reassignments.progress.retain(|log, _| logs.contains(log));
+            let progress = &self.reassignments.progress;
+            let next = |(topic, partition, log): (TopicId, i32, LogId)| {
+                let place = (topic, partition);
+                let rebuild = self.rebuild_step(place, losses.remove(&place));
+                rebuild.or_else(|| self.proposed.next_members(place, progress.get(&log)?))
+            };
+            records.extend(changing.into_iter().filter_map(next));
+            records.extend(losses.into_iter().filter_map(|(at, l)| self.rebuild_step(at, Some(l))));
+        }
+        if records.is_empty() {
+            return;
+        }
+        let has_grown = records.iter().any(|r| matches!(r, MetadataRecord::NodeJoined { .. }));
+        self.propose(replicas, env, ctx, |admin| {
+            for record in records {
+                // What finds no place comes with the next tick.
+                if admin.draft.has_room(1, MEMBERS_BYTES) {
+                    admin.draft.put(record);
+                }
+            }
+            if has_grown {
+                admin.widen_internal_topics(INTERNAL_REPLICAS);
+            }
+        });
+    }
+
+    /// Nodes that are connected with another data directory than the metadata have.
+    fn newcomers(&self, env: &Env, ctx: &mut TurnContext<'_>) -> Vec<MetadataRecord> {
+        let mut records = Vec::new();
+        for node in env.peers.nodes().filter(|node| env.peers.is_alive(*node)) {
+            let Some(life) = env.peers.hello(node).map(|hello| hello.life) else { continue };
+            let known = self.proposed.nodes().get(&node);
+            if known.is_some_and(|known| known.life == life) {
+                continue;
+            }
+            if known.is_some() {
+                ctx.facts.push(Fact::Warning(format!(
+                    "node {} has come back with another data directory: it is sent what it had",
+                    node.0
+                )));
+            }
+            records.push(MetadataRecord::NodeJoined { node, life });
+        }
+        records
+    }
+
+    /// Proposes the cluster id at the first start, and the nodes once there are several.
+    pub(crate) fn register_cluster(
+        &mut self,
+        replicas: &mut Replicas,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+    ) {
+        let is_named = self.proposed.cluster_id().is_some();
+        let is_enrolled = !env.is_clustered() || !self.proposed.nodes().is_empty();
+        if is_named && is_enrolled {
+            return;
+        }
+        let metadata = &replicas.partition(LogId::METADATA).replicated.replica;
+        let members = metadata.hard().configuration.clone();
+        self.propose(replicas, env, ctx, |admin| {
+            if !is_named {
+                admin.found_cluster();
+            }
+            if !is_enrolled {
+                admin.enrol(&members);
+            }
+        });
+    }
+
+    /// The leader of a log has reported the progress of its reassignment.
+    pub(crate) fn on_progress(&mut self, log: LogId, progress: Progress) {
+        self.reassignments.progress.insert(log, progress);
+    }
+
+    /// This node is no longer the controller.
+    pub(crate) fn resign(&mut self) {
+        self.reassignments.progress.clear();
+        self.reassignments.losses.clear();
+    }
+}
+
+/// Repeats the replica set of the metadata log to members that lack it: a new one takes no
+/// records before.
+fn resend_voters(replicas: &Replicas, env: &mut Env) {
+    let replica = &replicas.partition(LogId::METADATA).replicated.replica;
+    let members = replica.hard().configuration.clone();
+    let lacking = replica.followers().iter().filter(|f| f.ack.version < members.version);
+    let lacking: Vec<NodeId> = lacking.map(|f| f.id.node).collect();
+    let frame = Frame::Members(members);
+    lacking.into_iter().for_each(|node| env.peers.say(node, &frame, &[]));
+}

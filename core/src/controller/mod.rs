@@ -1,0 +1,61 @@
+//! Metadata changes. The leader of the metadata log is the controller, and proposes them.
+//!
+//! Every node has this component: on the others it forwards requests, reports progress and asks
+//! for producer ids.
+//!
+//! A new data directory has a metadata log without voters. Once all configured nodes have met and
+//! all are new, the one with the lowest id names the voters. After that only the log changes them:
+//! a lost directory returns as a new replica ([`membership`]).
+
+mod drafts;
+pub(crate) mod forwarding;
+pub(crate) mod internal_topics;
+mod membership;
+mod producer_ids;
+mod propagation;
+mod rebuild;
+
+use crate::metadata::Metadata;
+use forwarding::Forwarding;
+use membership::Reassignments;
+use sordini_log::{Mono, Offset};
+use sordini_raft::NodeId;
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+/// See the module.
+#[derive(Clone, Debug)]
+pub(crate) struct Controller {
+    /// The metadata including uncommitted records, on which the next change is based. Current only
+    /// on the controller.
+    proposed: Metadata,
+    reassignments: Reassignments,
+    forwarding: Forwarding,
+    /// How far each peer has applied the metadata.
+    applied: BTreeMap<NodeId, Offset>,
+    /// The rest of this node's block of producer ids.
+    producer_ids: Range<i64>,
+    /// End of the metadata log with that block. In a cluster, blocks arrive committed.
+    producer_ids_end: Offset,
+    /// When a block was requested last.
+    requested_ids_at: Option<Mono>,
+}
+
+impl Controller {
+    pub fn new() -> Controller {
+        Controller {
+            proposed: Metadata::new(),
+            reassignments: Reassignments::default(),
+            forwarding: Forwarding::default(),
+            applied: BTreeMap::new(),
+            producer_ids: 0..0,
+            producer_ids_end: Offset(0),
+            requested_ids_at: None,
+        }
+    }
+
+    /// Bases all further changes on these metadata, which include the uncommitted records.
+    pub(crate) fn set_proposed(&mut self, proposed: Metadata) {
+        self.proposed = proposed;
+    }
+}

@@ -1,0 +1,62 @@
+//! Delays the response to a metadata change until every live node has applied it.
+
+use super::Controller;
+use crate::base::Need;
+use crate::env::{Env, TurnContext};
+use crate::peers::frame::Frame;
+use crate::replicas::Replicas;
+use sordini_log::{LogId, Mono, Offset};
+use sordini_raft::NodeId;
+
+/// How long an answer waits for other nodes to know of a change of the metadata, ms.
+const PROPAGATION_MS_MAX: u64 = 1000;
+
+impl Controller {
+    /// This node has applied the metadata up to `end`. The controller begins to wait for the
+    /// others, and any other node tells the controller.
+    pub(crate) fn propagate(
+        &mut self,
+        replicas: &mut Replicas,
+        env: &mut Env,
+        ctx: &TurnContext<'_>,
+        end: Offset,
+    ) {
+        if !env.is_clustered() {
+            return;
+        }
+        if replicas.is_controller() {
+            env.waits.begin_propagation(end, ctx.now.mono.after_ms(PROPAGATION_MS_MAX));
+            replicas.announce_high_watermark();
+            self.check_propagation(env, ctx.now.mono);
+        } else if let Some((leader, _)) = replicas.leader_of(LogId::METADATA) {
+            env.peers.say(leader, &Frame::Knows { end }, &[]);
+        }
+        self.producer_ids_committed(replicas, env, end);
+    }
+
+    /// Releases the responses whose changes every live node has applied.
+    pub(crate) fn check_propagation(&self, env: &mut Env, now: Mono) {
+        let alive = env.peers.nodes().filter(|node| env.peers.is_alive(*node));
+        let known = alive.map(|node| self.applied.get(&node).copied().unwrap_or(Offset(0)));
+        let known = known.min().unwrap_or(Offset(u64::MAX));
+        env.waits.advance_propagation(known, now);
+    }
+
+    /// What the response to a metadata change needs, so that the next request finds it on any node.
+    pub(crate) fn propagation_need(&self, replicas: &Replicas, env: &Env) -> Option<Need> {
+        let end = replicas.partition(LogId::METADATA).end();
+        env.is_clustered().then_some(Need::Spread { end })
+    }
+
+    /// A peer has applied the metadata up to `end`.
+    pub(crate) fn on_metadata_applied(
+        &mut self,
+        env: &mut Env,
+        now: Mono,
+        from: NodeId,
+        end: Offset,
+    ) {
+        self.applied.insert(from, end);
+        self.check_propagation(env, now);
+    }
+}

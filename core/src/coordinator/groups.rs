@@ -1,0 +1,475 @@
+//! The group coordinators of this node.
+//!
+//! A group belongs to the partition of `__consumer_offsets` that its id hashes to. The leader of
+//! that partition is its coordinator ([`super::runtime`]).
+
+mod by_name;
+
+use super::Coordinators;
+use super::runtime::{Absent, Loading, Runtime, StateMachine};
+use crate::acl::Rights;
+use crate::base::{Call, ConnId, Need, Needs};
+use crate::controller::internal_topics::{OFFSETS_TOPIC, partition_of};
+use crate::digest;
+use crate::env::{Cap, Env, Stage, Ticket, TurnContext};
+use crate::group::describe::Listed;
+use crate::group::{Answer, Groups, Leaves, Refusal, Reply, Turn};
+use crate::metadata::Metadata;
+use crate::partition::marker_of;
+use crate::replicas::Replicas;
+use crate::response::group::{join_response, sync_response};
+use crate::seam::DiskResult;
+use crate::waits::{Served, Wait};
+use sordini_log::{LogId, Mono};
+use sordini_mutant::mutant;
+use sordini_wire::batch::{Batch, Marker};
+use sordini_wire::primitive::Str;
+
+/// Most bytes that a batch of our own opens to.
+const REPLAY_BYTES_MAX: usize = 64 << 20;
+
+/// A process that wakes so late, ms, has slept: what its members sent meanwhile is read before any
+/// of them is given up.
+const LATE_MS: u64 = 500;
+/// How long it has for that, ms.
+const CATCH_UP_MS: u64 = 1000;
+
+/// The coordinators of groups on this node.
+#[derive(Clone, Debug, Default)]
+pub struct GroupCoordinators {
+    /// By the partition of `__consumer_offsets` that each leads.
+    pub(super) runtime: Runtime<Groups>,
+    /// Connections that have ended since the last turn, if ids of members end with them.
+    closed: Vec<ConnId>,
+    /// No time is up before then.
+    grace_until: Mono,
+    /// When old offsets are looked for next.
+    expire_at: Mono,
+    /// Responses that wait until the metadata here are known to be current.
+    by_name: by_name::ByName,
+}
+
+impl StateMachine for Groups {
+    const TOPIC: &'static str = OFFSETS_TOPIC;
+    const LOSS: &'static str = "groups may find older offsets than they committed there";
+
+    fn ticket(index: i32, log: LogId) -> Ticket {
+        Ticket::Groups(index, log)
+    }
+
+    fn replay(&mut self, batch: &Batch) {
+        let Ok(records) = batch.records(REPLAY_BYTES_MAX) else { return };
+        if let Some((marker, _)) = marker_of(batch) {
+            return self.replay_end(batch.producer_id(), marker == Marker::Commit);
+        }
+        let is_transactional = batch.attributes().transactional();
+        for record in records.flatten() {
+            match is_transactional {
+                true => self.replay_later(batch.producer_id(), record.key, record.value),
+                false => Groups::replay(self, record.key, record.value),
+            }
+        }
+    }
+
+    fn agrees_with(&self, metadata: &Metadata) -> bool {
+        Groups::agrees_with(self, metadata)
+    }
+
+    fn deadline(&self) -> Option<Mono> {
+        Groups::deadline(self)
+    }
+
+    fn bytes(&self) -> u64 {
+        self.saved().map(|(id, saved)| saved.bytes(id)).sum()
+    }
+
+    fn memory(&self) -> u64 {
+        Groups::memory(self)
+    }
+}
+
+impl From<Absent> for Refusal {
+    fn from(why: Absent) -> Refusal {
+        match why {
+            Absent::Topic => Refusal::NotAvailable,
+            Absent::Elsewhere => Refusal::NotCoordinator,
+            Absent::Loading => Refusal::Loading,
+        }
+    }
+}
+
+impl GroupCoordinators {
+    /// When `groups_tick` is wanted.
+    pub fn deadline(&self) -> Option<Mono> {
+        let expire = (!self.runtime.is_empty()).then_some(self.expire_at);
+        let first = self.runtime.deadline().map(|at| at.max(self.grace_until));
+        expire.into_iter().chain(first).chain(self.by_name.deadline()).min()
+    }
+
+    /// A connection has ended.
+    pub fn closed(&mut self, conn: ConnId) {
+        if self.runtime.states().any(|groups| groups.knows(conn)) {
+            self.closed.push(conn);
+        }
+    }
+
+    /// Requests that wait for other members of their group.
+    pub fn waiting(&self) -> usize {
+        self.runtime.states().map(Groups::waiting).sum()
+    }
+
+    /// Whether the logs of all groups were read.
+    pub fn is_loaded(&self) -> bool {
+        self.runtime.is_loaded()
+    }
+
+    /// The first of these coordinators, from the partition `index` of `__consumer_offsets` on,
+    /// whose log was read.
+    pub fn from(&self, index: i32) -> Option<(i32, &Groups)> {
+        self.runtime.from(index)
+    }
+
+    /// A number that two nodes share only if the logs of their groups say the same.
+    pub fn digest(&self) -> u64 {
+        let known = |groups: &Groups| digest::of(&groups.saved().collect::<Vec<_>>());
+        digest::of(&self.runtime.states().map(known).collect::<Vec<_>>())
+    }
+}
+
+impl Coordinators {
+    /// The node serves: loads the group coordinators.
+    pub(crate) fn start_groups(
+        &mut self,
+        replicas: &mut Replicas,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+    ) {
+        self.groups.expire_at = ctx.now.mono.after_ms(env.config.groups.retention_check_ms);
+        self.follow_group_leaderships(replicas, env, ctx);
+    }
+
+    /// Topics were deleted: so are the offsets that groups committed for them.
+    pub(crate) fn delete_offsets_of_deleted_topics(
+        &mut self,
+        replicas: &mut Replicas,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+    ) {
+        for index in self.groups.runtime.indexes() {
+            self.with_groups(replicas, env, ctx, index, |groups, turn| groups.forget_topics(turn));
+        }
+    }
+
+    /// Starts and stops group coordinators.
+    pub(super) fn follow_group_leaderships(
+        &mut self,
+        replicas: &mut Replicas,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+    ) {
+        for index in self.groups.runtime.deposed(replicas, env) {
+            self.with_groups(replicas, env, ctx, index, |groups, turn| groups.close(turn));
+            self.groups.runtime.remove(index);
+        }
+        if env.stage == Stage::Serving {
+            for (index, led) in self.groups.runtime.unclaimed(replicas, env) {
+                let loading =
+                    self.groups.runtime.start(&mut self.barriers, replicas, env, ctx, index, led);
+                self.open_groups_if_loaded(replicas, env, ctx, index, loading);
+            }
+        }
+    }
+
+    /// Runs the timers of the groups, and continues loads.
+    pub(crate) fn groups_tick(
+        &mut self,
+        replicas: &mut Replicas,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+    ) {
+        let now = ctx.now.mono;
+        if self.groups.deadline().is_none_or(|due| due > now) {
+            return;
+        }
+        if let Some(due) = self.groups.runtime.deadline()
+            && now.ms_since(due.max(self.groups.grace_until)) > LATE_MS
+        {
+            self.groups.grace_until = now.after_ms(CATCH_UP_MS);
+        }
+        if self.groups.grace_until <= now {
+            for index in self.groups.runtime.due(now) {
+                let loading = self.groups.runtime.continue_load(
+                    &mut self.barriers,
+                    replicas,
+                    env,
+                    ctx,
+                    index,
+                );
+                self.open_groups_if_loaded(replicas, env, ctx, index, loading);
+                if loading == Loading::Idle {
+                    self.with_groups(replicas, env, ctx, index, |groups, turn| groups.tick(turn));
+                }
+            }
+        }
+        if self.groups.expire_at <= now {
+            self.groups.expire_at = now.after_ms(env.config.groups.retention_check_ms);
+            let wall = replicas.wall(ctx.now);
+            for index in self.groups.runtime.indexes() {
+                self.with_groups(replicas, env, ctx, index, |groups, turn| {
+                    groups.expire(turn, wall)
+                });
+            }
+        }
+    }
+
+    /// End of a turn: removes the members of closed connections, and advances quorum reads.
+    pub(crate) fn groups_flush(
+        &mut self,
+        replicas: &mut Replicas,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+    ) {
+        for conn in std::mem::take(&mut self.groups.closed) {
+            for index in self.groups.runtime.indexes() {
+                self.with_groups(replicas, env, ctx, index, |groups, turn| {
+                    groups.forget(turn, conn)
+                });
+            }
+        }
+        self.by_name_flush(replicas, env, ctx.now.mono);
+    }
+
+    /// All groups sorted by id, what a response that shows them needs, and whether all are loaded.
+    pub(crate) fn list_groups(
+        &self,
+        replicas: &Replicas,
+        ctx: &mut TurnContext<'_>,
+    ) -> (Vec<Listed>, Needs, bool) {
+        let read = self.groups.runtime.loaded();
+        read.clone().for_each(|(log, _)| replicas.note_read(ctx, log));
+        let mut listed: Vec<Listed> = read.clone().flat_map(|(_, groups)| groups.list()).collect();
+        listed.sort_by(|a, b| a.id.cmp(&b.id));
+        let needs = read.map(|(log, _)| replicas.partition(log).all_committed()).collect();
+        (listed, needs, self.groups.is_loaded())
+    }
+
+    /// The node stops: fails the requests that wait for other members.
+    pub(crate) fn close_groups(
+        &mut self,
+        replicas: &mut Replicas,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+    ) {
+        for index in self.groups.runtime.indexes() {
+            self.with_groups(replicas, env, ctx, index, |groups, turn| groups.close(turn));
+        }
+    }
+
+    /// Lends the coordinator of a group to `act`. A response that shows its state needs the result.
+    ///
+    /// # Errors
+    /// If this node cannot serve the group now.
+    pub(crate) fn coordinate<R>(
+        &mut self,
+        replicas: &mut Replicas,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+        group: &str,
+        act: impl FnOnce(&mut Groups, &mut Turn<'_>) -> R,
+    ) -> Result<(R, Need), Refusal> {
+        let index = self.read_group(replicas, env, ctx, group)?;
+        self.with_groups(replicas, env, ctx, index, act).ok_or(Refusal::TooLarge)
+    }
+
+    /// The coordinator that serves a request. The response waits until it is confirmed.
+    fn read_group(
+        &mut self,
+        replicas: &Replicas,
+        env: &Env,
+        ctx: &mut TurnContext<'_>,
+        group: &str,
+    ) -> Result<i32, Refusal> {
+        let log = self.offsets_log(replicas, env, group)?;
+        replicas.note_read(ctx, log);
+        Ok(replicas.partition(log).index)
+    }
+
+    /// Like [`Self::coordinate`], for a request that may wait for other members of its group.
+    ///
+    /// # Errors
+    /// If this node cannot serve the group now.
+    pub(crate) fn gather(
+        &mut self,
+        replicas: &mut Replicas,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+        call: Call,
+        group: &str,
+        act: impl FnOnce(&mut Groups, &mut Turn<'_>),
+    ) -> Result<Served, Refusal> {
+        let index = self.read_group(replicas, env, ctx, group)?;
+        let ((), need, mut answers) =
+            self.run_groups(replicas, env, ctx, index, act).ok_or(Refusal::TooLarge)?;
+        let own = answers.extract_if(.., |answer| answer.call.id == call.id).next();
+        respond_to_members(replicas, env, need, answers);
+        Ok(own.map_or(Served::Waits(Wait::Members), |answer| served(answer, need)))
+    }
+
+    /// Lends a loaded coordinator, and sends the responses that it completes.
+    pub(super) fn with_groups<R>(
+        &mut self,
+        replicas: &mut Replicas,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+        index: i32,
+        act: impl FnOnce(&mut Groups, &mut Turn<'_>) -> R,
+    ) -> Option<(R, Need)> {
+        let (done, need, answers) = self.run_groups(replicas, env, ctx, index, act)?;
+        respond_to_members(replicas, env, need, answers);
+        Some((done, need))
+    }
+
+    /// Lends a loaded coordinator, and appends its records. `None` also if they were too large, and
+    /// the change is undone.
+    fn run_groups<R>(
+        &mut self,
+        replicas: &mut Replicas,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+        index: i32,
+        act: impl FnOnce(&mut Groups, &mut Turn<'_>) -> R,
+    ) -> Option<(R, Need, Vec<Answer>)> {
+        let record_bytes_max = replicas.record_bytes_max();
+        let budget = self.groups.runtime.budget(env.config.caps.group_bytes);
+        let coordinator = self.groups.runtime.open_mut(index)?;
+        let mut turn = Turn {
+            now: ctx.now,
+            settings: &env.config.groups,
+            chance: &mut env.rng,
+            topics: &env.metadata,
+            rights: Rights::of(&env.config, &env.metadata, ctx.asker()),
+            record_bytes_max,
+            budget,
+            records: Vec::new(),
+            producer: None,
+            answers: Vec::new(),
+        };
+        let done = act(&mut coordinator.state, &mut turn);
+        let Turn { records, mut answers, producer, budget, .. } = turn;
+        env.caps.report(ctx, Cap::Groups, budget.has_refused());
+        match self.groups.runtime.append_drafted(replicas, env, ctx, index, &records, producer) {
+            Ok(all) => Some((done, mutant!(G02, all, Need::Nothing), answers)),
+            Err(mut undone) => {
+                answers.iter_mut().for_each(Answer::withdraw);
+                undone.dismiss_all(&mut answers);
+                respond_to_members(replicas, env, Need::Nothing, answers);
+                None
+            }
+        }
+    }
+
+    /// The partition of `__consumer_offsets` that a group lives in, or will once the client's
+    /// FindCoordinator has created the topic.
+    pub(crate) fn offsets_partition(&self, env: &Env, group: &str) -> (Str, i32) {
+        let topic = env.metadata.topic(OFFSETS_TOPIC);
+        let count = topic.map_or(env.config.groups.partitions as usize, |t| t.partitions.len());
+        (Str::of(OFFSETS_TOPIC), partition_of(group, count))
+    }
+
+    /// The log with the offsets of a group.
+    ///
+    /// # Errors
+    /// If this node cannot serve the group now.
+    pub(crate) fn offsets_log(
+        &mut self,
+        replicas: &Replicas,
+        env: &Env,
+        group: &str,
+    ) -> Result<LogId, Refusal> {
+        let index = self.groups.runtime.coordinator_of(replicas, env, group)?;
+        Ok(self.groups.runtime.get_mut(index).expect("it was read").log)
+    }
+
+    /// A marker was written to `__consumer_offsets`: the transaction's offsets take effect, or are
+    /// dropped.
+    pub(super) fn on_offsets_marker(
+        &mut self,
+        replicas: &mut Replicas,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+        index: i32,
+        producer_id: i64,
+        commits: bool,
+    ) {
+        self.with_groups(replicas, env, ctx, index, |groups, turn| {
+            groups.transaction_ended(turn, producer_id, commits)
+        });
+    }
+
+    /// The disk has read a piece of a coordinator's log.
+    pub(crate) fn on_groups_read(
+        &mut self,
+        replicas: &mut Replicas,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+        (index, log): (i32, LogId),
+        result: DiskResult,
+    ) {
+        let loading = self.groups.runtime.on_read(
+            &mut self.barriers,
+            replicas,
+            env,
+            ctx,
+            (index, log),
+            result,
+        );
+        self.open_groups_if_loaded(replicas, env, ctx, index, loading);
+    }
+
+    fn open_groups_if_loaded(
+        &mut self,
+        replicas: &mut Replicas,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+        index: i32,
+        loading: Loading,
+    ) {
+        if loading == Loading::Finished {
+            self.with_groups(replicas, env, ctx, index, |groups, turn| groups.open(turn));
+        }
+    }
+
+    /// A client's connection has closed.
+    pub(crate) fn connection_closed(&mut self, conn: ConnId) {
+        self.groups.closed(conn);
+    }
+}
+
+/// Responds to requests that have waited for members, unless their connections have closed.
+fn respond_to_members(replicas: &mut Replicas, env: &mut Env, need: Need, answers: Vec<Answer>) {
+    for answer in answers {
+        let call = answer.call;
+        if env.waits.take(call.id).is_some() {
+            let mut served = served(answer, need);
+            if let Served::Answer { needs, .. } = &mut served {
+                needs.add(replicas.confirm_leadership(env, need.log()));
+            }
+            replicas.complete_request(env, call, served);
+        }
+    }
+}
+
+/// What becomes of a request that a coordinator has answered.
+fn served(answer: Answer, need: Need) -> Served {
+    let Answer { call, reply, leaves } = answer;
+    let needs = match leaves {
+        Leaves::Now => Needs::none(),
+        Leaves::Committed => need.into(),
+    };
+    match reply {
+        Reply::Join { member, done } => {
+            Served::after(needs, join_response(call.version, member, done))
+        }
+        Reply::Sync(done) => Served::after(needs, sync_response(done)),
+    }
+}

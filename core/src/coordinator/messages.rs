@@ -1,0 +1,419 @@
+//! Messages between coordinators of transactions and leaders of partitions: the one place where
+//! they are sent and delivered.
+//!
+//! Some are for this node, some for others. None relies on the journal's order: a message tells only
+//! of what is committed, and waits here until it is. It is dropped if its sender is deposed first.
+
+use super::Coordinators;
+use super::barriers::Barrier;
+use crate::base::Needs;
+use crate::controller::Controller;
+use crate::controller::internal_topics::{OFFSETS_TOPIC, TRANSACTION_TOPIC, partition_of};
+use crate::env::{Env, TurnContext};
+use crate::partition::produce::Stale;
+use crate::peers::frame::{Frame, Query};
+use crate::replicas::Replicas;
+use crate::txn::messages::{End, Join, Message, Place};
+use crate::txn::{OWN_EPOCHS, Producer, Refusal, Transactions, Turn};
+use rand_core::Rng;
+use sordini_log::{LogId, Mono};
+use sordini_marks::Mark;
+use sordini_mutant::mutant;
+use sordini_raft::NodeId;
+use sordini_wire::primitive::Str;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+/// A message that goes astray and is not lost comes so late at most, ms.
+const LATE_MS_MAX: u64 = 2000;
+
+/// Messages that nobody has got yet.
+#[derive(Clone, Debug, Default)]
+pub(super) struct MessageQueue {
+    /// On their way.
+    sent: VecDeque<Message>,
+    /// Joins that have reached their coordinator in this step.
+    joins: Vec<Join>,
+    /// To be sent once what they tell of is committed.
+    written: Vec<(Needs, Outgoing)>,
+    /// Markers for partitions that the metadata lack, until it is known that they were deleted.
+    unplaced: Vec<(Barrier, End)>,
+    /// Those that come late, by when they do.
+    late: BTreeMap<(Mono, u64), Message>,
+}
+
+/// What is sent once its needs are met.
+#[derive(Clone, Debug)]
+enum Outgoing {
+    Message(Message),
+    Response(NodeId, Query),
+}
+
+impl MessageQueue {
+    /// When `deliver_messages` is wanted.
+    pub fn deadline(&self) -> Option<Mono> {
+        self.late.first_key_value().map(|((at, _), _)| *at)
+    }
+
+    /// Sends the response to a query once its needs are met.
+    pub fn respond(&mut self, needs: Needs, to: NodeId, response: Query) {
+        self.written.push((needs, Outgoing::Response(to, response)));
+    }
+}
+
+/// Who a message is for.
+enum Receiver {
+    /// This node.
+    Here,
+    /// Another one.
+    Node(NodeId),
+    /// The metadata here lack the partition of this marker.
+    Missing(End),
+    /// Nobody knows.
+    Unknown,
+}
+
+impl Coordinators {
+    /// Whether a partition is part of a producer's transaction. `None` while its coordinator is
+    /// being asked; a request can be held for [`Need::Told`](crate::base::Need::Told) then. With
+    /// `adds`, the partition is added.
+    pub(crate) fn verify_partition(
+        &mut self,
+        replicas: &mut Replicas,
+        env: &Env,
+        ctx: &TurnContext<'_>,
+        log: LogId,
+        (id, producer): (&Str, Producer),
+        adds: bool,
+    ) -> Option<Result<(), Refusal>> {
+        // The marker of a new transaction would also decide an earlier one that is still open.
+        let inherited = self.inherited_transaction(replicas, env, log, producer.id);
+        if inherited.is_some_and(|writer| writer.epoch < producer.epoch) {
+            return None;
+        }
+        let joined = &mut replicas.leadership_mut(log)?.joined;
+        let answer = joined.answer(producer);
+        if answer.is_none() {
+            let number = self.barriers.next_number();
+            if joined.ask(producer, number, ctx.now.mono) {
+                let partition = replicas.partition(log);
+                let place = (Str::from(&*partition.name), partition.index);
+                let join = Join { id: id.detached(), producer, place, adds, number };
+                self.messages.sent.push_back(Message::Join(join));
+            }
+        }
+        answer
+    }
+
+    /// Whether any message can be delivered now.
+    pub(crate) fn has_messages(&self) -> bool {
+        !self.messages.sent.is_empty() || !self.messages.joins.is_empty()
+    }
+
+    /// Queues the markers of decided transactions.
+    pub(super) fn send_markers(&mut self, ends: Vec<End>) {
+        self.messages.sent.extend(ends.into_iter().map(Message::End));
+    }
+
+    /// Delivers the queued messages, and those that they cause.
+    pub(crate) fn deliver_messages(
+        &mut self,
+        controller: &mut Controller,
+        replicas: &mut Replicas,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+    ) {
+        loop {
+            while let Some(message) = self.messages.sent.pop_front() {
+                self.route(controller, replicas, env, ctx, message);
+            }
+            let late = self.messages.late.first_entry();
+            if let Some(late) = late.filter(|late| late.key().0 <= ctx.now.mono) {
+                let message = late.remove();
+                self.deliver(controller, replicas, env, ctx, message);
+                continue;
+            }
+            self.serve_joins(controller, replicas, env, ctx);
+            let mut written = std::mem::take(&mut self.messages.written);
+            written.retain(|(needs, _)| mutant!(R02, !replicas.is_void(env, needs), true));
+            let holds = |needs: &Needs| needs.iter().all(|need| replicas.is_met(env, need));
+            let ready: Vec<_> = written.extract_if(.., |(needs, _)| holds(needs)).collect();
+            self.messages.written = written;
+            if ready.is_empty() {
+                return;
+            }
+            for (_, outgoing) in ready {
+                match outgoing {
+                    Outgoing::Message(message) => self.messages.sent.push_back(message),
+                    Outgoing::Response(to, response) => {
+                        self.send_query(replicas, env, ctx, to, response)
+                    }
+                }
+            }
+        }
+    }
+
+    /// A metadata barrier was passed: partitions that are still missing need no marker.
+    pub(super) fn retry_unplaced_ends(&mut self, env: &Env) {
+        for (barrier, end) in std::mem::take(&mut self.messages.unplaced) {
+            if !self.barriers.has_passed(barrier) {
+                self.messages.unplaced.push((barrier, end));
+            } else if env.log_at(&end.place).is_none() {
+                self.messages.sent.push_back(Message::Marked(end));
+            } // otherwise the coordinator's next attempt finds the partition
+        }
+    }
+
+    /// Sends a message to its receiver, unless the simulator loses, delays or duplicates it.
+    fn route(
+        &mut self,
+        controller: &mut Controller,
+        replicas: &mut Replicas,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+        message: Message,
+    ) {
+        let astray = env.limits.messages_astray;
+        if astray > 0 && env.rng.next_u64().is_multiple_of(astray) {
+            replicas.marks().mark(Mark::MessageAstray);
+            let fate = env.rng.next_u64();
+            // One in three is lost, one comes late, and one comes in time and again.
+            if !fate.is_multiple_of(3) {
+                let at = ctx.now.mono.after_ms((fate >> 8) % LATE_MS_MAX);
+                let number = self.barriers.next_number();
+                self.messages.late.insert((at, number), message.clone());
+            }
+            if fate % 3 < 2 {
+                return;
+            }
+        }
+        match self.receiver(replicas, env, &message) {
+            Receiver::Here => self.deliver(controller, replicas, env, ctx, message),
+            Receiver::Node(node) => env.peers.route(node, Frame::Transaction(message)),
+            Receiver::Missing(end) if mutant!(R10, false, true) => {
+                self.messages.sent.push_back(Message::Marked(end));
+            }
+            Receiver::Missing(end) => {
+                if self.messages.unplaced.iter().all(|(_, other)| *other != end) {
+                    let barrier = self.barriers.create();
+                    self.messages.unplaced.push((barrier, end));
+                }
+            }
+            Receiver::Unknown => {} // whoever wants an answer asks again
+        }
+    }
+
+    /// The receiver of a message.
+    fn receiver(&self, replicas: &Replicas, env: &Env, message: &Message) -> Receiver {
+        if !env.is_clustered() {
+            return Receiver::Here;
+        }
+        let log = match message {
+            Message::Join(Join { id, .. }) | Message::Marked(End { id, .. }) => {
+                transaction_log(env, id)
+            }
+            Message::Joined { join, .. } => env.log_at(&join.place),
+            Message::End(end) if env.log_at(&end.place).is_none() => {
+                return Receiver::Missing(end.clone());
+            }
+            Message::End(end) => env.log_at(&end.place),
+        };
+        match log.and_then(|log| replicas.leader_of(log)) {
+            Some((node, _)) if node == env.me() => Receiver::Here,
+            Some((node, _)) => Receiver::Node(node),
+            None => Receiver::Unknown,
+        }
+    }
+
+    /// Hands a message to its receiver on this node.
+    pub(crate) fn deliver(
+        &mut self,
+        controller: &mut Controller,
+        replicas: &mut Replicas,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+        message: Message,
+    ) {
+        match message {
+            Message::Join(join) => self.messages.joins.push(join),
+            Message::Joined { join, done } => {
+                if let Some(log) = led_log_at(replicas, env, &join.place)
+                    && replicas.leadership_mut(log).is_some_and(|led| led.joined.said(&join, done))
+                {
+                    env.waits.told(log);
+                }
+            }
+            Message::End(end) => self.on_marker(replicas, env, ctx, end),
+            Message::Marked(end) => self.on_marker_written(controller, replicas, env, ctx, &end),
+        }
+    }
+
+    /// Each record of a transaction lists all its partitions. So those that join in one step are
+    /// added with one record, or a Produce request would cost the square of its partitions.
+    fn serve_joins(
+        &mut self,
+        controller: &mut Controller,
+        replicas: &mut Replicas,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+    ) {
+        let joins = std::mem::take(&mut self.messages.joins);
+        if joins.is_empty() {
+            return;
+        }
+        let key = |join: &Join| (join.producer.id, join.producer.epoch, join.place.clone());
+        let repeated: BTreeSet<_> = joins.iter().map(key).collect();
+        self.messages.written.retain(|(_, outgoing)| match outgoing {
+            Outgoing::Message(Message::Join(deferred)) => !repeated.contains(&key(deferred)),
+            _ => true,
+        });
+        let same = |a: &Join, b: &Join| (a.producer, a.adds, &a.id) == (b.producer, b.adds, &b.id);
+        for together in joins.chunk_by(same) {
+            let Join { id, producer, adds, .. } = &together[0];
+            let places = together.iter().map(|join| join.place.clone());
+            let add = |all: &mut Transactions, turn: &mut Turn<'_>| {
+                all.add(turn, id, *producer, places, OWN_EPOCHS)
+            };
+            let is_batch = *adds && together.len() > 1;
+            let added =
+                is_batch.then(|| self.transact(controller, replicas, env, ctx, id, add).map(drop));
+            // Other refusals are cheap to find again.
+            let refusal = added
+                .and_then(Result::err)
+                .filter(|why| matches!(why, Refusal::Capped | Refusal::TooLarge));
+            together.iter().for_each(|join| {
+                self.on_verification_request(controller, replicas, env, ctx, join.clone(), refusal)
+            });
+        }
+    }
+
+    /// A partition asks whether it is part of a transaction.
+    fn on_verification_request(
+        &mut self,
+        controller: &mut Controller,
+        replicas: &mut Replicas,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+        join: Join,
+        refusal: Option<Refusal>,
+    ) {
+        let Join { id, producer, place, adds, .. } = &join;
+        if env.is_clustered()
+            && self.transactions.runtime.coordinator_of(replicas, env, id).is_err()
+        {
+            return; // it is another node's by now, which will be asked
+        }
+        ctx.request.reads.clear();
+        let done = self.transact(controller, replicas, env, ctx, id, |all, turn| match adds {
+            _ if let Some(why) = refusal => Err(why),
+            true => all.add(turn, id, *producer, [place.clone()], OWN_EPOCHS),
+            false => all.has(id, *producer, place),
+        });
+        let (mut needs, message) = match done {
+            Ok(((), needs)) => {
+                let since = self.transaction_through(replicas, env, id);
+                (needs, Message::Joined { join, done: Ok(since) })
+            }
+            // The last one still ends, which takes a moment: then it is asked again.
+            Err(Refusal::Ending)
+                if let Some(need) = self.transaction_progress(replicas, env, id) =>
+            {
+                ctx.request.reads.clear();
+                (Needs::from(need), Message::Join(join))
+            }
+            Err(why) => (Needs::none(), Message::Joined { join, done: Err(why) }),
+        };
+        replicas.confirm_reads(env, ctx, &mut needs);
+        self.messages.written.push((needs, Outgoing::Message(message)));
+    }
+
+    /// A coordinator asks a partition to write a marker.
+    fn on_marker(
+        &mut self,
+        replicas: &mut Replicas,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+        end: End,
+    ) {
+        let Some(log) = led_log_at(replicas, env, &end.place) else {
+            // It was deleted, with all that was in it; or another node leads it by now.
+            if !env.is_clustered() {
+                self.messages.sent.push_back(Message::Marked(end));
+            }
+            return;
+        };
+        let Some(writer) = self.inherited_transaction(replicas, env, log, end.marker.producer.id)
+        else {
+            return self.write_marker(replicas, env, ctx, log, end);
+        };
+        if !end.marker.can_end(writer) {
+            // It is for another transaction, which has nothing open here.
+            return self.acknowledge_marker(replicas, env, log, end, false);
+        }
+        // Before KIP-890 a producer's transactions share an epoch, so this may be a delayed
+        // duplicate of an earlier marker. Only the coordinator can tell.
+        let coordinator = transaction_log(env, &end.id).and_then(|log| replicas.leader_of(log));
+        let can_ask = !coordinator.is_some_and(|(node, _)| env.peers.predates_queries(node));
+        match end.marker.producer == writer && can_ask {
+            true => self.request_outcome(replicas, env, ctx, log, writer.id),
+            false => self.write_marker(replicas, env, ctx, log, end),
+        }
+    }
+
+    /// Ends a transaction in a partition that this node leads.
+    pub(super) fn write_marker(
+        &mut self,
+        replicas: &mut Replicas,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+        log: LogId,
+        end: End,
+    ) {
+        let before = replicas.partition(log).end();
+        let done = replicas.append_end(env, ctx.now, log, &end);
+        if done == Err(Stale::Coordinator) {
+            return; // it has been replaced, and will find out
+        }
+        let partition = replicas.partition(log);
+        let (is_appended, index) = (partition.end() > before, partition.index);
+        if done.is_ok() && *end.place.0 == *OFFSETS_TOPIC {
+            self.on_offsets_marker(
+                replicas,
+                env,
+                ctx,
+                index,
+                end.marker.producer.id,
+                end.marker.commits,
+            );
+        }
+        self.acknowledge_marker(replicas, env, log, end, is_appended);
+    }
+
+    /// Tells the coordinator that the transaction is not open here, once that is certain.
+    fn acknowledge_marker(
+        &mut self,
+        replicas: &mut Replicas,
+        env: &mut Env,
+        log: LogId,
+        end: End,
+        is_appended: bool,
+    ) {
+        let mut needs = Needs::from(replicas.partition(log).all_committed());
+        if !is_appended {
+            // It could be open under a later leader.
+            needs.add(replicas.confirm_leadership(env, log));
+        }
+        let needs = mutant!(R14, needs, Needs::none());
+        self.messages.written.push((needs, Outgoing::Message(Message::Marked(end))));
+    }
+}
+
+/// The log of the coordinator of a transactional id.
+fn transaction_log(env: &Env, id: &str) -> Option<LogId> {
+    let partitions = &env.metadata.topic(TRANSACTION_TOPIC)?.partitions;
+    Some(partitions[partition_of(id, partitions.len()) as usize].log)
+}
+
+/// The log of a partition, if this node leads it.
+fn led_log_at(replicas: &Replicas, env: &Env, place: &Place) -> Option<LogId> {
+    env.log_at(place).filter(|log| replicas.leads(*log))
+}

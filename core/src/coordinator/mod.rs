@@ -1,0 +1,116 @@
+//! The group and transaction coordinators of this node, and the messages between them and the
+//! partitions. Their rules are the pure machines of [`crate::group`] and [`crate::txn`].
+
+mod barriers;
+pub(crate) mod groups;
+mod messages;
+mod orphans;
+mod queries;
+pub(crate) mod runtime;
+pub(crate) mod transactions;
+
+use crate::controller::Controller;
+use crate::env::{Env, TurnContext};
+use crate::replicas::Replicas;
+use barriers::Barriers;
+use groups::GroupCoordinators;
+use messages::MessageQueue;
+use sordini_log::{Mono, Wall};
+use sordini_wire::api::ApiKey;
+use transactions::TransactionCoordinators;
+
+/// The least memory that a group, an offset or a transactional id is charged, in bytes.
+const ENTRY_BYTES_MIN: u64 = 250;
+
+/// Items that a request may have for each partition: its topic, itself, its replicas or settings.
+const ITEMS_PER_PARTITION: usize = 8;
+
+/// Array items in any request.
+const ITEMS_MAX: usize = 1_000_000;
+
+/// See the module.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Coordinators {
+    groups: GroupCoordinators,
+    transactions: TransactionCoordinators,
+    messages: MessageQueue,
+    barriers: Barriers,
+}
+
+impl Coordinators {
+    pub fn groups(&self) -> &GroupCoordinators {
+        &self.groups
+    }
+
+    pub fn transactions(&self) -> &TransactionCoordinators {
+        &self.transactions
+    }
+
+    /// Expires what would be due at these later times.
+    pub(crate) fn age_coordinators(
+        &mut self,
+        controller: &mut Controller,
+        replicas: &mut Replicas,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+        until: Mono,
+        wall: Wall,
+    ) {
+        for index in self.groups.runtime.indexes() {
+            self.with_groups(replicas, env, ctx, index, |groups, turn| groups.expire(turn, wall));
+        }
+        for index in self.transactions.runtime.indexes() {
+            self.with_transactions(controller, replicas, env, ctx, index, |transactions, turn| {
+                transactions.time_out(turn, until);
+                transactions.expire(turn, wall);
+            });
+        }
+    }
+
+    /// How many array items a request may have. It may name everything that exists, and beyond
+    /// that as much as its API serves in some 30 ms.
+    pub(crate) fn request_items_max(&self, env: &Env, key: i16) -> usize {
+        let (groups, transactions) = self.coordinator_memory();
+        let coordinated = ((groups + transactions) / ENTRY_BYTES_MIN) as usize;
+        // Deleted partitions count, since clients go on naming them.
+        let partitions = ITEMS_PER_PARTITION.saturating_mul(env.metadata.log_next().0 as usize);
+        let (users, nodes) = (env.metadata.users().len(), env.metadata.nodes().len().max(1));
+        let items = match ApiKey(key).api().map_or("", |api| api.name) {
+            "JoinGroup" | "SyncGroup" | "LeaveGroup" => ITEMS_MAX,
+            "Fetch" | "OffsetFetch" | "ConsumerGroupHeartbeat" => {
+                100_000 + partitions + coordinated
+            }
+            "FindCoordinator" => 60_000 + coordinated * nodes,
+            "CreateTopics" | "CreatePartitions" => 50_000,
+            "AlterUserScramCredentials" => 5000,
+            "CreateAcls" | "DeleteAcls" | "AlterClientQuotas" => 15_000,
+            _ => 15_000 + partitions + coordinated + users,
+        };
+        items.min(ITEMS_MAX)
+    }
+
+    /// What the group and the transaction coordinators count towards their caps, in bytes.
+    pub(crate) fn coordinator_memory(&self) -> (u64, u64) {
+        (self.groups.runtime.memory(), self.transactions.runtime.memory())
+    }
+
+    /// Starts and stops coordinators so that they match the partitions that this node leads.
+    pub(crate) fn follow_leaderships(
+        &mut self,
+        controller: &mut Controller,
+        replicas: &mut Replicas,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+    ) {
+        self.follow_group_leaderships(replicas, env, ctx);
+        self.follow_transaction_leaderships(controller, replicas, env, ctx);
+    }
+
+    /// When a coordinator, or a delayed message, is due next.
+    pub(crate) fn deadline(&self) -> Option<Mono> {
+        [self.messages.deadline(), self.groups.deadline(), self.transactions.deadline()]
+            .into_iter()
+            .flatten()
+            .min()
+    }
+}

@@ -1,0 +1,80 @@
+//! Confirmed reads of other nodes' state.
+
+use super::Coordinators;
+use crate::base::Needs;
+use crate::env::{Env, TurnContext};
+use crate::peers::frame::{Frame, Query};
+use crate::replicas::Replicas;
+use sordini_log::LogId;
+use sordini_raft::NodeId;
+
+impl Coordinators {
+    /// Sends a query to any node, including this one.
+    pub(super) fn send_query(
+        &mut self,
+        replicas: &mut Replicas,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+        to: NodeId,
+        query: Query,
+    ) {
+        match to == env.me() {
+            true => self.handle_query(replicas, env, ctx, to, query),
+            false => env.peers.route(to, Frame::Query(query)),
+        }
+    }
+
+    /// Handles a query, or the response to one.
+    pub(crate) fn handle_query(
+        &mut self,
+        replicas: &mut Replicas,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+        from: NodeId,
+        query: Query,
+    ) {
+        match query {
+            Query::MetadataEndRequest { number } if replicas.is_controller() => {
+                let needs: Needs =
+                    replicas.confirm_leadership(env, LogId::METADATA).into_iter().collect();
+                let end = replicas.partition(LogId::METADATA).high_watermark();
+                self.messages.respond(needs, from, Query::MetadataEndResponse { number, end });
+            }
+            Query::MetadataEndRequest { .. } => {}
+            Query::MetadataEndResponse { number, end } => {
+                self.barriers.on_response(number, end);
+            }
+            Query::OutcomeRequest(question) => {
+                self.on_outcome_request(replicas, env, from, question)
+            }
+            Query::OutcomeResponse(question, outcome) => {
+                self.on_outcome(replicas, env, ctx, &question, outcome);
+            }
+        }
+    }
+
+    /// Passes the barriers that the metadata have reached, and asks the controller about the rest.
+    pub(crate) fn barriers_tick(
+        &mut self,
+        replicas: &mut Replicas,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+    ) {
+        if self.barriers.advance(env.metadata.end()) {
+            self.retry_unplaced_ends(env);
+        }
+        let Some(request) = self.barriers.next_request() else { return };
+        let Some((controller, _)) = replicas.leader_of(LogId::METADATA) else { return };
+        self.send_query(
+            replicas,
+            env,
+            ctx,
+            controller,
+            Query::MetadataEndRequest { number: request.number() },
+        );
+        if env.peers.predates_queries(controller) && env.peers.is_heard(controller) {
+            // The high watermark in its heartbeats is all that such a controller offers.
+            self.barriers.wait_for_heartbeats(request, replicas.known_metadata_end());
+        }
+    }
+}

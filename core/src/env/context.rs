@@ -1,0 +1,63 @@
+//! The context of one step, and of the request that it serves.
+
+use crate::acl::{Asker, Asks, Denials};
+use crate::auth::Principal;
+use crate::base::ListenerId;
+use crate::group::Client;
+use crate::seam::{DiskOp, Fact, Job};
+use sordini_log::{LogId, Now, Offset};
+
+/// The time of a step, and where its effects go.
+pub struct TurnContext<'a> {
+    /// Time and free disk space.
+    pub now: Now,
+    /// Operations for the disk.
+    pub disk: &'a mut Vec<DiskOp>,
+    /// Jobs for the workers.
+    pub jobs: &'a mut Vec<Job>,
+    /// Events for logs, metrics and the simulator's checks.
+    pub facts: &'a mut Vec<Fact>,
+    /// The current request; the default while the broker does its own work.
+    pub request: RequestContext,
+}
+
+/// Who sent a request, and what serving it has noted so far.
+#[derive(Debug, Default)]
+pub struct RequestContext {
+    /// How long it has been stalled or held, ms.
+    pub stalled_ms: u64,
+    /// Its size.
+    pub bytes: usize,
+    /// Its client id and address.
+    pub client: Client,
+    /// The authenticated principal.
+    pub principal: Principal,
+    /// The operations that its API may check.
+    pub asks: Asks,
+    /// What its ACL checks have denied.
+    pub denials: Denials,
+    /// Whether its connection was throttled since its last Fetch.
+    pub has_waited: bool,
+    /// The listener that it arrived on.
+    pub listener: ListenerId,
+    /// Leader state that it has read, to be confirmed before the response is sent.
+    pub(crate) reads: Vec<LeaderRead>,
+}
+
+/// A request has read state that only the leader of a log has.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct LeaderRead {
+    pub log: LogId,
+    /// The end of the log before the request.
+    pub end: Offset,
+    /// The response, even an error, shows what the log says below this offset.
+    pub shown: Offset,
+}
+
+impl TurnContext<'_> {
+    /// The subject of the current request's ACL checks.
+    pub fn asker(&self) -> Asker<'_> {
+        let RequestContext { principal, client, asks, denials, .. } = &self.request;
+        Asker { principal, host: client.host, asks, denials: Some(denials) }
+    }
+}

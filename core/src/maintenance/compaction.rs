@@ -1,0 +1,516 @@
+//! Log compaction: which log is cleaned next, and what its cleaning waits for.
+//!
+//! One log is cleaned at a time. [`Cleaning`] asks for disk operations, worker tasks and a decision,
+//! and yields between steps. `log.cleaner.io.max.bytes.per.second` throttles it.
+//!
+//! How far a log is compacted is committed to the metadata log before any file changes
+//! ([`decision`]). A replica or a new process whose files are behind that decision first applies it
+//! exactly. [`space`] bounds the disk space that is needed.
+//!
+//! Only segments that the last checkpoint names are cleaned, and the result takes effect with the
+//! next one. So a checkpoint is requested when nothing can proceed without one.
+
+mod decision;
+mod space;
+
+use super::Maintenance;
+use crate::config::lookup::Lookup;
+use crate::controller::Controller;
+use crate::env::{Env, Stage, Suspicion, Ticket, TurnContext};
+use crate::metadata::TopicId;
+use crate::partition::compaction::{Dirt, Facts, dirt};
+use crate::partition::log_config;
+use crate::replicas::Replicas;
+use crate::seam::{DiskError, DiskErrorKind, DiskResult, Job};
+use sordini_log::clean::{
+    Aborted, CleanPoint, Cleaned, Cleaning, NewestOffsets, Output, Plan, Step,
+};
+use sordini_log::disk::{DiskOk, OpKind};
+use sordini_log::segment::Segment;
+use sordini_log::span::Spans;
+use sordini_log::{Epoch, Generation, LogId, Mono, Now, Offset};
+use sordini_mutant::mutant;
+use sordini_raft::consensus::ReplicaId;
+use space::Pause;
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+/// How soon the logs are looked at after one that every start reads has grown, ms.
+const HURRIED_MS: u64 = 1000;
+/// Keys that a replica takes at once to catch up, however small its dedupe buffer is.
+const CATCH_UP_KEYS_MIN: usize = 10_000;
+
+/// What is compacted now.
+#[derive(Clone, Debug, Default)]
+pub struct Compactor {
+    work: Option<ActiveCleaning>,
+    /// Counts cleanings: what comes back late belongs to none.
+    number: u64,
+    /// When the logs are looked at next.
+    look_at: Option<Mono>,
+    logs: BTreeMap<LogId, LogState>,
+}
+
+/// What the compactor remembers of a log, in memory only.
+#[derive(Clone, Debug, Default)]
+struct LogState {
+    /// The clean points that other replicas reported last.
+    reported: BTreeMap<ReplicaId, CleanPoint>,
+    /// The point to which the segments are known to be compacted and no further. An interrupted
+    /// cleaning or a repair may leave parts that are ahead of the stored clean point.
+    exact: Option<CleanPoint>,
+    warned_at: Option<Mono>,
+}
+
+/// A cleaning under way.
+#[derive(Clone, Debug)]
+struct ActiveCleaning {
+    log: LogId,
+    /// The log's generation and leader epoch when the cleaning began.
+    generation: Generation,
+    epoch: Epoch,
+    pause: Option<Pause>,
+    /// Whose the log is.
+    partition: (TopicId, i32),
+    cleaning: Cleaning,
+    /// Operations of the disk that have not come back.
+    outstanding: usize,
+    /// What was read or written last.
+    moved: Moved,
+    /// What the disk does when that has taken its time, and when that is.
+    held: Option<(Mono, Vec<OpKind>)>,
+    /// What was decided already.
+    decided: Option<CleanPoint>,
+    /// Tombstones from here on stay whatever is decided: something in front of them cannot be read.
+    horizon_max: Offset,
+    /// How far the log will be clean, and when that was said; what follows waits until the metadata
+    /// show it.
+    decision: Option<(Offset, Mono)>,
+}
+
+/// Bytes that the disk was asked to read or write.
+#[derive(Clone, Copy, Debug, Default)]
+struct Moved {
+    since: Mono,
+    bytes: u64,
+}
+
+/// What is to be cleaned of a log.
+struct Choice {
+    log: LogId,
+    segments: usize,
+    until: Offset,
+    decided: Option<CleanPoint>,
+}
+
+impl Moved {
+    fn new(ops: &[OpKind], since: Mono) -> Moved {
+        let bytes = ops.iter().map(|op| match op {
+            OpKind::Read { len, .. } => *len,
+            OpKind::Write { data, .. } => data.len(),
+            _ => 0,
+        });
+        Moved { since, bytes: bytes.sum() }
+    }
+
+    /// When more may follow if so many bytes may be moved in a second. Without any, that is never.
+    fn follow_at(self, bytes_per_second: f64) -> Mono {
+        let ns = self.bytes as f64 * 1e9 / bytes_per_second;
+        Mono(self.since.0.saturating_add(ns as u64))
+    }
+}
+
+impl Compactor {
+    /// Whether it is at work on a log.
+    pub fn has(&self, log: LogId) -> bool {
+        self.work.as_ref().is_some_and(|work| work.log == log)
+    }
+
+    /// Some segments of a log were replaced, and not by a complete cleaning.
+    pub fn partly_rewritten(&mut self, log: LogId) {
+        self.logs.entry(log).or_default().exact = None;
+    }
+
+    /// When it wants to look at the logs, or goes on after a rest.
+    pub fn deadline(&self, rolled_at: Option<Mono>) -> Option<Mono> {
+        let hurried = rolled_at.map_or(Mono(u64::MAX), |at| at.after_ms(HURRIED_MS));
+        match &self.work {
+            None => self.look_at.map(|at| at.min(hurried)),
+            Some(ActiveCleaning { pause: Some(pause), .. }) => Some(pause.poll_at),
+            Some(work) => work.held.as_ref().map(|(at, _)| *at).filter(|at| *at < Mono(u64::MAX)),
+        }
+    }
+}
+
+impl Maintenance {
+    /// End of a turn: continues a cleaning that waits, or begins one if it is time.
+    pub(crate) fn compact(
+        &mut self,
+        controller: &mut Controller,
+        replicas: &mut Replicas,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+    ) {
+        if let Some(at) = replicas.take_rolled_at() {
+            self.compactor.look_at =
+                self.compactor.look_at.map(|next| next.min(at.after_ms(HURRIED_MS)));
+        }
+        if env.stage != Stage::Serving {
+            return;
+        }
+        if self.is_cleaning(replicas, env, ctx, self.compactor.number) {
+            let work = self.compactor.work.as_mut().expect("just seen");
+            if let Some((through, at)) = work.decision {
+                self.wait_for_decision(controller, replicas, env, ctx, through, at);
+            } else if work.pause.is_some() {
+                self.resume_cleaning(controller, replicas, env, ctx);
+            } else if let Some((_, ops)) = work.held.take() {
+                self.submit_cleaning_io(replicas, env, ctx, ops);
+            }
+            return;
+        }
+        if self.compactor.look_at.is_none_or(|at| at <= ctx.now.mono) {
+            self.clean_dirtiest_log(controller, replicas, env, ctx);
+        }
+    }
+
+    /// Begins to clean the log that needs it most.
+    fn clean_dirtiest_log(
+        &mut self,
+        controller: &mut Controller,
+        replicas: &mut Replicas,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+    ) {
+        let lookup = Lookup { metadata: &env.metadata, config: &env.config };
+        let enable = lookup.broker("log.cleaner.enable");
+        let is_on = enable.is_none_or(|(word, _)| !word.eq_ignore_ascii_case("false"));
+        let backoff_ms = u64::try_from(lookup.number("log.cleaner.backoff.ms")).unwrap_or(0);
+        self.compactor.look_at = Some(ctx.now.mono.after_ms(backoff_ms.max(1)));
+        self.prune_clean_points(replicas);
+        if !is_on {
+            return;
+        }
+        let (choices, others_wait) = self.dirty_logs(replicas, env, ctx.now);
+        let waits = others_wait || replicas.storage().has_cleaned();
+        // Where one cannot begin, as in a damaged log, it is the next one's turn.
+        let begins = choices
+            .iter()
+            .any(|choice| self.begin_cleaning(controller, replicas, env, ctx, choice));
+        // What nobody can go on without.
+        replicas.request_checkpoint_if(!begins && waits);
+    }
+
+    /// The logs that can be cleaned, most urgent first, and whether others wait for a checkpoint. A
+    /// decision that is already committed comes first.
+    fn dirty_logs(&self, replicas: &mut Replicas, env: &Env, now: Now) -> (Vec<Choice>, bool) {
+        let wall = replicas.wall(now);
+        let (mut all, mut waits) = (Vec::<(Option<Dirt>, Choice)>::new(), false);
+        let mut to_roll = Vec::new();
+        for (log, partition) in replicas.partitions() {
+            let is_ours = partition.config.cleanup_compact && *log != LogId::METADATA;
+            if !is_ours || replicas.storage().needs_checkpoint(*log) || self.repairs.has(*log) {
+                continue;
+            }
+            let segments = replicas.storage().segments(*log);
+            let clean = replicas.storage().clean_point(*log).through.max(partition.start());
+            let checkpointed = replicas.storage().checkpointed(*log);
+            let compaction = env.compaction_of(partition.topic, partition.index);
+            let decided = compaction.point;
+            let is_named = |count: usize| segments[..count].iter().all(|s| s.next <= checkpointed);
+            if decided.through > clean {
+                let count = segments.partition_point(|s| s.base < decided.through);
+                // A marker may lie far behind the records that it aborts.
+                if decided.through > partition.last_stable_offset() {
+                    continue;
+                }
+                let committed = partition.high_watermark();
+                let is_ready =
+                    |pair: &&[Segment]| pair[0].next <= checkpointed && pair[1].base <= committed;
+                let ready = segments.windows(2).take(count).take_while(is_ready).count();
+                let until = segments.get(ready).map_or(clean, |s| s.base).min(decided.through);
+                // A replica that never catches up with the latest decision must not hold back the
+                // horizon forever.
+                if until == decided.through || clean < compaction.next && compaction.next <= until {
+                    let (log, decided) = (*log, Some(decided));
+                    all.push((None, Choice { log, segments: ready, until, decided }));
+                }
+                waits |= !is_named(count);
+                if count == segments.len() {
+                    // Where it was decided a new one had begun.
+                    to_roll.push(*log);
+                }
+                continue;
+            }
+            if !replicas.leads(*log) {
+                continue;
+            }
+            let stable = mutant!(K07, partition.last_stable_offset(), partition.end());
+            // A log that grows all the time always has some that the checkpoint does not name yet.
+            let named = segments.partition_point(|s| s.next <= checkpointed);
+            let named = &segments[..segments.len().min(named + 1)];
+            let facts = Facts { config: &partition.config, segments, clean, stable, now: wall };
+            let Some(dirt) = dirt(Facts { segments: named, ..facts }) else {
+                waits |= dirt(facts).is_some();
+                continue;
+            };
+            let until = segments[dirt.segments].base;
+            let choice = Choice { log: *log, segments: dirt.segments, until, decided: None };
+            all.push((Some(dirt), choice));
+        }
+        to_roll.into_iter().for_each(|log| replicas.end_segment(log));
+        all.sort_by_key(|(dirt, _)| dirt.map(Reverse));
+        (all.into_iter().map(|(_, choice)| choice).collect(), waits)
+    }
+
+    /// Begins a cleaning. False if that is not possible now.
+    fn begin_cleaning(
+        &mut self,
+        controller: &mut Controller,
+        replicas: &mut Replicas,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+        choice: &Choice,
+    ) -> bool {
+        let log = choice.log;
+        let segments = replicas.storage().segments(log);
+        let behind = segments.iter().skip(1).map(|next| next.base);
+        let all = segments.iter().copied().zip(behind).take(choice.segments);
+        let faulty = replicas.storage().faulty(log);
+        let is_whole = |s: &Segment| s.bytes > 0 && !faulty.touches(s.base, s.next);
+        let damaged = segments[..choice.segments].iter().find(|s| !is_whole(s));
+        let horizon_max = damaged.map_or(Offset(u64::MAX), |s| s.base);
+        let sources: Vec<(Segment, Offset)> = all.filter(|(s, _)| is_whole(s)).collect();
+        let partition = replicas.partition(log);
+        // Skipping a segment would leave this replica with records that the others have dropped.
+        let needs_repair = faulty.touches(Offset(0), segments[choice.segments].base)
+            || partition.lacks().is_some();
+        if needs_repair && partition.replicated.is_shared() {
+            let why = "it has damaged records; waiting for their repair from another replica";
+            self.warn_uncleanable(replicas, ctx, log, why);
+            return false;
+        }
+        let largest = sources.iter().map(|(s, _)| s.bytes).max();
+        if !largest.is_some_and(|bytes| self.has_space_to_clean(replicas, ctx, log, bytes)) {
+            return false;
+        }
+        if !replicas.detach_aborted_index(env, ctx, log) {
+            return false;
+        }
+        let Some(round) = replicas.begin_rewrite(log) else { return false };
+        let lookup = Lookup { metadata: &env.metadata, config: &env.config };
+        let bytes_max = lookup.number("log.cleaner.dedupe.buffer.size").max(0) as u64;
+        let partition = replicas.partition(log);
+        let (start, until) = (partition.start(), choice.until);
+        let mut aborted = Aborted::default();
+        for one in partition.transactions.aborted.between(start, until) {
+            aborted.add(one.producer_id, one.first, one.marker);
+        }
+        let plan = Plan {
+            dir: replicas.storage().dir(log).clone(),
+            config: log_config(&partition.config),
+            round,
+            sources,
+            from: replicas.storage().clean_point(log).through.max(start),
+            until,
+            aborted,
+            // A replica that is many decisions behind may need several cleanings.
+            keys_max: match choice.decided {
+                None => env.limits.compaction_keys_max.min(NewestOffsets::capacity(bytes_max)),
+                Some(_) => NewestOffsets::capacity(bytes_max).max(CATCH_UP_KEYS_MIN),
+            },
+            piece_bytes: env.limits.compaction_piece_bytes,
+        };
+        let (epoch, partition) = (partition.epoch(), (partition.topic, partition.index));
+        let mut cleaning = Cleaning::new(plan);
+        let step = cleaning.go_on();
+        self.compactor.number += 1;
+        self.compactor.work = Some(ActiveCleaning {
+            log,
+            generation: replicas.storage().generation(log),
+            epoch,
+            pause: None,
+            partition,
+            cleaning,
+            outstanding: 0,
+            moved: Moved::default(),
+            held: None,
+            decided: choice.decided,
+            horizon_max,
+            decision: None,
+        });
+        self.continue_cleaning(controller, replicas, env, ctx, step);
+        true
+    }
+
+    /// Runs a cleaning until it waits for the disk, a worker or the metadata.
+    pub(super) fn continue_cleaning(
+        &mut self,
+        controller: &mut Controller,
+        replicas: &mut Replicas,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+        mut step: Step,
+    ) {
+        loop {
+            let work = self.compactor.work.as_mut().expect("a cleaning is under way");
+            step = match step {
+                Step::Disk(ops) if ops.is_empty() => work.cleaning.go_on(),
+                Step::Disk(ops) => return self.submit_cleaning_io(replicas, env, ctx, ops),
+                Step::Work(task) => {
+                    let number = self.compactor.number;
+                    return ctx.jobs.push(Job::Compact { number, task });
+                }
+                Step::Decide { through } => match work.decided {
+                    Some(point) => self.apply_decision(replicas, point.horizon),
+                    None => return self.decide(controller, replicas, env, ctx, through),
+                },
+                // Counting what is written a second time leaves half of the space to producers.
+                Step::Space { bytes, written } => {
+                    match replicas.storage().has_room_for(ctx.now, bytes + written) {
+                        true => work.cleaning.go_on(),
+                        false => work.cleaning.end_stage(),
+                    }
+                }
+                Step::Stage { sources, segments } => {
+                    let (log, mended) = (work.log, Spans::default());
+                    work.pause = Some(Pause::new(ctx.now.mono));
+                    self.compactor.partly_rewritten(log);
+                    let (round, point) =
+                        (replicas.storage().round(log), replicas.storage().clean_point(log));
+                    let cleaned = Cleaned { round, sources, segments, point, mended };
+                    return replicas.finish_rewrite(log, cleaned);
+                }
+                Step::Done(cleaned) => {
+                    let (log, point) = (work.log, cleaned.point);
+                    let is_complete = work.decided.is_none_or(|d| d.through == point.through);
+                    self.compactor.logs.entry(log).or_default().exact =
+                        is_complete.then_some(point);
+                    self.compactor.work = None;
+                    self.compactor.look_at = Some(ctx.now.mono);
+                    return replicas.finish_rewrite(log, cleaned);
+                }
+            };
+        }
+    }
+
+    /// Submits disk operations of a cleaning, or holds them if it is throttled.
+    fn submit_cleaning_io(
+        &mut self,
+        replicas: &Replicas,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+        ops: Vec<OpKind>,
+    ) {
+        let (number, now) = (self.compactor.number, ctx.now.mono);
+        let lookup = Lookup { metadata: &env.metadata, config: &env.config };
+        let bytes_per_second = lookup.double("log.cleaner.io.max.bytes.per.second");
+        let work = self.compactor.work.as_mut().expect("a cleaning is under way");
+        let at = work.moved.follow_at(bytes_per_second);
+        if at > now {
+            work.held = Some((at, ops));
+            return;
+        }
+        (work.moved, work.outstanding) = (Moved::new(&ops, now), ops.len());
+        for op in ops {
+            replicas.submit(env, ctx, op, Ticket::Compaction(number));
+        }
+    }
+
+    /// A disk operation of a cleaning has completed.
+    pub(crate) fn on_cleaning_io(
+        &mut self,
+        controller: &mut Controller,
+        replicas: &mut Replicas,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+        number: u64,
+        result: DiskResult,
+    ) {
+        if !self.is_cleaning(replicas, env, ctx, number) {
+            return;
+        }
+        let work = self.compactor.work.as_mut().expect("just seen");
+        work.outstanding -= 1;
+        let step = match result {
+            Ok(DiskOk::Bytes(bytes)) => work.cleaning.read(bytes),
+            Ok(_) if work.outstanding > 0 => return,
+            Ok(_) => work.cleaning.go_on(),
+            Err(error) => return self.fail_cleaning(replicas, env, ctx, error),
+        };
+        self.continue_cleaning(controller, replicas, env, ctx, step);
+    }
+
+    /// A worker has completed a task of a cleaning.
+    pub(crate) fn compacted(
+        &mut self,
+        controller: &mut Controller,
+        replicas: &mut Replicas,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+        number: u64,
+        output: Result<Output, DiskError>,
+    ) {
+        if !self.is_cleaning(replicas, env, ctx, number) {
+            return;
+        }
+        let work = self.compactor.work.as_mut().expect("just seen");
+        match output.and_then(|output| work.cleaning.worked(output)) {
+            Ok(step) => self.continue_cleaning(controller, replicas, env, ctx, step),
+            Err(error) => self.fail_cleaning(replicas, env, ctx, error),
+        }
+    }
+
+    /// Whether a cleaning still goes on. It ends when its log is deleted, truncated or reset.
+    fn is_cleaning(
+        &mut self,
+        replicas: &mut Replicas,
+        env: &Env,
+        ctx: &mut TurnContext<'_>,
+        number: u64,
+    ) -> bool {
+        if let Some(ActiveCleaning { log, generation, .. }) = self.compactor.work
+            && !(replicas.partitions().contains_key(&log)
+                && replicas.storage().generation(log) == generation)
+        {
+            self.abandon_cleaning(replicas, ctx);
+        }
+        let is_same = self.compactor.number == number && self.compactor.work.is_some();
+        is_same && env.stage == Stage::Serving
+    }
+
+    /// Ends the cleaning and removes the files of its current stage.
+    pub(super) fn abandon_cleaning(&mut self, replicas: &mut Replicas, ctx: &mut TurnContext<'_>) {
+        let ActiveCleaning { log, cleaning, .. } =
+            self.compactor.work.take().expect("the caller has it");
+        replicas.abandon_rewrite(log, cleaning.give_up(), ctx.disk);
+    }
+
+    /// Ends a cleaning after an error. Its files were never visible, and a later one starts again.
+    fn fail_cleaning(
+        &mut self,
+        replicas: &mut Replicas,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+        error: DiskError,
+    ) {
+        let ActiveCleaning { log, cleaning, .. } =
+            self.compactor.work.take().expect("the caller has it");
+        let place = cleaning.place();
+        replicas.abandon_rewrite(log, cleaning.give_up(), ctx.disk);
+        if error.kind == DiskErrorKind::Full {
+            self.warn_uncleanable(
+                replicas,
+                ctx,
+                log,
+                "the disk is full. Free up space or enlarge the disk",
+            );
+        } else if let Some((segment, from)) = place
+            && let Some(until) = replicas.storage().segment_end(log, segment)
+        {
+            let log = (log, replicas.storage().generation(log));
+            let suspicion = Suspicion { log, segment, from, until, bytes: u64::from(u32::MAX) };
+            replicas.suspect(env, ctx, suspicion, error);
+        }
+    }
+}

@@ -1,0 +1,55 @@
+//! Background work on logs: retention, compaction, scrubbing and repair.
+
+mod compaction;
+mod repair;
+mod retention;
+mod scrub;
+
+use crate::env::{Env, Stage, TurnContext};
+use crate::replicas::Replicas;
+use compaction::Compactor;
+use repair::Repairs;
+use retention::Retention;
+use scrub::Scrubber;
+use sordini_log::{LogId, Mono};
+
+/// See the module.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Maintenance {
+    retention: Retention,
+    compactor: Compactor,
+    scrubber: Scrubber,
+    repairs: Repairs,
+}
+
+impl Maintenance {
+    /// Whether a cleaning or a repair is rewriting segments of a log.
+    pub(crate) fn is_rewriting(&self, log: LogId) -> bool {
+        self.compactor.has(log) || self.repairs.has(log)
+    }
+
+    /// Makes retention due at once, as the node begins to serve.
+    pub(crate) fn start(&mut self, now: Mono) {
+        self.retention.begin(now);
+    }
+
+    /// Runs the scrubber and the retention check, each if it is due.
+    pub(crate) fn tick(
+        &mut self,
+        replicas: &mut Replicas,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+    ) {
+        self.scrub(replicas, env, ctx);
+        if env.stage == Stage::Serving {
+            self.retention_tick(replicas, env, ctx);
+        }
+    }
+
+    /// When any of the tasks is due next.
+    pub(crate) fn deadline(&self, replicas: &Replicas, env: &Env) -> Option<Mono> {
+        let compactor = self.compactor.deadline(replicas.rolled_at());
+        let deadlines = [Some(self.retention.deadline()), compactor, self.scrubber.deadline()];
+        deadlines.into_iter().flatten().min().filter(|_| env.stage == Stage::Serving)
+    }
+}

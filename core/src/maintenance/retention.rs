@@ -1,0 +1,96 @@
+//! The periodic retention check, and the expiry of producer state.
+
+use super::Maintenance;
+use crate::config::lookup::Lookup;
+use crate::env::{Env, TurnContext};
+use crate::partition::retention::{SegmentFacts, expired};
+use crate::replicas::Replicas;
+use sordini_log::segment::Segment;
+use sordini_log::{LogId, Mono, Wall};
+use sordini_marks::Mark;
+
+/// A journal says in whole seconds when something was appended, and so does who recovers from it.
+const WALL_GRAIN_MS: i64 = 1000;
+
+/// When periodic work is due next.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Retention {
+    retention_at: Mono,
+    producers_at: Mono,
+}
+
+impl Retention {
+    /// Makes everything due.
+    pub fn begin(&mut self, now: Mono) {
+        (self.retention_at, self.producers_at) = (now, now);
+    }
+
+    pub fn deadline(&self) -> Mono {
+        self.retention_at.min(self.producers_at)
+    }
+}
+
+impl Maintenance {
+    /// Expires producers and applies retention in all partitions, each if it is due.
+    pub(super) fn retention_tick(
+        &mut self,
+        replicas: &mut Replicas,
+        env: &Env,
+        ctx: &mut TurnContext<'_>,
+    ) {
+        let mono = ctx.now.mono;
+        if self.retention.producers_at <= mono {
+            self.retention.producers_at = mono.after_ms(env.config.producer_check_ms);
+            let lookup = Lookup { metadata: &env.metadata, config: &env.config };
+            let expiry_ms = lookup.number("producer.id.expiration.ms");
+            replicas.expire_producers(ctx.now, expiry_ms);
+        }
+        if self.retention.retention_at > mono {
+            return;
+        }
+        self.retention.retention_at = mono.after_ms(env.config.retention_check_ms);
+        let logs: Vec<LogId> = replicas.partitions().keys().copied().collect();
+        let now = replicas.wall(ctx.now);
+        for log in logs {
+            if let Some(led) = replicas.leadership_mut(log) {
+                led.joined.expire(mono);
+            }
+            if log != LogId::METADATA && replicas.leads(log) {
+                self.apply_retention(replicas, log, now);
+            }
+        }
+    }
+
+    /// Drops the segments of one log that are too old or too many.
+    pub(crate) fn apply_retention(&self, replicas: &mut Replicas, log: LogId, now: Wall) {
+        let partition = replicas.partition(log);
+        if !partition.config.cleanup_delete {
+            return;
+        }
+        let config = &partition.config;
+        let segments = replicas.storage().segments(log);
+        // A segment takes no batch any more once the one after it was begun.
+        let grain = |at: Wall| Wall(at.0.saturating_add(WALL_GRAIN_MS));
+        let begun = segments.iter().skip(1).map(|s: &Segment| s.created);
+        let closed = begun.chain([partition.last_append()]).map(grain);
+        let faulty = replicas.storage().faulty(log);
+        let facts = |(s, appended): (&Segment, Wall)| SegmentFacts {
+            next: s.next,
+            bytes: s.bytes,
+            // Of records that are lost nobody knows the time; none of them is older than its append.
+            max_timestamp: match faulty.touches(s.base, s.next) {
+                true => s.max_timestamp.max(appended.0),
+                false => s.max_timestamp,
+            },
+            appended,
+        };
+        let segments: Vec<SegmentFacts> = segments.iter().zip(closed).map(facts).collect();
+        let high_watermark = partition.high_watermark();
+        let start =
+            expired(&segments, now, config.retention_ms, config.retention_bytes, high_watermark);
+        if let Some(start) = start.filter(|s| *s > partition.start()) {
+            replicas.marks().mark(Mark::SegmentsExpired);
+            replicas.trim(log, start);
+        }
+    }
+}

@@ -1,0 +1,113 @@
+//! Verifies old segments in the background, so that corruption is found while other replicas can
+//! still repair it.
+//!
+//! One piece is verified at a time. The pauses between pieces make one pass over all logs take
+//! `log.scrub.interval.ms`.
+
+use super::Maintenance;
+use crate::config::lookup::Lookup;
+use crate::env::{Env, Stage, Suspicion, Ticket, TurnContext};
+use crate::replicas::Replicas;
+use crate::seam::DiskResult;
+use sordini_log::disk::{DiskOk, Found};
+use sordini_log::{LogId, Mono, Offset};
+
+/// Bytes that are looked at in one go.
+const PIECE_BYTES: u32 = 4 << 20;
+/// The least rest between two pieces, ms.
+const PAUSE_MS: u64 = 50;
+/// How often the setting is looked at while it says that nothing is to be done, ms.
+const OFF_MS: u64 = 60_000;
+
+/// How far a round has come.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Scrubber {
+    log: LogId,
+    next: Offset,
+    /// When it goes on; `None` while the disk is asked, and before the first round.
+    at: Option<Mono>,
+    is_asked: bool,
+}
+
+impl Scrubber {
+    /// When `scrub` is wanted.
+    pub fn deadline(&self) -> Option<Mono> {
+        self.at
+    }
+}
+
+impl Maintenance {
+    /// Verifies the next piece if it is time.
+    pub(super) fn scrub(&mut self, replicas: &Replicas, env: &mut Env, ctx: &mut TurnContext<'_>) {
+        let now = ctx.now.mono;
+        if env.stage != Stage::Serving || self.scrubber.is_asked {
+            return;
+        }
+        match self.scrubber.at {
+            Some(at) if at <= now => {}
+            Some(_) => return,
+            // What was written just now is in memory.
+            None => {
+                return self.scrubber.at =
+                    Some(now.after_ms(self.scrub_pause(replicas, env, PIECE_BYTES)));
+            }
+        }
+        if scrub_interval_ms(env) == 0 {
+            return self.scrubber.at = Some(now.after_ms(OFF_MS));
+        }
+        let Scrubber { log, next, .. } = self.scrubber;
+        let rest = replicas.partitions().range(log..).map(|(log, _)| *log);
+        let piece = rest.into_iter().find_map(|at| {
+            let from = if at == log { next } else { Offset(0) };
+            replicas.storage().old_piece(at, from, PIECE_BYTES)
+        });
+        let Some((log, segment, (from, until), op)) = piece else {
+            let at = Some(now.after_ms(self.scrub_pause(replicas, env, PIECE_BYTES)));
+            return self.scrubber = Scrubber { at, ..Scrubber::default() };
+        };
+        self.scrubber = Scrubber { log, next: from, at: None, is_asked: true };
+        let (generation, bytes) = (replicas.storage().generation(log), u64::from(u32::MAX));
+        let piece = Suspicion { log: (log, generation), segment, from, until, bytes };
+        replicas.read_cold(env, ctx, log, op, Ticket::Scrub(piece));
+    }
+
+    /// The disk has located the batches of a piece.
+    pub(crate) fn on_scrub_located(
+        &mut self,
+        replicas: &mut Replicas,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+        piece: Suspicion,
+        result: DiskResult,
+    ) {
+        let (mut next, mut len) = (piece.until, PIECE_BYTES);
+        match result {
+            Ok(DiskOk::Found(Found::Range { next: until, len: bytes, .. })) => {
+                (next, len) = (until.min(piece.until), bytes);
+                replicas.verify_range(
+                    env,
+                    ctx,
+                    Suspicion { until: next, bytes: u64::from(bytes), ..piece },
+                );
+            }
+            Ok(_) => {
+                replicas.look_for_split_batch(env, ctx, piece.log.0, piece.segment, piece.from)
+            }
+            Err(error) => replicas.suspect(env, ctx, piece, error),
+        }
+        let at = Some(ctx.now.mono.after_ms(self.scrub_pause(replicas, env, len)));
+        self.scrubber = Scrubber { next, at, is_asked: false, ..self.scrubber };
+    }
+
+    /// The pause after a piece of this size, ms.
+    fn scrub_pause(&self, replicas: &Replicas, env: &Env, len: u32) -> u64 {
+        let all: u64 = replicas.partitions().keys().map(|log| replicas.storage().size(*log)).sum();
+        let share = f64::from(len) / all.max(u64::from(len)) as f64;
+        ((scrub_interval_ms(env) as f64 * share) as u64).max(PAUSE_MS)
+    }
+}
+
+fn scrub_interval_ms(env: &Env) -> u64 {
+    let lookup = Lookup { metadata: &env.metadata, config: &env.config };
+    lookup.number("log.scrub.interval.ms").max(0) as u64
+}

@@ -1,0 +1,49 @@
+//! The paths under which earlier releases exported what now belongs to the components.
+
+/// Forwarding to the controller.
+pub mod cluster {
+    pub use crate::controller::forwarding::ForwardedRequest as PassedOn;
+}
+
+/// What all coordinators share.
+pub mod coordinators {
+    pub use crate::controller::internal_topics::partition_of;
+    pub use crate::coordinator::runtime::{Absent, Runtime as Coordinators, StateMachine as Fold};
+}
+
+/// Corrupt records.
+pub mod damage {
+    pub use crate::env::Suspicion;
+}
+
+/// Conflicts between data directories.
+pub mod fencing {
+    pub use crate::admission::CONFLICT;
+}
+
+/// Group coordinators.
+pub mod groups {
+    pub use crate::controller::internal_topics::OFFSETS_TOPIC;
+    pub use crate::coordinator::groups::GroupCoordinators;
+}
+
+/// The owner of a data directory.
+pub mod owner {
+    pub use crate::replicas::owner::OTHER_NODE;
+}
+
+/// How requests name partitions.
+pub mod parts {
+    pub use crate::metadata::TopicRef;
+}
+
+/// Transaction coordinators.
+pub mod transactions {
+    pub use crate::controller::internal_topics::TRANSACTION_TOPIC;
+    pub use crate::coordinator::transactions::TransactionCoordinators;
+}
+
+/// Batches that wait for validation.
+pub mod work {
+    pub use crate::replicas::append::ValidationQueue as Work;
+}

@@ -1,0 +1,97 @@
+//! The stages of a node: recovery, joining, serving and shutdown.
+//!
+//! Every log gets a new leader epoch at a start. No client is served before the commit batch with
+//! those epochs is durable: a response of the new epoch must not depend on state that can vanish.
+
+use super::Node;
+use crate::env::{Stage, TurnContext};
+use crate::replicas::events::Restored;
+use crate::seam::Fact;
+use sordini_log::{LogId, Recovered, Wall};
+use sordini_marks::Mark;
+use std::time::Duration;
+
+impl Node {
+    /// For tests: does what would be due after so much idle time. Retention applies, offsets and
+    /// transactional ids expire, and open transactions time out.
+    pub fn age(&mut self, ctx: &mut TurnContext<'_>, by: Duration) {
+        let by_ms = i64::try_from(by.as_millis()).unwrap_or(i64::MAX);
+        let wall = Wall(self.replicas.wall(ctx.now).0.saturating_add(by_ms));
+        let until = ctx.now.mono + by;
+        let logs: Vec<LogId> = self.replicas.partitions().keys().copied().collect();
+        for log in logs.into_iter().filter(|log| *log != LogId::METADATA) {
+            self.maintenance.apply_retention(&mut self.replicas, log, wall);
+        }
+        self.coordinators.age_coordinators(
+            &mut self.controller,
+            &mut self.replicas,
+            &mut self.env,
+            ctx,
+            until,
+            wall,
+        );
+    }
+
+    /// Recovery has read the disk: restores the partitions and the metadata.
+    pub(super) fn on_recovered(&mut self, ctx: &mut TurnContext<'_>, found: Recovered) {
+        ctx.facts.extend(found.findings.iter().cloned().map(Fact::Warning));
+        let Restored { proposed, history } = match self.replicas.restore(&mut self.env, ctx, &found)
+        {
+            Ok(restored) => restored,
+            Err(why) => return ctx.facts.push(Fact::Fatal(why)),
+        };
+        self.controller.set_proposed(proposed);
+        self.admission.restore_history(history);
+        let committed = self.replicas.partition(LogId::METADATA).high_watermark();
+        let resumed = self.apply_metadata(ctx, committed);
+        self.replicas.marks().mark_if(Mark::ChangeResumed, resumed);
+        match self.env.is_clustered() {
+            // Peers must not learn of this directory id before it is durable.
+            true => self.replicas.metadata_applied(committed, true),
+            false => self.controller.register_cluster(&mut self.replicas, &mut self.env, ctx),
+        }
+        self.env.stage = Stage::Starting(self.replicas.storage().open_seq());
+        ctx.facts.push(Fact::Recovered {
+            boot: found.boot,
+            logs: self.replicas.partitions().len() as u64,
+            groups: found.groups,
+            replayed_bytes: found.bytes,
+        });
+    }
+
+    /// The first commit batch of this process is durable: the node joins its cluster, or serves.
+    pub(super) fn open(&mut self, ctx: &mut TurnContext<'_>) {
+        match self.env.is_clustered() {
+            true => self.env.stage = Stage::Joining,
+            false => self.serve(ctx),
+        }
+    }
+
+    /// Clients are served from now on.
+    pub(super) fn serve(&mut self, ctx: &mut TurnContext<'_>) {
+        self.env.stage = Stage::Serving;
+        self.admission.record_missed_peers(&mut self.replicas, &self.env);
+        self.maintenance.start(ctx.now.mono);
+        self.coordinators.start_groups(&mut self.replicas, &mut self.env, ctx);
+        self.coordinators.start_transactions(
+            &mut self.controller,
+            &mut self.replicas,
+            &mut self.env,
+            ctx,
+        );
+    }
+
+    /// Begins an orderly shutdown, in a cluster by transferring all leaderships.
+    pub fn shut_down(&mut self, ctx: &mut TurnContext<'_>) {
+        if !self.env.is_clustered()
+            || self.env.stage != Stage::Serving
+            || !self.env.config.controlled_shutdown
+        {
+            return self.drain(ctx);
+        }
+        self.replicas.begin_shutdown(ctx.now.mono);
+        // Peers must know at once that they should not transfer anything here.
+        self.tick_at = ctx.now.mono;
+        self.cluster_tick(ctx);
+    }
+}

@@ -1,0 +1,96 @@
+//! Applies committed metadata to the components, and founds a cluster.
+
+use super::Node;
+use crate::admission::diverged_metadata;
+use crate::env::TurnContext;
+use crate::metadata::Effect;
+use crate::partition::About;
+use crate::replicas::events::{Assignment, Step};
+use sordini_log::{LogId, Offset};
+use sordini_raft::consensus::{Cause, Configuration};
+
+impl Node {
+    /// The metadata log is committed up to `end`: applies its records to the logs and coordinators.
+    /// Returns whether logs were created or deleted.
+    pub(super) fn apply_metadata(&mut self, ctx: &mut TurnContext<'_>, end: Offset) -> bool {
+        let changes = match self.replicas.commit_metadata(&mut self.env, end) {
+            Ok(changes) => changes,
+            Err(why) => {
+                ctx.facts.push(diverged_metadata(&why));
+                return false;
+            }
+        };
+        for effect in changes.effects {
+            match effect {
+                Effect::Members { dir, topic, name, partition: index, config, members, begins } => {
+                    let about = About { log: dir.log, topic, name, index, config };
+                    self.apply_assignment(ctx, Assignment { dir, about, members, begins });
+                }
+                Effect::MetadataMembers => {
+                    let cause = Cause::Configure(self.env.metadata.members().clone());
+                    self.step(ctx, Step { log: LogId::METADATA, cause });
+                }
+                Effect::DeleteLog { log } => self.replicas.delete_log(&mut self.env, log, end),
+                Effect::Reconfigure { log, config } => self.replicas.reconfigure(log, config),
+            }
+        }
+        let has_changed = changes.assigns || changes.deletes;
+        self.replicas.metadata_applied(end.max(self.env.metadata.end()), has_changed);
+        if has_changed {
+            self.coordinators.follow_leaderships(
+                &mut self.controller,
+                &mut self.replicas,
+                &mut self.env,
+                ctx,
+            );
+        }
+        if changes.deletes {
+            self.coordinators.delete_offsets_of_deleted_topics(
+                &mut self.replicas,
+                &mut self.env,
+                ctx,
+            );
+        }
+        has_changed
+    }
+
+    /// Founds the cluster, if that is up to this node and all founders have met.
+    pub(super) fn found_cluster(&mut self, ctx: &mut TurnContext<'_>) {
+        if let Some(members) = self.admission.founders(&self.replicas, &mut self.env) {
+            self.learn_voters(ctx, members);
+        }
+    }
+
+    /// Takes the replica set of the metadata log, if this node is in it.
+    pub(super) fn learn_voters(&mut self, ctx: &mut TurnContext<'_>, members: Configuration) {
+        let was_new = self.replicas.metadata_replicas().version == 0;
+        let is_member = members
+            .members()
+            .contains(&self.replicas.partition(LogId::METADATA).replicated.replica.me());
+        if !is_member || members.voters.is_empty() {
+            return;
+        }
+        self.step(ctx, Step { log: LogId::METADATA, cause: Cause::Configure(members) });
+        // An empty directory accepts any peer, but now it belongs to one cluster.
+        if was_new {
+            for (node, members) in self.env.peers.replica_sets() {
+                self.admission.check_lineage(&self.replicas, &mut self.env, ctx, node, &members);
+            }
+        }
+    }
+
+    /// A log has a new replica set.
+    fn apply_assignment(&mut self, ctx: &mut TurnContext<'_>, assignment: Assignment) {
+        let log = assignment.about.log;
+        let Some(role) = self.replicas.begin_assignment(&self.env, ctx.now, &assignment) else {
+            return;
+        };
+        self.step(ctx, Step { log, cause: Cause::Configure(assignment.members.clone()) });
+        if let Some(created) = self.replicas.finish_assignment(&mut self.env, assignment, role) {
+            if self.env.is_clustered() {
+                self.check_leadership(ctx, log);
+            }
+            ctx.facts.push(created);
+        }
+    }
+}

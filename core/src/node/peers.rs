@@ -1,0 +1,273 @@
+//! Routes the frames of other nodes to the components.
+
+use super::Node;
+use crate::base::{ConnId, RequestId};
+use crate::controller::forwarding::ForwardedRequest;
+use crate::env::TurnContext;
+use crate::peers::frame::{Frame, Handshake, LeaderReport};
+use crate::replicas::events::Inbound;
+use crate::replicas::snapshots::Chunk;
+use crate::seam::Fact;
+use bytes::BytesMut;
+use sordini_log::LogId;
+use sordini_raft::NodeId;
+use sordini_raft::consensus::ReplicaId;
+
+/// What a frame has beside its batches, or a request beside what a client may send.
+const FRAME_BYTES: u32 = 1 << 20;
+
+impl Node {
+    /// A peer has connected.
+    pub fn peer_accepted(&mut self, conn: ConnId) {
+        self.env.peers.accept(conn, self.env.limits.request_bytes_max + FRAME_BYTES);
+    }
+
+    /// A connection between nodes has closed.
+    pub fn peer_closed(&mut self, ctx: &mut TurnContext<'_>, conn: ConnId) {
+        if let Some(from) = self.env.peers.speaker(conn) {
+            self.replicas.stop_snapshots_to(from);
+        }
+        self.env.peers.closed(ctx.now.mono, conn);
+        self.forget(conn);
+        if self.detect_failures(ctx) {
+            // A closed connection leaves no doubt, so elections need not wait for the next tick.
+            self.tick_at = ctx.now.mono;
+        }
+    }
+
+    /// Hands a frame to the component that it is for.
+    fn route_frame(&mut self, ctx: &mut TurnContext<'_>, conn: ConnId, from: NodeId, frame: Frame) {
+        match frame {
+            // These belong to the handshake.
+            Frame::Hello(_)
+            | Frame::Handshake(_)
+            | Frame::Members(_)
+            | Frame::Alive { .. }
+            | Frame::Forgotten { .. } => {}
+            Frame::Log { log, lives, message, batches } => {
+                self.receive(ctx, Inbound { from, lives, log, message, batches });
+            }
+            Frame::Progress { log, progress } => self.controller.on_progress(log, progress),
+            Frame::Status(status) => self.env.peers.status_received(from, status),
+            Frame::Ping { tick } => self.env.peers.ping_received(from, tick),
+            Frame::Leads { log, epoch } => {
+                self.on_leader_report(ctx, (from, log), (epoch, 0), None)
+            }
+            Frame::Leader(LeaderReport { log, epoch, version, isr }) => {
+                self.on_leader_report(ctx, (from, log), (epoch, version), Some(isr));
+            }
+            Frame::Relay { from: origin, to, frame } => {
+                self.relayed(ctx, from, (origin, to), frame)
+            }
+            Frame::Declined { number } => self.controller.on_forward_declined(number),
+            Frame::Elect { log } => self.replicas.elect_preferred(log),
+            Frame::WantMetadataEnd { round } => self.coordinators.on_metadata_end_request(
+                &self.replicas,
+                &mut self.env,
+                from,
+                round,
+            ),
+            Frame::MetadataEnd { round, end } => {
+                self.coordinators.on_metadata_end(&self.env, from, round, end)
+            }
+            Frame::Rebuild { topic, partition, loss } => {
+                self.controller.on_loss(&self.replicas, from, (topic, partition), loss);
+            }
+            Frame::Listeners(all) => {
+                ctx.facts.extend(self.env.peers.listeners_received(from, all).map(Fact::Warning));
+            }
+            Frame::Request { number, listener, host, principal, request } => {
+                let listener = self.env.peers.own_listener(from, listener);
+                let id = RequestId { conn, seq: number };
+                let asked = ForwardedRequest { id, listener, host, principal, request, due: None };
+                if self.env.peers.is_new_request(conn, number) {
+                    self.controller.on_forwarded(asked);
+                }
+            }
+            Frame::Cleaned { log, life, point } => {
+                self.maintenance.on_clean_point(
+                    &self.replicas,
+                    ReplicaId { node: from, life },
+                    log,
+                    point,
+                );
+            }
+            Frame::Draft { record } => {
+                self.controller.propose_compaction(&mut self.replicas, &mut self.env, ctx, &record)
+            }
+            Frame::WantState { log, end, at } => {
+                self.replicas.on_snapshot_request(&mut self.env, ctx, from, log, (end, at))
+            }
+            Frame::State { log, end, at, len, bytes } => {
+                self.replicas.on_snapshot_chunk(
+                    &mut self.env,
+                    ctx,
+                    from,
+                    log,
+                    Chunk { end, at, len, bytes },
+                );
+            }
+            Frame::Rests { log, epoch, end } => {
+                self.replicas.on_leader_quiescent(from, log, epoch, end)
+            }
+            Frame::Confirm { log, epoch, round } => {
+                self.replicas.on_confirm(&mut self.env, from, (log, epoch, round))
+            }
+            Frame::Confirmed { log, epoch, round } => {
+                self.replicas.on_confirmed(&mut self.env, from, (log, epoch, round))
+            }
+            Frame::Knows { end } => {
+                self.controller.on_metadata_applied(&mut self.env, ctx.now.mono, from, end)
+            }
+            Frame::Answer { number, answer } => {
+                self.controller.on_forward_response(&mut self.env, number, answer)
+            }
+            Frame::Transaction(message) => self.coordinators.deliver(
+                &mut self.controller,
+                &mut self.replicas,
+                &mut self.env,
+                ctx,
+                message,
+            ),
+            Frame::WantProducerIds => self.controller.on_producer_ids_request(
+                &mut self.replicas,
+                &mut self.env,
+                ctx,
+                from,
+            ),
+            Frame::ProducerIds(ids) => self.controller.on_producer_ids(&mut self.env, ids),
+            Frame::Query(query) => {
+                self.coordinators.handle_query(&mut self.replicas, &mut self.env, ctx, from, query)
+            }
+        }
+    }
+
+    /// Bytes of a peer have arrived.
+    pub fn peer_sent(&mut self, ctx: &mut TurnContext<'_>, conn: ConnId, bytes: BytesMut) {
+        for frame in self.env.peers.receive(conn, bytes) {
+            // A hello is judged with the next frame, since older releases send no directory.
+            if let Some(hello) = self.env.peers.take_hello(conn) {
+                let directory = match &frame {
+                    Frame::Handshake(Handshake::Directory(directory)) => Some(directory.clone()),
+                    _ => None,
+                };
+                if self.admission.on_hello(
+                    &mut self.replicas,
+                    &mut self.env,
+                    ctx,
+                    conn,
+                    hello,
+                    directory,
+                ) {
+                    self.found_cluster(ctx);
+                }
+            }
+            match (frame, self.env.peers.speaker(conn)) {
+                (Frame::Hello(hello), None) => self.env.peers.introduced(conn, hello),
+                (frame, Some(from)) => self.handle_frame(ctx, conn, from, frame),
+                (_, None) => {} // it was rejected, or has not said who it is
+            }
+        }
+    }
+
+    /// Routes a frame of an accepted connection. Before admission only the handshake counts.
+    fn handle_frame(
+        &mut self,
+        ctx: &mut TurnContext<'_>,
+        conn: ConnId,
+        from: NodeId,
+        frame: Frame,
+    ) {
+        // Leaders and listeners are announced once; a status confirms this node's connections.
+        let is_announcement = matches!(
+            frame,
+            Frame::Leads { .. } | Frame::Leader(_) | Frame::Listeners(_) | Frame::Status(_)
+        );
+        match frame {
+            Frame::Alive { .. } | Frame::Handshake(_) | Frame::Forgotten { .. } => {
+                self.admission.on_handshake_frame(
+                    &mut self.replicas,
+                    &mut self.env,
+                    ctx,
+                    conn,
+                    from,
+                    frame,
+                );
+            }
+            Frame::Members(members) => {
+                let is_same_cluster = self.admission.check_lineage(
+                    &self.replicas,
+                    &mut self.env,
+                    ctx,
+                    from,
+                    &members,
+                );
+                if is_same_cluster {
+                    self.learn_voters(ctx, members);
+                }
+            }
+            _ if is_announcement || self.env.peers.is_admitted => {
+                self.route_frame(ctx, conn, from, frame)
+            }
+            _ => {}
+        }
+    }
+
+    /// A frame has come for, or from, a node whose own link is broken.
+    fn relayed(
+        &mut self,
+        ctx: &mut TurnContext<'_>,
+        sender: NodeId,
+        (from, to): (NodeId, NodeId),
+        frame: Box<Frame>,
+    ) {
+        if to != self.env.me() {
+            if from == sender {
+                self.env.peers.say(to, &Frame::Relay { from, to, frame }, &[]);
+            }
+            return;
+        }
+        // Replication is never relayed: it needs the handshake that compares data directories.
+        match *frame {
+            _ if !self.env.peers.nodes().any(|node| node == from) => {}
+            Frame::Hello(hello) if hello.node == from => {
+                // The direct link may have overtaken it, with reports that it would erase.
+                if !self.env.peers.is_heard(from) {
+                    self.replicas.reset_leaders(from);
+                }
+                self.env.peers.introduced_by_relay(hello);
+            }
+            Frame::Leader(LeaderReport { log, epoch, version, isr }) => {
+                self.on_leader_report(ctx, (from, log), (epoch, version), Some(isr));
+            }
+            Frame::Listeners(all) => {
+                let warning = self.env.peers.listeners_received(from, all);
+                ctx.facts.extend(warning.map(Fact::Warning));
+            }
+            Frame::Elect { log } => self.replicas.elect_preferred(log),
+            Frame::Transaction(message) => self.coordinators.deliver(
+                &mut self.controller,
+                &mut self.replicas,
+                &mut self.env,
+                ctx,
+                message,
+            ),
+            Frame::Query(query) => {
+                self.coordinators.handle_query(&mut self.replicas, &mut self.env, ctx, from, query)
+            }
+            _ => {}
+        }
+    }
+
+    fn on_leader_report(
+        &mut self,
+        ctx: &mut TurnContext<'_>,
+        of: (NodeId, LogId),
+        at: (u32, u32),
+        isr: Option<Vec<NodeId>>,
+    ) {
+        if let Some(step) = self.replicas.record_leader_report(&self.env, of, at, isr) {
+            self.step(ctx, step);
+        }
+    }
+}

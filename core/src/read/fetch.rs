@@ -1,0 +1,378 @@
+//! Evaluates the partitions of a fetch, and decides whether there is enough to respond.
+
+use super::{Reads, gaps};
+use crate::env::{Env, Suspicion, Ticket, TurnContext};
+use crate::fetch::{
+    Fetch, FetchOptions, Outcome, PartRead, ReadError, Target, TopicKey, check_epoch,
+};
+use crate::partition::Partition;
+use crate::partition::aborted::Missing;
+use crate::replicas::Replicas;
+use crate::seam::FileSlice;
+use crate::waits::{Served, Wait};
+use sordini_log::disk::{DiskErrorKind, DiskOk, DiskResult, Found, OpKind};
+use sordini_log::{LogId, Offset, Read};
+use sordini_mutant::mutant;
+
+/// How far a second look goes beyond what a fetch allows, where its batches could not be located.
+const SUSPECT_BYTES: u64 = 16 << 20;
+
+/// What lies behind the bytes that were read out of memory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Behind {
+    /// Nothing that may be read.
+    Nothing,
+    /// Nobody knows yet which transactions were aborted there.
+    Unread,
+    /// More than the request allows.
+    More,
+    /// More than memory lends to one answer.
+    Unlent,
+}
+
+/// What one look came to.
+struct Evaluation {
+    reads: Vec<PartRead>,
+    /// Slots that the disk must locate, with its operation.
+    cold: Vec<(usize, OpKind)>,
+    /// Bytes that an answer could have, were it not for the bounds of batches: what is there, up to what may be read.
+    bytes: u64,
+    /// Whether something must be told at once, or memory lends no more to one answer.
+    urgent: bool,
+    /// Logs of which it must be read first which transactions were aborted.
+    unread: Vec<LogId>,
+}
+
+impl Reads {
+    /// Evaluates a fetch: its response, or what it waits for.
+    pub(crate) fn fetch(
+        &mut self,
+        replicas: &mut Replicas,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+        mut fetch: Fetch,
+    ) -> Served {
+        let look = self.read_partitions(replicas, env, &fetch.targets, &fetch.reads, fetch.options);
+        fetch.reads = look.reads;
+        fetch.outstanding = look.cold.len();
+        look.unread.into_iter().for_each(|log| replicas.load_aborted_index(env, ctx, log));
+        if fetch.outstanding > 0 {
+            for (slot, op) in look.cold {
+                let (log, _) = fetch.reads[slot].log.expect("only a log is located in");
+                replicas.read_cold(env, ctx, log, op, Ticket::Request { id: fetch.call.id, slot });
+            }
+            return Served::Waits(Wait::Fetch(Box::new(fetch)));
+        }
+        let over = ctx.now.mono >= fetch.options.deadline;
+        let nothing_to_wait_for = fetch.reads.iter().all(|r| r.log.is_none());
+        // More than its partitions may give cannot come, however long the fetch waits.
+        let most: u64 = fetch.targets.iter().map(|t| t.bytes_max.max(0) as u64).sum();
+        let enough = look.bytes >= fetch.options.bytes_min.min(most.max(1));
+        if over || look.urgent || nothing_to_wait_for || enough {
+            return self.fetch_response(replicas, env, fetch);
+        }
+        fetch.release();
+        Served::Waits(Wait::Fetch(Box::new(fetch)))
+    }
+
+    /// All disk reads of a fetch are back: responds, or continues behind the gaps that they found.
+    pub(super) fn fetch_located(
+        &mut self,
+        replicas: &mut Replicas,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+        fetch: Fetch,
+    ) -> Served {
+        match fetch.reads.iter().any(|read| matches!(read.outcome, Outcome::Gap)) {
+            true => self.fetch(replicas, env, ctx, fetch),
+            false => self.fetch_response(replicas, env, fetch),
+        }
+    }
+
+    /// The disk has located the batches of a slot, or failed to. True if that was the last read.
+    pub(super) fn on_fetch_read(
+        &self,
+        replicas: &mut Replicas,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+        fetch: &mut Fetch,
+        slot: usize,
+        result: DiskResult,
+    ) -> bool {
+        fetch.outstanding -= 1;
+        let read = &mut fetch.reads[slot];
+        let (log, generation) = read.log.expect("only a log is located in");
+        let Outcome::Locating { segment, allowed } = read.outcome else {
+            panic!("slot {slot} of a fetch was not being located");
+        };
+        let alive =
+            replicas.storage().contains(log) && replicas.storage().generation(log) == generation;
+        read.outcome = match result {
+            _ if !alive => Outcome::Error(ReadError::NotLeader),
+            Ok(DiskOk::Found(Found::Gap { next })) => {
+                read.gap_end = next;
+                Outcome::Gap
+            }
+            Ok(DiskOk::Found(Found::Nothing)) => {
+                let from = Offset(fetch.targets[slot].offset.max(0) as u64).max(read.gap_end);
+                replicas.look_for_split_batch(env, ctx, log, segment, from);
+                Outcome::Error(ReadError::NotLeader)
+            }
+            Ok(DiskOk::Found(found)) => {
+                match (replicas.storage().cold(log, segment, &found), found) {
+                    (Some((file, at, len)), Found::Range { base, next, .. }) => {
+                        Outcome::Cold { slice: FileSlice { file, at, len, base, next }, allowed }
+                    }
+                    // The segment went away between the two, or the log was cut. The client asks again.
+                    _ => Outcome::Error(ReadError::NotLeader),
+                }
+            }
+            Ok(other) => panic!("a query was answered with {other:?}"),
+            Err(e)
+                if e.kind == DiskErrorKind::NotFound
+                    && replicas.storage().stored_range(log, segment).is_some() =>
+            {
+                replicas.verify_segment(env, ctx, log, segment, 0);
+                Outcome::Error(ReadError::Storage)
+            }
+            Err(e) if matches!(e.kind, DiskErrorKind::NotFound | DiskErrorKind::Stale) => {
+                if e.kind == DiskErrorKind::Stale {
+                    replicas.doubt(ctx.now, log);
+                }
+                Outcome::Error(ReadError::NotLeader)
+            }
+            Err(e) => {
+                let suspicion = Suspicion {
+                    log: (log, generation),
+                    segment,
+                    from: Offset(fetch.targets[slot].offset.max(0) as u64).max(read.gap_end),
+                    until: read.high_watermark,
+                    bytes: allowed + SUSPECT_BYTES,
+                };
+                replicas.suspect(env, ctx, suspicion, e);
+                Outcome::Error(ReadError::Storage)
+            }
+        };
+        fetch.outstanding == 0
+    }
+
+    /// Reads each partition in turn. `earlier` is the result of the last evaluation, if any.
+    fn read_partitions(
+        &self,
+        replicas: &mut Replicas,
+        env: &Env,
+        targets: &[Target],
+        earlier: &[PartRead],
+        options: FetchOptions,
+    ) -> Evaluation {
+        let reads = Vec::with_capacity(targets.len());
+        let mut look =
+            Evaluation { reads, cold: Vec::new(), bytes: 0, urgent: false, unread: Vec::new() };
+        let mut left = options.bytes_max;
+        let mut lent_left = env.limits.unsent_bytes_max;
+        for (slot, target) in targets.iter().enumerate() {
+            if target.is_denied {
+                look.reads.push(PartRead::unknown(ReadError::Denied));
+                look.urgent = true;
+                continue;
+            }
+            let Some(log) = env.log_of(&target.topic.as_ref(), target.partition) else {
+                let known = match target.topic {
+                    TopicKey::Name(_) => true,
+                    TopicKey::Id(id) => env.metadata.topic_by_id(id).is_some(),
+                };
+                let why = match known {
+                    // It may be too new for this node to have heard of it.
+                    _ if !replicas.is_controller() => ReadError::NotLeader,
+                    true => ReadError::UnknownPartition,
+                    false => ReadError::UnknownTopicId,
+                };
+                look.reads.push(PartRead::unknown(why));
+                continue;
+            };
+            let is_near = options.knows_followers && replicas.follows(log);
+            if !replicas.leads(log) && !is_near {
+                look.reads.push(PartRead::unknown(ReadError::NotLeader));
+                continue;
+            }
+            let first = left == options.bytes_max;
+            let allowed = left.min(target.bytes_max.max(0) as u64);
+            let limit = if first { None } else { Some(allowed) };
+            let (read, op, behind) = self.read_partition(
+                replicas,
+                log,
+                target,
+                earlier.get(slot),
+                options,
+                (limit, lent_left),
+            );
+            look.urgent |= behind == Behind::Unlent;
+            look.unread.extend((behind == Behind::Unread).then_some(log));
+            // Where there is more, what may be read is there, though whole batches may not fill it.
+            let there = if behind <= Behind::Unread { 0 } else { allowed };
+            match &read.outcome {
+                Outcome::Hot(batches) => {
+                    let bytes: u64 = batches.iter().map(|b| b.len() as u64).sum();
+                    look.bytes += bytes.max(there);
+                    left = left.saturating_sub(bytes);
+                    lent_left = lent_left.saturating_sub(bytes);
+                }
+                Outcome::Locating { allowed, .. } => {
+                    left = left.saturating_sub((*allowed).max(1));
+                    look.cold.push((slot, op.expect("locating takes an operation")));
+                }
+                Outcome::Error(_) | Outcome::Diverging { .. } | Outcome::Nearer(_) => {
+                    look.urgent = true;
+                }
+                Outcome::Empty | Outcome::Gap | Outcome::Cold { .. } => look.bytes += there,
+            }
+            look.reads.push(read);
+        }
+        look
+    }
+
+    /// Reads one partition, at most `limit` bytes. Without a limit nothing was read before, and the
+    /// first batch is returned however large it is. `lent_max` bounds the bytes from the cache.
+    fn read_partition(
+        &self,
+        replicas: &mut Replicas,
+        log: LogId,
+        target: &Target,
+        earlier: Option<&PartRead>,
+        options: FetchOptions,
+        (limit, lent_max): (Option<u64>, u64),
+    ) -> (PartRead, Option<OpKind>, Behind) {
+        let generation = replicas.storage().generation(log);
+        let partition = replicas.partition(log);
+        let earlier = earlier.filter(|read| read.log == Some((log, generation)));
+        let mut read = PartRead {
+            log: Some((log, generation)),
+            high_watermark: partition.high_watermark(),
+            last_stable_offset: partition.last_stable_offset(),
+            log_start: partition.start_shown(),
+            gap_end: earlier.map_or(Offset(0), |read| read.gap_end),
+            outcome: Outcome::Empty,
+        };
+        let mut until = match options.read_committed {
+            true => read.last_stable_offset,
+            false => mutant!(B14, read.high_watermark, partition.end()),
+        };
+        if options.is_throttled {
+            return (read, None, Behind::Nothing);
+        }
+        if let Some(nearer) = target.nearer {
+            read.outcome = Outcome::Nearer(nearer);
+            return (read, None, Behind::Nothing);
+        }
+        let admitted = match replicas.leads(log) {
+            true => admit(partition, target),
+            false => admit_to_follower(partition, target),
+        };
+        let from = match admitted {
+            Ok(from) => from,
+            Err(outcome) => {
+                read.outcome = outcome;
+                return (read, None, Behind::Nothing);
+            }
+        };
+        if from >= until || limit == Some(0) {
+            return (read, None, Behind::Nothing);
+        }
+        if options.read_committed {
+            match partition.transactions.aborted.missing(from, until) {
+                None => {}
+                Some(Missing::Unread) => return (read, None, Behind::Unread),
+                Some(Missing::Lost { from: lost }) if from < lost => until = lost,
+                Some(Missing::Lost { .. }) => {
+                    read.outcome = Outcome::Error(ReadError::Storage);
+                    return (read, None, Behind::Nothing);
+                }
+            }
+        }
+        let wanted = target.bytes_max.max(0) as u64;
+        let allowed = limit.unwrap_or(wanted.min(options.bytes_max));
+        let [bytes_max, lent] = [allowed, lent_max].map(|n| u32::try_from(n).unwrap_or(u32::MAX));
+        let (mut op, mut behind) = (None, Behind::Nothing);
+        let read_from = |from| replicas.read_lent(log, from, until, bytes_max, lent);
+        read.outcome = match gaps::skip(from, &mut read.gap_end, read_from) {
+            Read::Empty => Outcome::Empty,
+            Read::Faulty => mutant!(B23, Outcome::Error(ReadError::Storage), {
+                let behind = Target { offset: from.0 as i64 + 1, ..target.clone() };
+                return self.read_partition(
+                    replicas,
+                    log,
+                    &behind,
+                    earlier,
+                    options,
+                    (limit, lent_max),
+                );
+            }),
+            Read::Hot { batches, next } => {
+                if next < until {
+                    behind = if lent_max < allowed { Behind::Unlent } else { Behind::More };
+                }
+                let too_large = |l| batches.iter().map(|b| b.len() as u64).sum::<u64>() > l;
+                match limit {
+                    Some(limit) if too_large(limit.min(lent_max)) => {
+                        behind = behind.max(Behind::More);
+                        Outcome::Empty
+                    }
+                    _ => Outcome::Hot(batches),
+                }
+            }
+            Read::Cold { segment, op: kind } => {
+                // Nothing is set aside for what a short segment cannot have: there may be many.
+                let allowed = match &kind {
+                    OpKind::Find { len, .. } => allowed.min(*len),
+                    other => panic!("batches are located by {other:?}"),
+                };
+                op = Some(kind);
+                Outcome::Locating { segment, allowed }
+            }
+        };
+        (read, op, behind)
+    }
+}
+
+/// Where reading starts, or why it does not.
+#[allow(clippy::result_large_err)] // the error is the answer
+fn admit(partition: &Partition, target: &Target) -> Result<Offset, Outcome> {
+    // A Fetch takes every negative epoch for none; ListOffsets and OffsetForLeaderEpoch do not.
+    check_epoch(partition, target.leader_epoch.max(-1)).map_err(Outcome::Error)?;
+    let out_of_range = Outcome::Error(ReadError::OutOfRange);
+    if target.last_fetched_epoch >= 0 {
+        let end_of = partition.end_of(target.last_fetched_epoch as u32, partition.end());
+        let Some((epoch, end)) = end_of else { return Err(out_of_range) };
+        if (epoch as i32) < target.last_fetched_epoch || end.wire() < target.offset {
+            return Err(Outcome::Diverging { epoch: epoch as i32, end });
+        }
+    }
+    let Ok(from) = u64::try_from(target.offset) else { return Err(out_of_range) };
+    if Offset(from) < partition.start() || Offset(from) > partition.end() {
+        return Err(out_of_range);
+    }
+    Ok(Offset(from))
+}
+
+/// The same at a follower. It may lack the last records, and who asks for what comes after them waits.
+#[allow(clippy::result_large_err)] // as above
+fn admit_to_follower(partition: &Partition, target: &Target) -> Result<Offset, Outcome> {
+    check_epoch(partition, target.leader_epoch.max(-1)).map_err(Outcome::Error)?;
+    let from = u64::try_from(target.offset).ok().map(Offset);
+    let from = from.filter(|from| *from >= partition.start());
+    from.ok_or(Outcome::Error(ReadError::OutOfRange))
+}
+
+impl PartRead {
+    /// A partition that there is not.
+    fn unknown(why: ReadError) -> PartRead {
+        PartRead {
+            log: None,
+            high_watermark: Offset(0),
+            last_stable_offset: Offset(0),
+            log_start: Offset(0),
+            gap_end: Offset(0),
+            outcome: Outcome::Error(why),
+        }
+    }
+}

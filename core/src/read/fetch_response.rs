@@ -1,0 +1,225 @@
+//! The Fetch response, built from what was read.
+
+use super::Reads;
+use crate::base::Needs;
+use crate::env::Env;
+use crate::fetch::session::SessionUse;
+use crate::fetch::{Fetch, FetchOptions, Outcome, PartRead, ReadError, Target, TopicKey};
+use crate::metadata::draft::Broker;
+use crate::replicas::Replicas;
+use crate::response::{Response, read_error_code};
+use crate::seam::Part;
+use crate::waits::Served;
+use sordini_log::Offset;
+use sordini_wire::batch::BatchView;
+use sordini_wire::error::ErrorCode;
+use sordini_wire::message::fetch::{
+    AbortedTransaction, EpochEndOffset, FetchResponse, FetchableTopicResponse, LeaderIdAndEpoch,
+    NodeEndpoint, PartitionData,
+};
+use sordini_wire::primitive::{Records, Str, Uuid};
+use std::collections::BTreeMap;
+
+/// Versions from this one on name the leader where the client knows another one.
+const NAMES_LEADER: i16 = 16;
+
+impl Reads {
+    /// Builds the response to a fetch that has read enough.
+    pub(super) fn fetch_response(
+        &mut self,
+        replicas: &mut Replicas,
+        env: &mut Env,
+        fetch: Fetch,
+    ) -> Served {
+        let Fetch { call, options, targets, session, reads, .. } = fetch;
+        let session_id = match session {
+            SessionUse::None => 0,
+            SessionUse::Full { id } | SessionUse::Incremental { id } => id,
+        };
+        let mut answer = FetchResponse { session_id, ..FetchResponse::default() };
+        let mut files = Vec::new();
+        let mut bytes = 0;
+        let (mut needs, mut leaders) = (Needs::none(), BTreeMap::new());
+        // An incremental response leaves out most partitions. Any other has them all.
+        let is_full = !matches!(session, SessionUse::Incremental { .. });
+        for (at, (target, mut read)) in targets.iter().zip(reads).enumerate() {
+            if options.read_committed && is_outdated(replicas, &read) {
+                read.outcome = Outcome::Empty; // the client asks again
+            }
+            needs.add(replicas.log_start_need(env, read.log.map(|(log, _)| log)));
+            let log = read.log.map(|(log, _)| log);
+            if matches!(
+                read.outcome,
+                Outcome::Error(ReadError::OutOfRange) | Outcome::Diverging { .. }
+            ) {
+                // The consumer will reset its position, which a replaced leader must not cause.
+                needs.add(log.and_then(|log| replicas.confirm_leadership(env, log)));
+            }
+            let aborted = match options.read_committed {
+                true => aborted_in(replicas, target, &read),
+                false => Vec::new(),
+            };
+            let before = bytes;
+            let mut data = partition_data(target, read, options, &mut files, &mut bytes);
+            if let Some(log) = log.filter(|_| bytes > before) {
+                replicas.count_bytes_out(log, bytes - before);
+            }
+            if let Some(told) = &mut data.aborted_transactions {
+                *told = aborted;
+            }
+            if call.version >= NAMES_LEADER && leads_elsewhere(data.error_code) {
+                let log = env.log_of(&target.topic.as_ref(), target.partition);
+                if let Some((broker, epoch)) =
+                    log.and_then(|l| replicas.leader_for(env, l, options.listener))
+                {
+                    data.current_leader = LeaderIdAndEpoch {
+                        leader_id: broker.node.0,
+                        leader_epoch: epoch.wire(),
+                        ..LeaderIdAndEpoch::default()
+                    };
+                    leaders.insert(broker.node, broker);
+                }
+            }
+            let has_data = data.records.as_ref().is_some_and(|r| !r.is_empty());
+            let is_error = data.error_code != 0
+                || data.diverging_epoch != EpochEndOffset::default()
+                || data.preferred_read_replica >= 0;
+            let (high_watermark, log_start) = (data.high_watermark, data.log_start_offset);
+            let sessions = &mut self.fetch_sessions;
+            if sessions.tell(session, target, high_watermark, log_start, has_data, is_error) {
+                let of_topic =
+                    || targets[at..].iter().take_while(|t| t.topic == target.topic).count();
+                push(&mut answer, &target.topic, data, || if is_full { of_topic() } else { 1 });
+            }
+        }
+        answer.node_endpoints = leaders.into_values().map(endpoint).collect();
+        Served::after(needs, Response::Fetch(answer, files))
+    }
+}
+
+/// Whether cached records were compacted while the disk read for other partitions. It is no
+/// longer known which of them were aborted.
+fn is_outdated(replicas: &Replicas, read: &PartRead) -> bool {
+    let Some((log, _)) = read.log.filter(|(log, _)| replicas.storage().contains(*log)) else {
+        return false;
+    };
+    let horizon = replicas.storage().clean_point(log).horizon;
+    let Outcome::Hot(batches) = &read.outcome else { return false };
+    let first = batches.first().and_then(|bytes| BatchView::parse(bytes).ok());
+    first.is_some_and(|batch| batch.base_offset() < horizon.wire())
+}
+
+/// The aborted transactions among the records that were read, which the client skips.
+fn aborted_in(replicas: &Replicas, target: &Target, read: &PartRead) -> Vec<AbortedTransaction> {
+    let until = match &read.outcome {
+        Outcome::Hot(batches) => {
+            let last = batches.last().and_then(|bytes| BatchView::parse(bytes).ok());
+            last.map(|batch| Offset(batch.next_offset() as u64))
+        }
+        Outcome::Cold { slice, .. } => Some(slice.next),
+        _ => None,
+    };
+    let partition = read.log.and_then(|(log, _)| replicas.partitions().get(&log));
+    let Some((until, partition)) = until.zip(partition) else { return Vec::new() };
+    let told = partition.transactions.aborted.between(Offset(target.offset.max(0) as u64), until);
+    told.map(|aborted| AbortedTransaction {
+        producer_id: aborted.producer_id,
+        first_offset: aborted.first.wire(),
+        ..AbortedTransaction::default()
+    })
+    .collect()
+}
+
+/// Whether the client should hear who leads (KIP-951).
+fn leads_elsewhere(code: i16) -> bool {
+    [ErrorCode::FENCED_LEADER_EPOCH.0, ErrorCode::NOT_LEADER_OR_FOLLOWER.0].contains(&code)
+}
+
+/// Where clients reach a node.
+fn endpoint(broker: Broker) -> NodeEndpoint {
+    NodeEndpoint {
+        node_id: broker.node.0,
+        host: broker.endpoint.host.as_str().into(),
+        port: i32::from(broker.endpoint.port),
+        rack: broker.rack.as_deref().map(Str::from),
+        ..NodeEndpoint::default()
+    }
+}
+
+/// Adds a partition to the answer; those of one topic stay together while they follow each other.
+fn push(
+    answer: &mut FetchResponse,
+    topic: &TopicKey,
+    data: PartitionData,
+    expected: impl FnOnce() -> usize,
+) {
+    let (name, id) = match topic {
+        TopicKey::Name(name) => (name.clone(), Uuid::default()),
+        TopicKey::Id(id) => (Default::default(), Uuid(id.0)),
+    };
+    match answer.responses.last_mut() {
+        Some(last) if last.topic == name && last.topic_id == id => last.partitions.push(data),
+        _ => {
+            let mut partitions = Vec::with_capacity(expected());
+            partitions.push(data);
+            let topic = FetchableTopicResponse {
+                topic: name,
+                topic_id: id,
+                partitions,
+                ..Default::default()
+            };
+            answer.responses.push(topic);
+        }
+    }
+}
+
+fn partition_data(
+    target: &Target,
+    read: PartRead,
+    options: FetchOptions,
+    files: &mut Vec<Part>,
+    bytes: &mut u64,
+) -> PartitionData {
+    let mut data = PartitionData {
+        partition_index: target.partition,
+        high_watermark: read.high_watermark.wire(),
+        last_stable_offset: read.last_stable_offset.wire(),
+        log_start_offset: read.log_start.wire(),
+        aborted_transactions: options.read_committed.then(Vec::new),
+        ..PartitionData::default()
+    };
+    let mut records = Records::empty();
+    match read.outcome {
+        Outcome::Empty | Outcome::Gap | Outcome::Locating { .. } => {}
+        Outcome::Hot(batches) => {
+            for batch in batches {
+                *bytes += batch.len() as u64;
+                records.push_bytes(batch);
+            }
+        }
+        Outcome::Cold { slice, allowed } => {
+            let len = u64::from(slice.len);
+            if len <= allowed || *bytes == 0 {
+                let (log, generation) = read.log.expect("a file belongs to a log");
+                *bytes += len;
+                records.push_external(files.len() as u32, slice.len);
+                files.push(Part::File { log, generation, slice });
+            }
+        }
+        Outcome::Nearer(node) => data.preferred_read_replica = node.0,
+        Outcome::Diverging { epoch, end } => {
+            data.diverging_epoch =
+                EpochEndOffset { epoch, end_offset: end.wire(), ..EpochEndOffset::default() };
+        }
+        Outcome::Error(why) => {
+            data.error_code = read_error_code(why).0;
+            data.high_watermark = -1;
+            data.last_stable_offset = -1;
+            data.log_start_offset = -1;
+            let unknown = matches!(why, ReadError::UnknownPartition | ReadError::UnknownTopicId);
+            data.aborted_transactions = unknown.then(Vec::new);
+        }
+    }
+    data.records = Some(records);
+    data
+}

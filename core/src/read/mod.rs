@@ -1,0 +1,99 @@
+//! Clients' reads: fetches with their sessions, and offset lookups.
+
+mod fetch;
+mod fetch_response;
+mod gaps;
+mod offsets;
+
+use crate::base::RequestId;
+use crate::env::{Env, TurnContext};
+use crate::fetch::session::FetchSessions;
+use crate::replicas::Replicas;
+use crate::seam::DiskResult;
+use crate::waits::{Served, Wait};
+
+/// See the module. Requests that wait are in [`crate::waits`].
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Reads {
+    fetch_sessions: FetchSessions,
+}
+
+impl Reads {
+    pub fn fetch_sessions(&mut self) -> &mut FetchSessions {
+        &mut self.fetch_sessions
+    }
+
+    /// A disk read that a request waits for has completed.
+    pub(crate) fn on_request_read(
+        &mut self,
+        replicas: &mut Replicas,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+        id: RequestId,
+        slot: usize,
+        result: DiskResult,
+    ) {
+        // Once its time is up, a request has its answer without what the disk has not said yet.
+        let reads = |wait: &mut Wait| matches!(wait, Wait::Fetch(_) | Wait::Lookup(_));
+        if !env.waits.get_mut(id).is_some_and(reads) {
+            return;
+        }
+        let (call, served) = match env.waits.take(id).expect("just seen") {
+            Wait::Fetch(mut fetch) => {
+                match self.on_fetch_read(replicas, env, ctx, &mut fetch, slot, result) {
+                    true => (fetch.call, self.fetch_located(replicas, env, ctx, *fetch)),
+                    false => (fetch.call, Served::Waits(Wait::Fetch(fetch))),
+                }
+            }
+            Wait::Lookup(mut lookup) => {
+                match self.on_lookup_read(replicas, env, ctx, &mut lookup, slot, result) {
+                    true => (lookup.answers.call, self.lookup_response(replicas, env, *lookup)),
+                    false => (lookup.answers.call, Served::Waits(Wait::Lookup(lookup))),
+                }
+            }
+            wait => unreachable!("nothing is read for {wait:?}"),
+        };
+        replicas.complete_request(env, call, served);
+    }
+
+    /// Evaluates again the fetches whose logs have moved.
+    pub(crate) fn retry_fetches(
+        &mut self,
+        replicas: &mut Replicas,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+    ) {
+        for id in env.waits.moved() {
+            self.retry_fetch(replicas, env, ctx, id);
+        }
+    }
+
+    fn retry_fetch(
+        &mut self,
+        replicas: &mut Replicas,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+        id: RequestId,
+    ) {
+        if let Some(Wait::Fetch(fetch)) = env.waits.take(id) {
+            let call = fetch.call;
+            let served = self.fetch(replicas, env, ctx, *fetch);
+            replicas.complete_request(env, call, served);
+        }
+    }
+
+    /// Responds to the fetches that wait for data, with what there is.
+    pub(crate) fn complete_idle_fetches(
+        &mut self,
+        replicas: &mut Replicas,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+    ) {
+        for id in env.waits.idle_fetches() {
+            if let Some(Wait::Fetch(fetch)) = env.waits.get_mut(id) {
+                fetch.options.deadline = ctx.now.mono;
+            }
+            self.retry_fetch(replicas, env, ctx, id);
+        }
+    }
+}

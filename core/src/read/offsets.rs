@@ -1,0 +1,167 @@
+//! Offset lookups by timestamp. Each searches segment by segment, on disk where necessary.
+
+use super::Reads;
+use crate::env::{Env, Ticket, TurnContext};
+use crate::fetch::ReadError;
+use crate::offsets::{Lookup, Search, Timed};
+use crate::replicas::Replicas;
+use crate::response::read_error_code;
+use crate::seam::Fact;
+use crate::waits::{Served, Wait};
+use sordini_log::Lookup as TimeLookup;
+use sordini_log::disk::{DiskErrorKind, DiskOk, DiskResult, Found};
+use sordini_wire::message::list_offsets::{
+    ListOffsetsPartitionResponse, ListOffsetsResponse, ListOffsetsTopicResponse,
+};
+
+impl Reads {
+    /// Starts the searches of a request, one per slot.
+    pub(crate) fn look_up(
+        &self,
+        replicas: &Replicas,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+        mut lookup: Lookup,
+    ) -> Served {
+        let searches = lookup.searches.clone();
+        for (slot, search) in searches.into_iter().enumerate() {
+            continue_search(replicas, env, ctx, &mut lookup, slot, search);
+        }
+        match lookup.answers.is_complete() {
+            true => self.lookup_response(replicas, env, lookup),
+            false => Served::Waits(Wait::Lookup(Box::new(lookup))),
+        }
+    }
+
+    /// The disk has searched a segment. True once every slot has its result.
+    pub(super) fn on_lookup_read(
+        &self,
+        replicas: &mut Replicas,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+        lookup: &mut Lookup,
+        slot: usize,
+        result: DiskResult,
+    ) -> bool {
+        let mut search = lookup.searches[slot].clone();
+        let log = search.log;
+        let alive = replicas.storage().contains(log)
+            && replicas.storage().generation(log) == search.generation;
+        match result {
+            _ if !alive => lookup.answers.fill(slot, Err(ReadError::NotLeader), None),
+            Ok(DiskOk::Found(found)) => {
+                let answer = timed(&found);
+                if search.query.found(found) {
+                    lookup.answers.fill(slot, Ok(answer), None);
+                } else {
+                    continue_search(replicas, env, ctx, lookup, slot, search);
+                }
+            }
+            Err(e) if !matches!(e.kind, DiskErrorKind::NotFound | DiskErrorKind::Stale) => {
+                ctx.facts.push(Fact::Warning(e.detail));
+                lookup.answers.fill(slot, Err(ReadError::Storage), None);
+            }
+            // The searched segment ends at `from`, and retention has not removed it.
+            Err(e)
+                if e.kind == DiskErrorKind::NotFound
+                    && search.from > replicas.storage().start(log) =>
+            {
+                let searched =
+                    replicas.storage().segments(log).iter().rfind(|s| s.base < search.from);
+                if let Some(segment) = searched.map(|segment| segment.name()) {
+                    replicas.verify_segment(env, ctx, log, segment, 0);
+                }
+                lookup.answers.fill(slot, Err(ReadError::Storage), None);
+            }
+            // The segment went away between the two: the client asks again.
+            result => {
+                if result.is_err_and(|e| e.kind == DiskErrorKind::Stale) {
+                    replicas.doubt(ctx.now, log);
+                }
+                lookup.answers.fill(slot, Err(ReadError::NotLeader), None);
+            }
+        }
+        lookup.answers.is_complete()
+    }
+
+    /// Builds the response to a complete lookup.
+    pub(crate) fn lookup_response(&self, replicas: &Replicas, env: &Env, lookup: Lookup) -> Served {
+        let logs = lookup.logs();
+        let (found, mut needs) = lookup.answers.finish();
+        needs.add(lookup.shape.needs);
+        needs.add(logs.iter().filter_map(|log| replicas.log_start_need(env, Some(*log))));
+        let mut found = found.into_iter().zip(logs);
+        let mut answer = ListOffsetsResponse::default();
+        for (name, partitions) in lookup.shape.topics {
+            let mut topic = ListOffsetsTopicResponse { name, ..Default::default() };
+            for asked in partitions {
+                topic.partitions.push(asked.ready.unwrap_or_else(|| {
+                    let (found, log) = found.next().expect("a slot per search");
+                    let epoch_of = |t: Timed| {
+                        let partition = replicas.partitions().get(&log)?;
+                        partition.epoch_of(t.offset)
+                    };
+                    let partition_index = asked.partition;
+                    match found {
+                        Ok(Some(t)) => ListOffsetsPartitionResponse {
+                            partition_index,
+                            offset: t.offset.wire(),
+                            timestamp: t.timestamp,
+                            leader_epoch: epoch_of(t).map_or(-1, |e| e as i32),
+                            ..Default::default()
+                        },
+                        Ok(None) => {
+                            ListOffsetsPartitionResponse { partition_index, ..Default::default() }
+                        }
+                        Err(why) => nothing(partition_index, why),
+                    }
+                }));
+            }
+            answer.topics.push(topic);
+        }
+        Served::after(needs, answer)
+    }
+}
+
+/// Continues a search, to its end or to the next segment that the disk must search.
+fn continue_search(
+    replicas: &Replicas,
+    env: &mut Env,
+    ctx: &mut TurnContext<'_>,
+    lookup: &mut Lookup,
+    slot: usize,
+    mut search: Search,
+) {
+    let (log, Search { query, from, until, .. }) = (search.log, &search);
+    if from >= until {
+        lookup.answers.fill(slot, Ok(None), None);
+        return;
+    }
+    match replicas.storage().find_time(log, query.clone(), *from, *until) {
+        TimeLookup::Faulty => lookup.answers.fill(slot, Err(ReadError::Storage), None),
+        TimeLookup::Hot(found) => lookup.answers.fill(slot, Ok(timed(&found)), None),
+        TimeLookup::Cold { op, query, next } => {
+            (search.query, search.from) = (query, next);
+            lookup.searches[slot] = search;
+            replicas.read_cold(
+                env,
+                ctx,
+                log,
+                op,
+                Ticket::Request { id: lookup.answers.call.id, slot },
+            );
+        }
+    }
+}
+
+fn timed(found: &Found) -> Option<Timed> {
+    match *found {
+        Found::Record { offset, timestamp, .. } => Some(Timed { offset, timestamp }),
+        _ => None,
+    }
+}
+
+fn nothing(partition_index: i32, why: ReadError) -> ListOffsetsPartitionResponse {
+    let error_code = read_error_code(why).0;
+    ListOffsetsPartitionResponse { partition_index, error_code, ..Default::default() }
+}

@@ -1,0 +1,220 @@
+//! Finds out which batches are corrupt after a failed read, and marks them.
+//!
+//! A read covers many batches, and its failure may be transient: no file descriptor was free, or
+//! retention removed the file. So the range is verified batch by batch, and only what fails then
+//! is marked. Reads of a marked range get an error; everything else is served.
+//!
+//! A missing segment file is marked as a whole if other replicas can repair it. A single replica
+//! only reports it, so that the operator can restore the file.
+
+use super::Replicas;
+use super::events::Corrupt;
+use crate::env::{Env, Suspicion, Ticket, TurnContext};
+use crate::partition::replica::spans;
+use crate::seam::{DiskError, DiskErrorKind, DiskResult, Fact, FileName, FileSlice};
+use sordini_log::disk::{DiskOk, Found, LogFile};
+use sordini_log::{Generation, LogId, Offset, Read, SegmentName};
+use sordini_marks::Mark;
+use sordini_raft::consensus::Cause;
+
+impl Replicas {
+    /// The file part of a response could not be sent.
+    pub(crate) fn file_failed(
+        &mut self,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+        log: (LogId, Generation),
+        slice: &FileSlice,
+        error: DiskError,
+    ) {
+        self.health.read_failed(&error);
+        let FileName::Log(_, LogFile::Segment(segment)) = slice.file else { return };
+        let suspicion = Suspicion {
+            log,
+            segment,
+            from: slice.base,
+            until: slice.next,
+            // It may be the rest of a range, the first part of which was sent.
+            bytes: u64::from(u32::MAX),
+        };
+        self.suspect(env, ctx, suspicion, error);
+    }
+
+    /// A read has failed: verifies the range if its bytes may be corrupt.
+    pub(crate) fn suspect(
+        &mut self,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+        suspicion: Suspicion,
+        error: DiskError,
+    ) {
+        if error.kind == DiskErrorKind::NotFound {
+            return self.verify_range(env, ctx, suspicion);
+        }
+        ctx.facts.push(Fact::Warning(error.detail));
+        match error.kind {
+            DiskErrorKind::Corrupt | DiskErrorKind::Io => self.verify_range(env, ctx, suspicion),
+            DiskErrorKind::Stale if self.is_current(suspicion.log) => {
+                self.storage.doubt(ctx.now, suspicion.log.0);
+            }
+            _ => {}
+        }
+    }
+
+    /// Looks for corruption in the first `bytes` of a segment.
+    pub(crate) fn verify_segment(
+        &self,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+        log: LogId,
+        segment: SegmentName,
+        bytes: u64,
+    ) {
+        let Some(partition) = self.partitions.get(&log) else { return };
+        let Some((from, until)) = self.storage.stored_range(log, segment) else { return };
+        // Marks on a single replica are final: only check that the file exists.
+        let bytes = if partition.replicated.is_shared() { bytes } else { 0 };
+        let log = (log, self.storage.generation(log));
+        self.verify_range(env, ctx, Suspicion { log, segment, from, until, bytes });
+    }
+
+    /// A segment has no whole batch at `from`. A leader with another history may have truncated the
+    /// log inside it, which nothing shows at the time if the batch is not cached.
+    pub(crate) fn look_for_split_batch(
+        &mut self,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+        log: LogId,
+        segment: SegmentName,
+        from: Offset,
+    ) {
+        if self.partitions.get(&log).is_some_and(|partition| partition.replicated.is_shared())
+            && let Some(until) = self.storage.segment_end(log, segment)
+            && let Read::Cold { segment: found, mut op } = self.storage.read(log, from, until, 1)
+            && let Some((_, limit, _)) = op.batches_mut().filter(|_| found == segment)
+        {
+            // The batch is located wherever it ends.
+            *limit = Offset(u64::MAX);
+            let log = (log, self.storage.generation(log));
+            self.submit(
+                env,
+                ctx,
+                op,
+                Ticket::Damage(Suspicion { log, segment, from, until, bytes: 1 }),
+            );
+        }
+    }
+
+    /// Logs a missing segment file, and starts its repair if there are other replicas.
+    fn segment_not_found(
+        &mut self,
+        ctx: &mut TurnContext<'_>,
+        log: LogId,
+        segment: SegmentName,
+    ) -> Option<Corrupt> {
+        let partition = self.partitions.get(&log)?;
+        let (from, to) = self.storage.stored_range(log, segment)?;
+        let is_shared = partition.replicated.is_shared();
+        if let Some(path) = self.storage.note_missing(log, segment) {
+            let remedy = match is_shared {
+                true => "repairing it from another replica",
+                false => {
+                    "there is no other replica, so reads of these offsets fail. Restore the file \
+                     from a backup, or create it empty to give up its records"
+                }
+            };
+            let what = format!("segment file {path} is missing (offsets {from} to {})", to.0 - 1);
+            ctx.facts.push(Fact::Warning(format!("{what}: {remedy}")));
+        }
+        let to = to.min(self.storage.synced(log));
+        let is_marked = self.storage.faulty(log).iter().any(|s| s.from <= from && to <= s.to);
+        (is_shared && from < to && !is_marked).then(|| self.mark_corrupt(ctx, log, from, to))
+    }
+
+    /// Verifies the batches of a range one by one.
+    pub(crate) fn verify_range(
+        &self,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+        suspicion: Suspicion,
+    ) {
+        let Suspicion { log: (log, _), segment, from, until, bytes } = suspicion;
+        if self.is_current(suspicion.log)
+            && let Some(op) = self.storage.find_damage(log, segment, (from, until), bytes)
+        {
+            self.read_cold(env, ctx, log, op, Ticket::Damage(suspicion));
+        }
+    }
+
+    /// The verification of a range has completed.
+    pub(crate) fn on_verified(
+        &mut self,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+        suspicion: Suspicion,
+        result: DiskResult,
+    ) -> Option<Corrupt> {
+        let (log, _) = suspicion.log;
+        if !self.is_current(suspicion.log) {
+            self.storage.marks.mark(Mark::SuspicionOutlived);
+            return None;
+        }
+        match result {
+            // The batch is not split.
+            Ok(DiskOk::Found(Found::Range { next, .. }))
+                if self
+                    .storage
+                    .segment_end(log, suspicion.segment)
+                    .is_none_or(|end| next <= end) => {}
+            Ok(DiskOk::Found(
+                Found::Damage { from, to } | Found::Range { base: from, next: to, .. },
+            )) => {
+                // A page of a later segment may lie where this one should: what its batches are called says nothing of those.
+                let segment_end = self.storage.segment_end(log, suspicion.segment);
+                let end = self.storage.synced(log).min(segment_end.unwrap_or(from));
+                let (from, to) = (from.max(self.storage.start(log)), to.min(end));
+                if from < to {
+                    let rest = Some(Suspicion { from: to, ..suspicion });
+                    return Some(Corrupt { rest, ..self.mark_corrupt(ctx, log, from, to) });
+                }
+            }
+            Ok(_) => {
+                // Where another epoch begins, it was not looked any further.
+                let from = self.epoch_end(env, log, suspicion.from);
+                if from < suspicion.until {
+                    self.verify_range(env, ctx, Suspicion { from, ..suspicion });
+                }
+            }
+            Err(e) if e.kind == DiskErrorKind::NotFound => {
+                return self.segment_not_found(ctx, log, suspicion.segment);
+            }
+            Err(e) => ctx.facts.push(Fact::Warning(e.detail)),
+        }
+        None
+    }
+
+    fn is_current(&self, (log, generation): (LogId, Generation)) -> bool {
+        self.storage.contains(log) && self.storage.generation(log) == generation
+    }
+
+    /// Marks a range as corrupt. A replicated log asks the other replicas for it.
+    fn mark_corrupt(
+        &mut self,
+        ctx: &mut TurnContext<'_>,
+        log: LogId,
+        from: Offset,
+        to: Offset,
+    ) -> Corrupt {
+        self.storage.mark_faulty(log, from, to);
+        ctx.facts.push(Fact::Faulty { log, from, to });
+        let Some(partition) = self.partitions.get_mut(&log).filter(|p| p.replicated.is_shared())
+        else {
+            return Corrupt { log, is_replicated: false, rest: None };
+        };
+        for span in spans(partition.replicated.replica.log(), from, to) {
+            partition.step(Cause::Unreadable(span), &mut self.storage);
+        }
+        self.active.mark_appended(log);
+        Corrupt { log, is_replicated: true, rest: None }
+    }
+}

@@ -1,0 +1,123 @@
+//! Whose data directory this is. Checked after recovery has read it and before its first write.
+
+use super::Replicas;
+use crate::env::{Env, Stage, TurnContext};
+use crate::metadata::{Committed, MetadataRecord};
+use crate::partition::hard_state::Kept;
+use crate::peers::history::History;
+use crate::seam::Fact;
+use sordini_log::format::section;
+use sordini_log::{LogId, Recovered, Replayed};
+use sordini_raft::NodeId;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Part of the message with which another node's directory is refused.
+pub const OTHER_NODE: &str = "the data directory belongs to node";
+
+pub(super) const NEEDS_PEERS: &str =
+    "the data directory belongs to a node of a cluster: give the same --peers again";
+
+impl Replicas {
+    /// Refuses a foreign directory. A fatal fact discards all disk operations of its turn, and this
+    /// runs in the turn that issues recovery's first writes.
+    pub(super) fn check_owner(&mut self, env: &Env, ctx: &mut TurnContext<'_>) {
+        if env.stage != Stage::Booting || self.is_owner_checked {
+            return;
+        }
+        let Some(found) = self.storage.recovering() else { return };
+        ctx.facts.extend(refusal(env, found).map(Fact::Fatal));
+        self.is_owner_checked = true;
+    }
+}
+
+fn refusal(env: &Env, found: &Recovered) -> Option<String> {
+    if let Some(wanted) = &env.config.cluster_id
+        && let Some(id) = cluster_id(found).filter(|id| id != wanted)
+    {
+        return Some(other_cluster(&id, wanted));
+    }
+    let logs = found.logs.iter();
+    let states: BTreeMap<LogId, Kept> =
+        logs.filter_map(|log| Some((log.dir.log, Kept::decode(&log.hard_state)?))).collect();
+    let metadata = states.get(&LogId::METADATA)?;
+    if !env.is_clustered() && metadata.life > 0 {
+        return Some(NEEDS_PEERS.into());
+    }
+    let owners = match History::decode(metadata.history.clone()) {
+        Some(history) => vec![history.node],
+        None => states.iter().flat_map(|(log, kept)| inferred_owners(*log, kept)).collect(),
+    };
+    match owners.first() {
+        Some(owner) if !owners.contains(&env.me()) => Some(other_node(*owner, env.me())),
+        _ if env.is_clustered() => without_state(found).map(|name| {
+            format!(
+                "the checkpoint lacks the epochs, producers and transactions of {name}: an \
+                 earlier release dropped them while another node ran on this directory. \
+                 Restore a copy, or move the directory away and start with an empty one to \
+                 copy its replicas from the other nodes"
+            )
+        }),
+        _ => None,
+    }
+}
+
+/// Formats before 3 store no node id, but a replica finds its incarnation in its replica set.
+fn inferred_owners(log: LogId, kept: &Kept) -> Vec<NodeId> {
+    let members = &kept.hard.configuration;
+    if members.version == 0 && log != LogId::METADATA {
+        // Format 1 has single replicas, which vote for themselves.
+        return kept.hard.voted_for.iter().map(|id| id.node).collect();
+    }
+    // Voters first: a node that once ran on this directory by mistake may be listed as a learner.
+    let all = members.voters.iter().chain(&members.incoming).chain(&members.learners);
+    let own = all.filter(|id| id.life == kept.life).map(|id| id.node);
+    own.take(1).collect()
+}
+
+fn cluster_id(found: &Recovered) -> Option<String> {
+    if let Some(saved) = found.sections.iter().find(|s| s.name == section::METADATA)
+        && let Some(id) = Committed::load(saved.version, &saved.bytes).ok()?.cluster_id()
+    {
+        return Some(id.to_owned());
+    }
+    // The id is the first record of the metadata log.
+    let replays = found.replay.iter().rev().filter(|replay| replay.log == LogId::METADATA);
+    let mut firsts = replays.filter_map(|replay| match &replay.what {
+        Replayed::Batch { batch, .. } if batch.base_offset() == 0 => Some(batch),
+        _ => None,
+    });
+    let batch = firsts.next()?;
+    let value = batch.records(batch.bytes().len()).ok()?.next()?.ok()?.value?;
+    match MetadataRecord::decode(&value).ok()? {
+        MetadataRecord::ClusterId { id } => Some(id),
+        _ => None,
+    }
+}
+
+/// A replica with records of which neither checkpoint nor journal has the derived state. Serving
+/// it would show aborted records as committed.
+fn without_state(found: &Recovered) -> Option<&str> {
+    let saved = found.sections.iter().filter_map(|section| section.log);
+    let replayed = found.replay.iter().filter(|r| !matches!(r.what, Replayed::HardState(_)));
+    let known: BTreeSet<LogId> = saved.chain(replayed.map(|replay| replay.log)).collect();
+    let is_member = |kept: Kept| {
+        kept.hard.configuration.members().iter().any(|member| member.life == kept.life)
+    };
+    let mut unknown = found.logs.iter().filter(|l| l.start < l.end && !known.contains(&l.dir.log));
+    unknown.find(|log| Kept::decode(&log.hard_state).is_some_and(is_member)).map(|l| &*l.dir.name)
+}
+
+pub(super) fn other_node(owner: NodeId, given: NodeId) -> String {
+    format!(
+        "{OTHER_NODE} {}, and node.id={} was given: choose another directory, or give the node's \
+         own id",
+        owner.0, given.0
+    )
+}
+
+pub(super) fn other_cluster(found: &str, given: &str) -> String {
+    format!(
+        "the data directory belongs to cluster {found}, and cluster.id={given} was given: choose \
+         another directory, or leave cluster.id out"
+    )
+}

@@ -1,0 +1,249 @@
+//! Reads of logs. Recent batches come from the cache; every other read is a cold read.
+//!
+//! A cold read first has the disk locate whole batches in a segment file. A [`LogReader`] then
+//! reads them, at most [`PIECE_BYTES`] or one batch at a time. A range that cannot be read is
+//! verified and marked ([`super::corruption`]).
+
+use super::Replicas;
+use crate::env::{Env, Suspicion, Ticket, TurnContext};
+use crate::seam::{DiskError, DiskErrorKind, DiskResult};
+use sordini_log::disk::{DiskOk, Found, OpKind};
+use sordini_log::{Generation, LogId, Offset, Read, SegmentName};
+use sordini_raft::consensus::Span;
+use sordini_wire::batch::{self, Batch};
+
+/// About how many bytes are read at a time.
+const PIECE_BYTES: u32 = 1 << 20;
+
+/// How far a log was read.
+#[derive(Clone, Debug)]
+pub struct LogReader {
+    /// The log.
+    pub log: LogId,
+    generation: Generation,
+    /// Offset of the next record.
+    next: Offset,
+    /// What the disk was asked for.
+    asked: Option<Asked>,
+}
+
+/// What the disk was asked for.
+#[derive(Clone, Copy, Debug)]
+enum Asked {
+    /// Where the next batches of this segment are.
+    Place { segment: SegmentName },
+    /// Batches of this segment, the last of which ends at `next`.
+    Batches { segment: SegmentName, next: Offset },
+}
+
+/// What came of reading on.
+#[derive(Clone, Debug)]
+pub enum Piece {
+    /// The next batches.
+    Batches(Vec<Batch>),
+    /// The disk was asked; `on_read` takes its answer.
+    Asked,
+    /// It did not work, and may work in a moment.
+    Again,
+    /// These records are lost.
+    Lost {
+        /// Offset of the first.
+        from: Offset,
+        /// Offset after the last.
+        to: Offset,
+    },
+    /// Everything was read.
+    End,
+}
+
+impl LogReader {
+    /// Offset of the next record.
+    pub fn next(&self) -> Offset {
+        self.next
+    }
+
+    /// Goes on there.
+    pub fn skip_to(&mut self, next: Offset) {
+        self.next = next;
+    }
+}
+
+impl Replicas {
+    /// Reads batches for a fetch, at most `lent_max` bytes of them from the cache.
+    pub(crate) fn read_lent(
+        &mut self,
+        log: LogId,
+        from: Offset,
+        until: Offset,
+        bytes_max: u32,
+        lent_max: u32,
+    ) -> Read {
+        self.storage.read_lent(log, from, until, bytes_max, lent_max)
+    }
+
+    /// A reader at the start of a log.
+    pub(crate) fn log_reader(&self, log: LogId) -> LogReader {
+        let generation = self.storage.generation(log);
+        LogReader { log, generation, next: self.storage.start(log), asked: None }
+    }
+
+    /// Reads the next piece of a log. A disk read completes under `ticket`.
+    pub(crate) fn read_next(
+        &mut self,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+        reader: &mut LogReader,
+        ticket: Ticket,
+    ) -> Piece {
+        let log = reader.log;
+        reader.generation = self.storage.generation(log);
+        let (start, end) = (self.storage.start(log), self.storage.end(log));
+        reader.next = reader.next.max(start);
+        if reader.next >= end {
+            return Piece::End;
+        }
+        match self.storage.read(log, reader.next, end, PIECE_BYTES) {
+            Read::Hot { batches, next } => {
+                reader.next = next;
+                let batch = |bytes| Batch::parse(bytes).expect("the cache holds whole batches");
+                Piece::Batches(batches.into_iter().map(batch).collect())
+            }
+            Read::Cold { segment, op } => {
+                reader.asked = Some(Asked::Place { segment });
+                self.read_cold(env, ctx, log, op, ticket);
+                Piece::Asked
+            }
+            Read::Faulty => {
+                let from = reader.next;
+                let bad = self.storage.faulty(log).iter().find(|bad| from < bad.to);
+                reader.next = bad.expect("it was said to be faulty").to;
+                Piece::Lost { from, to: reader.next }
+            }
+            Read::Empty => unreachable!("{log} ends at {end}, and {} was asked for", reader.next),
+        }
+    }
+
+    /// A disk read of a reader has completed.
+    pub(crate) fn on_read(
+        &mut self,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+        reader: &mut LogReader,
+        ticket: Ticket,
+        result: DiskResult,
+    ) -> Piece {
+        let asked = reader.asked.take().expect("the disk answers what it was asked");
+        if self.storage.generation(reader.log) != reader.generation {
+            return Piece::Again; // the log was truncated during the read
+        }
+        let (Asked::Place { segment } | Asked::Batches { segment, .. }) = asked;
+        match (asked, result) {
+            (Asked::Place { .. }, Ok(DiskOk::Found(found))) => {
+                let place = self.storage.cold(reader.log, segment, &found);
+                let (Some((file, at, len)), Found::Range { next, .. }) = (place, found) else {
+                    self.look_for_split_batch(env, ctx, reader.log, segment, reader.next);
+                    return Piece::Again; // or the segment went away between the two
+                };
+                reader.asked = Some(Asked::Batches { segment, next });
+                self.submit(env, ctx, OpKind::Read { file, at, len: u64::from(len) }, ticket);
+                Piece::Asked
+            }
+            (Asked::Batches { next, .. }, Ok(DiskOk::Bytes(bytes))) => {
+                match whole(bytes, (reader.next, next)) {
+                    Ok(batches) => {
+                        reader.next = next;
+                        Piece::Batches(batches)
+                    }
+                    Err(detail) => {
+                        let error = DiskError { kind: DiskErrorKind::Corrupt, detail };
+                        self.retry_piece(env, ctx, reader, segment, error)
+                    }
+                }
+            }
+            (_, Ok(other)) => panic!("a read was answered with {other:?}"),
+            (_, Err(error)) => self.retry_piece(env, ctx, reader, segment, error),
+        }
+    }
+
+    /// A read has failed: has the range verified, and the reader try again.
+    fn retry_piece(
+        &mut self,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+        reader: &LogReader,
+        segment: SegmentName,
+        error: DiskError,
+    ) -> Piece {
+        let suspicion = Suspicion {
+            log: (reader.log, reader.generation),
+            segment,
+            from: reader.next,
+            until: self.storage.end(reader.log),
+            bytes: u64::from(PIECE_BYTES),
+        };
+        self.suspect(env, ctx, suspicion, error);
+        Piece::Again
+    }
+
+    /// No checksum covers the epoch of a batch. In a replicated log the disk is told which one to
+    /// expect, and reads no further than that epoch.
+    fn expect_epoch(&self, env: &Env, log: LogId, op: &mut OpKind) {
+        if let Some((from, until, expected)) = op.batches_mut()
+            && let Some(span) = self.epoch_at(env, log, from)
+        {
+            *until = Offset(span.to).min(*until);
+            *expected = Some(span.epoch);
+        }
+    }
+
+    /// Where the epoch of an offset ends, if its batches are checked for it.
+    pub(super) fn epoch_end(&self, env: &Env, log: LogId, from: Offset) -> Offset {
+        self.epoch_at(env, log, from).map_or(Offset(u64::MAX), |span| Offset(span.to))
+    }
+
+    /// The epoch of an offset and its end, if all batches up to there must carry it. A compacted
+    /// batch may reach into the next epoch.
+    fn epoch_at(&self, env: &Env, log: LogId, from: Offset) -> Option<Span> {
+        let partition = self.partitions.get(&log).filter(|p| p.replicated.is_shared())?;
+        let replica = partition.replicated.replica.log();
+        let segments = self.storage.segments(log);
+        let segment = segments.get(segments.partition_point(|s| s.next <= from));
+        // After a repair or a stage of a cleaning, files are compacted beyond the clean point.
+        let is_rewritten = segment.is_some_and(|s| s.round > 0 || s.base > from);
+        let is_compacted = from < self.storage.clean_point(log).through
+            || is_rewritten
+                && from < env.compaction_of(partition.topic, partition.index).point.through;
+        let is_known = !is_compacted && from.0 < replica.end();
+        is_known.then(|| replica.run(from.0))
+    }
+
+    /// Submits a query about a segment file. Every cold read begins here.
+    pub(crate) fn read_cold(
+        &self,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+        log: LogId,
+        mut op: OpKind,
+        ticket: Ticket,
+    ) {
+        self.expect_epoch(env, log, &mut op);
+        self.submit(env, ctx, op, ticket);
+    }
+}
+
+/// The batches in `bytes`, if they are those from `from` to `next` and their checksums hold.
+fn whole(bytes: bytes::Bytes, (from, next): (Offset, Offset)) -> Result<Vec<Batch>, String> {
+    let batches = batch::split(bytes).map_err(|e| e.to_string())?;
+    for batch in &batches {
+        batch.check_crc().map_err(|e| e.to_string())?;
+    }
+    let first = batches.first().map(Batch::next_offset);
+    let last = batches.last().map(Batch::next_offset);
+    let follows = first.is_some_and(|first| first > from.wire()) && last == Some(next.wire());
+    // No CRC covers base offsets, and a gap would be taken for the work of compaction.
+    let is_dense = batches.is_sorted_by(|a, b| a.next_offset() == b.base_offset());
+    match follows && is_dense {
+        true => Ok(batches.into_vec()),
+        false => Err(format!("expected batches from offset {from} to {next}, came others")),
+    }
+}

@@ -1,0 +1,310 @@
+//! Restores the metadata and the partitions from what recovery has read.
+//!
+//! The storage returns the checkpoint's sections and the journal's frames after it. The metadata
+//! log is replayed first, since it lists the partitions. Each partition then replays its epochs
+//! and producers.
+//!
+//! The hard state of the metadata log records how far its changes have taken effect. Committed
+//! changes beyond that are applied again. If a log that an earlier change created is missing, the
+//! start is refused.
+
+use super::Replicas;
+use super::events::Restored;
+use super::owner::{NEEDS_PEERS, other_cluster, other_node};
+use crate::config::topic::TopicConfig;
+use crate::env::{Env, TurnContext};
+use crate::metadata::members::{STAY_BITS, directory};
+use crate::metadata::{Committed, Fold, Metadata, MetadataRecord, TopicId};
+use crate::partition::hard_state::Kept;
+use crate::partition::replica::{Replicated, is_shared};
+use crate::partition::{About, Partition, Saved, log_config};
+use crate::peers::history::History;
+use crate::peers::memory::Beginning;
+use rand_core::Rng;
+use sordini_log::format::section;
+use sordini_log::{LogDir, LogId, Offset, Recovered, Replayed, Section, Wall};
+use sordini_mutant::mutant;
+use sordini_raft::consensus::ReplicaId;
+use sordini_wire::batch::Batch;
+use std::collections::BTreeMap;
+
+/// Name of the metadata log's directory, and its topic id, as in Kafka.
+const METADATA_DIR: &str = "__cluster_metadata-0";
+const METADATA_NAME: &str = "__cluster_metadata";
+const METADATA_TOPIC: TopicId = TopicId([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1]);
+
+/// Most bytes that a batch of the metadata log opens to; they are ours and not compressed.
+const REPLAY_BYTES_MAX: usize = 64 * 1024 * 1024;
+
+impl Replicas {
+    /// Replays what recovery has read into the metadata and the partitions.
+    pub(crate) fn restore(
+        &mut self,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+        found: &Recovered,
+    ) -> Result<Restored, String> {
+        let mut saved = load(&found.sections)?;
+        let metadata_section = found.sections.iter().find(|s| s.name == section::METADATA);
+        if let Some(section) = metadata_section {
+            env.metadata =
+                Committed::load(section.version, &section.bytes).map_err(|e| refused(&e))?;
+        }
+        if env.is_clustered() {
+            let process = env.rng.next_u64();
+            env.peers.memory.own = Beginning { process, groups: found.last.0 };
+        }
+        let producers_max = env.limits.producers_per_partition_max;
+        // Of what may be cut off it must be known what was before: in this journal, or later.
+        for replay in &found.replay {
+            if matches!(replay.what, Replayed::Truncate(_)) {
+                saved.entry(replay.log).or_default().may_be_cut = true;
+            }
+        }
+        for log in &found.logs {
+            let kept = Kept::decode(&log.hard_state);
+            if kept.is_some_and(|kept| is_shared(&kept.hard.configuration)) {
+                saved.entry(log.dir.log).or_default().may_be_cut = true;
+            }
+        }
+        for replay in &found.replay {
+            let state = saved.entry(replay.log).or_default();
+            match &replay.what {
+                Replayed::Stored { header, .. } => state.replay(header, replay.wall, producers_max),
+                Replayed::Batch { batch, .. } => {
+                    if replay.log == LogId::METADATA {
+                        self.replay_metadata(env, batch)?;
+                    }
+                    state.replay(batch, replay.wall, producers_max);
+                }
+                Replayed::HardState(bytes) => state
+                    .replay_hard(bytes)
+                    .ok_or_else(|| refused(&format!("hard state of {}", replay.log)))?,
+                // What was created and deleted is not known any more, and what comes next would contradict it.
+                Replayed::Lost { from, to, .. } if replay.log == LogId::METADATA => {
+                    let what = format!("the journal has lost metadata records {from} to {to}");
+                    return Err(refused(&what));
+                }
+                Replayed::Lost { epoch, from, to } => state.lose(epoch.0, *from, *to),
+                Replayed::Truncate(to) => {
+                    if replay.log == LogId::METADATA {
+                        env.metadata.cut(*to);
+                    }
+                    state.truncate(*to);
+                }
+                Replayed::Restart { start, previous, state: given } => {
+                    state.restart(*start, previous.0);
+                    if replay.log == LogId::METADATA {
+                        let newer = Metadata::given(given).map_err(|e| refused(&e))?;
+                        env.metadata.go_on_with(newer);
+                    } else {
+                        let wrong = || refused(&format!("what {} went on with", replay.log));
+                        state.inherit(Saved::given(given).ok_or_else(wrong)?);
+                    }
+                }
+                Replayed::Start(_) | Replayed::Create => {}
+                Replayed::Delete => drop(saved.remove(&replay.log)),
+            }
+        }
+        for log in found.logs.iter().filter(|log| !log.hard_state.is_empty()) {
+            let kept = Kept::decode(&log.hard_state);
+            let wrong = || refused(&format!("hard state of {}", log.dir.log));
+            saved.entry(log.dir.log).or_default().kept = kept.ok_or_else(wrong)?;
+        }
+        let known = saved.get(&LogId::METADATA).map_or(Offset(0), |saved| saved.kept.committed);
+        if env.metadata.newer().is_some_and(|newer| newer.end() <= known) {
+            env.metadata.catch_up(|metadata, newer| *metadata = newer);
+        }
+        let mut contradiction = Ok(());
+        env.metadata.commit(known, |metadata, at, record| {
+            if contradiction.is_ok() {
+                contradiction = metadata.apply(at, record);
+            }
+        });
+        contradiction.map_err(|e| refused(&e))?;
+        let proposed = env.metadata.drafted_state().map_err(|e| refused(&e))?;
+        check_identity(env, &proposed)?;
+        let history = self.check_membership(env, &proposed, &mut saved)?;
+        self.quarantine(env, ctx, &proposed, &found.lost_hard_states, &mut saved);
+        if !self.storage.contains(LogId::METADATA) {
+            let dir = LogDir { name: METADATA_DIR.into(), log: LogId::METADATA };
+            let config = log_config(&metadata_config(env));
+            self.storage.create(dir, METADATA_TOPIC.0, 0, config);
+        }
+        let now = self.wall(ctx.now);
+        self.recover_all(env, &proposed, saved, now)?;
+        Ok(Restored { proposed, history })
+    }
+
+    /// Checks that the directory and the configuration agree on being part of a cluster. A new
+    /// directory gets a random id, which tells it from a lost one. Returns its history.
+    fn check_membership(
+        &self,
+        env: &mut Env,
+        proposed: &Metadata,
+        saved: &mut BTreeMap<LogId, Saved>,
+    ) -> Result<History, String> {
+        let is_new = !self.storage.contains(LogId::METADATA);
+        let kept = &mut saved.entry(LogId::METADATA).or_default().kept;
+        let mut history = History::default();
+        if env.is_clustered() {
+            history = History::decode(kept.history.clone()).unwrap_or_default();
+            history.node = env.me();
+            history.peers.retain(|peer| env.config.members.contains(&peer.node));
+            history.begin(env.peers.memory.own);
+            kept.history = history.encode();
+        }
+        match (env.is_clustered(), is_new || kept.life > 0) {
+            (true, true) => {
+                if is_new {
+                    // Its upper bits; the lower ones are those of replicas.
+                    let drawn = mutant!(C20, env.rng.next_u64() | 1, 1);
+                    kept.life = drawn << STAY_BITS;
+                }
+                Ok(history)
+            }
+            // A former single broker founds a cluster with its data.
+            (true, false) => Ok(history),
+            (false, _) if kept.life > 0 || proposed.nodes().len() > 1 => Err(NEEDS_PEERS.into()),
+            (false, _) => Ok(history),
+        }
+    }
+
+    /// Replays a batch of the metadata log that is not known to be committed.
+    pub(super) fn replay_metadata(&self, env: &mut Env, batch: &Batch) -> Result<(), String> {
+        let base = Offset(batch.header().base_offset() as u64);
+        let records = batch.records(REPLAY_BYTES_MAX).map_err(|e| refused(&e))?;
+        for (i, record) in records.enumerate() {
+            let record = record.map_err(|e| refused(&e))?;
+            let value = record.value.ok_or_else(|| refused(&"a record without a value"))?;
+            let at = Offset(base.0 + i as u64);
+            // The checkpoint may have it already.
+            if at >= env.metadata.drafted_end() {
+                let record = MetadataRecord::decode(&value).map_err(|e| refused(&e))?;
+                env.metadata.drafted(at, record);
+            }
+        }
+        Ok(())
+    }
+
+    /// Restores the partitions of all logs that the committed metadata assign to this node. A sole
+    /// voter leads at once: its new epoch joins the open commit batch.
+    fn recover_all(
+        &mut self,
+        env: &Env,
+        proposed: &Metadata,
+        mut saved: BTreeMap<LogId, Saved>,
+        now: Wall,
+    ) -> Result<(), String> {
+        let life = saved.get(&LogId::METADATA).map_or(0, |saved| saved.kept.life);
+        let is_own = |id: &ReplicaId| id.node == env.me() && directory(id.life) == life;
+        let mut all = vec![About {
+            log: LogId::METADATA,
+            topic: METADATA_TOPIC,
+            name: METADATA_NAME.into(),
+            index: 0,
+            config: metadata_config(env),
+        }];
+        for topic in env.metadata.topics() {
+            let config = TopicConfig::resolve(&env.metadata, &env.config, &topic.name);
+            let own = (0..).zip(&topic.partitions);
+            let own = own.filter(|(_, partition)| partition.members.members().iter().any(is_own));
+            all.extend(own.map(|(index, partition)| About {
+                log: partition.log,
+                topic: topic.id,
+                name: topic.name.clone(),
+                index,
+                config: config.clone(),
+            }));
+        }
+        for about in all {
+            let log = about.log;
+            let me = env.me();
+            if saved.get(&log).is_some_and(|saved| saved.kept.has_left(me))
+                && log != LogId::METADATA
+            {
+                continue;
+            }
+            if !self.storage.contains(log) {
+                if proposed.topic_by_id(about.topic).is_none() && log != LogId::METADATA {
+                    continue; // it was deleted, which is done again
+                }
+                let (name, index) = (&about.name, about.index);
+                let what = format!("the metadata names {name}-{index}, {log}, which is not there");
+                return Err(refused(&what));
+            }
+            let saved = saved.remove(&log).unwrap_or_default();
+            self.recover_partition(env, about, saved, now);
+        }
+        self.unclaimed = saved;
+        self.reset_removed_logs(env);
+        Ok(())
+    }
+
+    /// Restores the partition of a log that recovery has found.
+    pub(super) fn recover_partition(
+        &mut self,
+        env: &Env,
+        about: About,
+        mut saved: Saved,
+        now: Wall,
+    ) {
+        let log = about.log;
+        self.storage.configure(log, log_config(&about.config));
+        let replicated = Replicated::recover(env.me(), log, &mut saved, &mut self.storage);
+        let mut partition = Partition::recover(about, replicated, saved, now);
+        // A checkpoint names what a cleaning has left before anybody acts on it.
+        partition.transactions.trimmed(self.storage.clean_point(log).horizon);
+        if let Some(lost) = self.storage.faulty(log).iter().last() {
+            partition.doubt(lost.to);
+        }
+        if partition.replicated.is_shared() {
+            self.active.wake(log);
+        }
+        self.partitions.insert(log, partition);
+    }
+}
+
+/// Checks that the metadata belong to the configured cluster and node.
+fn check_identity(env: &Env, proposed: &Metadata) -> Result<(), String> {
+    if let (Some(wanted), Some(found)) = (&env.config.cluster_id, proposed.cluster_id())
+        && wanted != found
+    {
+        return Err(other_cluster(found, wanted));
+    }
+    let me = env.config.node_id;
+    if env.is_clustered() && !proposed.nodes().is_empty() {
+        return Ok(());
+    }
+    let mut partitions = proposed.topics().flat_map(|topic| &topic.partitions);
+    match partitions.find(|partition| !partition.replicas.contains(&me)) {
+        None => Ok(()),
+        Some(partition) => Err(other_node(partition.replicas[0], me)),
+    }
+}
+
+/// The configuration of the metadata log: the broker's defaults for a topic.
+fn metadata_config(env: &Env) -> TopicConfig {
+    TopicConfig::resolve(&Metadata::new(), &env.config, METADATA_NAME)
+}
+
+/// Reads the sections of all partitions.
+fn load(sections: &[Section]) -> Result<BTreeMap<LogId, Saved>, String> {
+    let of_partitions = sections.iter().filter(|s| s.name == section::PARTITION);
+    let mut saved = BTreeMap::new();
+    for s in of_partitions {
+        let log = s.log.ok_or_else(|| refused(&"a partition's section names no log"))?;
+        let state = Saved::load(s.version, &s.bytes);
+        let state = state.ok_or_else(|| refused(&format!("state of {log}")))?;
+        saved.insert(log, state);
+    }
+    Ok(saved)
+}
+
+/// Why the node will not start, and what to do.
+fn refused(what: &dyn std::fmt::Display) -> String {
+    format!(
+        "the data directory cannot be trusted: {what}. No topic was changed. Keep a copy, run \
+         `sordini check` on it, and restore it or start with an empty one"
+    )
+}
