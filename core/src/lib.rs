@@ -1,8 +1,8 @@
 //! The broker as a pure function of state, time and event.
 //!
-//! [`seam`] lists everything that goes in and comes out. A [`shard::Shard`] is the whole brain: its sessions
-//! ([`session`]) make requests of bytes, its [`node`] serves them through the APIs ([`api`]) on partitions
-//! ([`partition`]) whose records lie in the log crate, and on the metadata ([`metadata`]).
+//! [`seam`] defines everything that goes in and comes out. A [`shard::Shard`] is the whole machine:
+//! its sessions ([`session`]) decode requests, the handlers ([`api`]) serve them, and its [`node`]
+//! routes them to the components that own the state. ARCHITECTURE.md shows the layers.
 
 pub mod acl;
 mod admission;

@@ -13,7 +13,7 @@ use crate::replicas::Replicas;
 use sordini_log::{Epoch, LogId, Room};
 use sordini_raft::NodeId;
 
-/// What the node knows, for answers.
+/// What the node knows of partitions and peers, for responses.
 struct Facts<'a> {
     replicas: &'a Replicas,
 
@@ -23,7 +23,7 @@ struct Facts<'a> {
 }
 
 impl Facts<'_> {
-    /// This node, those that are alive, and those that were heard in the last so many milliseconds.
+    /// This node, and the peers that are alive or were within the last `ms`.
     fn heard_within(&self, ms: u64, listener: ListenerId) -> Vec<Broker> {
         let own = Broker {
             node: self.config.node_id,
@@ -129,7 +129,7 @@ impl Controller {
         let (storage, peers, config) = (replicas.storage(), &env.peers, &env.config);
         let (batch_bytes_max, read_only) =
             (storage.batch_bytes_max(), storage.room() == Room::ReadOnly);
-        // Those that were drafted have no partition yet.
+        // Proposed partitions have no replica yet.
         let held = replicas.partitions().len() + env.metadata.tail().len();
         let facts = Facts { replicas, peers, config, is_cut_off };
         let metadata = match may_change {

@@ -17,22 +17,22 @@ use sordini_raft::NodeId;
 use sordini_raft::consensus::Follower;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Who learns may vote once it lacks no more records than this.
+/// A learner becomes a voter once it lacks at most this many records.
 const READY_RECORDS: u64 = 1000;
-/// What a change of members takes in a batch, at most, beyond what every record takes.
+/// An upper bound of the size of a replica set in a record.
 const MEMBERS_BYTES: usize = 400;
 
-/// Logs whose members change.
+/// The reassignments in progress.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Reassignments {
-    /// The end of the committed metadata that the rest was found in.
+    /// The end of the committed metadata from which the lists below were computed.
     seen: Offset,
     logs: Vec<(TopicId, i32, LogId)>,
     /// This node's replicas that lost their hard state and are still members.
     pub quarantined: Vec<(PartitionId, LogId)>,
     /// The losses that nodes have reported, for the controller.
     pub losses: BTreeMap<PartitionId, (NodeId, Loss)>,
-    /// What the leaders of such logs have said, for the controller.
+    /// The progress that their leaders have reported, on the controller.
     progress: BTreeMap<LogId, Progress>,
 }
 
@@ -90,7 +90,7 @@ impl Controller {
         ctx: &mut TurnContext<'_>,
     ) {
         let mut records = self.newcomers(env, ctx);
-        // What is drafted and not committed yet is looked at when it is.
+        // A proposed reassignment is picked up once it is committed.
         let mut losses = std::mem::take(&mut self.reassignments.losses);
         if records.is_empty() && !(self.reassignments.logs.is_empty() && losses.is_empty()) {
             let changing = self.proposed.changing();

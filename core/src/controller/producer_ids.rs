@@ -105,7 +105,7 @@ impl Controller {
         // block is truncated from the metadata log.
         if env.is_clustered() {
             let need = self.request_producer_ids(replicas, env, ctx);
-            // The controller may have gone, or be another one, before it has answered.
+            // The controller may change before it responds.
             let wait_ms = ctx.request.stalled_ms + IDS_RETRY_MS;
             return match ctx.request.stalled_ms < IDS_WAIT_MS {
                 true => Err(Stop::Until { need, wait_ms }),

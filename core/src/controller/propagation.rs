@@ -8,7 +8,7 @@ use crate::replicas::Replicas;
 use sordini_log::{LogId, Mono, Offset};
 use sordini_raft::NodeId;
 
-/// How long an answer waits for other nodes to know of a change of the metadata, ms.
+/// How long a response waits for other nodes to apply a metadata change, ms.
 const PROPAGATION_MS_MAX: u64 = 1000;
 
 impl Controller {

@@ -28,8 +28,8 @@ use sordini_wire::primitive::Str;
 /// Most bytes that a batch of our own opens to.
 const REPLAY_BYTES_MAX: usize = 64 << 20;
 
-/// A process that wakes so late, ms, has slept: what its members sent meanwhile is read before any
-/// of them is given up.
+/// Timers that run this late, ms, mean that the process was paused. The heartbeats that arrived
+/// meanwhile are read before any member expires.
 const LATE_MS: u64 = 500;
 /// How long it has for that, ms.
 const CATCH_UP_MS: u64 = 1000;
@@ -41,9 +41,9 @@ pub struct GroupCoordinators {
     pub(super) runtime: Runtime<Groups>,
     /// Connections that have ended since the last turn, if ids of members end with them.
     closed: Vec<ConnId>,
-    /// No time is up before then.
+    /// No timer runs before then.
     grace_until: Mono,
-    /// When old offsets are looked for next.
+    /// When offsets are checked for expiry next.
     expire_at: Mono,
     /// Responses that wait until the metadata here are known to be current.
     by_name: by_name::ByName,
@@ -459,7 +459,7 @@ fn respond_to_members(replicas: &mut Replicas, env: &mut Env, need: Need, answer
     }
 }
 
-/// What becomes of a request that a coordinator has answered.
+/// The result of a request that a coordinator has completed.
 fn served(answer: Answer, need: Need) -> Served {
     let Answer { call, reply, leaves } = answer;
     let needs = match leaves {

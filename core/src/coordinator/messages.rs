@@ -26,7 +26,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 /// A message that goes astray and is not lost comes so late at most, ms.
 const LATE_MS_MAX: u64 = 2000;
 
-/// Messages that nobody has got yet.
+/// Messages that are not delivered yet.
 #[derive(Clone, Debug, Default)]
 pub(super) struct MessageQueue {
     /// On their way.

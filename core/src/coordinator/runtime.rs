@@ -20,25 +20,25 @@ use sordini_wire::batch::Batch;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 
-/// Bytes of batches that one step folds: about a millisecond of work.
+/// Bytes of batches that one step replays: about a millisecond of work.
 const STEP_BYTES: usize = 1 << 20;
-/// So many times as long as all that its log amounts to a segment may be.
+/// How many times larger than the state the active segment may grow.
 const SEGMENT_LENGTH_MAX: u64 = 4;
 /// When a read that failed is tried again, ms.
 const RETRY_MS: u64 = 100;
 
-/// State that is folded from the log of one partition.
+/// The state of a coordinator, replayed from the log of one partition.
 pub trait StateMachine: Clone + Debug + Default {
     /// Kafka's name for the topic.
     const TOPIC: &'static str;
     /// What it means if records of the log are lost, for people.
     const LOSS: &'static str;
 
-    /// The name under which the disk answers for one of them.
+    /// The ticket for its disk reads.
     fn ticket(index: i32, log: LogId) -> Ticket;
     /// Takes a batch of the log; what cannot be read is not ours.
     fn replay(&mut self, batch: &Batch);
-    /// Batches of the log cannot be read: whatever they said is unknown.
+    /// Some batches of the log are lost.
     fn lost(&mut self) {}
     /// Whether it can open with these metadata even if they lag.
     fn agrees_with(&self, _metadata: &Metadata) -> bool {
@@ -52,12 +52,12 @@ pub trait StateMachine: Clone + Debug + Default {
     fn memory(&self) -> u64;
 }
 
-/// Why nobody answers for a key.
+/// Why this node cannot serve a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Absent {
     /// There is no topic to keep it in.
     Topic,
-    /// Another node answers for it.
+    /// Another node is its coordinator.
     Elsewhere,
     /// The log is being read.
     Loading,
@@ -83,9 +83,9 @@ pub(super) struct Coordinator<C> {
     /// The epoch in which this node leads the log.
     epoch: Epoch,
     pub state: C,
-    /// How far the log was read; nobody is answered before it is over.
+    /// The load in progress. No request is served before it ends.
     load: Option<Load>,
-    /// The log's last segment is looked at when it is longer than this, bytes.
+    /// The active segment is compared with the state once it exceeds this size, bytes.
     look_at: u64,
     /// When it wants to go on, as [`Runtime`] knows.
     due: Option<Mono>,
@@ -132,7 +132,7 @@ impl<C: StateMachine> Runtime<C> {
         Budget::new(self.memory, self.loaded, cap)
     }
 
-    /// Notes a coordinator's deadline and memory: whoever has changed it says so.
+    /// Updates the deadline and the memory of a coordinator, after any change.
     fn schedule(&mut self, index: i32) {
         let Some(coordinator) = self.all.get_mut(&index) else { return };
         let memory = coordinator.state.memory();

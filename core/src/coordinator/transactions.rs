@@ -29,11 +29,11 @@ pub struct TransactionCoordinators {
     pub(super) runtime: Runtime<Transactions>,
     /// Those that have transactions to end.
     ending: BTreeSet<i32>,
-    /// When partitions are told again that have not answered.
+    /// When unacknowledged markers are sent again.
     tell_again_at: Mono,
     /// Whether partitions were asked for transactions of which no coordinator knows.
     is_swept: bool,
-    /// When ids are looked for next that nobody uses.
+    /// When transactional ids are checked for expiry next.
     expire_at: Mono,
 }
 

@@ -35,7 +35,7 @@ use space::Pause;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-/// How soon the logs are looked at after one that every start reads has grown, ms.
+/// How soon the logs are checked after a coordinator's log has rolled, ms.
 const HURRIED_MS: u64 = 1000;
 /// Keys that a replica takes at once to catch up, however small its dedupe buffer is.
 const CATCH_UP_KEYS_MIN: usize = 10_000;
@@ -46,7 +46,7 @@ pub struct Compactor {
     work: Option<ActiveCleaning>,
     /// Counts cleanings: what comes back late belongs to none.
     number: u64,
-    /// When the logs are looked at next.
+    /// When the logs are checked next.
     look_at: Option<Mono>,
     logs: BTreeMap<LogId, LogState>,
 }
@@ -83,8 +83,7 @@ struct ActiveCleaning {
     decided: Option<CleanPoint>,
     /// Tombstones from here on stay whatever is decided: something in front of them cannot be read.
     horizon_max: Offset,
-    /// How far the log will be clean, and when that was said; what follows waits until the metadata
-    /// show it.
+    /// The clean point that was proposed, and when. The cleaning waits for its commit.
     decision: Option<(Offset, Mono)>,
 }
 
@@ -131,7 +130,7 @@ impl Compactor {
         self.logs.entry(log).or_default().exact = None;
     }
 
-    /// When it wants to look at the logs, or goes on after a rest.
+    /// When the next check is due, or a throttled cleaning continues.
     pub fn deadline(&self, rolled_at: Option<Mono>) -> Option<Mono> {
         let hurried = rolled_at.map_or(Mono(u64::MAX), |at| at.after_ms(HURRIED_MS));
         match &self.work {
@@ -197,7 +196,7 @@ impl Maintenance {
         let begins = choices
             .iter()
             .any(|choice| self.begin_cleaning(controller, replicas, env, ctx, choice));
-        // What nobody can go on without.
+        // No cleaning can begin before the next checkpoint.
         replicas.request_checkpoint_if(!begins && waits);
     }
 

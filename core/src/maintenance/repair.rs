@@ -33,7 +33,7 @@ use sordini_wire::batch::Batch;
 /// How long another replica may take over a piece, ms.
 const TIMEOUT_MS: u64 = 2000;
 
-/// What is written anew now.
+/// The repair in progress.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Repairs {
     work: Option<Repair>,
@@ -41,7 +41,7 @@ pub(super) struct Repairs {
     number: u64,
 }
 
-/// A segment that is written anew.
+/// A segment that is being rewritten.
 #[derive(Clone, Debug)]
 struct Repair {
     log: (LogId, Generation),
@@ -76,7 +76,7 @@ impl Repairs {
         Some((work.log.0, work.next))
     }
 
-    /// Whether a segment of this log is written anew.
+    /// Whether a segment of this log is being rewritten.
     pub fn has(&self, log: LogId) -> bool {
         self.work.as_ref().is_some_and(|work| work.log.0 == log)
     }

@@ -9,7 +9,7 @@ use sordini_log::segment::Segment;
 use sordini_log::{LogId, Mono, Wall};
 use sordini_marks::Mark;
 
-/// A journal says in whole seconds when something was appended, and so does who recovers from it.
+/// The journal records append times in whole seconds.
 const WALL_GRAIN_MS: i64 = 1000;
 
 /// When periodic work is due next.
@@ -77,7 +77,7 @@ impl Maintenance {
         let facts = |(s, appended): (&Segment, Wall)| SegmentFacts {
             next: s.next,
             bytes: s.bytes,
-            // Of records that are lost nobody knows the time; none of them is older than its append.
+            // The timestamps of corrupt records are unknown, so the append time counts.
             max_timestamp: match faulty.touches(s.base, s.next) {
                 true => s.max_timestamp.max(appended.0),
                 false => s.max_timestamp,

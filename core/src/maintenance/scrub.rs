@@ -12,11 +12,11 @@ use crate::seam::DiskResult;
 use sordini_log::disk::{DiskOk, Found};
 use sordini_log::{LogId, Mono, Offset};
 
-/// Bytes that are looked at in one go.
+/// Bytes that are verified at a time.
 const PIECE_BYTES: u32 = 4 << 20;
-/// The least rest between two pieces, ms.
+/// The shortest pause between two pieces, ms.
 const PAUSE_MS: u64 = 50;
-/// How often the setting is looked at while it says that nothing is to be done, ms.
+/// How often the setting is checked while scrubbing is off, ms.
 const OFF_MS: u64 = 60_000;
 
 /// How far a round has come.

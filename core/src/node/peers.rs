@@ -13,7 +13,7 @@ use sordini_log::LogId;
 use sordini_raft::NodeId;
 use sordini_raft::consensus::ReplicaId;
 
-/// What a frame has beside its batches, or a request beside what a client may send.
+/// The overhead of a frame beyond the largest request.
 const FRAME_BYTES: u32 = 1 << 20;
 
 impl Node {

@@ -1,7 +1,7 @@
 //! Steps the replicas, and hands their events to the other components.
 //!
-//! [`Replicas`](crate::replicas::Replicas) never calls upward. It returns an event, which is handled
-//! here at once and depth first.
+//! [`Replicas`](crate::replicas::Replicas) never calls upward. It returns an event, which is
+//! handled here at once and depth first.
 
 use super::Node;
 use crate::admission::diverged_metadata;
@@ -11,10 +11,10 @@ use crate::replicas::events::{Event, Inbound, Received, Step};
 use sordini_log::{LogId, Mono};
 use sordini_raft::consensus::Cause;
 
-/// How often changes of members are looked after, in ticks.
+/// How often reassignments are advanced, in ticks.
 const REASSIGNMENT_TICKS: u64 = 2;
 
-/// How often open transactions are looked after, in ticks.
+/// How often open transactions are checked, in ticks.
 const ORPHANS_TICKS: u64 = 10;
 
 impl Node {

@@ -14,7 +14,7 @@ use sordini_log::disk::{DiskErrorKind, DiskOk, DiskResult, Found, OpKind};
 use sordini_log::{LogId, Offset, Read};
 use sordini_mutant::mutant;
 
-/// How far a second look goes beyond what a fetch allows, where its batches could not be located.
+/// How far a verification goes beyond the size that the failed fetch allowed.
 const SUSPECT_BYTES: u64 = 16 << 20;
 
 /// What lies behind the bytes that were read out of memory.
@@ -22,22 +22,23 @@ const SUSPECT_BYTES: u64 = 16 << 20;
 enum Behind {
     /// Nothing that may be read.
     Nothing,
-    /// Nobody knows yet which transactions were aborted there.
+    /// The index of aborted transactions is not loaded there.
     Unread,
     /// More than the request allows.
     More,
-    /// More than memory lends to one answer.
+    /// More than one response may hold of the cache.
     Unlent,
 }
 
-/// What one look came to.
+/// The result of one evaluation.
 struct Evaluation {
     reads: Vec<PartRead>,
     /// Slots that the disk must locate, with its operation.
     cold: Vec<(usize, OpKind)>,
-    /// Bytes that an answer could have, were it not for the bounds of batches: what is there, up to what may be read.
+    /// The readable bytes within the limits, ignoring batch boundaries.
     bytes: u64,
-    /// Whether something must be told at once, or memory lends no more to one answer.
+    /// Whether the response must be sent now: it has an error, or holds all that it may of the
+    /// cache.
     urgent: bool,
     /// Logs of which it must be read first which transactions were aborted.
     unread: Vec<LogId>,
@@ -123,7 +124,8 @@ impl Reads {
                     (Some((file, at, len)), Found::Range { base, next, .. }) => {
                         Outcome::Cold { slice: FileSlice { file, at, len, base, next }, allowed }
                     }
-                    // The segment went away between the two, or the log was cut. The client asks again.
+                    // The segment went away between the two, or the log was cut. The client asks
+                    // again.
                     _ => Outcome::Error(ReadError::NotLeader),
                 }
             }
@@ -354,7 +356,7 @@ fn admit(partition: &Partition, target: &Target) -> Result<Offset, Outcome> {
     Ok(Offset(from))
 }
 
-/// The same at a follower. It may lack the last records, and who asks for what comes after them waits.
+/// The same at a follower. It may lack the last records, so a fetch beyond its end waits.
 #[allow(clippy::result_large_err)] // as above
 fn admit_to_follower(partition: &Partition, target: &Target) -> Result<Offset, Outcome> {
     check_epoch(partition, target.leader_epoch.max(-1)).map_err(Outcome::Error)?;

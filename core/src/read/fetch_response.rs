@@ -36,7 +36,7 @@ impl Reads {
             SessionUse::None => 0,
             SessionUse::Full { id } | SessionUse::Incremental { id } => id,
         };
-        let mut answer = FetchResponse { session_id, ..FetchResponse::default() };
+        let mut response = FetchResponse { session_id, ..FetchResponse::default() };
         let mut files = Vec::new();
         let mut bytes = 0;
         let (mut needs, mut leaders) = (Needs::none(), BTreeMap::new());
@@ -89,11 +89,11 @@ impl Reads {
             if sessions.tell(session, target, high_watermark, log_start, has_data, is_error) {
                 let of_topic =
                     || targets[at..].iter().take_while(|t| t.topic == target.topic).count();
-                push(&mut answer, &target.topic, data, || if is_full { of_topic() } else { 1 });
+                push(&mut response, &target.topic, data, || if is_full { of_topic() } else { 1 });
             }
         }
-        answer.node_endpoints = leaders.into_values().map(endpoint).collect();
-        Served::after(needs, Response::Fetch(answer, files))
+        response.node_endpoints = leaders.into_values().map(endpoint).collect();
+        Served::after(needs, Response::Fetch(response, files))
     }
 }
 
@@ -146,9 +146,9 @@ fn endpoint(broker: Broker) -> NodeEndpoint {
     }
 }
 
-/// Adds a partition to the answer; those of one topic stay together while they follow each other.
+/// Adds a partition to the response. Adjacent partitions of one topic share an entry.
 fn push(
-    answer: &mut FetchResponse,
+    response: &mut FetchResponse,
     topic: &TopicKey,
     data: PartitionData,
     expected: impl FnOnce() -> usize,
@@ -157,7 +157,7 @@ fn push(
         TopicKey::Name(name) => (name.clone(), Uuid::default()),
         TopicKey::Id(id) => (Default::default(), Uuid(id.0)),
     };
-    match answer.responses.last_mut() {
+    match response.responses.last_mut() {
         Some(last) if last.topic == name && last.topic_id == id => last.partitions.push(data),
         _ => {
             let mut partitions = Vec::with_capacity(expected());
@@ -168,7 +168,7 @@ fn push(
                 partitions,
                 ..Default::default()
             };
-            answer.responses.push(topic);
+            response.responses.push(topic);
         }
     }
 }

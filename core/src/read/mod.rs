@@ -33,7 +33,7 @@ impl Reads {
         slot: usize,
         result: DiskResult,
     ) {
-        // Once its time is up, a request has its answer without what the disk has not said yet.
+        // A request that has timed out was answered without this read.
         let reads = |wait: &mut Wait| matches!(wait, Wait::Fetch(_) | Wait::Lookup(_));
         if !env.waits.get_mut(id).is_some_and(reads) {
             return;

@@ -50,9 +50,9 @@ impl Reads {
         match result {
             _ if !alive => lookup.answers.fill(slot, Err(ReadError::NotLeader), None),
             Ok(DiskOk::Found(found)) => {
-                let answer = timed(&found);
+                let response = timed(&found);
                 if search.query.found(found) {
-                    lookup.answers.fill(slot, Ok(answer), None);
+                    lookup.answers.fill(slot, Ok(response), None);
                 } else {
                     continue_search(replicas, env, ctx, lookup, slot, search);
                 }
@@ -91,7 +91,7 @@ impl Reads {
         needs.add(lookup.shape.needs);
         needs.add(logs.iter().filter_map(|log| replicas.log_start_need(env, Some(*log))));
         let mut found = found.into_iter().zip(logs);
-        let mut answer = ListOffsetsResponse::default();
+        let mut response = ListOffsetsResponse::default();
         for (name, partitions) in lookup.shape.topics {
             let mut topic = ListOffsetsTopicResponse { name, ..Default::default() };
             for asked in partitions {
@@ -117,9 +117,9 @@ impl Reads {
                     }
                 }));
             }
-            answer.topics.push(topic);
+            response.topics.push(topic);
         }
-        Served::after(needs, answer)
+        Served::after(needs, response)
     }
 }
 

@@ -18,7 +18,7 @@ use sordini_log::{Generation, LogId};
 use sordini_marks::Mark;
 use std::collections::BTreeMap;
 
-/// What is done about the files of each log; one thing at a time.
+/// The task in progress on the index files of each log.
 #[derive(Clone, Debug, Default)]
 pub(super) struct AbortedIndexes(BTreeMap<LogId, (Generation, Task)>);
 

@@ -84,7 +84,7 @@ impl Replicas {
             return PartDone::OutOfRange;
         }
         if to <= partition.start() {
-            // What is answered may have been asked for a moment ago and not be durable yet.
+            // An earlier request may have moved the log start, which is not durable yet.
             return PartDone::Trimmed {
                 low_watermark: partition.start(),
                 need: partition.started(),

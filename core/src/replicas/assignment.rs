@@ -94,7 +94,7 @@ impl Replicas {
         if hard.is_some_and(|hard| hard.configuration.version > members.version) {
             return None;
         }
-        // Words about the change may be lost, and a log that rests says nothing twice.
+        // Messages about the change may be lost, and a quiescent log repeats nothing.
         if env.is_clustered() {
             self.active.wake(log);
             self.transfers.displaced.insert(log);

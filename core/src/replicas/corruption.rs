@@ -169,7 +169,7 @@ impl Replicas {
             Ok(DiskOk::Found(
                 Found::Damage { from, to } | Found::Range { base: from, next: to, .. },
             )) => {
-                // A page of a later segment may lie where this one should: what its batches are called says nothing of those.
+                // A misdirected page of a later segment has offsets beyond this segment's.
                 let segment_end = self.storage.segment_end(log, suspicion.segment);
                 let end = self.storage.synced(log).min(segment_end.unwrap_or(from));
                 let (from, to) = (from.max(self.storage.start(log)), to.min(end));
@@ -179,7 +179,7 @@ impl Replicas {
                 }
             }
             Ok(_) => {
-                // Where another epoch begins, it was not looked any further.
+                // The verification stopped at the end of the epoch.
                 let from = self.epoch_end(env, log, suspicion.from);
                 if from < suspicion.until {
                     self.verify_range(env, ctx, Suspicion { from, ..suspicion });

@@ -53,7 +53,8 @@ impl Replicas {
             _ => None,
         });
         let deleted: BTreeSet<LogId> = deleted.collect();
-        // A log id is used once. On a replay after a crash, a deleted log must not be created again.
+        // A log id is used once. On a replay after a crash, a deleted log must not be created
+        // again.
         effects.retain(|effect| match effect {
             Effect::Members { dir, .. } => {
                 self.storage.contains(dir.log) || !deleted.contains(&dir.log)

@@ -16,17 +16,18 @@ use sordini_marks::Mark;
 use sordini_raft::NodeId;
 use std::collections::BTreeMap;
 
-/// So many ticks without anything new, and a log rests.
+/// Idle ticks after which a log becomes quiescent.
 const IDLE_TICKS: u16 = 10;
-/// A log that woke only to send heartbeats rests again after so many.
+/// The same for a log that woke only to send heartbeats.
 const NUDGE_TICKS: u16 = 3;
 
-/// Which logs time goes on for, and which nodes are heard.
+/// The logs that get ticks, and the nodes that are reachable.
 #[derive(Clone, Debug, Default)]
 pub struct ActiveLogs {
-    /// Logs that are awake, and for how many ticks nothing has happened to them.
+    /// The active logs, and their idle ticks.
     logs: BTreeMap<LogId, u16>,
-    /// The nodes that were alive when it was last looked, with the connection of those heard.
+    /// The nodes that were alive at the last check, with the connection of those that were
+    /// reachable.
     nodes: BTreeMap<NodeId, Option<ConnId>>,
 }
 
@@ -36,12 +37,12 @@ impl ActiveLogs {
         self.logs.entry(log).or_default();
     }
 
-    /// A log has got records: it will hardly rest soon.
+    /// A log was appended to: its idle time starts again.
     pub fn mark_appended(&mut self, log: LogId) {
         self.logs.insert(log, 0);
     }
 
-    /// A log must exchange heartbeats. Returns whether it was resting.
+    /// A log must exchange heartbeats. Returns whether it was quiescent.
     pub fn nudge(&mut self, log: LogId) -> bool {
         let was_resting = !self.logs.contains_key(&log);
         let idle = self.logs.entry(log).or_insert(IDLE_TICKS);
@@ -49,12 +50,12 @@ impl ActiveLogs {
         was_resting
     }
 
-    /// A log rests, or was deleted.
+    /// A log is quiescent, or was deleted.
     pub fn forget(&mut self, log: LogId) {
         self.logs.remove(&log);
     }
 
-    /// Those for which time goes on.
+    /// The logs that get ticks.
     pub fn logs(&self) -> Vec<LogId> {
         self.logs.keys().copied().collect()
     }

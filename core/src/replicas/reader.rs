@@ -41,7 +41,7 @@ enum Asked {
 pub enum Piece {
     /// The next batches.
     Batches(Vec<Batch>),
-    /// The disk was asked; `on_read` takes its answer.
+    /// A disk read is in flight; `on_read` takes its result.
     Asked,
     /// It did not work, and may work in a moment.
     Again,

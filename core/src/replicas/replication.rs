@@ -165,7 +165,7 @@ impl Replicas {
                     return self.read_for_follower(env, ctx, log, to, message);
                 }
                 Read::Cold { .. } => return self.read_for_follower(env, ctx, log, to, message),
-                // An answer without what it promises is none.
+                // A repair response is useless without its batches.
                 Read::Faulty | Read::Empty if !matches!(message.body, Body::Append(_)) => return,
                 Read::Faulty | Read::Empty => span.to = from,
             }
@@ -245,7 +245,7 @@ impl Replicas {
         let Some((_, mut message)) = self.follower_reads.remove(&(log, to)) else { return };
         let Some(partition) = self.partitions.get(&log) else { return };
         let Some(mut span) = span_of(&message.body) else { return };
-        // What a leader said stands only as long as it leads in that epoch.
+        // An Append is valid only while its sender leads in that epoch.
         let leads = partition.replicated.replica.serves() && partition.epoch().0 == message.epoch;
         let stands = leads || !matches!(message.body, Body::Append(_));
         let Piece::Batches(batches) = piece else { return };
@@ -343,7 +343,7 @@ fn span_of(body: &Body) -> Option<Span> {
     }
 }
 
-/// Has a message speak of records up to `to`, and no more.
+/// Limits a message to the records below `to`.
 fn limit_span(body: &mut Body, to: u64) {
     match body {
         Body::Append(append) => append.span.to = to,
@@ -352,7 +352,7 @@ fn limit_span(body: &mut Body, to: u64) {
     }
 }
 
-/// Leaves as many batches as there are bytes for, and one at least: its leader sends the others again.
+/// Keeps the batches that fit, and at least one. The leader sends the others again.
 fn keep_what_fits(batches: &mut Vec<Batch>, span: &mut Span, mut room: u64) {
     let fits = |batch: &&Batch| {
         let bytes = batch.header().size() as u64;
@@ -380,7 +380,7 @@ fn keep_what_joins(batches: &mut Vec<Batch>, span: &mut Span, end: u64) {
     }
 }
 
-/// The batches that a message brings, if they are what it speaks of and their checksums hold.
+/// The batches of a message, if they match its span and their checksums are right.
 fn whole(body: &Body, batches: Bytes) -> Option<Vec<Batch>> {
     let Some(Span { epoch, from, to }) = span_of(body).filter(|span| span.from < span.to) else {
         return batches.is_empty().then(Vec::new);

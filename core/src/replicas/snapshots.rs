@@ -24,13 +24,13 @@ use sordini_raft::NodeId;
 use sordini_raft::consensus::{Append, ReplicaId};
 use std::collections::BTreeMap;
 
-/// After so long without a piece it is asked for again, ms.
+/// A chunk is requested again after this long, ms.
 const RETRY_MS: u64 = 500;
 
 /// Snapshots on their way between replicas.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Snapshots {
-    /// Those that others fetch: whose, as of where, and all of it.
+    /// Those that other replicas fetch, with the offset of each.
     lent: BTreeMap<(LogId, NodeId), (Offset, Bytes)>,
     /// Those that this node fetches.
     downloads: BTreeMap<LogId, Download>,
@@ -39,7 +39,7 @@ pub(super) struct Snapshots {
     lacking: BTreeMap<(LogId, NodeId), Epoch>,
 }
 
-/// A state that is fetched.
+/// A snapshot that is being fetched.
 #[derive(Clone, Debug, Default)]
 struct Download {
     /// It is as of here.
@@ -52,7 +52,7 @@ struct Download {
     asked_at: Option<Mono>,
 }
 
-/// A piece of a state.
+/// A chunk of a snapshot.
 #[derive(Debug)]
 pub(crate) struct Chunk {
     /// The state is as of here.
@@ -79,7 +79,7 @@ impl Snapshots {
         self.lacking.retain(|(of, _), _| *of != log);
     }
 
-    /// A node is not heard any more.
+    /// The connection to a node has closed.
     pub fn lost(&mut self, node: NodeId) {
         self.lent.retain(|(_, to), _| *to != node);
     }
@@ -184,8 +184,8 @@ impl Replicas {
         }
         // A follower asks again only as long as it gets appends.
         self.active.mark_appended(log);
-        // It need not have committed anything itself: what is given was committed before. And it may
-        // need this very replica to commit.
+        // It need not have committed anything itself: what is given was committed before. And it
+        // may need this very replica to commit.
         if !partition.replicated.replica.serves()
             || is_incomplete && self.complete_voters(env, log).next().is_some()
         {
