@@ -30,6 +30,7 @@ mod http;
 mod image;
 mod import;
 mod kill;
+mod layers;
 mod manual;
 mod members;
 mod metrics;
