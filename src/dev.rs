@@ -3,14 +3,16 @@
 //! Its nodes are those that `sordini serve` runs, each on a thread of its own, with files of its own
 //! and ports of its own on this machine. What a client sees is a cluster like any other.
 
+use crate::serve::logs;
 use crate::serve::ready::Announcement;
-use crate::serve::topics::{self, TopicOrder};
-use crate::serve::world::World;
-use crate::serve::{logs, resolve, seed, storage};
-use crate::test_broker::broker::DEFAULTS;
 use crate::topic::pair;
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
+use sordini_broker::host::DiskHost;
+use sordini_broker::testing::DEFAULTS;
+use sordini_broker::topics::{self, parse_topic};
+use sordini_broker::{resolve, seed, storage};
+use sordini_client::admin::NewTopic;
 use sordini_client::{Address, Connection, Security};
 use sordini_core::Shard;
 use sordini_core::config::broker::BrokerConfig;
@@ -48,8 +50,8 @@ pub struct DevArgs {
     #[arg(long, short, value_name = "DIR")]
     data: Option<PathBuf>,
     /// A topic that is there when the cluster is ready; may be repeated
-    #[arg(long = "topic", value_name = "NAME[:PARTITIONS[:REPLICAS[:POLICY]]]")]
-    topics: Vec<TopicOrder>,
+    #[arg(long = "topic", value_name = "NAME[:PARTITIONS[:REPLICAS[:POLICY]]]", value_parser = parse_topic)]
+    topics: Vec<NewTopic>,
     /// A key of Kafka's broker configuration, for every node; may be repeated
     #[arg(long = "set", short, value_name = "KEY=VALUE", value_parser = pair)]
     set: Vec<(String, String)>,
@@ -207,7 +209,7 @@ fn start_one(
     let bell = waker.clone();
     let live = move || {
         let _named = tracing::error_span!("node", id = id.0).entered();
-        let mut world = World::new(disk, started, announcement);
+        let mut world = DiskHost::new(disk, started, announcement.callback());
         sordini_net::run(&mut shard, &mut world, listeners, bell, options)?;
         Ok(())
     };

@@ -1,21 +1,20 @@
 //! A data directory in which no broker runs, changed from outside: all that a start needs is in its
 //! checkpoint, and whoever replaces that has changed everything at once.
 
-use anyhow::{Context, Result, anyhow, bail, ensure};
+use anyhow::{Context, Result, anyhow, ensure};
 use bytes::Bytes;
+use sordini_broker::data_dir::{read_checkpoint, read_journal};
 use sordini_core::metadata::{Committed, Metadata, TopicId};
 use sordini_core::partition::Saved;
 use sordini_core::seam::NodeId;
 use sordini_disk::RealDisk;
-use sordini_log::checkpoint::{self, Checkpoint, SavedLog};
+use sordini_log::checkpoint::{Checkpoint, SavedLog};
 use sordini_log::disk::{
     BLOCK_BYTES, BootStep, Data, DirName, Disk, DiskOp, Done, FileName, OpKind,
 };
 use sordini_log::format::{self, Part, section};
 use sordini_log::journal::{Frame, recover};
 use sordini_log::{GroupSeq, LogDir, LogId, Offset, Section};
-use std::fs;
-use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, channel};
@@ -188,40 +187,4 @@ pub fn metadata_of(checkpoint: &Checkpoint) -> Result<Metadata> {
     let section = section.context("the checkpoint does not say which topics there are")?;
     Part::Section(section::METADATA).known(section.version.into())?;
     Ok(Committed::load(section.version, &section.bytes)?.drafted_state()?)
-}
-
-/// The checkpoint that a start would believe.
-pub fn read_checkpoint(dir: &Path) -> Result<Option<Checkpoint>> {
-    let files = checkpoint::NAMES.map(|name| {
-        let path = dir.join("checkpoint").join(name);
-        match fs::read(&path) {
-            Err(error) if error.kind() == ErrorKind::NotFound => None,
-            read => Some(read.map(Bytes::from).map_err(|e| format!("{}: {e}", path.display()))),
-        }
-    });
-    match checkpoint::choose(files) {
-        Ok((chosen, wrong)) if wrong.is_empty() => Ok(chosen.map(|(_, checkpoint)| checkpoint)),
-        Ok((_, wrong)) => bail!("{}: run `sordini check` on it", wrong.join("; ")),
-        Err(why) => bail!("{why}"),
-    }
-}
-
-/// The files of the journal, by number.
-pub fn read_journal(dir: &Path) -> Result<Vec<(u32, Bytes)>> {
-    let journal = dir.join("journal");
-    let entries = match fs::read_dir(&journal) {
-        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
-        entries => entries.with_context(|| format!("cannot list {}", journal.display()))?,
-    };
-    let mut files = Vec::new();
-    for entry in entries {
-        let path = entry?.path();
-        let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
-        if let Some(number) = name.strip_suffix(".journal").and_then(|n| n.parse().ok()) {
-            let bytes = fs::read(&path).with_context(|| format!("read {}", path.display()))?;
-            files.push((number, Bytes::from(bytes)));
-        }
-    }
-    files.sort_unstable_by_key(|(number, _)| *number);
-    Ok(files)
 }

@@ -160,7 +160,7 @@ fn checks_read_ledgers_and_accounts_but_never_the_broker() {
 
 #[test]
 fn nothing_is_left_half_done() {
-    for folder in ["core", "net", "disk", "sim", "client", "src"] {
+    for folder in ["core", "net", "disk", "sim", "client", "broker", "src"] {
         absent(folder, &["todo!(", "unimplemented!(", "dbg!("]);
     }
 }
@@ -180,6 +180,18 @@ fn only_the_composition_knows_both_net_and_disk() {
         ("net", &["sordini-core"]),
         ("disk", &["sordini-log", "sordini-wire"]),
         ("client", &["sordini-core", "sordini-wire"]),
+        (
+            "broker",
+            &[
+                "sordini-core",
+                "sordini-log",
+                "sordini-wire",
+                "sordini-net",
+                "sordini-disk",
+                "sordini-client",
+                "sordini-sim",
+            ],
+        ),
         (
             "sim",
             &[
@@ -205,7 +217,7 @@ fn only_the_composition_knows_both_net_and_disk() {
 
 #[test]
 fn every_file_begins_by_saying_what_it_is_for() {
-    for folder in ["core", "net", "disk", "sim", "client", "src", "tests"] {
+    for folder in ["core", "net", "disk", "sim", "client", "broker", "src", "tests"] {
         for (path, text) in sources(folder) {
             let shown = path.display();
             assert!(

@@ -1,10 +1,10 @@
 //! Topic administration: create, delete, add partitions, describe and alter configs.
 
-use crate::{Cluster, check_code};
+use crate::{Cluster, Connection, check_code};
 use anyhow::{Context, Result, bail};
 use sordini_wire::message::create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic};
 use sordini_wire::message::create_topics::{
-    CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
+    CreatableTopic, CreatableTopicConfig, CreateTopicsRequest, CreateTopicsResponse,
 };
 use sordini_wire::message::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
 use sordini_wire::message::describe_configs::{
@@ -71,6 +71,18 @@ pub fn create_topics(
     topics: &[NewTopic],
     validate_only: bool,
 ) -> Result<Vec<Result<Option<i32>>>> {
+    cluster.call_controller(&create_request(topics, validate_only)).map(create_results)
+}
+
+/// Like [`create_topics`], through one given broker, which forwards the request to the controller.
+pub fn create_topics_on(
+    broker: &mut Connection,
+    topics: &[NewTopic],
+) -> Result<Vec<Result<Option<i32>>>> {
+    broker.call(&create_request(topics, false)).map(create_results)
+}
+
+fn create_request(topics: &[NewTopic], validate_only: bool) -> CreateTopicsRequest {
     let config = |(name, value): &(String, Option<String>)| CreatableTopicConfig {
         name: name.as_str().into(),
         value: value.as_deref().map(Str::from),
@@ -83,18 +95,21 @@ pub fn create_topics(
         configs: topic.configs.iter().map(config).collect(),
         ..Default::default()
     };
-    let request = CreateTopicsRequest {
+    CreateTopicsRequest {
         topics: topics.iter().map(topic).collect(),
         timeout_ms: CHANGE_MS_MAX,
         validate_only,
         ..Default::default()
-    };
-    let results = cluster.call_controller(&request)?.topics.into_iter().map(|result| {
+    }
+}
+
+fn create_results(response: CreateTopicsResponse) -> Vec<Result<Option<i32>>> {
+    let results = response.topics.into_iter().map(|result| {
         let operation = || format!("create the topic {}", result.name);
         check_code(result.error_code, result.error_message.as_deref(), operation)?;
         Ok(Some(result.num_partitions).filter(|count| *count >= 0))
     });
-    Ok(results.collect())
+    results.collect()
 }
 
 /// Creates a topic and returns its partition count, if the broker reports it.

@@ -13,11 +13,11 @@ pub mod restore;
 
 use crate::output::{Progress, count, print, size};
 use crate::private;
-use crate::resting::{Resting, metadata_of, read_journal};
-use crate::serve::wishes;
+use crate::resting::{Resting, metadata_of};
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
 use files::{Copied, Copy};
+use sordini_broker::data_dir::{CHECKPOINT_REQUEST, read_journal};
 use sordini_log::checkpoint::{Checkpoint, SavedLog};
 use sordini_log::{GroupSeq, LogDir, LogId, SegmentName};
 use std::collections::{BTreeMap, BTreeSet};
@@ -186,7 +186,7 @@ fn current(data: &Path) -> Result<Option<Checkpoint>> {
 /// Has the broker take a checkpoint, and waits for it as long as the broker lives.
 fn next_checkpoint(data: &Path) -> Result<Checkpoint> {
     let before = number(data)?;
-    let wish = data.join(wishes::CHECKPOINT);
+    let wish = data.join(CHECKPOINT_REQUEST);
     File::create(&wish).with_context(|| format!("cannot make {}", wish.display()))?;
     let asked = Instant::now();
     while wish.exists() {

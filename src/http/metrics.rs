@@ -4,9 +4,9 @@
 //! those of groups are `kafka_exporter`'s. What Kafka does not have begins with `sordini_`. The
 //! format has three kinds of lines, so it is written here.
 
-use super::hatch::Report;
 use crate::cpu;
-use crate::serve::certificates::Certificates;
+use sordini_broker::certificates::Certificates;
+use sordini_broker::report::Report;
 use sordini_core::api;
 use sordini_core::counts::{Times, Traffic};
 use sordini_core::report::{BrokerRow, GroupRow, OffsetRow, PartitionRow, Row};

@@ -3,7 +3,6 @@
 //!
 //! | module | what |
 //! |---|---|
-//! | [`hatch`] | where the broker's loop makes its reports |
 //! | [`metrics`] | a report as Prometheus reads it |
 //! | [`view`], `page/` | a report as the page reads it, and the page |
 //! | [`messages`] | records to look through |
@@ -16,7 +15,6 @@
 
 mod door;
 pub mod guard;
-pub mod hatch;
 mod messages;
 mod metrics;
 pub mod refused;
@@ -26,8 +24,6 @@ mod view;
 use crate::output::story;
 use crate::rest::{self, Proxy};
 use crate::schemas::{self, worker::WORKERS_MAX};
-use crate::serve::certificates::Certificates;
-use crate::serve::resolve;
 use anyhow::{Context, Result, ensure};
 use axum::Router;
 use axum::extract::{DefaultBodyLimit, Query, Request, State};
@@ -38,12 +34,14 @@ use axum::routing::{any, get};
 use bytes::Bytes;
 use clap::Args;
 use door::Door;
-use hatch::{Hatch, Report};
 use messages::Wanted;
 use metrics::Memory;
 use refused::Refused;
 use request::{Answer, Asked};
 use serde_json::Value;
+use sordini_broker::certificates::Certificates;
+use sordini_broker::report::{Report, ReportChannel};
+use sordini_broker::resolve;
 use sordini_client::{Address, LocalBroker, Security};
 use sordini_core::report::Row;
 use std::net::{SocketAddr, TcpListener};
@@ -123,7 +121,7 @@ impl HttpArgs {
 
 /// What the handlers share.
 struct Window {
-    hatch: Arc<Hatch>,
+    reports: Arc<ReportChannel>,
     /// Whether topics that were ordered are made, and all who wait for the broker were told.
     is_ready: Arc<AtomicBool>,
     token: Option<String>,
@@ -147,7 +145,7 @@ pub struct Behind {
     /// Whether the broker asks its clients who they are.
     pub is_guarded: bool,
     /// Where reports come from.
-    pub hatch: Arc<Hatch>,
+    pub reports: Arc<ReportChannel>,
     /// Whether all who wait for the broker were told that it is there.
     pub is_ready: Arc<AtomicBool>,
     /// Those of its listeners.
@@ -160,7 +158,7 @@ impl Bound {
     /// Answers from now on, until the process ends.
     pub fn serve(self, behind: Behind) -> Result<()> {
         let Bound { listener, token, messages, rest, .. } = self;
-        let Behind { own, security, is_guarded, hatch, is_ready, certificates } = behind;
+        let Behind { own, security, is_guarded, reports, is_ready, certificates } = behind;
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .thread_name("http-worker")
@@ -182,7 +180,7 @@ impl Bound {
         let schemas = Arc::new(schemas);
         let rest = rest.then(|| Proxy::new(own, security, schemas.clone()));
         let window = Arc::new(Window {
-            hatch,
+            reports,
             is_ready,
             token,
             certificates,
@@ -276,7 +274,7 @@ fn ended() -> Response {
 
 /// Whether the loop turns.
 async fn health(State(window): Shared) -> Response {
-    match tokio::time::timeout(TURN_MAX, window.hatch.ask(false)).await {
+    match tokio::time::timeout(TURN_MAX, window.reports.request(false)).await {
         Ok(Some(_)) => "ok\n".into_response(),
         Ok(None) => ended(),
         Err(_) => {
@@ -288,7 +286,7 @@ async fn health(State(window): Shared) -> Response {
 
 /// Whether clients are served, and all topics that were ordered are there.
 async fn ready(State(window): Shared) -> Response {
-    let report = tokio::time::timeout(TURN_MAX, window.hatch.ask(false)).await.ok().flatten();
+    let report = tokio::time::timeout(TURN_MAX, window.reports.request(false)).await.ok().flatten();
     let is_serving = |report: &Report| {
         report.rows().any(|row| matches!(row, Row::Broker(broker) if broker.is_serving))
     };
@@ -301,7 +299,7 @@ async fn ready(State(window): Shared) -> Response {
 }
 
 async fn show_state(State(window): Shared) -> Response {
-    let Some(report) = window.hatch.ask(true).await else { return ended() };
+    let Some(report) = window.reports.request(true).await else { return ended() };
     json(&view::state(&report, window.messages.is_some()))
 }
 
@@ -318,7 +316,7 @@ async fn show_messages(State(window): Shared, Query(wanted): Query<Wanted>) -> R
 }
 
 async fn show_metrics(State(window): Shared) -> Response {
-    let Some(report) = window.hatch.ask(true).await else { return ended() };
+    let Some(report) = window.reports.request(true).await else { return ended() };
     let mut memory = window.memory.lock().unwrap_or_else(PoisonError::into_inner);
     let page = metrics::page(&report, &mut memory, &window.certificates);
     ([(header::CONTENT_TYPE, metrics::KIND)], page).into_response()
@@ -383,7 +381,7 @@ mod tests {
             node: 1,
         };
         let window = Arc::new(Window {
-            hatch: Arc::new(Hatch::new(broker)),
+            reports: Arc::new(ReportChannel::new(broker)),
             is_ready: Arc::new(AtomicBool::new(true)),
             token: None,
             certificates: Arc::default(),

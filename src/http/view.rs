@@ -1,7 +1,7 @@
 //! A report as the page reads it: topics with their partitions, groups with what they have not read.
 
-use super::hatch::Report;
 use serde_json::{Map, Value, json};
+use sordini_broker::report::Report;
 use sordini_core::report::{BrokerRow, GroupRow, OffsetRow, PartitionRow, Row};
 
 /// The whole report. `messages` says whether records may be looked through.

@@ -2,14 +2,11 @@
 //!
 //! No value is printed but in the reason for a refusal, and never that of a secret.
 
-use super::given::{Blame, BrokerError, Given, Overrides};
-use super::keys;
-use super::settings::Settings;
+use super::overrides::OverrideArgs;
 use crate::output::{count, print, story, table};
 use anyhow::{Result, ensure};
 use clap::Subcommand;
-use sordini_core::config::fate::Verdict;
-use std::collections::BTreeMap;
+use sordini_broker::config::{self, ConfigError, ConfigReport};
 use std::path::PathBuf;
 
 /// `sordini config`
@@ -21,7 +18,7 @@ pub enum ConfigCommand {
         /// Kafka's server.properties, or TOML
         file: PathBuf,
         #[command(flatten)]
-        overrides: Overrides,
+        overrides: OverrideArgs,
     },
 }
 
@@ -36,39 +33,9 @@ Run it where the broker will run: it reads the environment, certificates and dat
 
 /// Runs the command.
 pub fn run(ConfigCommand::Check { file, overrides }: &ConfigCommand) -> Result<()> {
-    let mut given = Given::read(Some(file), overrides)?;
-    let mut fates: BTreeMap<String, (&str, String)> = BTreeMap::new();
-    for (key, verdict) in &given.verdicts {
-        let (fate, why) = match *verdict {
-            Verdict::Obeyed => ("obeyed", ""),
-            Verdict::Satisfied(why) => ("obeyed", why),
-            Verdict::Irrelevant(why) => ("irrelevant", why),
-            Verdict::Warned(why) => ("warning", why),
-            Verdict::Refused(why) => ("refused", why),
-        };
-        fates.insert(key.clone(), (fate, why.to_owned()));
-    }
-    for key in &given.skipped {
-        fates.insert(key.clone(), ("skipped", "No key has this name.".into()));
-    }
-    for (key, why) in &given.warnings {
-        fates.insert(key.clone(), ("warning", why.clone()));
-    }
-    let mut refusals = std::mem::take(&mut given.refused);
-    let mut ports = None;
-    match Settings::new(&given.keys, overrides) {
-        Err(refusal) => refusals.push(refusal),
-        Ok(settings) => {
-            let verified = settings.verify();
-            refusals.extend(verified.and_then(|(config, _)| keys::check(&config).blame("")).err());
-            for (key, why) in &settings.warnings {
-                fates.insert(key.clone(), ("warning", why.clone()));
-            }
-            ports = Some(settings.ports());
-        }
-    }
+    let ConfigReport { keys: mut fates, errors, ports } = config::check(file, &overrides.get())?;
     let mut general = String::new();
-    for BrokerError { key, error } in &refusals {
+    for ConfigError { key, error } in &errors {
         match key.is_empty() {
             true => general += &format!("\nrefused: {}\n", story(error)),
             false => drop(fates.insert(key.clone(), ("refused", story(error)))),
@@ -96,7 +63,7 @@ pub fn run(ConfigCommand::Check { file, overrides }: &ConfigCommand) -> Result<(
         }
     }
     print(&text)?;
-    let refused = count(refusals.len() as u64, "setting");
-    ensure!(refusals.is_empty(), "`sordini serve` would refuse {refused} in {}", file.display());
+    let refused = count(errors.len() as u64, "setting");
+    ensure!(errors.is_empty(), "`sordini serve` would refuse {refused} in {}", file.display());
     Ok(())
 }

@@ -7,63 +7,46 @@
 //! The order is that of what can fail without a trace: settings, port, directory. Clients may connect as soon as
 //! the port is bound; they are answered when recovery is over, and then one line on standard output says so.
 
-pub mod certificates;
 pub mod check;
-mod descriptors;
-mod discovery;
-mod given;
-mod keys;
-mod listeners;
 pub mod logs;
-mod membership;
-mod peers;
-mod ports;
-mod providers;
+mod overrides;
 pub mod ready;
-mod record;
-mod settings;
-pub mod storage;
-pub mod topics;
-pub mod wishes;
-pub mod world;
 
-use crate::http::hatch::{Hatch, Shown};
 use crate::http::{Behind, HttpArgs};
 use crate::{build, cli};
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use clap::Args;
-use discovery::Roster;
-use given::{Given, Overrides};
-use membership::Membership;
-use ports::Port;
+use overrides::OverrideArgs;
 use ready::Announcement;
-use record::RecordingFile;
-use settings::Settings;
-use sordini_client::{Address, LocalBroker, Security};
+use sordini_broker::config::{Membership, Port, Properties, Settings};
+use sordini_broker::discovery::{self, Roster};
+use sordini_broker::host::DiskHost;
+use sordini_broker::recording::RecordingFile;
+use sordini_broker::report::{ReportChannel, Reporting};
+use sordini_broker::topics::parse_topic;
+use sordini_broker::{checkpoint_request, descriptors, jwks, resolve, seed, storage};
+use sordini_client::admin::NewTopic;
+use sordini_client::{LocalBroker, Security};
 use sordini_core::Shard;
 use sordini_core::limits::Limits;
 use sordini_core::seam::ListenerId;
 use sordini_core::trace::recording::{MachineSetup, Recorder};
 use sordini_disk::RealDisk;
 use sordini_net::{Exit, Listeners, LoopWaker};
-use std::fs::File;
-use std::io::Read;
-use std::net::{SocketAddr, ToSocketAddrs};
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use topics::TopicOrder;
-use world::World;
 
-/// Connections that the kernel queues before they are accepted.
+/// The listen backlog.
 const BACKLOG: u32 = 4096;
 
-/// Bytes of unfinished requests, of all connections together; four of the longest must fit.
+/// Memory for partial requests of all connections; raised so that four maximal requests fit.
 const UNFINISHED_BYTES_MAX: u64 = 256 << 20;
 
-/// What an end that waits for nothing may cost.
-const LOST: &str = "nothing that was acknowledged is lost, but for records of topics with flush=relaxed that were not on \
-                    disk yet";
+/// What a forced shutdown can lose.
+const LOST: &str = "acknowledged records are safe, except those of topics with flush=relaxed that were not yet on \
+     disk";
 
 /// `sordini serve`
 #[derive(Args, Clone, Debug)]
@@ -72,10 +55,10 @@ pub struct ServeArgs {
     #[arg(long, short, value_name = "FILE")]
     config: Option<PathBuf>,
     #[command(flatten)]
-    overrides: Overrides,
+    overrides: OverrideArgs,
     /// A topic that is there when the broker is ready; may be repeated
-    #[arg(long = "topic", value_name = "NAME[:PARTITIONS[:REPLICAS[:POLICY]]]")]
-    topics: Vec<TopicOrder>,
+    #[arg(long = "topic", value_name = "NAME[:PARTITIONS[:REPLICAS[:POLICY]]]", value_parser = parse_topic)]
+    topics: Vec<NewTopic>,
     /// A file that is there as long as the broker is ready; it says where the broker listens
     #[arg(long, value_name = "FILE")]
     ready_file: Option<PathBuf>,
@@ -100,9 +83,10 @@ pub struct ServeArgs {
 pub fn run(args: &ServeArgs) -> Result<()> {
     let started = Instant::now();
     logs::start(args.log_format, args.log.as_deref())?;
-    let mut given = Given::read(args.config.as_deref(), &args.overrides)?;
+    let mut given = Properties::read(args.config.as_deref(), &args.overrides.get())?;
     given.enforce()?;
-    let settings = Settings::new(&given.keys, &args.overrides).map_err(|why| given.locate(why))?;
+    let settings =
+        Settings::new(&given.keys, &args.overrides.get()).map_err(|why| given.locate(why))?;
     for (key, why) in &settings.warnings {
         tracing::warn!("{key}: {why}");
     }
@@ -110,7 +94,7 @@ pub fn run(args: &ServeArgs) -> Result<()> {
     let (certificates, data) = (Arc::new(certificates), settings.data.clone());
     ensure!(
         args.record.is_none() || settings.membership == Membership::Alone,
-        "--record: what a node of a cluster does cannot be recorded"
+        "--record works only on a single broker, not on a node of a cluster"
     );
     let peers = match &settings.membership {
         Membership::Alone => None,
@@ -140,7 +124,10 @@ pub fn run(args: &ServeArgs) -> Result<()> {
     if let Some((peers, roster)) = peers.as_ref().zip(roster.as_ref()) {
         (config.members, config.roster) = (peers.nodes(), roster.encode());
         if config.members.len() == 2 {
-            tracing::warn!("with two nodes, both are needed to write; with three, one may be gone");
+            tracing::warn!(
+                "a cluster of two nodes tolerates no failure, because writes need both; use three \
+                 to tolerate one"
+            );
         }
     }
     let ports = settings.ports();
@@ -148,7 +135,7 @@ pub fn run(args: &ServeArgs) -> Result<()> {
     warn_of_open_ports(ports, &bound, config.authorizer.is_some());
     for n in vague {
         tracing::warn!(
-            "listening on {}, but clients are told {}:{}; tell those on other machines with \
+            "listening on {}, but advertising {}:{}; for clients on other machines, set \
              --advertise HOST:PORT or advertised.listeners",
             bound[n],
             config.endpoints[n].host,
@@ -162,7 +149,7 @@ pub fn run(args: &ServeArgs) -> Result<()> {
     };
     let disk = RealDisk::open(&data, sordini_disk::Options::default(), wake)?;
     if let Some(roster) = roster.filter(|_| matches!(settings.membership, Membership::Listed(_))) {
-        // A full disk must not prevent the start; the next one then asks the other nodes again.
+        // A full disk must not prevent the start; the next start then repeats the discovery.
         roster.store(&data).unwrap_or_else(|error| tracing::warn!("{error:#}"));
     }
     config.disk_bytes =
@@ -181,7 +168,7 @@ pub fn run(args: &ServeArgs) -> Result<()> {
             if http.is_some() { crate::http::DESCRIPTORS } else { 0 },
         )?,
         unfinished_bytes_max: UNFINISHED_BYTES_MAX.max(4 * u64::from(config.request_bytes_max)),
-        // As little as nothing is no time to say anything in.
+        // A timeout of zero would close connections before their first request.
         idle_max: config.connections_idle_ms_max.map(|ms| Duration::from_millis(ms.max(1))),
         ..sordini_net::Options::default()
     };
@@ -200,7 +187,7 @@ pub fn run(args: &ServeArgs) -> Result<()> {
         limits: limits.clone(),
         storage: storage.clone(),
     };
-    let refetch = keys::follow(&config, &waker)?;
+    let refetch = jwks::follow(&config, &waker)?;
     let visited = waker.clone();
     let own = LocalBroker { connector: Arc::new(move || visited.visit()), node: config.node_id.0 };
     let shard = Shard::new(config, limits, storage, birth.seed);
@@ -219,40 +206,40 @@ pub fn run(args: &ServeArgs) -> Result<()> {
         is_ready: Arc::default(),
     };
     announcement.clear()?;
-    let hatch = http.as_ref().map(|_| Arc::new(Hatch::new(waker.clone())));
-    if let Some((http, hatch)) = http.zip(hatch.clone()) {
-        // Alone, the broker has nobody else to speak to.
+    let reports = http.as_ref().map(|_| Arc::new(ReportChannel::new(waker.clone())));
+    if let Some((http, reports)) = http.zip(reports.clone()) {
+        // A single broker connects to no other.
         let security = if is_cluster { cli::security(None)? } else { Security::default() };
         let (is_ready, certificates) = (announcement.is_ready.clone(), certificates.clone());
-        http.serve(Behind { own, security, is_guarded, hatch, is_ready, certificates })?;
+        http.serve(Behind { own, security, is_guarded, reports, is_ready, certificates })?;
     }
     certificates.watch()?;
-    wishes::follow(&data, &waker)?;
-    let mut world = World::new(disk, started, announcement.clone());
+    checkpoint_request::follow(&data, &waker)?;
+    let mut world = DiskHost::new(disk, started, announcement.callback());
     world.refetch = refetch;
     let exit = match &args.record {
         None => {
-            let mut shown = Shown::new(shard, hatch);
+            let mut shown = Reporting::new(shard, reports);
             sordini_net::run(&mut shown, &mut world, listeners, waker, options)
         }
         Some(path) => {
             let tape = RecordingFile::create(path)?;
             let recorder = Recorder::new(shard, &birth, tape, args.record_bytes);
-            let mut shown = Shown::new(recorder, hatch);
+            let mut shown = Reporting::new(recorder, reports);
             sordini_net::run(&mut shown, &mut world, listeners, waker, options)
         }
     };
     announcement.clear()?;
     match exit? {
         Exit::Drained => tracing::info!("stopped"),
-        Exit::GraceOver => tracing::warn!("stopped before all was done; {LOST}"),
-        Exit::Insisted => tracing::warn!("stopped at once, as asked twice; {LOST}"),
+        Exit::GraceOver => tracing::warn!("stopped before the shutdown completed; {LOST}"),
+        Exit::Insisted => tracing::warn!("stopped immediately on a second signal; {LOST}"),
     }
     Ok(())
 }
 
-/// Warns of ports without authentication: of all if the operator has secured a client listener,
-/// and of client listeners that other machines can reach in any case.
+/// Warns of ports without authentication: all of them if any client listener is secured, and
+/// otherwise the client listeners that other machines can reach.
 fn warn_of_open_ports(mut ports: Vec<Port>, bound: &[SocketAddr], has_authorizer: bool) {
     let is_secure = |port: &Port| port.protocol.tls || port.protocol.sasl;
     let is_secured = has_authorizer || ports[..bound.len()].iter().any(is_secure);
@@ -263,8 +250,8 @@ fn warn_of_open_ports(mut ports: Vec<Port>, bound: &[SocketAddr], has_authorizer
             tracing::warn!("{}", port.warning());
         } else if let Some(bound) = bound.filter(|at| !at.ip().to_canonical().is_loopback()) {
             tracing::warn!(
-                "listening on {bound}, beyond this machine: whoever reaches it may read, write \
-                 and delete everything; docs/security.md says how to ask them who they are"
+                "listening on {bound} without authentication: anyone who can reach it may read, \
+                 write and delete all data; see docs/security.md to enable SASL or mTLS"
             );
         }
     }
@@ -272,23 +259,4 @@ fn warn_of_open_ports(mut ports: Vec<Port>, bound: &[SocketAddr], has_authorizer
 
 fn list(bound: &[SocketAddr]) -> String {
     bound.iter().map(SocketAddr::to_string).collect::<Vec<_>>().join(", ")
-}
-
-/// The address to listen on.
-pub fn resolve(listen: &Address) -> Result<SocketAddr> {
-    let found = (listen.host.as_str(), listen.port).to_socket_addrs();
-    found.ok().and_then(|mut all| all.next()).with_context(|| {
-        format!(
-            "cannot resolve the host of --listen {listen}; use a number such as 127.0.0.1, or 0.0.0.0 for all \
-             addresses of this machine"
-        )
-    })
-}
-
-/// Chance for this run.
-pub fn seed() -> Result<[u8; 32]> {
-    let mut seed = [0; 32];
-    let mut source = File::open("/dev/urandom").context("cannot open /dev/urandom")?;
-    source.read_exact(&mut seed).context("cannot read /dev/urandom")?;
-    Ok(seed)
 }

@@ -1,9 +1,10 @@
 //! What happens once the broker answers: its topics are made, and whoever waits for it is told.
 
-use super::topics::{self, TopicOrder};
 use crate::output::story;
 use anyhow::{Context, Result};
+use sordini_broker::topics;
 use sordini_client::Connection;
+use sordini_client::admin::NewTopic;
 use sordini_net::LoopWaker;
 use std::fs;
 use std::io::{self, Write};
@@ -26,7 +27,7 @@ pub struct Announcement {
     /// What standard output says, if anything.
     pub line: Option<String>,
     /// Topics that must be there before.
-    pub topics: Vec<TopicOrder>,
+    pub topics: Vec<NewTopic>,
     /// A file that is there while the broker is ready.
     pub file: Option<PathBuf>,
     /// Whether all this has happened.
@@ -55,6 +56,12 @@ impl Announcement {
             Ok(()) => this.tell(),
             Err(error) => tracing::error!("not ready: {}", story(&error)),
         });
+    }
+
+    /// [`Announcement::make`], for the host to call.
+    pub fn callback(&self) -> Box<dyn FnOnce() + Send> {
+        let this = self.clone();
+        Box::new(move || this.make())
     }
 
     fn create(&self) -> Result<()> {

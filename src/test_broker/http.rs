@@ -1,11 +1,8 @@
-//! The HTTP API in which tests order brokers, faults and actions.
+//! The HTTP API through which tests create brokers, inject faults and run actions.
 //!
-//! Only programs may ask, no web page: a request with an `Origin`, for a host that is not ours, or with
-//! a body that is no JSON is refused. Beyond this machine a token is needed.
+//! It serves programs, not web pages: a request with an `Origin`, a foreign `Host` or a body that
+//! is not JSON is rejected. A non-loopback address requires a token.
 
-use super::actions::{self, Action};
-use super::broker::{Broker, Order};
-use super::fault::{Fault, time};
 use crate::http::guard;
 use axum::Router;
 use axum::body::Bytes;
@@ -16,19 +13,22 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
+use sordini_broker::testing::{
+    self as actions, Action, BrokerSpec, Fault, TestBroker, parse_duration,
+};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-/// Bytes of a request's body.
+/// The largest request body.
 const BODY_BYTES_MAX: usize = 1 << 20;
-/// Brokers at a time: each has a thread and memory of its own.
+/// The most brokers at a time; each has its own thread and memory.
 const BROKERS_MAX: usize = 200;
 /// How long a request may wait for a hit.
 const WAIT_MAX: Duration = Duration::from_secs(600);
 
-/// All brokers of the process, by name.
+/// The test brokers of a process, by name.
 #[derive(Clone)]
 pub struct Brokers(Arc<Shared>);
 
@@ -36,22 +36,22 @@ struct Shared {
     /// Where this API listens.
     address: SocketAddr,
     token: Option<String>,
-    books: Mutex<Books>,
+    inner: Mutex<Inner>,
 }
 
 #[derive(Default)]
-struct Books {
+struct Inner {
     brokers: BTreeMap<String, Entry>,
     ordered: u64,
 }
 
 #[derive(Clone)]
 struct Entry {
-    order: Order,
-    broker: Arc<Broker>,
+    order: BrokerSpec,
+    broker: Arc<TestBroker>,
 }
 
-/// Why a request is refused, for people.
+/// An error response.
 struct Refused(StatusCode, String);
 
 impl IntoResponse for Refused {
@@ -76,38 +76,39 @@ fn read<T: DeserializeOwned>(body: &Bytes) -> Result<T, Refused> {
 }
 
 impl Brokers {
-    /// None yet.
+    /// An empty set for the API at `address`.
     pub fn new(address: SocketAddr, token: Option<String>) -> Brokers {
-        Brokers(Arc::new(Shared { address, token, books: Mutex::default() }))
+        Brokers(Arc::new(Shared { address, token, inner: Mutex::default() }))
     }
 
-    fn books(&self) -> MutexGuard<'_, Books> {
-        self.0.books.lock().unwrap_or_else(PoisonError::into_inner)
+    fn inner(&self) -> MutexGuard<'_, Inner> {
+        self.0.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Adds a broker under a name, or under the next free one.
-    pub fn add(&self, name: Option<&str>, order: Order, broker: Broker) -> String {
-        let mut books = self.books();
-        books.ordered += 1;
-        let name = name.map_or_else(|| books.ordered.to_string(), str::to_owned);
-        books.brokers.insert(name.clone(), Entry { order, broker: Arc::new(broker) });
+    /// Adds a broker under `name`, or under the next number, and returns the name.
+    pub fn add(&self, name: Option<&str>, order: BrokerSpec, broker: TestBroker) -> String {
+        let mut inner = self.inner();
+        inner.ordered += 1;
+        let name = name.map_or_else(|| inner.ordered.to_string(), str::to_owned);
+        inner.brokers.insert(name.clone(), Entry { order, broker: Arc::new(broker) });
         name
     }
 
     fn find(&self, name: &str) -> Result<Entry, Refused> {
         let missing = || Refused(StatusCode::NOT_FOUND, format!("there is no broker {name}"));
-        self.books().brokers.get(name).cloned().ok_or_else(missing)
+        self.inner().brokers.get(name).cloned().ok_or_else(missing)
     }
 
-    /// Forgets a broker.
+    /// Removes a broker.
     fn remove(&self, name: &str) {
-        // Outside the lock: if nobody else knows the broker, it ends here, which takes a moment.
-        let gone = self.books().brokers.remove(name);
+        // Drop it outside the lock: dropping the last reference stops the broker, which takes a
+        // moment.
+        let gone = self.inner().brokers.remove(name);
         drop(gone);
     }
 
-    /// Forgets a broker when its time is up, unless the name has gone to another.
-    async fn expire(self, name: String, broker: Arc<Broker>, ttl: Duration) {
+    /// Stops a broker after its TTL, and removes it unless the name now belongs to another.
+    async fn expire(self, name: String, broker: Arc<TestBroker>, ttl: Duration) {
         tokio::time::sleep(ttl).await;
         if self.find(&name).is_ok_and(|entry| Arc::ptr_eq(&entry.broker, &broker)) {
             self.remove(&name);
@@ -141,7 +142,7 @@ impl Brokers {
     }
 }
 
-/// Lets in programs that may ask.
+/// Rejects requests that are not authorized or not JSON.
 async fn admit(State(brokers): State<Brokers>, request: Request, next: Next) -> Response {
     let headers = request.headers();
     if let Some((status, why)) = guard::refuse(headers, brokers.0.token.as_deref()) {
@@ -159,7 +160,7 @@ async fn admit(State(brokers): State<Brokers>, request: Request, next: Next) -> 
     next.run(request).await
 }
 
-/// Runs what may take a while beside the loop that answers.
+/// Runs blocking work off the server's thread.
 async fn beside<T: Send + 'static>(
     work: impl FnOnce() -> anyhow::Result<T> + Send + 'static,
 ) -> Result<T, Refused> {
@@ -170,21 +171,21 @@ async fn beside<T: Send + 'static>(
 }
 
 async fn list(State(brokers): State<Brokers>) -> Response {
-    let books = brokers.books();
-    let all = books.brokers.iter().map(|(name, entry)| brokers.show(name, entry));
+    let inner = brokers.inner();
+    let all = inner.brokers.iter().map(|(name, entry)| brokers.show(name, entry));
     answer(StatusCode::OK, &json!({ "brokers": all.collect::<Vec<_>>() }))
 }
 
 async fn order(State(brokers): State<Brokers>, body: Bytes) -> Answer {
-    let order: Order = read(&body)?;
-    let ttl = order.ttl.as_deref().map(time).transpose().map_err(wrong)?;
-    if brokers.books().brokers.len() >= BROKERS_MAX {
+    let order: BrokerSpec = read(&body)?;
+    let ttl = order.ttl.as_deref().map(parse_duration).transpose().map_err(wrong)?;
+    if brokers.inner().brokers.len() >= BROKERS_MAX {
         let why = format!("there are {BROKERS_MAX} brokers already; delete some");
         return Err(Refused(StatusCode::TOO_MANY_REQUESTS, why));
     }
     let wish = order.clone();
     let broker =
-        beside(move || Broker::start(&wish, SocketAddr::from(([127, 0, 0, 1], 0)))).await?;
+        beside(move || TestBroker::start(&wish, SocketAddr::from(([127, 0, 0, 1], 0)))).await?;
     let name = brokers.add(None, order, broker);
     let entry = brokers.find(&name)?;
     if let Some(ttl) = ttl {
@@ -209,7 +210,7 @@ async fn end(State(brokers): State<Brokers>, Path(name): Path<String>) -> Answer
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
-/// The broker is as it was when it was ordered, on the same port.
+/// Replaces a broker with a fresh one on the same port.
 async fn reset(State(brokers): State<Brokers>, Path(name): Path<String>) -> Answer {
     let Entry { order, broker } = brokers.find(&name)?;
     let address = broker.address;
@@ -217,7 +218,7 @@ async fn reset(State(brokers): State<Brokers>, Path(name): Path<String>) -> Answ
     let wish = order.clone();
     let again = move || {
         broker.stop();
-        Broker::start(&wish, address)
+        TestBroker::start(&wish, address)
     };
     let broker = beside(again).await?;
     brokers.add(Some(&name), order, broker);
@@ -229,19 +230,19 @@ fn described(number: u64, fault: &Fault, hits: u64) -> Value {
 }
 
 async fn faults(State(brokers): State<Brokers>, Path(name): Path<String>) -> Answer {
-    let all = brokers.find(&name)?.broker.desk.faults();
+    let all = brokers.find(&name)?.broker.registry.faults();
     let all = all.iter().map(|(number, fault, hits)| described(*number, fault, *hits));
     Ok(answer(StatusCode::OK, &json!({ "faults": all.collect::<Vec<_>>() })))
 }
 
 async fn fault(State(brokers): State<Brokers>, Path(name): Path<String>, body: Bytes) -> Answer {
-    let number = brokers.find(&name)?.broker.desk.order(read(&body)?).map_err(wrong)?;
+    let number = brokers.find(&name)?.broker.registry.inject(read(&body)?).map_err(wrong)?;
     let url = brokers.url(&format!("{name}/faults/{number}"));
     Ok(answer(StatusCode::CREATED, &json!({ "url": url })))
 }
 
 async fn mend_all(State(brokers): State<Brokers>, Path(name): Path<String>) -> Answer {
-    brokers.find(&name)?.broker.desk.cancel(None);
+    brokers.find(&name)?.broker.registry.cancel(None);
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
@@ -250,7 +251,7 @@ fn no_fault(number: u64) -> Refused {
 }
 
 async fn mend(State(brokers): State<Brokers>, Path((name, number)): Path<(String, u64)>) -> Answer {
-    match brokers.find(&name)?.broker.desk.cancel(Some(number)) {
+    match brokers.find(&name)?.broker.registry.cancel(Some(number)) {
         true => Ok(StatusCode::NO_CONTENT.into_response()),
         false => Err(no_fault(number)),
     }
@@ -261,19 +262,19 @@ struct Wait {
     wait: Option<String>,
 }
 
-/// How often a fault hit; with `?wait=10s` not before it has hit once, or the time is up.
+/// A fault and its hit count. With `?wait=10s`, waits that long for the first hit.
 async fn hits(
     State(brokers): State<Brokers>,
     Path((name, number)): Path<(String, u64)>,
     Query(Wait { wait }): Query<Wait>,
 ) -> Answer {
-    let wait = wait.as_deref().map(time).transpose().map_err(wrong)?.unwrap_or_default();
-    // The broker may go while somebody waits.
-    let desk = brokers.find(&name)?.broker.desk.clone();
-    let mut changes = desk.watch();
-    let hit = changes.wait_for(|_| desk.fault(number).is_none_or(|(_, hits)| hits > 0));
+    let wait = wait.as_deref().map(parse_duration).transpose().map_err(wrong)?.unwrap_or_default();
+    // The broker may be deleted during the wait.
+    let registry = brokers.find(&name)?.broker.registry.clone();
+    let mut changes = registry.watch();
+    let hit = changes.wait_for(|_| registry.fault(number).is_none_or(|(_, hits)| hits > 0));
     let _ = tokio::time::timeout(wait.min(WAIT_MAX), hit).await;
-    let (fault, hits) = desk.fault(number).ok_or_else(|| no_fault(number))?;
+    let (fault, hits) = registry.fault(number).ok_or_else(|| no_fault(number))?;
     Ok(answer(StatusCode::OK, &described(number, &fault, hits)))
 }
 
@@ -289,13 +290,13 @@ struct After {
     after: Option<u64>,
 }
 
-/// A JSON object for each request that came.
+/// The request log, one JSON object per line.
 async fn log(
     State(brokers): State<Brokers>,
     Path(name): Path<String>,
     Query(After { after }): Query<After>,
 ) -> Answer {
-    let lines = brokers.find(&name)?.broker.desk.log(after.unwrap_or(0));
+    let lines = brokers.find(&name)?.broker.registry.log(after.unwrap_or(0));
     let lines = lines.iter().map(|line| json!(line).to_string() + "\n").collect::<String>();
     Ok(([(header::CONTENT_TYPE, "application/x-ndjson")], lines).into_response())
 }

@@ -1,33 +1,15 @@
 //! `sordini test`: brokers for tests, in memory, that fail on demand.
-//!
-//! | module | what |
-//! |---|---|
-//! | [`http`] | the API in which tests order |
-//! | [`broker`] | a broker on a port and a thread of its own |
-//! | [`machine`] | the broker's machine with faults around it |
-//! | [`fault`] | which requests a fault meets, and what it does |
-//! | [`answers`] | what each API answers when it fails |
-//! | [`actions`] | what happens at once |
-//! | [`desk`] | the faults and the log of a broker, between the API and the machine |
-//! | [`memory`] | a disk without files |
 
-mod actions;
-mod answers;
-pub mod broker;
-mod desk;
-mod fault;
 mod http;
-mod machine;
-mod memory;
 
 use crate::http::guard;
-use crate::serve::{logs, resolve};
+use crate::serve::logs;
 use crate::topic::pair;
 use anyhow::{Context, Result};
-use broker::{Broker, Order};
 use clap::Args;
-use fault::Fault;
 use http::Brokers;
+use sordini_broker::resolve;
+use sordini_broker::testing::{BrokerSpec, Fault, TestBroker};
 use sordini_client::Address;
 use std::path::PathBuf;
 
@@ -79,10 +61,10 @@ pub fn run(args: &TestArgs) -> Result<()> {
     let token = token.filter(|token| !token.is_empty());
     guard::check(http, token.as_deref(), "runs brokers here", "say --token TEXT")?;
     let config = args.set.iter().cloned().collect();
-    let order = Order { topics: args.topics.clone(), seed: args.seed, ttl: None, config };
-    let main = Broker::start(&order, resolve(&args.listen)?)?;
+    let order = BrokerSpec { topics: args.topics.clone(), seed: args.seed, ttl: None, config };
+    let main = TestBroker::start(&order, resolve(&args.listen)?)?;
     for fault in args.faults.as_ref().map(faults).transpose()?.unwrap_or_default() {
-        main.desk.order(fault).map_err(anyhow::Error::msg).context("in the file of faults")?;
+        main.registry.inject(fault).map_err(anyhow::Error::msg).context("in the file of faults")?;
     }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {

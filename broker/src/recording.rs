@@ -1,8 +1,7 @@
-//! `sordini serve --record FILE`: the life of this process, written down so that it can be lived again.
+//! The file that records a broker's events for deterministic replay.
 //!
-//! The loop hands whole records to memory, and a thread of its own writes them to the file, at least every
-//! [`WRITE_EVERY`]: so much of the end is missing after a kill -9. What was recorded by an earlier process is kept beside
-//! it as `FILE.1`, `FILE.2` and so on, up to [`LIVES_KEPT`].
+//! A thread writes it at least every [`WRITE_EVERY`], so a kill -9 loses at most that much. Earlier
+//! recordings are rotated to `FILE.1`, `FILE.2` and so on, up to [`RECORDINGS_KEPT`].
 
 use anyhow::{Context, Result};
 use sordini_core::trace::recording::RecordingSink;
@@ -21,7 +20,7 @@ const WRITE_BYTES: usize = 256 << 10;
 /// Bytes in memory at which the loop waits for the writer.
 const MEMORY_BYTES_MAX: usize = 32 << 20;
 /// Recordings of earlier processes that are kept.
-const LIVES_KEPT: u32 = 9;
+const RECORDINGS_KEPT: u32 = 9;
 
 /// A file that is written by a thread.
 pub struct RecordingFile {
@@ -32,7 +31,7 @@ pub struct RecordingFile {
 #[derive(Default)]
 struct Shared {
     state: Mutex<State>,
-    /// There is enough to write, or the end has come.
+    /// Signalled when there is enough to write, or at the end.
     filled: Condvar,
     /// Something was written.
     emptied: Condvar,
@@ -46,20 +45,20 @@ struct State {
 }
 
 impl RecordingFile {
-    /// A new file; what had its name gets another.
+    /// Creates the file, rotating earlier recordings.
     pub fn create(path: &Path) -> Result<RecordingFile> {
-        let advice = "give --record a file in a directory that can be written";
-        make_room(path).with_context(|| {
+        let advice = "give --record a file in a writable directory";
+        rotate(path).with_context(|| {
             format!(
                 "cannot rename the recording {} of an earlier process; {advice}",
                 path.display()
             )
         })?;
         let mut options = File::options();
-        // As in the data directory, there are records in it.
+        // It contains records, so it gets the mode of the data files.
         let file =
             options.mode(0o640).write(true).create_new(true).open(path).with_context(|| {
-                format!("cannot make the recording {}; {advice}", path.display())
+                format!("cannot create the recording {}; {advice}", path.display())
             })?;
         let shared = Arc::new(Shared::default());
         let writer = {
@@ -92,7 +91,7 @@ impl Drop for RecordingFile {
         self.shared.lock().ended = true;
         self.shared.filled.notify_one();
         if let Some(writer) = self.writer.take() {
-            // A writer that panicked has said so.
+            // A panic has already been reported by its thread.
             let _ = writer.join();
         }
     }
@@ -103,7 +102,7 @@ impl Shared {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The writer's life.
+    /// The writer thread.
     fn write_all(&self, mut file: File) {
         let mut records = Vec::new();
         loop {
@@ -116,7 +115,7 @@ impl Shared {
             drop(state);
             self.emptied.notify_one();
             if let Err(error) = file.write_all(&records) {
-                tracing::error!("the recording ends here, it cannot be written: {error}");
+                tracing::error!("recording stopped: cannot write the file: {error}");
                 self.lock().failed = true;
                 self.emptied.notify_one();
                 return;
@@ -128,13 +127,13 @@ impl Shared {
     }
 }
 
-/// Moves every recording of an earlier process one number on; the oldest goes.
-fn make_room(path: &Path) -> std::io::Result<()> {
+/// Renames each earlier recording to the next number, dropping the oldest.
+fn rotate(path: &Path) -> std::io::Result<()> {
     let numbered = |n: u32| match n {
         0 => path.to_path_buf(),
         n => PathBuf::from(format!("{}.{n}", path.display())),
     };
-    for n in (0..LIVES_KEPT).rev() {
+    for n in (0..RECORDINGS_KEPT).rev() {
         let from = numbered(n);
         if from.exists() {
             std::fs::rename(from, numbered(n + 1))?;
@@ -151,10 +150,10 @@ mod tests {
     fn what_was_written_is_in_the_file_and_earlier_lives_beside_it() {
         let dir = tempfile::tempdir().expect("a scratch directory");
         let path = dir.path().join("life");
-        for life in 0..LIVES_KEPT + 3 {
-            let mut tape = RecordingFile::create(&path).expect("a file");
+        for run in 0..RECORDINGS_KEPT + 3 {
+            let mut file = RecordingFile::create(&path).expect("a file");
             for _ in 0..1000 {
-                assert!(tape.write(format!("{life};").as_bytes()));
+                assert!(file.write(format!("{run};").as_bytes()));
             }
         }
         let read = |name: &str| std::fs::read_to_string(dir.path().join(name)).expect("text");
@@ -168,8 +167,8 @@ mod tests {
     fn a_record_does_not_wait_long_for_others() {
         let dir = tempfile::tempdir().expect("a scratch directory");
         let path = dir.path().join("life");
-        let mut tape = RecordingFile::create(&path).expect("a file");
-        tape.write(b"one");
+        let mut file = RecordingFile::create(&path).expect("a file");
+        file.write(b"one");
         let is_there = || std::fs::read(&path).is_ok_and(|bytes| bytes == b"one");
         while !is_there() {
             std::thread::yield_now(); // ends, or the test runner ends it

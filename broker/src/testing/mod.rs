@@ -1,11 +1,20 @@
 //! A broker of one test: on a port and a thread of its own, in memory, gone with its order.
 
-use super::desk::{Desk, DiskMood};
-use super::machine::FaultyMachine;
-use super::memory::MemoryWorld;
-use crate::serve::storage;
-use crate::serve::topics::{self, TopicOrder};
+mod actions;
+mod fault;
+mod machine;
+mod memory;
+mod registry;
+mod responses;
+
+pub use actions::{Action, run};
+pub use fault::{Fault, parse_duration};
+pub use registry::{DiskBehavior, FaultRegistry};
+
+use crate::{storage, topics};
 use anyhow::{Context, Result, bail};
+use machine::FaultyMachine;
+use memory::MemoryHost;
 use serde::Deserialize;
 use sordini_client::{Address, Connection, Security};
 use sordini_core::Shard;
@@ -27,8 +36,8 @@ const START_MAX: Duration = Duration::from_secs(10);
 /// Connections that the kernel queues.
 const BACKLOG: u32 = 1024;
 
-/// What a broker for a test or a laptop has where nobody says otherwise: quick starts, and no time for
-/// members of a group that may never come.
+/// What a broker for a test or a laptop has where nobody says otherwise: quick starts, and no time
+/// for members of a group that may never come.
 pub const DEFAULTS: &[(&str, &str)] = &[
     ("group.initial.rebalance.delay.ms", "0"),
     ("journal.bytes", "33554432"),
@@ -40,7 +49,7 @@ pub const DEFAULTS: &[(&str, &str)] = &[
 /// What a test orders.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub struct Order {
+pub struct BrokerSpec {
     /// Topics that are there from the start: `NAME[:PARTITIONS[:REPLICAS[:POLICY]]]`.
     pub topics: Vec<String>,
     /// All chance comes from it.
@@ -52,28 +61,28 @@ pub struct Order {
 }
 
 /// A running broker. It ends when it is dropped.
-pub struct Broker {
+pub struct TestBroker {
     /// Where clients reach it.
     pub address: SocketAddr,
     /// Its faults and its log.
-    pub desk: Arc<Desk>,
+    pub registry: Arc<FaultRegistry>,
     waker: LoopWaker,
     thread: Mutex<Option<JoinHandle<()>>>,
 }
 
-impl Broker {
+impl TestBroker {
     /// Starts one; its topics are there when this returns.
-    pub fn start(order: &Order, listen: SocketAddr) -> Result<Broker> {
-        let topics: Vec<TopicOrder> =
-            order.topics.iter().map(|topic| topic.parse()).collect::<Result<_>>()?;
+    pub fn start(order: &BrokerSpec, listen: SocketAddr) -> Result<TestBroker> {
+        let topics: Vec<_> =
+            order.topics.iter().map(|topic| topics::parse_topic(topic)).collect::<Result<_>>()?;
         let listeners = Listeners::bind(&[(ListenerId(0), listen)], BACKLOG)?;
         let address = listeners.addrs()?[0].1;
         let config = config(order, address)?;
-        let desk = Arc::new(Desk::new(order.seed));
+        let registry = Arc::new(FaultRegistry::new(order.seed));
         let waker = LoopWaker::new();
         let (ready, is_ready) = sync_channel(1);
-        let mut world = MemoryWorld::new(DISK_BYTES, desk.clone(), waker.clone(), ready);
-        let (bell, counter) = (waker.clone(), desk.clone());
+        let mut world = MemoryHost::new(DISK_BYTES, registry.clone(), waker.clone(), ready);
+        let (bell, counter) = (waker.clone(), registry.clone());
         let seed = order.seed;
         let live = move || {
             let mut listeners = Some(listeners);
@@ -97,7 +106,7 @@ impl Broker {
                 match bound.and_then(run) {
                     Ok(Exit::Drained | Exit::GraceOver | Exit::Insisted) => return,
                     // What was not synced is gone, and the next life begins on the rest.
-                    Err(NetError::Fatal(_)) if counter.has_crashed() => {
+                    Err(NetError::Fatal(_)) if counter.take_crash() => {
                         tracing::info!("the broker at {address} crashed, as a test ordered");
                         world.crash();
                     }
@@ -107,7 +116,7 @@ impl Broker {
         };
         let thread = std::thread::Builder::new().name(format!("broker {}", address.port()));
         let thread = thread.spawn(live).context("cannot start a thread")?;
-        let broker = Broker { address, desk, waker, thread: Mutex::new(Some(thread)) };
+        let broker = TestBroker { address, registry, waker, thread: Mutex::new(Some(thread)) };
         if is_ready.recv_timeout(START_MAX).is_err() {
             bail!("the broker at {address} was not ready within {} s", START_MAX.as_secs());
         }
@@ -135,21 +144,21 @@ impl Broker {
 
     /// The process dies as if the power had failed, and comes back.
     pub fn crash(&self) {
-        self.desk.crash();
+        self.registry.crash();
         self.waker.ring();
     }
 
     /// Lets so much time pass at once for everything that it makes old; the clock stays.
     pub fn age(&self, by: Duration) -> Result<()> {
         let (done, is_done) = sync_channel(1);
-        self.desk.age(by, done);
+        self.registry.age(by, done);
         self.waker.ring();
         is_done.recv_timeout(START_MAX).context("the broker does nothing")
     }
 
     /// How its disk does its work from now on; the broker knows when this returns.
-    pub fn set_disk(&self, mood: DiskMood) -> Result<()> {
-        self.desk.set_disk_mood(mood);
+    pub fn set_disk(&self, behavior: DiskBehavior) -> Result<()> {
+        self.registry.set_disk_behavior(behavior);
         self.age(Duration::ZERO)
     }
 
@@ -164,13 +173,13 @@ impl Broker {
     }
 }
 
-impl Drop for Broker {
+impl Drop for TestBroker {
     fn drop(&mut self) {
         self.stop();
     }
 }
 
-fn config(order: &Order, address: SocketAddr) -> Result<BrokerConfig> {
+fn config(order: &BrokerSpec, address: SocketAddr) -> Result<BrokerConfig> {
     let defaults = DEFAULTS.iter().map(|(key, value)| (key.to_string(), value.to_string()));
     let mut given: BTreeMap<String, String> = defaults.collect();
     given.extend(order.config.clone());

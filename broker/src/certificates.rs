@@ -1,9 +1,9 @@
-//! Certificates of listeners, which are renewed while the broker runs.
+//! The certificates of TLS listeners, reloaded while the broker runs.
 //!
-//! Every second a thread looks whether the files are others than before, behind all links:
-//! Kubernetes swaps a link to their folder. Connections that are open go on as they are.
+//! A thread polls the files every second, following symlinks, because Kubernetes swaps a link to
+//! their directory. Open connections are not affected.
 
-use super::listeners::Listener;
+use crate::config::listeners::Listener;
 use anyhow::{Context, Result};
 use rustls::ClientConfig;
 use sordini_client::tls::{self, ServerSettings};
@@ -16,12 +16,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-/// What the listener for other nodes is called in keys.
+/// The listener name of the peer port in configuration keys.
 pub const PEERS: &str = "PEERS";
-/// Time between two looks at the files.
-const LOOK: Duration = Duration::from_secs(1);
-/// The log says once that a certificate ends, when it has so many days left.
-const SOON_DAYS: i64 = 14;
+/// How often the files are polled.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// A warning is logged once when a certificate expires within this many days.
+const WARNING_DAYS: i64 = 14;
 /// Keys that name files.
 const FILES: [&str; 2] = ["ssl.keystore.location", "ssl.truststore.location"];
 
@@ -30,11 +30,11 @@ const FILES: [&str; 2] = ["ssl.keystore.location", "ssl.truststore.location"];
 pub struct PeerTls {
     /// The listener whose keys apply where there are none for [`PEERS`].
     pub listener: String,
-    /// The hosts of the other nodes, for one of which a certificate must be.
+    /// The hosts of the other nodes; a peer's certificate must name one.
     pub hosts: Vec<String>,
 }
 
-/// Those of all listeners that speak TLS.
+/// The certificates of all TLS listeners.
 #[derive(Default)]
 pub struct Certificates(Vec<Certificate>);
 
@@ -45,17 +45,17 @@ struct Certificate {
     /// Only for the peer port.
     of_peers: Option<PeerTls>,
     tls: ServerTls,
-    /// How they are spoken to.
+    /// The settings for outgoing peer connections.
     peers: Option<ClientTls>,
-    /// When it ends, in seconds since 1970.
+    /// Expiry, in seconds since the Unix epoch.
     until: AtomicI64,
 }
 
-/// What tells one state of files from another: where each is, how long, and from when.
-type Look = Vec<Option<[i64; 5]>>;
+/// Device, inode, size and modification time of each file.
+type Fingerprint = Vec<Option<[i64; 5]>>;
 
 impl Certificates {
-    /// Reads them. With `peers`, also that by which other nodes of the cluster know this one.
+    /// Loads the certificates of the listeners, and with `peers` that of the peer port.
     pub fn read(
         given: &BTreeMap<String, String>,
         listeners: &[Listener],
@@ -72,7 +72,7 @@ impl Certificates {
                 None => format!("in the settings of the listener {listener}"),
             };
             let (ServerSettings { config, until }, peers) =
-                spoken(given, listener, of_peers.as_ref()).with_context(place)?;
+                load(given, listener, of_peers.as_ref()).with_context(place)?;
             Ok(Certificate {
                 id,
                 listener: listener.to_owned(),
@@ -86,46 +86,48 @@ impl Certificates {
         all.chain(peers).map(read).collect::<Result<_>>().map(Certificates)
     }
 
-    /// How other nodes are spoken to, if that is encrypted.
+    /// The TLS settings for connecting to other nodes, if they use TLS.
     pub fn peers(&self) -> Option<ClientTls> {
         self.0.iter().find_map(|one| one.peers.clone())
     }
 
-    /// How each listener speaks TLS that does.
+    /// The settings of each TLS listener.
     pub fn tls(&self) -> BTreeMap<ListenerId, ServerTls> {
         self.0.iter().map(|one| (one.id, one.tls.clone())).collect()
     }
 
-    /// How many whole days are left of each, by listener; fewer than none if it has ended.
+    /// Whole days until each listener's certificate expires; negative once it has.
     pub fn days_left(&self) -> impl Iterator<Item = (&str, i64)> {
         self.0.iter().map(|one| (&*one.listener, one.days_left()))
     }
 
-    /// Looks after them from now on.
+    /// Reloads changed files for as long as the certificates are in use.
     pub fn watch(self: &Arc<Certificates>) -> Result<()> {
         if self.0.is_empty() {
             return Ok(());
         }
         let all = self.clone();
-        let mut known: Vec<(Look, Look)> =
-            self.0.iter().map(|one| (one.look(), one.look())).collect();
-        let mut is_told = vec![false; all.0.len()];
+        let mut known: Vec<(Fingerprint, Fingerprint)> =
+            self.0.iter().map(|one| (one.fingerprint(), one.fingerprint())).collect();
+        let mut is_reported = vec![false; all.0.len()];
         let work = move || {
             loop {
-                for ((one, known), is_told) in all.0.iter().zip(&mut known).zip(&mut is_told) {
+                for ((one, known), is_reported) in
+                    all.0.iter().zip(&mut known).zip(&mut is_reported)
+                {
                     one.renew(known);
-                    one.warn(is_told);
+                    one.warn(is_reported);
                 }
-                std::thread::sleep(LOOK);
+                std::thread::sleep(POLL_INTERVAL);
             }
         };
         let thread = std::thread::Builder::new().name("certificates".into()).spawn(work);
-        thread.context("cannot begin a thread").map(drop)
+        thread.context("cannot start a thread").map(drop)
     }
 }
 
-/// How a listener speaks TLS, and whoever connects to those of other nodes.
-fn spoken(
+/// The server settings of a listener, and for the peer port also the client settings.
+fn load(
     given: &BTreeMap<String, String>,
     listener: &str,
     of_peers: Option<&PeerTls>,
@@ -157,8 +159,8 @@ impl Certificate {
         (self.until.load(Ordering::Relaxed) - now.as_secs() as i64).div_euclid(24 * 3600)
     }
 
-    fn look(&self) -> Look {
-        let look = |key| {
+    fn fingerprint(&self) -> Fingerprint {
+        let fingerprint = |key| {
             let path = setting(&self.given, &self.listener, self.of_peers.as_ref(), key)?;
             let file = std::fs::metadata(path).ok()?;
             Some([
@@ -169,21 +171,20 @@ impl Certificate {
                 file.mtime_nsec(),
             ])
         };
-        FILES.into_iter().map(look).collect()
+        FILES.into_iter().map(fingerprint).collect()
     }
 
-    /// Takes the files if they are others than those in use, and nobody is writing them any more:
-    /// they look as they did last time.
-    fn renew(&self, (used, last): &mut (Look, Look)) {
-        let now = self.look();
-        let rests = now == *last;
+    /// Reloads the files if they have changed and were then stable for one poll.
+    fn renew(&self, (used, last): &mut (Fingerprint, Fingerprint)) {
+        let now = self.fingerprint();
+        let is_stable = now == *last;
         *last = now;
-        if !rests || last == used {
+        if !is_stable || last == used {
             return;
         }
         used.clone_from(last);
         let listener = &self.listener;
-        match spoken(&self.given, listener, self.of_peers.as_ref()) {
+        match load(&self.given, listener, self.of_peers.as_ref()) {
             Ok((ServerSettings { config, until }, client)) => {
                 self.tls.renew(config);
                 if let Some((peers, client)) = self.peers.as_ref().zip(client) {
@@ -191,22 +192,28 @@ impl Certificate {
                 }
                 self.until.store(until, Ordering::Relaxed);
                 let days = self.days_left();
-                tracing::info!("{listener}: the certificate is renewed, for {days} days");
+                tracing::info!("{listener}: certificate reloaded; it expires in {days} days");
             }
             Err(error) => tracing::error!(
-                "{listener}: the certificate was not renewed, and the one before stays: {error:#}"
+                "{listener}: cannot reload the certificate, keeping the previous one: {error:#}"
             ),
         }
     }
 
-    fn warn(&self, is_told: &mut bool) {
+    fn warn(&self, is_reported: &mut bool) {
         let days = self.days_left();
-        if days < SOON_DAYS && !*is_told {
+        if days < WARNING_DAYS && !*is_reported {
             match days {
-                ..0 => tracing::error!("{}: the certificate has ended", self.listener),
-                _ => tracing::warn!("{}: the certificate ends in {days} days", self.listener),
+                ..0 => tracing::error!(
+                    "{}: the certificate has expired; replace the keystore",
+                    self.listener
+                ),
+                _ => tracing::warn!(
+                    "{}: the certificate expires in {days} days; replace the keystore",
+                    self.listener
+                ),
             }
         }
-        *is_told = days < SOON_DAYS;
+        *is_reported = days < WARNING_DAYS;
     }
 }

@@ -1,10 +1,10 @@
 //! How each port of a broker is protected, the peer port included.
 
-use super::certificates::PEERS;
-use super::given::{Blame, BrokerError, Keys};
 use super::listeners::Listener;
 use super::membership::list;
-use super::resolve;
+use super::properties::{Blame, ConfigError, Keys};
+use crate::certificates::PEERS;
+use crate::resolve;
 use anyhow::{Context, anyhow, ensure};
 use sordini_client::Address;
 use sordini_core::config::listener::{Protocol, setting, tls_setting};
@@ -20,16 +20,16 @@ const SSL: Protocol = Protocol { tls: true, sasl: false };
 pub struct Port {
     /// The name of its listener; [`PEERS`] for the peer port.
     pub name: String,
-    /// Where it is.
+    /// Its address.
     pub address: Address,
-    /// What it speaks.
+    /// Its security protocol.
     pub protocol: Protocol,
     /// Whether it serves connections that have not authenticated.
     pub is_open: bool,
 }
 
 impl Port {
-    /// That of a client listener.
+    /// The port of a client listener.
     pub fn of_clients(listener: &Listener, keys: &Keys) -> Port {
         let Listener { name, address, protocol } = listener.clone();
         let needs_certificate = tls_setting(keys, &name, "ssl.client.auth") == Some("required");
@@ -43,13 +43,13 @@ impl Port {
         Port { name: PEERS.into(), address: address.clone(), protocol, is_open: !tls }
     }
 
-    /// What it means that it is open, and how to close it.
+    /// The risk of leaving it without authentication, and the remedy.
     pub fn warning(&self) -> String {
         let Port { name, address, .. } = self;
         match self.protocol.tls {
             _ if name == PEERS => format!(
-                "the peer port {address} is open without authentication: whoever reaches it can \
-                 read and change all data, whatever the ACLs say; make the controller listener \
+                "the peer port {address} is open without authentication: anyone who can reach it \
+                 can read and change all data, regardless of ACLs; make the controller listener \
                  SSL, or set {PROTOCOL}=SSL"
             ),
             true => format!(
@@ -64,7 +64,7 @@ impl Port {
     }
 }
 
-/// Refuses two ports that cannot both be bound.
+/// Rejects two ports that cannot both be bound.
 pub fn distinct(ports: &[Port]) -> anyhow::Result<()> {
     let fixed = ports.iter().filter(|port| port.address.port != 0);
     let all: Vec<_> = fixed.filter_map(|port| Some((port, resolve(&port.address).ok()?))).collect();
@@ -86,11 +86,11 @@ pub fn distinct(ports: &[Port]) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The listener whose `ssl.*` keys secure the peer port; none if that is plaintext.
+/// The listener whose `ssl.*` keys secure the peer port; `None` if that is plaintext.
 ///
-/// The one port carries what Kafka sends over its controller and its inter-broker listener, so it
-/// is protected at least as well as either. Mutual TLS satisfies every protocol.
-pub fn peer_tls(keys: &Keys) -> Result<Option<String>, BrokerError> {
+/// The peer port carries the traffic of Kafka's controller and inter-broker listeners, so it is
+/// protected at least as well as either. Mutual TLS satisfies every protocol.
+pub fn peer_tls(keys: &Keys) -> Result<Option<String>, ConfigError> {
     let mut asked: Vec<(&str, String, Protocol)> = Vec::new();
     if let Some(name) = list(keys, CONTROLLERS).first() {
         // As in Kafka, a controller listener that is not in the map is plaintext.
@@ -137,7 +137,7 @@ mod tests {
             let keys = pairs.iter().map(|(key, value)| (key.to_string(), value.to_string()));
             match peer_tls(&keys.collect()) {
                 Ok(listener) => listener.unwrap_or("plaintext".into()),
-                Err(refusal) => format!("refused {}", refusal.key),
+                Err(invalid) => format!("refused {}", invalid.key),
             }
         };
         assert_eq!(source("PLAINTEXT", "PLAINTEXT", &[]), "plaintext");

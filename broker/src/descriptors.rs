@@ -1,51 +1,51 @@
-//! Who may have how many of the process's file descriptors.
+//! Divides the process's file descriptors between files and connections.
 //!
-//! A file that cannot be opened for want of one ends the process, since a write may depend on it; a client can wait. So
-//! connections get what the disk and a reserve leave, whatever `max.connections` says.
+//! Failing to open a file is fatal, since a write may depend on it, while a client can wait. So
+//! connections get what the disk and a reserve leave, regardless of `max.connections`.
 
 use anyhow::{Result, bail};
 use sordini_core::config::broker::BrokerConfig;
 use sordini_disk::Descriptors;
 use sordini_log::StorageConfig;
 
-/// For everything that is neither a client's connection nor a file of a log or the journal: standard
-/// streams, listener, runtime, lock, recording, directories that are open for a moment, and a file
-/// more for each thread of the disk.
+/// For standard streams, listeners, the runtime, the lock, a recording, briefly opened directories,
+/// and one extra file per disk thread.
 const RESERVE: u64 = 64;
-/// With fewer connections than this a broker is of no use.
+/// The fewest connections with which a broker starts.
 const CONNECTIONS_MIN: u64 = 16;
 
-/// How many connections the limit of open files leaves room for. The log says so if
-/// `max.connections` asks for more.
-/// `http` is how many `--http` may need, if there are so many.
+/// The number of connections that the open-file limit allows, after `reserved` descriptors for the
+/// embedding program. Logs if `max.connections` is higher.
 ///
 /// # Errors
-/// If the limit leaves hardly any.
+/// If the limit leaves too few.
 pub fn connections_max(
     config: &BrokerConfig,
     descriptors: Descriptors,
     storage: &StorageConfig,
-    http: u64,
+    reserved: u64,
 ) -> Result<usize> {
     let Descriptors { limit, disk } = descriptors;
-    // Its files have about this length; one more is being made, and the first is shorter.
+    // One more file is being prepared, and the first is shorter.
     let journal = storage.journal.bytes.div_ceil(storage.journal.file_bytes) + 2;
     let others = disk + journal + RESERVE;
     let left = limit.saturating_sub(others);
     if left < CONNECTIONS_MIN {
         bail!(
-            "the limit of open files is {limit}: expected at least {} ({others} for files and {CONNECTIONS_MIN} for \
-             connections); raise the hard limit with ulimit -Hn, or LimitNOFILE= in systemd",
+            "the open-file limit is {limit}: expected at least {} ({others} for files and \
+             {CONNECTIONS_MIN} for connections); raise the hard limit with ulimit -Hn, or \
+             LimitNOFILE= in systemd",
             others + CONNECTIONS_MIN
         );
     }
-    let (others, left) = (others + http, left.saturating_sub(http).max(CONNECTIONS_MIN));
+    let (others, left) = (others + reserved, left.saturating_sub(reserved).max(CONNECTIONS_MIN));
     if u64::from(config.connections.broker.open) > left {
         let why = format!(
-            "{left} connections at a time: the limit of {limit} open files leaves no more, {others} of them are for \
-             files; raise the hard limit with ulimit -Hn, or LimitNOFILE= in systemd"
+            "connections are limited to {left} by the open-file limit of {limit}, of which \
+             {others} are reserved for files; raise the hard limit with ulimit -Hn, or \
+             LimitNOFILE= in systemd"
         );
-        // Nobody asked for the default.
+        // Warn only if the key was set explicitly.
         match config.given.contains_key("max.connections") {
             true => tracing::warn!("{why}"),
             false => tracing::debug!("{why}"),

@@ -1,4 +1,4 @@
-//! What each API answers when it fails as a whole: the shape that its clients expect, with one code.
+//! Error responses: for each API, the shape that its clients expect, with one error code.
 
 use bytes::Bytes;
 use sordini_wire::api::ApiKey;
@@ -29,8 +29,8 @@ use sordini_wire::message::sync_group::*;
 use sordini_wire::message::txn_offset_commit::*;
 use sordini_wire::primitive::{DecodeError, Part, Reader, Str, Uuid, Writer};
 
-/// APIs whose requests can be answered with an error.
-pub const ANSWERED: &[ApiKey] = &[
+/// The APIs for which an error can be injected.
+pub const ERROR_APIS: &[ApiKey] = &[
     ApiKey::PRODUCE,
     ApiKey::FETCH,
     ApiKey::LIST_OFFSETS,
@@ -52,19 +52,19 @@ pub const ANSWERED: &[ApiKey] = &[
     ApiKey::CONSUMER_GROUP_HEARTBEAT,
 ];
 
-/// What a request is about.
+/// The resources that a request names.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Subject {
     /// Names of topics.
     pub topics: Vec<Str>,
-    /// Ids of topics that are named by them only.
+    /// Topics that are identified only by ID.
     pub ids: Vec<Uuid>,
     /// The consumer group.
     pub group: Option<Str>,
     /// The transactional id.
     pub transactional_id: Option<Str>,
-    /// Whether nobody waits for an answer (a Produce with acks=0).
-    pub is_silent: bool,
+    /// Whether the request has no response (a Produce with `acks=0`).
+    pub has_no_response: bool,
 }
 
 impl Subject {
@@ -92,14 +92,18 @@ fn request<M: Message>(body: &Bytes, version: i16) -> Result<M, DecodeError> {
     M::decode(&mut Reader::new(body.clone()), version)
 }
 
-/// What a request is about; nothing for an API that has no subject.
+/// The resources that a request names; empty for other APIs.
 pub fn subject(key: ApiKey, version: i16, body: &Bytes) -> Result<Subject, DecodeError> {
     Ok(match key {
         ApiKey::PRODUCE => {
             let r: ProduceRequest = request(body, version)?;
             let topics = r.topic_data.into_iter().map(|t| (t.name, t.topic_id));
-            let is_silent = r.acks == 0;
-            Subject { transactional_id: r.transactional_id, is_silent, ..Subject::topics(topics) }
+            let has_no_response = r.acks == 0;
+            Subject {
+                transactional_id: r.transactional_id,
+                has_no_response,
+                ..Subject::topics(topics)
+            }
         }
         ApiKey::FETCH => {
             let r: FetchRequest = request(body, version)?;
@@ -176,8 +180,8 @@ pub fn subject(key: ApiKey, version: i16, body: &Bytes) -> Result<Subject, Decod
     })
 }
 
-/// A whole frame that answers a request with an error. Only for an API of [`ANSWERED`].
-pub fn refusal(
+/// The frame of an error response. `key` must be in [`ERROR_APIS`].
+pub fn error_response(
     (key, version, correlation): (ApiKey, i16, i32),
     body: &Bytes,
     code: i16,
@@ -190,7 +194,7 @@ pub fn refusal(
             let r: ListOffsetsRequest = request(body, version)?;
             let topics = r.topics.into_iter().map(|t| ListOffsetsTopicResponse {
                 name: t.name,
-                partitions: t.partitions.into_iter().map(|p| offset_refused(&p, code)).collect(),
+                partitions: t.partitions.into_iter().map(|p| offset_error(&p, code)).collect(),
                 ..Default::default()
             });
             Ok(frame.of(&ListOffsetsResponse { topics: topics.collect(), ..Default::default() }))
@@ -301,11 +305,11 @@ pub fn refusal(
         ApiKey::CONSUMER_GROUP_HEARTBEAT => {
             Ok(frame.of(&ConsumerGroupHeartbeatResponse { error_code: code, ..Default::default() }))
         }
-        other => unreachable!("{other} is not in the list of what can be answered"),
+        other => unreachable!("{other} is not in ERROR_APIS"),
     }
 }
 
-/// Which request is answered.
+/// Identifies the request being answered.
 struct Frame {
     key: ApiKey,
     version: i16,
@@ -313,12 +317,12 @@ struct Frame {
 }
 
 impl Frame {
-    fn of<M: Message>(&self, answer: &M) -> Bytes {
+    fn of<M: Message>(&self, response: &M) -> Bytes {
         let api = self.key.api().expect("it is in the list");
         let header = ResponseHeader { correlation_id: self.correlation, ..Default::default() };
         let mut writer = Writer::frame();
         header.encode(&mut writer, api.response_header_version(self.version));
-        answer.encode(&mut writer, self.version);
+        response.encode(&mut writer, self.version);
         let parts = writer.finish();
         let bytes = parts.iter().map(|part| match part {
             Part::Bytes(bytes) => &bytes[..],
@@ -328,7 +332,7 @@ impl Frame {
     }
 }
 
-fn offset_refused(p: &ListOffsetsPartition, code: i16) -> ListOffsetsPartitionResponse {
+fn offset_error(p: &ListOffsetsPartition, code: i16) -> ListOffsetsPartitionResponse {
     ListOffsetsPartitionResponse {
         partition_index: p.partition_index,
         error_code: code,
@@ -369,7 +373,7 @@ fn fetch(frame: &Frame, body: &Bytes, code: i16) -> Result<Bytes, DecodeError> {
             .collect(),
         ..Default::default()
     });
-    // A session that goes on names nothing anew: the answer as a whole has the code then.
+    // An incremental fetch may name no topic; the error is then top-level.
     let responses: Vec<_> = responses.collect();
     let error_code = if responses.is_empty() { code } else { 0 };
     Ok(frame.of(&FetchResponse { error_code, responses, ..Default::default() }))

@@ -1,16 +1,16 @@
-//! Finds the node ids behind the addresses of `controller.quorum.bootstrap.servers`.
+//! Finds the node IDs behind the addresses of `controller.quorum.bootstrap.servers`.
 //!
-//! A node asks every listed address for its [`Roster`] on the peer port, and answers the same
-//! request meanwhile. Only rosters with the same list count. A new node knows no id but its own,
-//! so a new cluster needs all nodes, while one running member is enough to join. From there on the
-//! node starts as with `--peers`: the core founds a cluster only if no node belongs to one.
+//! A node requests the [`Roster`] of every listed address on the peer port, and serves its own
+//! meanwhile. Only rosters with the same list count. A new node knows only its own ID, so a new
+//! cluster needs all nodes, while one running member is enough to join. The node then starts as
+//! with `--peers`: the core bootstraps a cluster only if no node belongs to one.
 //!
-//! The result is kept in the data directory, so that a restart needs no other node.
+//! The result is stored in the data directory, so that a restart needs no other node.
 
-use super::certificates::Certificates;
-use super::membership::{SERVERS, Servers};
-use super::peers::Peers;
-use super::resolve;
+use crate::certificates::Certificates;
+use crate::config::membership::{SERVERS, Servers};
+use crate::config::peers::Peers;
+use crate::resolve;
 use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
 use rustls::{ServerConnection, StreamOwned};
@@ -36,7 +36,7 @@ const FILE: &str = ".peers";
 const TIMEOUT: Duration = Duration::from_secs(2);
 /// Pause between two rounds of requests.
 const RETRY: Duration = Duration::from_millis(200);
-/// Pause between two looks for a connection.
+/// How often the listener is polled.
 const POLL: Duration = Duration::from_millis(10);
 /// How often the log repeats what the node waits for.
 const REMINDER: Duration = Duration::from_secs(30);
@@ -91,21 +91,21 @@ impl Roster {
         self.nodes.values().all(Option::is_some)
     }
 
-    /// Takes the ids from the roster of the node at `from`. Gives the reason if it does not count,
-    /// and fails if the two nodes cannot be in one cluster.
+    /// Merges the IDs from the roster of the node at `from`. Returns the reason if that roster is
+    /// ignored, and fails if the two nodes cannot be in one cluster.
     fn merge(&mut self, from: &str, theirs: &Roster) -> Result<Option<String>> {
         if let (Some(own), Some(other)) = (&self.cluster_id, &theirs.cluster_id) {
             ensure!(
                 own == other,
-                "{from} has cluster.id={other}, this node {own}; give all the same"
+                "{from} has cluster.id={other}, but this node has {own}; use the same on all nodes"
             );
         }
         if !self.nodes.keys().eq(theirs.nodes.keys()) {
             let list = theirs.nodes.keys().cloned().collect::<Vec<_>>().join(",");
-            return Ok(Some(format!("has another list of nodes, {list}")));
+            return Ok(Some(format!("has a different list of nodes, {list}")));
         }
         if theirs.nodes.get(from) != Some(&Some(theirs.node)) {
-            return Ok(Some("takes another address in the list for its own".into()));
+            return Ok(Some("identifies itself as another address in the list".into()));
         }
         for (known, (address, told)) in self.nodes.values_mut().zip(&theirs.nodes) {
             let (Some(id), own) = (*told, self.node) else { continue };
@@ -114,7 +114,7 @@ impl Roster {
                     "{from} knows {address} as node {id}, but this is node {own}; set node.id={id}"
                 ),
                 (false, true) => {
-                    bail!("{address} has node.id={own} too; give each node an id of its own")
+                    bail!("{address} has node.id={own} too; give each node a unique ID")
                 }
                 _ if known.is_none() || address == from => *known = Some(id),
                 _ => {}
@@ -226,8 +226,8 @@ fn ask(to: &Address, tls: Option<&ClientTls>) -> Result<Roster> {
     Ok(serde_json::from_slice(&read_frame(&mut link, ROSTER_BYTES_MAX)?)?)
 }
 
-/// Answers requests until `is_done`. Nodes that already run dial this port too; those connections
-/// are closed, and dialled again.
+/// Serves requests until `is_done`. Running nodes connect to this port too; their connections are
+/// closed, and they retry.
 fn serve(listener: &TcpListener, tls: Option<&ServerTls>, response: &Bytes, is_done: &AtomicBool) {
     static OPEN: AtomicUsize = AtomicUsize::new(0);
     while !is_done.load(Ordering::Relaxed) {
@@ -278,7 +278,7 @@ fn read_frame(link: &mut impl Read, bytes_max: u32) -> Result<Vec<u8>> {
     let mut len = [0; 4];
     link.read_exact(&mut len)?;
     let len = u32::from_be_bytes(len);
-    ensure!(len <= bytes_max, "it speaks another protocol");
+    ensure!(len <= bytes_max, "the peer uses another protocol");
     let mut frame = vec![0; len as usize];
     link.read_exact(&mut frame)?;
     Ok(frame)
@@ -315,9 +315,9 @@ mod tests {
             assert!(!own.is_complete());
             why.unwrap()
         };
-        assert_eq!(merged(&roster(2, &[1, 2])), "has another list of nodes, a,b");
-        assert!(merged(&roster(3, &[1, 2, 3])).starts_with("takes another address"));
-        assert!(merged(&roster(1, &[0, 1, 0])).ends_with("an id of its own!"));
+        assert_eq!(merged(&roster(2, &[1, 2])), "has a different list of nodes, a,b");
+        assert!(merged(&roster(3, &[1, 2, 3])).starts_with("identifies itself as another"));
+        assert!(merged(&roster(1, &[0, 1, 0])).ends_with("a unique ID!"));
         assert!(merged(&roster(2, &[5, 2, 3])).ends_with("set node.id=5!"));
         let foreign = Roster { cluster_id: Some("y".into()), ..roster(2, &[1, 2, 3]) };
         assert!(merged(&foreign).contains("cluster.id=y"));

@@ -1,44 +1,47 @@
-//! Where the broker listens and what clients are told, out of Kafka's lists of listeners.
+//! Parses `listeners` and `advertised.listeners`.
 //!
-//! Kafka's lists name a listener for each network, and those of controllers, whose place the peer
-//! port takes. Who comes through a listener is told the address that is advertised under its name.
+//! The peer port takes the place of Kafka's controller listeners. A client gets the address that is
+//! advertised under the name of the listener it connected to.
 
-use super::certificates::PEERS;
-use super::given::{Blame, BrokerError};
 use super::membership::list;
+use super::properties::{Blame, ConfigError};
+use crate::certificates::PEERS;
 use anyhow::{Result, anyhow, bail, ensure};
 use sordini_client::Address;
 use sordini_core::config::listener::Protocol;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-/// An address in one of the lists.
+/// One entry of a listener list.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Listener {
-    /// Its name, in capitals.
+    /// The name, in upper case.
     pub name: String,
-    /// Its address; the host may be empty.
+    /// The address; the host may be empty.
     pub address: Address,
-    /// What it speaks.
+    /// The security protocol.
     pub protocol: Protocol,
 }
 
 impl Listener {
-    /// The only one, whose name nobody chose.
+    /// The default listener.
     pub fn plain(address: Address) -> Listener {
         Listener { name: "PLAINTEXT".into(), address, protocol: Protocol::default() }
     }
 }
 
-/// Where clients are let in according to `listeners`; none if the key is not given. An address that
-/// was `chosen` otherwise takes the place of the only listener's.
+/// The client listeners in `listeners`; empty if the key is unset. `chosen` replaces the address of
+/// a single listener.
 pub fn listen(given: &BTreeMap<String, String>, chosen: Option<&Address>) -> Result<Vec<Listener>> {
     let Some(value) = given.get("listeners") else { return Ok(Vec::new()) };
     let mut all = for_clients("listeners", value, given)?;
     for listener in &mut all {
         let name = &listener.name;
         listener.protocol = Protocol::of_listener(name, given).ok_or_else(|| {
-            anyhow!("{name} is no protocol; say what it speaks: listener.security.protocol.map={name}:PLAINTEXT")
+            anyhow!(
+                "the listener {name} has no security protocol; set \
+                 listener.security.protocol.map={name}:PLAINTEXT"
+            )
         })?;
         if listener.address.host.is_empty() {
             listener.address.host = "0.0.0.0".into();
@@ -50,7 +53,7 @@ pub fn listen(given: &BTreeMap<String, String>, chosen: Option<&Address>) -> Res
             let is_plain = several.iter().all(|one| one.protocol == Protocol::default());
             ensure!(
                 is_plain,
-                "--listen {address}: listeners={value} has several, and not all speak PLAINTEXT; \
+                "--listen {address}: listeners={value} has several listeners, not all PLAINTEXT; \
                  set their addresses there"
             );
             return Ok(Vec::new());
@@ -58,12 +61,11 @@ pub fn listen(given: &BTreeMap<String, String>, chosen: Option<&Address>) -> Res
         (_, None) => {}
     }
     let names: BTreeSet<&str> = all.iter().map(|listener| &*listener.name).collect();
-    ensure!(names.len() == all.len(), "listeners={value}: each one needs a name of its own");
+    ensure!(names.len() == all.len(), "listeners={value}: each listener needs a unique name");
     Ok(all)
 }
 
-/// What clients of these listeners are told according to `advertised.listeners`; an empty host is
-/// that of the listener.
+/// The entries of `advertised.listeners`. An empty host means that of the listener.
 pub fn advertised(
     given: &BTreeMap<String, String>,
     listeners: &[Listener],
@@ -72,36 +74,37 @@ pub fn advertised(
     let Some(value) = given.get(KEY) else { return Ok(Vec::new()) };
     let mut all = for_clients(KEY, value, given)?;
     match (&mut all[..], listeners) {
-        // There is nothing to mistake it for.
+        // With one listener, the name is unambiguous.
         ([one], [] | [_]) => one.name = listeners.first().map_or("PLAINTEXT", |l| &l.name).into(),
         (_, listeners) => {
-            let is_there = |told: &Listener| listeners.iter().any(|l| l.name == told.name);
-            if let Some(stranger) = all.iter().find(|told| !is_there(told)) {
-                let name = &stranger.name;
-                bail!("{KEY}={value}: no listener is called {name}; name it in listeners too");
+            let is_there =
+                |announced: &Listener| listeners.iter().any(|l| l.name == announced.name);
+            if let Some(unknown) = all.iter().find(|announced| !is_there(announced)) {
+                let name = &unknown.name;
+                bail!("{KEY}={value}: no listener is called {name}; add it to listeners");
             }
         }
     }
     for Listener { address, .. } in &all {
-        reachable(address).map_err(|why| anyhow!("{KEY}={value}: {why}"))?;
+        check_reachable(address).map_err(|why| anyhow!("{KEY}={value}: {why}"))?;
     }
     Ok(all)
 }
 
-/// Refuses an address that no client can connect to.
-pub fn reachable(address: &Address) -> Result<()> {
+/// Rejects an address that no client can connect to.
+pub fn check_reachable(address: &Address) -> Result<()> {
     let is_anywhere = address.host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified());
     ensure!(
         !is_anywhere,
-        "clients cannot connect to {}, which stands for all addresses of a machine; name the one \
-         that they reach this machine by",
+        "clients cannot connect to {}, which is the wildcard address; advertise a host name or IP \
+         address that they can reach",
         address.host
     );
-    ensure!(address.port > 0, "clients cannot connect to port 0; name the one that they reach");
+    ensure!(address.port > 0, "clients cannot connect to port 0; advertise the actual port");
     Ok(())
 }
 
-/// The addresses in a list, but for those of controllers.
+/// The entries of a list, except controller listeners.
 fn for_clients(key: &str, value: &str, given: &BTreeMap<String, String>) -> Result<Vec<Listener>> {
     let controllers = given.get("controller.listener.names").map_or("", String::as_str);
     let is_controller =
@@ -143,11 +146,11 @@ pub fn advertised_host(given: &BTreeMap<String, String>) -> Option<String> {
     all.into_iter().map(|listener| listener.address.host).find(|host| !host.is_empty())
 }
 
-/// Refuses a setting of a listener that does not exist: whoever it should keep out would be served.
-pub fn of_strangers(
+/// Rejects a setting for an unknown listener: a typo could otherwise leave a port unprotected.
+pub fn reject_unknown_listeners(
     given: &BTreeMap<String, String>,
     listeners: &[Listener],
-) -> Result<(), BrokerError> {
+) -> Result<(), ConfigError> {
     let all = given.get("listeners").map_or("", String::as_str).split(',');
     let mut known: BTreeSet<String> =
         all.filter_map(|part| Some(part.split_once("://")?.0.trim().to_lowercase())).collect();
@@ -187,20 +190,20 @@ mod tests {
         ]);
         let listeners = listen(&keys, None).unwrap();
         assert_eq!(shown(&listeners), "CLIENTS=0.0.0.0:9092 HOST=0.0.0.0:29092");
-        let told = advertised(&keys, &listeners).unwrap();
-        assert_eq!(shown(&told), "HOST=localhost:29092 CLIENTS=broker:9092");
+        let announced = advertised(&keys, &listeners).unwrap();
+        assert_eq!(shown(&announced), "HOST=localhost:29092 CLIENTS=broker:9092");
         assert_eq!(listen(&given(&[]), None).unwrap(), []);
     }
 
     #[test]
     fn what_cannot_be_obeyed_is_refused_with_the_reason() {
-        let refused = |pairs: &[(&str, &str)]| {
+        let invalid = |pairs: &[(&str, &str)]| {
             let keys = given(pairs);
-            let told = listen(&keys, None).and_then(|listeners| {
-                of_strangers(&keys, &listeners).map_err(|refusal| refusal.error)?;
+            let announced = listen(&keys, None).and_then(|listeners| {
+                reject_unknown_listeners(&keys, &listeners).map_err(|invalid| invalid.error)?;
                 advertised(&keys, &listeners)
             });
-            let error = told.unwrap_err();
+            let error = announced.unwrap_err();
             error.to_string()
         };
         let cases = [
@@ -209,7 +212,7 @@ mod tests {
                 "no listener is called SSL",
             ),
             (&[("listeners", "A://:1")], "listener.security.protocol.map=A:PLAINTEXT"),
-            (&[("listeners", "PLAINTEXT://a:1,PLAINTEXT://b:2")], "a name of its own"),
+            (&[("listeners", "PLAINTEXT://a:1,PLAINTEXT://b:2")], "a unique name"),
             (
                 &[
                     ("listeners", "PLAINTEXT://:1"),
@@ -224,7 +227,7 @@ mod tests {
             (&[("advertised.listeners", "PLAINTEXT://h:0")], "cannot connect to port 0"),
         ];
         for (pairs, words) in cases {
-            let said = refused(pairs);
+            let said = invalid(pairs);
             assert!(said.contains(words), "{pairs:?}: {said}");
         }
     }

@@ -1,10 +1,8 @@
-//! The keys that a broker is given, from the file and the command line, and the fate of each.
+//! The properties of a broker, from its file and overrides, each validated on its own.
 
 use super::peers::Peers;
 use super::providers;
-use crate::topic::pair;
 use anyhow::{Result, anyhow};
-use clap::Args;
 use sordini_client::Address;
 use sordini_core::config::broker::{BrokerConfig, GivenError};
 use sordini_core::config::connections::OVERRIDES;
@@ -14,45 +12,34 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, ToSocketAddrs};
 use std::path::{Path, PathBuf};
 
-const LITERAL: &str = "Its ${...} names no config provider, so that text itself is the secret. To \
-    read an environment variable, declare a provider and write ${PROVIDER:VARIABLE}.";
+const LITERAL: &str = "Its ${...} names no config provider, so that literal text is the secret. To read an \
+     environment variable, declare a provider and write ${PROVIDER:VARIABLE}.";
 
 /// Values by key.
 pub type Keys = BTreeMap<String, String>;
 
-/// The options that override a configuration file.
-#[derive(Args, Clone, Debug)]
+/// Settings that take precedence over a configuration file.
+#[derive(Clone, Debug, Default)]
 pub struct Overrides {
-    /// Where to listen; port 0 takes a free one, 0.0.0.0 all addresses of this machine
-    /// [default: 127.0.0.1:9092]
-    #[arg(long, short, value_name = "HOST:PORT")]
+    /// The address of the only client listener.
     pub listen: Option<Address>,
-    /// Where clients are told to connect, if that is not where the broker listens
-    #[arg(long, short, value_name = "HOST:PORT")]
+    /// The address advertised for it.
     pub advertise: Option<Address>,
-    /// Number of this node; others of its cluster have others [default: node.id, 1]
-    #[arg(long, value_name = "NUMBER")]
+    /// `node.id`.
     pub node: Option<u32>,
-    /// All nodes of the cluster, this one too, and where they listen to each other; the same for
-    /// each of them. A new cluster begins once all of them are there
-    /// [default: controller.quorum.voters or controller.quorum.bootstrap.servers]
-    #[arg(long, value_name = "NODE@HOST:PORT,...")]
+    /// All nodes of the cluster.
     pub peers: Option<Peers>,
-    /// Directory for all data; made where it is missing [default: sordini-data]
-    #[arg(long, short, value_name = "DIR")]
+    /// The data directory.
     pub data: Option<PathBuf>,
-    /// A key of Kafka's broker configuration; wins over the file; may be repeated
-    #[arg(long = "set", short, value_name = "KEY=VALUE", value_parser = pair)]
+    /// Broker properties; a later one wins.
     pub set: Vec<(String, String)>,
-    /// Skip unknown keys with a warning, unless they look like settings of access, encryption,
-    /// durability or cluster membership
-    #[arg(long)]
+    /// Whether unknown keys are skipped, unless they look critical.
     pub skip_unknown: bool,
 }
 
-/// Why a configuration is refused, and for which key.
+/// An invalid configuration, and the key at fault.
 #[derive(Debug)]
-pub struct BrokerError {
+pub struct ConfigError {
     /// Empty if no single key is at fault.
     pub key: String,
     /// Cause and remedy.
@@ -61,22 +48,22 @@ pub struct BrokerError {
 
 /// Attributes an error to a key.
 pub trait Blame<T> {
-    /// The error as a refusal of this key.
-    fn blame(self, key: &str) -> Result<T, BrokerError>;
+    /// Converts the error into a [`ConfigError`] of `key`.
+    fn blame(self, key: &str) -> Result<T, ConfigError>;
 }
 
 impl<T> Blame<T> for Result<T> {
-    fn blame(self, key: &str) -> Result<T, BrokerError> {
-        self.map_err(|error| BrokerError { key: key.to_owned(), error })
+    fn blame(self, key: &str) -> Result<T, ConfigError> {
+        self.map_err(|error| ConfigError { key: key.to_owned(), error })
     }
 }
 
-impl From<GivenError> for BrokerError {
-    fn from(error: GivenError) -> BrokerError {
+impl From<GivenError> for ConfigError {
+    fn from(error: GivenError) -> ConfigError {
         let key = error.key().to_owned();
         let default = table::given(&key).and_then(|row| row.default).filter(|d| !d.is_empty());
         let remedy = match (&error, default) {
-            // Nobody gave it, and the default will not do.
+            // The key is unset, and its default is unusable.
             (GivenError::Value(wrong), Some(default)) if wrong.value == default => {
                 "; set it".into()
             }
@@ -94,32 +81,32 @@ impl From<GivenError> for BrokerError {
             }
             _ => String::new(),
         };
-        BrokerError { key, error: anyhow!("{error}{remedy}") }
+        ConfigError { key, error: anyhow!("{error}{remedy}") }
     }
 }
 
-/// What was given.
+/// The properties after validation.
 #[derive(Debug, Default)]
-pub struct Given {
-    /// The keys that are accepted, with their placeholders resolved.
+pub struct Properties {
+    /// The accepted keys, with placeholders resolved.
     pub keys: Keys,
-    /// The fate of each of them.
+    /// The effect of each accepted key.
     pub verdicts: BTreeMap<String, Verdict>,
     /// Accepted keys whose value is probably not what was meant, each with the reason.
     pub warnings: Vec<(String, String)>,
-    /// Unknown keys that `--skip-unknown` passes over.
+    /// Unknown keys that were skipped on request.
     pub skipped: Vec<String>,
-    /// All others.
-    pub refused: Vec<BrokerError>,
+    /// The invalid keys.
+    pub invalid: Vec<ConfigError>,
     file: PathBuf,
     /// The line of each key in that file, unless an option overrides it.
     lines: BTreeMap<String, usize>,
 }
 
-impl Given {
-    /// Reads the file, if any, lays the options over it, and judges every key by itself.
-    pub fn read(path: Option<&Path>, overrides: &Overrides) -> Result<Given> {
-        let (mut given, mut raw) = (Given::default(), Keys::new());
+impl Properties {
+    /// Reads the file, if any, applies the overrides, and validates each key.
+    pub fn read(path: Option<&Path>, overrides: &Overrides) -> Result<Properties> {
+        let (mut given, mut raw) = (Properties::default(), Keys::new());
         if let Some(path) = path {
             given.file = path.to_owned();
             for entry in sordini_client::properties::read(path)? {
@@ -133,18 +120,18 @@ impl Given {
             raw.insert(key.trim().to_owned(), value.trim().to_owned());
         }
         for (key, value) in &raw {
-            // Before its placeholders: a key that is skipped needs no value.
+            // Checked before placeholders are resolved: a skipped key needs no value.
             let unknown = BrokerConfig::judge(key, "").err();
             if overrides.skip_unknown && unknown.is_some_and(|error| error.is_skippable()) {
                 given.skipped.push(key.clone());
-            } else if let Err(refusal) = given.accept(key, value, &raw) {
-                given.refused.push(refusal);
+            } else if let Err(invalid) = given.accept(key, value, &raw) {
+                given.invalid.push(invalid);
             }
         }
         Ok(given)
     }
 
-    fn accept(&mut self, key: &str, value: &str, raw: &Keys) -> Result<(), BrokerError> {
+    fn accept(&mut self, key: &str, value: &str, raw: &Keys) -> Result<(), ConfigError> {
         let is_password = table::given(key).is_some_and(|row| row.kind == Type::Password);
         if is_password && providers::has_literal(value) {
             self.warnings.push((key.to_owned(), LITERAL.into()));
@@ -158,8 +145,8 @@ impl Given {
         Ok(())
     }
 
-    /// A refusal as an error that says where its key stands.
-    pub fn locate(&self, BrokerError { key, error }: BrokerError) -> anyhow::Error {
+    /// Adds the file and line of the key to an error.
+    pub fn locate(&self, ConfigError { key, error }: ConfigError) -> anyhow::Error {
         match self.lines.get(&key) {
             Some(line) => {
                 let file = self.file.display();
@@ -169,14 +156,14 @@ impl Given {
         }
     }
 
-    /// Fails with the first refusal, or logs every key that has no effect.
+    /// Fails with the first invalid key, or logs every key that has no effect.
     pub fn enforce(&mut self) -> Result<()> {
-        if !self.refused.is_empty() {
-            let first = self.refused.remove(0);
+        if !self.invalid.is_empty() {
+            let first = self.invalid.remove(0);
             return Err(self.locate(first));
         }
         for key in &self.skipped {
-            tracing::warn!("nobody knows the key {key}: it has no effect");
+            tracing::warn!("unknown key {key}: it has no effect");
         }
         for (key, why) in &self.warnings {
             tracing::warn!("{key}: {why}");

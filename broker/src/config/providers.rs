@@ -5,7 +5,7 @@
 //! error. A resolved value is as visible as one in the file: only those of password keys are
 //! hidden in messages and in DescribeConfigs.
 
-use super::given::Keys;
+use super::properties::Keys;
 use anyhow::{Context, Result, bail, ensure};
 use regex::Regex;
 use std::path::{Path, PathBuf};
@@ -89,7 +89,7 @@ impl<'a> Provider<'a> {
         ensure!(!name.contains('.'), "{name}: a config provider's name has no dots; rename it");
         ensure!(
             declared(keys).any(|declared| declared == name),
-            "no config provider is called {name}; add it to {NAMES} and set {NAMES}.{name}.class"
+            "unknown config provider {name}; add it to {NAMES} and set {NAMES}.{name}.class"
         );
         let key = format!("{NAMES}.{name}.class");
         let kind = match keys.get(&key).and_then(|class| class.strip_prefix(PACKAGE)) {
@@ -112,7 +112,7 @@ impl<'a> Provider<'a> {
     fn allowlist(&self) -> Result<Regex> {
         let pattern = self.parameter("allowlist.pattern").unwrap_or(".*");
         Regex::new(&format!("^(?:{pattern})$"))
-            .context("allowlist.pattern is no regular expression")
+            .context("allowlist.pattern is not a valid regular expression")
     }
 
     /// What `[PATH:]KEY` refers to.
@@ -144,7 +144,7 @@ impl<'a> Provider<'a> {
         }
     }
 
-    /// The file behind all links and `..`, if `allowed.paths` covers it.
+    /// The canonical path, if `allowed.paths` covers it.
     fn allowed(&self, path: &Path) -> Result<PathBuf> {
         let shown = path.display();
         let real = path.canonicalize().with_context(|| format!("cannot read {shown}"))?;
@@ -160,7 +160,7 @@ impl<'a> Provider<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::output::story;
+    use sordini_client::error_chain;
 
     fn keys(more: &[(&str, &str)]) -> Keys {
         let mut keys = Keys::from([(NAMES.to_owned(), "env, file,dir".to_owned())]);
@@ -198,7 +198,7 @@ mod tests {
             ("dir.param.allowed.paths", inside),
         ]);
         for (value, words) in [
-            ("${vault:a:b}".to_owned(), "no config provider is called vault"),
+            ("${vault:a:b}".to_owned(), "unknown config provider vault"),
             ("${my.env:PATH}".to_owned(), "name has no dots"),
             ("${env:PATH}".to_owned(), "does not allow PATH"),
             ("${env:SORDINI_NOT_SET}".to_owned(), "set the environment variable"),
@@ -208,7 +208,7 @@ mod tests {
             (format!("${{dir:{inside}:../secret}}"), "the name of a file"),
             (format!("${{dir:{inside}:missing}}"), "cannot read"),
         ] {
-            let said = story(&resolve("k", &value, &narrow).unwrap_err());
+            let said = error_chain(&resolve("k", &value, &narrow).unwrap_err());
             assert!(said.contains(words) && !said.contains("xyzzy"), "{value}: {said}");
         }
         assert!(resolve("k", &format!("${{file:{at}/secret:b}}"), &keys(&[])).is_err());

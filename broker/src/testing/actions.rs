@@ -1,8 +1,8 @@
-//! What a test can make happen at once, beside faults that wait for a request.
+//! Immediate actions on a test broker, as opposed to faults, which wait for a request.
 
-use super::broker::Broker;
-use super::desk::DiskMood;
-use super::fault::time;
+use super::TestBroker;
+use super::fault::parse_duration;
+use super::registry::DiskBehavior;
 use anyhow::{Result, anyhow, ensure};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -18,49 +18,49 @@ const RETRY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Kafka's default `transaction.max.timeout.ms`.
 const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(900);
 
-/// An action.
+/// An immediate action. In JSON, the field `do` names the variant.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(tag = "do", rename_all = "lowercase", deny_unknown_fields)]
 pub enum Action {
-    /// A member of a group is put out, so that all members join again, and it too.
+    /// Removes a member from a group, which makes the group rebalance.
     Rebalance {
-        /// The group.
+        /// The group ID.
         group: String,
-        /// The member; without it the first one.
+        /// The member ID; by default the first member.
         member: Option<String>,
     },
-    /// The broker dies as if the power had failed, and comes back with what was synced.
+    /// Simulates a power loss: the broker restarts with only what was synced.
     Crash {},
-    /// Another producer takes over a transactional id; a transaction that is open is aborted.
+    /// Fences the producer of a transactional ID, aborting its open transaction.
     Fence {
-        /// The id.
+        /// The transactional ID.
         transactional_id: String,
     },
-    /// A transaction writes a record and does not end.
+    /// Writes a record in a transaction that stays open.
     Hang {
-        /// Where it writes.
+        /// The topic.
         topic: String,
-        /// The partition there.
+        /// The partition.
         #[serde(default)]
         partition: i32,
     },
-    /// The disk is full or slow from now on; without both it is as it was.
+    /// Makes the disk full or slow; with neither, restores it.
     Disk {
-        /// Whether it takes no more.
+        /// Whether the disk reports no free space.
         #[serde(default)]
         full: bool,
-        /// How long each of its operations takes.
+        /// The latency of each operation, such as `50ms`.
         delay: Option<String>,
     },
-    /// What time does happens at once; the clock stays.
+    /// Applies the effects of elapsed time, such as retention, without changing the clock.
     Age {
-        /// How much time.
+        /// The amount of time, such as `8d`.
         by: String,
     },
 }
 
-/// Does it, and says what happened.
-pub fn run(broker: &Broker, action: &Action) -> Result<Value> {
+/// Performs an action and describes the result.
+pub fn run(broker: &TestBroker, action: &Action) -> Result<Value> {
     match action {
         Action::Rebalance { group, member } => rebalance(broker, group, member.as_deref()),
         Action::Crash {} => {
@@ -70,18 +70,19 @@ pub fn run(broker: &Broker, action: &Action) -> Result<Value> {
         Action::Fence { transactional_id } => {
             let Transaction { producer_id, producer_epoch: epoch, .. } =
                 begin(&mut broker.cluster()?, transactional_id)?;
-            ensure!(epoch > 0, "no producer has used the transactional id {transactional_id}");
+            ensure!(epoch > 0, "no producer has used the transactional ID {transactional_id}");
             let producer = json!({ "producer_id": producer_id, "epoch": epoch });
             Ok(json!({ "fenced": transactional_id, "by": producer }))
         }
         Action::Hang { topic, partition } => hang(&mut broker.cluster()?, topic, *partition),
         Action::Disk { full, delay } => {
-            let late = delay.as_deref().map(time).transpose().map_err(|why| anyhow!(why))?;
-            broker.set_disk(DiskMood { is_full: *full, delay: late.unwrap_or_default() })?;
+            let late =
+                delay.as_deref().map(parse_duration).transpose().map_err(|why| anyhow!(why))?;
+            broker.set_disk(DiskBehavior { is_full: *full, delay: late.unwrap_or_default() })?;
             Ok(json!({ "full": full, "delay": delay }))
         }
         Action::Age { by } => {
-            broker.age(time(by).map_err(|why| anyhow!(why))?)?;
+            broker.age(parse_duration(by).map_err(|why| anyhow!(why))?)?;
             Ok(json!({ "aged_by": by }))
         }
     }
@@ -106,7 +107,7 @@ fn hang(cluster: &mut Cluster, topic: &str, partition: i32) -> Result<Value> {
     Ok(json!({ "transactional_id": id, "offset": offset }))
 }
 
-fn rebalance(broker: &Broker, group: &str, member: Option<&str>) -> Result<Value> {
+fn rebalance(broker: &TestBroker, group: &str, member: Option<&str>) -> Result<Value> {
     let mut connection = broker.connect()?;
     let group_id = Str::from(group);
     let request = DescribeGroupsRequest { groups: vec![group_id.clone()], ..Default::default() };
@@ -121,6 +122,6 @@ fn rebalance(broker: &Broker, group: &str, member: Option<&str>) -> Result<Value
     let request = LeaveGroupRequest { group_id, members: vec![identity], ..Default::default() };
     let left = connection.call(&request)?;
     let code = left.members.first().map_or(left.error_code, |member| member.error_code);
-    check_code(code, None, || format!("put {member_id} out of the group {group}"))?;
+    check_code(code, None, || format!("remove {member_id} from the group {group}"))?;
     Ok(json!({ "group": group, "put_out": &*member_id }))
 }

@@ -1,13 +1,13 @@
-//! What the keys and options amount to together: listeners, cluster and data directory.
+//! Combines properties and overrides into listeners, cluster membership and a data directory.
 
-use super::certificates::{Certificates, PEERS, PeerTls};
-use super::given::{Blame, BrokerError, Keys, Overrides};
 use super::listeners::{self, Listener};
 use super::membership::{self, Membership, SERVERS, VOTERS, list};
 use super::ports::{self, Port};
-use super::resolve;
-use crate::output::story;
+use super::properties::{Blame, ConfigError, Keys, Overrides};
+use crate::certificates::{Certificates, PEERS, PeerTls};
+use crate::resolve;
 use anyhow::{Context, Result, anyhow, ensure};
+use sordini_client::error_chain;
 use sordini_core::config::broker::BrokerConfig;
 use sordini_core::config::listener::{Protocol, own_key};
 use sordini_core::config::table;
@@ -16,37 +16,37 @@ use sordini_core::seam::NodeId;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-/// Where the broker listens if nobody says so.
+/// The default listen address.
 const LISTEN: &str = "127.0.0.1:9092";
-/// Where the data goes if nobody says so.
+/// The default data directory.
 const DATA: &str = "sordini-data";
 
-const STAYS_ALONE: &str = "It has no effect: the data directory is a single broker's, which \
-    stays alone and replicates nothing.";
+const STAYS_ALONE: &str = "It has no effect: the data directory belongs to a single broker, which stays standalone and \
+     replicates nothing.";
 
-/// A configuration whose keys fit together.
+/// A configuration whose keys are consistent with each other.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settings {
     given: Keys,
-    /// What clients are told, where somebody says so; the host may be empty.
+    /// The configured advertised listeners; a host may be empty.
     advertised: Vec<Listener>,
     /// The listener whose TLS keys secure the peer port.
     peer_tls: Option<String>,
-    /// Where to listen; port 0 for any.
+    /// The client listeners; port 0 selects a free port.
     pub listen: Vec<Listener>,
     /// The data directory.
     pub data: PathBuf,
-    /// The id of this node.
+    /// This node's ID.
     pub node: NodeId,
-    /// Its cluster.
+    /// How it finds the other nodes.
     pub membership: Membership,
     /// Keys that other settings keep from taking full effect, each with the reason.
     pub warnings: Vec<(String, String)>,
 }
 
 impl Settings {
-    /// Lays the options over keys that were judged one by one.
-    pub fn new(given: &Keys, overrides: &Overrides) -> Result<Settings, BrokerError> {
+    /// Applies the overrides to properties that were validated individually.
+    pub fn new(given: &Keys, overrides: &Overrides) -> Result<Settings, ConfigError> {
         let dir = given.get("log.dirs").or(given.get("log.dir"));
         let data = overrides.data.clone().or(dir.map(PathBuf::from)).unwrap_or(DATA.into());
         let id = |key: &str| given.get(key)?.parse().ok().filter(|id| *id >= 0);
@@ -54,10 +54,10 @@ impl Settings {
         let mut warnings = Vec::new();
         let membership = match Membership::read(given, node, overrides.peers.as_ref()) {
             // Older releases ignored these keys, and their data must stay reachable.
-            Err(BrokerError { key, error })
+            Err(ConfigError { key, error })
                 if overrides.peers.is_none() && membership::is_single_node(&data) =>
             {
-                warnings.push((key, format!("{STAYS_ALONE} Otherwise: {}", story(&error))));
+                warnings.push((key, format!("{STAYS_ALONE} Otherwise: {}", error_chain(&error))));
                 Membership::Alone
             }
             Ok(Membership::Listed(_)) if membership::is_single_node(&data) => {
@@ -72,10 +72,10 @@ impl Settings {
             let default = || LISTEN.parse().expect("an address");
             listen.push(Listener::plain(overrides.listen.clone().unwrap_or_else(default)));
         }
-        listeners::of_strangers(given, &listen)?;
+        listeners::reject_unknown_listeners(given, &listen)?;
         let advertised = match &overrides.advertise {
             Some(address) => {
-                let told = listeners::reachable(address).and_then(|()| {
+                let announced = listeners::check_reachable(address).and_then(|()| {
                     ensure!(
                         listen.len() == 1,
                         "there are {} listeners; set advertised.listeners, which has an address \
@@ -84,7 +84,7 @@ impl Settings {
                     );
                     Ok(vec![Listener { address: address.clone(), ..listen[0].clone() }])
                 });
-                told.with_context(|| format!("--advertise {address}")).blame("")?
+                announced.with_context(|| format!("--advertise {address}")).blame("")?
             }
             None => listeners::advertised(given, &listen).blame("advertised.listeners")?,
         };
@@ -95,7 +95,7 @@ impl Settings {
         let overridden = settings.overridden(overrides);
         let more = [
             overridden,
-            settings.out_of_reach(),
+            settings.inapplicable(),
             settings.unreplicated(),
             settings.cancelled(),
             settings.unusable(),
@@ -104,7 +104,7 @@ impl Settings {
         Ok(settings)
     }
 
-    /// Keys that name the cluster although something else does.
+    /// Membership keys that another setting overrides.
     fn overridden(&self, overrides: &Overrides) -> Vec<(String, String)> {
         let named = [VOTERS, SERVERS].into_iter().filter(|key| !list(&self.given, key).is_empty());
         let mut named = overrides.peers.iter().map(|_| "--peers").chain(named);
@@ -112,8 +112,8 @@ impl Settings {
         named.map(|key| (key.into(), format!("It has no effect: {winner} wins."))).collect()
     }
 
-    /// Security keys that do not reach the listener which they seem to protect.
-    fn out_of_reach(&self) -> Vec<(String, String)> {
+    /// Security keys that do not apply to the listener they seem to protect.
+    fn inapplicable(&self) -> Vec<(String, String)> {
         const AUTH: &str = "ssl.client.auth";
         let mut all = Vec::new();
         let is_cluster = self.membership != Membership::Alone;
@@ -131,8 +131,8 @@ impl Settings {
             let lacks_protocol = row.name.starts_with("ssl.") && !protocol.tls
                 || row.name.starts_with("sasl.") && !protocol.sasl;
             let why = match listener {
-                Some(_) if lacks_protocol => format!("that listener speaks {protocol}"),
-                None if is_cluster && lacks_protocol => format!("the peer port speaks {protocol}"),
+                Some(_) if lacks_protocol => format!("that listener uses {protocol}"),
+                None if is_cluster && lacks_protocol => format!("the peer port uses {protocol}"),
                 None if row.name.starts_with("ssl.") && !is_source(of) => {
                     "the peer port takes its TLS settings from another listener".into()
                 }
@@ -163,7 +163,7 @@ impl Settings {
         let asks_more = |key: &&str| {
             self.given.get(*key).and_then(|n| n.parse().ok()).is_some_and(|n: usize| n > nodes)
         };
-        let why = format!("The topic has only {nodes} of them until more nodes join the cluster.");
+        let why = format!("The topic has only {nodes} until more nodes join the cluster.");
         let why = format!("It asks for more replicas than there are nodes. {why}");
         keys.into_iter().filter(asks_more).map(|key| (key.into(), why.clone())).collect()
     }
@@ -174,7 +174,8 @@ impl Settings {
         const ALLOW: &str = "allow.everyone.if.no.acl.found";
         let mut all = Vec::new();
         if list(&self.given, AUTHORIZER).is_empty() {
-            let why = format!("It has no effect: without {AUTHORIZER}, everybody may do anything.");
+            let why =
+                format!("It has no effect: without {AUTHORIZER}, all operations are allowed.");
             if !list(&self.given, "super.users").is_empty() {
                 all.push(("super.users".into(), why.clone()));
             }
@@ -222,8 +223,8 @@ impl Settings {
         self.given.get(key)?.parse().ok()
     }
 
-    /// Checks all that can be checked before a port is bound, and reads the certificates.
-    pub fn verify(&self) -> Result<(BrokerConfig, Certificates), BrokerError> {
+    /// Performs every check that needs no bound port, and loads the certificates.
+    pub fn verify(&self) -> Result<(BrokerConfig, Certificates), ConfigError> {
         let addresses = self.listen.iter().map(|listener| resolve(&listener.address));
         let config = self.config(&addresses.collect::<Result<Vec<_>>>().blame("listeners")?)?;
         ports::distinct(&self.ports()).blame("listeners")?;
@@ -235,24 +236,24 @@ impl Settings {
         Ok((config, Certificates::read(&self.given, &self.listen, peers).blame("")?))
     }
 
-    /// The broker's configuration. `bound` is where each listener is by now.
-    pub fn config(&self, bound: &[SocketAddr]) -> Result<BrokerConfig, BrokerError> {
-        let (mut all, mut told) = (Vec::new(), Vec::new());
+    /// The core's configuration, given the bound address of each listener.
+    pub fn config(&self, bound: &[SocketAddr]) -> Result<BrokerConfig, ConfigError> {
+        let (mut all, mut announced) = (Vec::new(), Vec::new());
         for (Listener { name, .. }, bound) in self.listen.iter().zip(bound) {
-            // The port may be another than was asked for, if any was.
+            // The bound port differs from the configured one if that was 0.
             all.push(format!("{name}://{bound}"));
             if let Some(listener) = self.advertised.iter().find(|l| l.name == *name) {
                 let mut address = listener.address.clone();
                 if address.host.is_empty() {
                     address.host = bound.ip().to_string();
                 }
-                told.push(format!("{name}://{address}"));
+                announced.push(format!("{name}://{address}"));
             }
         }
         let mut given = self.given.clone();
         given.insert("listeners".into(), all.join(","));
-        if !told.is_empty() {
-            given.insert("advertised.listeners".into(), told.join(","));
+        if !announced.is_empty() {
+            given.insert("advertised.listeners".into(), announced.join(","));
         }
         given.remove("log.dir");
         given.insert("log.dirs".into(), self.data.display().to_string());
@@ -266,15 +267,15 @@ impl Settings {
         clients.chain(peers.map(|at| Port::of_peers(at, self.peer_tls.is_some()))).collect()
     }
 
-    /// Whether clients of a listener are told a host on purpose.
+    /// Whether a listener has an explicitly advertised host.
     pub fn is_advertised(&self, listener: usize) -> bool {
         let name = &self.listen[listener].name;
         self.advertised.iter().any(|l| l.name == *name && !l.address.host.is_empty())
     }
 }
 
-/// Refuses a user with an empty password, which is what an empty variable or file resolves to.
-fn require_passwords(config: &BrokerConfig) -> Result<(), BrokerError> {
+/// Rejects a user with an empty password, which is what an empty variable or file resolves to.
+fn require_passwords(config: &BrokerConfig) -> Result<(), ConfigError> {
     for listener in &config.listeners {
         let mut users = listener.sasl.iter().flat_map(|sasl| &sasl.users);
         if let Some(((mechanism, user), _)) = users.find(|(_, secret)| secret.reveal().is_empty()) {
@@ -293,22 +294,27 @@ fn require_passwords(config: &BrokerConfig) -> Result<(), BrokerError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::serve::given::Given;
-    use clap::Parser;
+    use crate::config::properties::Properties;
     use std::path::Path;
 
-    #[derive(Parser)]
-    struct Line {
-        #[command(flatten)]
-        overrides: Overrides,
-    }
-
+    /// The settings of `sordini serve` with these arguments.
     fn gathered(words: &[&str]) -> Result<Settings> {
-        let words = std::iter::once("serve").chain(words.iter().copied());
-        let Line { overrides } = Line::parse_from(words);
-        let mut given = Given::read(None, &overrides)?;
+        let (mut overrides, mut words) = (Overrides::default(), words.iter());
+        while let Some(option) = words.next() {
+            let mut value = || *words.next().unwrap();
+            match *option {
+                "--skip-unknown" => overrides.skip_unknown = true,
+                "--listen" => overrides.listen = Some(value().parse()?),
+                "--advertise" => overrides.advertise = Some(value().parse()?),
+                "--data" => overrides.data = Some(value().into()),
+                _ => {
+                    overrides.set.extend(value().split_once('=').map(|(k, v)| (k.into(), v.into())))
+                }
+            }
+        }
+        let mut given = Properties::read(None, &overrides)?;
         given.enforce()?;
-        Settings::new(&given.keys, &overrides).map_err(|refusal| refusal.error)
+        Settings::new(&given.keys, &overrides).map_err(|invalid| invalid.error)
     }
 
     #[test]
@@ -329,22 +335,22 @@ mod tests {
 
     #[test]
     fn clients_are_told_what_is_advertised_else_what_is_bound() {
-        let told = |words: &[&str]| {
+        let announced = |words: &[&str]| {
             let bound = ["127.0.0.1:4711".parse().unwrap(), "127.0.0.1:4712".parse().unwrap()];
             let config = gathered(words).unwrap().config(&bound).unwrap();
             let all = config.endpoints.iter().map(|e| format!("{}:{}", e.host, e.port));
             all.collect::<Vec<_>>().join(" ")
         };
-        assert_eq!(told(&["--listen", "127.0.0.1:0"]), "127.0.0.1:4711");
-        assert_eq!(told(&["--advertise", "broker.example:1"]), "broker.example:1");
-        assert_eq!(told(&["--set", "advertised.listeners=PLAINTEXT://b:2"]), "b:2");
-        assert_eq!(told(&["--set", "advertised.listeners=PLAINTEXT://:2"]), "127.0.0.1:2");
+        assert_eq!(announced(&["--listen", "127.0.0.1:0"]), "127.0.0.1:4711");
+        assert_eq!(announced(&["--advertise", "broker.example:1"]), "broker.example:1");
+        assert_eq!(announced(&["--set", "advertised.listeners=PLAINTEXT://b:2"]), "b:2");
+        assert_eq!(announced(&["--set", "advertised.listeners=PLAINTEXT://:2"]), "127.0.0.1:2");
         let map = "listener.security.protocol.map=IN:PLAINTEXT,OUT:PLAINTEXT";
         let several = ["--set", map, "--set", "listeners=IN://:0,OUT://:0"];
-        assert_eq!(told(&several), "127.0.0.1:4711 127.0.0.1:4712");
+        assert_eq!(announced(&several), "127.0.0.1:4711 127.0.0.1:4712");
         let out = ["--set", "advertised.listeners=OUT://h:443"];
         assert_eq!(
-            told(&[several, [out, out].concat().try_into().unwrap()].concat()),
+            announced(&[several, [out, out].concat().try_into().unwrap()].concat()),
             "127.0.0.1:4711 h:443"
         );
         assert!(gathered(&[&several[..], &["--advertise", "h:1"]].concat()).is_err());

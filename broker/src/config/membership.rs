@@ -1,12 +1,12 @@
-//! Which cluster a node belongs to, according to `--peers` or Kafka's keys.
+//! Cluster membership, from `--peers` or Kafka's `controller.quorum.*` keys.
 //!
-//! A configuration that mentions other nodes never yields a lone broker: several of those would
-//! all take writes. The exception is a directory that already is a single broker's.
+//! A configuration that mentions other nodes never yields a standalone broker, because several of
+//! those would each accept writes. The exception is a directory that already belongs to one.
 
-use super::given::{Blame, BrokerError, Keys};
 use super::listeners;
 use super::peers::Peers;
-use crate::resting::{read_checkpoint, read_journal};
+use super::properties::{Blame, ConfigError, Keys};
+use crate::data_dir::{read_checkpoint, read_journal};
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use sordini_client::Address;
 use sordini_core::partition::hard_state::Kept;
@@ -25,11 +25,11 @@ const ROLES: &str = "process.roles";
 /// How a node finds the others.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Membership {
-    /// There are none.
+    /// A single broker.
     Alone,
     /// All ids and addresses are given.
     Named(Peers),
-    /// Only addresses are given; the ids are [discovered](super::discovery).
+    /// Only addresses are given; the IDs are [discovered](crate::discovery).
     Listed(Servers),
 }
 
@@ -38,9 +38,9 @@ pub enum Membership {
 pub struct Servers {
     /// This node's, as the others dial it.
     pub own: Address,
-    /// Where this node listens for them.
+    /// The address that this node binds.
     pub listen: Address,
-    /// Those of the others; one at least.
+    /// The other nodes; at least one.
     pub others: Vec<Address>,
 }
 
@@ -50,7 +50,7 @@ impl Membership {
         keys: &Keys,
         node: NodeId,
         named: Option<&Peers>,
-    ) -> Result<Membership, BrokerError> {
+    ) -> Result<Membership, ConfigError> {
         let roles = list(keys, ROLES);
         if roles == ["controller"] {
             let layout = format!("{ROLES}=controller makes this node a dedicated controller");
@@ -114,7 +114,7 @@ pub fn list<'a>(keys: &'a Keys, key: &str) -> Vec<&'a str> {
     elements.map(str::trim).filter(|element| !element.is_empty()).collect()
 }
 
-/// Refuses a layout with dedicated controllers. `own` is this node's `NODE@HOST`.
+/// The error for a layout with dedicated controllers. `own` is this node's `NODE@HOST`.
 fn dedicated(layout: &str, own: &str) -> anyhow::Error {
     anyhow!(
         "{layout}. In Sordini every node is broker and controller: run no separate controllers, \
@@ -128,14 +128,15 @@ fn listed(keys: &Keys, servers: &[&str]) -> Result<Membership> {
     let mut all: Vec<Address> = Vec::new();
     for server in servers {
         let address: Address = server.to_lowercase().parse()?;
-        ensure!(address.port > 0, "{address} needs a port that the others know, not 0");
+        ensure!(address.port > 0, "{address} needs a fixed port, not 0");
         ensure!(!all.contains(&address), "{address} is named twice");
         all.push(address);
     }
     let listen = listeners::of_controller(keys, "listeners");
-    let told = listeners::of_controller(keys, "advertised.listeners");
-    // A name may not resolve before its node is up, so an advertised one is believed.
-    let mut own: Vec<Address> = told.into_iter().filter(|told| all.contains(told)).collect();
+    let announced = listeners::of_controller(keys, "advertised.listeners");
+    // A name may not resolve before its node is up, so trust an advertised one.
+    let mut own: Vec<Address> =
+        announced.into_iter().filter(|announced| all.contains(announced)).collect();
     if own.is_empty() {
         own.extend(all.iter().filter(|address| reaches(address, listen.as_ref())).cloned());
     }
@@ -147,9 +148,9 @@ fn listed(keys: &Keys, servers: &[&str]) -> Result<Membership> {
              controller listener in advertised.listeners"
         ),
         _ => bail!(
-            "several of these addresses are on this machine. Say which is this node's with \
-             controller.listener.names=CONTROLLER and CONTROLLER://HOST:PORT in listeners, or \
-             name the nodes with --peers"
+            "several of these addresses are on this machine. Identify this node's with \
+             controller.listener.names=CONTROLLER and CONTROLLER://HOST:PORT in listeners, or list \
+             the nodes with --peers"
         ),
     };
     all.retain(|address| *address != own);
@@ -207,7 +208,7 @@ mod tests {
         let pairs = lines.split_whitespace().filter_map(|line| line.split_once('='));
         let mut keys: Keys = pairs.map(|(key, value)| (key.into(), value.into())).collect();
         keys.insert("controller.listener.names".into(), "C".into());
-        Membership::read(&keys, NodeId(2), None).map_err(|refusal| format!("{:#}", refusal.error))
+        Membership::read(&keys, NodeId(2), None).map_err(|invalid| format!("{:#}", invalid.error))
     }
 
     #[test]

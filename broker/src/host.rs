@@ -1,42 +1,45 @@
-//! What the loop needs of the world besides sockets: disk, clocks, and somebody who writes down what happens.
+//! The production [`Host`]: real files, the system clocks and the log.
 
-use super::keys::Refetch;
-use super::ready::Announcement;
+use crate::jwks::Refetch;
 use sordini_core::seam::{Completion, Fact, FileSlice, Mono, Now, Wall};
 use sordini_disk::{FileReader, RealDisk};
 use sordini_net::{Host, ReadReply};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-/// Lines about refused clients within [`CLIENTS_TIME`]: one that tries again and again must not
-/// fill the log.
+/// Rejected clients logged per [`CLIENT_LOG_WINDOW`], so that a retrying client cannot flood the
+/// log.
 const CLIENT_LINES_MAX: u32 = 30;
-const CLIENTS_TIME: Duration = Duration::from_secs(60);
+const CLIENT_LOG_WINDOW: Duration = Duration::from_secs(60);
 
-/// See the module.
-pub struct World {
+/// The environment of a broker with a data directory.
+pub struct DiskHost {
     disk: RealDisk,
     reader: FileReader,
     started: Instant,
-    /// What was said last of the free space: the same again is no news.
+    /// The last reported state, so that only changes are logged.
     read_only: bool,
-    /// When lines about refused clients were counted anew, and how many came since.
-    refused: (Instant, u32),
-    /// What happens when the broker is ready.
-    announcement: Announcement,
-    /// Told when a token names an unknown key.
+    /// The start of the current log window, and the rejections in it.
+    rejected: (Instant, u32),
+    /// Called when recovery has finished.
+    on_recovered: Option<Box<dyn FnOnce() + Send>>,
+    /// Requests a JWKS refresh when a token names an unknown key.
     pub refetch: Refetch,
 }
 
-impl World {
-    /// A world around a disk. `started` is when this life began.
-    pub fn new(disk: RealDisk, started: Instant, announcement: Announcement) -> World {
-        World {
+impl DiskHost {
+    /// `started` is the origin of the monotonic clock.
+    pub fn new(
+        disk: RealDisk,
+        started: Instant,
+        on_recovered: Box<dyn FnOnce() + Send>,
+    ) -> DiskHost {
+        DiskHost {
             reader: disk.reader(),
             disk,
             started,
             read_only: false,
-            refused: (started, 0),
-            announcement,
+            rejected: (started, 0),
+            on_recovered: Some(on_recovered),
             refetch: Refetch::default(),
         }
     }
@@ -45,19 +48,19 @@ impl World {
         self.read_only = now;
         match now {
             true => tracing::warn!(
-                "the disk is nearly full: records are refused until space is freed; delete topics, \
-                 lower their retention, or enlarge the file system"
+                "the disk is nearly full: produce requests are rejected until space is freed; \
+                 delete topics, lower their retention, or enlarge the file system"
             ),
-            false => tracing::info!("the disk has room: records are taken again"),
+            false => tracing::info!("disk space is available again: produce requests are accepted"),
         }
     }
 
-    /// A client was refused.
-    fn refused(&mut self, what: &str) {
-        let (since, lines) = &mut self.refused;
-        if since.elapsed() > CLIENTS_TIME {
+    /// Logs a rejected client, within the rate limit.
+    fn rejected(&mut self, what: &str) {
+        let (since, lines) = &mut self.rejected;
+        if since.elapsed() > CLIENT_LOG_WINDOW {
             if let Some(more @ 1..) = lines.checked_sub(CLIENT_LINES_MAX) {
-                tracing::info!("{more} more clients were refused since the last such line");
+                tracing::info!("{more} more rejected clients were not logged");
             }
             (*since, *lines) = (Instant::now(), 0);
         }
@@ -68,7 +71,7 @@ impl World {
     }
 }
 
-impl Host for World {
+impl Host for DiskHost {
     type Disk = RealDisk;
 
     fn now(&mut self) -> Now {
@@ -97,16 +100,18 @@ impl Host for World {
             Fact::Recovered { boot, logs, groups, replayed_bytes } => {
                 let ms = self.started.elapsed().as_millis() as u64;
                 tracing::info!(boot, logs, groups, replayed_bytes, ms, "recovered");
-                self.announcement.make();
+                if let Some(on_recovered) = self.on_recovered.take() {
+                    on_recovered();
+                }
             }
             Fact::Warning(what) => tracing::warn!("{what}"),
-            // The loop ends with it, and the program says it last.
+            // The loop ends and returns this as its error.
             Fact::Fatal(why) => tracing::error!("{why}"),
             Fact::Faulty { log, from, to } => {
-                tracing::error!(%log, %from, %to, "these offsets cannot be read");
+                tracing::error!(%log, %from, %to, "corrupt records: these offsets cannot be read");
             }
             Fact::Mended { log, from, to } => {
-                tracing::warn!(%log, %from, %to, "these offsets are back, from another node");
+                tracing::warn!(%log, %from, %to, "corrupt records: these offsets were repaired from another replica");
             }
             Fact::ReadOnly(now) if now == self.read_only => {}
             Fact::ReadOnly(now) => self.read_only(now),
@@ -114,13 +119,13 @@ impl Host for World {
                 tracing::debug!(topic, partition, %log, "partition created");
             }
             Fact::PartitionDeleted { log } => tracing::debug!(%log, "partition deleted"),
-            Fact::Client { what, .. } => self.refused(&what),
+            Fact::Client { what, .. } => self.rejected(&what),
             Fact::UnknownKey { listener } => self.refetch.request(listener),
             Fact::Drained => tracing::debug!("drained"),
             Fact::Leads { log, epoch: Some(epoch) } => {
-                tracing::debug!(%log, epoch, "this node leads it");
+                tracing::debug!(%log, epoch, "became leader");
             }
-            Fact::Leads { log, epoch: None } => tracing::debug!(%log, "leads it no more"),
+            Fact::Leads { log, epoch: None } => tracing::debug!(%log, "no longer leader"),
             Fact::HighWatermark { log, offset } => {
                 tracing::trace!(%log, offset, "high watermark");
             }

@@ -1,4 +1,4 @@
-//! The other nodes of a cluster, as the command line names them.
+//! The nodes of a cluster, written `NODE@HOST:PORT,...`.
 
 use anyhow::{Result, anyhow, ensure};
 use sordini_client::Address;
@@ -6,7 +6,7 @@ use sordini_core::seam::NodeId;
 use std::collections::BTreeMap;
 use std::str::FromStr;
 
-/// All nodes, each with the address at which the others reach it.
+/// All nodes of a cluster with their peer addresses, parsed from `1@a:9192,2@b:9192,3@c:9192`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Peers(BTreeMap<NodeId, Address>);
 
@@ -20,10 +20,10 @@ impl FromStr for Peers {
             let (node, address) = part.split_once('@').ok_or_else(wrong)?;
             let node = node.parse().ok().filter(|node| *node >= 0).ok_or_else(wrong)?;
             let address: Address = address.parse()?;
-            ensure!(address.port > 0, "node {node} needs a port that the others know, not 0");
+            ensure!(address.port > 0, "node {node} needs a fixed port, not 0");
             ensure!(all.insert(NodeId(node), address).is_none(), "node {node} is named twice");
         }
-        ensure!(all.len() > 1, "expected two nodes at least, got {text:?}");
+        ensure!(all.len() > 1, "expected at least two nodes, got {text:?}");
         Ok(Peers(all))
     }
 }
@@ -34,14 +34,15 @@ impl Peers {
         self.0.keys().copied().collect()
     }
 
-    /// Where a node listens to the others.
-    ///
-    /// # Errors
-    /// If it is none of them.
+    /// The peer address of a node, which must be in the list.
     pub fn own(&self, node: NodeId) -> Result<&Address> {
         self.0.get(&node).ok_or_else(|| {
             let all = self.0.keys().map(|node| node.0.to_string()).collect::<Vec<_>>();
-            anyhow!("this is node {}, and --peers names {}: say --node", node.0, all.join(", "))
+            anyhow!(
+                "this is node {}, but --peers lists {}; set --node to one of them",
+                node.0,
+                all.join(", ")
+            )
         })
     }
 
@@ -50,7 +51,7 @@ impl Peers {
         self.0.iter().map(|(node, address)| (*node, address))
     }
 
-    /// Where the others listen.
+    /// The peer addresses of all nodes except `node`.
     pub fn others(&self, node: NodeId) -> BTreeMap<NodeId, String> {
         let others = self.0.iter().filter(|(other, _)| **other != node);
         others.map(|(other, address)| (*other, address.to_string())).collect()
@@ -67,11 +68,11 @@ mod tests {
         assert_eq!(peers.nodes(), [NodeId(1), NodeId(2), NodeId(3)]);
         assert_eq!(peers.own(NodeId(2)).unwrap().to_string(), "b:2");
         assert_eq!(peers.others(NodeId(2))[&NodeId(3)], "[::1]:3");
-        let refused = |text: &str| text.parse::<Peers>().unwrap_err().to_string();
+        let invalid = |text: &str| text.parse::<Peers>().unwrap_err().to_string();
         assert!(peers.own(NodeId(4)).unwrap_err().to_string().contains("--node"));
-        assert!(refused("1@a:1").contains("two nodes"));
-        assert!(refused("1@a:1,1@b:1").contains("named twice"));
-        assert!(refused("1@a:1,2@b:0").contains("needs a port"));
-        assert!(refused("a:1,b:1").contains("NODE@HOST:PORT"));
+        assert!(invalid("1@a:1").contains("two nodes"));
+        assert!(invalid("1@a:1,1@b:1").contains("named twice"));
+        assert!(invalid("1@a:1,2@b:0").contains("needs a fixed port"));
+        assert!(invalid("a:1,b:1").contains("NODE@HOST:PORT"));
     }
 }

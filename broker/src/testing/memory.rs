@@ -1,6 +1,6 @@
-//! A broker's world without files: its disk is the simulator's, and lives in memory.
+//! The [`Host`] of a test broker, on the simulator's in-memory disk.
 
-use super::desk::Desk;
+use super::registry::FaultRegistry;
 use sordini_core::seam::{Completion, DiskError, DiskErrorKind, Fact, FileSlice, Now};
 use sordini_log::disk::{Disk, DiskOk, DiskOp, Done, OpKind};
 use sordini_log::{Mono, Wall};
@@ -12,12 +12,12 @@ use std::sync::Arc;
 use std::sync::mpsc::SyncSender;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
-/// A disk whose every operation is done as soon as it is asked for, or as late as a test has ordered.
+/// A disk whose operations complete at once, or after an injected delay.
 pub struct MemoryDisk {
     platter: Platter,
-    /// What is done, and when that may be known; in this order.
+    /// Completions and their due times, in order.
     done: VecDeque<(Mono, Completion)>,
-    desk: Arc<Desk>,
+    registry: Arc<FaultRegistry>,
     started: Instant,
     waker: LoopWaker,
 }
@@ -33,50 +33,50 @@ impl Disk for MemoryDisk {
         if ops.is_empty() {
             return;
         }
-        let due = self.now() + self.desk.disk_mood().delay;
+        let due = self.now() + self.registry.disk_behavior().delay;
         self.platter.submit(ops, idle);
         while let Some(done) = self.platter.step(0) {
             self.done.push_back((due, done));
         }
-        self.desk.set_disk_due(self.done.front().map(|(due, _)| *due));
+        self.registry.set_disk_due(self.done.front().map(|(due, _)| *due));
         self.waker.ring();
     }
 }
 
-/// See the module.
-pub struct MemoryWorld {
+/// The environment of a test broker.
+pub struct MemoryHost {
     disk: MemoryDisk,
     /// Who waits for the broker to be ready.
     ready: SyncSender<()>,
 }
 
-impl MemoryWorld {
-    /// An empty disk that holds so many bytes.
+impl MemoryHost {
+    /// A host with an empty disk of `capacity` bytes.
     pub fn new(
         capacity: u64,
-        desk: Arc<Desk>,
+        registry: Arc<FaultRegistry>,
         waker: LoopWaker,
         ready: SyncSender<()>,
-    ) -> MemoryWorld {
+    ) -> MemoryHost {
         let mut platter = Platter::default();
         platter.capacity = capacity;
         let (done, started) = (VecDeque::new(), Instant::now());
-        MemoryWorld { disk: MemoryDisk { platter, done, desk, started, waker }, ready }
+        MemoryHost { disk: MemoryDisk { platter, done, registry, started, waker }, ready }
     }
 
-    /// The power fails: what was not synced is gone. Another life of the broker may begin.
+    /// Simulates a power loss: everything that was not synced is lost.
     pub fn crash(&mut self) {
         self.disk.done.clear();
         self.disk.platter.crash(&mut |_| Fate::Lost);
-        self.disk.desk.set_disk_due(None);
+        self.disk.registry.set_disk_due(None);
         self.disk.started = Instant::now();
     }
 
-    /// Whole batches from the start of a slice on, about so many bytes of them.
+    /// Reads whole batches from the start of a slice, about `about` bytes.
     fn batches(&mut self, slice: &FileSlice, about: u32) -> Result<bytes::Bytes, DiskError> {
         let len = u64::from(slice.len);
         let kind = OpKind::Read { file: slice.file.clone(), at: slice.at, len };
-        // Nothing else is under way: every operation ends when it is asked for.
+        // Nothing else is pending, because every operation completes on submission.
         self.disk.platter.submit(&mut vec![DiskOp { kind, done: Done::Nothing }], true);
         let done = self.disk.platter.step(0).expect("a read was asked for");
         let DiskOk::Bytes(bytes) = done.result? else { unreachable!("a read gives bytes") };
@@ -94,7 +94,7 @@ impl MemoryWorld {
     }
 }
 
-impl Host for MemoryWorld {
+impl Host for MemoryHost {
     type Disk = MemoryDisk;
 
     fn now(&mut self) -> Now {
@@ -118,7 +118,7 @@ impl Host for MemoryWorld {
         while let Some((_, done)) = disk.done.pop_front_if(|(due, _)| *due <= now) {
             into.push(done);
         }
-        disk.desk.set_disk_due(disk.done.front().map(|(due, _)| *due));
+        disk.registry.set_disk_due(disk.done.front().map(|(due, _)| *due));
     }
 
     fn read(&mut self, slice: &FileSlice, len: u32, reply: ReadReply) {
@@ -129,7 +129,7 @@ impl Host for MemoryWorld {
         match fact {
             Fact::Recovered { .. } => drop(self.ready.try_send(())),
             Fact::Warning(what) => tracing::warn!("{what}"),
-            // The thread says it, unless a test wanted it.
+            // The loop returns it as an error.
             Fact::Fatal(_) => {}
             Fact::Client { what, .. } => tracing::info!("{what}"),
             _ => {}

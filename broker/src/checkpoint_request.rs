@@ -1,0 +1,33 @@
+//! Lets a local process request a checkpoint by creating a file in the data directory.
+//!
+//! This needs no authentication: write access to the directory already allows anything. The file is
+//! polled, which works on every file system, and removed once the request is passed on.
+
+use anyhow::{Context, Result};
+use sordini_core::seam::Event;
+use sordini_net::LoopWaker;
+use std::fs;
+use std::path::Path;
+use std::time::Duration;
+
+/// The name of the file in a data directory that requests a checkpoint.
+pub const CHECKPOINT_REQUEST: &str = ".checkpoint-wanted";
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+/// Looks for wishes from now on.
+pub fn follow(data: &Path, broker: &LoopWaker) -> Result<()> {
+    let (path, broker) = (data.join(CHECKPOINT_REQUEST), broker.clone());
+    // Nobody waits for a request that was left from an earlier run.
+    let _ = fs::remove_file(&path);
+    let look = move || {
+        loop {
+            std::thread::sleep(POLL_INTERVAL);
+            if path.exists() {
+                broker.tell(Event::Checkpoint);
+                let _ = fs::remove_file(&path); // if it stays, there is an extra checkpoint
+            }
+        }
+    };
+    std::thread::Builder::new().name("wishes".into()).spawn(look).context("begin a thread")?;
+    Ok(())
+}

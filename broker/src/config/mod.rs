@@ -1,0 +1,70 @@
+//! Broker configuration: files, overrides, config providers, listeners and cluster membership.
+
+pub(crate) mod listeners;
+pub(crate) mod membership;
+pub(crate) mod peers;
+mod ports;
+mod properties;
+mod providers;
+mod settings;
+
+pub use membership::Membership;
+pub use peers::Peers;
+pub use ports::Port;
+pub use properties::{ConfigError, Overrides, Properties};
+pub use settings::Settings;
+
+use crate::jwks;
+use anyhow::Result;
+use properties::Blame;
+use sordini_core::config::fate::Verdict;
+use std::collections::BTreeMap;
+use std::path::Path;
+
+/// What a broker would make of a configuration.
+#[derive(Debug)]
+pub struct ConfigReport {
+    /// The outcome of each valid key (`obeyed`, `irrelevant`, `warning`, `refused` or `skipped`)
+    /// and the reason for it.
+    pub keys: BTreeMap<String, (&'static str, String)>,
+    /// The errors that would prevent the start.
+    pub errors: Vec<ConfigError>,
+    /// The ports that the broker would open; `None` if an error leaves them undetermined.
+    pub ports: Option<Vec<Port>>,
+}
+
+/// Validates a configuration file without binding a port or changing a file.
+pub fn check(file: &Path, overrides: &Overrides) -> Result<ConfigReport> {
+    let mut given = Properties::read(Some(file), overrides)?;
+    let mut outcomes: BTreeMap<String, (&str, String)> = BTreeMap::new();
+    for (key, verdict) in &given.verdicts {
+        let (outcome, why) = match *verdict {
+            Verdict::Obeyed => ("obeyed", ""),
+            Verdict::Satisfied(why) => ("obeyed", why),
+            Verdict::Irrelevant(why) => ("irrelevant", why),
+            Verdict::Warned(why) => ("warning", why),
+            Verdict::Refused(why) => ("refused", why),
+        };
+        outcomes.insert(key.clone(), (outcome, why.to_owned()));
+    }
+    for key in &given.skipped {
+        outcomes.insert(key.clone(), ("skipped", "Unknown key.".into()));
+    }
+    for (key, why) in &given.warnings {
+        outcomes.insert(key.clone(), ("warning", why.clone()));
+    }
+    let mut errors = std::mem::take(&mut given.invalid);
+    let mut ports = None;
+    match Settings::new(&given.keys, overrides) {
+        Err(invalid) => errors.push(invalid),
+        Ok(settings) => {
+            let verified = settings.verify();
+            errors.extend(verified.and_then(|(config, _)| jwks::check(&config).blame("")).err());
+            for (key, why) in &settings.warnings {
+                outcomes.insert(key.clone(), ("warning", why.clone()));
+            }
+            ports = Some(settings.ports());
+        }
+    }
+    Ok(ConfigReport { keys: outcomes, errors, ports })
+}

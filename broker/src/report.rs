@@ -1,0 +1,184 @@
+//! Reports of a broker's state, for metrics and status pages.
+//!
+//! The event loop builds a report itself, a few rows per turn, so that no client waits for it.
+//! While one is pending, the machine's deadline keeps the loop turning.
+
+use sordini_core::Shard;
+use sordini_core::counts::Times;
+use sordini_core::report::{Place, Row};
+use sordini_core::seam::{Completion, ConnId, Done, Event, Machine, Mono, Now, Outbox};
+use sordini_core::trace::recording::{Recorder, RecordingSink};
+use sordini_log::GroupSeq;
+use sordini_net::LoopWaker;
+use std::collections::VecDeque;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+use tokio::sync::oneshot;
+
+/// Rows added per turn, which takes some tens of microseconds.
+const ROWS_PER_TURN: usize = 64;
+
+/// A broker's state.
+#[derive(Debug, Default)]
+pub struct Report {
+    /// The rows, in one chunk per turn.
+    pieces: Vec<Vec<Row>>,
+    /// Latencies of journal commits since the start.
+    pub syncs: Times,
+    /// Event-loop time spent on this report.
+    pub loop_time: Duration,
+}
+
+impl Report {
+    /// All rows; the first is the broker.
+    pub fn rows(&self) -> impl Iterator<Item = &Row> + Clone {
+        self.pieces.iter().flatten()
+    }
+}
+
+/// A pending request for a report.
+struct ReportRequest {
+    /// False for the first row only, which shows that the loop is alive.
+    whole: bool,
+    reply: oneshot::Sender<Report>,
+}
+
+/// Requests reports from a broker's event loop.
+pub struct ReportChannel {
+    /// Whether a request is pending; the only thing that a turn checks otherwise.
+    is_pending: AtomicBool,
+    pending: Mutex<Option<ReportRequest>>,
+    /// Serializes requests, to bound their cost to the loop.
+    turn: tokio::sync::Mutex<()>,
+    waker: LoopWaker,
+}
+
+impl ReportChannel {
+    /// A channel to the loop that `waker` wakes.
+    pub fn new(waker: LoopWaker) -> ReportChannel {
+        ReportChannel {
+            is_pending: AtomicBool::new(false),
+            pending: Mutex::default(),
+            turn: tokio::sync::Mutex::default(),
+            waker,
+        }
+    }
+
+    /// A whole report, or only its first row. `None` if the loop has ended.
+    pub async fn request(&self, whole: bool) -> Option<Report> {
+        let _turn = self.turn.lock().await;
+        let (reply, report) = oneshot::channel();
+        *self.pending.lock().unwrap_or_else(PoisonError::into_inner) =
+            Some(ReportRequest { whole, reply });
+        self.is_pending.store(true, Ordering::Release);
+        self.waker.ring();
+        report.await.ok()
+    }
+
+    fn take(&self) -> Option<ReportRequest> {
+        let asked = self.is_pending.swap(false, Ordering::AcqRel);
+        let pending = || self.pending.lock().unwrap_or_else(PoisonError::into_inner).take();
+        asked.then(pending).flatten()
+    }
+}
+
+/// A machine that contains a shard.
+pub trait HasShard: Machine {
+    /// The shard.
+    fn shard(&self) -> &Shard;
+}
+
+impl HasShard for Shard {
+    fn shard(&self) -> &Shard {
+        self
+    }
+}
+
+impl<T: RecordingSink> HasShard for Recorder<Shard, T> {
+    fn shard(&self) -> &Shard {
+        self.machine()
+    }
+}
+
+/// Wraps a machine to serve a [`ReportChannel`].
+pub struct Reporting<M> {
+    machine: M,
+    channel: Option<Arc<ReportChannel>>,
+    /// The report in progress, and its cursor.
+    open: Option<(ReportRequest, Report, Place)>,
+    syncs: Times,
+    /// Journal commits in flight, with their start times.
+    groups: VecDeque<(GroupSeq, Mono)>,
+}
+
+impl<M: HasShard> Reporting<M> {
+    /// Without a channel, the wrapper does nothing.
+    pub fn new(machine: M, channel: Option<Arc<ReportChannel>>) -> Reporting<M> {
+        let (open, syncs, groups) = (None, Times::default(), VecDeque::new());
+        Reporting { machine, channel, open, syncs, groups }
+    }
+
+    /// Adds a few rows to the pending report, if any.
+    fn report(&mut self, now: Now) {
+        let Some(channel) = &self.channel else { return };
+        if self.open.is_none() {
+            self.open =
+                channel.take().map(|pending| (pending, Report::default(), Place::default()));
+        }
+        let Some((pending, report, place)) = &mut self.open else { return };
+        let started = Instant::now();
+        let rows_max = if pending.whole { ROWS_PER_TURN } else { 1 };
+        let mut rows = Vec::with_capacity(rows_max + 2);
+        self.machine.shard().report(now, place, rows_max, &mut rows);
+        report.pieces.push(rows);
+        report.loop_time += started.elapsed();
+        if *place == Place::End || !pending.whole {
+            let (pending, mut report, _) = self.open.take().expect("just seen");
+            report.syncs = self.syncs.clone();
+            let _ = pending.reply.send(report); // the requester may be gone
+        }
+    }
+
+    /// Notes the journal commits submitted in this turn.
+    fn time_commits(&mut self, now: Now, out: &Outbox) {
+        if self.channel.is_none() {
+            return;
+        }
+        for op in &out.disk {
+            if let Done::Group(seq) = op.done {
+                self.groups.push_back((seq, now.mono));
+            }
+        }
+    }
+}
+
+impl<M: HasShard> Machine for Reporting<M> {
+    fn step(&mut self, now: Now, event: Event, out: &mut Outbox) {
+        if let Event::Disk(Completion { done: Done::Group(seq), .. }) = &event
+            && let Some(at) = self.groups.iter().position(|(group, _)| group == seq)
+            && let Some((_, since)) = self.groups.remove(at)
+        {
+            self.syncs.add((now.mono - since).as_nanos() as u64);
+        }
+        self.machine.step(now, event, out);
+    }
+
+    fn flush(&mut self, now: Now, out: &mut Outbox) {
+        self.machine.flush(now, out);
+        self.time_commits(now, out);
+        self.report(now);
+    }
+
+    fn deadline(&self) -> Option<Mono> {
+        let is_pending = |channel: &Arc<ReportChannel>| channel.is_pending.load(Ordering::Acquire);
+        match self.open.is_some() || self.channel.as_ref().is_some_and(is_pending) {
+            true => Some(Mono(0)),
+            false => self.machine.deadline(),
+        }
+    }
+
+    fn owes(&self, conn: ConnId) -> bool {
+        self.machine.owes(conn)
+    }
+}
