@@ -128,7 +128,7 @@ fn a_listed_node_joins_waits_or_is_refused() {
     // A new node waits until the others list it, and they restart one at a time.
     let three = layout.plain(dir, 3, &layout.servers(3));
     let four = layout.plain(dir, 4, &layout.servers(4));
-    four.logs(&format!("{} has another list of nodes", layout.peer(3)));
+    four.logs(&format!("{} has a different list of nodes", layout.peer(3)));
     assert!(!four.is_ready());
     drop(three);
     let mut nodes = vec![layout.plain(dir, 3, &layout.servers(4))];
@@ -172,7 +172,7 @@ fn only_an_existing_single_broker_is_exempt_and_only_from_membership_refusals() 
     for keys in [&foreign, &layout.servers(3)] {
         let mut node = layout.plain(dir, 1, keys);
         node.ready();
-        node.logs("the data directory is a single broker's, which stays alone");
+        node.logs("the data directory belongs to a single broker");
         assert_eq!(client(&["consume", "t", "--broker", &at], ""), "kept\n");
     }
     let said = layout.plain(dir, 1, &format!("{foreign}principal.builder.class=a.B")).refusal();

@@ -47,7 +47,7 @@ fn passwords_come_from_config_providers_and_placeholders_are_none() {
         assert!(logs_in(dir, addr, "SASL_PLAINTEXT", user, password), "{user}");
     }
     assert!(!logs_in(dir, addr, "SASL_PLAINTEXT", "alice", "${env:ALICE}"));
-    for (config, words) in [(&*config, "variable ALICE"), (users, "provider is called env")] {
+    for (config, words) in [(&*config, "variable ALICE"), (users, "unknown config provider env")] {
         let node = Node::launch_with(dir, "unset", config, |serve| serve.arg("--skip-unknown"));
         let said = node.refusal();
         assert!(said.contains("line 3") && said.contains(words), "{said}");

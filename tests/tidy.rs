@@ -471,7 +471,7 @@ fn every_third_party_crate_has_a_reason_beside_it() {
 }
 
 /// Lines of Rust sources that had over 100 columns before such lines were refused. Only lower it.
-const LONG_LINES_LEFT: usize = 1350;
+const LONG_LINES_LEFT: usize = 1180;
 
 /// Whether a line is too long; a link has no place where it could be broken.
 fn is_long(line: &str) -> bool {

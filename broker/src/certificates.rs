@@ -56,7 +56,7 @@ type Fingerprint = Vec<Option<[i64; 5]>>;
 
 impl Certificates {
     /// Loads the certificates of the listeners, and with `peers` that of the peer port.
-    pub fn read(
+    pub(crate) fn read(
         given: &BTreeMap<String, String>,
         listeners: &[Listener],
         peers: Option<PeerTls>,
@@ -87,12 +87,12 @@ impl Certificates {
     }
 
     /// The TLS settings for connecting to other nodes, if they use TLS.
-    pub fn peers(&self) -> Option<ClientTls> {
+    pub(crate) fn peers(&self) -> Option<ClientTls> {
         self.0.iter().find_map(|one| one.peers.clone())
     }
 
     /// The settings of each TLS listener.
-    pub fn tls(&self) -> BTreeMap<ListenerId, ServerTls> {
+    pub(crate) fn tls(&self) -> BTreeMap<ListenerId, ServerTls> {
         self.0.iter().map(|one| (one.id, one.tls.clone())).collect()
     }
 
@@ -102,22 +102,23 @@ impl Certificates {
     }
 
     /// Reloads changed files for as long as the certificates are in use.
-    pub fn watch(self: &Arc<Certificates>) -> Result<()> {
+    pub(crate) fn watch(self: &Arc<Certificates>) -> Result<()> {
         if self.0.is_empty() {
             return Ok(());
         }
-        let all = self.clone();
+        let all = Arc::downgrade(self);
         let mut known: Vec<(Fingerprint, Fingerprint)> =
             self.0.iter().map(|one| (one.fingerprint(), one.fingerprint())).collect();
-        let mut is_reported = vec![false; all.0.len()];
+        let mut is_reported = vec![false; self.0.len()];
         let work = move || {
-            loop {
+            while let Some(all) = all.upgrade() {
                 for ((one, known), is_reported) in
                     all.0.iter().zip(&mut known).zip(&mut is_reported)
                 {
                     one.renew(known);
                     one.warn(is_reported);
                 }
+                drop(all);
                 std::thread::sleep(POLL_INTERVAL);
             }
         };

@@ -8,26 +8,28 @@ use sordini_core::seam::Event;
 use sordini_net::LoopWaker;
 use std::fs;
 use std::path::Path;
+use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::time::Duration;
 
 /// The name of the file in a data directory that requests a checkpoint.
 pub const CHECKPOINT_REQUEST: &str = ".checkpoint-wanted";
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Looks for wishes from now on.
-pub fn follow(data: &Path, broker: &LoopWaker) -> Result<()> {
+/// Polls for requests until the returned guard is dropped.
+pub fn follow(data: &Path, broker: &LoopWaker) -> Result<Sender<()>> {
     let (path, broker) = (data.join(CHECKPOINT_REQUEST), broker.clone());
     // Nobody waits for a request that was left from an earlier run.
     let _ = fs::remove_file(&path);
-    let look = move || {
-        loop {
-            std::thread::sleep(POLL_INTERVAL);
+    let (guard, dropped) = channel();
+    let poll = move || {
+        while dropped.recv_timeout(POLL_INTERVAL) == Err(RecvTimeoutError::Timeout) {
             if path.exists() {
                 broker.tell(Event::Checkpoint);
                 let _ = fs::remove_file(&path); // if it stays, there is an extra checkpoint
             }
         }
     };
-    std::thread::Builder::new().name("wishes".into()).spawn(look).context("begin a thread")?;
-    Ok(())
+    let thread = std::thread::Builder::new().name("checkpoint".into());
+    thread.spawn(poll).context("cannot start a thread")?;
+    Ok(guard)
 }

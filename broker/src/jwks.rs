@@ -15,7 +15,7 @@ use sordini_core::config::listener::KeySource;
 use sordini_core::seam::{Event, ListenerId};
 use sordini_net::LoopWaker;
 use std::collections::BTreeMap;
-use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, TryRecvError, sync_channel};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
@@ -81,7 +81,9 @@ fn run(source: &KeySource, endpoint: &Endpoint, requests: &Receiver<()>, publish
     let mut earliest = Instant::now();
     loop {
         // This fetch also serves every request made so far.
-        let _ = requests.try_recv();
+        if requests.try_recv() == Err(TryRecvError::Disconnected) {
+            return;
+        }
         match fetch(endpoint) {
             Ok(keys) => {
                 if failures > 0 {

@@ -1,24 +1,48 @@
-//! The parts of a Sordini broker: configuration, TLS, discovery and the host around the core.
+//! The Sordini broker as a library: run a Kafka-compatible broker, or a cluster, in your process.
+//!
+//! ```
+//! use sordini_broker::Builder;
+//!
+//! # fn main() -> sordini_broker::client::Result<()> {
+//! let broker = Builder::ephemeral().topic("orders").start()?;
+//! println!("bootstrap.servers={}", broker.bootstrap_servers());
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! A [`Builder`] takes Kafka's broker properties and starts a [`Broker`] or a [`LocalCluster`].
+//! With the feature `testing`, it also starts an in-memory broker that fails on demand. The broker
+//! logs through `tracing`.
 
-pub mod certificates;
-pub mod checkpoint_request;
+mod builder;
+mod certificates;
+mod checkpoint_request;
 pub mod config;
 pub mod data_dir;
-pub mod descriptors;
-pub mod discovery;
-pub mod host;
-pub mod jwks;
-pub mod recording;
+mod descriptors;
+mod discovery;
+mod handle;
+mod host;
+mod jwks;
+mod local_cluster;
+mod recording;
 pub mod report;
-pub mod storage;
+mod server;
+mod storage;
 #[cfg(feature = "testing")]
 pub mod testing;
-pub mod topics;
+mod topics;
+
+pub use builder::Builder;
+pub use certificates::Certificates;
+pub use handle::Broker;
+pub use local_cluster::LocalCluster;
+pub use server::{Bound, Monitor, Server};
+pub use sordini_client as client;
+pub use topics::parse_topic;
 
 use anyhow::{Context, Result};
 use sordini_client::Address;
-use std::fs::File;
-use std::io::Read;
 use std::net::{SocketAddr, ToSocketAddrs};
 
 /// Resolves an address to listen on.
@@ -30,12 +54,4 @@ pub fn resolve(listen: &Address) -> Result<SocketAddr> {
              0.0.0.0 for all interfaces"
         )
     })
-}
-
-/// A random seed.
-pub fn seed() -> Result<[u8; 32]> {
-    let mut seed = [0; 32];
-    let mut source = File::open("/dev/urandom").context("cannot open /dev/urandom")?;
-    source.read_exact(&mut seed).context("cannot read /dev/urandom")?;
-    Ok(seed)
 }

@@ -84,7 +84,7 @@ impl ReportChannel {
 }
 
 /// A machine that contains a shard.
-pub trait HasShard: Machine {
+pub(crate) trait HasShard: Machine {
     /// The shard.
     fn shard(&self) -> &Shard;
 }
@@ -102,7 +102,7 @@ impl<T: RecordingSink> HasShard for Recorder<Shard, T> {
 }
 
 /// Wraps a machine to serve a [`ReportChannel`].
-pub struct Reporting<M> {
+pub(crate) struct Reporting<M> {
     machine: M,
     channel: Option<Arc<ReportChannel>>,
     /// The report in progress, and its cursor.

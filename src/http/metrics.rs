@@ -5,7 +5,7 @@
 //! format has three kinds of lines, so it is written here.
 
 use crate::cpu;
-use sordini_broker::certificates::Certificates;
+use sordini_broker::Certificates;
 use sordini_broker::report::Report;
 use sordini_core::api;
 use sordini_core::counts::{Times, Traffic};

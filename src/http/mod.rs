@@ -39,9 +39,9 @@ use metrics::Memory;
 use refused::Refused;
 use request::{Answer, Asked};
 use serde_json::Value;
-use sordini_broker::certificates::Certificates;
+use sordini_broker::Certificates;
 use sordini_broker::report::{Report, ReportChannel};
-use sordini_broker::resolve;
+use sordini_broker::{Monitor, resolve};
 use sordini_client::{Address, LocalBroker, Security};
 use sordini_core::report::Row;
 use std::net::{SocketAddr, TcpListener};
@@ -136,29 +136,14 @@ struct Window {
     records_turns: Arc<Semaphore>,
 }
 
-/// What those who ask learn of, and from whom.
-pub struct Behind {
-    /// The broker of this process.
-    pub own: LocalBroker,
-    /// How other brokers of its cluster are spoken to.
-    pub security: Security,
-    /// Whether the broker asks its clients who they are.
-    pub is_guarded: bool,
-    /// Where reports come from.
-    pub reports: Arc<ReportChannel>,
-    /// Whether all who wait for the broker were told that it is there.
-    pub is_ready: Arc<AtomicBool>,
-    /// Those of its listeners.
-    pub certificates: Arc<Certificates>,
-}
-
 type Shared = State<Arc<Window>>;
 
 impl Bound {
     /// Answers from now on, until the process ends.
-    pub fn serve(self, behind: Behind) -> Result<()> {
+    pub fn serve(self, monitor: Monitor, security: Security) -> Result<()> {
         let Bound { listener, token, messages, rest, .. } = self;
-        let Behind { own, security, is_guarded, reports, is_ready, certificates } = behind;
+        let Monitor { local: own, is_secured: is_guarded, reports, is_ready, certificates } =
+            monitor;
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .thread_name("http-worker")

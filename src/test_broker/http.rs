@@ -13,9 +13,8 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use sordini_broker::testing::{
-    self as actions, Action, BrokerSpec, Fault, TestBroker, parse_duration,
-};
+use sordini_broker::testing::{Action, Fault, TestBroker, parse_duration};
+use sordini_broker::{Builder, parse_topic};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -27,6 +26,31 @@ const BODY_BYTES_MAX: usize = 1 << 20;
 const BROKERS_MAX: usize = 200;
 /// How long a request may wait for a hit.
 const WAIT_MAX: Duration = Duration::from_secs(600);
+
+/// The body of a request to create a broker.
+#[derive(Clone, Debug, Default, serde::Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct BrokerSpec {
+    /// Initial topics, each as `NAME[:PARTITIONS[:REPLICAS[:POLICY]]]`.
+    pub topics: Vec<String>,
+    /// The seed of all random choices.
+    pub seed: u64,
+    /// The broker is deleted after this time, such as `5m`.
+    pub ttl: Option<String>,
+    /// Broker properties.
+    pub config: BTreeMap<String, String>,
+}
+
+impl BrokerSpec {
+    /// Starts such a broker.
+    pub fn start(&self, listen: SocketAddr) -> anyhow::Result<TestBroker> {
+        let topics = self.topics.iter().map(|topic| parse_topic(topic));
+        let builder = Builder::ephemeral().topics(topics.collect::<Result<Vec<_>, _>>()?);
+        let builder =
+            self.config.iter().fold(builder, |builder, (key, value)| builder.set(key, value));
+        builder.listen(listen.to_string().parse()?).start_in_memory(self.seed)
+    }
+}
 
 /// The test brokers of a process, by name.
 #[derive(Clone)]
@@ -121,7 +145,7 @@ impl Brokers {
     }
 
     fn show(&self, name: &str, entry: &Entry) -> Value {
-        json!({ "url": self.url(name), "bootstrap": entry.broker.bootstrap() })
+        json!({ "url": self.url(name), "bootstrap": entry.broker.bootstrap_servers() })
     }
 
     /// The API.
@@ -184,8 +208,7 @@ async fn order(State(brokers): State<Brokers>, body: Bytes) -> Answer {
         return Err(Refused(StatusCode::TOO_MANY_REQUESTS, why));
     }
     let wish = order.clone();
-    let broker =
-        beside(move || TestBroker::start(&wish, SocketAddr::from(([127, 0, 0, 1], 0)))).await?;
+    let broker = beside(move || wish.start(SocketAddr::from(([127, 0, 0, 1], 0)))).await?;
     let name = brokers.add(None, order, broker);
     let entry = brokers.find(&name)?;
     if let Some(ttl) = ttl {
@@ -202,23 +225,20 @@ async fn show(State(brokers): State<Brokers>, Path(name): Path<String>) -> Answe
 async fn end(State(brokers): State<Brokers>, Path(name): Path<String>) -> Answer {
     let broker = brokers.find(&name)?.broker;
     brokers.remove(&name);
-    let stop = move || {
-        broker.stop();
-        Ok(())
-    };
-    beside(stop).await?;
+    // A broker that failed has logged why, and is deleted like any other.
+    let _ = beside(move || broker.stop()).await;
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
 /// Replaces a broker with a fresh one on the same port.
 async fn reset(State(brokers): State<Brokers>, Path(name): Path<String>) -> Answer {
     let Entry { order, broker } = brokers.find(&name)?;
-    let address = broker.address;
+    let address = broker.address();
     brokers.remove(&name);
     let wish = order.clone();
     let again = move || {
-        broker.stop();
-        TestBroker::start(&wish, address)
+        let _ = broker.stop(); // a failed broker is replaced too
+        wish.start(address)
     };
     let broker = beside(again).await?;
     brokers.add(Some(&name), order, broker);
@@ -230,19 +250,19 @@ fn described(number: u64, fault: &Fault, hits: u64) -> Value {
 }
 
 async fn faults(State(brokers): State<Brokers>, Path(name): Path<String>) -> Answer {
-    let all = brokers.find(&name)?.broker.registry.faults();
+    let all = brokers.find(&name)?.broker.faults().faults();
     let all = all.iter().map(|(number, fault, hits)| described(*number, fault, *hits));
     Ok(answer(StatusCode::OK, &json!({ "faults": all.collect::<Vec<_>>() })))
 }
 
 async fn fault(State(brokers): State<Brokers>, Path(name): Path<String>, body: Bytes) -> Answer {
-    let number = brokers.find(&name)?.broker.registry.inject(read(&body)?).map_err(wrong)?;
+    let number = brokers.find(&name)?.broker.faults().inject(read(&body)?).map_err(wrong)?;
     let url = brokers.url(&format!("{name}/faults/{number}"));
     Ok(answer(StatusCode::CREATED, &json!({ "url": url })))
 }
 
 async fn mend_all(State(brokers): State<Brokers>, Path(name): Path<String>) -> Answer {
-    brokers.find(&name)?.broker.registry.cancel(None);
+    brokers.find(&name)?.broker.faults().cancel(None);
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
@@ -251,7 +271,7 @@ fn no_fault(number: u64) -> Refused {
 }
 
 async fn mend(State(brokers): State<Brokers>, Path((name, number)): Path<(String, u64)>) -> Answer {
-    match brokers.find(&name)?.broker.registry.cancel(Some(number)) {
+    match brokers.find(&name)?.broker.faults().cancel(Some(number)) {
         true => Ok(StatusCode::NO_CONTENT.into_response()),
         false => Err(no_fault(number)),
     }
@@ -270,7 +290,7 @@ async fn hits(
 ) -> Answer {
     let wait = wait.as_deref().map(parse_duration).transpose().map_err(wrong)?.unwrap_or_default();
     // The broker may be deleted during the wait.
-    let registry = brokers.find(&name)?.broker.registry.clone();
+    let registry = brokers.find(&name)?.broker.faults().clone();
     let mut changes = registry.watch();
     let hit = changes.wait_for(|_| registry.fault(number).is_none_or(|(_, hits)| hits > 0));
     let _ = tokio::time::timeout(wait.min(WAIT_MAX), hit).await;
@@ -281,7 +301,7 @@ async fn hits(
 async fn act(State(brokers): State<Brokers>, Path(name): Path<String>, body: Bytes) -> Answer {
     let action: Action = read(&body)?;
     let broker = brokers.find(&name)?.broker;
-    let done = beside(move || actions::run(&broker, &action)).await?;
+    let done = beside(move || broker.perform(&action)).await?;
     Ok(answer(StatusCode::OK, &done))
 }
 
@@ -296,7 +316,7 @@ async fn log(
     Path(name): Path<String>,
     Query(After { after }): Query<After>,
 ) -> Answer {
-    let lines = brokers.find(&name)?.broker.registry.log(after.unwrap_or(0));
+    let lines = brokers.find(&name)?.broker.faults().log(after.unwrap_or(0));
     let lines = lines.iter().map(|line| json!(line).to_string() + "\n").collect::<String>();
     Ok(([(header::CONTENT_TYPE, "application/x-ndjson")], lines).into_response())
 }

@@ -7,9 +7,9 @@ use crate::serve::logs;
 use crate::topic::pair;
 use anyhow::{Context, Result};
 use clap::Args;
-use http::Brokers;
+use http::{BrokerSpec, Brokers};
 use sordini_broker::resolve;
-use sordini_broker::testing::{BrokerSpec, Fault, TestBroker};
+use sordini_broker::testing::Fault;
 use sordini_client::Address;
 use std::path::PathBuf;
 
@@ -62,16 +62,16 @@ pub fn run(args: &TestArgs) -> Result<()> {
     guard::check(http, token.as_deref(), "runs brokers here", "say --token TEXT")?;
     let config = args.set.iter().cloned().collect();
     let order = BrokerSpec { topics: args.topics.clone(), seed: args.seed, ttl: None, config };
-    let main = TestBroker::start(&order, resolve(&args.listen)?)?;
+    let main = order.start(resolve(&args.listen)?)?;
     for fault in args.faults.as_ref().map(faults).transpose()?.unwrap_or_default() {
-        main.registry.inject(fault).map_err(anyhow::Error::msg).context("in the file of faults")?;
+        main.faults().inject(fault).context("in the file of faults")?;
     }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {
         let listener = tokio::net::TcpListener::bind(http).await;
         let listener = listener.with_context(|| format!("cannot listen on {http}"))?;
         let address = listener.local_addr()?;
-        let bootstrap = main.bootstrap();
+        let bootstrap = main.bootstrap_servers();
         let brokers = Brokers::new(address, token);
         brokers.add(Some("main"), order, main);
         let ready = format!(

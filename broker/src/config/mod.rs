@@ -8,11 +8,12 @@ mod properties;
 mod providers;
 mod settings;
 
-pub use membership::Membership;
+pub(crate) use membership::Membership;
 pub use peers::Peers;
 pub use ports::Port;
-pub use properties::{ConfigError, Overrides, Properties};
-pub use settings::Settings;
+pub(crate) use properties::Properties;
+pub use properties::{ConfigError, Overrides};
+pub(crate) use settings::Settings;
 
 use crate::jwks;
 use anyhow::Result;
@@ -35,7 +36,7 @@ pub struct ConfigReport {
 
 /// Validates a configuration file without binding a port or changing a file.
 pub fn check(file: &Path, overrides: &Overrides) -> Result<ConfigReport> {
-    let mut given = Properties::read(Some(file), overrides)?;
+    let mut given = Properties::read(Some(file), overrides, &Default::default())?;
     let mut outcomes: BTreeMap<String, (&str, String)> = BTreeMap::new();
     for (key, verdict) in &given.verdicts {
         let (outcome, why) = match *verdict {

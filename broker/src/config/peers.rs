@@ -30,12 +30,12 @@ impl FromStr for Peers {
 
 impl Peers {
     /// All nodes, sorted.
-    pub fn nodes(&self) -> Vec<NodeId> {
+    pub(crate) fn nodes(&self) -> Vec<NodeId> {
         self.0.keys().copied().collect()
     }
 
     /// The peer address of a node, which must be in the list.
-    pub fn own(&self, node: NodeId) -> Result<&Address> {
+    pub(crate) fn own(&self, node: NodeId) -> Result<&Address> {
         self.0.get(&node).ok_or_else(|| {
             let all = self.0.keys().map(|node| node.0.to_string()).collect::<Vec<_>>();
             anyhow!(
@@ -47,12 +47,12 @@ impl Peers {
     }
 
     /// All nodes with their addresses.
-    pub fn iter(&self) -> impl Iterator<Item = (NodeId, &Address)> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (NodeId, &Address)> {
         self.0.iter().map(|(node, address)| (*node, address))
     }
 
     /// The peer addresses of all nodes except `node`.
-    pub fn others(&self, node: NodeId) -> BTreeMap<NodeId, String> {
+    pub(crate) fn others(&self, node: NodeId) -> BTreeMap<NodeId, String> {
         let others = self.0.iter().filter(|(other, _)| **other != node);
         others.map(|(other, address)| (*other, address.to_string())).collect()
     }

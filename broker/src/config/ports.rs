@@ -18,7 +18,7 @@ const SSL: Protocol = Protocol { tls: true, sasl: false };
 /// A port that the broker listens on.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Port {
-    /// The name of its listener; [`PEERS`] for the peer port.
+    /// The name of its listener; `PEERS` for the peer port.
     pub name: String,
     /// Its address.
     pub address: Address,
@@ -30,7 +30,7 @@ pub struct Port {
 
 impl Port {
     /// The port of a client listener.
-    pub fn of_clients(listener: &Listener, keys: &Keys) -> Port {
+    pub(crate) fn of_clients(listener: &Listener, keys: &Keys) -> Port {
         let Listener { name, address, protocol } = listener.clone();
         let needs_certificate = tls_setting(keys, &name, "ssl.client.auth") == Some("required");
         let authenticates = protocol.sasl || protocol.tls && needs_certificate;
@@ -38,7 +38,7 @@ impl Port {
     }
 
     /// The peer port. With TLS it always requires a certificate.
-    pub fn of_peers(address: &Address, tls: bool) -> Port {
+    pub(crate) fn of_peers(address: &Address, tls: bool) -> Port {
         let protocol = Protocol { tls, sasl: false };
         Port { name: PEERS.into(), address: address.clone(), protocol, is_open: !tls }
     }

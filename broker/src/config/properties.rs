@@ -2,6 +2,7 @@
 
 use super::peers::Peers;
 use super::providers;
+use crate::builder::Layout;
 use anyhow::{Result, anyhow};
 use sordini_client::Address;
 use sordini_core::config::broker::{BrokerConfig, GivenError};
@@ -14,6 +15,8 @@ use std::path::{Path, PathBuf};
 
 const LITERAL: &str = "Its ${...} names no config provider, so that literal text is the secret. To read an \
      environment variable, declare a provider and write ${PROVIDER:VARIABLE}.";
+
+const FIXED: &str = "It has no effect: a development or test broker sets this itself.";
 
 /// Values by key.
 pub type Keys = BTreeMap<String, String>;
@@ -105,7 +108,7 @@ pub struct Properties {
 
 impl Properties {
     /// Reads the file, if any, applies the overrides, and validates each key.
-    pub fn read(path: Option<&Path>, overrides: &Overrides) -> Result<Properties> {
+    pub fn read(path: Option<&Path>, overrides: &Overrides, layout: &Layout) -> Result<Properties> {
         let (mut given, mut raw) = (Properties::default(), Keys::new());
         if let Some(path) = path {
             given.file = path.to_owned();
@@ -114,10 +117,19 @@ impl Properties {
                 raw.insert(entry.key, entry.value);
             }
         }
-        let node = overrides.node.map(|node| ("node.id".to_owned(), node.to_string()));
-        for (key, value) in overrides.set.iter().chain(&node) {
+        for (key, value) in &overrides.set {
             given.lines.remove(key.trim());
             raw.insert(key.trim().to_owned(), value.trim().to_owned());
+        }
+        for key in layout.fixed.iter().filter(|key| raw.remove(**key).is_some()) {
+            given.warnings.push((key.to_string(), FIXED.into()));
+        }
+        for (key, value) in &layout.defaults {
+            raw.entry(key.to_string()).or_insert_with(|| value.clone());
+        }
+        if let Some(node) = overrides.node {
+            given.lines.remove("node.id");
+            raw.insert("node.id".into(), node.to_string());
         }
         for (key, value) in &raw {
             // Checked before placeholders are resolved: a skipped key needs no value.

@@ -312,7 +312,7 @@ mod tests {
                 }
             }
         }
-        let mut given = Properties::read(None, &overrides)?;
+        let mut given = Properties::read(None, &overrides, &Default::default())?;
         given.enforce()?;
         Settings::new(&given.keys, &overrides).map_err(|invalid| invalid.error)
     }

@@ -59,22 +59,28 @@ pub enum Action {
     },
 }
 
-/// Performs an action and describes the result.
-pub fn run(broker: &TestBroker, action: &Action) -> Result<Value> {
+impl TestBroker {
+    /// Performs an action and describes the result as JSON.
+    pub fn perform(&self, action: &Action) -> Result<Value> {
+        run(self, action)
+    }
+}
+
+fn run(broker: &TestBroker, action: &Action) -> Result<Value> {
     match action {
         Action::Rebalance { group, member } => rebalance(broker, group, member.as_deref()),
         Action::Crash {} => {
             broker.crash();
-            Ok(json!({ "crashed": broker.bootstrap() }))
+            Ok(json!({ "crashed": broker.bootstrap_servers() }))
         }
         Action::Fence { transactional_id } => {
             let Transaction { producer_id, producer_epoch: epoch, .. } =
-                begin(&mut broker.cluster()?, transactional_id)?;
+                begin(&mut broker.connect()?, transactional_id)?;
             ensure!(epoch > 0, "no producer has used the transactional ID {transactional_id}");
             let producer = json!({ "producer_id": producer_id, "epoch": epoch });
             Ok(json!({ "fenced": transactional_id, "by": producer }))
         }
-        Action::Hang { topic, partition } => hang(&mut broker.cluster()?, topic, *partition),
+        Action::Hang { topic, partition } => hang(&mut broker.connect()?, topic, *partition),
         Action::Disk { full, delay } => {
             let late =
                 delay.as_deref().map(parse_duration).transpose().map_err(|why| anyhow!(why))?;

@@ -35,6 +35,26 @@ pub struct Fault {
     pub chance: f64,
 }
 
+impl Fault {
+    /// A fault that hits the next request of each client, before the broker handles it.
+    pub fn new(kind: FaultKind) -> Fault {
+        let (matches, when) = Default::default();
+        Fault { matches, when, kind, nth: 1, times: 1, chance: 1.0 }
+    }
+
+    /// Restricts the fault to an API, such as `Produce`.
+    pub fn api(mut self, name: &str) -> Fault {
+        self.matches.api = Some(name.into());
+        self
+    }
+
+    /// Restricts the fault to requests that name a matching topic.
+    pub fn topic(mut self, pattern: &str) -> Fault {
+        self.matches.topic = Some(pattern.into());
+        self
+    }
+}
+
 fn one() -> u64 {
     1
 }

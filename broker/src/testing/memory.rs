@@ -1,6 +1,7 @@
 //! The [`Host`] of a test broker, on the simulator's in-memory disk.
 
 use super::registry::FaultRegistry;
+use crate::jwks::Refetch;
 use sordini_core::seam::{Completion, DiskError, DiskErrorKind, Fact, FileSlice, Now};
 use sordini_log::disk::{Disk, DiskOk, DiskOp, Done, OpKind};
 use sordini_log::{Mono, Wall};
@@ -9,7 +10,6 @@ use sordini_sim::platter::{Fate, Platter};
 use sordini_wire::batch::{BatchError, BatchView};
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::mpsc::SyncSender;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 /// A disk whose operations complete at once, or after an injected delay.
@@ -46,8 +46,10 @@ impl Disk for MemoryDisk {
 /// The environment of a test broker.
 pub struct MemoryHost {
     disk: MemoryDisk,
-    /// Who waits for the broker to be ready.
-    ready: SyncSender<()>,
+    /// Called after the first recovery.
+    on_recovered: Option<Box<dyn FnOnce() + Send>>,
+    /// Requests a JWKS refresh when a token names an unknown key.
+    pub refetch: Refetch,
 }
 
 impl MemoryHost {
@@ -56,12 +58,16 @@ impl MemoryHost {
         capacity: u64,
         registry: Arc<FaultRegistry>,
         waker: LoopWaker,
-        ready: SyncSender<()>,
+        on_recovered: Box<dyn FnOnce() + Send>,
     ) -> MemoryHost {
         let mut platter = Platter::default();
         platter.capacity = capacity;
         let (done, started) = (VecDeque::new(), Instant::now());
-        MemoryHost { disk: MemoryDisk { platter, done, registry, started, waker }, ready }
+        MemoryHost {
+            disk: MemoryDisk { platter, done, registry, started, waker },
+            on_recovered: Some(on_recovered),
+            refetch: Refetch::default(),
+        }
     }
 
     /// Simulates a power loss: everything that was not synced is lost.
@@ -127,7 +133,12 @@ impl Host for MemoryHost {
 
     fn fact(&mut self, fact: Fact) {
         match fact {
-            Fact::Recovered { .. } => drop(self.ready.try_send(())),
+            Fact::Recovered { .. } => {
+                if let Some(on_recovered) = self.on_recovered.take() {
+                    on_recovered();
+                }
+            }
+            Fact::UnknownKey { listener } => self.refetch.request(listener),
             Fact::Warning(what) => tracing::warn!("{what}"),
             // The loop returns it as an error.
             Fact::Fatal(_) => {}

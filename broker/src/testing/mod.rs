@@ -1,4 +1,22 @@
-//! A broker of one test: on a port and a thread of its own, in memory, gone with its order.
+//! An in-memory broker that fails on demand, for testing an application's error handling.
+//!
+//! ```
+//! use sordini_broker::Builder;
+//! use sordini_broker::client::{Producer, Record};
+//! use sordini_broker::testing::{Fault, FaultKind};
+//!
+//! # fn main() -> sordini_broker::client::Result<()> {
+//! let broker = Builder::ephemeral().topic("orders").start_in_memory(0)?;
+//! let fault = Fault::new(FaultKind::Error("NOT_LEADER_OR_FOLLOWER".into())).api("Produce");
+//! let fault = broker.faults().inject(fault)?;
+//!
+//! let mut producer = Producer::new(broker.connect()?, "orders", Default::default())?;
+//! producer.send(Record::new(b"retried"))?;
+//! assert_eq!(producer.close()?.records, 1);
+//! assert_eq!(broker.faults().fault(fault).map(|(_, hits)| hits), Some(1));
+//! # Ok(())
+//! # }
+//! ```
 
 mod actions;
 mod fault;
@@ -7,200 +25,128 @@ mod memory;
 mod registry;
 mod responses;
 
-pub use actions::{Action, run};
-pub use fault::{Fault, parse_duration};
-pub use registry::{DiskBehavior, FaultRegistry};
+pub use actions::Action;
+pub use fault::{Fault, FaultKind, Matches, When, parse_duration};
+pub use registry::{DiskBehavior, FaultRegistry, LogEntry};
 
-use crate::{storage, topics};
-use anyhow::{Context, Result, bail};
+use crate::builder::Layout;
+use crate::handle::wait_until_ready;
+use crate::server::{BACKLOG, Setup};
+use crate::{Bound, Broker, Builder, jwks};
+use anyhow::{Context, Result, ensure};
 use machine::FaultyMachine;
 use memory::MemoryHost;
-use serde::Deserialize;
-use sordini_client::{Address, Connection, Security};
-use sordini_core::Shard;
-use sordini_core::config::broker::BrokerConfig;
-use sordini_core::limits::Limits;
-use sordini_core::seam::ListenerId;
-use sordini_net::{Exit, Listeners, LoopWaker, NetError, Options};
-use std::collections::BTreeMap;
-use std::net::SocketAddr;
+use sordini_net::{Listeners, NetError};
+use std::ops::Deref;
+use std::sync::Arc;
 use std::sync::mpsc::sync_channel;
-use std::sync::{Arc, Mutex, PoisonError};
-use std::thread::JoinHandle;
 use std::time::Duration;
 
-/// Bytes that all records of a broker may take in memory.
+/// The capacity of the in-memory disk.
 const DISK_BYTES: u64 = 2 << 30;
-/// How long a broker may take to be ready.
-const START_MAX: Duration = Duration::from_secs(10);
-/// Connections that the kernel queues.
-const BACKLOG: u32 = 1024;
+/// How long the broker may take to start, or to apply an action.
+const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// What a broker for a test or a laptop has where nobody says otherwise: quick starts, and no time
-/// for members of a group that may never come.
-pub const DEFAULTS: &[(&str, &str)] = &[
-    ("group.initial.rebalance.delay.ms", "0"),
-    ("journal.bytes", "33554432"),
-    ("journal.file.bytes", "4194304"),
-    ("offsets.topic.num.partitions", "4"),
-    ("transaction.state.log.num.partitions", "4"),
-];
-
-/// What a test orders.
-#[derive(Clone, Debug, Default, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct BrokerSpec {
-    /// Topics that are there from the start: `NAME[:PARTITIONS[:REPLICAS[:POLICY]]]`.
-    pub topics: Vec<String>,
-    /// All chance comes from it.
-    pub seed: u64,
-    /// The broker goes after so long: `5m`.
-    pub ttl: Option<String>,
-    /// Keys of Kafka's configuration.
-    pub config: BTreeMap<String, String>,
+/// A running in-memory broker. It dereferences to a [`Broker`], and stops when it is dropped.
+pub struct TestBroker {
+    broker: Broker,
+    registry: Arc<FaultRegistry>,
 }
 
-/// A running broker. It ends when it is dropped.
-pub struct TestBroker {
-    /// Where clients reach it.
-    pub address: SocketAddr,
-    /// Its faults and its log.
-    pub registry: Arc<FaultRegistry>,
-    waker: LoopWaker,
-    thread: Mutex<Option<JoinHandle<()>>>,
+impl Builder {
+    /// Starts a single broker without files, and waits until it is ready. `seed` determines all
+    /// its random choices, and which requests a probabilistic fault hits.
+    pub fn start_in_memory(mut self, seed: u64) -> Result<TestBroker> {
+        ensure!(
+            self.overrides.peers.is_none()
+                && self.overrides.data.is_none()
+                && self.recording.is_none(),
+            "an in-memory broker has no peers, data directory or recording"
+        );
+        self.layout.fixed.extend(Layout::PLACEMENT);
+        self.shutdown_timeout = Some(Duration::from_secs(1));
+        let Bound { mut setup, listeners, .. } = self.data_dir("memory").bind()?;
+        setup.config.disk_bytes = Some(DISK_BYTES);
+        setup.options.linger = Duration::from_millis(200);
+        setup.certificates.watch()?;
+        let registry = Arc::new(FaultRegistry::new(seed));
+        let faults = registry.clone();
+        let (broker, ready) = Broker::new(&setup).spawn(move |ready| {
+            let on_recovered = setup.on_recovered(move |result| drop(ready.send(result)));
+            let mut host =
+                MemoryHost::new(DISK_BYTES, faults.clone(), setup.waker.clone(), on_recovered);
+            host.refetch = jwks::follow(&setup.config, &setup.waker)?;
+            run(&setup, host, listeners, &faults, seed)
+        })?;
+        wait_until_ready(&[(&broker, ready)], TIMEOUT)?;
+        Ok(TestBroker { broker, registry })
+    }
+}
+
+/// Runs the event loop, and restarts it after each injected crash.
+fn run(
+    setup: &Setup,
+    mut host: MemoryHost,
+    mut listeners: Listeners,
+    registry: &Arc<FaultRegistry>,
+    seed: u64,
+) -> Result<()> {
+    let mut bytes = [0; 32];
+    bytes[..8].copy_from_slice(&seed.to_le_bytes());
+    let (machine_setup, addresses) = (setup.machine_setup(bytes), listeners.addrs()?);
+    loop {
+        let shard = setup.shard(&machine_setup);
+        let mut machine =
+            FaultyMachine::new(shard, registry.clone(), setup.config.request_bytes_max);
+        let (waker, options) = (setup.waker.clone(), setup.options.clone());
+        match sordini_net::run(&mut machine, &mut host, listeners, waker, options) {
+            Ok(_) => return Ok(()),
+            Err(NetError::Fatal(_)) if registry.take_crash() => {
+                tracing::info!("injected crash: restarting the broker at {}", setup.addresses[0]);
+                host.crash();
+                // The new core has lost the OAuth key sets.
+                host.refetch = jwks::follow(&setup.config, &setup.waker)?;
+                listeners = Listeners::bind(&addresses, BACKLOG)?;
+            }
+            Err(error) => {
+                tracing::error!("the broker at {} failed: {error}", setup.addresses[0]);
+                return Err(error.into());
+            }
+        }
+    }
 }
 
 impl TestBroker {
-    /// Starts one; its topics are there when this returns.
-    pub fn start(order: &BrokerSpec, listen: SocketAddr) -> Result<TestBroker> {
-        let topics: Vec<_> =
-            order.topics.iter().map(|topic| topics::parse_topic(topic)).collect::<Result<_>>()?;
-        let listeners = Listeners::bind(&[(ListenerId(0), listen)], BACKLOG)?;
-        let address = listeners.addrs()?[0].1;
-        let config = config(order, address)?;
-        let registry = Arc::new(FaultRegistry::new(order.seed));
-        let waker = LoopWaker::new();
-        let (ready, is_ready) = sync_channel(1);
-        let mut world = MemoryHost::new(DISK_BYTES, registry.clone(), waker.clone(), ready);
-        let (bell, counter) = (waker.clone(), registry.clone());
-        let seed = order.seed;
-        let live = move || {
-            let mut listeners = Some(listeners);
-            loop {
-                let shard = shard(config.clone(), seed);
-                let limit = config.request_bytes_max;
-                let mut machine = FaultyMachine::new(shard, counter.clone(), limit);
-                let options = Options {
-                    signals: false,
-                    linger: Duration::from_millis(200),
-                    grace: Duration::from_secs(1),
-                    ..Options::default()
-                };
-                let bound = match listeners.take() {
-                    Some(listeners) => Ok(listeners),
-                    None => Listeners::bind(&[(ListenerId(0), address)], BACKLOG),
-                };
-                let run = |bound| {
-                    sordini_net::run(&mut machine, &mut world, bound, bell.clone(), options)
-                };
-                match bound.and_then(run) {
-                    Ok(Exit::Drained | Exit::GraceOver | Exit::Insisted) => return,
-                    // What was not synced is gone, and the next life begins on the rest.
-                    Err(NetError::Fatal(_)) if counter.take_crash() => {
-                        tracing::info!("the broker at {address} crashed, as a test ordered");
-                        world.crash();
-                    }
-                    Err(error) => return tracing::error!("the broker at {address} ended: {error}"),
-                }
-            }
-        };
-        let thread = std::thread::Builder::new().name(format!("broker {}", address.port()));
-        let thread = thread.spawn(live).context("cannot start a thread")?;
-        let broker = TestBroker { address, registry, waker, thread: Mutex::new(Some(thread)) };
-        if is_ready.recv_timeout(START_MAX).is_err() {
-            bail!("the broker at {address} was not ready within {} s", START_MAX.as_secs());
-        }
-        if !topics.is_empty() {
-            topics::create(&mut broker.connect()?, &topics)?;
-        }
-        Ok(broker)
+    /// Its injected faults and its request log.
+    pub fn faults(&self) -> &Arc<FaultRegistry> {
+        &self.registry
     }
 
-    /// What clients are told to connect to.
-    pub fn bootstrap(&self) -> String {
-        self.address.to_string()
-    }
-
-    /// A connection to it, as any client has it.
-    pub fn connect(&self) -> Result<Connection> {
-        let address = Address { host: self.address.ip().to_string(), port: self.address.port() };
-        Connection::open(&address, &Security::default(), START_MAX)
-    }
-
-    /// A client of it.
-    pub fn cluster(&self) -> Result<sordini_client::Cluster> {
-        sordini_client::Cluster::connect(&self.bootstrap().parse()?, Default::default())
-    }
-
-    /// The process dies as if the power had failed, and comes back.
+    /// Simulates a power loss: the broker restarts with only what was synced.
     pub fn crash(&self) {
         self.registry.crash();
         self.waker.ring();
     }
 
-    /// Lets so much time pass at once for everything that it makes old; the clock stays.
+    /// Applies the effects of elapsed time, such as retention, without changing the clock.
     pub fn age(&self, by: Duration) -> Result<()> {
         let (done, is_done) = sync_channel(1);
         self.registry.age(by, done);
         self.waker.ring();
-        is_done.recv_timeout(START_MAX).context("the broker does nothing")
+        is_done.recv_timeout(TIMEOUT).context("the broker is not responding")
     }
 
-    /// How its disk does its work from now on; the broker knows when this returns.
+    /// Makes the disk full or slow, or restores it. The change is in effect when this returns.
     pub fn set_disk(&self, behavior: DiskBehavior) -> Result<()> {
         self.registry.set_disk_behavior(behavior);
         self.age(Duration::ZERO)
     }
-
-    /// Ends it, whoever still knows it. Its port is free when this returns.
-    pub fn stop(&self) {
-        self.waker.shutdown();
-        let thread = self.thread.lock().unwrap_or_else(PoisonError::into_inner).take();
-        if let Some(thread) = thread {
-            // A panic in it was told by its own thread.
-            let _ = thread.join();
-        }
-    }
 }
 
-impl Drop for TestBroker {
-    fn drop(&mut self) {
-        self.stop();
-    }
-}
+impl Deref for TestBroker {
+    type Target = Broker;
 
-fn config(order: &BrokerSpec, address: SocketAddr) -> Result<BrokerConfig> {
-    let defaults = DEFAULTS.iter().map(|(key, value)| (key.to_string(), value.to_string()));
-    let mut given: BTreeMap<String, String> = defaults.collect();
-    given.extend(order.config.clone());
-    for key in ["listeners", "advertised.listeners"] {
-        given.insert(key.into(), format!("PLAINTEXT://{address}"));
+    fn deref(&self) -> &Broker {
+        &self.broker
     }
-    given.insert("log.dirs".into(), "memory".into());
-    let mut config = BrokerConfig::new(given)?;
-    config.disk_bytes = Some(DISK_BYTES);
-    Ok(config)
-}
-
-fn shard(config: BrokerConfig, seed: u64) -> Shard {
-    let limits = Limits {
-        request_bytes_max: config.request_bytes_max,
-        fetch_bytes_max: config.fetch_bytes_max,
-        fetch_sessions_max: config.fetch_sessions_max as usize,
-        ..Limits::default()
-    };
-    let storage = storage::config(&config);
-    let mut bytes = [0; 32];
-    bytes[..8].copy_from_slice(&seed.to_le_bytes());
-    Shard::new(config, limits, storage, bytes)
 }

@@ -57,7 +57,7 @@ struct Inner {
 }
 
 /// An incoming request.
-pub struct IncomingRequest<'a> {
+pub(super) struct IncomingRequest<'a> {
     /// The client ID.
     pub client: &'a str,
     /// The API.
@@ -75,23 +75,29 @@ pub struct LogEntry {
     pub line: u64,
     /// Milliseconds since the broker started.
     pub ms: u64,
-    client: String,
-    api: String,
-    version: i16,
+    /// The client ID.
+    pub client: String,
+    /// The name of the API.
+    pub api: String,
+    /// The API version.
+    pub version: i16,
+    /// The topics that the request names.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    topics: Vec<String>,
+    pub topics: Vec<String>,
+    /// The group ID.
     #[serde(skip_serializing_if = "Option::is_none")]
-    group: Option<String>,
+    pub group: Option<String>,
+    /// The transactional ID.
     #[serde(skip_serializing_if = "Option::is_none")]
-    transactional_id: Option<String>,
+    pub transactional_id: Option<String>,
     /// The fault that hit it.
     #[serde(skip_serializing_if = "Option::is_none")]
-    fault: Option<u64>,
+    pub fault: Option<u64>,
 }
 
 impl FaultRegistry {
     /// An empty registry. The seed determines which requests a probabilistic fault hits.
-    pub fn new(seed: u64) -> FaultRegistry {
+    pub(super) fn new(seed: u64) -> FaultRegistry {
         FaultRegistry {
             seed,
             inner: Mutex::default(),
@@ -108,7 +114,7 @@ impl FaultRegistry {
     }
 
     /// Logs a request and returns the fault that hits it, if any.
-    pub fn decide(&self, now: Mono, seen: &IncomingRequest<'_>) -> Option<(When, Effect)> {
+    pub(super) fn decide(&self, now: Mono, seen: &IncomingRequest<'_>) -> Option<(When, Effect)> {
         let mut inner = self.inner();
         let Inner { faults, log, lines, .. } = &mut *inner;
         let hit = faults.iter_mut().find_map(|(number, fault)| {
@@ -139,11 +145,11 @@ impl FaultRegistry {
     }
 
     /// Injects a fault and returns its number.
-    pub fn inject(&self, fault: Fault) -> Result<u64, String> {
-        let active = ActiveFault::new(fault)?;
+    pub fn inject(&self, fault: Fault) -> anyhow::Result<u64> {
+        let active = ActiveFault::new(fault).map_err(anyhow::Error::msg)?;
         let mut inner = self.inner();
         if inner.faults.len() >= FAULTS_MAX {
-            return Err(format!("there are {FAULTS_MAX} faults already; delete some"));
+            anyhow::bail!("there are {FAULTS_MAX} faults already; delete some");
         }
         inner.injected += 1;
         let number = inner.injected;
@@ -176,27 +182,27 @@ impl FaultRegistry {
     }
 
     /// Requests a simulated power loss.
-    pub fn crash(&self) {
+    pub(super) fn crash(&self) {
         self.crashes.store(true, Ordering::SeqCst);
     }
 
     /// Whether a crash is pending.
-    pub fn is_crash_pending(&self) -> bool {
+    pub(super) fn is_crash_pending(&self) -> bool {
         self.crashes.load(Ordering::SeqCst)
     }
 
     /// Clears a pending crash, and returns whether there was one.
-    pub fn take_crash(&self) -> bool {
+    pub(super) fn take_crash(&self) -> bool {
         self.crashes.swap(false, Ordering::SeqCst)
     }
 
     /// Requests aging; `done` is signalled when it has been applied.
-    pub fn age(&self, by: Duration, done: SyncSender<()>) {
+    pub(super) fn age(&self, by: Duration, done: SyncSender<()>) {
         *self.ages.lock().unwrap_or_else(PoisonError::into_inner) = Some((by, done));
     }
 
     /// Takes the pending aging.
-    pub fn take_age(&self) -> Option<(Duration, SyncSender<()>)> {
+    pub(super) fn take_age(&self) -> Option<(Duration, SyncSender<()>)> {
         self.ages.lock().unwrap_or_else(PoisonError::into_inner).take()
     }
 
@@ -205,22 +211,22 @@ impl FaultRegistry {
     }
 
     /// The disk's current behaviour.
-    pub fn disk_behavior(&self) -> DiskBehavior {
+    pub(super) fn disk_behavior(&self) -> DiskBehavior {
         self.disk().behavior
     }
 
     /// Sets the disk's behaviour.
-    pub fn set_disk_behavior(&self, behavior: DiskBehavior) {
+    pub(super) fn set_disk_behavior(&self, behavior: DiskBehavior) {
         self.disk().behavior = behavior;
     }
 
     /// Records when the disk's next operation completes.
-    pub fn set_disk_due(&self, due: Option<Mono>) {
+    pub(super) fn set_disk_due(&self, due: Option<Mono>) {
         self.disk().due = due;
     }
 
     /// When the event loop must next run on behalf of the registry.
-    pub fn deadline(&self) -> Option<Mono> {
+    pub(super) fn deadline(&self) -> Option<Mono> {
         let is_aged = self.ages.lock().unwrap_or_else(PoisonError::into_inner).is_some();
         match self.is_crash_pending() || is_aged {
             true => Some(Mono(0)),

@@ -1,0 +1,371 @@
+//! Assembles a broker from the core, the network and the disk.
+//!
+//! The steps are ordered so that a failure leaves no trace: configuration, ports, data directory.
+//! Clients can connect once the ports are bound, and are served when recovery has finished.
+
+use crate::builder::Builder;
+use crate::certificates::Certificates;
+use crate::config::{Membership, Port, Properties, Settings};
+use crate::discovery::{self, Roster};
+use crate::handle::Ready;
+use crate::host::DiskHost;
+use crate::recording::RecordingFile;
+use crate::report::{ReportChannel, Reporting};
+use crate::{Broker, checkpoint_request, descriptors, jwks, resolve, storage, topics};
+use anyhow::{Context, Result, ensure};
+use sordini_client::connection::RESPONSE_TIMEOUT;
+use sordini_client::{Connection, LocalBroker};
+use sordini_core::Shard;
+use sordini_core::config::broker::BrokerConfig;
+use sordini_core::limits::Limits;
+use sordini_core::seam::ListenerId;
+use sordini_core::trace::recording::{MachineSetup, Recorder};
+use sordini_disk::RealDisk;
+use sordini_net::{Exit, Listeners, LoopWaker, Options};
+use std::fs::File;
+use std::io::Read;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+use tempfile::TempDir;
+
+/// The listen backlog.
+pub(crate) const BACKLOG: u32 = 4096;
+
+/// Memory for partial requests of all connections; raised so that four maximal requests fit.
+const UNFINISHED_BYTES_MAX: u64 = 256 << 20;
+
+/// What a forced shutdown can lose.
+const LOST: &str = "acknowledged records are safe, except those of topics with flush=relaxed that \
+                    were not yet on disk";
+
+/// A broker whose configuration is valid and whose ports are bound.
+pub struct Bound {
+    pub(crate) setup: Setup,
+    pub(crate) listeners: Listeners,
+    temporary: Option<TempDir>,
+}
+
+/// Everything about a broker that does not depend on its disk.
+pub(crate) struct Setup {
+    pub builder: Builder,
+    pub config: BrokerConfig,
+    pub options: Options,
+    pub waker: LoopWaker,
+    /// Of the client listeners.
+    pub addresses: Vec<SocketAddr>,
+    pub certificates: Arc<Certificates>,
+    started: Instant,
+    data: PathBuf,
+    /// The result of a discovery, to be stored in the data directory.
+    roster: Option<Roster>,
+    is_secured: bool,
+    is_ready: Arc<AtomicBool>,
+}
+
+impl Bound {
+    /// `listeners` are the configured ports, if the caller has bound them already.
+    pub(crate) fn new(mut builder: Builder, listeners: Option<Listeners>) -> Result<Bound> {
+        let started = Instant::now();
+        let temporary = builder.temporary_dir()?;
+        let (file, overrides) = (builder.config_file.as_deref(), &builder.overrides);
+        let mut given = Properties::read(file, overrides, &builder.layout)?;
+        given.enforce()?;
+        let settings = Settings::new(&given.keys, overrides).map_err(|why| given.locate(why))?;
+        for (key, why) in &settings.warnings {
+            tracing::warn!("{key}: {why}");
+        }
+        let (config, certificates) = settings.verify().map_err(|why| given.locate(why))?;
+        ensure!(
+            builder.recording.is_none() || settings.membership == Membership::Alone,
+            "--record works only on a single broker, not on a node of a cluster"
+        );
+        let peers = match &settings.membership {
+            Membership::Alone => None,
+            Membership::Named(peers) => Some(peers.clone()),
+            Membership::Listed(servers) => {
+                let own = (settings.node, config.cluster_id);
+                Some(discovery::discover(servers, own, &settings.data, &certificates)?)
+            }
+        };
+        let listeners = listeners.map_or_else(|| bind(&settings), Ok)?;
+        let bound = listeners.addrs()?.into_iter().filter(|(id, _)| *id != ListenerId::PEERS);
+        let addresses: Vec<SocketAddr> = bound.map(|(_, address)| address).collect();
+        let mut config = settings.config(&addresses).map_err(|why| given.locate(why))?;
+        let roster =
+            peers.as_ref().map(|all| Roster::of(all, settings.node, config.cluster_id.clone()));
+        if let Some((peers, roster)) = peers.as_ref().zip(roster.as_ref()) {
+            (config.members, config.roster) = (peers.nodes(), roster.encode());
+        }
+        warn_of_risks(&settings, &config, &addresses);
+        let is_open = settings.ports()[..addresses.len()].iter().any(|port| port.is_open);
+        let defaults = Options::default();
+        let options = Options {
+            peers: peers.map(|peers| peers.others(config.node_id)).unwrap_or_default(),
+            peer_tls: certificates.peers(),
+            tls: certificates.tls(),
+            unfinished_bytes_max: UNFINISHED_BYTES_MAX.max(4 * u64::from(config.request_bytes_max)),
+            // A timeout of zero would close connections before their first request.
+            idle_max: config.connections_idle_ms_max.map(|ms| Duration::from_millis(ms.max(1))),
+            signals: builder.handles_signals,
+            grace: builder.shutdown_timeout.unwrap_or(defaults.grace),
+            ..defaults
+        };
+        let setup = Setup {
+            is_secured: config.authorizer.is_some() || !is_open,
+            roster: roster.filter(|_| matches!(settings.membership, Membership::Listed(_))),
+            builder,
+            config,
+            options,
+            waker: LoopWaker::new(),
+            addresses,
+            certificates: Arc::new(certificates),
+            started,
+            data: settings.data,
+            is_ready: Arc::default(),
+        };
+        Ok(Bound { setup, listeners, temporary })
+    }
+
+    /// Locks the data directory, creating it if it is missing.
+    pub fn open(self) -> Result<Server> {
+        self.open_reserving(0)
+    }
+
+    /// Like [`Bound::open`], leaving `descriptors` file descriptors to the rest of the program.
+    pub fn open_reserving(mut self, descriptors: u64) -> Result<Server> {
+        let Setup { data, config, options, waker, roster, .. } = &mut self.setup;
+        let waker = waker.clone();
+        let disk = RealDisk::open(data, Default::default(), Arc::new(move || waker.ring()))?;
+        if let Some(roster) = roster {
+            // A full disk must not prevent the start; the next start then repeats the discovery.
+            roster.store(data).unwrap_or_else(|error| tracing::warn!("{error:#}"));
+        }
+        config.disk_bytes =
+            rustix::fs::statvfs(&*data).ok().and_then(|fs| fs.f_blocks.checked_mul(fs.f_frsize));
+        let storage = storage::config(config);
+        options.connections_max =
+            descriptors::connections_max(config, disk.descriptors(), &storage, descriptors)?;
+        Ok(Server { disk, bound: self, reports: None })
+    }
+}
+
+impl Builder {
+    /// Gives an ephemeral broker a temporary data directory, unless it has a directory.
+    pub(crate) fn temporary_dir(&mut self) -> Result<Option<TempDir>> {
+        if !self.is_ephemeral || self.overrides.data.is_some() {
+            return Ok(None);
+        }
+        let dir = tempfile::tempdir().context("cannot create a temporary data directory")?;
+        self.overrides.data = Some(dir.path().into());
+        Ok(Some(dir))
+    }
+}
+
+impl Setup {
+    /// The arguments of the core, as a recording stores them.
+    pub fn machine_setup(&self, seed: [u8; 32]) -> MachineSetup {
+        let config = &self.config;
+        MachineSetup {
+            program: self.builder.recording.as_ref().map(|r| r.build.clone()).unwrap_or_default(),
+            seed,
+            given: config.without_secrets(),
+            disk_bytes: config.disk_bytes,
+            limits: Limits {
+                request_bytes_max: config.request_bytes_max,
+                fetch_bytes_max: config.fetch_bytes_max,
+                fetch_sessions_max: config.fetch_sessions_max as usize,
+                ..Limits::default()
+            },
+            storage: storage::config(config),
+        }
+    }
+
+    /// A core that has not booted.
+    pub fn shard(&self, machine: &MachineSetup) -> Shard {
+        Shard::new(
+            self.config.clone(),
+            machine.limits.clone(),
+            machine.storage.clone(),
+            machine.seed,
+        )
+    }
+
+    /// Connects clients in this process to the broker.
+    pub fn local(&self) -> LocalBroker {
+        let waker = self.waker.clone();
+        LocalBroker { connector: Arc::new(move || waker.visit()), node: self.config.node_id.0 }
+    }
+
+    /// What the host calls after recovery: creates the initial topics, then calls `on_ready`.
+    pub fn on_recovered(
+        &self,
+        on_ready: impl FnOnce(Result<()>) + Send + 'static,
+    ) -> Box<dyn FnOnce() + Send> {
+        let (topics, local) = (self.builder.topics.clone(), self.local());
+        let is_ready = self.is_ready.clone();
+        let report = move |result: Result<()>| {
+            is_ready.store(result.is_ok(), Ordering::Release);
+            on_ready(result);
+        };
+        if topics.is_empty() {
+            return Box::new(move || report(Ok(())));
+        }
+        // The host runs on the event loop, which must keep turning to serve the request.
+        Box::new(move || {
+            std::thread::spawn(move || {
+                let connection = Connection::local(&*local.connector, RESPONSE_TIMEOUT);
+                report(connection.and_then(|mut broker| topics::create(&mut broker, &topics)));
+            });
+        })
+    }
+}
+
+/// A broker that holds its ports and its data directory, and is not running yet.
+pub struct Server {
+    // Declared first, so that it is closed before a temporary directory is removed.
+    disk: RealDisk,
+    bound: Bound,
+    reports: Option<Arc<ReportChannel>>,
+}
+
+/// Access to a running broker for services in the same process, such as an HTTP server.
+#[derive(Clone)]
+pub struct Monitor {
+    /// Connects a client without authentication.
+    pub local: LocalBroker,
+    /// Reports of the broker's state.
+    pub reports: Arc<ReportChannel>,
+    /// Whether recovery has finished and the initial topics exist.
+    pub is_ready: Arc<AtomicBool>,
+    /// Whether the broker authenticates or authorizes all its clients.
+    pub is_secured: bool,
+    /// The certificates of its listeners.
+    pub certificates: Arc<Certificates>,
+}
+
+impl Server {
+    /// The bound address of each client listener.
+    pub fn addresses(&self) -> &[SocketAddr] {
+        &self.bound.setup.addresses
+    }
+
+    /// The data directory.
+    pub fn data_dir(&self) -> &Path {
+        &self.bound.setup.data
+    }
+
+    /// Whether the broker is a node of a cluster.
+    pub fn is_clustered(&self) -> bool {
+        !self.bound.setup.options.peers.is_empty()
+    }
+
+    /// Enables reports, which cost the event loop a little in every turn.
+    pub fn monitor(&mut self) -> Monitor {
+        let setup = &self.bound.setup;
+        let channel = || Arc::new(ReportChannel::new(setup.waker.clone()));
+        Monitor {
+            local: setup.local(),
+            reports: self.reports.get_or_insert_with(channel).clone(),
+            is_ready: setup.is_ready.clone(),
+            is_secured: setup.is_secured,
+            certificates: setup.certificates.clone(),
+        }
+    }
+
+    /// Runs the broker on the calling thread until it is shut down.
+    ///
+    /// `on_ready` is called once recovery has finished and the initial topics exist, or with the
+    /// error of creating them. It may run on the event loop, so it must not wait for the broker.
+    pub fn run(self, on_ready: impl FnOnce(Result<()>) + Send + 'static) -> Result<()> {
+        let Server { disk, bound: Bound { setup, listeners, temporary: _temporary }, reports } =
+            self;
+        let mut host = DiskHost::new(disk, setup.started, setup.on_recovered(on_ready));
+        host.refetch = jwks::follow(&setup.config, &setup.waker)?;
+        setup.certificates.watch()?;
+        let _polling = checkpoint_request::follow(&setup.data, &setup.waker)?;
+        let machine = setup.machine_setup(seed()?);
+        let (shard, waker, options) = (setup.shard(&machine), setup.waker, setup.options);
+        let exit = match &setup.builder.recording {
+            None => {
+                let mut machine = Reporting::new(shard, reports);
+                sordini_net::run(&mut machine, &mut host, listeners, waker, options)
+            }
+            Some(recording) => {
+                let file = RecordingFile::create(&recording.path)?;
+                let recorder = Recorder::new(shard, &machine, file, recording.max_bytes);
+                let mut machine = Reporting::new(recorder, reports);
+                sordini_net::run(&mut machine, &mut host, listeners, waker, options)
+            }
+        };
+        match exit? {
+            Exit::Drained => tracing::info!("stopped"),
+            Exit::GraceOver => tracing::warn!("stopped before the shutdown completed; {LOST}"),
+            Exit::Insisted => tracing::warn!("stopped immediately on a second signal; {LOST}"),
+        }
+        Ok(())
+    }
+
+    /// Runs the broker on its own thread.
+    pub(crate) fn spawn(self) -> Result<(Broker, Ready)> {
+        let broker = Broker::new(&self.bound.setup);
+        broker.spawn(move |ready| self.run(move |result| drop(ready.send(result))))
+    }
+}
+
+fn bind(settings: &Settings) -> Result<Listeners> {
+    let clients = settings.listen.iter().zip(0..).map(|(one, n)| (ListenerId(n), &one.address));
+    let peers = settings.membership.port(settings.node).map(|at| (ListenerId::PEERS, at));
+    let all = clients.chain(peers).map(|(id, address)| Ok((id, resolve(address)?)));
+    Ok(Listeners::bind(&all.collect::<Result<Vec<_>>>()?, BACKLOG)?)
+}
+
+/// Warns of a configuration that works, but probably not as intended.
+fn warn_of_risks(settings: &Settings, config: &BrokerConfig, bound: &[SocketAddr]) {
+    if config.members.len() == 2 {
+        tracing::warn!(
+            "a cluster of two nodes tolerates no failure, because writes need both; use three to \
+             tolerate one"
+        );
+    }
+    warn_of_open_ports(settings.ports(), bound, config.authorizer.is_some());
+    for (n, (bound, advertised)) in bound.iter().zip(&config.endpoints).enumerate() {
+        if bound.ip().is_unspecified() && !settings.is_advertised(n) {
+            tracing::warn!(
+                "listening on {bound}, but advertising {}:{}; for clients on other machines, set \
+                 --advertise HOST:PORT or advertised.listeners",
+                advertised.host,
+                advertised.port
+            );
+        }
+    }
+}
+
+/// Warns of ports without authentication: all of them if any client listener is secured, and
+/// otherwise the client listeners that other machines can reach.
+fn warn_of_open_ports(mut ports: Vec<Port>, bound: &[SocketAddr], has_authorizer: bool) {
+    let is_secure = |port: &Port| port.protocol.tls || port.protocol.sasl;
+    let is_secured = has_authorizer || ports[..bound.len()].iter().any(is_secure);
+    for (n, port) in ports.iter_mut().enumerate().filter(|(_, port)| port.is_open) {
+        let bound = bound.get(n);
+        if is_secured {
+            port.address.port = bound.map_or(port.address.port, SocketAddr::port);
+            tracing::warn!("{}", port.warning());
+        } else if let Some(bound) = bound.filter(|at| !at.ip().to_canonical().is_loopback()) {
+            tracing::warn!(
+                "listening on {bound} without authentication: anyone who can reach it may read, \
+                 write and delete all data; see docs/security.md to enable SASL or mTLS"
+            );
+        }
+    }
+}
+
+/// A random seed.
+fn seed() -> Result<[u8; 32]> {
+    let mut seed = [0; 32];
+    let mut source = File::open("/dev/urandom").context("cannot open /dev/urandom")?;
+    source.read_exact(&mut seed).context("cannot read /dev/urandom")?;
+    Ok(seed)
+}
