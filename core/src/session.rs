@@ -278,7 +278,7 @@ impl Session {
     /// What a log says of a client that is refused, with the request if one came.
     pub fn complain(&self, request: Option<&Bytes>, why: &str) -> String {
         let client = introduction::describe(self.peer, request, self.software.as_deref());
-        format!("client refused: {client}: {why}")
+        format!("rejected client connection: {client}: {why}")
     }
 
     /// Whether [`Session::close`] was called.
@@ -336,12 +336,12 @@ impl Asked {
 fn greeting(error: &FrameError) -> String {
     match &error.length.to_be_bytes() {
         [0x16, 3, ..] => {
-            "it speaks TLS, which is not spoken here: set security.protocol=PLAINTEXT, or name the \
-             port of a listener that speaks SSL"
+            "received TLS on a plaintext listener: set security.protocol=PLAINTEXT in the client, \
+             or connect to an SSL listener"
                 .into()
         }
         b"GET " | b"HEAD" | b"POST" | b"PUT " | b"DELE" | b"OPTI" | b"PATC" | b"CONN" => {
-            "it speaks HTTP, and this is the port of a Kafka broker".into()
+            "received HTTP on a Kafka listener".into()
         }
         _ => error.to_string(),
     }

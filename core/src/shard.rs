@@ -42,7 +42,7 @@ const LEADERLESS_MS_MAX: u64 = 10_000;
 const LEADERLESS_MS: u64 = 100;
 /// How long it waits on a node that has long been without a controller, ms.
 const CUT_OFF_MS_MAX: u64 = 2000;
-const CUT_OFF: &str = "this node is cut off from the controller: another one may know the leaders";
+const CUT_OFF: &str = "this node cannot reach the controller: another node may know the leaders";
 
 /// One shard of the broker.
 #[derive(Clone, Debug)]
@@ -233,7 +233,8 @@ impl Shard {
                     } else if stalled_ms > LEADERLESS_MS_MAX
                         || self.node.is_cut_off() && stalled_ms > CUT_OFF_MS_MAX
                     {
-                        let why = "the cluster has no leader now, and this must be decided by it";
+                        let why =
+                            "the request needs the controller, and the cluster currently has none";
                         refuse(session, Some(&frame), why.into(), out);
                         break;
                     } else {
@@ -453,14 +454,14 @@ fn request(
     let Head { key, version, correlation } = api::peek(frame)?;
     let call = Call { id, key, version, correlation };
     let Some(row) = api::row(key) else {
-        return Err(Stop::Close(format!("API key {key} is not served here")));
+        return Err(Stop::Close(format!("unsupported API key {key}")));
     };
     if !row.versions.contains(&version) {
         if key == api_versions::KEY {
             return Ok((Call { version: 0, ..call }, api_versions::refuse()));
         }
         let (name, first, last) = (row.name, row.versions.start(), row.versions.end());
-        let why = format!("expected {name} version {first} to {last}, came {version}");
+        let why = format!("expected {name} version {first} to {last}, got {version}");
         return Err(Stop::Close(why));
     }
     let mut body = Reader::new(frame.clone());
@@ -509,7 +510,8 @@ impl Machine for Shard {
                 Ok(keys) => self.node.accounts_mut().0.trust(listener, keys),
                 Err(why) => {
                     let key = "sasl.oauthbearer.jwks.endpoint.url";
-                    out.facts.push(Fact::Warning(format!("{key}: {why}; the keys before stay")));
+                    out.facts
+                        .push(Fact::Warning(format!("{key}: {why}; keeping the previous keys")));
                 }
             },
             Event::Certified { conn, subject } => self.certified(conn, &subject, out),

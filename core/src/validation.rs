@@ -54,7 +54,7 @@ pub struct Check {
 pub enum Unfit {
     /// Single records break a rule of the topic: their index in the batch, and what is wrong.
     /// `timestamp`: at least one of them because of its time.
-    #[error("{} records were refused, the first because: {}", bad.len(), bad[0].1)]
+    #[error("{} records were rejected; the first reason: {}", bad.len(), bad[0].1)]
     Records { bad: Vec<(i32, String)>, timestamp: bool },
     /// They are not in the codec that the batch's attributes name.
     #[error("{0}")]
@@ -201,7 +201,7 @@ impl Check {
                 format!("a record of the compacted topic {topic}-{partition} needs a key")
             }
             (Inner::Timestamp(came), TimestampRule::Create { earliest, latest }) => {
-                format!("expected a timestamp from {earliest} to {latest} ms, came {came}")
+                format!("expected timestamps from {earliest} to {latest} ms, found {came}")
             }
             (Inner::Timestamp(came), TimestampRule::Append) => format!("timestamp {came}"),
         }
@@ -242,7 +242,7 @@ fn check_payload(batch: &Batch) -> Result<(), Unfit> {
     if batch.view().payload().starts_with(begins) {
         return Ok(());
     }
-    Err(Unfit::Codec(format!("expected {codec} data as the batch says, came something else")))
+    Err(Unfit::Codec(format!("the batch does not contain valid {codec} data")))
 }
 
 /// The same records in another codec.

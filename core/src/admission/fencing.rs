@@ -30,7 +30,7 @@ const REMEDY: &str = "Start this node with its current directory, or move this o
 pub(super) enum Conflict {
     #[error("belongs to cluster {other}, this one to {own}")]
     ClusterId { own: String, other: String },
-    #[error("belongs to a cluster that was founded separately, whatever its cluster id")]
+    #[error("belongs to a cluster that was founded separately, regardless of its cluster ID")]
     Lineage,
     #[error("has committed different metadata, so the two have diverged")]
     Metadata,
@@ -66,7 +66,7 @@ impl Admission {
         let why = if !env.peers.nodes().any(|peer| peer == node) {
             format!("node {} is not among the other nodes in --peers", node.0)
         } else if current.is_some_and(|current| current.life != life) {
-            format!("node {} is here already, with another data directory", node.0)
+            format!("node {} is already connected, with a different data directory", node.0)
         } else if let Some(conflict) = self.foreign(replicas, env, hello, directory) {
             if current.is_none() {
                 self.record_conflict(env, ctx, node, conflict);
@@ -81,7 +81,7 @@ impl Admission {
                 env.peers.close(conn);
                 return false;
             }
-            format!("node {} has come back with an older copy of its directory", node.0)
+            format!("node {} has restarted with a stale copy of its data directory", node.0)
         } else {
             return self.check_restored(env, ctx, conn, hello, directory);
         };

@@ -126,12 +126,8 @@ fn home(
     topic: &str,
     key: &str,
 ) -> Result<(NodeId, Endpoint), Refusal> {
-    let nobody = || {
-        Refusal::new(
-            ErrorCode::COORDINATOR_NOT_AVAILABLE,
-            "the coordinator's partition has no leader",
-        )
-    };
+    let nobody =
+        || Refusal::new(ErrorCode::COORDINATOR_NOT_AVAILABLE, "coordinator is unavailable");
     if !node.is_clustered() {
         return Ok((node.config().node_id, node.config().endpoint(listener).clone()));
     }

@@ -313,7 +313,7 @@ fn places(request: ProduceRequest, version: i16) -> Vec<Place> {
 fn excluded(code: ErrorCode) -> PartitionResult {
     let mut answer = failed(code);
     if code == ErrorCode::INVALID_TXN_STATE {
-        answer.0.error_message = Some(Str::of("the partition was not added to the transaction"));
+        answer.0.error_message = Some(Str::of("the partition is not in the transaction yet"));
     }
     answer
 }

@@ -133,7 +133,8 @@ impl Controller {
             }
             if known.is_some() {
                 ctx.facts.push(Fact::Warning(format!(
-                    "node {} has come back with another data directory: it is sent what it had",
+                    "node {} has restarted with a new data directory: replicating its partitions \
+                     to it",
                     node.0
                 )));
             }

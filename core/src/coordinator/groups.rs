@@ -51,7 +51,7 @@ pub struct GroupCoordinators {
 
 impl StateMachine for Groups {
     const TOPIC: &'static str = OFFSETS_TOPIC;
-    const LOSS: &'static str = "groups may find older offsets than they committed there";
+    const LOSS: &'static str = "consumer groups may get stale committed offsets";
 
     fn ticket(index: i32, log: LogId) -> Ticket {
         Ticket::Groups(index, log)

@@ -58,7 +58,7 @@ impl TransactionCoordinators {
 
 impl StateMachine for Transactions {
     const TOPIC: &'static str = TRANSACTION_TOPIC;
-    const LOSS: &'static str = "transactions that are under way may be unknown there";
+    const LOSS: &'static str = "ongoing transactions may be forgotten";
 
     fn ticket(index: i32, log: LogId) -> Ticket {
         Ticket::Transactions(index, log)
@@ -265,8 +265,7 @@ impl Coordinators {
         for (log, marker, coordinator_epoch) in orphans {
             let partition = replicas.partition(log);
             ctx.facts.push(Fact::Warning(format!(
-                "{}-{}: no coordinator knows of the transaction of producer {}, which was open \
-                 there: it was {}",
+                "{}-{}: no coordinator knows the open transaction of producer {}: it was {}",
                 partition.name,
                 partition.index,
                 marker.producer.id,

@@ -285,7 +285,7 @@ impl Maintenance {
         let needs_repair = faulty.touches(Offset(0), segments[choice.segments].base)
             || partition.lacks().is_some();
         if needs_repair && partition.replicated.is_shared() {
-            let why = "it has damaged records; waiting for their repair from another replica";
+            let why = "it has corrupt records; waiting for their repair from another replica";
             self.warn_uncleanable(replicas, ctx, log, why);
             return false;
         }

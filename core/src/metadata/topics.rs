@@ -120,8 +120,8 @@ pub enum TopicError {
     Assignment(#[from] AssignmentError),
     /// Nothing is created while the disk is full.
     #[error(
-        "the disk is nearly full: free some space, for example by deleting topics, before creating \
-         partitions"
+        "the disk is nearly full: partitions cannot be created until space is freed; delete \
+         unused topics"
     )]
     DiskFull,
 }

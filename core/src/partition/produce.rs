@@ -50,13 +50,13 @@ pub enum Refusal {
     #[error(transparent)]
     Unfit(#[from] Unfit),
     /// Sequence numbers of an idempotent producer are not consecutive.
-    #[error("expected sequence number {expected} of producer {producer_id}, came {came}")]
+    #[error("expected sequence number {expected} for producer {producer_id}, got {came}")]
     OutOfOrder { producer_id: i64, expected: i32, came: i32 },
     /// A transactional batch outside of a transaction, or another one within it.
     #[error("the batch does not fit the transaction of producer {producer_id}")]
     Transaction { producer_id: i64 },
     /// The producer's epoch is old.
-    #[error("expected epoch {epoch} or later of producer {producer_id}, came {came}")]
+    #[error("expected epoch {epoch} or later for producer {producer_id}, got {came}")]
     Fenced { producer_id: i64, epoch: i16, came: i16 },
 }
 

@@ -129,7 +129,7 @@ impl Reads {
                     _ => Outcome::Error(ReadError::NotLeader),
                 }
             }
-            Ok(other) => panic!("a query was answered with {other:?}"),
+            Ok(other) => panic!("a query returned {other:?}"),
             Err(e)
                 if e.kind == DiskErrorKind::NotFound
                     && replicas.storage().stored_range(log, segment).is_some() =>

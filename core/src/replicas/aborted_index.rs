@@ -169,15 +169,15 @@ impl Replicas {
                             self.on_aborted_index_loaded(env, ctx, log);
                             return None;
                         }
-                        None => "it is damaged".to_owned(),
+                        None => "it is corrupt".to_owned(),
                     },
-                    Ok(other) => panic!("a read was answered with {other:?}"),
+                    Ok(other) => panic!("a read returned {other:?}"),
                     Err(error) => error.detail,
                 };
                 let name =
                     FileName::Log(self.storage.dir(log).clone(), LogFile::TxnIndex(file.segment));
                 ctx.facts.push(Fact::Warning(format!(
-                    "{}: {why}; it is made again from the records",
+                    "{}: {why}; rebuilding it from the records",
                     name.path()
                 )));
                 self.storage.marks.mark(Mark::AbortedRebuilt);
@@ -218,7 +218,7 @@ impl Replicas {
                     if !partition.is_sole_voter() {
                         ctx.facts.push(Fact::Warning(format!(
                             "{}-{}: records {from} to {to} cannot be read: this replica serves no \
-                             clients until it has the aborted transactions from another one",
+                             clients until it gets the aborted transactions from another replica",
                             partition.name, partition.index
                         )));
                         partition.doubt(to);
@@ -229,8 +229,9 @@ impl Replicas {
                     // Repair waits for this list, so it must come from another replica's snapshot.
                     partition.doubt(to.max(partition.lacks().unwrap_or(to)));
                     ctx.facts.push(Fact::Warning(format!(
-                        "{}-{}: records {from} to {to} cannot be read: nobody knows which of {} to {} \
-                         were aborted, and readers of committed records get none of them",
+                        "{}-{}: records {from} to {to} cannot be read: the aborted transactions in \
+                         offsets {} to {} are unknown, so read_committed consumers cannot read \
+                         that range",
                         partition.name, partition.index, file.first, file.last
                     )));
                     return Some(IndexLost { is_sole_voter: true });

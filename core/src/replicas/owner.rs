@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub const OTHER_NODE: &str = "the data directory belongs to node";
 
 pub(super) const NEEDS_PEERS: &str =
-    "the data directory belongs to a node of a cluster: give the same --peers again";
+    "the data directory belongs to a cluster node: pass the same --peers as before";
 
 impl Replicas {
     /// Refuses a foreign directory. A fatal fact discards all disk operations of its turn, and this
@@ -109,15 +109,14 @@ fn without_state(found: &Recovered) -> Option<&str> {
 
 pub(super) fn other_node(owner: NodeId, given: NodeId) -> String {
     format!(
-        "{OTHER_NODE} {}, and node.id={} was given: choose another directory, or give the node's \
-         own id",
+        "{OTHER_NODE} {}, but node.id={} is set: choose another directory, or set that node's ID",
         owner.0, given.0
     )
 }
 
 pub(super) fn other_cluster(found: &str, given: &str) -> String {
     format!(
-        "the data directory belongs to cluster {found}, and cluster.id={given} was given: choose \
-         another directory, or leave cluster.id out"
+        "the data directory belongs to cluster {found}, but cluster.id={given} is set: choose \
+         another directory, or remove cluster.id"
     )
 }

@@ -44,7 +44,7 @@ impl Replicas {
                 Some(members) if is_sole(members) && is_sole(&kept.hard.configuration) => {
                     kept.hard.epoch += SKIPPED_EPOCHS;
                     (kept.hard.voted_for, kept.hard.configuration) = (None, members.clone());
-                    "it has no other replica, and goes on in a later epoch"
+                    "it has no other replica, and continues in a later epoch"
                 }
                 _ => {
                     let version = members.map_or(u64::MAX, |members| members.version);
@@ -57,7 +57,7 @@ impl Replicas {
             self.storage.marks.mark(Mark::HardStateLost);
             self.storage.hard_state(log, kept.encode().into());
             ctx.facts.push(Fact::Warning(format!(
-                "{name}: the state of this node's replica is damaged on disk: {outcome}"
+                "{name}: the state of this node's replica is corrupt on disk: {outcome}"
             )));
         }
     }

@@ -160,7 +160,7 @@ impl Replicas {
                     }
                 }
             }
-            (_, Ok(other)) => panic!("a read was answered with {other:?}"),
+            (_, Ok(other)) => panic!("a read returned {other:?}"),
             (_, Err(error)) => self.retry_piece(env, ctx, reader, segment, error),
         }
     }
@@ -244,6 +244,6 @@ fn whole(bytes: bytes::Bytes, (from, next): (Offset, Offset)) -> Result<Vec<Batc
     let is_dense = batches.is_sorted_by(|a, b| a.next_offset() == b.base_offset());
     match follows && is_dense {
         true => Ok(batches.into_vec()),
-        false => Err(format!("expected batches from offset {from} to {next}, came others")),
+        false => Err(format!("the batches read do not cover offsets {from} to {next}")),
     }
 }

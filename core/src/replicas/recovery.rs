@@ -99,7 +99,7 @@ impl Replicas {
                         let newer = Metadata::given(given).map_err(|e| refused(&e))?;
                         env.metadata.go_on_with(newer);
                     } else {
-                        let wrong = || refused(&format!("what {} went on with", replay.log));
+                        let wrong = || refused(&format!("snapshot of {}", replay.log));
                         state.inherit(Saved::given(given).ok_or_else(wrong)?);
                     }
                 }
@@ -231,7 +231,8 @@ impl Replicas {
                     continue; // it was deleted, which is done again
                 }
                 let (name, index) = (&about.name, about.index);
-                let what = format!("the metadata names {name}-{index}, {log}, which is not there");
+                let what =
+                    format!("the metadata references {name}-{index}, {log}, which does not exist");
                 return Err(refused(&what));
             }
             let saved = saved.remove(&log).unwrap_or_default();
@@ -294,7 +295,7 @@ fn load(sections: &[Section]) -> Result<BTreeMap<LogId, Saved>, String> {
     let of_partitions = sections.iter().filter(|s| s.name == section::PARTITION);
     let mut saved = BTreeMap::new();
     for s in of_partitions {
-        let log = s.log.ok_or_else(|| refused(&"a partition's section names no log"))?;
+        let log = s.log.ok_or_else(|| refused(&"a partition's section has no log ID"))?;
         let state = Saved::load(s.version, &s.bytes);
         let state = state.ok_or_else(|| refused(&format!("state of {log}")))?;
         saved.insert(log, state);

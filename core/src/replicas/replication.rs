@@ -55,7 +55,7 @@ impl Replicas {
         }
         let is_valid = |all: &Vec<Batch>| log != LogId::METADATA || all.iter().all(is_metadata);
         let Some(mut batches) = whole(&message.body, batches).filter(is_valid) else {
-            let what = format!("node {} has sent damaged batches of {log}", from.0);
+            let what = format!("node {} sent corrupt batches of {log}", from.0);
             ctx.facts.push(Fact::Warning(what));
             return Received::Dropped;
         };

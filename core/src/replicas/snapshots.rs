@@ -248,7 +248,7 @@ impl Replicas {
         };
         if !is_good {
             self.snapshots.downloads.remove(&log);
-            let what = format!("node {} has sent a state of {log} that makes no sense", from.0);
+            let what = format!("node {} sent an invalid snapshot of {log}", from.0);
             ctx.facts.push(Fact::Warning(what));
         }
     }

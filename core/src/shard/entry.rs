@@ -71,7 +71,7 @@ impl Shard {
                 session.answer(id.seq, Some(answer), &mut out.net, |_, _| {});
                 let Some(chosen) = chosen else {
                     return Err(Stop::Close(format!(
-                        "it says who it is by {:?}, which is not in sasl.enabled.mechanisms",
+                        "SASL mechanism {:?} is not in sasl.enabled.mechanisms",
                         &*request.mechanism
                     )));
                 };
@@ -90,13 +90,14 @@ impl Shard {
             (api_versions::KEY, _) => Ok(Entered::AsUsual),
             _ => match entry.proof {
                 Some(Proof { until: Some(until), .. }) if until <= now.mono => {
-                    let why = "it has not proved again who it is (connections.max.reauth.ms)";
+                    let why =
+                        "the session expired without reauthentication (connections.max.reauth.ms)";
                     Err(Stop::Close(why.into()))
                 }
                 Some(_) => Ok(Entered::AsUsual),
                 None => Err(Stop::Close(
-                    "it does not say who it is: set security.protocol=SASL_SSL, or SASL_PLAINTEXT, \
-                     sasl.mechanism and sasl.jaas.config"
+                    "the client did not authenticate: set security.protocol (SASL_SSL or \
+                     SASL_PLAINTEXT), sasl.mechanism and sasl.jaas.config"
                         .into(),
                 )),
             },
@@ -111,7 +112,7 @@ impl Shard {
         match listener.subjects.name(subject) {
             Some(name) => session.principal = Principal::user(name),
             None => {
-                let why = format!("no rule of ssl.principal.mapping.rules names {subject}");
+                let why = format!("no rule of ssl.principal.mapping.rules matches {subject}");
                 self.refusals.failed_logins += 1;
                 out.facts.push(Fact::Client { conn, what: session.complain(None, &why) });
                 session.close(CloseReason::Refused(why), &mut out.net);
@@ -145,7 +146,8 @@ impl Shard {
         if let Verdict::Known { user, until, .. } = &verdict {
             let principal = Principal::user(user.as_str());
             if session.entry.proof.is_some() && session.principal != principal {
-                verdict = Verdict::Unknown(Str::of("it was somebody else before"));
+                verdict =
+                    Verdict::Unknown(Str::of("the principal changed during reauthentication"));
             } else {
                 // A token has an end of its own.
                 let left_ms = until.map(|until| (until.0 - now.wall.0).max(1) as u64);
@@ -167,7 +169,7 @@ impl Shard {
         out.facts.push(Fact::Client { conn: id.conn, what });
         let due = now.mono.after_ms(self.node.config().failed_authentication_ms);
         let answer = answer.map(|answer| (id.seq, answer));
-        let dismissal = Dismissal { answer, why: "nobody knows it".into() };
+        let dismissal = Dismissal { answer, why: "authentication failed".into() };
         self.dismissals.insert((due, id.conn), dismissal);
     }
 

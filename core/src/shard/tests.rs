@@ -447,15 +447,15 @@ fn a_client_that_is_refused_is_named_with_what_it_speaks() {
     // Produce version 0, correlation id 1, client id "a\nb".
     let what = refused(&mut rig, b"\0\0\0\x0d\0\0\0\0\0\0\0\x01\0\x03a\nb");
     let client = r#"127.0.0.1:1 (client id "a\nb") ("librdkafka 2.3.0")"#;
-    let why = "expected Produce version 3 to 13, came 0";
-    assert_eq!(what, format!("client refused: {client}: {why}"));
+    let why = "expected Produce version 3 to 13, got 0";
+    assert_eq!(what, format!("rejected client connection: {client}: {why}"));
     let greetings = [
-        (&b"\x16\x03\x01\x02\x00\x01\x00"[..], "it speaks TLS"),
-        (b"GET / HTTP/1.1\r\n\r\n", "it speaks HTTP"),
+        (&b"\x16\x03\x01\x02\x00\x01\x00"[..], "received TLS"),
+        (b"GET / HTTP/1.1\r\n\r\n", "received HTTP"),
         (b"\xff\xff\xff\xff", "expected a frame of 0 to"),
     ];
     for (greeting, name) in greetings {
         let what = refused(&mut Rig::new(), greeting);
-        assert!(what.starts_with("client refused: 127.0.0.1:1: ") && what.contains(name), "{what}");
+        assert!(what.starts_with("rejected client connection: 127.0.0.1:1: ") && what.contains(name), "{what}");
     }
 }

@@ -42,7 +42,7 @@ impl Sink for crc32fast::Hasher {
 
 /// A trace that ends early, or says what this build does not know.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("expected a whole trace of this very build: {0}")]
+#[error("invalid trace for this build: {0}")]
 pub struct BadTrace(pub String);
 
 /// What has a place in a trace.

@@ -273,7 +273,7 @@ impl<'a> Reader<'a> {
         if version != VERSION {
             let program: String = decode(&mut birth)?;
             return Err(BadTrace(format!(
-                "expected version {VERSION}, came {version}; replay it with sordini {program}"
+                "expected version {VERSION}, got {version}; replay it with sordini {program}"
             )));
         }
         Ok((decode(&mut birth)?, reader))
@@ -281,10 +281,10 @@ impl<'a> Reader<'a> {
 
     /// The version, the first record and what follows.
     fn open(bytes: &'a [u8]) -> Result<(u32, &'a [u8], Reader<'a>), BadTrace> {
-        let rest = bytes.strip_prefix(MAGIC).ok_or_else(|| {
-            BadTrace("it does not begin as a recording of `sordini serve --record` does".into())
-        })?;
-        let is_cut = || BadTrace("the record of its beginning is not whole".into());
+        let rest = bytes
+            .strip_prefix(MAGIC)
+            .ok_or_else(|| BadTrace("it is not a recording of `sordini serve --record`".into()))?;
+        let is_cut = || BadTrace("its header is truncated".into());
         let (version, rest) = rest.split_first().ok_or_else(is_cut)?;
         let mut reader = Reader { len: bytes.len(), rest };
         match reader.record()? {
@@ -316,8 +316,8 @@ impl<'a> Reader<'a> {
             }
             Some((END, why)) => Ok(Next::End(String::from_utf8_lossy(why).into_owned())),
             Some((kind, _)) => Err(BadTrace(format!("a record of kind {kind}"))),
-            None if self.rest.is_empty() => Ok(Next::End("the process ended".into())),
-            None => Ok(Next::End("the process ended while it wrote the next turn".into())),
+            None if self.rest.is_empty() => Ok(Next::End("the process exited".into())),
+            None => Ok(Next::End("the process exited while writing the next turn".into())),
         }
     }
 
@@ -328,7 +328,8 @@ impl<'a> Reader<'a> {
         if came != crc {
             let at = self.len - self.rest.len();
             return Err(BadTrace(format!(
-                "the record at byte {at} is damaged: expected CRC {crc:08x}, came {came:08x}; --until stops before it"
+                "the record at byte {at} is corrupt: expected CRC {crc:08x}, got {came:08x}; use \
+                 --until to stop before it"
             )));
         }
         self.rest = rest;

@@ -259,7 +259,7 @@ fn replayed(bytes: &[u8]) -> Result<(usize, String), BadTrace> {
 #[test]
 fn a_life_that_was_recorded_is_lived_again_turn_by_turn() {
     let bytes = recorded(1 << 20);
-    assert_eq!(replayed(&bytes), Ok((3, "the process ended".to_owned())));
+    assert_eq!(replayed(&bytes), Ok((3, "the process exited".to_owned())));
 }
 
 #[test]
@@ -267,7 +267,7 @@ fn a_recording_that_was_cut_short_is_believed_as_far_as_it_is_whole() {
     let bytes = recorded(1 << 20);
     let (turns, why) = replayed(&bytes[..bytes.len() - 1]).expect("its front is whole");
     assert_eq!(turns, 2);
-    assert!(why.contains("while it wrote"), "{why}");
+    assert!(why.contains("while writing"), "{why}");
     assert!(replayed(&bytes[..20]).is_err());
     assert!(replayed(b"[[fault]]").unwrap_err().to_string().contains("--record"));
 }
@@ -288,7 +288,7 @@ fn a_recording_that_is_damaged_is_no_recording_that_was_cut() {
         let mut bytes = whole.clone();
         bytes[at] ^= 1;
         let refused = replayed(&bytes).expect_err("a byte is another").to_string();
-        assert!(refused.contains("is damaged: expected CRC"), "{refused}");
+        assert!(refused.contains("is corrupt: expected CRC"), "{refused}");
     }
 }
 
