@@ -21,13 +21,13 @@ const WHATEVER: i8 = 1;
 /// What to do with access control lists.
 #[derive(Debug, Subcommand)]
 pub enum AclCommand {
-    /// Allow or forbid somebody something
+    /// Add ACLs that allow or deny operations
     #[command(after_help = ADD_EXAMPLES)]
     Add(AddArgs),
-    /// List who may do what
+    /// List ACLs
     #[command(after_help = LIST_EXAMPLES)]
     List(ListArgs),
-    /// Take back what was allowed or forbidden
+    /// Delete matching ACLs
     #[command(after_help = DELETE_EXAMPLES)]
     Delete(DeleteArgs),
 }
@@ -35,18 +35,18 @@ pub enum AclCommand {
 /// `sordini acl add`
 #[derive(Args, Debug)]
 pub struct AddArgs {
-    /// Who: a user's name, or '*' for everybody
+    /// Principal: a user name, or '*' for all users
     user: String,
-    /// What he may do, with commas between: all, read, write, create, delete, alter, describe,
+    /// Operations, separated by commas: all, read, write, create, delete, alter, describe,
     /// cluster-action, describe-configs, alter-configs, idempotent-write
     #[arg(required = true, value_delimiter = ',', value_parser = operation)]
     operations: Vec<Operation>,
     #[command(flatten)]
     things: Things,
-    /// Forbid it instead; that outweighs whatever allows it
+    /// Deny instead of allow; a deny takes precedence
     #[arg(long)]
     deny: bool,
-    /// Only from this address
+    /// Apply only to clients with this IP address
     #[arg(long, value_name = "ADDRESS", default_value = ANY)]
     host: String,
     #[command(flatten)]
@@ -56,11 +56,11 @@ pub struct AddArgs {
 /// `sordini acl list`
 #[derive(Args, Debug)]
 pub struct ListArgs {
-    /// Only what is said of this user
+    /// Match only this principal
     user: Option<String>,
     #[command(flatten)]
     things: Things,
-    /// A JSON array
+    /// Print JSON
     #[arg(long)]
     json: bool,
     #[command(flatten)]
@@ -70,14 +70,14 @@ pub struct ListArgs {
 /// `sordini acl delete`
 #[derive(Args, Debug)]
 pub struct DeleteArgs {
-    /// Only what is said of this user
+    /// Match only this principal
     user: Option<String>,
-    /// Only these operations, with commas between
+    /// Match only these operations, separated by commas
     #[arg(value_delimiter = ',', value_parser = operation)]
     operations: Vec<Operation>,
     #[command(flatten)]
     things: Things,
-    /// Everything that there is
+    /// Delete all ACLs
     #[arg(long, conflicts_with_all = ["user", "topic", "group", "transactional_id", "cluster"])]
     all: bool,
     #[command(flatten)]
@@ -87,16 +87,16 @@ pub struct DeleteArgs {
 /// With what; a name that ends with a star stands for all that begin so.
 #[derive(Args, Debug)]
 struct Things {
-    /// A topic; may be repeated
+    /// Topic name, or a prefix ending in '*'; may be repeated
     #[arg(long, value_name = "NAME")]
     topic: Vec<String>,
-    /// A consumer group; may be repeated
+    /// Consumer group, or a prefix ending in '*'; may be repeated
     #[arg(long, value_name = "NAME")]
     group: Vec<String>,
-    /// A producer's transactional id; may be repeated
+    /// Transactional ID, or a prefix ending in '*'; may be repeated
     #[arg(long, value_name = "ID")]
     transactional_id: Vec<String>,
-    /// The cluster itself
+    /// The cluster resource
     #[arg(long)]
     cluster: bool,
 }
@@ -188,7 +188,7 @@ fn entry(
     (kind, name, pattern): (i8, Str, i8),
     (code, permission): (i8, i8),
 ) -> Result<Entry> {
-    let unknown = || anyhow!("the broker names a kind of entry that this program does not know");
+    let unknown = || anyhow!("the broker returned an ACL of an unknown type");
     let kind = Kind::from_code(kind).ok_or_else(unknown)?;
     let is_prefix = is_prefix(pattern).ok_or_else(unknown)?;
     Ok(Entry {
@@ -202,7 +202,10 @@ fn entry(
 
 fn add(args: &AddArgs) -> Result<()> {
     let things = args.things.all();
-    ensure!(!things.is_empty(), "say with what: --topic, --group, --transactional-id or --cluster");
+    ensure!(
+        !things.is_empty(),
+        "specify a resource: --topic, --group, --transactional-id or --cluster"
+    );
     let creation = |thing: &Thing, operation: Operation| AclCreation {
         resource_type: thing.kind as i8,
         resource_name: thing.name.as_str().into(),
@@ -223,7 +226,7 @@ fn add(args: &AddArgs) -> Result<()> {
         let numbers = (asked.operation, asked.permission_type);
         let said = entry((asked.principal, asked.host), names, numbers)?.row().join(" ");
         match check_code(result.error_code, result.error_message.as_deref(), || {
-            format!("say that {said}")
+            format!("add the ACL \"{said}\"")
         }) {
             Ok(()) => print(&format!("{said}\n"))?,
             Err(error) => refused.push(error),
@@ -244,7 +247,7 @@ fn list(args: &ListArgs) -> Result<()> {
         ..Default::default()
     };
     let answer = args.broker.connect()?.call(&request)?;
-    check_code(answer.error_code, answer.error_message.as_deref(), || "list who may what".into())?;
+    check_code(answer.error_code, answer.error_message.as_deref(), || "list ACLs".into())?;
     let wanted = args.things.all();
     let mut entries = Vec::new();
     for resource in answer.resources {
@@ -278,7 +281,7 @@ fn list(args: &ListArgs) -> Result<()> {
 fn delete(args: &DeleteArgs) -> Result<()> {
     let things = args.things.all();
     if !args.all && args.user.is_none() && things.is_empty() {
-        bail!("say what is to go: a user, --topic or the like, or --all");
+        bail!("specify what to delete: a user, a resource such as --topic, or --all");
     }
     let filter = |thing: Option<&Thing>, operation: Option<Operation>| DeleteAclsFilter {
         resource_type_filter: thing.map_or(WHATEVER, |thing| thing.kind as i8),
@@ -306,27 +309,26 @@ fn delete(args: &DeleteArgs) -> Result<()> {
     let answer = args.broker.connect()?.call_controller(&request)?;
     let mut gone = 0;
     for result in answer.filter_results {
-        check_code(result.error_code, result.error_message.as_deref(), || "delete entries".into())?;
+        check_code(result.error_code, result.error_message.as_deref(), || "delete ACLs".into())?;
         for acl in result.matching_acls {
             let names = (acl.resource_type, acl.resource_name, acl.pattern_type);
             let numbers = (acl.operation, acl.permission_type);
             let said = entry((acl.principal, acl.host), names, numbers)?.row().join(" ");
-            print(&format!("no more: {said}\n"))?;
+            print(&format!("deleted: {said}\n"))?;
             gone += 1;
         }
     }
-    Ok(print(&format!("deleted {}\n", count(gone, "rule")))?)
+    Ok(print(&format!("deleted {}\n", count(gone, "ACL")))?)
 }
 
-const ADD_EXAMPLES: &str = "\
-Examples:
+const ADD_EXAMPLES: &str = "Examples:
   sordini acl add alice read --topic orders --group billing
-  sordini acl add bob write,create --topic 'bob-*'         all topics whose names begin so
-  sordini acl add '*' read --topic news                    everybody
+  sordini acl add bob write,create --topic 'bob-*'         all topics with this prefix
+  sordini acl add '*' read --topic news                    all users
   sordini acl add mallory all --topic '*' --deny
 
-Whoever may read, write, delete or alter something may also see it. The broker looks at all this if
-its authorizer.class.name is set.";
+Read, write, delete and alter imply describe. ACLs are enforced only if the broker sets
+authorizer.class.name.";
 
 const LIST_EXAMPLES: &str = "\
 Examples:
@@ -334,7 +336,6 @@ Examples:
   sordini acl list alice --json
   sordini acl list --topic orders";
 
-const DELETE_EXAMPLES: &str = "\
-Examples:
+const DELETE_EXAMPLES: &str = "Examples:
   sordini acl delete alice read --topic orders
-  sordini acl delete alice                                 all that is said of her";
+  sordini acl delete alice                                 all ACLs of this user";

@@ -7,7 +7,7 @@ use std::hash::{DefaultHasher, Hasher};
 pub fn hash() -> Result<String> {
     let program = std::env::current_exe().and_then(std::fs::read);
     let mut hasher = DefaultHasher::new();
-    hasher.write(&program.context("cannot read this program")?);
+    hasher.write(&program.context("cannot read the sordini executable")?);
     Ok(format!("{:016x}", hasher.finish()))
 }
 

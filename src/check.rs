@@ -42,19 +42,19 @@ pub fn run(args: &CheckArgs) -> Result<()> {
         text += &format!("{severity}  {}: {}\n", problem.file, problem.what);
     }
     text += &format!(
-        "{}: {}, {} with {} ({}), {} behind the checkpoint ({})\n",
+        "{}: {}, {} with {} ({}), {} since the checkpoint ({})\n",
         dir.display(),
         count(checked.logs, "log"),
         count(checked.segments, "segment"),
         count(checked.batches, "batch"),
         size(checked.bytes),
-        count(checked.groups, "journal group"),
+        count(checked.groups, "journal commit"),
         size(checked.journal_bytes),
     );
     print(&text)?;
     let damaged = problems.iter().filter(|p| p.severity == Severity::Damage).count();
     if damaged > 0 {
-        bail!("{} in {}, named above", count(damaged as u64, "damaged place"), dir.display());
+        bail!("{} in {}; see above", count(damaged as u64, "corrupt location"), dir.display());
     }
     Ok(())
 }
@@ -63,8 +63,8 @@ pub fn run(args: &CheckArgs) -> Result<()> {
 pub fn hold(dir: &Path) -> Result<Option<File>> {
     ensure!(
         dir.join(".sordini").is_file(),
-        "expected a data directory of Sordini's, {} has no file .sordini; give the --data directory of a \
-         broker",
+        "{} is not a Sordini data directory (it has no file .sordini); pass a broker's --data \
+         directory",
         dir.display()
     );
     sordini_disk::check_format(dir)?;

@@ -5,27 +5,19 @@ use crate::{
     sim, test_broker, topic, user, watch,
 };
 use anyhow::{Context, Result};
-use clap::{Args, CommandFactory, Parser, Subcommand};
+use clap::{CommandFactory, Parser, Subcommand};
 use clap_complete::Shell;
-use sordini_client::{Brokers, ClientConfig, Cluster, Security};
 use std::path::PathBuf;
-use std::time::Duration;
 
-/// Where a broker is looked for if nobody says so.
-const BROKER: &str = "127.0.0.1:9092";
-/// The environment's variable that names brokers once for all commands.
-const BROKER_VARIABLE: &str = "SORDINI_BROKER";
-/// The environment's variable that names a file of keys once for all commands.
-const CONFIG_VARIABLE: &str = "SORDINI_COMMAND_CONFIG";
+pub use crate::connect::{BrokerArg, security};
 
 /// The whole command line.
 #[derive(Debug, Parser)]
 #[command(
     name = "sordini",
     version,
-    about = "A Kafka-wire-compatible broker, and the tools to talk to any such broker",
-    after_help = FIRST_EXAMPLES,
-    disable_help_subcommand = true
+    about = "A Kafka-compatible broker, with client tools that work with any Kafka cluster",
+    after_help = FIRST_EXAMPLES
 )]
 pub struct Cli {
     #[command(subcommand)]
@@ -41,59 +33,58 @@ enum Command {
     /// Check a broker's configuration without starting it
     #[command(subcommand, after_help = serve::check::EXAMPLES)]
     Config(serve::check::ConfigCommand),
-    /// Run a whole cluster in one process, for a laptop or a test
+    /// Run a multi-node cluster in one process, for development
     #[command(after_help = DEV_EXAMPLES)]
     Dev(dev::DevArgs),
-    /// Run brokers for tests: in memory, with faults on demand
+    /// Run in-memory brokers with fault injection, for tests
     #[command(after_help = TEST_EXAMPLES)]
     Test(test_broker::TestArgs),
-    /// Create, list, describe, alter and delete topics
+    /// Create, list, describe, alter, trim and delete topics
     #[command(subcommand, after_help = TOPIC_EXAMPLES)]
     Topic(topic::TopicCommand),
     /// List, describe, reset and delete consumer groups
     #[command(subcommand, after_help = GROUP_EXAMPLES)]
     Group(group::GroupCommand),
-    /// Show the nodes of a cluster, what they lead and hold, and what is amiss
+    /// Show a cluster's nodes, leaders, replicas and unhealthy partitions
     #[command(after_help = CLUSTER_EXAMPLES)]
     Cluster(cluster::ClusterArgs),
-    /// Say who may do what, and list or take back what was said
+    /// Add, list and delete ACLs
     #[command(subcommand, after_help = ACL_EXAMPLES)]
     Acl(acl::AclCommand),
-    /// Give users passwords, list them, and take the passwords away
+    /// Add, list and delete SCRAM users
     #[command(subcommand, after_help = USER_EXAMPLES)]
     User(user::UserCommand),
-    /// Ask whether a broker answers: exit code 0 if it does, 1 if not
+    /// Check whether a broker responds: exit code 0 if it does, 1 if not
     #[command(after_help = HEALTH_EXAMPLES)]
     Health(health::HealthArgs),
-    /// Write records, one for each line of the input
+    /// Produce one record for each line of the input
     #[command(after_help = PRODUCE_EXAMPLES)]
     Produce(produce::ProduceArgs),
-    /// Read records and print them
+    /// Consume records and print them
     #[command(after_help = CONSUME_EXAMPLES)]
     Consume(consume::ConsumeArgs),
-    /// Measure a broker, and this machine's limits beside it
+    /// Benchmark a broker, optionally against this machine's limits
     #[command(after_help = BENCH_EXAMPLES)]
     Bench(bench::BenchArgs),
-    /// Write to a running cluster, read it back, and say whether anything is lost, doubled or out of
-    /// order
+    /// Produce to a running cluster, read back, and check for lost, duplicated or reordered records
     #[command(after_help = WATCH_EXAMPLES)]
     Watch(watch::WatchArgs),
-    /// Print a file of a data directory for people
+    /// Print a file of a data directory in readable form
     #[command(after_help = DUMP_EXAMPLES)]
     Dump(dump::DumpArgs),
     /// Verify the data directory of a stopped broker
     #[command(after_help = CHECK_EXAMPLES)]
     Check(check::CheckArgs),
-    /// Copy the data of a running broker, or what is new since the last time
+    /// Back up a running broker, fully or incrementally
     #[command(after_help = BACKUP_EXAMPLES)]
     Backup(backup::BackupArgs),
-    /// Make a data directory out of a backup, as it was at the end or at an earlier point
+    /// Restore a backup, optionally to an earlier time or offset
     #[command(after_help = RESTORE_EXAMPLES)]
     Restore(backup::restore::RestoreArgs),
-    /// Take over the topics, records and groups of a stopped Kafka node
+    /// Import the topics, records and consumer groups of a stopped Kafka node
     #[command(after_help = IMPORT_EXAMPLES)]
     Import(import::ImportArgs),
-    /// Break the broker in a simulated world, and repeat what was found
+    /// Run the deterministic simulator: inject faults, replay and minimize failures
     #[command(subcommand, after_help = SIM_EXAMPLES)]
     Sim(sim::SimCommand),
     /// Print a completion script for a shell
@@ -105,65 +96,9 @@ enum Command {
     /// Write the manual pages of all commands to a directory
     #[command(after_help = MAN_EXAMPLES)]
     Man {
-        /// The directory, which must be there
+        /// An existing directory
         dir: PathBuf,
     },
-}
-
-/// How brokers are spoken to: as this file says, or the one that the environment names.
-pub fn security(file: Option<PathBuf>) -> Result<Security> {
-    let named = std::env::var_os(CONFIG_VARIABLE).filter(|path| !path.is_empty());
-    let file = file.or(named.map(PathBuf::from));
-    file.map_or(Ok(Security::default()), |file| Security::read(&file))
-}
-
-/// Which broker to ask, and for how long.
-#[derive(Args, Clone, Debug)]
-pub struct BrokerArg {
-    /// A broker of the cluster, or several with commas between; the others are found through the
-    /// first that answers [default: $SORDINI_BROKER, 127.0.0.1:9092]
-    #[arg(long, short, value_name = "HOST:PORT")]
-    broker: Option<Brokers>,
-    /// Seconds to go on trying while no broker answers, or while it refuses for now
-    #[arg(long, value_name = "SECONDS", default_value_t = 30)]
-    timeout: u32,
-    /// A file of Kafka's keys for clients: security.protocol, sasl.mechanism, sasl.jaas.config,
-    /// ssl.truststore.location and so on [default: $SORDINI_COMMAND_CONFIG]
-    #[arg(long, value_name = "FILE")]
-    command_config: Option<PathBuf>,
-}
-
-impl BrokerArg {
-    /// The cluster, found through the first broker that answers in time.
-    pub fn connect(&self) -> Result<Cluster> {
-        let security = security(self.command_config.clone())?;
-        let brokers = self.brokers(&security)?;
-        let config = ClientConfig {
-            security,
-            timeout: self.timeout(),
-            on_retry: |error, timeout| {
-                let (why, seconds) = (crate::output::story(error), timeout.as_secs());
-                eprintln!("sordini: {why}; trying again for {seconds} s (--timeout)");
-            },
-            is_cancelled: || crate::interrupt::came().is_some(),
-        };
-        Cluster::connect(&brokers, config)
-    }
-
-    /// How long to go on trying.
-    pub fn timeout(&self) -> Duration {
-        Duration::from_secs(self.timeout.into())
-    }
-
-    fn brokers(&self, security: &Security) -> Result<Brokers> {
-        if let Some(brokers) = &self.broker {
-            return Ok(brokers.clone());
-        }
-        match std::env::var_os(BROKER_VARIABLE).filter(|text| !text.is_empty()) {
-            Some(text) => text.to_string_lossy().parse().context(BROKER_VARIABLE),
-            None => security.brokers.as_deref().unwrap_or(BROKER).parse(),
-        }
-    }
 }
 
 impl Cli {
@@ -211,56 +146,55 @@ impl Cli {
 
 const FIRST_EXAMPLES: &str = "\
 Examples:
-  sordini serve                                  on 127.0.0.1:9092, in one terminal
-  echo hello | sordini produce greetings         in another
+  sordini serve                                  start a broker on 127.0.0.1:9092
+  echo hello | sordini produce greetings         in another terminal
   sordini consume greetings
 
-`sordini COMMAND --help` shows the options of a command, with examples. SORDINI_BROKER names the
-broker for all commands that ask one. Exit codes: 0 done, 1 failed, 2 not understood, 130 or 143
-interrupted.";
+`sordini help COMMAND` shows a command's options and examples. SORDINI_BROKER sets the default for
+--broker. Exit codes: 0 success, 1 failure, 2 usage error, 130 or 143 interrupted.";
 
 const CLUSTER_EXAMPLES: &str = "\
 Examples:
-  sordini cluster                 nodes, what they lead and hold, how far they are behind
-  sordini cluster --json | jq     the same for programs";
+  sordini cluster                 nodes with their leader counts, replica counts and lag
+  sordini cluster --json | jq";
 
 const HEALTH_EXAMPLES: &str = "\
 Examples:
-  sordini health                              the broker on this machine, waited for up to 30 s
-  sordini health -b broker1:9092 --timeout 0  as it is now, for a container's check";
+  sordini health                              wait up to 30 s for the local broker
+  sordini health -b broker1:9092 --timeout 0  one attempt, for a container health check";
 
 const DEV_EXAMPLES: &str = "\
 Examples:
   sordini dev --topic orders:3                     three nodes on 127.0.0.1:9092, 9093 and 9094
-  sordini dev --nodes 5 --data ~/cluster           five, which go on the next time
+  sordini dev --nodes 5 --data ~/cluster           five nodes that keep their data between runs
 
-What `sordini cluster`, Kafka's tools and clients see is a cluster like any other.";
+Clients and Kafka's tools see an ordinary cluster.";
 
 const TEST_EXAMPLES: &str = "\
 Examples:
-  sordini test --topic orders:3                    a broker on 127.0.0.1:9092, nothing on disk
+  sordini test --topic orders:3                    an in-memory broker on 127.0.0.1:9092
   curl -d '{}' -H 'Content-Type: application/json' http://127.0.0.1:9080/v1/brokers
-                                                   another one, for one test; the answer names it
+                                                   create another; the response has its address
   curl -d '{\"match\": {\"api\": \"Produce\"}, \"when\": \"after\", \"do\": \"disconnect\"}' \\
        -H 'Content-Type: application/json' http://127.0.0.1:9080/v1/brokers/main/faults
-                                                   the next record is stored, and its producer not told
+                                                   store the next batch, but lose its response
 
-Everything is gone when the process ends.";
+All data is lost when the process exits.";
 
 const SERVE_EXAMPLES: &str = "\
 Examples:
-  sordini serve                                            on 127.0.0.1:9092, data in ./sordini-data
+  sordini serve                                            127.0.0.1:9092, data in ./sordini-data
   sordini serve --listen 0.0.0.0:9092 --advertise broker1.example:9092 --data /var/lib/sordini
-  sordini serve --listen 127.0.0.1:0 --data $(mktemp -d)   a free port for a test; the line printed names it
+  sordini serve --listen 127.0.0.1:0 --data $(mktemp -d)   pick a free port and print it
   sordini serve --set num.partitions=4 --set log.retention.ms=86400000
-  sordini serve --config server.properties                 Kafka's own file, or TOML
-  sordini serve --topic orders:3 --ready-file /run/ready   the topic is there when the file is
-  sordini serve --http 127.0.0.1:9080                      a page for browsers, /metrics, /health and /ready
-  sordini serve --record /var/tmp/life                     what happens can be replayed: sordini sim replay /var/tmp/life
+  sordini serve --config server.properties                 Kafka's properties file, or TOML
+  sordini serve --topic orders:3 --ready-file /run/ready   create the topic, then the file
+  sordini serve --http 127.0.0.1:9080                      web UI, /metrics, /health and /ready
+  sordini serve --record /var/tmp/trace                    record for `sordini sim replay`
 
-SIGTERM and Ctrl-C finish what is under way and end. Standard output says one line when the broker
-is ready; logs go to standard error. Each of Kafka's keys is obeyed, named in the log as irrelevant,
-or refused; `sordini config check FILE` shows which.";
+SIGTERM and Ctrl-C shut down gracefully. The broker prints one line to standard output when it is
+ready, and logs to standard error. Each Kafka configuration key is applied, logged as having no
+effect, or rejected; `sordini config check FILE` shows which.";
 
 const TOPIC_EXAMPLES: &str = "\
 Examples:
@@ -268,13 +202,14 @@ Examples:
   sordini topic list
   sordini topic describe orders
   sordini topic alter orders --partitions 24 --set cleanup.policy=compact --unset retention.ms
+  sordini topic trim orders --before @-7d --execute
   sordini topic delete orders";
 
 const GROUP_EXAMPLES: &str = "\
 Examples:
   sordini group list
   sordini group describe billing
-  sordini group reset billing --to beginning               shows what would change
+  sordini group reset billing --to beginning               preview the change
   sordini group reset billing --to beginning --execute
   sordini group delete billing";
 
@@ -284,11 +219,11 @@ Examples:
   sordini acl list
   sordini acl delete alice
 
-The broker looks at all this if its authorizer.class.name is set.";
+ACLs are enforced only if the broker sets authorizer.class.name.";
 
 const USER_EXAMPLES: &str = "\
 Examples:
-  sordini user add alice                       asks for the password
+  sordini user add alice                       prompts for the password
   sordini user list
   sordini user delete alice";
 
@@ -296,69 +231,71 @@ const PRODUCE_EXAMPLES: &str = "\
 Examples:
   echo hello | sordini produce greetings
   sordini produce orders --file orders.txt --key-separator : --compression zstd
-  sordini produce orders --header source=import --idempotent < orders.txt
+  sordini produce orders --header source=import < orders.txt
   sordini produce orders --key-separator '\\t' --broker broker1.example:9092,broker2.example:9092
+  sordini consume orders --json | sordini produce orders-copy --json
 
-A line that the topic does not take ends the command: all before it is stored, nothing behind it is,
-and the error names the line.";
+If the topic rejects a line, the command stops and reports its number. All earlier lines are stored,
+and no later ones.";
 
 const CONSUME_EXAMPLES: &str = "\
 Examples:
-  sordini consume orders                                   everything there is, one value a line
-  sordini consume orders --from end --follow               what comes from now on
+  sordini consume orders                                   all records, one value per line
+  sordini consume orders --from end --follow               only new records
   sordini consume orders --from -10                        the last ten of each partition
-  sordini consume orders --from @2026-11-20T18:00:00Z --count 5 --json
+  sordini consume orders payments --from @-1h --json       the last hour of two topics
+  sordini consume orders --from @2026-11-20T18:00:00Z --count 5
   sordini consume orders --partition 3 --from 1000 --format '%o %k: %v\\n'
-  sordini consume orders --group billing --follow          shares the work with all who do the same
+  sordini consume orders --group billing --follow          as a member of a consumer group
 
-A member of a group has committed what it has printed. Ctrl-C ends it in order.";
+With --group, offsets are committed after their records are printed, and Ctrl-C leaves the group.";
 
 const BENCH_EXAMPLES: &str = "\
 Examples:
-  sordini bench small --limits .                          64 x 4 KiB, and what disk and loopback could do
-  sordini bench latency --limits .                        one durable record of 1 KiB at a time
-  sordini bench small --rate 5000 --connections 200       open loop: latency counts from when a request was due
-  sordini bench consume --connections 2 --limits .        reads what is in the page cache, checks every CRC
-  sordini bench large --broker 127.0.0.1:9093 --json      any broker that speaks Kafka
+  sordini bench small --limits .                      64 x 4 KiB, with disk and loopback baselines
+  sordini bench latency --limits .                    one durable record of 1 KiB at a time
+  sordini bench small --rate 5000 --connections 200   open loop: latency includes queueing delay
+  sordini bench consume --connections 2 --limits .    read from the page cache, checking every CRC
+  sordini bench large --broker 127.0.0.1:9093 --json  any Kafka-compatible broker
 
-The load runs on topics of its own, which are deleted in the end. It should have a processor of its own: one
-thread drives all connections. All partitions must be led by the broker that is named.";
+The benchmark creates its own topics and deletes them afterwards. One thread drives all connections,
+so give it a dedicated core. The named broker must lead all partitions.";
 
 const WATCH_EXAMPLES: &str = "\
 Examples:
-  sordini watch --broker broker1.example:9092               until Ctrl-C, while you restart brokers
+  sordini watch --broker broker1.example:9092              until Ctrl-C, during a rolling restart
   sordini watch --seconds 600 --partitions 12 --replicas 3
-  sordini watch --seconds 10 --rate 3000 && echo kept
+  sordini watch --seconds 10 --rate 3000 && echo ok
 
-Any cluster that speaks Kafka will do. The topic watch-... is deleted in the end, unless something is
-wrong with it.";
+Works with any Kafka-compatible cluster. The topic watch-... is deleted unless the check fails.";
 
 const DUMP_EXAMPLES: &str = "\
 Examples:
-  sordini dump sordini-data/orders-0/00000000000000000000.log      a line for each batch
-  sordini dump sordini-data/journal/00000001.journal               groups and what they hold
+  sordini dump sordini-data/orders-0/00000000000000000000.log      one line per batch
+  sordini dump sordini-data/journal/00000001.journal               commit batches and their frames
   sordini dump sordini-data/checkpoint/current";
 
 const CHECK_EXAMPLES: &str = "\
 Examples:
   sordini check /var/lib/sordini
 
-Reads everything and changes nothing. DAMAGE means that records are lost or the broker would not start, and exit
-code 1; a remark is put right by the next start.";
+Reads every file and changes nothing. DAMAGE (exit code 1) means that records are lost or that the
+broker would not start; a remark is repaired by the next start.";
 
 const BACKUP_EXAMPLES: &str = "\
 Examples:
-  sordini backup /mnt/backup/sordini                            of the broker in ./sordini-data
-  sordini backup /mnt/backup/sordini --data /var/lib/sordini    again: only what is new is copied
+  sordini backup /mnt/backup/sordini                            the broker in ./sordini-data
+  sordini backup /mnt/backup/sordini --data /var/lib/sordini    repeated backups are incremental
   sordini check /mnt/backup/sordini
 
-A backup is a data directory. It has everything that was acknowledged before the command began. If
-a backup is interrupted, the one before stays.";
+A backup is a data directory with everything that was acknowledged before the command started. An
+interrupted backup leaves the previous one intact.";
 
 const RESTORE_EXAMPLES: &str = "\
 Examples:
   sordini restore /mnt/backup/sordini --data /var/lib/sordini
   sordini restore /mnt/backup/sordini --until 2026-11-20T18:00:00Z
+  sordini restore /mnt/backup/sordini --until -2h
   sordini restore /mnt/backup/sordini --offset orders-0=1234 --offset orders-1=987";
 
 const IMPORT_EXAMPLES: &str = "\
@@ -366,21 +303,21 @@ Examples:
   sordini import /var/lib/kafka/data                    into ./sordini-data; then: sordini serve
   sordini import /disk1/kafka /disk2/kafka --data /var/lib/sordini
 
-Kafka's directories are read and never written. Topics keep their ids and settings, records their
-offsets and timestamps, groups what they have committed.";
+Kafka's directories are only read. Topic IDs and configs, record offsets and timestamps, and
+committed group offsets are preserved.";
 
 const SIM_EXAMPLES: &str = "\
 Examples:
-  sordini sim run scenarios/storage/power_loss.toml        as many seeds as the scenario says
-  sordini sim run scenarios --jobs 2                       every scenario below a folder
-  sordini sim swarm --seeds 0..10000 --time 60s --jobs 2   each seed draws its own faults, loads and sizes
-  sordini sim replay swarm --seed 7 --log                  one of those again, a line for everything that happens
-  sordini sim shrink swarm --seed 7 > small.toml           a run that fails, as the few lines that it needs to fail
-  sordini sim check-determinism --seeds 0..100             each seed in two processes, hash by hash
-  sordini sim list                                         faults, loads, checks and marks
+  sordini sim run scenarios/storage/power_loss.toml        all of the scenario's seeds
+  sordini sim run scenarios --jobs 2                       every scenario in a directory
+  sordini sim swarm --seeds 0..10000 --time 60s --jobs 2   a random scenario for each seed
+  sordini sim replay swarm --seed 7 --log                  replay one seed and print every event
+  sordini sim shrink swarm --seed 7 > small.toml           minimize a failing run
+  sordini sim check-determinism --seeds 0..100             compare each seed in two processes
+  sordini sim list                                         faults, workloads and their parameters
 
-Exit codes: 0 everything held, 1 a check failed (with the seed and the command that repeats it), 2 a scenario could
-not be read (with file, line and what was expected).";
+scenarios/README.md explains the scenario format. Exit codes: 0 all checks passed, 1 a check failed
+(the command to reproduce it is printed), 2 invalid scenario.";
 
 const COMPLETIONS_EXAMPLES: &str = "\
 Examples:

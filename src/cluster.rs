@@ -72,7 +72,7 @@ pub fn run(args: &ClusterArgs) -> Result<()> {
 fn look(args: &ClusterArgs) -> Result<()> {
     let mut cluster = args.broker.connect()?;
     let described = cluster.call(&DescribeClusterRequest::default())?;
-    let what = || "the cluster does not describe itself".to_owned();
+    let what = || "describe the cluster".to_owned();
     check_code(described.error_code, described.error_message.as_deref(), what)?;
     let mut nodes = BTreeMap::<i32, Node>::new();
     for broker in &described.brokers {
@@ -156,8 +156,8 @@ fn text(id: &str, nodes: &BTreeMap<i32, Node>, amiss: Amiss) -> String {
     let Amiss { without_leader, incomplete, moving } = amiss;
     let all = [
         (without_leader, "without a leader"),
-        (incomplete, "with replicas that lack something"),
-        (moving, "on the move"),
+        (incomplete, "under-replicated"),
+        (moving, "being reassigned"),
     ];
     for (number, what) in all.into_iter().filter(|(number, _)| *number > 0) {
         text.push_str(&format!("\n{} {what}", count(number, "partition")));

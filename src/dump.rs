@@ -17,17 +17,15 @@ const JOURNAL_MAGIC: &[u8] = b"SORDJRNL";
 /// `sordini dump`
 #[derive(Args, Debug)]
 pub struct DumpArgs {
-    /// A journal file, segment (.log), offset index (.index), time index (.timeindex), aborted
-    /// transactions (.txnindex), checkpoint, partition.metadata
+    /// A journal file, segment (.log), offset index (.index), time index (.timeindex), transaction
+    /// index (.txnindex), checkpoint or partition.metadata
     file: PathBuf,
 }
 
 /// Runs the command.
 pub fn run(args: &DumpArgs) -> Result<()> {
     let path = &args.file;
-    let bytes = std::fs::read(path).with_context(|| {
-        format!("cannot read {}, expected a file of a data directory", path.display())
-    })?;
+    let bytes = std::fs::read(path).with_context(|| format!("cannot read {}", path.display()))?;
     let bytes = Bytes::from(bytes);
     match Kind::of(path, &bytes)? {
         Kind::Journal => lines(journal::dump(bytes)),
@@ -71,8 +69,9 @@ impl Kind {
             _ if bytes.starts_with(&checkpoint::MAGIC) => Kind::Checkpoint,
             _ if bytes.starts_with(JOURNAL_MAGIC) => Kind::Journal,
             _ => bail!(
-                "expected a file of a data directory (journal/*.journal, checkpoint/current, checkpoint/previous, \
-                 TOPIC-N/*.log, *.index, *.timeindex, *.txnindex, partition.metadata), {} is none",
+                "{} is not a file of a data directory; expected journal/*.journal, \
+                 checkpoint/current, checkpoint/previous, TOPIC-N/*.log, *.index, *.timeindex, \
+                 *.txnindex or partition.metadata",
                 path.display()
             ),
         })

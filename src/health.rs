@@ -17,5 +17,5 @@ pub fn run(args: &HealthArgs) -> Result<()> {
     let mut cluster = args.broker.connect()?;
     let entry = cluster.bootstrap_address().to_string();
     let nodes = cluster.nodes()?.len();
-    Ok(print(&format!("{entry} answers; its cluster has {}\n", count(nodes as u64, "broker")))?)
+    Ok(print(&format!("{entry} is up; its cluster has {}\n", count(nodes as u64, "broker")))?)
 }

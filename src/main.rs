@@ -3,10 +3,11 @@
 //! | module | what |
 //! |---|---|
 //! | [`cli`] | the table of commands and their options; help and completion are made of it |
+//! | [`connect`] | the options that select a cluster |
 //! | [`serve`] | the broker, composed of its crates |
 //! | [`dev`] | a whole cluster in one process |
 //! | [`test_broker`] | brokers for tests, in memory, that fail on demand |
-//! | [`topic`], [`group`], [`acl`], [`produce`], [`consume`] | those commands |
+//! | [`topic`], [`trim`], [`group`], [`acl`], [`produce`], [`consume`] | those commands |
 //! | [`mod@bench`] | loads on any broker, and the machine's limits beside them |
 //! | [`watch`] | whether a running cluster keeps what it acknowledges |
 //! | [`dump`], [`check`] | a data directory, printed and verified |
@@ -32,6 +33,7 @@ mod build;
 mod check;
 mod cli;
 mod cluster;
+mod connect;
 mod consume;
 mod cpu;
 mod dev;
@@ -51,6 +53,7 @@ mod serve;
 mod sim;
 mod test_broker;
 mod topic;
+mod trim;
 mod user;
 mod watch;
 

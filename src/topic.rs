@@ -2,6 +2,7 @@
 
 use crate::cli::BrokerArg;
 use crate::output::{count, print, table};
+use crate::trim;
 use anyhow::{Result, bail, ensure};
 use clap::{Args, Subcommand};
 use serde_json::json;
@@ -29,13 +30,16 @@ pub enum TopicCommand {
     /// List the topics
     #[command(after_help = LIST_EXAMPLES)]
     List(ListArgs),
-    /// Show partitions, leaders, offsets and configs of a topic, and what a crash could lose of it
+    /// Show a topic's partitions, leaders, ISR, offsets, configs and durability
     #[command(after_help = DESCRIBE_EXAMPLES)]
     Describe(DescribeArgs),
     /// Add partitions to a topic, set or unset its configs
     #[command(after_help = ALTER_EXAMPLES)]
     Alter(AlterArgs),
-    /// Delete topics and everything in them
+    /// Delete the oldest records of a topic (DeleteRecords)
+    #[command(after_help = trim::EXAMPLES)]
+    Trim(trim::TrimArgs),
+    /// Delete topics and their records
     #[command(after_help = DELETE_EXAMPLES)]
     Delete(DeleteArgs),
 }
@@ -43,18 +47,18 @@ pub enum TopicCommand {
 /// `sordini topic create`
 #[derive(Args, Debug)]
 pub struct CreateArgs {
-    /// Name of the topic: letters, digits, '.', '_', '-', at most 249 of them
+    /// Topic name: up to 249 letters, digits, '.', '_' and '-'
     name: String,
-    /// Number of partitions; without it the broker's num.partitions
+    /// Number of partitions [default: the broker's num.partitions]
     #[arg(long, short)]
     partitions: Option<i32>,
-    /// Number of replicas; without it the broker's default.replication.factor
-    #[arg(long, value_name = "N")]
+    /// Replication factor [default: the broker's default.replication.factor]
+    #[arg(long, short, visible_alias = "replication-factor", value_name = "N")]
     replicas: Option<i16>,
-    /// A config of the topic, such as retention.ms=60000; may be repeated
+    /// Topic config, such as retention.ms=60000; may be repeated
     #[arg(long = "config", value_name = "KEY=VALUE", value_parser = pair)]
     configs: Vec<(String, String)>,
-    /// Do nothing if the topic exists
+    /// Do not fail if the topic exists
     #[arg(long)]
     if_not_exists: bool,
     #[command(flatten)]
@@ -64,10 +68,10 @@ pub struct CreateArgs {
 /// `sordini topic list`
 #[derive(Args, Debug)]
 pub struct ListArgs {
-    /// Internal topics too
+    /// Include internal topics
     #[arg(long)]
     all: bool,
-    /// A JSON array
+    /// Print JSON
     #[arg(long)]
     json: bool,
     #[command(flatten)]
@@ -79,10 +83,10 @@ pub struct ListArgs {
 pub struct DescribeArgs {
     /// Name of the topic
     name: String,
-    /// All configs, not only those that were set on the topic
+    /// Show all configs, including defaults
     #[arg(long)]
     all: bool,
-    /// A JSON object
+    /// Print JSON
     #[arg(long)]
     json: bool,
     #[command(flatten)]
@@ -94,13 +98,13 @@ pub struct DescribeArgs {
 pub struct AlterArgs {
     /// Name of the topic
     name: String,
-    /// Number of partitions that there shall be; more than now
+    /// Increase the number of partitions to N
     #[arg(long, short, value_name = "N")]
     partitions: Option<i32>,
     /// Set a config; may be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = pair)]
     set: Vec<(String, String)>,
-    /// Return a config to the broker's default; may be repeated
+    /// Reset a config to the broker's default; may be repeated
     #[arg(long, value_name = "KEY")]
     unset: Vec<String>,
     #[command(flatten)]
@@ -113,7 +117,7 @@ pub struct DeleteArgs {
     /// Names of the topics
     #[arg(required = true)]
     names: Vec<String>,
-    /// Do nothing for a topic that does not exist
+    /// Do not fail if a topic does not exist
     #[arg(long)]
     if_exists: bool,
     #[command(flatten)]
@@ -135,6 +139,7 @@ pub fn run(command: TopicCommand) -> Result<()> {
         TopicCommand::List(args) => list(args),
         TopicCommand::Describe(args) => describe(args),
         TopicCommand::Alter(args) => alter(args),
+        TopicCommand::Trim(args) => trim::run(&args),
         TopicCommand::Delete(args) => delete(args),
     }
 }
@@ -150,7 +155,7 @@ fn create(args: CreateArgs) -> Result<()> {
     let exists = |error| error_code(error) == Some(ErrorCode::TOPIC_ALREADY_EXISTS);
     let created = admin::create_topic(&mut cluster, &topic);
     if args.if_not_exists && created.as_ref().is_err_and(exists) {
-        return Ok(print(&format!("topic {} exists already\n", args.name))?);
+        return Ok(print(&format!("topic {} already exists\n", args.name))?);
     }
     let partitions = match created? {
         None => String::new(),
@@ -176,7 +181,7 @@ fn list(args: ListArgs) -> Result<()> {
         return Ok(print(&format!("{}\n", serde_json::to_string_pretty(&topics)?))?);
     }
     if topics.is_empty() {
-        eprintln!("there are no topics; `sordini topic create NAME` makes one");
+        eprintln!("there are no topics; `sordini topic create NAME` creates one");
         return Ok(());
     }
     let rows: Vec<Vec<String>> = topics
@@ -255,11 +260,12 @@ fn describe(args: DescribeArgs) -> Result<()> {
 fn loss(flush: &str) -> Option<&'static str> {
     match flush {
         "durable" => Some(
-            "a crash loses nothing that was acknowledged: it is on disk by then (flush=durable)",
+            "flush=durable: records are on disk before they are acknowledged, so a crash loses \
+             none",
         ),
         "relaxed" => Some(
-            "a crash of the process or a power loss takes the last records that were acknowledged, as far as they \
-             were not on disk yet (flush=relaxed)",
+            "flush=relaxed: a crash or power loss can lose the most recently acknowledged records, \
+             which may not be on disk yet",
         ),
         _ => None,
     }
@@ -279,7 +285,7 @@ fn alter(args: AlterArgs) -> Result<()> {
     let changes = args.set.len() + args.unset.len();
     ensure!(
         changes > 0 || args.partitions.is_some(),
-        "nothing to alter; give --partitions N, --set KEY=VALUE or --unset KEY"
+        "nothing to alter; pass --partitions N, --set KEY=VALUE or --unset KEY"
     );
     let mut cluster = args.broker.connect()?;
     // Two requests: what may refuse the second is asked before the first, so that a refusal changes nothing.
@@ -294,7 +300,7 @@ fn alter(args: AlterArgs) -> Result<()> {
     }
     if let Some(partitions) = args.partitions {
         add_partitions(&mut cluster, &args.name, partitions, false)?;
-        print(&format!("topic {} has {} now\n", args.name, count(partitions as u64, "partition")))?;
+        print(&format!("topic {} now has {}\n", args.name, count(partitions as u64, "partition")))?;
     }
     Ok(())
 }
@@ -331,15 +337,13 @@ Examples:
   sordini topic list
   sordini topic list --json --broker broker1.example:9092";
 
-const DESCRIBE_EXAMPLES: &str = "\
-Examples:
+const DESCRIBE_EXAMPLES: &str = "Examples:
   sordini topic describe orders
-  sordini topic describe orders --all                      the configs that were not set on it, too
+  sordini topic describe orders --all                      include default configs
   sordini topic describe orders --json";
 
-const ALTER_EXAMPLES: &str = "\
-Examples:
-  sordini topic alter orders --partitions 24               more than now; records stay where they are
+const ALTER_EXAMPLES: &str = "Examples:
+  sordini topic alter orders --partitions 24               existing records are not moved
   sordini topic alter orders --set retention.ms=3600000 --set flush=relaxed
   sordini topic alter orders --unset retention.ms";
 

@@ -31,11 +31,11 @@ fn rights_are_given_listed_and_taken_back() {
     assert!(refused.contains("TOPIC_AUTHORIZATION_FAILED 29"), "{refused}");
 
     let gone = shell.ok("acl delete alice read --topic plans");
-    assert!(gone.ends_with("deleted 1 rule\n"), "{gone}");
+    assert!(gone.ends_with("deleted 1 ACL\n"), "{gone}");
     drop(shell);
     let shell = Shell { broker: Broker::start(dir.path(), &args) };
     assert_eq!(shell.ok("acl list --topic plans").lines().count(), 3, "a restart keeps them");
-    assert!(shell.refused("acl delete").contains("say what is to go"));
+    assert!(shell.refused("acl delete").contains("specify what to delete"));
     shell.ok("acl delete --all");
     shell.ok("topic delete plans");
 }

@@ -94,11 +94,11 @@ fn a_backup_has_all_that_was_acknowledged_while_the_broker_goes_on() {
     });
     shell.broker.stop();
     let stopped = run("backup", &backup, &data, &[]);
-    assert!(text(&stopped.stderr).contains("no broker runs"), "{}", text(&stopped.stderr));
+    assert!(text(&stopped.stderr).contains("no broker is running"), "{}", text(&stopped.stderr));
     Shell::new(&backup).fed("produce kept", "mine\n");
     let shell = Shell::new(&data);
     let used = run("backup", &backup, &data, &[]);
-    assert!(text(&used.stderr).contains("no backup any more"), "{}", text(&used.stderr));
+    assert!(text(&used.stderr).contains("no longer a backup"), "{}", text(&used.stderr));
     drop(shell);
 }
 

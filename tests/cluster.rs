@@ -86,7 +86,7 @@ fn three_nodes_lose_nothing_whichever_is_killed() {
     assert!(interrupt.expect("kill").success(), "it still watches");
     let watched = watch.wait_with_output().expect("it ends");
     let watched = text(&watched.stdout);
-    assert!(watched.contains("all there, once and in order"), "{watched}");
+    assert!(watched.contains("all stored once and in order"), "{watched}");
 }
 
 /// Waits until `sordini cluster` shows that nothing is amiss.

@@ -26,9 +26,9 @@ fn a_topic_is_made_shown_changed_and_deleted() {
     assert_eq!(described["configs"], serde_json::json!({ "max.message.bytes": "2000" }));
     assert_eq!(described["flush"], "durable");
     let loses = |what: &str| shell.ok("topic describe orders").contains(what);
-    assert!(loses("a crash loses nothing that was acknowledged"));
+    assert!(loses("so a crash loses none"));
     shell.ok("topic alter orders --set flush=relaxed");
-    assert!(loses("takes the last records that were acknowledged"));
+    assert!(loses("can lose the most recently acknowledged records"));
     shell.ok("topic alter orders --unset flush");
     let exists = shell.refused("topic create orders");
     assert!(exists.contains("TOPIC_ALREADY_EXISTS 36); use another name"), "{exists}");
@@ -126,7 +126,7 @@ fn a_directory_is_checked_and_its_files_are_printed() {
     fs::write(&stranger, "x").expect("written");
     let out = sordini(["dump", stranger.to_str().expect("UTF-8")], "");
     let said = text(&out.stderr);
-    assert!(said.contains("expected a file of a data directory"), "{said}");
+    assert!(said.contains("is not a file of a data directory"), "{said}");
     assert!(said.contains("checkpoint/previous") && said.contains("partition.metadata"), "{said}");
     let metadata = dir.path().join("partition.metadata");
     fs::write(&metadata, "topic_id: x\n").expect("written");
@@ -204,7 +204,7 @@ fn power_failures_are_rehearsed_on_a_data_directory_that_stays_as_it_is() {
     assert_eq!(taken.status.code(), Some(2), "{}", text(&taken.stdout));
     assert!(text(&taken.stderr).contains("has topic orders"), "{}", text(&taken.stderr));
     let nowhere = sordini(["sim", "replay", file, "--seed", "1", "--image", "nowhere"], "");
-    assert!(text(&nowhere.stderr).contains("nowhere has no file .sordini"));
+    assert!(text(&nowhere.stderr).contains("nowhere is not a Sordini data directory"));
 }
 
 #[test]

@@ -49,7 +49,7 @@ fn a_group_goes_on_where_it_was_and_is_shown_reset_and_deleted() {
     let missing = shell.refused("group reset billing --to 0 --topic orders:1");
     assert!(missing.contains("expected a partition of orders from 0 to 0, got 1"), "{missing}");
     let nothing = shell.refused("group reset audit --to beginning");
-    assert!(nothing.contains("audit has committed nothing; name the topics"), "{nothing}");
+    assert!(nothing.contains("audit has no committed offsets; select topics"), "{nothing}");
     shell.ok("group reset audit --to 40 --topic orders --execute");
     assert_eq!(
         shell.ok("consume orders --group audit"),
@@ -111,9 +111,9 @@ fn what_cannot_be_combined_with_a_group_is_refused_with_the_reason() {
     let dir = scratch();
     let shell = shell(dir.path());
     let refused = shell.refused("consume orders --group billing --partition 1");
-    assert!(refused.contains("the group gives each member its partitions"), "{refused}");
+    assert!(refused.contains("the group assigns the partitions"), "{refused}");
     let refused = shell.refused("consume orders --group billing --from 17");
-    assert!(refused.contains("`sordini group reset` sets its offsets"), "{refused}");
+    assert!(refused.contains("change them with `sordini group reset`"), "{refused}");
     let both = shell.run("group reset billing --to 1 --shift 1", "");
     assert_eq!(both.status.code(), Some(2));
 }

@@ -124,8 +124,8 @@ fn records_keep_their_offsets_topics_their_settings_and_groups_their_place() {
     let out = import(&kafka, &data, &[]);
     let said = text(&out.stdout);
     assert!(out.status.success(), "{said}{}", text(&out.stderr));
-    assert!(said.contains("orders: colour=blue has no meaning here"), "{said}");
-    assert!(said.contains("User:bob: Invalid resourceType 9; it stays behind"), "{said}");
+    assert!(said.contains("orders: colour=blue is not supported"), "{said}");
+    assert!(said.contains("User:bob: Invalid resourceType 9; skipped"), "{said}");
     assert!(said.contains("2 topics with 3 partitions"), "{said}");
     assert!(contents(&kafka) == before, "Kafka's files were written to");
     let checked = sordini(["check", data.to_str().expect("UTF-8")], "");
@@ -173,7 +173,7 @@ fn what_cannot_be_read_is_named_and_left_out_only_when_asked() {
     let said = text(&out.stderr);
     assert!(!out.status.success() && said.contains("--skip-damaged"), "{said}");
     assert!(said.contains("orders-0/00000000000000000000.log: the batch at byte"), "{said}");
-    assert!(said.contains("orders-1: it is in none of these directories"), "{said}");
+    assert!(said.contains("orders-1: not found in these directories"), "{said}");
     assert!(!data.join("orders-0").exists(), "something was imported");
     let out = import(&kafka, &data, &["--skip-damaged"]);
     assert!(out.status.success(), "{}", text(&out.stderr));
@@ -190,7 +190,11 @@ fn what_cannot_be_read_is_named_and_left_out_only_when_asked() {
 fn only_a_log_directory_of_kafkas_is_taken() {
     let dir = scratch();
     let out = import(dir.path(), &dir.path().join("data"), &[]);
-    assert!(text(&out.stderr).contains("give what log.dirs names"), "{}", text(&out.stderr));
+    assert!(
+        text(&out.stderr).contains("pass the directories in log.dirs"),
+        "{}",
+        text(&out.stderr)
+    );
     let kafka = kafka(dir.path());
     let foreign = import(&kafka, &kafka, &[]);
     assert!(text(&foreign.stderr).contains("not Sordini's"), "{}", text(&foreign.stderr));
@@ -207,7 +211,7 @@ fn a_directory_in_use_gets_more_topics_and_those_of_zookeepers_days_have_no_sett
     let out = import(&kafka, &data, &[]);
     let said = text(&out.stdout);
     assert!(out.status.success(), "{said}{}", text(&out.stderr));
-    assert!(said.contains("no settings of topics"), "{said}");
+    assert!(said.contains("topic configs were not imported"), "{said}");
     let checked = sordini(["check", data.to_str().expect("UTF-8")], "");
     assert!(checked.status.success(), "{}", text(&checked.stdout));
     let shell = Shell { broker: Broker::start(&data, &["--set", "log.retention.ms=-1"]) };

@@ -29,6 +29,7 @@ mod hostile;
 mod http;
 mod image;
 mod import;
+mod kafka_habits;
 mod kill;
 mod layers;
 mod manual;

@@ -2,7 +2,9 @@
 
 use crate::broker::Broker;
 use crate::process::{DEADLINE, until};
-use crate::shell::{Shell, scratch, text};
+use crate::shell::{Shell, scratch, sordini, text};
+use crate::tester::Tester;
+use serde_json::{Value, json};
 use std::fs;
 use std::io::Write;
 use std::process::{Command, Stdio};
@@ -99,7 +101,10 @@ fn a_line_that_the_topic_does_not_take_ends_the_input_there() {
     let before: String = (0..1000).map(|i| format!("{i}\n")).collect();
     for (n, way) in ["", "--idempotent", "--acks 1", "--acks 0"].into_iter().enumerate() {
         let refused = shell.refused(&format!("produce t{n} {way} --file {}", file.display()));
-        assert!(refused.contains("stopped at line 1001, all before it is"), "{way}: {refused}");
+        assert!(
+            refused.contains("stopped at line 1001, all earlier lines were"),
+            "{way}: {refused}"
+        );
         assert!(refused.contains("(1000 lines)"), "{way}: {refused}");
         assert!(
             refused.contains("the topic's limit is 1048588 (max.message.bytes)"),
@@ -121,7 +126,7 @@ fn a_line_that_breaks_another_rule_ends_the_input_too() {
     shell.ok("topic create compacted --partitions 3 --config cleanup.policy=compact");
     let out = shell.run("produce compacted -k :", "a:1\nb:2\nno key\nc:3\n");
     let said = text(&out.stderr);
-    assert!(said.contains("stopped at line 3, all before it is stored (2 lines)"), "{said}");
+    assert!(said.contains("stopped at line 3, all earlier lines were stored (2 lines)"), "{said}");
     assert!(said.contains("it has no key"), "{said}");
     assert_eq!(shell.ok("consume compacted").lines().count(), 2);
     shell.ok("topic create long --config max.message.bytes=50000000");
@@ -138,7 +143,7 @@ fn a_batch_that_is_refused_as_a_whole_is_stored_up_to_the_line_that_is_to_blame(
     let dir = scratch();
     let shell = Shell::new(dir.path());
     let addr = shell.broker.addr.to_string();
-    for (topic, way) in [("plain", "--acks=all"), ("numbered", "--idempotent")] {
+    for (topic, way) in [("plain", "--no-idempotent"), ("numbered", "--idempotent")] {
         let mut child = Command::new(env!("CARGO_BIN_EXE_sordini"))
             .args(["produce", topic, way, "--broker", &addr])
             .stdin(Stdio::piped())
@@ -157,7 +162,10 @@ fn a_batch_that_is_refused_as_a_whole_is_stored_up_to_the_line_that_is_to_blame(
         drop(stdin);
         let out = child.wait_with_output().expect("it ends");
         let said = text(&out.stderr);
-        assert!(said.contains("stopped at line 3001, all before it is stored"), "{way}: {said}");
+        assert!(
+            said.contains("stopped at line 3001, all earlier lines were stored"),
+            "{way}: {said}"
+        );
         assert!(shell.ok(&format!("consume {topic}")) == format!("0\n{good}"), "{way}");
     }
 }
@@ -168,4 +176,84 @@ fn a_key_may_end_at_a_tab() {
     let shell = Shell::new(dir.path());
     shell.fed(r"produce t -k \t", "k\tv\n");
     assert_eq!(shell.ok("consume t --format %k=%v\\n"), "k=v\n");
+}
+
+#[test]
+fn a_lost_response_stores_a_record_once_unless_idempotence_is_off() {
+    let tester = Tester::start(&[]);
+    let broker = tester.main.to_string();
+    for (topic, option, stored) in [("a", "--quiet", "x\n"), ("b", "--no-idempotent", "x\nx\n")] {
+        tester
+            .order(&json!({ "match": { "api": "Produce" }, "when": "after", "do": "disconnect" }));
+        assert!(sordini(["produce", topic, option, "-b", &broker], "x\n").status.success());
+        assert_eq!(text(&sordini(["consume", topic, "-b", &broker], "").stdout), stored);
+    }
+}
+
+#[test]
+fn a_denied_producer_id_is_a_warning_unless_idempotence_was_required() {
+    let tester = Tester::start(&[]);
+    let broker = tester.main.to_string();
+    let produce = |option, fault: Value| {
+        tester.order(&json!({ "match": { "api": "InitProducerId" }, "do": fault }));
+        let out = sordini(["produce", "orders", option, "-b", &broker], "x\n");
+        (out.status.success(), text(&out.stderr))
+    };
+    let denied = json!({ "error": "CLUSTER_AUTHORIZATION_FAILED" });
+    let (is_stored, said) = produce("--quiet", denied.clone());
+    assert!(is_stored && said.contains("continuing without idempotence"), "{said}");
+    let (is_stored, said) = produce("--idempotent", denied);
+    assert!(!is_stored && said.contains("CLUSTER_AUTHORIZATION_FAILED"), "{said}");
+    assert_eq!(produce("--quiet", json!("disconnect")), (true, String::new()), "it is retried");
+}
+
+#[test]
+fn windows_text_is_cleaned_unless_raw_and_utf16_is_named() {
+    let dir = scratch();
+    let shell = Shell::new(dir.path());
+    let input = "\u{feff}k:v\r\nk:\r\nk:a\rb\r\n";
+    shell.fed("produce t -k : --empty-is-null", input);
+    assert_eq!(shell.ok("consume t --format %k=%v(%V);"), "k=v(1);k=(-1);k=a\rb(3);");
+    shell.fed("produce raw --raw", input);
+    assert_eq!(shell.ok("consume raw"), input);
+    let utf16 = "o\0n\0e\0\r\0\n\0";
+    let said = text(&shell.run("produce wide", utf16).stderr);
+    assert!(said.contains("nothing was stored") && said.contains("UTF-16"), "{said}");
+    shell.fed("produce wide --raw", utf16);
+}
+
+#[test]
+fn lines_without_the_key_separator_are_stored_with_a_warning() {
+    let dir = scratch();
+    let shell = Shell::new(dir.path());
+    let said = text(&shell.run("produce t -k : -q", "a:1\ntwo\nthree\n").stderr);
+    assert!(said.contains("line 2 has no key separator \":\""), "{said}");
+    assert!(said.contains("2 of 3 lines") && said.lines().count() == 2, "{said}");
+    assert_eq!(shell.ok("consume t"), "1\ntwo\nthree\n");
+}
+
+#[test]
+fn what_consume_prints_as_json_is_produced_again() {
+    let dir = scratch();
+    let shell = Shell::new(dir.path());
+    let records = [
+        json!({ "key": null, "value": { "hex": "00ff" }, "headers": [["h", "1"], ["h", null]] }),
+        json!({ "key": "k", "value": null }),
+        json!({ "key": "", "value": "two\r\nlines" }),
+    ];
+    let now = sordini_client::time::now_ms();
+    let line = |(offset, mut record): (i64, Value)| {
+        (record["topic"], record["partition"]) = (json!("t"), json!(2));
+        (record["offset"], record["timestamp"]) = (json!(offset), json!(now - 1000 * offset));
+        format!("{record}\n")
+    };
+    let lines: String = (0..).zip(records).map(line).collect();
+    shell.ok("topic create t --partitions 3");
+    shell.fed("produce t --json --keep-partition", &lines);
+    assert_eq!(shell.ok("consume t --json"), lines);
+    let said = text(&shell.run("produce one --json --keep-partition", &lines).stderr);
+    assert!(said.contains("stopped at line 1, nothing was stored"), "{said}");
+    let said = text(&shell.run("produce one --json", &format!("{lines}oops\n{lines}")).stderr);
+    assert!(said.contains("stopped at line 4, all earlier lines were stored"), "{said}");
+    assert_eq!(shell.ok("consume one --format %p%K,"), "0-1,01,00,");
 }

@@ -39,7 +39,7 @@ fn a_broker_that_loses_answers_but_no_records_is_good() {
     let out = sordini(["watch", "--seconds", "2", "--broker", &broker], "");
     assert!(out.status.success(), "{}", text(&out.stderr));
     let said = text(&out.stdout);
-    assert!(said.contains("0 records acknowledged, all there, once and in order"), "{said}");
+    assert!(said.contains("0 records acknowledged, all stored once and in order"), "{said}");
     assert!(!text(&sordini(["topic", "list", "--broker", &broker], "").stdout).contains("watch-"));
 }
 
@@ -55,7 +55,7 @@ fn what_was_acknowledged_and_never_stored_is_lost() {
     let out = interrupt(watch(&tester));
     assert_eq!(out.status.code(), Some(1), "{}", text(&out.stdout));
     let said = text(&out.stderr);
-    assert!(said.contains("remains:\n  partition ") && said.contains(": lost: "), "{said}");
+    assert!(said.contains("is kept:\n  partition ") && said.contains(": lost: "), "{said}");
     assert!(!said.contains("doubled") && !said.contains("out of order"), "{said}");
 }
 

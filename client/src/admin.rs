@@ -1,10 +1,13 @@
 //! Topic administration: create, delete, add partitions, describe and alter configs.
 
-use crate::{Cluster, Connection, check_code};
+use crate::{Cluster, Connection, Topic, check_code};
 use anyhow::{Context, Result, bail};
 use sordini_wire::message::create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic};
 use sordini_wire::message::create_topics::{
     CreatableTopic, CreatableTopicConfig, CreateTopicsRequest, CreateTopicsResponse,
+};
+use sordini_wire::message::delete_records::{
+    DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic,
 };
 use sordini_wire::message::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
 use sordini_wire::message::describe_configs::{
@@ -220,4 +223,37 @@ pub fn add_partitions(
         })?;
     }
     Ok(())
+}
+
+/// Deletes the records of a partition below `offset`, and returns its new log start offset.
+pub fn delete_records(
+    cluster: &mut Cluster,
+    topic: &Topic,
+    partition: i32,
+    offset: i64,
+) -> Result<i64> {
+    let (name, timeout) = (&topic.name, cluster.config().timeout);
+    let wanted =
+        DeleteRecordsPartition { partition_index: partition, offset, ..Default::default() };
+    let wanted =
+        DeleteRecordsTopic { name: name.clone(), partitions: vec![wanted], ..Default::default() };
+    let request = DeleteRecordsRequest {
+        topics: vec![wanted],
+        timeout_ms: CHANGE_MS_MAX,
+        ..Default::default()
+    };
+    cluster.with_retries(timeout, |cluster| {
+        let current = cluster.topic(name, false, timeout)?;
+        // The request names the topic, and its offset means nothing in a successor.
+        if current.id != topic.id {
+            bail!("the topic {name} was deleted and recreated");
+        }
+        let found = current.partitions.iter().find(|p| p.index == partition);
+        let leader = found.with_context(|| format!("{name} has no partition {partition}"))?.leader;
+        let response = cluster.broker(leader)?.call(&request)?;
+        let result = response.topics.into_iter().flat_map(|topic| topic.partitions).next();
+        let result = result.context("the DeleteRecords response is empty")?;
+        check_code(result.error_code, None, || format!("delete records of {name}-{partition}"))?;
+        Ok(result.low_watermark)
+    })
 }

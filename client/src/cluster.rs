@@ -99,6 +99,13 @@ pub struct Topic {
 }
 
 impl Topic {
+    /// The `wanted` partitions in order, which must exist; all partitions if it is empty.
+    pub fn select_partitions(&self, wanted: &[i32]) -> Result<Vec<i32>> {
+        wanted.iter().try_for_each(|index| self.check_partition(*index))?;
+        let all = self.partitions.iter().map(|partition| partition.index);
+        Ok(all.filter(|index| wanted.is_empty() || wanted.contains(index)).collect())
+    }
+
     /// Fails unless the topic has this partition.
     pub fn check_partition(&self, index: i32) -> Result<()> {
         let last = self.partitions.len() as i32 - 1;

@@ -1,6 +1,6 @@
 //! Offset lookups: earliest, latest and by timestamp.
 
-use crate::time::parse_ms;
+use crate::time::parse_time;
 use crate::{BrokerError, Cluster, Topic, check_code};
 use anyhow::{Context, Result, ensure};
 use sordini_wire::error::ErrorCode;
@@ -21,7 +21,7 @@ pub const EARLIEST: i64 = -2;
 pub const LATEST: i64 = -1;
 
 /// A position to start consuming from. Parsed from `beginning` (`earliest`), `end` (`latest`),
-/// `OFFSET`, `-N` or `@TIME`.
+/// `OFFSET`, `-N`, `@TIME` (see [`parse_time`]) or a relative time without the `@`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Start {
     /// The log start offset.
@@ -43,14 +43,17 @@ impl FromStr for Start {
         let wrong = || {
             format!(
                 "expected beginning, end, an offset, -N for N before the end, or @TIME \
-                 (milliseconds since 1970 or 2026-11-20T18:00:00Z), got {text:?}"
+                 (milliseconds since 1970, 2026-11-20T18:00:00Z or -1h), got {text:?}"
             )
         };
         Ok(match text {
             "beginning" | "earliest" => Start::Beginning,
             "end" | "latest" => Start::End,
             _ => match (text.strip_prefix('@'), text.strip_prefix('-')) {
-                (Some(time), _) => Start::Time(parse_ms(time).with_context(wrong)?),
+                (Some(time), _) => Start::Time(parse_time(time).with_context(wrong)?),
+                (_, Some(age)) if age.ends_with(char::is_alphabetic) => {
+                    Start::Time(parse_time(text).with_context(wrong)?)
+                }
                 (_, Some(before)) => {
                     Start::Before(before.parse::<u32>().with_context(wrong)?.into())
                 }

@@ -3,9 +3,9 @@
 use sordini_wire::message::Message;
 use sordini_wire::message::{
     add_partitions_to_txn, alter_user_scram_credentials, api_versions, consumer_group_describe,
-    create_acls, create_partitions, create_topics, delete_acls, delete_groups, delete_topics,
-    describe_acls, describe_cluster, describe_configs, describe_groups, describe_quorum,
-    describe_user_scram_credentials, end_txn, fetch, find_coordinator, heartbeat,
+    create_acls, create_partitions, create_topics, delete_acls, delete_groups, delete_records,
+    delete_topics, describe_acls, describe_cluster, describe_configs, describe_groups,
+    describe_quorum, describe_user_scram_credentials, end_txn, fetch, find_coordinator, heartbeat,
     incremental_alter_configs, init_producer_id, join_group, leave_group, list_groups,
     list_offsets, list_partition_reassignments, metadata, offset_commit, offset_fetch, produce,
     sasl_authenticate, sasl_handshake, sync_group,
@@ -34,6 +34,7 @@ pairs! {
     create_topics: CreateTopicsRequest => CreateTopicsResponse;
     delete_acls: DeleteAclsRequest => DeleteAclsResponse;
     delete_groups: DeleteGroupsRequest => DeleteGroupsResponse;
+    delete_records: DeleteRecordsRequest => DeleteRecordsResponse;
     delete_topics: DeleteTopicsRequest => DeleteTopicsResponse;
     describe_acls: DescribeAclsRequest => DescribeAclsResponse;
     describe_cluster: DescribeClusterRequest => DescribeClusterResponse;

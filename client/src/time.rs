@@ -8,6 +8,40 @@ pub fn now_ms() -> i64 {
     SystemTime::UNIX_EPOCH.elapsed().map_or(0, |since| since.as_millis() as i64)
 }
 
+/// Parses what [`parse_ms`] does, `now`, or a time before now such as `-90s` or `-1h30m`. The
+/// units are `ms`, `s`, `m`, `h`, `d` and `w`.
+pub fn parse_time(text: &str) -> Result<i64> {
+    let age = match text.strip_prefix('-') {
+        _ if text == "now" => 0,
+        Some(age) if age.ends_with(char::is_alphabetic) => duration_ms(age).with_context(|| {
+            format!("expected a relative time such as -90s, -1h30m or -7d, got {text:?}")
+        })?,
+        _ => return parse_ms(text),
+    };
+    // Negative timestamps have special meanings in ListOffsets.
+    Ok((now_ms() - age).max(0))
+}
+
+fn duration_ms(mut text: &str) -> Option<i64> {
+    let mut total: i64 = 0;
+    while !text.is_empty() {
+        let (number, rest) = text.split_at(text.find(|c: char| !c.is_ascii_digit())?);
+        let (unit, rest) = rest.split_at(rest.find(char::is_numeric).unwrap_or(rest.len()));
+        let unit_ms = match unit {
+            "ms" => 1,
+            "s" => 1000,
+            "m" => 60_000,
+            "h" => 3_600_000,
+            "d" => 86_400_000,
+            "w" => 604_800_000,
+            _ => return None,
+        };
+        total = total.checked_add(number.parse::<i64>().ok()?.checked_mul(unit_ms)?)?;
+        text = rest;
+    }
+    Some(total)
+}
+
 /// Parses milliseconds since the Unix epoch, or an RFC 3339 time with `Z` or an offset.
 pub fn parse_ms(text: &str) -> Result<i64> {
     if let Ok(number) = text.parse() {
@@ -94,6 +128,19 @@ pub fn rfc3339(milliseconds: i64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn relative_times_count_back_from_now() {
+        for (text, age) in [("now", 0), ("-5ms", 5), ("-1h30m", 5_400_000), ("-1w1d", 691_200_000)]
+        {
+            let (before, parsed, after) = (now_ms(), parse_time(text).unwrap(), now_ms());
+            assert!((before..=after).contains(&(parsed + age)), "{text}");
+        }
+        assert_eq!((parse_time("-9999w").unwrap(), parse_time("17").unwrap()), (0, 17));
+        for wrong in ["-h", "-1y", "-1.5h", "1h", "--1h", "-1h30", "-99999999999999w"] {
+            assert!(parse_time(wrong).is_err(), "{wrong}");
+        }
+    }
 
     #[test]
     fn times_are_read_with_zone_and_fraction() {

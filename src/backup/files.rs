@@ -43,7 +43,7 @@ impl Copy<'_> {
     /// Copies what the backup does not have. `tell` hears of every piece.
     pub fn run(&self, known: &mut Known, tell: &mut impl FnMut(u64)) -> Result<Copied> {
         if !self.to.exists() {
-            fs::create_dir(self.to).with_context(|| format!("make {}", self.to.display()))?;
+            fs::create_dir(self.to).with_context(|| format!("create {}", self.to.display()))?;
             let text = directory_owner::encode(&self.log.dir, &self.log.topic_id);
             let path = self.to.join("partition.metadata");
             let mut file = File::create(&path).with_context(|| format!("{}", path.display()))?;
@@ -87,7 +87,7 @@ impl Copy<'_> {
             if !is_named(&source, &from) {
                 return Ok(Copied::Gone);
             }
-            bail!("{} is not what was copied before: begin a new backup", to.display());
+            bail!("{} differs from the previous backup: back up to a new directory", to.display());
         }
         // An interrupted backup may have written more.
         target.set_len(has).with_context(named)?;

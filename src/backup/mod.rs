@@ -36,7 +36,7 @@ const PASSES_MAX: u32 = 20;
 /// `sordini backup`
 #[derive(Args, Debug)]
 pub struct BackupArgs {
-    /// The directory of the backup: a new one, or the last one, which then gets what is new
+    /// Backup directory: a new one, or a previous backup to update incrementally
     dir: PathBuf,
     /// The data directory of the running broker
     #[arg(long, short, value_name = "DIR", default_value = "sordini-data")]
@@ -54,7 +54,7 @@ pub fn run(args: &BackupArgs) -> Result<()> {
     let untouched = read_journal(&args.dir)?.iter().all(|(_, b)| b.iter().all(|byte| *byte == 0));
     ensure!(
         untouched,
-        "a broker has run in {}, so it is no backup any more: choose another directory",
+        "a broker has run in {}, so it is no longer a backup: choose another directory",
         args.dir.display()
     );
     let mut backup = Resting::open(&args.dir)?;
@@ -83,7 +83,7 @@ pub fn run(args: &BackupArgs) -> Result<()> {
         let bytes = checkpoint.logs.iter().map(missing).sum();
         ensure!(
             backup.free() > bytes,
-            "{} has {} of free space, and {} are to be copied",
+            "{} has {} free, but {} are needed",
             args.dir.display(),
             size(backup.free()),
             size(bytes)
@@ -133,12 +133,13 @@ pub fn run(args: &BackupArgs) -> Result<()> {
 fn refuse_stopped(data: &Path) -> Result<()> {
     let path = data.join(".lock");
     let lock = File::open(&path).with_context(|| {
-        format!("{} is no data directory: give that of the broker with --data", data.display())
+        format!("{} is not a data directory: pass the broker's with --data", data.display())
     })?;
     match lock.try_lock_shared() {
         Err(TryLockError::WouldBlock) => Ok(()),
         _ => bail!(
-            "no broker runs in {}: copy the whole directory with `cp -r`, or start the broker",
+            "no broker is running in {}: copy the whole directory with `cp -r`, or start the \
+             broker",
             data.display()
         ),
     }
@@ -148,8 +149,8 @@ fn refuse_strangers(checkpoint: &Checkpoint, backup: &Resting, dir: &Path) -> Re
     let metadata = metadata_of(checkpoint)?;
     ensure!(
         metadata.nodes().is_empty(),
-        "the broker belongs to a cluster, whose other nodes have its records: a node that comes \
-         back as it was would break promises that it has made since"
+        "a cluster node cannot be backed up: restoring a stale copy would undo its later votes and \
+         acknowledgements. Its records are replicated on the other nodes"
     );
     ensure!(
         backup.is_new || backup.metadata.cluster_id() == metadata.cluster_id(),
@@ -187,13 +188,13 @@ fn current(data: &Path) -> Result<Option<Checkpoint>> {
 fn next_checkpoint(data: &Path) -> Result<Checkpoint> {
     let before = number(data)?;
     let wish = data.join(CHECKPOINT_REQUEST);
-    File::create(&wish).with_context(|| format!("cannot make {}", wish.display()))?;
+    File::create(&wish).with_context(|| format!("cannot create {}", wish.display()))?;
     let asked = Instant::now();
     while wish.exists() {
         refuse_stopped(data)?;
         if asked.elapsed() > HEARD_WITHIN {
             let _ = fs::remove_file(&wish);
-            bail!("the broker in {} does not answer; is it an older version?", data.display());
+            bail!("the broker in {} does not respond; is it an older version?", data.display());
         }
         std::thread::sleep(LOOK);
     }

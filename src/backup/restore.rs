@@ -12,7 +12,7 @@ use crate::import::{Order, take};
 use crate::resting::Resting;
 use anyhow::{Context, Result, ensure};
 use clap::Args;
-use sordini_client::time::parse_ms;
+use sordini_client::time::parse_time;
 use sordini_core::metadata::{Fold, MetadataRecord, Resource};
 use sordini_core::partition::Saved;
 use sordini_core::seam::NodeId;
@@ -29,14 +29,14 @@ pub struct RestoreArgs {
     /// The new data directory
     #[arg(long, short, value_name = "DIR", default_value = "sordini-data")]
     data: PathBuf,
-    /// Leave out records later than this, and groups' and transactions' news since: milliseconds
-    /// since 1970, or 2026-11-20T18:00:00Z
-    #[arg(long, value_name = "TIME", value_parser = parse_ms)]
+    /// Point in time to restore to; later records, offset commits and transaction state are
+    /// omitted. Unix milliseconds, RFC 3339 (2026-11-20T18:00:00Z), or relative (-2h)
+    #[arg(long, value_name = "TIME", value_parser = parse_time, allow_hyphen_values = true)]
     until: Option<i64>,
-    /// Leave out a partition's records from this offset on, as orders-0=1234; may be repeated
+    /// Omit a partition's records from this offset on, such as orders-0=1234; may be repeated
     #[arg(long = "offset", value_name = "PARTITION=OFFSET", value_parser = place)]
     offsets: Vec<(String, i64)>,
-    /// Leave out what cannot be read, instead of restoring nothing
+    /// Skip unreadable data instead of failing
     #[arg(long)]
     skip_damaged: bool,
 }
@@ -45,7 +45,7 @@ pub struct RestoreArgs {
 pub fn run(args: &RestoreArgs) -> Result<()> {
     ensure!(
         args.dir.join("checkpoint").is_dir(),
-        "{} is no backup, which has a directory checkpoint",
+        "{} is not a backup: it has no checkpoint directory",
         args.dir.display()
     );
     let backup = Resting::open(&args.dir)?;
@@ -110,5 +110,5 @@ fn described(log: &SavedLog, epoch: Option<u32>, dir: &Path) -> Result<KafkaLog>
 fn place(text: &str) -> Result<(String, i64)> {
     let (name, offset) = text.split_once('=').context("expected PARTITION=OFFSET")?;
     let offset = offset.parse().ok().filter(|offset| *offset >= 0);
-    Ok((name.to_owned(), offset.context("an offset is a number from 0 on")?))
+    Ok((name.to_owned(), offset.context("the offset must be a non-negative number")?))
 }

@@ -103,7 +103,7 @@ pub struct BenchArgs {
     #[arg(long, value_name = "N")]
     partitions: Option<i32>,
     /// Nodes that keep each partition; without it as many as the cluster gives
-    #[arg(long, value_name = "N")]
+    #[arg(long, visible_alias = "replication-factor", value_name = "N")]
     replicas: Option<i16>,
     /// Topics; connections share them
     #[arg(long, value_name = "N", default_value_t = 1)]

@@ -68,7 +68,7 @@ impl FromStr for Format {
 fn place(letter: Option<char>) -> Result<Piece> {
     Ok(match letter {
         Some('k') => Piece::Key,
-        Some('v') => Piece::Value,
+        Some('v' | 's') => Piece::Value,
         Some('o') => Piece::Offset,
         Some('t') => Piece::Time,
         Some('T') => Piece::TimeMs,
@@ -77,8 +77,8 @@ fn place(letter: Option<char>) -> Result<Piece> {
         Some('n') => Piece::Topic,
         Some('K') => Piece::KeyLen,
         Some('V') => Piece::ValueLen,
-        Some(other) => bail!("expected one of %k %v %o %t %T %h %p %n %K %V %%, got %{other}"),
-        None => bail!("expected a letter behind %, or %% for a plain one"),
+        Some(other) => bail!("expected one of %k %v %s %o %t %T %h %p %n %K %V %%, got %{other}"),
+        None => bail!("expected a letter after %, or %% for a percent sign"),
     })
 }
 

@@ -13,10 +13,10 @@ use sordini_client::consumer::{GroupMember, MemberState};
 use sordini_client::group_offsets::committed;
 use sordini_client::is_disconnected;
 use sordini_client::offsets::{self, OffsetRange, Start};
-use sordini_client::{BrokerError, Cluster, Topic};
+use sordini_client::{BrokerError, Cluster, Topic, TopicPartition};
 use sordini_wire::error::ErrorCode;
 use sordini_wire::primitive::Str;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -35,45 +35,39 @@ const SETTLE_MAX: Duration = Duration::from_secs(10);
 const LEAVE_MAX: Duration = Duration::from_secs(1);
 
 /// What Ctrl-C is answered with.
-const LEAVING: &str =
-    "leaving the group; once more, and its members wait for the end of the session";
+const LEAVING: &str = "leaving the group; press Ctrl-C again to exit now, which delays the rebalance until the \
+     session times out";
 
 /// What --group cannot be combined with.
 pub fn check(args: &ConsumeArgs) -> Result<()> {
     ensure!(
         args.partition.is_empty(),
-        "--partition cannot be combined with --group: the group gives each member its partitions"
+        "--partition cannot be combined with --group, because the group assigns the partitions"
     );
     ensure!(
-        !matches!(args.from, Start::Offset(_)),
-        "--from OFFSET cannot be combined with --group, which goes on where it was; `sordini group \
-         reset` sets its offsets"
+        !matches!(args.start(), Start::Offset(_)),
+        "--from OFFSET cannot be combined with --group, which resumes from its committed offsets; \
+         change them with `sordini group reset`"
     );
     Ok(())
 }
 
 /// Reads as a member of a group.
-pub fn run(
-    args: &ConsumeArgs,
-    name: &str,
-    mut cluster: Cluster,
-    topic: Topic,
-    printer: Printer,
-) -> Result<()> {
+pub fn run(args: &ConsumeArgs, name: &str, mut cluster: Cluster, printer: Printer) -> Result<()> {
     let ends = match args.follow {
         true => None,
-        false => Some(ends(&mut cluster, &topic)?),
+        false => Some(ends(&mut cluster, &printer.topics)?),
     };
     interrupt::heed(LEAVING);
     let (now, timeout) = (Instant::now(), args.broker.timeout());
+    let names = printer.topics.iter().map(|topic| topic.name.clone()).collect();
     let mut share = Share {
         cluster,
-        member: GroupMember::new(Str::from(name), BTreeSet::from([topic.name.clone()]), timeout),
-        topic,
+        member: GroupMember::new(Str::from(name), names, timeout),
         timeout,
         printer,
         writer: Writer::new(io::stdout()),
-        from: args.from,
+        from: args.start(),
         ends,
         is_in: false,
         read: BTreeMap::new(),
@@ -90,16 +84,18 @@ pub fn run(
     done.and(left)
 }
 
-fn ends(cluster: &mut Cluster, topic: &Topic) -> Result<BTreeMap<i32, i64>> {
-    let indexes: Vec<i32> = topic.partitions.iter().map(|p| p.index).collect();
-    let ends = offsets::list(cluster, topic, &indexes, offsets::LATEST)?;
-    Ok(ends.into_iter().map(|(index, end)| (index, end.offset)).collect())
+fn ends(cluster: &mut Cluster, topics: &[Topic]) -> Result<BTreeMap<TopicPartition, i64>> {
+    let mut all = BTreeMap::new();
+    for topic in topics {
+        let ends = offsets::list(cluster, topic, &topic.select_partitions(&[])?, offsets::LATEST)?;
+        all.extend(ends.into_iter().map(|(index, end)| ((topic.name.clone(), index), end.offset)));
+    }
+    Ok(all)
 }
 
 /// A member and what it reads.
 struct Share {
     cluster: Cluster,
-    topic: Topic,
     /// How long a broker may be away.
     timeout: Duration,
     printer: Printer,
@@ -108,11 +104,11 @@ struct Share {
     /// Where to begin in a partition for which the group has committed nothing.
     from: Start,
     /// Where each partition is read to; `None` when following.
-    ends: Option<BTreeMap<i32, i64>>,
+    ends: Option<BTreeMap<TopicPartition, i64>>,
     /// Whether the cursors are what the group has given to the member.
     is_in: bool,
     /// What is to be committed next, by partition.
-    read: BTreeMap<i32, i64>,
+    read: BTreeMap<TopicPartition, i64>,
     /// When the member has said last that it is alive.
     beat: Instant,
     /// When it has committed last.
@@ -148,9 +144,8 @@ impl Share {
     /// Joins if need be, reads a little, and stays a member. False if everything is read.
     fn step(&mut self, has_room: bool) -> Result<bool> {
         if !self.is_in {
-            let Some(mut given) = self.member.join(&mut self.cluster)? else { return Ok(true) };
-            let partitions = given.remove(&self.topic.name).unwrap_or_default();
-            self.begin(&partitions)?;
+            let Some(given) = self.member.join(&mut self.cluster)? else { return Ok(true) };
+            self.begin(&given)?;
         }
         let reads = !self.printer.consumer.is_finished();
         if !reads && self.ends.is_some() {
@@ -163,11 +158,13 @@ impl Share {
             self.writer.give(std::mem::take(&mut self.printer.out));
             match round {
                 Err(error) if is_out_of_range(&error) => {
-                    eprintln!("sordini: {}; going on where --from says", story(&error));
+                    eprintln!("sordini: {}; resetting to the --from position", story(&error));
                     self.settle()?;
-                    let assigned = self.printer.consumer.positions().into_keys();
-                    let partitions: Vec<i32> = assigned.map(|(_, index)| index).collect();
-                    self.begin(&partitions)?;
+                    let mut assigned: BTreeMap<Str, Vec<i32>> = BTreeMap::new();
+                    for (topic, index) in self.printer.consumer.positions().into_keys() {
+                        assigned.entry(topic).or_default().push(index);
+                    }
+                    self.begin(&assigned)?;
                 }
                 round => round?,
             }
@@ -177,32 +174,36 @@ impl Share {
     }
 
     /// Takes over partitions: where the group was, or else where --from says.
-    fn begin(&mut self, partitions: &[i32]) -> Result<()> {
+    fn begin(&mut self, assigned: &BTreeMap<Str, Vec<i32>>) -> Result<()> {
         self.writer.forget();
         self.read.clear();
         self.printer.consumer.unassign();
-        let topic = self.cluster.topic(&self.topic.name, false, self.timeout)?;
-        ensure!(
-            topic.id == self.topic.id,
-            "the topic {} was deleted and created again while it was read; start over",
-            topic.name
-        );
-        self.topic = topic;
-        let (topic, group) = (&self.topic, self.member.group());
-        let all = committed(&mut self.cluster, [group.clone()].into(), self.timeout)?;
+        // If this fails halfway, the member must not take the remaining partitions for read.
+        self.is_in = false;
+        let group = self.member.group().clone();
+        let all = committed(&mut self.cluster, [group].into(), self.timeout)?;
         let all = all.into_values().next().expect("one group was asked for")?;
-        let places = offsets::resolve(&mut self.cluster, topic, partitions, self.from)?;
-        for partition in topic.partitions.iter().filter(|p| partitions.contains(&p.index)) {
-            let index = partition.index;
-            let OffsetRange { first, end, start } = places[&index];
-            let known = all.get(&(topic.name.clone(), index)).map(|committed| committed.offset);
-            let next = known.filter(|offset| (first..=end).contains(offset)).unwrap_or(start);
-            if known != Some(next) {
-                // Whoever has the partition after this member is to begin there too.
-                self.read.insert(index, next);
+        for topic in &mut self.printer.topics {
+            let current = self.cluster.topic(&topic.name, false, self.timeout)?;
+            ensure!(
+                current.id == topic.id,
+                "the topic {} was deleted and recreated; run the command again",
+                topic.name
+            );
+            *topic = current;
+            let Some(indexes) = assigned.get(&topic.name) else { continue };
+            for (index, range) in offsets::resolve(&mut self.cluster, topic, indexes, self.from)? {
+                let (partition, OffsetRange { first, end, start }) =
+                    ((topic.name.clone(), index), range);
+                let known = all.get(&partition).map(|committed| committed.offset);
+                let next = known.filter(|offset| (first..=end).contains(offset)).unwrap_or(start);
+                if known != Some(next) {
+                    // Whoever has the partition after this member is to begin there too.
+                    self.read.insert(partition.clone(), next);
+                }
+                let until = self.ends.as_ref().map(|ends| ends.get(&partition).map_or(0, |e| *e));
+                self.printer.consumer.assign(partition, next, until);
             }
-            let until = self.ends.as_ref().map(|ends| ends.get(&index).copied().unwrap_or(0));
-            self.printer.consumer.assign((topic.name.clone(), index), next, until);
         }
         self.is_in = true;
         Ok(())
@@ -234,13 +235,13 @@ impl Share {
     /// Commits what is written out.
     fn commit(&mut self) -> Result<MemberState> {
         self.committed = Instant::now();
-        self.read.extend(self.writer.written());
+        for ((topic, index), next) in self.writer.written() {
+            self.read.insert((self.printer.topics[topic].name.clone(), index), next);
+        }
         if self.read.is_empty() {
             return Ok(MemberState::Stable);
         }
-        let topic = &self.topic.name;
-        let read = self.read.iter().map(|(index, offset)| ((topic.clone(), *index), *offset));
-        let standing = self.member.commit(&mut self.cluster, &read.collect())?;
+        let standing = self.member.commit(&mut self.cluster, &self.read)?;
         if standing == MemberState::Stable {
             self.read.clear();
         }

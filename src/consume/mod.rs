@@ -1,4 +1,4 @@
-//! `sordini consume`: reads records of a topic and prints them.
+//! `sordini consume`: reads records of topics and prints them.
 //!
 //! Without --follow it reads what was there when it began, and ends. A broker that goes away is
 //! waited for, and reading goes on at the next offset.
@@ -9,7 +9,7 @@ mod writer;
 
 use crate::cli::BrokerArg;
 use crate::output::{OutputError, Progress, count};
-use anyhow::{Result, ensure};
+use anyhow::{Result, bail, ensure};
 use clap::Args;
 use format::Format;
 use sordini_client::consumer::Isolation;
@@ -22,42 +22,84 @@ use writer::Text;
 /// `sordini consume`
 #[derive(Args, Debug)]
 pub struct ConsumeArgs {
-    /// The topic
-    topic: String,
-    /// A partition; may be repeated; without it all of them
+    /// Topics to read
+    #[arg(value_name = "TOPIC", required_unless_present = "topic_options")]
+    topics: Vec<String>,
+    /// A topic, as Kafka's tools take it; may be repeated
+    #[arg(long = "topic", short, value_name = "TOPIC")]
+    topic_options: Vec<String>,
+    /// Read only this partition of each topic; may be repeated [default: all]
     #[arg(long, short)]
     partition: Vec<i32>,
-    /// Read as a member of this group: go on where it was, share the partitions with its other
-    /// members, and commit what is printed
+    /// Join this consumer group (-X group.id): resume from its committed offsets, and commit the
+    /// printed records
     #[arg(long, short, value_name = "NAME")]
     group: Option<String>,
-    /// Where to begin: beginning, end, OFFSET, -N (so many before the end), @TIME (ms or RFC 3339);
-    /// with --group only where the group has committed nothing
-    #[arg(long, value_name = "WHERE", default_value = "beginning", allow_hyphen_values = true)]
-    from: Start,
-    /// End after so many records
-    #[arg(long, short, value_name = "N")]
+    /// Start position: beginning, end, OFFSET, -N (N before the end), or @TIME (Unix milliseconds,
+    /// RFC 3339, or relative such as @-1h); with --group, only for partitions without a committed
+    /// offset [default: -X auto.offset.reset, beginning]
+    #[arg(long, short = 'o', visible_alias = "offset", value_name = "WHERE")]
+    #[arg(allow_hyphen_values = true)]
+    from: Option<Start>,
+    /// The same as --from beginning
+    #[arg(long, conflicts_with = "from")]
+    from_beginning: bool,
+    /// Exit after N records
+    #[arg(
+        long,
+        short,
+        visible_short_alias = 'n',
+        visible_alias = "max-messages",
+        value_name = "N"
+    )]
     count: Option<u64>,
-    /// Wait for new records at the end instead of ending there
+    /// Wait for new records instead of exiting at the end
     #[arg(long, short)]
     follow: bool,
-    /// Leave out the records of transactions that were aborted, and end before one that is open
+    /// Skip aborted transactions and stop before open ones (-X isolation.level=read_committed)
     #[arg(long)]
     committed: bool,
-    /// %k key, %v value, %o offset, %p partition, %t time, %T time in ms, %h headers, %n topic, %K
-    /// and %V lengths
+    /// Output template: %k key, %v or %s value, %o offset, %p partition, %t time, %T time in ms, %h
+    /// headers, %n topic, %K and %V lengths
     #[arg(long, value_name = "FORMAT", default_value = "%v\\n")]
     format: Format,
-    /// One JSON object a line instead of --format
+    /// Print one JSON object per record, which `produce --json` can read
     #[arg(long, conflicts_with = "format")]
     json: bool,
     #[command(flatten)]
     broker: BrokerArg,
 }
 
+impl ConsumeArgs {
+    /// Folds Kafka's spellings into the options that they stand for. An option overrides the `-X`
+    /// property.
+    fn normalize(&mut self) -> Result<()> {
+        self.topics.append(&mut self.topic_options);
+        self.topics.sort();
+        self.topics.dedup();
+        self.group = self.group.take().or(self.broker.take(&["group.id"])?);
+        let reset = self.broker.take(&["auto.offset.reset"])?;
+        self.from = self.from.or(self.from_beginning.then_some(Start::Beginning)).or(reset);
+        self.committed |= match self.broker.take::<String>(&["isolation.level"])?.as_deref() {
+            None | Some("read_uncommitted") => false,
+            Some("read_committed") => true,
+            Some(other) => {
+                bail!("-X isolation.level={other}: expected read_committed or read_uncommitted")
+            }
+        };
+        Ok(())
+    }
+
+    fn start(&self) -> Start {
+        self.from.unwrap_or(Start::Beginning)
+    }
+}
+
 /// A consumer whose records become text.
 struct Printer {
     consumer: Consumer,
+    /// Sorted by name. The text refers to a topic by its position here.
+    topics: Vec<Topic>,
     format: Format,
     json: bool,
     /// Records that may still be printed.
@@ -67,15 +109,17 @@ struct Printer {
 }
 
 /// Runs the command.
-pub fn run(args: ConsumeArgs) -> Result<()> {
+pub fn run(mut args: ConsumeArgs) -> Result<()> {
+    args.normalize()?;
     if args.group.is_some() {
         group::check(&args)?;
     }
     let mut cluster = args.broker.connect()?;
-    let topic = cluster.topic(&args.topic, false, args.broker.timeout())?;
+    let topics = args.topics.iter().map(|name| cluster.topic(name, false, args.broker.timeout()));
     let isolation = if args.committed { Isolation::ReadCommitted } else { Isolation::default() };
     let mut printer = Printer {
         consumer: Consumer::new(ConsumerConfig { isolation, ..ConsumerConfig::default() }),
+        topics: topics.collect::<Result<_>>()?,
         format: args.format.clone(),
         json: args.json,
         left: args.count.unwrap_or(u64::MAX),
@@ -83,9 +127,12 @@ pub fn run(args: ConsumeArgs) -> Result<()> {
         out: Text::default(),
     };
     if let Some(name) = &args.group {
-        return group::run(&args, name, cluster, topic, printer);
+        return group::run(&args, name, cluster, printer);
     }
-    let total = assign(&mut printer.consumer, &mut cluster, &topic, &args)?;
+    let mut total = 0;
+    for topic in &printer.topics {
+        total += assign(&mut printer.consumer, &mut cluster, topic, &args)?;
+    }
     // A bar between the records would be no help.
     let watched = !args.follow && !io::stdout().is_terminal();
     let mut progress = watched.then(|| Progress::pieces(total, "offsets"));
@@ -111,11 +158,9 @@ fn assign(
     topic: &Topic,
     args: &ConsumeArgs,
 ) -> Result<u64> {
-    args.partition.iter().try_for_each(|index| topic.check_partition(*index))?;
-    let mut indexes: Vec<i32> = topic.partitions.iter().map(|p| p.index).collect();
-    indexes.retain(|index| args.partition.is_empty() || args.partition.contains(index));
+    let indexes = topic.select_partitions(&args.partition)?;
     let mut total = 0;
-    for (index, range) in offsets::resolve(cluster, topic, &indexes, args.from)? {
+    for (index, range) in offsets::resolve(cluster, topic, &indexes, args.start())? {
         let OffsetRange { first, end, start } = range;
         ensure!(
             (first..=end).contains(&start),
@@ -132,12 +177,13 @@ impl Printer {
     /// Appends the next records to the text, as long as any may be printed.
     fn poll(&mut self, cluster: &mut Cluster) -> Result<()> {
         let before = self.consumer.positions();
+        let number = |name: &str| self.topics.partition_point(|topic| &*topic.name < name);
         let polled = self.consumer.try_poll(cluster, |record| {
             match self.json {
                 true => format::write_json(&record, &mut self.out.bytes),
                 false => self.format.write(&record, &mut self.out.bytes),
             }
-            self.out.mark(record.partition, record.offset + 1);
+            self.out.mark((number(record.topic), record.partition), record.offset + 1);
             self.printed += 1;
             self.left -= 1;
             if self.left == 0 { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
@@ -145,7 +191,7 @@ impl Printer {
         // Positions also pass transaction markers and aborted records.
         for (partition, position) in self.consumer.positions() {
             if before[&partition] != position {
-                self.out.mark(partition.1, position);
+                self.out.mark((number(&partition.0), partition.1), position);
             }
         }
         polled

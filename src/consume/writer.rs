@@ -14,6 +14,9 @@ use std::time::Duration;
 /// A write of so many bytes waits for a pipe that takes few, and no longer.
 const SLICE: usize = 4096;
 
+/// The position of a topic among those that are read, and a partition index.
+pub type Partition = (usize, i32);
+
 /// Text, and which records are in it.
 #[derive(Debug, Default)]
 pub struct Text {
@@ -27,7 +30,7 @@ pub struct Text {
 struct Mark {
     begin: u64,
     end: u64,
-    partition: i32,
+    partition: Partition,
     next: i64,
 }
 
@@ -39,7 +42,7 @@ impl Text {
     }
 
     /// All of the partition before offset `next` is in the text now.
-    pub fn mark(&mut self, partition: i32, next: i64) {
+    pub fn mark(&mut self, partition: Partition, next: i64) {
         let end = self.bytes.len() as u64;
         match self.marks.last_mut() {
             Some(last) if last.partition == partition && end - last.begin <= SLICE as u64 => {
@@ -122,7 +125,7 @@ impl Writer {
     }
 
     /// How far each partition was read in what is written; what was returned before is not again.
-    pub fn written(&mut self) -> BTreeMap<i32, i64> {
+    pub fn written(&mut self) -> BTreeMap<Partition, i64> {
         let bytes = self.done.0.lock().unwrap_or_else(PoisonError::into_inner).bytes;
         let mut written = BTreeMap::new();
         while let Some(mark) = self.marks.pop_front_if(|mark| mark.end <= bytes) {
@@ -156,7 +159,7 @@ mod tests {
         let mut text = Text::default();
         for record in 1..=1000 {
             text.bytes.extend_from_slice(&[b'x'; 1000]);
-            text.mark(record % 2, record.into());
+            text.mark((0, record % 2), record.into());
         }
         writer.give(text);
         let written = loop {
@@ -170,7 +173,7 @@ mod tests {
         assert!((1..500).contains(&furthest), "{written:?}");
         let reading = std::thread::spawn(move || io::copy(&mut reader, &mut io::sink()));
         assert!(writer.wait(0, Duration::from_secs(20)).unwrap());
-        assert_eq!(writer.written(), BTreeMap::from([(0, 1000), (1, 999)]));
+        assert_eq!(writer.written(), BTreeMap::from([((0, 0), 1000), ((0, 1), 999)]));
         writer.finish().unwrap();
         assert_eq!(reading.join().unwrap().unwrap(), 1_000_000);
     }

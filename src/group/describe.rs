@@ -20,10 +20,10 @@ const OTHER_KINDS: [&str; 2] = ["share", "streams"];
 /// `sordini group describe`
 #[derive(Args, Debug)]
 pub struct DescribeArgs {
-    /// Names of the groups; without them all groups
+    /// Group names [default: all groups]
     #[arg(value_name = "GROUP")]
     names: Vec<String>,
-    /// A JSON array
+    /// Print JSON
     #[arg(long)]
     json: bool,
     #[command(flatten)]
@@ -66,7 +66,7 @@ pub fn run(args: DescribeArgs) -> Result<()> {
         false => named(&args.names),
     };
     if names.is_empty() {
-        eprintln!("there are no groups; `sordini consume TOPIC --group NAME` makes one");
+        eprintln!("there are no groups; `sordini consume TOPIC --group NAME` creates one");
     }
     let (mut groups, mut refused) = (Vec::new(), Vec::new());
     let mut committed = group_offsets::committed(&mut cluster, names.clone(), wait)?;
@@ -175,7 +175,7 @@ fn in_words(name: &Str, group: &Group, rows: &[Row<'_>]) -> String {
         ]
     };
     if rows.is_empty() {
-        text += "\nit has committed nothing and reads no partition\n";
+        text += "\nno committed offsets and no assigned partitions\n";
     } else {
         text += "\n";
         text += &table(&headings, &rows.iter().map(cells).collect::<Vec<_>>());

@@ -33,13 +33,13 @@ pub enum GroupCommand {
     /// List the groups with their state, type and protocol
     #[command(after_help = LIST_EXAMPLES)]
     List(ListArgs),
-    /// Show how far groups have read, how far they lag behind, and which member reads what
+    /// Show committed offsets, consumer lag and member assignments
     #[command(after_help = DESCRIBE_EXAMPLES)]
     Describe(describe::DescribeArgs),
-    /// Set the offsets from which a group goes on; shows them first, and sets them with --execute
+    /// Reset a group's committed offsets; only previews the change without --execute
     #[command(after_help = RESET_EXAMPLES)]
     Reset(reset::ResetArgs),
-    /// Delete groups without members, and what they have committed
+    /// Delete empty groups and their committed offsets
     #[command(after_help = DELETE_EXAMPLES)]
     Delete(DeleteArgs),
 }
@@ -47,7 +47,7 @@ pub enum GroupCommand {
 /// `sordini group list`
 #[derive(Args, Debug)]
 pub struct ListArgs {
-    /// A JSON array
+    /// Print JSON
     #[arg(long)]
     json: bool,
     #[command(flatten)]
@@ -60,7 +60,7 @@ pub struct DeleteArgs {
     /// Names of the groups
     #[arg(required = true, value_name = "GROUP")]
     names: Vec<String>,
-    /// Do nothing for a group that does not exist
+    /// Do not fail if a group does not exist
     #[arg(long)]
     if_exists: bool,
     #[command(flatten)]
@@ -99,7 +99,7 @@ fn list(args: ListArgs) -> Result<()> {
         return Ok(print(&format!("{}\n", serde_json::to_string_pretty(&groups)?))?);
     }
     if groups.is_empty() {
-        eprintln!("there are no groups; `sordini consume TOPIC --group NAME` makes one");
+        eprintln!("there are no groups; `sordini consume TOPIC --group NAME` creates one");
         return Ok(());
     }
     let row = |g: &ListedGroup| {
@@ -171,24 +171,23 @@ Examples:
   sordini group list
   sordini group list --json --broker broker1.example:9092";
 
-const DESCRIBE_EXAMPLES: &str = "\
-Examples:
+const DESCRIBE_EXAMPLES: &str = "Examples:
   sordini group describe billing
   sordini group describe billing audit --json
   sordini group describe                                   all groups
 
-The lag is the number of offsets between what the group has committed and the end of the partition.";
+The lag is the partition's end offset minus the group's committed offset.";
 
-const RESET_EXAMPLES: &str = "\
-Examples:
-  sordini group reset billing --to beginning               shows what would change
-  sordini group reset billing --to beginning --execute     changes it
+const RESET_EXAMPLES: &str = "Examples:
+  sordini group reset billing --to beginning               preview the change
+  sordini group reset billing --to beginning --execute     apply it
   sordini group reset billing --to @2026-11-20T18:00:00Z --topic orders
+  sordini group reset billing --to @-1h                    replay the last hour
   sordini group reset billing --to 1000 --topic orders:0,3 two partitions
-  sordini group reset billing --to -10                     the last ten of each partition, once more
-  sordini group reset billing --shift -100                 a hundred before where the group is
+  sordini group reset billing --to -10                     replay the last ten of each partition
+  sordini group reset billing --shift -100                 go back 100 offsets
 
-The group must have no members, since they would go on where they are and commit that.";
+The group must be empty, because active members would overwrite the new offsets.";
 
 const DELETE_EXAMPLES: &str = "\
 Examples:

@@ -24,10 +24,11 @@ const NAMED_MAX: usize = 3;
 /// `sordini group reset`
 #[derive(Args, Debug)]
 pub struct ResetArgs {
-    /// Name of the group; one that does not exist yet is made with its offsets
+    /// Group name; a missing group is created
     #[arg(value_name = "GROUP")]
     name: String,
-    /// Where to go on: beginning, end, OFFSET, -N (so many before the end), @TIME (ms or RFC 3339)
+    /// New position: beginning, end, OFFSET, -N (N before the end), or @TIME (Unix milliseconds,
+    /// RFC 3339, or relative such as @-1h)
     #[arg(
         long,
         value_name = "WHERE",
@@ -35,17 +36,17 @@ pub struct ResetArgs {
         required_unless_present = "shift"
     )]
     to: Option<Start>,
-    /// So many offsets after where the group is, or before it if negative
+    /// Shift the committed offsets by N, which may be negative
     #[arg(long, value_name = "N", allow_hyphen_values = true, conflicts_with = "to")]
     shift: Option<i64>,
-    /// A topic, or some of its partitions as in orders:0,3; may be repeated; without it all that the
-    /// group has committed
+    /// Topic, optionally with partitions as in orders:0,3; may be repeated [default: all partitions
+    /// with a committed offset]
     #[arg(long = "topic", value_name = "TOPIC[:PARTITIONS]", value_parser = chosen)]
     topics: Vec<(String, Vec<i32>)>,
-    /// Set the offsets instead of showing them
+    /// Apply the change instead of previewing it
     #[arg(long)]
     execute: bool,
-    /// A JSON array of the partitions
+    /// Print JSON
     #[arg(long)]
     json: bool,
     #[command(flatten)]
@@ -92,9 +93,9 @@ pub fn run(args: ResetArgs) -> Result<()> {
         group_offsets::set(&mut cluster, &name, &new, wait).map_err(|error| {
             let refusal = error.downcast_ref::<BrokerError>();
             match refusal.is_some_and(|r| r.code == ErrorCode::UNKNOWN_MEMBER_ID) {
-                true => {
-                    error.context("somebody has joined the group meanwhile; stop its members first")
-                }
+                true => error.context(
+                    "a member has joined the group in the meantime; stop its members first",
+                ),
                 false => error,
             }
         })?;
@@ -104,7 +105,7 @@ pub fn run(args: ResetArgs) -> Result<()> {
         _ if args.execute => {
             eprintln!("{} of {name} set", count(plan.len() as u64, "offset"));
         }
-        Some(why) => eprintln!("nothing was changed; --execute will be refused: {why}"),
+        Some(why) => eprintln!("nothing was changed; --execute would fail: {why}"),
         None => eprintln!("nothing was changed; add --execute to set these offsets"),
     }
     Ok(())
@@ -127,8 +128,8 @@ fn busy(name: &Str, group: &Group) -> String {
     let more = if clients.len() > NAMED_MAX { ", ..." } else { "" };
     let clients = clients.into_iter().take(NAMED_MAX).collect::<Vec<_>>().join(", ");
     format!(
-        "the group {name} is in use by {} ({clients}{more}), who would go on where they are; stop \
-         them first",
+        "the group {name} is in use by {} ({clients}{more}), which would overwrite the new \
+         offsets; stop them first",
         count(group.members.len() as u64, "member")
     )
 }
@@ -147,7 +148,7 @@ fn plan(cluster: &mut Cluster, args: &ResetArgs, committed: &Offsets) -> Result<
         }
         ensure!(
             !wanted.is_empty(),
-            "the group {} has committed nothing; name the topics that are meant with --topic",
+            "the group {} has no committed offsets; select topics with --topic",
             args.name
         );
     }
@@ -172,8 +173,8 @@ fn plan(cluster: &mut Cluster, args: &ResetArgs, committed: &Offsets) -> Result<
                 Some(shift) => {
                     let old = old.with_context(|| {
                         format!(
-                            "the group has committed nothing for partition {index} of {name}, so \
-                             there is nothing to --shift; say where to go on with --to"
+                            "the group has no committed offset to --shift for partition {index} of \
+                             {name}; use --to"
                         )
                     })?;
                     old.saturating_add(shift)

@@ -85,8 +85,8 @@ impl Source {
         let properties = dir.join("meta.properties");
         let text = fs::read_to_string(&properties).with_context(|| {
             format!(
-                "{} is no log directory of Kafka's, which has a file meta.properties; give what \
-                 log.dirs names",
+                "{} is not a Kafka log directory (it has no meta.properties); pass the directories \
+                 in log.dirs",
                 dir.display()
             )
         })?;
@@ -94,7 +94,7 @@ impl Source {
         let id = id.map(|id| id.trim().to_owned());
         ensure!(
             self.cluster_id.is_none() || self.cluster_id == id,
-            "{} belongs to another cluster than the directories before it",
+            "{} belongs to a different cluster than the preceding directories",
             dir.display()
         );
         self.cluster_id = id;
@@ -136,7 +136,8 @@ impl KafkaLog {
             let name = entry.file_name().to_string_lossy().into_owned();
             if name.ends_with(".swap") {
                 bail!(
-                    "{} is half of a compaction: start Kafka once more and stop it in order",
+                    "{} is left from an unfinished compaction: start Kafka again and shut it down \
+                     cleanly",
                     entry.path().display()
                 );
             }
@@ -189,7 +190,7 @@ fn hold(dir: &Path) -> Result<Option<File>> {
     };
     match fcntl_lock(&file, FlockOperation::NonBlockingLockShared) {
         Err(Errno::AGAIN | Errno::ACCESS) => {
-            bail!("Kafka runs in {}: stop it first", dir.display())
+            bail!("Kafka is running in {}: stop it first", dir.display())
         }
         // A file system without locks has none that could be held.
         _ => Ok(Some(file)),

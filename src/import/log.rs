@@ -89,9 +89,9 @@ pub fn copy(
     course: &Course,
 ) -> Result<Moved> {
     let path = data.join(&*dir.name);
-    fs::create_dir(&path).with_context(|| format!("cannot make {}", path.display()))?;
+    fs::create_dir(&path).with_context(|| format!("cannot create {}", path.display()))?;
     let owner = path.join("partition.metadata");
-    let mut file = File::create(&owner).with_context(|| format!("make {}", owner.display()))?;
+    let mut file = File::create(&owner).with_context(|| format!("create {}", owner.display()))?;
     file.write_all(directory_owner::encode(&dir, &topic.0).as_bytes())?;
     file.sync_all()?;
     let mut copy = Move {
@@ -153,7 +153,7 @@ impl Move<'_> {
         let (mut bytes, mut at, mut wanted) = (Vec::new(), 0, PIECE_BYTES);
         let mut is_begun = false;
         loop {
-            ensure!(!self.course.is_over.load(Relaxed), "given up");
+            ensure!(!self.course.is_over.load(Relaxed), "cancelled");
             let missing = wanted.saturating_sub(bytes.len()) as u64;
             let came = (&mut file).take(missing).read_to_end(&mut bytes).with_context(named)?;
             self.course.bytes.fetch_add(came as u64, Relaxed);
@@ -188,7 +188,7 @@ impl Move<'_> {
         }
         // A file that was made longer in advance ends with zeroes.
         if bytes.iter().any(|byte| *byte != 0) {
-            self.damaged(from, &format!("it is cut off at byte {at}"));
+            self.damaged(from, &format!("truncated at byte {at}"));
         }
         self.saved.transactions.committed(self.saved.end);
         Ok(())
@@ -204,7 +204,7 @@ impl Move<'_> {
         match batch.check_crc() {
             Err(error) => Some(error.to_string()),
             Ok(()) if base < due as i64 || next <= base => {
-                Some(format!("offsets {base} to {next} where {due} comes"))
+                Some(format!("got offsets {base} to {next}, expected {due}"))
             }
             Ok(()) => None,
         }
@@ -221,7 +221,7 @@ impl Move<'_> {
             self.finish(base)?;
             let segment = Segment::new(Offset(base), Wall(from.written_ms));
             let path = self.dir.join(format!("{}.log", segment.name()));
-            let file = File::create(&path).with_context(|| format!("make {}", path.display()))?;
+            let file = File::create(&path).with_context(|| format!("create {}", path.display()))?;
             self.target = Some((Whole::new(segment), BufWriter::with_capacity(WRITE_BYTES, file)));
         }
         self.release(base)?;

@@ -40,17 +40,16 @@ const SPARE_BYTES: u64 = 256 << 20;
 /// `sordini import`
 #[derive(Args, Debug)]
 pub struct ImportArgs {
-    /// A log directory of the stopped node, as its log.dirs names it; all of them, if there are
-    /// several
+    /// The stopped node's log directories: every entry of its log.dirs
     #[arg(required = true, value_name = "DIR")]
     dirs: Vec<PathBuf>,
-    /// The data directory that takes it all: a new one, or that of a stopped broker
+    /// Target data directory: a new one, or that of a stopped broker
     #[arg(long, short, value_name = "DIR", default_value = "sordini-data")]
     data: PathBuf,
-    /// Number of the node that a new data directory is for
+    /// Node ID for a new data directory
     #[arg(long, value_name = "NUMBER", default_value_t = 1)]
     node: i32,
-    /// Leave out what cannot be read, instead of importing nothing
+    /// Skip unreadable data instead of failing
     #[arg(long)]
     skip_damaged: bool,
 }
@@ -113,20 +112,20 @@ pub fn take(mut source: Source, order: &Order<'_>) -> Result<()> {
     let bytes = jobs.iter().filter_map(|job| job.from).map(KafkaLog::bytes).sum();
     ensure!(
         target.free() > bytes + SPARE_BYTES,
-        "{} has {} of free space, and {} are to be copied",
+        "{} has {} free, but {} are needed",
         data.display(),
         size(target.free()),
         size(bytes)
     );
-    interrupt::heed("Ending; a second Ctrl-C ends at once.");
+    interrupt::heed("stopping; press Ctrl-C again to exit now");
     let mut left = String::new();
     let is_founded = target.metadata.cluster_id().is_some();
     if !is_founded {
-        let id = source.cluster_id.clone().context("meta.properties names no cluster.id")?;
+        let id = source.cluster_id.clone().context("meta.properties has no cluster.id")?;
         apply(&mut target.metadata, MetadataRecord::ClusterId { id })?;
         left += &enter_rights(&mut target.metadata, &source)?;
     } else if source.metadata.as_ref().is_some_and(|known| !known.rights.is_empty()) {
-        left += "access control lists, quotas and passwords stay behind: set them again\n";
+        left += "ACLs, quotas and SCRAM credentials were not imported: set them again\n";
     }
     let before = (target.checkpoint.clone(), target.metadata.clone());
     announce(&mut target, &jobs, node)?;
@@ -138,9 +137,8 @@ pub fn take(mut source: Source, order: &Order<'_>) -> Result<()> {
         }
         ensure!(
             damage.is_empty() || order.skip_damaged,
-            "{} cannot be read, named above, and nothing was copied; --skip-damaged copies the \
-             rest",
-            count(damage.len() as u64, "place")
+            "{} cannot be read (see above), so nothing was copied; --skip-damaged copies the rest",
+            count(damage.len() as u64, "corrupt location")
         );
         Ok(moved)
     });
@@ -166,7 +164,7 @@ pub fn take(mut source: Source, order: &Order<'_>) -> Result<()> {
     target.commit()?;
     target.commit()?;
     left += &format!(
-        "{} with {} ({}) are in {}\n",
+        "copied {} with {} ({}) to {}\n",
         count(topics, "topic"),
         count(partitions, "partition"),
         size(bytes),
@@ -181,14 +179,14 @@ fn refuse_known(source: &Source, metadata: &Metadata, data: &Path) -> Result<()>
     let known: Vec<&str> = source.topics.keys().filter(is_known).map(String::as_str).collect();
     if let Some(internal) = known.iter().find(|name| is_internal(name)) {
         bail!(
-            "{} has a topic {internal} of its own, and two cannot be mixed: import into a new \
+            "{} already has the topic {internal}, and the two cannot be merged: import into a new \
              directory",
             data.display()
         );
     }
     if !known.is_empty() {
         bail!(
-            "{} has these topics already: {}; delete them, or import into another directory",
+            "{} already has these topics: {}; delete them, or import into another directory",
             data.display(),
             known.join(", ")
         );
@@ -198,7 +196,7 @@ fn refuse_known(source: &Source, metadata: &Metadata, data: &Path) -> Result<()>
             bail!("topic {name} differs from {} only in dots and underscores", other.name);
         }
         if let Some(other) = metadata.topic_by_id(topic.id) {
-            bail!("topic {name} is there already, as {}", other.name);
+            bail!("topic {name} already exists as {}", other.name);
         }
     }
     Ok(())
@@ -284,7 +282,7 @@ fn copy_one(job: &Job<'_>, data: &Path, course: &Course) -> Result<Moved> {
             saved: Default::default(),
             producer_id: -1,
             damage: vec![format!(
-                "{}: it is in none of these directories; those of other nodes may be given too",
+                "{}: not found in these directories; add the log directories of other nodes",
                 job.dir.name
             )],
         }),
@@ -297,7 +295,7 @@ fn enter_rights(metadata: &mut Metadata, source: &Source) -> Result<String> {
     let Some(known) = &source.metadata else { return Ok(String::new()) };
     let (records, strange) = known.rights.records();
     records.into_iter().try_for_each(|record| apply(metadata, record))?;
-    Ok(strange.into_iter().map(|what| format!("{what}; it stays behind\n")).collect())
+    Ok(strange.into_iter().map(|what| format!("{what}; skipped\n")).collect())
 }
 
 /// Creates the topics. Returns what was left behind, for people.
@@ -317,7 +315,7 @@ fn enter_topics(
         apply(metadata, MetadataRecord::TopicCreated { topic: *id, name: name.clone() })?;
         for (key, value) in &settings {
             if table::topic(key).is_none_or(|row| row.parse(value).is_err()) {
-                left += &format!("{name}: {key}={value} has no meaning here and stays behind\n");
+                left += &format!("{name}: {key}={value} is not supported and was skipped\n");
                 continue;
             }
             let (resource, key, value) = (Resource::topic(name), key.clone(), value.clone());
@@ -336,7 +334,8 @@ fn enter_topics(
         apply(metadata, MetadataRecord::ProducerIdBlock { next })?;
     }
     if source.metadata.is_none() {
-        left += "there is no metadata log of KRaft, so no settings of topics: set them again\n";
+        left +=
+            "no KRaft metadata log was found, so topic configs were not imported: set them again\n";
     }
     Ok(left)
 }

@@ -52,7 +52,7 @@ impl Rights {
                 };
                 let known = acl(&asked).map_err(|why| {
                     let why = why.message.unwrap_or_default();
-                    format!("an entry of the access control list for {}: {why}", asked.principal)
+                    format!("an ACL for {}: {why}", asked.principal)
                 });
                 self.acls.insert(id, known);
             }

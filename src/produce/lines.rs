@@ -17,6 +17,8 @@ const QUEUE_PIECES: usize = 8;
 const PIECE_BYTES: usize = 64 << 10;
 /// The longest line that is read: no broker takes one that is longer, and memory is bounded.
 const LINE_BYTES_MAX: u64 = 1 << 30;
+/// The byte-order mark that Windows programs put at the start of UTF-8 text.
+const UTF8_BOM: &[u8] = b"\xef\xbb\xbf";
 
 /// How a line becomes a record.
 #[derive(Clone, Debug, Default)]
@@ -43,13 +45,13 @@ impl Shape {
 /// Pieces of the input, each some whole lines without the last line's end.
 pub type Pieces = Receiver<Result<Vec<u8>>>;
 
-/// Starts to read a file, or standard input. The size is that of the file.
-pub fn read(file: Option<&PathBuf>) -> Result<(Pieces, Option<u64>)> {
+/// Starts to read a file, or standard input. The size is that of the file. Unless `raw`, a
+/// UTF-8 byte-order mark is dropped and UTF-16 is an error.
+pub fn read(file: Option<&PathBuf>, raw: bool) -> Result<(Pieces, Option<u64>)> {
     let (input, size): (Box<dyn Read + Send>, _) = match file {
         Some(path) => {
-            let opened = File::open(path).with_context(|| {
-                format!("cannot open {}, expected a readable file", path.display())
-            })?;
+            let opened =
+                File::open(path).with_context(|| format!("cannot open {}", path.display()))?;
             let size = opened.metadata()?.len();
             (Box::new(opened), Some(size))
         }
@@ -59,15 +61,32 @@ pub fn read(file: Option<&PathBuf>) -> Result<(Pieces, Option<u64>)> {
     thread::spawn(move || {
         let input = BufReader::with_capacity(PIECE_BYTES, input);
         let mut input = Input { input, has_ended: false };
+        let mut next = if raw { input.piece() } else { input.first_text() };
         // The sender is gone when the command has failed: nobody wants the rest.
-        while let Some(piece) = input.piece().context("cannot read the input").transpose() {
+        while let Some(piece) = next.context("cannot read the input").transpose() {
             let failed = piece.is_err();
             if sender.send(piece).is_err() || failed {
                 return;
             }
+            next = input.piece();
         }
     });
     Ok((pieces, size))
+}
+
+/// The lines of a piece. Unless `raw`, a line loses the CR of its CRLF.
+pub fn split(piece: &[u8], raw: bool) -> impl Iterator<Item = &[u8]> {
+    let lines = piece.split(|b| *b == b'\n');
+    lines.map(move |line| line.strip_suffix(b"\r").filter(|_| !raw).unwrap_or(line))
+}
+
+/// Whether the first line has a UTF-16 byte-order mark, or is ASCII with a NUL beside each byte.
+fn is_utf16(line: &[u8]) -> bool {
+    let units = line.as_chunks::<2>().0;
+    let is_ascii = |byte: u8| byte.is_ascii_graphic() || byte.is_ascii_whitespace();
+    let has_nul_at = |at: usize| units.iter().all(|unit| unit[at] == 0 && is_ascii(unit[1 - at]));
+    matches!(units.first(), Some([0xff, 0xfe] | [0xfe, 0xff]))
+        || units.len() >= 3 && (has_nul_at(0) || has_nul_at(1))
 }
 
 /// What is read. A terminal goes on after its end, which is therefore heard once.
@@ -77,6 +96,21 @@ struct Input<R> {
 }
 
 impl<R: BufRead> Input<R> {
+    /// The first piece of an input that is meant as text.
+    fn first_text(&mut self) -> io::Result<Option<Vec<u8>>> {
+        let Some(mut piece) = self.piece()? else { return Ok(None) };
+        if split(&piece, true).next().is_some_and(is_utf16) {
+            let why = "it is UTF-16; convert it with `iconv -f UTF-16 -t UTF-8`, or pass --raw to \
+                       store its bytes unchanged";
+            return Err(io::Error::new(io::ErrorKind::InvalidData, why));
+        }
+        if piece.starts_with(UTF8_BOM) {
+            piece.drain(..UTF8_BOM.len());
+        }
+        // An editor may write the mark into an empty file, which has no line.
+        Ok(Some(piece).filter(|piece| !(piece.is_empty() && self.has_ended)))
+    }
+
     /// The whole lines that are in the buffer, or else the next line however long it is.
     fn piece(&mut self) -> io::Result<Option<Vec<u8>>> {
         if self.has_ended {
@@ -96,7 +130,7 @@ impl<R: BufRead> Input<R> {
         (&mut self.input).take(LINE_BYTES_MAX + 1).read_until(b'\n', &mut line)?;
         if line.pop_if(|last| *last == b'\n').is_none() {
             if line.len() as u64 > LINE_BYTES_MAX {
-                let why = "expected lines of at most 1 GiB, a longer one came";
+                let why = "a line is longer than 1 GiB";
                 return Err(io::Error::new(io::ErrorKind::InvalidData, why));
             }
             self.has_ended = true;
@@ -146,6 +180,21 @@ mod tests {
         assert!(separator("").is_err());
     }
 
+    #[test]
+    fn text_loses_its_byte_order_mark_and_utf16_is_named() {
+        // One byte per read, so that a mark arrives in pieces.
+        let first = |input: &[u8]| {
+            Input { input: BufReader::with_capacity(1, input), has_ended: false }.first_text()
+        };
+        assert_eq!(first(b"\xef\xbb\xbfa\nb").unwrap(), Some(b"a".to_vec()));
+        assert_eq!(first(b"\xef\xbb\xbf\n").unwrap(), Some(Vec::new()));
+        assert_eq!(first(b"\xef\xbb\xbf").unwrap(), None);
+        assert!(first(b"\0\0\0\0\0\x01\n").is_ok(), "binary data is not UTF-16");
+        for utf16 in [&b"\xff\xfea\0"[..], b"\xfe\xff\0a", b"a\0b\0c\0\n\0", b"\0a\0b\0c\0\n"] {
+            assert!(first(utf16).unwrap_err().to_string().contains("UTF-16"), "{utf16:?}");
+        }
+    }
+
     /// Says that it has ended, and then goes on, as a terminal does.
     struct Terminal(Vec<&'static [u8]>);
 
@@ -182,7 +231,7 @@ mod tests {
         text += &"y".repeat(3 * PIECE_BYTES);
         text += "\n\nlast without an end";
         file.write_all(text.as_bytes()).unwrap();
-        let (pieces, size) = read(Some(&file.path().to_owned())).unwrap();
+        let (pieces, size) = read(Some(&file.path().to_owned()), false).unwrap();
         assert_eq!(size, Some(text.len() as u64));
         let pieces: Vec<Vec<u8>> = pieces.iter().map(|p| p.unwrap()).collect();
         let lines: Vec<&[u8]> = pieces.iter().flat_map(|p| p.split(|b| *b == b'\n')).collect();

@@ -2,16 +2,18 @@
 //!
 //! Lines are batched while more of them are at hand, and sent as soon as none is.
 
+mod json;
 mod lines;
 
 use crate::cli::BrokerArg;
-use crate::output::{Progress, count, size};
+use crate::output::{Progress, count, size, story};
 use crate::topic::pair;
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use clap::Args;
+use json::JsonRecord;
 use lines::{Shape, separator};
 use sordini_client::producer::{Acks, Summary};
-use sordini_client::{Codec, Producer, ProducerConfig, Record};
+use sordini_client::{Codec, Producer, ProducerConfig, Record, Topic};
 use std::io::{self, IsTerminal};
 use std::path::PathBuf;
 use std::sync::mpsc::TryRecvError;
@@ -20,36 +22,54 @@ use std::time::{Duration, Instant};
 /// `sordini produce`
 #[derive(Args, Debug)]
 pub struct ProduceArgs {
-    /// The topic; created if it does not exist and the broker creates topics (auto.create.topics.enable)
-    topic: String,
+    /// Topic; created if it is missing and the broker has auto.create.topics.enable
+    #[arg(required_unless_present = "topic_option")]
+    topic: Option<String>,
+    /// The topic, as Kafka's tools take it
+    #[arg(long = "topic", short, value_name = "TOPIC", conflicts_with = "topic")]
+    topic_option: Option<String>,
     /// Read lines from this file instead of standard input
     #[arg(long, value_name = "PATH")]
     file: Option<PathBuf>,
-    /// What divides key and value of a line, such as : or \t; without it a line is a value
+    /// Split each line into key and value at this separator, such as : or \t
     #[arg(long, short, value_name = "TEXT", value_parser = separator)]
     key_separator: Option<String>,
-    /// An empty value is null, which deletes its key in a compacted topic
+    /// Send an empty value as null: a tombstone in a compacted topic
     #[arg(long)]
     empty_is_null: bool,
-    /// A header of every record; may be repeated
+    /// Keep every byte except the LF: do not strip a byte-order mark or the CR of CRLF, and do not
+    /// reject UTF-16
+    #[arg(long)]
+    raw: bool,
+    /// Read the output of `consume --json`, keeping keys, values, headers and timestamps
+    #[arg(long, conflicts_with_all = ["key_separator", "empty_is_null", "raw"])]
+    json: bool,
+    /// With --json, send each record to the partition that it names
+    #[arg(long, requires = "json", conflicts_with = "partition")]
+    keep_partition: bool,
+    /// Add a header to every record; may be repeated
     #[arg(long = "header", short = 'H', value_name = "KEY=VALUE", value_parser = pair)]
     headers: Vec<(String, String)>,
-    /// The partition; without it that of the key, or one after the other
+    /// Target partition [default: the hash of the key, or each partition in turn]
     #[arg(long, short)]
     partition: Option<i32>,
-    /// Who must hold a record before it counts: all, 1 (the leader), 0 (nobody)
-    #[arg(long, default_value = "all")]
-    acks: Acks,
-    /// none, gzip, snappy, lz4 or zstd
-    #[arg(long, default_value_t = Codec::None, value_parser = |name: &str| name.parse::<Codec>())]
-    compression: Codec,
-    /// Number the records, so that one sent twice is stored once
+    /// Required acknowledgements: all, 1 (the leader) or 0 (none) [default: -X acks, all]
+    #[arg(long)]
+    acks: Option<Acks>,
+    /// Compression codec: none, gzip, snappy, lz4 or zstd [default: -X compression.type, none]
+    #[arg(long, value_parser = |name: &str| name.parse::<Codec>())]
+    compression: Option<Codec>,
+    /// Require idempotence (-X enable.idempotence=true); by default it is used with --acks all if
+    /// the broker allows it
     #[arg(long)]
     idempotent: bool,
-    /// Bytes of a batch, about; no more than the topic takes
-    #[arg(long, value_name = "BYTES", default_value_t = 256 << 10)]
-    batch_bytes: usize,
-    /// Say nothing at the end
+    /// Disable idempotence (-X enable.idempotence=false), so that a retry may store duplicates
+    #[arg(long, conflicts_with = "idempotent")]
+    no_idempotent: bool,
+    /// Target batch size, capped at the topic's limit [default: -X batch.size, 262144]
+    #[arg(long, value_name = "BYTES")]
+    batch_bytes: Option<usize>,
+    /// Do not print the summary
     #[arg(long, short)]
     quiet: bool,
     #[command(flatten)]
@@ -57,26 +77,22 @@ pub struct ProduceArgs {
 }
 
 /// Runs the command.
-pub fn run(args: ProduceArgs) -> Result<()> {
-    let acks = args.acks;
-    ensure!(
-        !args.idempotent || acks == Acks::All,
-        "--idempotent needs --acks all, since only then is a record known to be stored"
-    );
-    let config = ProducerConfig {
-        acks,
-        idempotent: args.idempotent,
-        compression: args.compression,
-        batch_bytes: args.batch_bytes,
-        timeout: args.broker.timeout(),
-        ..ProducerConfig::default()
-    };
-    let mut producer = Producer::new(args.broker.connect()?, &args.topic, config)?;
+pub fn run(mut args: ProduceArgs) -> Result<()> {
+    let config = config(&mut args)?;
+    let topic = args.topic.as_ref().or(args.topic_option.as_ref()).expect("one is required");
+    let acks = config.acks;
+    let mut producer = Producer::new(args.broker.connect()?, topic, config)?;
     if let Some(partition) = args.partition {
         producer.topic().check_partition(partition)?;
     }
+    if let Some(why) = producer.idempotence_denied().map(story) {
+        eprintln!(
+            "sordini: warning: {why}; continuing without idempotence, so a retry may store \
+             duplicates (--no-idempotent skips this attempt)"
+        );
+    }
     let since = Instant::now();
-    if let Err(error) = send_lines(&args, &mut producer) {
+    if let Err(error) = send_lines(&args, acks, &mut producer) {
         return Err(match producer.failed_record() {
             Some(line) => error.context(stopped_at(line, producer.summary(), acks)),
             None => error,
@@ -88,19 +104,39 @@ pub fn run(args: ProduceArgs) -> Result<()> {
     Ok(())
 }
 
+/// The producer's options. As in Kafka's tools, an option overrides the `-X` property.
+fn config(args: &mut ProduceArgs) -> Result<ProducerConfig> {
+    let (broker, default) = (&mut args.broker, ProducerConfig::default());
+    let acks = args.acks.or(broker.take(&["acks", "request.required.acks"])?).unwrap_or(Acks::All);
+    let flag = (args.idempotent || args.no_idempotent).then_some(args.idempotent);
+    let idempotent = flag.or(broker.take(&["enable.idempotence"])?);
+    ensure!(idempotent != Some(true) || acks == Acks::All, "--idempotent needs --acks all");
+    let compression = broker.take(&["compression.type", "compression.codec"])?;
+    let batch_bytes = broker.take(&["batch.size"])?;
+    Ok(ProducerConfig {
+        acks,
+        idempotent: idempotent.unwrap_or(acks == Acks::All),
+        idempotence_optional: idempotent.is_none(),
+        compression: args.compression.or(compression).unwrap_or(default.compression),
+        batch_bytes: args.batch_bytes.or(batch_bytes).unwrap_or(default.batch_bytes),
+        timeout: broker.timeout(),
+        ..default
+    })
+}
+
 /// Sends each line of the input as one record.
-fn send_lines(args: &ProduceArgs, producer: &mut Producer) -> Result<()> {
+fn send_lines(args: &ProduceArgs, acks: Acks, producer: &mut Producer) -> Result<()> {
     if args.file.is_none() && io::stdin().is_terminal() && !args.quiet {
-        eprintln!("each line is a record; Ctrl-D ends");
+        eprintln!("each line is a record; press Ctrl-D to finish");
     }
     let shape =
         Shape { key_separator: args.key_separator.clone(), empty_is_null: args.empty_is_null };
     let headers: Vec<(&[u8], Option<&[u8]>)> =
         args.headers.iter().map(|(k, v)| (k.as_bytes(), Some(v.as_bytes()))).collect();
     let template = Record { headers: &headers, partition: args.partition, ..Record::default() };
-    let (pieces, size) = lines::read(args.file.as_ref())?;
+    let (pieces, size) = lines::read(args.file.as_ref(), args.raw)?;
     let mut progress = size.map(Progress::bytes);
-    let mut done = 0;
+    let (mut done, mut number, mut keyless) = (0, 0_u64, 0);
     loop {
         let piece = match pieces.try_recv() {
             Ok(piece) => piece,
@@ -111,24 +147,66 @@ fn send_lines(args: &ProduceArgs, producer: &mut Producer) -> Result<()> {
                 piece
             }
         };
-        let piece = match piece {
-            Ok(piece) => piece,
-            Err(error) => {
-                producer.flush()?;
-                let summary = producer.summary();
-                return Err(error.context(stopped_at(summary.records + 1, summary, args.acks)));
-            }
-        };
+        let piece = piece.or_else(|error| stop(producer, acks, error))?;
         done += piece.len() as u64 + 1;
-        for line in piece.split(|b| *b == b'\n') {
+        for line in lines::split(&piece, args.raw) {
+            number += 1;
+            if args.json {
+                let record = decode(line, args, producer.topic());
+                let record = record.or_else(|error| stop(producer, acks, error))?;
+                send_decoded(producer, &record, template)?;
+                continue;
+            }
             let (key, value) = shape.cut(line);
+            if let (None, Some(separator)) = (key, &args.key_separator) {
+                keyless += 1;
+                if keyless == 1 {
+                    eprintln!(
+                        "sordini: warning: line {number} has no key separator {separator:?}, so \
+                         its key is null"
+                    );
+                }
+            }
             producer.send(Record { key, value, ..template })?;
         }
         if let Some(progress) = &mut progress {
             progress.set(done);
         }
     }
+    if keyless > 1 {
+        eprintln!("sordini: warning: {keyless} of {number} lines have no key separator");
+    }
     producer.flush()
+}
+
+/// A line of `--json` input, with the partition that it goes to.
+fn decode(line: &[u8], args: &ProduceArgs, topic: &Topic) -> Result<JsonRecord> {
+    let record = JsonRecord::parse(line)?;
+    // In a topic of another size, the old partition would not match the hash of the key.
+    if !args.keep_partition {
+        return Ok(JsonRecord { partition: args.partition, ..record });
+    }
+    topic.check_partition(record.partition.context("--keep-partition needs a \"partition\"")?)?;
+    Ok(record)
+}
+
+fn send_decoded(producer: &mut Producer, record: &JsonRecord, template: Record<'_>) -> Result<()> {
+    let own = record.headers.iter().map(|(name, value)| (&name[..], value.as_deref()));
+    let headers: Vec<_> = own.chain(template.headers.iter().copied()).collect();
+    producer.send(Record {
+        key: record.key.as_deref(),
+        value: record.value.as_deref(),
+        headers: &headers,
+        partition: record.partition,
+        timestamp: record.timestamp,
+    })
+}
+
+/// Fails at a line that cannot be read, after storing the lines before it.
+fn stop<T>(producer: &mut Producer, acks: Acks, error: anyhow::Error) -> Result<T> {
+    producer.flush()?;
+    let summary = producer.summary();
+    Err(error.context(stopped_at(summary.records + 1, summary, acks)))
 }
 
 /// Says at which line the command ended, and what became of the lines before it.
@@ -136,9 +214,9 @@ fn stopped_at(line: u64, summary: &Summary, acks: Acks) -> String {
     let done = if acks == Acks::None { "sent" } else { "stored" };
     let lines = count(summary.records, "line");
     match summary.records {
-        0 => format!("stopped at line {line}, nothing is {done}"),
+        0 => format!("stopped at line {line}, nothing was {done}"),
         records if records == line - 1 => {
-            format!("stopped at line {line}, all before it is {done} ({lines})")
+            format!("stopped at line {line}, all earlier lines were {done} ({lines})")
         }
         _ => format!("stopped at line {line}; {done}: {lines}"),
     }
@@ -146,7 +224,7 @@ fn stopped_at(line: u64, summary: &Summary, acks: Acks) -> String {
 
 fn report(summary: &Summary, acks: Acks, took: Duration) {
     let what = format!("{} ({})", count(summary.records, "record"), size(summary.bytes));
-    let verb = if acks == Acks::None { "sent, nobody confirmed them" } else { "stored" };
+    let verb = if acks == Acks::None { "sent without acknowledgement" } else { "stored" };
     eprintln!("{what} {verb} in {:.2} s", took.as_secs_f64());
     for (partition, (first, last)) in &summary.offsets {
         eprintln!("  partition {partition}: offsets {first} to {last}");

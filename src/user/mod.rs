@@ -22,13 +22,13 @@ use std::time::Duration;
 /// What to do with users.
 #[derive(Debug, Subcommand)]
 pub enum UserCommand {
-    /// Give a user a password, or another one; it is read from standard input
+    /// Create a SCRAM user or change its password, which is read from standard input
     #[command(after_help = ADD_EXAMPLES)]
     Add(AddArgs),
-    /// List the users that have a password
+    /// List SCRAM users
     #[command(after_help = LIST_EXAMPLES)]
     List(ListArgs),
-    /// Take the passwords of users away
+    /// Delete the SCRAM credentials of users
     #[command(after_help = DELETE_EXAMPLES)]
     Delete(DeleteArgs),
 }
@@ -45,7 +45,7 @@ pub struct AddArgs {
 /// `sordini user list`
 #[derive(Args, Debug)]
 pub struct ListArgs {
-    /// A JSON array
+    /// Print JSON
     #[arg(long)]
     json: bool,
     #[command(flatten)]
@@ -73,7 +73,7 @@ pub fn run(command: UserCommand) -> Result<()> {
 
 fn add(args: &AddArgs) -> Result<()> {
     let password = password(&args.name)?;
-    ensure!(!password.is_empty(), "expected a password on standard input, none came");
+    ensure!(!password.is_empty(), "expected a password on standard input, got none");
     let upsertion = |hash: Hash| {
         let mut salt = [0; SALT_BYTES];
         let read = File::open("/dev/urandom").and_then(|mut source| source.read_exact(&mut salt));
@@ -100,7 +100,7 @@ fn password(name: &str) -> Result<String> {
         stdin.lock().read_line(&mut line).context("cannot read the password")?;
         return Ok(line.trim_end_matches(['\r', '\n']).to_owned());
     }
-    eprint!("Password of {name}: ");
+    eprint!("Password for {name}: ");
     let shown = tcgetattr(&stdin)?;
     let mut hidden = shown.clone();
     hidden.local_modes.remove(LocalModes::ECHO);
@@ -140,7 +140,7 @@ fn delete(args: &DeleteArgs) -> Result<()> {
     let mut deletions = Vec::new();
     for name in &args.names {
         let user = known.results.iter().find(|user| *user.user == **name);
-        let user = user.with_context(|| format!("there is no user {name} with a password"))?;
+        let user = user.with_context(|| format!("there is no SCRAM user {name}"))?;
         deletions.extend(user.credential_infos.iter().map(|info| ScramCredentialDeletion {
             name: name.as_str().into(),
             mechanism: info.mechanism,
@@ -163,20 +163,18 @@ fn alter(broker: &BrokerArg, request: AlterUserScramCredentialsRequest) -> Resul
     Ok(())
 }
 
-const ADD_EXAMPLES: &str = "\
-Examples:
-  sordini user add alice                       asks for the password
+const ADD_EXAMPLES: &str = "Examples:
+  sordini user add alice                       prompts for the password
   sordini user add alice < password.txt        the first line is the password
 
-The user can log in by SCRAM-SHA-256 and SCRAM-SHA-512, on listeners that ask for it.";
+The user can authenticate with SCRAM-SHA-256 and SCRAM-SHA-512 on listeners that enable them.";
 
 const LIST_EXAMPLES: &str = "\
 Examples:
   sordini user list
   sordini user list --json";
 
-const DELETE_EXAMPLES: &str = "\
-Examples:
+const DELETE_EXAMPLES: &str = "Examples:
   sordini user delete alice bob
 
-Connections that are open stay open.";
+Existing connections stay open.";

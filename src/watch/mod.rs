@@ -34,16 +34,16 @@ const PAUSE: Duration = Duration::from_millis(50);
 /// `sordini watch`
 #[derive(Args, Debug)]
 pub struct WatchArgs {
-    /// Seconds; without them it goes on until Ctrl-C
+    /// Duration in seconds [default: until Ctrl-C]
     #[arg(long)]
     seconds: Option<f64>,
-    /// Partitions of the topic
+    /// Number of partitions
     #[arg(long, value_name = "N", default_value_t = 3)]
     partitions: u32,
-    /// Replicas of each; without it as many as the cluster gives a topic
-    #[arg(long, value_name = "N")]
+    /// Replication factor [default: the cluster's default]
+    #[arg(long, visible_alias = "replication-factor", value_name = "N")]
     replicas: Option<i16>,
-    /// Records a second, about
+    /// Approximate records per second
     #[arg(long, value_name = "PER_SECOND", default_value_t = 300)]
     rate: u32,
     #[command(flatten)]
@@ -57,9 +57,9 @@ pub struct Broken(String);
 
 /// Runs the command.
 pub fn run(args: &WatchArgs) -> Result<()> {
-    ensure!(args.partitions > 0 && args.rate > 0, "expected at least one partition and record");
+    ensure!(args.partitions > 0 && args.rate > 0, "--partitions and --rate must be at least 1");
     ensure!(args.seconds.is_none_or(|seconds| seconds > 0.0), "expected --seconds above 0");
-    interrupt::heed("everything is read once more; Ctrl-C again ends at once");
+    interrupt::heed("verifying all records; press Ctrl-C again to exit now");
     let stage = Stage::set(
         &args.broker,
         "watch",
@@ -85,18 +85,21 @@ pub fn run(args: &WatchArgs) -> Result<()> {
     let again = Reader::new(args, topic)?.finish(&written)?;
     verdicts.iter_mut().zip(again).for_each(|(verdict, again)| verdict.add(again));
     let acknowledged = written.iter().map(Written::acknowledged).sum();
-    ensure!(acknowledged > 0, "nothing was acknowledged, so nothing is known; {name} remains");
+    ensure!(
+        acknowledged > 0,
+        "nothing was acknowledged, so nothing was verified; the topic {name} is kept"
+    );
     let acknowledged = count(acknowledged, "record");
     let wrong = topic.partitions.iter().zip(&verdicts).filter(|(_, verdict)| !verdict.is_good());
     let wrong = wrong.map(|(p, verdict)| format!("\n  partition {}: {verdict}", p.index));
     let wrong: String = wrong.collect();
     if !wrong.is_empty() {
-        let what = format!("{acknowledged} acknowledged, and not all are as they were written");
-        return Err(Broken(format!("{what}; the topic {name} remains:{wrong}")).into());
+        let what = format!("{acknowledged} acknowledged, but verification failed");
+        return Err(Broken(format!("{what}; the topic {name} is kept:{wrong}")).into());
     }
     stage.strike()?;
     let slowest = account.slowest().as_secs_f64() * 1e3;
-    let all = "all there, once and in order";
+    let all = "all stored once and in order";
     Ok(print(&format!("{acknowledged} acknowledged, {all}; the slowest took {slowest:.0} ms\n"))?)
 }
 
@@ -215,7 +218,7 @@ impl<'a> Reader<'a> {
         cursor.next = consumer.position(&at).expect("it is assigned");
         cursor.is_through = consumer.lag(&at) == Some(0);
         match strange {
-            Some(offset) => bail!("at offset {offset} of partition {} is no record of ours", at.1),
+            Some(offset) => bail!("unexpected record at offset {offset} of partition {}", at.1),
             None => Ok(()),
         }
     }

@@ -71,7 +71,7 @@ pub fn write(broker: &BrokerArg, topic: &Topic, records: u64, account: &Account)
             none => match open(broker, topic) {
                 Ok(opened) => none.insert(opened),
                 Err(error) => {
-                    eprintln!("sordini: nobody takes records: {}", story(&error));
+                    eprintln!("sordini: cannot produce: {}", story(&error));
                     sleep(PAUSE);
                     continue;
                 }
@@ -81,7 +81,7 @@ pub fn write(broker: &BrokerArg, topic: &Topic, records: u64, account: &Account)
         account.settle(records, begun.elapsed(), done.is_ok());
         next += records;
         if let Err(error) = done {
-            eprintln!("sordini: some records may be stored or not: {}", story(&error));
+            eprintln!("sordini: the outcome of some records is unknown: {}", story(&error));
             sender = None;
             sleep(PAUSE);
         }

@@ -110,7 +110,7 @@ class Watch:
         self.process.send_signal(signal.SIGINT)
         said, progress = self.process.communicate(timeout=120)
         print(said or progress, end="", flush=True)
-        return "all there, once and in order" in said
+        return "all stored once and in order" in said
 
 
 class Ack(NamedTuple):

@@ -219,7 +219,7 @@ def main() -> None:
         done, failed = (sum(getattr(m, what) for m in members) for what in ("committed", "failed"))
         print(f"{kills} kills, {numbers.next} records, {numbers.refused} refused", flush=True)
         print(f"{done} transactions; members began anew {failed} times, {hung} hang")
-        print("\n".join(wrong) or "all there, once and in order", flush=True)
+        print("\n".join(wrong) or "all stored once and in order", flush=True)
         sys.exit(0 if is_kept and not wrong else 1)
     finally:
         if watch:

@@ -32,6 +32,9 @@ pub struct ProducerConfig {
     pub acks: Acks,
     /// Whether the broker deduplicates retries. Needs [`Acks::All`]. Default: off.
     pub idempotent: bool,
+    /// Whether to continue without idempotence if the cluster denies a producer ID; see
+    /// [`Producer::idempotence_denied`]. Default: off.
+    pub idempotence_optional: bool,
     /// The transaction to write to, if any. Implies idempotence.
     pub transaction: Option<Transaction>,
     /// The codec of batches. Default: none.
@@ -51,6 +54,7 @@ impl Default for ProducerConfig {
         ProducerConfig {
             acks: Acks::All,
             idempotent: false,
+            idempotence_optional: false,
             transaction: None,
             compression: Codec::None,
             batch_bytes: 256 << 10,
@@ -122,6 +126,11 @@ impl<C: BorrowMut<Cluster>> Producer<C> {
     /// The topic's metadata.
     pub fn topic(&self) -> &Topic {
         &self.sender.topic
+    }
+
+    /// Why this producer is not idempotent, if it fell back because that was optional.
+    pub fn idempotence_denied(&self) -> Option<&anyhow::Error> {
+        self.sender.idempotence_denied.as_ref()
     }
 
     /// What has been delivered so far.

@@ -92,6 +92,8 @@ pub struct Sender<C> {
     pub config: ProducerConfig,
     /// Producer ID and epoch of an idempotent or transactional producer.
     identity: Option<(i64, i16)>,
+    /// Why there is no producer ID, although the configuration asked for one.
+    pub idempotence_denied: Option<anyhow::Error>,
     /// The next sequence number of each partition.
     sequences: BTreeMap<i32, i32>,
     in_flight: VecDeque<(i32, RequestHandle, PendingBatch)>,
@@ -107,9 +109,16 @@ pub struct Sender<C> {
 impl<C: BorrowMut<Cluster>> Sender<C> {
     /// Obtains a producer ID if the configuration needs one.
     pub fn new(mut cluster: C, topic: Topic, config: ProducerConfig) -> Result<Sender<C>> {
+        let mut idempotence_denied = None;
         let identity = match &config.transaction {
             Some(transaction) => Some((transaction.producer_id, transaction.producer_epoch)),
-            None if config.idempotent => Some(identity(cluster.borrow_mut(), config.timeout)?),
+            None if config.idempotent => match identity(cluster.borrow_mut(), config.timeout) {
+                Err(error) if config.idempotence_optional && !is_disconnected(&error) => {
+                    idempotence_denied = Some(error);
+                    None
+                }
+                identity => Some(identity?),
+            },
             None => None,
         };
         Ok(Sender {
@@ -117,6 +126,7 @@ impl<C: BorrowMut<Cluster>> Sender<C> {
             topic,
             config,
             identity,
+            idempotence_denied,
             sequences: BTreeMap::new(),
             in_flight: VecDeque::new(),
             limits: None,
@@ -131,7 +141,8 @@ impl<C: BorrowMut<Cluster>> Sender<C> {
         match self.limits {
             Some(limits) => Ok(limits),
             None => {
-                let limits = TopicLimits::fetch(self.cluster.borrow_mut(), &self.topic.name)?;
+                let fetch = |cluster: &mut Cluster| TopicLimits::fetch(cluster, &self.topic.name);
+                let limits = self.cluster.borrow_mut().with_retries(self.config.timeout, fetch)?;
                 Ok(*self.limits.insert(limits))
             }
         }
@@ -393,23 +404,18 @@ impl<C: BorrowMut<Cluster>> Sender<C> {
     }
 }
 
-/// Obtains a producer ID and epoch, retrying while the coordinator is loading.
+/// Obtains a producer ID and epoch, retrying after disconnects and retriable errors.
 fn identity(cluster: &mut Cluster, timeout: Duration) -> Result<(i64, i16)> {
-    let deadline = Instant::now() + timeout;
     let request = InitProducerIdRequest {
         transactional_id: None,
         transaction_timeout_ms: i32::MAX,
         ..Default::default()
     };
-    loop {
+    cluster.with_retries(timeout, |cluster| {
         let response = cluster.call(&request)?;
-        let done = check_code(response.error_code, None, || "obtain a producer ID".into());
-        match done {
-            Ok(()) => return Ok((response.producer_id, response.producer_epoch)),
-            Err(error) if is_transient(&error) && Instant::now() < deadline => sleep(RETRY_BACKOFF),
-            Err(error) => return Err(error),
-        }
-    }
+        check_code(response.error_code, None, || "obtain a producer ID".into())?;
+        Ok((response.producer_id, response.producer_epoch))
+    })
 }
 
 /// The broker's error message, naming the offending record if the response does.

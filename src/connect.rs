@@ -1,0 +1,249 @@
+//! The options that select a cluster: bootstrap brokers, timeout and client properties.
+
+use crate::topic::pair;
+use anyhow::{Context, Result, anyhow, bail, ensure};
+use clap::Args;
+use sordini_client::{Brokers, ClientConfig, Cluster, Security, properties};
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::path::PathBuf;
+use std::str::FromStr;
+use std::time::Duration;
+
+/// The bootstrap broker if none is named.
+const BROKER: &str = "127.0.0.1:9092";
+/// The environment variable that names brokers for all commands.
+const BROKER_VARIABLE: &str = "SORDINI_BROKER";
+/// The environment variable that names a properties file for all commands.
+const CONFIG_VARIABLE: &str = "SORDINI_COMMAND_CONFIG";
+
+const PROTOCOL: &str = "security.protocol";
+const PROTOCOLS: [&str; 4] = ["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"];
+
+/// The properties that `-X` accepts in every command, by their names in Kafka's Java client.
+const KEYS: &[&str] = &[
+    "bootstrap.servers",
+    PROTOCOL,
+    "sasl.jaas.config",
+    "sasl.mechanism",
+    "ssl.cipher.suites",
+    "ssl.enabled.protocols",
+    "ssl.endpoint.identification.algorithm",
+    "ssl.key.password",
+    "ssl.keystore.certificate.chain",
+    "ssl.keystore.key",
+    "ssl.keystore.location",
+    "ssl.keystore.password",
+    "ssl.truststore.certificates",
+    "ssl.truststore.location",
+    "ssl.truststore.password",
+    // The type of a store is detected from its contents.
+    "ssl.keystore.type",
+    "ssl.truststore.type",
+];
+
+type Properties = BTreeMap<String, String>;
+
+/// Which cluster to connect to, and how.
+#[derive(Args, Clone, Debug)]
+pub struct BrokerArg {
+    /// Bootstrap brokers, separated by commas; each may begin with a security protocol, such as
+    /// PLAINTEXT:// [default: $SORDINI_BROKER, 127.0.0.1:9092]
+    #[arg(long, short, value_name = "HOST:PORT")]
+    #[arg(visible_aliases = ["bootstrap-server", "brokers"], alias = "bootstrap-servers")]
+    broker: Option<Bootstrap>,
+    /// How long to retry connection failures and retriable errors
+    #[arg(long, value_name = "SECONDS", default_value_t = 30)]
+    timeout: u32,
+    /// Kafka client properties file with security.protocol, sasl.* and ssl.* settings [default:
+    /// $SORDINI_COMMAND_CONFIG]
+    #[arg(long, value_name = "FILE")]
+    command_config: Option<PathBuf>,
+    /// Set a client property, overriding --command-config: bootstrap.servers, security.protocol,
+    /// sasl.* or ssl.*, by its Java or librdkafka name; may be repeated
+    #[arg(long = "command-property", short = 'X', value_name = "KEY=VALUE", value_parser = pair)]
+    properties: Vec<(String, String)>,
+}
+
+/// Bootstrap brokers, and the security protocol that their addresses begin with.
+#[derive(Clone, Debug)]
+struct Bootstrap {
+    brokers: Brokers,
+    protocol: Option<&'static str>,
+}
+
+impl FromStr for Bootstrap {
+    type Err = anyhow::Error;
+
+    fn from_str(text: &str) -> Result<Bootstrap> {
+        let (mut protocol, mut addresses) = (None, Vec::new());
+        for part in text.split(',') {
+            let Some((scheme, address)) = part.trim().split_once("://") else {
+                addresses.push(part);
+                continue;
+            };
+            let Some(known) = PROTOCOLS.into_iter().find(|p| p.eq_ignore_ascii_case(scheme)) else {
+                bail!("expected one of {} before ://, got {scheme:?}", PROTOCOLS.join(", "));
+            };
+            let other = protocol.replace(known).unwrap_or(known);
+            ensure!(other == known, "expected one security protocol, got {other} and {known}");
+            addresses.push(address);
+        }
+        Ok(Bootstrap { brokers: addresses.join(",").parse()?, protocol })
+    }
+}
+
+impl BrokerArg {
+    /// Connects through the first bootstrap broker that responds in time.
+    pub fn connect(&self) -> Result<Cluster> {
+        let (brokers, security) = self.resolve()?;
+        let config = ClientConfig {
+            security,
+            timeout: self.timeout(),
+            on_retry: |error, timeout| {
+                let (why, seconds) = (crate::output::story(error), timeout.as_secs());
+                eprintln!("sordini: {why}; trying again for {seconds} s (--timeout)");
+            },
+            is_cancelled: || crate::interrupt::came().is_some(),
+        };
+        Cluster::connect(&brokers, config)
+    }
+
+    /// How long to retry.
+    pub fn timeout(&self) -> Duration {
+        Duration::from_secs(self.timeout.into())
+    }
+
+    /// Removes a `-X` property that the command itself obeys, under any of its `names`.
+    /// [`BrokerArg::connect`] rejects those that no command has taken.
+    pub fn take<T: FromStr<Err: Display>>(&mut self, names: &[&str]) -> Result<Option<T>> {
+        let taken = self.properties.extract_if(.., |(key, _)| names.contains(&key.as_str())).last();
+        let parse = |(key, value): (String, String)| {
+            value.parse().map_err(|error| anyhow!("-X {key}={value}: {error}"))
+        };
+        taken.map(parse).transpose()
+    }
+
+    fn resolve(&self) -> Result<(Brokers, Security)> {
+        let file = config_file(self.command_config.clone());
+        let entries = file.as_deref().map(properties::read).transpose()?.unwrap_or_default();
+        let mut all: Properties = entries.into_iter().map(|e| (e.key, e.value)).collect();
+        let given = java_names(self.properties.iter().cloned().collect())?;
+        all.extend(given.clone());
+        all.retain(|key, value| !value.is_empty() || key != PROTOCOL && key != "bootstrap.servers");
+        let variable = std::env::var_os(BROKER_VARIABLE).filter(|text| !text.is_empty());
+        let Bootstrap { brokers, protocol } = match (&self.broker, variable) {
+            (Some(bootstrap), _) => bootstrap.clone(),
+            (None, Some(text)) if !given.contains_key("bootstrap.servers") => {
+                text.to_string_lossy().parse().context(BROKER_VARIABLE)?
+            }
+            (None, _) => all.get("bootstrap.servers").map_or(BROKER, String::as_str).parse()?,
+        };
+        if let Some(protocol) = protocol {
+            // Ignoring SASL_SSL:// could send a password in the clear.
+            let set = all.entry(PROTOCOL.into()).or_insert_with(|| protocol.into());
+            ensure!(
+                set.eq_ignore_ascii_case(protocol),
+                "the broker address begins with {protocol}://, but {PROTOCOL}={set}; change one"
+            );
+        }
+        let security = Security::from_properties(&all).with_context(|| match &file {
+            Some(file) if given.is_empty() => format!("in {}", file.display()),
+            _ => "in the client properties (-X, --command-config)".into(),
+        })?;
+        Ok((brokers, security))
+    }
+}
+
+/// The security settings in `file`, or in the file that the environment names.
+pub fn security(file: Option<PathBuf>) -> Result<Security> {
+    config_file(file).map_or(Ok(Security::default()), |file| Security::read(&file))
+}
+
+fn config_file(given: Option<PathBuf>) -> Option<PathBuf> {
+    given.or(std::env::var_os(CONFIG_VARIABLE).filter(|path| !path.is_empty()).map(PathBuf::from))
+}
+
+/// Translates librdkafka's properties, which kcat users pass with `-X`, and rejects unknown ones.
+fn java_names(mut given: Properties) -> Result<Properties> {
+    for (theirs, ours) in [
+        ("metadata.broker.list", "bootstrap.servers"),
+        ("sasl.mechanisms", "sasl.mechanism"),
+        ("ssl.ca.location", "ssl.truststore.location"),
+    ] {
+        if let Some(value) = given.remove(theirs) {
+            given.insert(ours.into(), value);
+        }
+    }
+    for (theirs, ours) in [
+        ("ssl.certificate.location", "ssl.keystore.certificate.chain"),
+        ("ssl.key.location", "ssl.keystore.key"),
+    ] {
+        if let Some(path) = given.remove(theirs) {
+            let pem = std::fs::read_to_string(&path);
+            given.insert(ours.into(), pem.with_context(|| format!("-X {theirs}={path}"))?);
+            // A key store of --command-config would take precedence.
+            given.insert("ssl.keystore.location".into(), String::new());
+        }
+    }
+    match (given.remove("sasl.username"), given.remove("sasl.password")) {
+        (Some(user), Some(password)) => {
+            let [user, password] =
+                [user, password].map(|text| text.replace('\\', r"\\").replace('"', "\\\""));
+            let line = format!("Login required username=\"{user}\" password=\"{password}\";");
+            given.insert("sasl.jaas.config".into(), line);
+        }
+        (None, None) => {}
+        _ => bail!("-X sasl.username and -X sasl.password must be given together"),
+    }
+    if let Some(key) = given.keys().find(|key| !KEYS.contains(&key.as_str())) {
+        bail!("-X {key}: this command does not support that property; see its --help");
+    }
+    Ok(given)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use sordini_core::auth::jaas::Login;
+
+    fn properties(pairs: &[(&str, &str)]) -> Properties {
+        pairs.iter().map(|(key, value)| (key.to_string(), value.to_string())).collect()
+    }
+
+    #[test]
+    fn an_address_may_begin_with_a_security_protocol() {
+        let read: Bootstrap = "sasl_ssl://a:1, SASL_SSL://[::1]:2,c:3".parse().unwrap();
+        assert_eq!(read.protocol, Some("SASL_SSL"));
+        assert_eq!(read.brokers, "a:1,[::1]:2,c:3".parse().unwrap());
+        for wrong in ["http://a:1", "SSL://a:1,PLAINTEXT://b:2", "PLAINTEXT://"] {
+            let error = wrong.parse::<Bootstrap>().unwrap_err().to_string();
+            assert!(error.starts_with("expected "), "{wrong}: {error}");
+        }
+    }
+
+    #[test]
+    fn a_password_survives_its_translation_to_jaas() {
+        let password = r#"a "b" \n;"#;
+        let given = properties(&[("sasl.username", "alice"), ("sasl.password", password)]);
+        let login = Login::read(&java_names(given).unwrap()["sasl.jaas.config"]).unwrap();
+        assert_eq!((&*login.options["username"], &*login.options["password"]), ("alice", password));
+        assert!(java_names(properties(&[("sasl.username", "alice")])).is_err());
+    }
+
+    #[test]
+    fn librdkafkas_tls_files_become_kafkas_properties() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, "PEM").unwrap();
+        let path = file.path().to_str().unwrap();
+        let keys = ["ssl.ca.location", "ssl.certificate.location", "ssl.key.location"];
+        let expected = [
+            ("ssl.truststore.location", path),
+            ("ssl.keystore.certificate.chain", "PEM"),
+            ("ssl.keystore.key", "PEM"),
+            ("ssl.keystore.location", ""),
+        ];
+        let given = properties(&keys.map(|key| (key, path)));
+        assert_eq!(java_names(given).unwrap(), properties(&expected));
+    }
+}

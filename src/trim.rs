@@ -1,0 +1,76 @@
+//! `sordini topic trim`: deletes the oldest records of a topic.
+
+use crate::cli::BrokerArg;
+use crate::output::{count, print, table};
+use anyhow::{Result, ensure};
+use clap::Args;
+use sordini_client::offsets::{self, OffsetRange, Start};
+use sordini_client::{admin, combine_errors};
+
+/// `sordini topic trim`
+#[derive(Args, Debug)]
+pub struct TrimArgs {
+    /// Topic name
+    name: String,
+    /// First record to keep: OFFSET, -N (keep the last N offsets), @TIME (Unix milliseconds, RFC
+    /// 3339, or relative such as @-7d), or end (keep nothing)
+    #[arg(long, visible_alias = "offset", value_name = "WHERE", allow_hyphen_values = true)]
+    before: Start,
+    /// Trim only this partition; may be repeated [default: all]
+    #[arg(long, short)]
+    partition: Vec<i32>,
+    /// Delete the records; without this option the command only previews the change
+    #[arg(long)]
+    execute: bool,
+    #[command(flatten)]
+    broker: BrokerArg,
+}
+
+/// Runs the command.
+pub fn run(args: &TrimArgs) -> Result<()> {
+    let mut cluster = args.broker.connect()?;
+    let topic = cluster.topic(&args.name, false, args.broker.timeout())?;
+    let indexes = topic.select_partitions(&args.partition)?;
+    let ranges = offsets::resolve(&mut cluster, &topic, &indexes, args.before)?;
+    for (index, OffsetRange { end, start, .. }) in &ranges {
+        ensure!(
+            start <= end,
+            "offset {start} is past the end of {}-{index} ({end}), so nothing was deleted; use \
+             --before end, or select partitions with --partition",
+            topic.name
+        );
+    }
+    let (mut rows, mut errors, mut total) = (Vec::new(), Vec::new(), 0);
+    for (index, OffsetRange { first, end, start }) in ranges {
+        let mut start = start.max(first);
+        if args.execute && start > first {
+            match admin::delete_records(&mut cluster, &topic, index, start) {
+                Ok(log_start) => start = log_start,
+                Err(error) => {
+                    errors.push(error);
+                    continue;
+                }
+            }
+        }
+        total += (start - first) as u64;
+        rows.push([index.into(), first, start, end].map(|n| n.to_string()).to_vec());
+    }
+    let headings = ["partition", "old first offset", "new first offset", "next offset"];
+    if !rows.is_empty() {
+        let total = count(total, "offset");
+        let outcome = match args.execute {
+            true => format!("trimmed {total} from {}", topic.name),
+            false => format!("nothing was changed; add --execute to trim {total}"),
+        };
+        print(&format!("{}\n{outcome}\n", table(&headings, &rows)))?;
+    }
+    combine_errors(errors)
+}
+
+/// Follows the options in `--help`.
+pub const EXAMPLES: &str = "\
+Examples:
+  sordini topic trim orders --before @-7d                  preview: records older than 7 days
+  sordini topic trim orders --before @-7d --execute        delete them
+  sordini topic trim orders --before 1000 --partition 3 --execute
+  sordini topic trim orders --before end --execute         empty the topic";
