@@ -20,22 +20,22 @@ const NODES_MAX: u16 = 9;
 /// `sordini dev`
 #[derive(Args, Clone, Debug)]
 pub struct DevArgs {
-    /// How many nodes the cluster has
+    /// Number of nodes
     #[arg(long, value_name = "NUMBER", default_value_t = 3)]
     nodes: u16,
-    /// Where the first node listens; the others take the ports behind it, or free ones if it is 0
+    /// Address of the first node; the others use the following ports, or free ones if the port is 0
     #[arg(long, short, value_name = "HOST:PORT", default_value = "127.0.0.1:9092")]
     listen: Address,
-    /// Directory for all data, which is there the next time [default: one that goes at the end]
+    /// Data directory, kept between runs [default: a temporary directory]
     #[arg(long, short, value_name = "DIR")]
     data: Option<PathBuf>,
-    /// A topic that is there when the cluster is ready; may be repeated
+    /// Create this topic before the cluster reports ready; may be repeated
     #[arg(long = "topic", value_name = "NAME[:PARTITIONS[:REPLICAS[:POLICY]]]", value_parser = parse_topic)]
     topics: Vec<NewTopic>,
-    /// A key of Kafka's broker configuration, for every node; may be repeated
+    /// Set a broker configuration key on every node; may be repeated
     #[arg(long = "set", short, value_name = "KEY=VALUE", value_parser = pair)]
     set: Vec<(String, String)>,
-    /// What is logged: error, warn, info, debug [default: $RUST_LOG, warn]
+    /// Log level: error, warn, info or debug [default: $RUST_LOG, warn]
     #[arg(long = "log", value_name = "LEVEL")]
     log: Option<String>,
 }

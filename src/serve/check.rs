@@ -12,7 +12,8 @@ use std::path::PathBuf;
 /// `sordini config`
 #[derive(Debug, Subcommand)]
 pub enum ConfigCommand {
-    /// Print the fate of each key in a broker's file, and the ports open without authentication
+    /// Show whether each key is applied, ignored or rejected, and which ports have no
+    /// authentication
     #[command(after_help = EXAMPLES)]
     Check {
         /// Kafka's server.properties, or TOML

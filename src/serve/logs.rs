@@ -9,10 +9,10 @@ use tracing_subscriber::filter::LevelFilter;
 /// How log lines look.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum LogFormat {
-    /// For people: time, level, text, fields; coloured on a terminal
+    /// Human-readable; coloured on a terminal
     #[default]
     Text,
-    /// For machines: one object a line
+    /// One JSON object per line
     Json,
 }
 

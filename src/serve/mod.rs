@@ -21,30 +21,32 @@ use std::path::PathBuf;
 /// `sordini serve`
 #[derive(Args, Clone, Debug)]
 pub struct ServeArgs {
-    /// A file of keys: Kafka's server.properties, or TOML
+    /// Configuration file: Kafka's server.properties, or TOML
     #[arg(long, short, value_name = "FILE")]
     config: Option<PathBuf>,
     #[command(flatten)]
     overrides: OverrideArgs,
-    /// A topic that is there when the broker is ready; may be repeated
+    /// Create this topic before the broker reports ready; may be repeated
     #[arg(long = "topic", value_name = "NAME[:PARTITIONS[:REPLICAS[:POLICY]]]", value_parser = parse_topic)]
     topics: Vec<NewTopic>,
-    /// A file that is there as long as the broker is ready; it says where the broker listens
+    /// Create this file, containing the listen address, when the broker is ready, and remove it on
+    /// exit
     #[arg(long, value_name = "FILE")]
     ready_file: Option<PathBuf>,
     #[command(flatten)]
     http: HttpArgs,
-    /// Write down everything that happens to this process, for `sordini sim replay FILE`
+    /// Record all inputs of the broker for `sordini sim replay FILE`; not available on cluster
+    /// nodes
     #[arg(long, value_name = "FILE", conflicts_with = "peers")]
     record: Option<PathBuf>,
-    /// Largest size of that file; at it the recording ends and the broker goes on
+    /// Maximum size of the recording; when it is reached, recording stops and the broker continues
     #[arg(long, value_name = "BYTES", default_value_t = 1 << 30)]
     record_bytes: u64,
-    /// How log lines look
+    /// Log format
     #[arg(long, value_name = "FORMAT", value_enum, default_value_t)]
     log_format: logs::LogFormat,
-    /// What is logged: error, warn, info, debug, or a filter such as info,sordini_log=debug
-    /// [default: $RUST_LOG, info]
+    /// Log level: error, warn, info, debug, or a filter such as info,sordini_log=debug [default:
+    /// $RUST_LOG, info]
     #[arg(long = "log", value_name = "LEVEL")]
     log: Option<String>,
 }

@@ -19,29 +19,29 @@ const TOKEN_VARIABLE: &str = "SORDINI_TEST_TOKEN";
 /// `sordini test`
 #[derive(Args, Clone, Debug)]
 pub struct TestArgs {
-    /// Where the first broker listens, which is called main; port 0 takes a free one
+    /// Listen address of the first broker, named main; port 0 picks a free port
     #[arg(long, short, value_name = "HOST:PORT", default_value = "127.0.0.1:9092")]
     listen: Address,
-    /// Where tests order brokers and faults, over HTTP
+    /// Address of the HTTP API that creates brokers and injects faults
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:9080")]
     http: Address,
-    /// Who asks over HTTP must send this; needed where others reach it
-    /// [default: $SORDINI_TEST_TOKEN]
+    /// Bearer token for the HTTP API; required if other machines can reach it [default:
+    /// $SORDINI_TEST_TOKEN]
     #[arg(long, value_name = "TEXT")]
     token: Option<String>,
-    /// A topic that is there from the start; may be repeated
+    /// Create this topic at startup; may be repeated
     #[arg(long = "topic", value_name = "NAME[:PARTITIONS[:REPLICAS[:POLICY]]]")]
     topics: Vec<String>,
-    /// All chance of the faults comes from it
+    /// Random seed for probabilistic faults
     #[arg(long, default_value_t = 0)]
     seed: u64,
-    /// Faults that are there from the start: a TOML file with a [[fault]] for each
+    /// TOML file with a [[fault]] table for each fault to inject from the start
     #[arg(long, value_name = "FILE")]
     faults: Option<PathBuf>,
-    /// A key of Kafka's broker configuration; may be repeated
+    /// Set a broker configuration key; may be repeated
     #[arg(long = "set", short, value_name = "KEY=VALUE", value_parser = pair)]
     set: Vec<(String, String)>,
-    /// What is logged: error, warn, info, debug [default: $RUST_LOG, info]
+    /// Log level: error, warn, info or debug [default: $RUST_LOG, info]
     #[arg(long = "log", value_name = "LEVEL")]
     log: Option<String>,
 }

@@ -456,6 +456,9 @@ fn a_client_that_is_refused_is_named_with_what_it_speaks() {
     ];
     for (greeting, name) in greetings {
         let what = refused(&mut Rig::new(), greeting);
-        assert!(what.starts_with("rejected client connection: 127.0.0.1:1: ") && what.contains(name), "{what}");
+        assert!(
+            what.starts_with("rejected client connection: 127.0.0.1:1: ") && what.contains(name),
+            "{what}"
+        );
     }
 }
