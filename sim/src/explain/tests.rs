@@ -45,7 +45,12 @@ fn lanes_of_a_cluster_have_who_leads_each_log_and_how_far_it_is_committed() {
     for word in ["leads t-0 in epoch 0 from offset 0", "follows node 1 in t-0, epoch 0"] {
         assert!(page.contains(word), "{word}");
     }
-    for word in ["high watermark of t-0 is", "to the leader of t-", "is at offset 0 of t-"] {
+    for word in [
+        "high watermark of t-0 is",
+        "to the leader of t-",
+        "Success; record",
+        "is at offset 0 of t-",
+    ] {
         assert!(page.contains(word), "{word}");
     }
     let debug =

@@ -468,7 +468,8 @@ impl World {
         let diary = self.ledger.read_diary();
         self.tell_as(kind, Actor::Client(id), || {
             let outcome = match outcome {
-                Outcome::Success => "succeeded".into(),
+                // Scripts measure outages by searching the log for this word.
+                Outcome::Success => "Success".into(),
                 Outcome::Refused(code) => format!("failed with {}", ErrorCode(code)),
                 Outcome::Unknown(code) => format!("outcome unknown after {}", ErrorCode(code)),
                 Outcome::Step => "response received".into(),
