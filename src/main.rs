@@ -4,7 +4,7 @@
 //! |---|---|
 //! | [`cli`] | the table of commands and their options; help and completion are made of it |
 //! | [`connect`] | the options that select a cluster |
-//! | [`serve`] | the broker, composed of its crates |
+//! | [`serve`] | one broker, with its HTTP server |
 //! | [`dev`] | a whole cluster in one process |
 //! | [`test_broker`] | brokers for tests, in memory, that fail on demand |
 //! | [`topic`], [`trim`], [`group`], [`acl`], [`produce`], [`consume`] | those commands |
@@ -16,7 +16,6 @@
 //! | [`resting`] | a data directory without a broker, changed from outside |
 //! | [`private`] | file modes of what those commands write |
 //! | [`sim`] | the simulator: scenarios, swarms, replays |
-//! | [`http`] | what a broker shows over HTTP: metrics, and whether it is ready |
 //! | [`health`] | whether a broker answers |
 //! | [`interrupt`] | Ctrl-C in the middle of long work |
 //! | [`output`] | tables, sizes and progress as people see them |
@@ -40,15 +39,12 @@ mod dev;
 mod dump;
 mod group;
 mod health;
-mod http;
 mod import;
 mod interrupt;
 mod output;
 mod private;
 mod produce;
-mod rest;
 mod resting;
-mod schemas;
 mod serve;
 mod sim;
 mod test_broker;
@@ -65,8 +61,8 @@ use std::process::ExitCode;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
-    if schemas::worker::child::is_requested() {
-        return schemas::worker::child::run();
+    if let Some(code) = sordini_http::run_schema_worker() {
+        return code;
     }
     let cli = cli::Cli::parse();
     if let Some(command) = cli.sim() {

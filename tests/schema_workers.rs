@@ -170,8 +170,8 @@ fn refusals_and_metadata_are_bounded() {
     let verbose = "POST /compatibility/subjects/s/versions?verbose=true";
     let (_, said) = ask(&broker, verbose, &nested(200));
     let reasons = said["messages"].as_array().expect("reasons");
-    assert_eq!((reasons.len(), &reasons[50]), (51, &json!("further reasons are left out")));
-    assert!(reasons[0].as_str().unwrap().ends_with("/f0: it is new and has no default"));
+    assert_eq!((reasons.len(), &reasons[50]), (51, &json!("further reasons are omitted")));
+    assert!(reasons[0].as_str().unwrap().ends_with("/f0: the field is new and has no default"));
     assert!(said.to_string().len() < 64 << 10);
     for (body, expected) in [(nested(200), 409), (avro(&json!("?".repeat(500_000))), 422)] {
         let (status, said) = register(&broker, "s", &body);

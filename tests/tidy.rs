@@ -160,7 +160,7 @@ fn checks_read_ledgers_and_accounts_but_never_the_broker() {
 
 #[test]
 fn nothing_is_left_half_done() {
-    for folder in ["core", "net", "disk", "sim", "client", "broker", "src"] {
+    for folder in ["core", "net", "disk", "sim", "client", "broker", "http", "src"] {
         absent(folder, &["todo!(", "unimplemented!(", "dbg!("]);
     }
 }
@@ -180,6 +180,7 @@ fn only_the_composition_knows_both_net_and_disk() {
         ("net", &["sordini-core"]),
         ("disk", &["sordini-log", "sordini-wire"]),
         ("client", &["sordini-core", "sordini-wire"]),
+        ("http", &["sordini-broker", "sordini-client", "sordini-core", "sordini-wire"]),
         (
             "broker",
             &[
@@ -216,8 +217,39 @@ fn only_the_composition_knows_both_net_and_disk() {
 }
 
 #[test]
+fn libraries_have_no_command_line_and_leave_output_and_exit_to_the_program() {
+    for member in ["client", "broker", "http"] {
+        let manifest = read(format!("{member}/Cargo.toml"));
+        assert!(!manifest.contains("clap"), "only src/ parses arguments, not {member}");
+        absent(member, &["print!(", "println!(", "stdout()", "stderr()"]);
+        for (path, text) in sources(member) {
+            // The `main` of a schema worker has its process to itself.
+            let may_exit = is_test(&path) || path.ends_with("worker/child.rs");
+            assert!(may_exit || !shipped(&text).contains("exit("), "{} exits", path.display());
+        }
+    }
+    let optional = "sordini-sim = { workspace = true, optional = true }";
+    assert!(read("broker/Cargo.toml").contains(optional), "only `testing` needs the simulator");
+}
+
+#[test]
+fn only_the_client_builds_produce_requests() {
+    for folder in ["src", "broker", "http"] {
+        absent(folder, &["ProduceRequest {"]);
+    }
+}
+
+#[test]
+fn the_library_page_shows_the_example_that_ci_runs() {
+    let example = read("broker/examples/embedded.rs");
+    let code = &example[example.find("use ").expect("an import")..];
+    assert!(example.lines().count() <= 20, "the example has over 20 lines");
+    assert!(read("docs/library.md").contains(code), "copy the example to docs/library.md");
+}
+
+#[test]
 fn every_file_begins_by_saying_what_it_is_for() {
-    for folder in ["core", "net", "disk", "sim", "client", "broker", "src", "tests"] {
+    for folder in ["core", "net", "disk", "sim", "client", "broker", "http", "src", "tests"] {
         for (path, text) in sources(folder) {
             let shown = path.display();
             assert!(

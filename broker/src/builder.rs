@@ -1,7 +1,6 @@
 //! The options of a broker, shared by every way of running one.
 
 use crate::config::{Overrides, Peers};
-use crate::handle::wait_until_ready;
 use crate::{Bound, Broker};
 use anyhow::Result;
 use sordini_client::Address;
@@ -139,9 +138,7 @@ impl Builder {
     /// Starts the broker on its own thread and waits until it is ready. A node of a cluster is
     /// ready only once it has reached the others.
     pub fn start(self) -> Result<Broker> {
-        let (broker, ready) = self.bind()?.open()?.spawn()?;
-        wait_until_ready(&[(&broker, ready)], Duration::MAX)?;
-        Ok(broker)
+        self.bind()?.open()?.start()
     }
 
     /// Validates the configuration and binds the ports, without touching the data directory. For

@@ -111,7 +111,7 @@ impl Host for DiskHost {
                 tracing::error!(%log, %from, %to, "corrupt records: these offsets cannot be read");
             }
             Fact::Mended { log, from, to } => {
-                tracing::warn!(%log, %from, %to, "corrupt records: these offsets were repaired from another replica");
+                tracing::warn!(%log, %from, %to, "repaired corrupt records from another replica");
             }
             Fact::ReadOnly(now) if now == self.read_only => {}
             Fact::ReadOnly(now) => self.read_only(now),

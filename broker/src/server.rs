@@ -7,7 +7,7 @@ use crate::builder::Builder;
 use crate::certificates::Certificates;
 use crate::config::{Membership, Port, Properties, Settings};
 use crate::discovery::{self, Roster};
-use crate::handle::Ready;
+use crate::handle::{Ready, wait_until_ready};
 use crate::host::DiskHost;
 use crate::recording::RecordingFile;
 use crate::report::{ReportChannel, Reporting};
@@ -306,6 +306,13 @@ impl Server {
             Exit::Insisted => tracing::warn!("stopped immediately on a second signal; {LOST}"),
         }
         Ok(())
+    }
+
+    /// Runs the broker on its own thread and waits until it is ready.
+    pub fn start(self) -> Result<Broker> {
+        let (broker, ready) = self.spawn()?;
+        wait_until_ready(&[(&broker, ready)], Duration::MAX)?;
+        Ok(broker)
     }
 
     /// Runs the broker on its own thread.

@@ -1,14 +1,15 @@
 //! `sordini serve`: one broker, run until a signal ends it.
 
 pub mod check;
+mod http;
 pub mod logs;
 mod overrides;
 mod ready;
 
-use crate::http::{self, HttpArgs};
 use crate::{build, cli};
 use anyhow::Result;
 use clap::Args;
+use http::HttpArgs;
 use overrides::OverrideArgs;
 use ready::Announcement;
 pub use ready::notify_systemd;
@@ -64,8 +65,10 @@ pub fn run(args: &ServeArgs) -> Result<()> {
     }
     // All ports are bound before the data directory is touched.
     let (bound, http) = (builder.bind()?, args.http.bind()?);
-    let mut server = bound.open_reserving(if http.is_some() { http::DESCRIPTORS } else { 0 })?;
-    let page = http.as_ref().map(|http| format!(", http://{}/", http.addr)).unwrap_or_default();
+    let mut server =
+        bound.open_reserving(if http.is_some() { sordini_http::DESCRIPTORS } else { 0 })?;
+    let page =
+        http.as_ref().map(|http| format!(", http://{}/", http.address())).unwrap_or_default();
     let (addresses, data) = (server.addresses(), server.data_dir().display());
     let announcement = Announcement {
         line: format!("sordini is listening on {} (data in {data}){page}", list(addresses)),
@@ -73,12 +76,10 @@ pub fn run(args: &ServeArgs) -> Result<()> {
         file: args.ready_file.clone(),
     };
     announcement.clear()?;
-    if let Some(http) = http {
-        // A single broker connects to no other.
-        let security =
-            if server.is_clustered() { cli::security(None)? } else { Security::default() };
-        http.serve(server.monitor(), security)?;
-    }
+    // A single broker connects to no other.
+    let needs_security = http.is_some() && server.is_clustered();
+    let security = if needs_security { cli::security(None)? } else { Security::default() };
+    let _serving = http.map(|http| http.serve(server.monitor(), security)).transpose()?;
     let on_ready = announcement.clone();
     let ran = server.run(move |ready| on_ready.make(ready));
     announcement.clear()?;

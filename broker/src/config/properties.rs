@@ -13,8 +13,8 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, ToSocketAddrs};
 use std::path::{Path, PathBuf};
 
-const LITERAL: &str = "Its ${...} names no config provider, so that literal text is the secret. To read an \
-     environment variable, declare a provider and write ${PROVIDER:VARIABLE}.";
+const LITERAL: &str = "Its ${...} names no config provider, so that literal text is the secret. \
+    To read an environment variable, declare a provider and write ${PROVIDER:VARIABLE}.";
 
 const FIXED: &str = "It has no effect: a development or test broker sets this itself.";
 

@@ -21,8 +21,8 @@ const LISTEN: &str = "127.0.0.1:9092";
 /// The default data directory.
 const DATA: &str = "sordini-data";
 
-const STAYS_ALONE: &str = "It has no effect: the data directory belongs to a single broker, which stays standalone and \
-     replicates nothing.";
+const STAYS_ALONE: &str = "It has no effect: the data directory belongs to a single broker, \
+    which stays standalone and replicates nothing.";
 
 /// A configuration whose keys are consistent with each other.
 #[derive(Clone, Debug, PartialEq, Eq)]

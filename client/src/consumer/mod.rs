@@ -167,6 +167,7 @@ impl Consumer {
     /// Removes all partitions.
     pub fn unassign(&mut self) {
         self.cursors.clear();
+        self.topic_ids.clear();
     }
 
     /// The next offset of each assigned partition.

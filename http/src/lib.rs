@@ -1,0 +1,36 @@
+//! The HTTP services of a Sordini broker: status page, health checks, Prometheus metrics, and a
+//! schema registry and REST proxy with Confluent's APIs.
+//!
+//! ```no_run
+//! use sordini_broker::Builder;
+//! use sordini_http::{DESCRIPTORS, HttpConfig, HttpServer, run_schema_worker};
+//! use std::process::ExitCode;
+//!
+//! fn main() -> sordini_broker::client::Result<ExitCode> {
+//!     if let Some(code) = run_schema_worker() {
+//!         return Ok(code);
+//!     }
+//!     let http = HttpServer::bind("127.0.0.1:9080".parse()?, HttpConfig::default())?;
+//!     let mut server = Builder::new().handle_signals().bind()?.open_reserving(DESCRIPTORS)?;
+//!     let _serving = http.serve(server.monitor(), Default::default())?;
+//!     server.run(|ready| println!("ready: {ready:?}"))?;
+//!     Ok(ExitCode::SUCCESS)
+//! }
+//! ```
+
+mod auth;
+mod error;
+mod limited_listener;
+mod messages;
+mod metrics;
+pub mod process;
+mod registry;
+mod request;
+mod rest;
+mod server;
+mod status;
+#[cfg(feature = "testing")]
+pub mod testing;
+
+pub use registry::worker::child::run_schema_worker;
+pub use server::{DESCRIPTORS, HttpConfig, HttpServer, Serving};

@@ -1,0 +1,262 @@
+//! The schema work of one HTTP request: it is handed to workers, within one time budget.
+
+use super::cache::Cache;
+use super::content::{Content, Format};
+use super::operations::{self, SchemaRequest};
+use super::resolved::Source;
+use super::state::State;
+use super::worker::pool::{Pool, WAIT_MAX};
+use super::worker::protocol::{Digest, Direction, Exact, Job, OUTPUT_BYTES_MAX, Reply, frame};
+use super::worker::{Failure, JOB_TIME_MAX, MEMORY_BYTES_MAX, STACK_BYTES};
+use super::{BUSY, INVALID_SCHEMA, SCHEMA_UNKNOWN, Store, TOO_LARGE, WORKER_FAILED};
+use crate::error::ApiError;
+use serde_json::Value;
+use sha2::{Digest as _, Sha256};
+use std::borrow::Cow::Borrowed;
+use std::cell::Cell;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+/// Time for all jobs of a request, which may involve every version of a subject.
+const REQUEST_TIME_MAX: Duration = Duration::from_secs(30);
+
+/// What all sessions share.
+pub struct Shared {
+    pool: Pool,
+    /// Replies by the hash of their job. A registration is decided again inside its transaction,
+    /// which must not wait for the same work twice.
+    replies: Cache<Digest, (Reply, Vec<u8>)>,
+    /// Avro schemas by id, with their hash. What an id stands for never changes.
+    sources: Cache<i32, (Digest, Source)>,
+}
+
+impl Shared {
+    /// Starts nothing yet.
+    pub fn new() -> Shared {
+        Shared { pool: Pool::new(), replies: Cache::new(), sources: Cache::new() }
+    }
+}
+
+/// A valid schema.
+pub struct Checked {
+    /// With the text that is stored.
+    pub content: Content,
+    /// The same for all spellings of the schema.
+    pub identity: Digest,
+    source: Source,
+}
+
+/// The result of a conversion, or why the value does not match its schema.
+pub type Converted<T> = Result<Result<T, String>, ApiError>;
+
+/// The schema work of one request.
+pub struct Session<'a> {
+    store: &'a Store,
+    time_left: Cell<Duration>,
+}
+
+impl Session<'_> {
+    /// For one request.
+    pub fn new(store: &Store) -> Session<'_> {
+        Session { store, time_left: Cell::new(REQUEST_TIME_MAX) }
+    }
+
+    /// Validates a schema.
+    pub(super) fn check(&self, state: &State, content: &Content) -> Result<Checked, ApiError> {
+        let source = Source::gather(state, content)?;
+        match &*self.cached(&Job::Parse(Borrowed(&source)))? {
+            (Reply::Parsed { identity }, text) => {
+                let schema = String::from_utf8_lossy(text).into_owned();
+                Ok(Checked {
+                    content: Content { schema, ..content.clone() },
+                    identity: *identity,
+                    source,
+                })
+            }
+            (other, _) => Err(to_api_error(other)),
+        }
+    }
+
+    /// The identity of a stored schema; none if it cannot be parsed.
+    pub(super) fn identity(
+        &self,
+        state: &State,
+        content: &Content,
+    ) -> Result<Option<Digest>, ApiError> {
+        let Ok(source) = Source::gather(state, content) else { return Ok(None) };
+        match self.cached(&Job::Identify(Borrowed(&source))).map(|reply| reply.0.clone()) {
+            Ok(Reply::Parsed { identity }) => Ok(Some(identity)),
+            Ok(_) | Err(Failure::Memory | Failure::Panic) => Ok(None),
+            // Guessing could register a second version of the same schema.
+            Err(failure) => Err(failure.into()),
+        }
+    }
+
+    /// Why `new` cannot read data of `old`, and the reverse; each only if it is asked for.
+    pub(super) fn compare(
+        &self,
+        state: &State,
+        (new, old): (&Checked, &Content),
+        (backward, forward): (bool, bool),
+    ) -> Result<(Vec<String>, Vec<String>), ApiError> {
+        let old = Source::gather(state, old)?;
+        let (new, old) = (Borrowed(&new.source), Borrowed(&old));
+        match &self.cached(&Job::Compare { new, old, backward, forward })?.0 {
+            Reply::Compared { backward, forward } => Ok((backward.clone(), forward.clone())),
+            other => Err(to_api_error(other)),
+        }
+    }
+
+    /// The descriptor of a Protobuf schema, in base64.
+    pub(super) fn compile(&self, state: &State, content: &Content) -> Result<String, ApiError> {
+        match &*self.cached(&Job::Compile(Borrowed(&Source::gather(state, content)?)))? {
+            (Reply::Done, text) => Ok(String::from_utf8_lossy(text).into_owned()),
+            (other, _) => Err(to_api_error(other)),
+        }
+    }
+
+    /// Registers an Avro schema and returns its id.
+    pub fn register_avro(&self, subject: &str, text: &str) -> Result<i32, ApiError> {
+        let submitted =
+            SchemaRequest::new(Content { schema: text.to_owned(), ..Content::default() });
+        Ok(self.store.change(|state| operations::register(self, state, subject, &submitted))?.id)
+    }
+
+    /// Encodes a value with the Avro schema of this id.
+    pub fn encode(&self, id: i32, value: &Value) -> Converted<Vec<u8>> {
+        self.convert(id, Direction::Encode, &serde_json::to_vec(&Exact(value)).expect("JSON"))
+    }
+
+    /// Decodes a value to JSON text, which takes far less memory than a tree would.
+    pub fn decode(&self, id: i32, data: &[u8]) -> Converted<String> {
+        let text = self.convert(id, Direction::Decode, data)?;
+        Ok(text.and_then(|text| String::from_utf8(text).map_err(|error| error.to_string())))
+    }
+
+    fn convert(&self, id: i32, direction: Direction, input: &[u8]) -> Converted<Vec<u8>> {
+        let (key, source) = &*self.avro(id)?;
+        let run = |source| self.run(&frame(&Job::Convert { direction, key: *key, source }, input));
+        let reply = match run(None)? {
+            (Reply::NotLoaded, _) => run(Some(Borrowed(source)))?,
+            reply => reply,
+        };
+        match reply {
+            (Reply::Done, output) => Ok(Ok(output)),
+            (Reply::Mismatch(why), _) => Ok(Err(why)),
+            (Reply::TooLarge, _) => {
+                Ok(Err(format!("the converted value exceeds {OUTPUT_BYTES_MAX} bytes")))
+            }
+            (other, _) => Err(to_api_error(&other)),
+        }
+    }
+
+    fn avro(&self, id: i32) -> Result<Arc<(Digest, Source)>, ApiError> {
+        let sources = &self.store.shared.sources;
+        if let Some(known) = sources.get(&id) {
+            return Ok(known);
+        }
+        let state = self.store.current()?;
+        let entry = state.versions_of_id(id).next();
+        let entry =
+            entry.ok_or_else(|| ApiError::new(SCHEMA_UNKNOWN, format!("schema {id} not found")))?;
+        if entry.content.schema_type != Format::Avro {
+            return Err(ApiError::new(
+                INVALID_SCHEMA,
+                format!("schema {id} is not an Avro schema"),
+            ));
+        }
+        let source = Source::gather(&state, &entry.content)?;
+        let bytes = frame(&source, &[]);
+        Ok(sources.insert(id, (Sha256::digest(&bytes).into(), source), bytes.len()))
+    }
+
+    fn cached(&self, job: &Job<'_>) -> Result<Arc<(Reply, Vec<u8>)>, Failure> {
+        let began = Instant::now();
+        let (replies, job) = (&self.store.shared.replies, frame(job, &[]));
+        let key = Sha256::digest(&job).into();
+        self.charge(began);
+        if self.time_left.get().is_zero() {
+            return Err(Failure::Time);
+        }
+        if let Some(known) = replies.get(&key) {
+            return Ok(known);
+        }
+        let reply = self.run(&job)?;
+        let bytes = frame(&reply.0, &[]).len() + reply.1.capacity();
+        Ok(replies.insert(key, reply, bytes))
+    }
+
+    fn run(&self, job: &[u8]) -> Result<(Reply, Vec<u8>), Failure> {
+        let time = self.time_left.get().min(JOB_TIME_MAX);
+        if time.is_zero() {
+            return Err(Failure::Time);
+        }
+        let lease = self.store.shared.pool.lease()?;
+        let began = Instant::now();
+        let reply = lease.run(job, time);
+        self.charge(began);
+        reply
+    }
+
+    fn charge(&self, since: Instant) {
+        self.time_left.set(self.time_left.get().saturating_sub(since.elapsed()));
+    }
+}
+
+fn to_api_error(reply: &Reply) -> ApiError {
+    match reply {
+        Reply::Invalid(why) => ApiError::new(INVALID_SCHEMA, format!("invalid schema: {why}")),
+        Reply::TooLarge => {
+            let why = format!("the normalized schema exceeds {OUTPUT_BYTES_MAX} bytes");
+            ApiError::new(TOO_LARGE, why)
+        }
+        other => ApiError::new(WORKER_FAILED, format!("the schema worker replied {other:?}")),
+    }
+}
+
+impl From<Failure> for ApiError {
+    fn from(failure: Failure) -> ApiError {
+        let exceeded = |what: String| {
+            let why = format!("processing the schema {what}; simplify the schema or split it");
+            ApiError::new(INVALID_SCHEMA, why)
+        };
+        match failure {
+            Failure::Memory => exceeded(format!(
+                "exceeds the memory limit ({} MiB, including {} MiB of stack)",
+                MEMORY_BYTES_MAX >> 20,
+                STACK_BYTES >> 20
+            )),
+            Failure::Time => exceeded(format!(
+                "exceeds the time limit ({JOB_TIME_MAX:?} a step, {REQUEST_TIME_MAX:?} a request)"
+            )),
+            Failure::Panic => exceeded("crashes the parser".to_owned()),
+            Failure::Busy => {
+                ApiError::new(BUSY, format!("all schema workers were busy for {WAIT_MAX:?}; retry"))
+            }
+            Failure::Unavailable(why) => {
+                let remedy = "retry, and check the broker's limits on memory and processes";
+                ApiError::new(WORKER_FAILED, format!("the schema worker failed: {why}; {remedy}"))
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use sordini_client::{LocalBroker, Security};
+
+    #[test]
+    fn a_request_that_has_used_its_time_starts_no_further_job() {
+        let local = LocalBroker {
+            connector: Arc::new(|| Err(std::io::ErrorKind::NotConnected.into())),
+            node: 1,
+        };
+        let store = Store::new(local, Security::default(), true);
+        let session = Session { store: &store, time_left: Cell::new(Duration::ZERO) };
+        assert!(matches!(session.run(&[]), Err(Failure::Time)));
+        let content = Content { schema: "\"int\"".into(), ..Content::default() };
+        let error = session.identity(&State::default(), &content).unwrap_err();
+        assert!(error.code == INVALID_SCHEMA && error.message.contains("time limit"));
+    }
+}

@@ -1,0 +1,143 @@
+//! One worker process, seen from the broker: its start, calls with a deadline, and its end.
+
+use super::child::IS_ENABLED;
+use super::protocol::{self, OUTPUT_BYTES_MAX, Reply};
+use super::{ARGUMENT, Failure, NAME, PANICKED};
+use rustix::process::Signal;
+use std::io::{self, ErrorKind, Read, Write};
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
+use std::os::unix::process::{CommandExt, ExitStatusExt};
+use std::process::{Child, Command, Stdio};
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+/// The running binary, even after an upgrade has replaced or removed its file.
+const PROGRAM: &str = "/proc/self/exe";
+const START_TIME_MAX: Duration = Duration::from_secs(30);
+
+/// A worker. Dropping it kills and reaps the process.
+pub struct Worker {
+    child: Child,
+    socket: UnixStream,
+}
+
+impl Worker {
+    /// Starts a worker and waits until its limits are in force.
+    pub fn start() -> Result<Worker, Failure> {
+        let failed = |why: String| Failure::Unavailable(format!("cannot start {PROGRAM}: {why}"));
+        // Otherwise the child would run the embedding program instead of a worker.
+        if !IS_ENABLED.load(Ordering::Relaxed) {
+            return Err(failed("its main does not call sordini_http::run_schema_worker".into()));
+        }
+        let mut command = Command::new(PROGRAM);
+        // The broker's environment holds secrets. A separate process group keeps Ctrl-C from
+        // killing a job that the broker is still draining.
+        command.arg0(NAME).arg(ARGUMENT).env_clear().process_group(0);
+        command.envs(std::env::vars_os().filter(|(name, _)| name == "LD_LIBRARY_PATH"));
+        // By default mimalloc reserves 1 GiB before `main`, which would escape the memory limit.
+        command.env("MIMALLOC_ARENA_RESERVE", "32MiB");
+        // glibc would reserve 64 MiB of that limit for the second thread.
+        command.env("MALLOC_ARENA_MAX", "1");
+        let mut worker = Worker::spawn(command).map_err(|error| failed(error.to_string()))?;
+        match worker.exchange(&[], START_TIME_MAX) {
+            Ok((Reply::Ready, _)) => Ok(worker),
+            Ok((Reply::Unfit(why), _)) => Err(failed(why)),
+            Ok((other, _)) => Err(failed(format!("it replied {other:?}"))),
+            Err(error) => Err(failed(error.to_string())),
+        }
+    }
+
+    pub(super) fn spawn(mut command: Command) -> io::Result<Worker> {
+        let (socket, theirs) = UnixStream::pair()?;
+        command.stdin(OwnedFd::from(theirs)).stdout(Stdio::null()).stderr(Stdio::null());
+        Ok(Worker { child: command.spawn()?, socket })
+    }
+
+    /// Sends a job's frame and waits for the reply. After a failure the worker is dead.
+    pub fn call(&mut self, job: &[u8], time: Duration) -> Result<(Reply, Vec<u8>), Failure> {
+        self.exchange(job, time).map_err(|error| {
+            // A process that is already dying keeps its own exit status.
+            let _ = self.child.kill();
+            let status = self.child.wait();
+            if matches!(error.kind(), ErrorKind::TimedOut | ErrorKind::WouldBlock) {
+                return Failure::Time;
+            }
+            let is_crash =
+                |signal| [Signal::ABORT, Signal::SEGV].map(Signal::as_raw).contains(&signal);
+            match status {
+                Ok(status) if status.signal().is_some_and(is_crash) => Failure::Memory,
+                Ok(status) if status.code() == Some(PANICKED) => Failure::Panic,
+                Ok(status) => Failure::Unavailable(format!("it ended with {status}")),
+                Err(_) => Failure::Unavailable(error.to_string()),
+            }
+        })
+    }
+
+    fn exchange(&mut self, mut job: &[u8], time: Duration) -> io::Result<(Reply, Vec<u8>)> {
+        let mut timed = Timed { socket: &self.socket, deadline: Instant::now() + time };
+        while !job.is_empty() {
+            timed.socket.set_write_timeout(Some(timed.left()?))?;
+            match timed.socket.write(job) {
+                Err(error) if error.kind() == ErrorKind::Interrupted => {}
+                written => job = &job[written?..],
+            }
+        }
+        protocol::read(&mut timed, OUTPUT_BYTES_MAX)
+    }
+}
+
+impl Drop for Worker {
+    fn drop(&mut self) {
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}
+
+/// A socket with one deadline for all reads and writes.
+struct Timed<'a> {
+    socket: &'a UnixStream,
+    deadline: Instant,
+}
+
+impl Timed<'_> {
+    fn left(&self) -> io::Result<Duration> {
+        let left = self.deadline.saturating_duration_since(Instant::now());
+        if left.is_zero() { Err(ErrorKind::TimedOut.into()) } else { Ok(left) }
+    }
+}
+
+impl Read for Timed<'_> {
+    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
+        self.socket.set_read_timeout(Some(self.left()?))?;
+        self.socket.read(into)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn failure(script: &str, job: &[u8], time: Duration) -> Failure {
+        let mut command = Command::new("sh");
+        command.args(["-c", script]);
+        Worker::spawn(command).unwrap().call(job, time).unwrap_err()
+    }
+
+    #[test]
+    fn a_worker_that_hangs_times_out_whether_or_not_the_job_fits_the_socket() {
+        for job in [vec![0; 1], vec![0; 8 << 20]] {
+            let failure = failure("exec sleep 1000", &job, Duration::from_millis(50));
+            assert!(matches!(failure, Failure::Time), "{failure:?}");
+        }
+    }
+
+    #[test]
+    fn only_a_crash_is_blamed_on_the_input() {
+        let ended = |script: &str| failure(script, b"job", Duration::from_secs(60));
+        assert!(matches!(ended("ulimit -c 0; kill -ABRT $$"), Failure::Memory));
+        assert!(matches!(ended("exit 101"), Failure::Panic));
+        assert!(matches!(ended("kill -KILL $$"), Failure::Unavailable(_)));
+        assert!(matches!(ended("printf zzzzzzzz >&0; exec sleep 1000"), Failure::Unavailable(_)));
+    }
+}

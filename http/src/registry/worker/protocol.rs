@@ -1,0 +1,154 @@
+//! Messages between the broker and a worker. Both run the same binary, so there are no versions.
+//!
+//! A frame is two big-endian 32-bit lengths, a JSON header and a raw payload.
+
+use crate::registry::resolved::Source;
+use serde::{Deserialize, Serialize, Serializer};
+use serde_json::Value;
+use std::borrow::Cow;
+use std::io::{self, Read};
+
+/// A SHA-256 hash.
+pub type Digest = [u8; 32];
+
+/// Bytes of a reply's payload: a printed schema or a converted value.
+pub const OUTPUT_BYTES_MAX: usize = 16 << 20;
+/// Reasons for an incompatibility that are reported.
+pub const REASONS_MAX: usize = 50;
+/// Bytes of a reason or an error text.
+pub const TEXT_BYTES_MAX: usize = 1024;
+
+/// What a worker is asked to do.
+#[derive(Deserialize, Serialize)]
+pub enum Job<'a> {
+    /// Replies `Parsed`, with the text to store as payload.
+    Parse(Cow<'a, Source>),
+    /// Replies `Parsed` without a payload.
+    Identify(Cow<'a, Source>),
+    /// Replies `Done`, with a Protobuf schema's descriptor in base64 as payload.
+    Compile(Cow<'a, Source>),
+    /// Replies `Compared`.
+    Compare { new: Cow<'a, Source>, old: Cow<'a, Source>, backward: bool, forward: bool },
+    /// Converts the payload with an Avro schema and replies `Done`. The source is sent only
+    /// after a `NotLoaded`.
+    Convert { direction: Direction, key: Digest, source: Option<Cow<'a, Source>> },
+}
+
+/// Which way a value is converted.
+#[derive(Clone, Copy, Deserialize, Serialize)]
+pub enum Direction {
+    /// From [`Exact`] JSON to Avro.
+    Encode,
+    /// From Avro to JSON.
+    Decode,
+}
+
+/// The header of a worker's reply.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub enum Reply {
+    /// The first frame of a worker: its limits are in force.
+    Ready,
+    /// The first frame of a worker that could not set its limits.
+    Unfit(String),
+    /// The identity is the same for all spellings of the schema.
+    Parsed { identity: Digest },
+    /// Why the new schema cannot read data of the old one, and the reverse.
+    Compared { backward: Vec<String>, forward: Vec<String> },
+    /// The result is the payload.
+    Done,
+    /// The schema is invalid.
+    Invalid(String),
+    /// The value does not match the schema.
+    Mismatch(String),
+    /// The worker does not have the schema of a conversion.
+    NotLoaded,
+    /// The payload would exceed [`OUTPUT_BYTES_MAX`].
+    TooLarge,
+}
+
+/// Encodes a frame.
+pub fn frame(header: &impl Serialize, payload: &[u8]) -> Vec<u8> {
+    let mut frame = vec![0; 8];
+    serde_json::to_writer(&mut frame, header).expect("strings and integers");
+    let lengths = [frame.len() - 8, payload.len()].map(|len| (len as u32).to_be_bytes());
+    frame[..8].copy_from_slice(lengths.as_flattened());
+    frame.extend_from_slice(payload);
+    frame
+}
+
+/// Reads a frame whose header and payload have at most `max` bytes each.
+pub fn read<T>(from: &mut impl Read, max: usize) -> io::Result<(T, Vec<u8>)>
+where
+    T: serde::de::DeserializeOwned,
+{
+    let mut lengths = [[0; 4]; 2];
+    from.read_exact(lengths.as_flattened_mut())?;
+    let [header, payload] = lengths.map(|len| u32::from_be_bytes(len) as usize);
+    if header.max(payload) > max {
+        return Err(io::Error::new(io::ErrorKind::InvalidData, "the frame is too large"));
+    }
+    let mut bytes = vec![0; header + payload];
+    from.read_exact(&mut bytes)?;
+    let parsed = serde_json::from_slice(&bytes[..header])?;
+    bytes.drain(..header);
+    Ok((parsed, bytes))
+}
+
+/// JSON that [`restore`] turns back into the identical value.
+///
+/// Parsing a printed float can change its last digit, so floats travel as strings of their bits.
+/// A prefix tells them from real strings.
+pub struct Exact<'a>(pub &'a Value);
+
+impl Serialize for Exact<'_> {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        match self.0 {
+            Value::Number(number) if number.is_f64() => {
+                to.collect_str(&format_args!("f{}", number.as_f64().map_or(0, f64::to_bits)))
+            }
+            Value::String(text) => to.collect_str(&format_args!("s{text}")),
+            Value::Array(all) => to.collect_seq(all.iter().map(Exact)),
+            Value::Object(all) => to.collect_map(all.iter().map(|(key, one)| (key, Exact(one)))),
+            other => other.serialize(to),
+        }
+    }
+}
+
+/// Undoes what [`Exact`] did to a value.
+pub fn restore(value: &mut Value) {
+    match value {
+        Value::String(text) => match text.strip_prefix('f').and_then(|bits| bits.parse().ok()) {
+            Some(bits) => *value = f64::from_bits(bits).into(),
+            None => _ = text.remove(0),
+        },
+        Value::Array(all) => all.iter_mut().for_each(restore),
+        Value::Object(all) => all.values_mut().for_each(restore),
+        _ => {}
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn values_reach_a_worker_unchanged() {
+        let floats: Vec<f64> = (1..1000).map(|n| f64::from(n).sqrt() * 1e-30).collect();
+        let value = json!({ "f1": ["", "f1", "s", null, true, -1, u64::MAX, -0.0], "x": floats });
+        let sent = serde_json::to_vec(&Exact(&value)).unwrap();
+        let mut received = serde_json::from_slice(&sent).unwrap();
+        restore(&mut received);
+        assert_eq!(received, value);
+    }
+
+    #[test]
+    fn a_frame_is_read_only_if_it_is_whole_and_small_enough() {
+        let frame = frame(&Reply::Done, &[7; 100]);
+        assert!(
+            matches!(read(&mut &frame[..], 100), Ok((Reply::Done, bytes)) if bytes == [7; 100])
+        );
+        assert!(read::<Reply>(&mut &frame[..], 99).is_err());
+        assert!(read::<Reply>(&mut &frame[..frame.len() - 1], 100).is_err());
+    }
+}

@@ -1,0 +1,368 @@
+//! The HTTP API through which tests create brokers, inject faults and run actions.
+//!
+//! It serves programs, not web pages: a request with an `Origin`, a foreign `Host` or a body that
+//! is not JSON is rejected. A non-loopback address requires a token.
+
+use crate::auth;
+use anyhow::Context;
+use axum::Router;
+use axum::body::Bytes;
+use axum::extract::{DefaultBodyLimit, Path, Query, Request, State};
+use axum::http::{StatusCode, header};
+use axum::middleware::{self, Next};
+use axum::response::{IntoResponse, Response};
+use axum::routing::{get, post};
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use sordini_broker::testing::{Action, Fault, TestBroker, parse_duration};
+use sordini_broker::{Builder, parse_topic};
+use std::collections::BTreeMap;
+use std::net::{SocketAddr, TcpListener};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+/// The largest request body.
+const BODY_BYTES_MAX: usize = 1 << 20;
+/// The most brokers at a time; each has its own thread and memory.
+const BROKERS_MAX: usize = 200;
+/// How long a request may wait for a hit.
+const WAIT_MAX: Duration = Duration::from_secs(600);
+
+/// The body of a request to create a broker.
+#[derive(Clone, Debug, Default, serde::Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct BrokerSpec {
+    /// Initial topics, each as `NAME[:PARTITIONS[:REPLICAS[:POLICY]]]`.
+    pub topics: Vec<String>,
+    /// The seed of all random choices.
+    pub seed: u64,
+    /// The broker is deleted after this time, such as `5m`.
+    pub ttl: Option<String>,
+    /// Broker properties.
+    pub config: BTreeMap<String, String>,
+}
+
+impl BrokerSpec {
+    /// Starts such a broker.
+    pub fn start(&self, listen: SocketAddr) -> anyhow::Result<TestBroker> {
+        let topics = self.topics.iter().map(|topic| parse_topic(topic));
+        let builder = Builder::ephemeral().topics(topics.collect::<Result<Vec<_>, _>>()?);
+        let builder =
+            self.config.iter().fold(builder, |builder, (key, value)| builder.set(key, value));
+        builder.listen(listen.to_string().parse()?).start_in_memory(self.seed)
+    }
+}
+
+/// The server of the test API, with the brokers that it manages.
+pub struct TestServer {
+    listener: TcpListener,
+    brokers: Brokers,
+}
+
+impl TestServer {
+    /// Binds the port. A token is required on an address other than loopback.
+    pub fn bind(address: SocketAddr, token: Option<String>) -> anyhow::Result<TestServer> {
+        let token = token.filter(|token| !token.is_empty());
+        auth::check(address, token.as_deref(), "start brokers here", "set --token TEXT")?;
+        let listener =
+            TcpListener::bind(address).with_context(|| format!("cannot listen on {address}"))?;
+        listener.set_nonblocking(true)?;
+        Ok(TestServer { brokers: Brokers::new(listener.local_addr()?, token), listener })
+    }
+
+    /// The bound address.
+    pub fn address(&self) -> SocketAddr {
+        self.brokers.0.address
+    }
+
+    /// Manages a running broker under `name`. A reset starts it again from `spec`.
+    pub fn add(&self, name: &str, spec: BrokerSpec, broker: TestBroker) {
+        self.brokers.add(Some(name), spec, broker);
+    }
+
+    /// Serves requests on the current tokio runtime, until the future is dropped.
+    pub async fn serve(self) -> std::io::Result<()> {
+        axum::serve(tokio::net::TcpListener::from_std(self.listener)?, self.brokers.router()).await
+    }
+}
+
+/// The test brokers of a process, by name.
+#[derive(Clone)]
+struct Brokers(Arc<Shared>);
+
+struct Shared {
+    /// Where this API listens.
+    address: SocketAddr,
+    token: Option<String>,
+    inner: Mutex<Inner>,
+}
+
+#[derive(Default)]
+struct Inner {
+    brokers: BTreeMap<String, Entry>,
+    created: u64,
+}
+
+#[derive(Clone)]
+struct Entry {
+    spec: BrokerSpec,
+    broker: Arc<TestBroker>,
+}
+
+/// An error response.
+struct TestApiError(StatusCode, String);
+
+impl IntoResponse for TestApiError {
+    fn into_response(self) -> Response {
+        json_response(self.0, &json!({ "error": self.1 }))
+    }
+}
+
+type HandlerResult = Result<Response, TestApiError>;
+
+fn json_response(status: StatusCode, value: &Value) -> Response {
+    (status, [(header::CONTENT_TYPE, "application/json")], format!("{value}\n")).into_response()
+}
+
+fn bad_request(why: impl ToString) -> TestApiError {
+    TestApiError(StatusCode::BAD_REQUEST, why.to_string())
+}
+
+fn read<T: DeserializeOwned>(body: &Bytes) -> Result<T, TestApiError> {
+    let text = if body.is_empty() { b"{}" } else { &body[..] };
+    serde_json::from_slice(text).map_err(bad_request)
+}
+
+impl Brokers {
+    /// An empty set for the API at `address`.
+    fn new(address: SocketAddr, token: Option<String>) -> Brokers {
+        Brokers(Arc::new(Shared { address, token, inner: Mutex::default() }))
+    }
+
+    fn inner(&self) -> MutexGuard<'_, Inner> {
+        self.0.inner.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Adds a broker under `name`, or under the next number, and returns the name.
+    fn add(&self, name: Option<&str>, spec: BrokerSpec, broker: TestBroker) -> String {
+        let mut inner = self.inner();
+        inner.created += 1;
+        let name = name.map_or_else(|| inner.created.to_string(), str::to_owned);
+        inner.brokers.insert(name.clone(), Entry { spec, broker: Arc::new(broker) });
+        name
+    }
+
+    fn find(&self, name: &str) -> Result<Entry, TestApiError> {
+        let missing = || TestApiError(StatusCode::NOT_FOUND, format!("unknown broker {name}"));
+        self.inner().brokers.get(name).cloned().ok_or_else(missing)
+    }
+
+    /// Removes a broker.
+    fn remove(&self, name: &str) {
+        // Drop it outside the lock: dropping the last reference stops the broker, which takes a
+        // moment.
+        let gone = self.inner().brokers.remove(name);
+        drop(gone);
+    }
+
+    /// Stops a broker after its TTL, and removes it unless the name now belongs to another.
+    async fn expire(self, name: String, broker: Arc<TestBroker>, ttl: Duration) {
+        tokio::time::sleep(ttl).await;
+        if self.find(&name).is_ok_and(|entry| Arc::ptr_eq(&entry.broker, &broker)) {
+            self.remove(&name);
+        }
+        let _ = tokio::task::spawn_blocking(move || broker.stop()).await;
+    }
+
+    fn url(&self, path: &str) -> String {
+        format!("http://{}/v1/brokers/{path}", self.0.address)
+    }
+
+    fn show(&self, name: &str, entry: &Entry) -> Value {
+        json!({ "url": self.url(name), "bootstrap": entry.broker.bootstrap_servers() })
+    }
+
+    /// The API.
+    fn router(self) -> Router {
+        let broker = "/v1/brokers/{name}";
+        let at = |path: &str| format!("{broker}{path}");
+        Router::new()
+            .route("/v1/brokers", get(list).post(create))
+            .route(broker, get(show).delete(delete))
+            .route(&at("/reset"), post(reset))
+            .route(&at("/faults"), get(faults).post(fault).delete(delete_faults))
+            .route(&at("/faults/{number}"), get(hits).delete(delete_fault))
+            .route(&at("/actions"), post(perform))
+            .route(&at("/log"), get(log))
+            .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
+            .layer(middleware::from_fn_with_state(self.clone(), authorize))
+            .with_state(self)
+    }
+}
+
+/// Rejects requests that are not authorized or not JSON.
+async fn authorize(State(brokers): State<Brokers>, request: Request, next: Next) -> Response {
+    let headers = request.headers();
+    if let Some((status, why)) = auth::reject(headers, brokers.0.token.as_deref()) {
+        return TestApiError(status, why.into()).into_response();
+    }
+    let kind = headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok());
+    let is_json =
+        |kind: &str| kind.split(';').next().is_some_and(|k| k.trim() == "application/json");
+    let has_body = headers.get(header::CONTENT_LENGTH).is_some_and(|length| length != "0")
+        || headers.contains_key(header::TRANSFER_ENCODING);
+    if has_body && !kind.is_some_and(is_json) {
+        let why = "a body must be application/json".to_owned();
+        return TestApiError(StatusCode::UNSUPPORTED_MEDIA_TYPE, why).into_response();
+    }
+    next.run(request).await
+}
+
+/// Runs blocking work off the server's thread.
+async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> anyhow::Result<T> + Send + 'static,
+) -> Result<T, TestApiError> {
+    match tokio::task::spawn_blocking(work).await {
+        Ok(done) => done.map_err(|error| bad_request(sordini_client::error_chain(&error))),
+        Err(error) => Err(TestApiError(StatusCode::INTERNAL_SERVER_ERROR, error.to_string())),
+    }
+}
+
+async fn list(State(brokers): State<Brokers>) -> Response {
+    let inner = brokers.inner();
+    let all = inner.brokers.iter().map(|(name, entry)| brokers.show(name, entry));
+    json_response(StatusCode::OK, &json!({ "brokers": all.collect::<Vec<_>>() }))
+}
+
+async fn create(State(brokers): State<Brokers>, body: Bytes) -> HandlerResult {
+    let spec: BrokerSpec = read(&body)?;
+    let ttl = spec.ttl.as_deref().map(parse_duration).transpose().map_err(bad_request)?;
+    if brokers.inner().brokers.len() >= BROKERS_MAX {
+        let why = format!("there are {BROKERS_MAX} brokers already; delete some");
+        return Err(TestApiError(StatusCode::TOO_MANY_REQUESTS, why));
+    }
+    let spec_copy = spec.clone();
+    let broker = blocking(move || spec_copy.start(SocketAddr::from(([127, 0, 0, 1], 0)))).await?;
+    let name = brokers.add(None, spec, broker);
+    let entry = brokers.find(&name)?;
+    if let Some(ttl) = ttl {
+        tokio::spawn(brokers.clone().expire(name.clone(), entry.broker.clone(), ttl));
+    }
+    Ok(json_response(StatusCode::CREATED, &brokers.show(&name, &entry)))
+}
+
+async fn show(State(brokers): State<Brokers>, Path(name): Path<String>) -> HandlerResult {
+    let entry = brokers.find(&name)?;
+    Ok(json_response(StatusCode::OK, &brokers.show(&name, &entry)))
+}
+
+async fn delete(State(brokers): State<Brokers>, Path(name): Path<String>) -> HandlerResult {
+    let broker = brokers.find(&name)?.broker;
+    brokers.remove(&name);
+    // A broker that failed has logged why, and is deleted like any other.
+    let _ = blocking(move || broker.stop()).await;
+    Ok(StatusCode::NO_CONTENT.into_response())
+}
+
+/// Replaces a broker with a fresh one on the same port.
+async fn reset(State(brokers): State<Brokers>, Path(name): Path<String>) -> HandlerResult {
+    let Entry { spec, broker } = brokers.find(&name)?;
+    let address = broker.address();
+    brokers.remove(&name);
+    let spec_copy = spec.clone();
+    let again = move || {
+        let _ = broker.stop(); // a failed broker is replaced too
+        spec_copy.start(address)
+    };
+    let broker = blocking(again).await?;
+    brokers.add(Some(&name), spec, broker);
+    Ok(StatusCode::NO_CONTENT.into_response())
+}
+
+fn described(number: u64, fault: &Fault, hits: u64) -> Value {
+    json!({ "number": number, "fault": fault, "hits": hits })
+}
+
+async fn faults(State(brokers): State<Brokers>, Path(name): Path<String>) -> HandlerResult {
+    let all = brokers.find(&name)?.broker.faults().faults();
+    let all = all.iter().map(|(number, fault, hits)| described(*number, fault, *hits));
+    Ok(json_response(StatusCode::OK, &json!({ "faults": all.collect::<Vec<_>>() })))
+}
+
+async fn fault(
+    State(brokers): State<Brokers>,
+    Path(name): Path<String>,
+    body: Bytes,
+) -> HandlerResult {
+    let number = brokers.find(&name)?.broker.faults().inject(read(&body)?).map_err(bad_request)?;
+    let url = brokers.url(&format!("{name}/faults/{number}"));
+    Ok(json_response(StatusCode::CREATED, &json!({ "url": url })))
+}
+
+async fn delete_faults(State(brokers): State<Brokers>, Path(name): Path<String>) -> HandlerResult {
+    brokers.find(&name)?.broker.faults().cancel(None);
+    Ok(StatusCode::NO_CONTENT.into_response())
+}
+
+fn no_fault(number: u64) -> TestApiError {
+    TestApiError(StatusCode::NOT_FOUND, format!("unknown fault {number}"))
+}
+
+async fn delete_fault(
+    State(brokers): State<Brokers>,
+    Path((name, number)): Path<(String, u64)>,
+) -> HandlerResult {
+    match brokers.find(&name)?.broker.faults().cancel(Some(number)) {
+        true => Ok(StatusCode::NO_CONTENT.into_response()),
+        false => Err(no_fault(number)),
+    }
+}
+
+#[derive(serde::Deserialize)]
+struct Wait {
+    wait: Option<String>,
+}
+
+/// A fault and its hit count. With `?wait=10s`, waits that long for the first hit.
+async fn hits(
+    State(brokers): State<Brokers>,
+    Path((name, number)): Path<(String, u64)>,
+    Query(Wait { wait }): Query<Wait>,
+) -> HandlerResult {
+    let wait =
+        wait.as_deref().map(parse_duration).transpose().map_err(bad_request)?.unwrap_or_default();
+    // The broker may be deleted during the wait.
+    let registry = brokers.find(&name)?.broker.faults().clone();
+    let mut changes = registry.watch();
+    let hit = changes.wait_for(|_| registry.fault(number).is_none_or(|(_, hits)| hits > 0));
+    let _ = tokio::time::timeout(wait.min(WAIT_MAX), hit).await;
+    let (fault, hits) = registry.fault(number).ok_or_else(|| no_fault(number))?;
+    Ok(json_response(StatusCode::OK, &described(number, &fault, hits)))
+}
+
+async fn perform(
+    State(brokers): State<Brokers>,
+    Path(name): Path<String>,
+    body: Bytes,
+) -> HandlerResult {
+    let action: Action = read(&body)?;
+    let broker = brokers.find(&name)?.broker;
+    let done = blocking(move || broker.perform(&action)).await?;
+    Ok(json_response(StatusCode::OK, &done))
+}
+
+#[derive(serde::Deserialize)]
+struct After {
+    after: Option<u64>,
+}
+
+/// The request log, one JSON object per line.
+async fn log(
+    State(brokers): State<Brokers>,
+    Path(name): Path<String>,
+    Query(After { after }): Query<After>,
+) -> HandlerResult {
+    let lines = brokers.find(&name)?.broker.faults().log(after.unwrap_or(0));
+    let lines = lines.iter().map(|line| json!(line).to_string() + "\n").collect::<String>();
+    Ok(([(header::CONTENT_TYPE, "application/x-ndjson")], lines).into_response())
+}
