@@ -297,6 +297,11 @@ impl Replicas {
     ) -> Option<Event> {
         let log = effects.log;
         loop {
+            if effects.pending.is_empty() {
+                // Handling an event may have stepped the replica again.
+                let said = &mut self.partitions.get_mut(&log)?.replicated.said;
+                effects.pending.extend(said.drain(..).rev());
+            }
             match effects.pending.pop()? {
                 Effect::Committed(end) => {
                     ctx.facts.push(Fact::HighWatermark { log, offset: end });

@@ -168,3 +168,16 @@ fn a_node_that_is_cut_off_lists_its_peers_and_sends_clients_away() {
     assert_eq!(response.topics[0].partitions[0].leader_id, -1);
     assert!(trio.is_closed(conn));
 }
+
+#[test]
+fn followers_learn_of_a_metadata_commit_without_waiting_for_a_heartbeat() {
+    let mut trio = Trio::founded();
+    let controller = controller(&trio).expect("one is elected");
+    for name in ["a", "b", "c"] {
+        trio.send(controller, create(name, 3));
+        // Half a tick, in which the messages of the story take no time.
+        trio.run(50);
+        let knows = |n| trio.node(n).expect("it runs").metadata().topic(name).is_some();
+        assert_eq!([0, 1, 2].map(knows), [true; 3], "topic {name}");
+    }
+}
