@@ -6,7 +6,7 @@
 use crate::base::{Call, Needs};
 use crate::fetch::ReadError;
 use crate::partition_answers::PartitionAnswers;
-use sordini_log::{Generation, LogId, Mono, Offset, TimeQuery};
+use sordini_log::{Generation, LogId, Mono, Offset, SegmentName, TimeQuery};
 use sordini_wire::message::list_offsets::ListOffsetsPartitionResponse;
 use sordini_wire::primitive::Str;
 
@@ -35,6 +35,8 @@ pub struct Search {
     pub from: Offset,
     /// Where it ends.
     pub until: Offset,
+    /// The segment that the disk was asked to search last.
+    pub segment: Option<SegmentName>,
 }
 
 /// A ListOffsets whose searches are under way: slot by slot what was asked, and the answers.

@@ -149,5 +149,5 @@ fn ask(
         timestamp => TimeQuery::At(timestamp),
     };
     let generation = node.storage().generation(log);
-    Ok(Search { log, generation, query, from: start, until })
+    Ok(Search { log, generation, query, from: start, until, segment: None })
 }

@@ -8,8 +8,8 @@ use super::Maintenance;
 use crate::config::lookup::Lookup;
 use crate::env::{Env, Stage, Suspicion, Ticket, TurnContext};
 use crate::replicas::Replicas;
+use crate::replicas::reader::Located;
 use crate::seam::DiskResult;
-use sordini_log::disk::{DiskOk, Found};
 use sordini_log::{LogId, Mono, Offset};
 
 /// Bytes that are verified at a time.
@@ -81,19 +81,13 @@ impl Maintenance {
         result: DiskResult,
     ) {
         let (mut next, mut len) = (piece.until, PIECE_BYTES);
-        match result {
-            Ok(DiskOk::Found(Found::Range { next: until, len: bytes, .. })) => {
-                (next, len) = (until.min(piece.until), bytes);
-                replicas.verify_range(
-                    env,
-                    ctx,
-                    Suspicion { until: next, bytes: u64::from(bytes), ..piece },
-                );
-            }
-            Ok(_) => {
-                replicas.look_for_split_batch(env, ctx, piece.log.0, piece.segment, piece.from)
-            }
-            Err(error) => replicas.suspect(env, ctx, piece, error),
+        if let Ok(Located::Batches(slice)) = replicas.on_located(env, ctx, piece, result) {
+            (next, len) = (slice.next.min(piece.until), slice.len);
+            replicas.verify_range(
+                env,
+                ctx,
+                Suspicion { until: next, bytes: u64::from(len), ..piece },
+            );
         }
         let at = Some(ctx.now.mono.after_ms(self.scrub_pause(replicas, env, len)));
         self.scrubber = Scrubber { next, at, is_asked: false, ..self.scrubber };

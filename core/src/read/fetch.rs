@@ -8,9 +8,9 @@ use crate::fetch::{
 use crate::partition::Partition;
 use crate::partition::aborted::Missing;
 use crate::replicas::Replicas;
-use crate::seam::FileSlice;
+use crate::replicas::reader::Located;
 use crate::waits::{Served, Wait};
-use sordini_log::disk::{DiskErrorKind, DiskOk, DiskResult, Found, OpKind};
+use sordini_log::disk::{DiskResult, OpKind};
 use sordini_log::{LogId, Offset, Read};
 use sordini_mutant::mutant;
 
@@ -106,54 +106,20 @@ impl Reads {
         let Outcome::Locating { segment, allowed } = read.outcome else {
             panic!("slot {slot} of a fetch was not being located");
         };
-        let alive =
-            replicas.storage().contains(log) && replicas.storage().generation(log) == generation;
-        read.outcome = match result {
-            _ if !alive => Outcome::Error(ReadError::NotLeader),
-            Ok(DiskOk::Found(Found::Gap { next })) => {
+        let range = Suspicion {
+            log: (log, generation),
+            segment,
+            from: Offset(fetch.targets[slot].offset.max(0) as u64).max(read.gap_end),
+            until: read.high_watermark,
+            bytes: allowed + SUSPECT_BYTES,
+        };
+        read.outcome = match replicas.on_located(env, ctx, range, result) {
+            Ok(Located::Batches(slice)) => Outcome::Cold { slice, allowed },
+            Ok(Located::Gap { next }) => {
                 read.gap_end = next;
                 Outcome::Gap
             }
-            Ok(DiskOk::Found(Found::Nothing)) => {
-                let from = Offset(fetch.targets[slot].offset.max(0) as u64).max(read.gap_end);
-                replicas.look_for_split_batch(env, ctx, log, segment, from);
-                Outcome::Error(ReadError::NotLeader)
-            }
-            Ok(DiskOk::Found(found)) => {
-                match (replicas.storage().cold(log, segment, &found), found) {
-                    (Some((file, at, len)), Found::Range { base, next, .. }) => {
-                        Outcome::Cold { slice: FileSlice { file, at, len, base, next }, allowed }
-                    }
-                    // The segment went away between the two, or the log was cut. The client asks
-                    // again.
-                    _ => Outcome::Error(ReadError::NotLeader),
-                }
-            }
-            Ok(other) => panic!("a query returned {other:?}"),
-            Err(e)
-                if e.kind == DiskErrorKind::NotFound
-                    && replicas.storage().stored_range(log, segment).is_some() =>
-            {
-                replicas.verify_segment(env, ctx, log, segment, 0);
-                Outcome::Error(ReadError::Storage)
-            }
-            Err(e) if matches!(e.kind, DiskErrorKind::NotFound | DiskErrorKind::Stale) => {
-                if e.kind == DiskErrorKind::Stale {
-                    replicas.doubt(ctx.now, log);
-                }
-                Outcome::Error(ReadError::NotLeader)
-            }
-            Err(e) => {
-                let suspicion = Suspicion {
-                    log: (log, generation),
-                    segment,
-                    from: Offset(fetch.targets[slot].offset.max(0) as u64).max(read.gap_end),
-                    until: read.high_watermark,
-                    bytes: allowed + SUSPECT_BYTES,
-                };
-                replicas.suspect(env, ctx, suspicion, e);
-                Outcome::Error(ReadError::Storage)
-            }
+            Err(error) => Outcome::Error(error.into()),
         };
         fetch.outstanding == 0
     }

@@ -1,15 +1,14 @@
 //! Offset lookups by timestamp. Each searches segment by segment, on disk where necessary.
 
 use super::Reads;
-use crate::env::{Env, Ticket, TurnContext};
+use crate::env::{Env, Suspicion, Ticket, TurnContext};
 use crate::fetch::ReadError;
 use crate::offsets::{Lookup, Search, Timed};
 use crate::replicas::Replicas;
 use crate::response::read_error_code;
-use crate::seam::Fact;
 use crate::waits::{Served, Wait};
 use sordini_log::Lookup as TimeLookup;
-use sordini_log::disk::{DiskErrorKind, DiskOk, DiskResult, Found};
+use sordini_log::disk::{DiskOk, DiskResult, Found, OpKind};
 use sordini_wire::message::list_offsets::{
     ListOffsetsPartitionResponse, ListOffsetsResponse, ListOffsetsTopicResponse,
 };
@@ -57,28 +56,15 @@ impl Reads {
                     continue_search(replicas, env, ctx, lookup, slot, search);
                 }
             }
-            Err(e) if !matches!(e.kind, DiskErrorKind::NotFound | DiskErrorKind::Stale) => {
-                ctx.facts.push(Fact::Warning(e.detail));
-                lookup.answers.fill(slot, Err(ReadError::Storage), None);
-            }
-            // The searched segment ends at `from`, and retention has not removed it.
-            Err(e)
-                if e.kind == DiskErrorKind::NotFound
-                    && search.from > replicas.storage().start(log) =>
-            {
-                let searched =
-                    replicas.storage().segments(log).iter().rfind(|s| s.base < search.from);
-                if let Some(segment) = searched.map(|segment| segment.name()) {
-                    replicas.verify_segment(env, ctx, log, segment, 0);
-                }
-                lookup.answers.fill(slot, Err(ReadError::Storage), None);
-            }
-            // The segment went away between the two: the client asks again.
-            result => {
-                if result.is_err_and(|e| e.kind == DiskErrorKind::Stale) {
-                    replicas.doubt(ctx.now, log);
-                }
-                lookup.answers.fill(slot, Err(ReadError::NotLeader), None);
+            Ok(other) => panic!("a query returned {other:?}"),
+            Err(error) => {
+                let segment = search.segment.expect("it is being searched");
+                let (from, until) =
+                    replicas.storage().stored_range(log, segment).unwrap_or_default();
+                let (log, bytes) = ((log, search.generation), u64::from(u32::MAX));
+                let range = Suspicion { log, segment, from, until, bytes };
+                let error = replicas.on_read_error(env, ctx, range, error);
+                lookup.answers.fill(slot, Err(error.into()), None);
             }
         }
         lookup.answers.is_complete()
@@ -141,7 +127,10 @@ fn continue_search(
         TimeLookup::Faulty => lookup.answers.fill(slot, Err(ReadError::Storage), None),
         TimeLookup::Hot(found) => lookup.answers.fill(slot, Ok(timed(&found)), None),
         TimeLookup::Cold { op, query, next } => {
-            (search.query, search.from) = (query, next);
+            let OpKind::Find { segment, .. } = op else {
+                panic!("a segment is searched by {op:?}")
+            };
+            (search.query, search.from, search.segment) = (query, next, Some(segment));
             lookup.searches[slot] = search;
             replicas.read_cold(
                 env,

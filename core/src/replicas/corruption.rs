@@ -62,7 +62,7 @@ impl Replicas {
     }
 
     /// Looks for corruption in the first `bytes` of a segment.
-    pub(crate) fn verify_segment(
+    pub(super) fn verify_segment(
         &self,
         env: &mut Env,
         ctx: &mut TurnContext<'_>,
@@ -80,7 +80,7 @@ impl Replicas {
 
     /// A segment has no whole batch at `from`. A leader with another history may have truncated the
     /// log inside it, which nothing shows at the time if the batch is not cached.
-    pub(crate) fn look_for_split_batch(
+    pub(super) fn look_for_split_batch(
         &mut self,
         env: &mut Env,
         ctx: &mut TurnContext<'_>,
@@ -193,7 +193,7 @@ impl Replicas {
         None
     }
 
-    fn is_current(&self, (log, generation): (LogId, Generation)) -> bool {
+    pub(super) fn is_current(&self, (log, generation): (LogId, Generation)) -> bool {
         self.storage.contains(log) && self.storage.generation(log) == generation
     }
 

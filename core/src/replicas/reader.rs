@@ -6,7 +6,8 @@
 
 use super::Replicas;
 use crate::env::{Env, Suspicion, Ticket, TurnContext};
-use crate::seam::{DiskError, DiskErrorKind, DiskResult};
+use crate::fetch::ReadError;
+use crate::seam::{DiskError, DiskErrorKind, DiskResult, FileSlice};
 use sordini_log::disk::{DiskOk, Found, OpKind};
 use sordini_log::{Generation, LogId, Offset, Read, SegmentName};
 use sordini_raft::consensus::Span;
@@ -54,6 +55,33 @@ pub enum Piece {
     },
     /// Everything was read.
     End,
+}
+
+/// What the disk has found for a cold read.
+#[derive(Clone, Debug)]
+pub(crate) enum Located {
+    /// Whole batches.
+    Batches(FileSlice),
+    /// Compaction has left no record below `next`.
+    Gap { next: Offset },
+}
+
+/// Why a cold read has failed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ColdError {
+    /// The segment was deleted, replaced or truncated during the read. Another attempt may succeed.
+    Moved,
+    /// Its file is missing or corrupt, or the disk has failed.
+    Unreadable,
+}
+
+impl From<ColdError> for ReadError {
+    fn from(error: ColdError) -> ReadError {
+        match error {
+            ColdError::Moved => ReadError::NotLeader,
+            ColdError::Unreadable => ReadError::Storage,
+        }
+    }
 }
 
 impl LogReader {
@@ -137,52 +165,87 @@ impl Replicas {
             return Piece::Again; // the log was truncated during the read
         }
         let (Asked::Place { segment } | Asked::Batches { segment, .. }) = asked;
-        match (asked, result) {
-            (Asked::Place { .. }, Ok(DiskOk::Found(found))) => {
-                let place = self.storage.cold(reader.log, segment, &found);
-                let (Some((file, at, len)), Found::Range { next, .. }) = (place, found) else {
-                    self.look_for_split_batch(env, ctx, reader.log, segment, reader.next);
-                    return Piece::Again; // or the segment went away between the two
-                };
-                reader.asked = Some(Asked::Batches { segment, next });
-                self.submit(env, ctx, OpKind::Read { file, at, len: u64::from(len) }, ticket);
-                Piece::Asked
-            }
-            (Asked::Batches { next, .. }, Ok(DiskOk::Bytes(bytes))) => {
-                match whole(bytes, (reader.next, next)) {
-                    Ok(batches) => {
-                        reader.next = next;
-                        Piece::Batches(batches)
-                    }
-                    Err(detail) => {
-                        let error = DiskError { kind: DiskErrorKind::Corrupt, detail };
-                        self.retry_piece(env, ctx, reader, segment, error)
-                    }
-                }
-            }
-            (_, Ok(other)) => panic!("a read returned {other:?}"),
-            (_, Err(error)) => self.retry_piece(env, ctx, reader, segment, error),
-        }
-    }
-
-    /// A read has failed: has the range verified, and the reader try again.
-    fn retry_piece(
-        &mut self,
-        env: &mut Env,
-        ctx: &mut TurnContext<'_>,
-        reader: &LogReader,
-        segment: SegmentName,
-        error: DiskError,
-    ) -> Piece {
-        let suspicion = Suspicion {
+        let range = Suspicion {
             log: (reader.log, reader.generation),
             segment,
             from: reader.next,
             until: self.storage.end(reader.log),
             bytes: u64::from(PIECE_BYTES),
         };
-        self.suspect(env, ctx, suspicion, error);
-        Piece::Again
+        let Asked::Batches { next, .. } = asked else {
+            let Ok(Located::Batches(slice)) = self.on_located(env, ctx, range, result) else {
+                return Piece::Again;
+            };
+            reader.asked = Some(Asked::Batches { segment, next: slice.next });
+            let FileSlice { file, at, len, .. } = slice;
+            self.submit(env, ctx, OpKind::Read { file, at, len: u64::from(len) }, ticket);
+            return Piece::Asked;
+        };
+        let batches = result.and_then(|read| match read {
+            DiskOk::Bytes(bytes) => whole(bytes, (reader.next, next))
+                .map_err(|detail| DiskError { kind: DiskErrorKind::Corrupt, detail }),
+            other => panic!("a read returned {other:?}"),
+        });
+        match batches {
+            Ok(batches) => {
+                reader.next = next;
+                Piece::Batches(batches)
+            }
+            Err(error) => {
+                self.on_read_error(env, ctx, range, error);
+                Piece::Again
+            }
+        }
+    }
+
+    /// The disk has answered a query for the batches of `range`.
+    ///
+    /// # Errors
+    /// If there is nothing to read there. Whatever may be corrupt is being verified then.
+    pub(crate) fn on_located(
+        &mut self,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+        range: Suspicion,
+        result: DiskResult,
+    ) -> Result<Located, ColdError> {
+        let Suspicion { log: (log, _), segment, from, .. } = range;
+        if !self.is_current(range.log) {
+            return Err(ColdError::Moved);
+        }
+        let found = match result {
+            Ok(DiskOk::Found(found)) => found,
+            Ok(other) => panic!("a query returned {other:?}"),
+            Err(error) => return Err(self.on_read_error(env, ctx, range, error)),
+        };
+        match (self.storage.cold(log, segment, &found), found) {
+            (Some((file, at, len)), Found::Range { base, next, .. }) => {
+                Ok(Located::Batches(FileSlice { file, at, len, base, next }))
+            }
+            (_, Found::Gap { next }) => Ok(Located::Gap { next }),
+            _ => {
+                self.look_for_split_batch(env, ctx, log, segment, from);
+                Err(ColdError::Moved)
+            }
+        }
+    }
+
+    /// A cold read has failed: has `range` verified if its bytes may be to blame.
+    pub(crate) fn on_read_error(
+        &mut self,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+        range: Suspicion,
+        error: DiskError,
+    ) -> ColdError {
+        let has_moved = match error.kind {
+            DiskErrorKind::NotFound => {
+                self.storage.stored_range(range.log.0, range.segment).is_none()
+            }
+            kind => kind == DiskErrorKind::Stale,
+        };
+        self.suspect(env, ctx, range, error);
+        if has_moved { ColdError::Moved } else { ColdError::Unreadable }
     }
 
     /// No checksum covers the epoch of a batch. In a replicated log the disk is told which one to

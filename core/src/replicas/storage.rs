@@ -53,11 +53,6 @@ impl Replicas {
         self.storage.give_up_cleaning(log, unlinks, out);
     }
 
-    /// Has the storage check that a log's directory is still its own.
-    pub(crate) fn doubt(&mut self, now: Now, log: LogId) {
-        self.storage.doubt(now, log);
-    }
-
     /// Acts on a note of the storage. Returns the log whose replica it has stepped, if any.
     pub(crate) fn on_note(
         &mut self,

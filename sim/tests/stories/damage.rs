@@ -6,6 +6,9 @@ use super::broker::{Broker, Fetched, PRODUCE, error, produce, produce_at};
 use super::cold;
 use sordini_core::seam::{DiskErrorKind, Event, Fact, FileSlice, Offset};
 use sordini_log::disk::{FileName, LogFile};
+use sordini_wire::message::list_offsets::{
+    ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic,
+};
 use sordini_wire::message::produce::ProduceResponse;
 
 const KAFKA_STORAGE_ERROR: i16 = 56;
@@ -139,4 +142,17 @@ fn a_broker_whose_journal_has_lost_metadata_refuses_to_start() {
     assert!(broker.platter.rot(JOURNAL, at as u64, 0x10));
     let why = broker.try_boot().expect_err("a topic is gone");
     assert!(why.contains("metadata") && why.contains("restore"), "{why}");
+}
+
+#[test]
+fn a_lookup_by_timestamp_marks_the_corrupt_batch_that_it_meets() {
+    let (mut broker, len) = broker();
+    assert!(broker.platter.rot(SEGMENT, len - 1, 0x10));
+    let partitions = vec![ListOffsetsPartition { timestamp: 1, ..Default::default() }];
+    let topics = vec![ListOffsetsTopic { name: "t".into(), partitions, ..Default::default() }];
+    let request = ListOffsetsRequest { topics, ..Default::default() };
+    let response: ListOffsetsResponse = broker.ask(&request, 6).expect("memory");
+    assert_eq!(response.topics[0].partitions[0].error_code, KAFKA_STORAGE_ERROR);
+    broker.rest();
+    assert_eq!(marks(&broker), [(0, 1)]);
 }
