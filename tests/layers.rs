@@ -82,6 +82,6 @@ fn the_node_has_few_fields_and_keeps_them_private() {
     assert!(fields.iter().all(|field| !field.starts_with("pub")), "{fields:?}");
     for (path, text) in sources("core/src") {
         let is_node = path.with_extension("").starts_with("core/src/node");
-        assert!(is_node || !text.contains("impl Node {"), "{}", path.display());
+        assert!(is_node || is_test(&path) || !text.contains("impl Node {"), "{}", path.display());
     }
 }

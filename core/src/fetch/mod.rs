@@ -8,7 +8,7 @@ pub mod session;
 
 /// The former home of [`check_epoch`].
 pub mod evaluate {
-    pub use super::check_epoch;
+    pub use crate::fetch::check_epoch;
 }
 
 use crate::base::{Call, ListenerId};

@@ -71,7 +71,7 @@ enum Awaiting {
 
 impl Repairs {
     /// The log and offset from which a repair waits for another replica's batches.
-    pub fn awaited(&self) -> Option<(LogId, Offset)> {
+    pub fn pending_request(&self) -> Option<(LogId, Offset)> {
         let work = self.work.as_ref().filter(|work| matches!(work.waits, Awaiting::Answer(_)))?;
         Some((work.log.0, work.next))
     }
@@ -124,7 +124,8 @@ impl Maintenance {
         {
             return;
         }
-        if self.repairs.awaited() == Some((log, at)) && self.is_repair_valid(replicas, ctx) {
+        if self.repairs.pending_request() == Some((log, at)) && self.is_repair_valid(replicas, ctx)
+        {
             self.write_repaired(replicas, env, ctx, batches);
         }
     }
@@ -355,7 +356,7 @@ impl Maintenance {
     }
 
     /// Where the repair in progress waits for another replica's batches.
-    pub(crate) fn awaited_repair(&self) -> Option<(LogId, Offset)> {
-        self.repairs.awaited()
+    pub(crate) fn pending_request(&self) -> Option<(LogId, Offset)> {
+        self.repairs.pending_request()
     }
 }

@@ -169,7 +169,7 @@ impl Node {
 
     /// Routes a message of another replica.
     pub(super) fn receive(&mut self, ctx: &mut TurnContext<'_>, inbound: Inbound) {
-        let (node, log, awaited) = (inbound.from, inbound.log, self.maintenance.awaited_repair());
+        let (node, log, awaited) = (inbound.from, inbound.log, self.maintenance.pending_request());
         match self.replicas.on_message(&mut self.env, ctx, inbound, awaited) {
             Received::Dropped => {}
             Received::Contradiction(how) => {
