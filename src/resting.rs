@@ -62,7 +62,7 @@ impl Resting {
         let metadata = metadata_of(&checkpoint)?;
         ensure!(
             metadata.nodes().is_empty(),
-            "{} belongs to a node of a cluster, where nobody can add anything from outside",
+            "{} belongs to a cluster node, whose data cannot be changed offline",
             dir.display()
         );
         Ok(Resting { dir: dir.into(), disk, woken, is_new, checkpoint, metadata })

@@ -8,25 +8,15 @@
 //!   a thread and back costs about 40 us here, half a sync. So when the loop has nothing else to do
 //!   it says `idle`, and a small journal write then runs on the loop's own thread.
 //! - **Segments past the page cache.** A run of 16 KiB and more is copied into aligned memory and written direct, but for
-//!   the part of a block at either end; on the machine of the table below that moved three times the bytes, since
+//!   the part of a block at either end; in a benchmark that moved three times the bytes, since
 //!   the kernel neither finds pages for them nor throws them out again. Shorter runs go through the page cache,
 //!   and on to the device every 512 KiB: one sync of many megabytes would hold up the journal's.
 //! - **Lock, format, limits** of the data directory: [`OpenError`] says what is wrong and what to do.
 //! - **Open files** are a table of the least recently used within the process's limit; no log's files are ever
 //!   served under the name of another log.
 //!
-//! Durable writes, p50 in us, the ways taking turns on a busy 2-core VM with ext4 (`cargo bench -p
-//! sordini-disk` prints the table anew; compare within it only):
-//!
-//! | pre-written file, O_DIRECT | 4 KiB | 64 KiB | 1 MiB |
-//! |---|---|---|---|
-//! | pwritev + fdatasync | 168 | 206 | 758 |
-//! | pwritev to an O_DSYNC file | 155 | 193 | 726 |
-//! | pwritev2 with RWF_DSYNC | 155 | 190 | 734 |
-//! | through the lane, inline | 164 | 200 | 745 |
-//! | through the lane, by the thread | 182 | 242 | 736 |
-//!
-//! The ways differ by less than two runs do, so the lanes use `fdatasync`, whose promise is the
+//! `O_DSYNC` and `RWF_DSYNC` are no faster than a write and `fdatasync` (`cargo bench -p
+//! sordini-disk` compares them), so the lanes use `fdatasync`, whose promise is the
 //! trait's: everything written to the file, not this write alone. The journal's thread does not
 //! spin for its next group: with two cores that would take a core from the loop or from its
 //! clients.

@@ -79,7 +79,7 @@ impl Exchange for Consumer {
         let answer = FetchResponse::decode(&mut reader, self.version)?;
         check_code(answer.error_code, None, || "fetch".into())?;
         let Some(data) = answer.responses.first().and_then(|t| t.partitions.first()) else {
-            bail!("expected one partition in the answer, none came");
+            bail!("expected one partition in the response, got none");
         };
         check_code(data.error_code, None, || format!("fetch at offset {}", self.offset))?;
         let records = data.records.as_ref().and_then(|r| r.contiguous()).unwrap_or_default();
@@ -89,7 +89,7 @@ impl Exchange for Consumer {
             batch.check_crc()?;
             ensure!(
                 batch.next_offset() > self.offset,
-                "expected records from offset {} on, a batch that ends at {} came",
+                "expected records from offset {}, got a batch that ends at {}",
                 self.offset,
                 batch.next_offset()
             );

@@ -222,7 +222,7 @@ impl<D: Exchange> Engine<D> {
             if !ready.is_empty() {
                 heard = now;
             } else if now - heard > SILENCE_MAX {
-                bail!("the broker has not answered for {} s", SILENCE_MAX.as_secs());
+                bail!("the broker has not responded for {} s", SILENCE_MAX.as_secs());
             }
             for event in ready {
                 let (index, flags) = (event.data.u64() as usize, event.flags);
@@ -367,7 +367,7 @@ impl<D: Exchange> Engine<D> {
         while let Some(end) = frame_end(&input[start..conn.filled])? {
             let worth = conn.dialogue.answer(input.slice(start + 4..start + end))?;
             start += end;
-            let since = conn.under_way.pop_front().context("an answer to nothing came")?;
+            let since = conn.under_way.pop_front().context("got a response without a request")?;
             if self.counting {
                 let ns = now.saturating_duration_since(since).as_nanos() as u64;
                 self.outcome.latency.saturating_record(ns.max(1));
@@ -381,7 +381,8 @@ impl<D: Exchange> Engine<D> {
                 }
             }
         }
-        let mut input = input.try_into_mut().map_err(|_| anyhow!("an answer was kept"))?;
+        let mut input =
+            input.try_into_mut().map_err(|_| anyhow!("the response buffer is still in use"))?;
         input.copy_within(start..conn.filled, 0);
         conn.filled -= start;
         conn.input = input;
@@ -420,7 +421,7 @@ fn frame_len(bytes: &[u8]) -> Result<usize> {
     let length = i32::from_be_bytes([bytes[0], bytes[1], bytes[2], bytes[3]]);
     match usize::try_from(length) {
         Ok(length) if length <= 1 << 30 => Ok(4 + length),
-        _ => bail!("expected an answer of at most 1 GiB, one of {length} bytes was announced"),
+        _ => bail!("expected a response of at most 1 GiB, got a size of {length} bytes"),
     }
 }
 

@@ -38,16 +38,16 @@ const FILL_REQUEST_BYTES: usize = 64 << 10;
 pub enum Load {
     /// One connection, one record of 1 KiB at a time: how long does a durable write take?
     Latency,
-    /// 64 connections, one request of 4 KiB each under way
+    /// 64 connections, each with one 4 KiB request in flight
     Small,
-    /// 4 connections, one request of 900 KiB each under way
+    /// 4 connections, each with one 900 KiB request in flight
     Large,
-    /// 16 connections, one request of 100 KiB each under way, for two minutes: the rate of every
-    /// ten seconds, while the topic keeps its last minute only
+    /// 16 connections, each with one 100 KiB request in flight, for two minutes with one minute of
+    /// retention. Prints the rate every ten seconds
     Steady,
     /// 64 producers over 1,000 partitions
     Spread,
-    /// Consumers that read what is in the page cache, and check it
+    /// Consumers that read from the page cache and verify the records
     Consume,
 }
 
@@ -83,64 +83,62 @@ const fn row(
 /// `sordini bench`
 #[derive(Args, Debug)]
 pub struct BenchArgs {
-    /// The load; each has its own values for the options below
+    /// The workload; each has its own defaults for the options below
     #[arg(value_enum, default_value = "small")]
     load: Load,
-    /// Connections, each to one node of a cluster and the partitions that it leads
+    /// Number of connections. Each uses one broker and the partitions that it leads
     #[arg(long, value_name = "N")]
     connections: Option<usize>,
-    /// Bytes of the records in a produced batch (it holds one at least), or of a fetched answer
+    /// Size of a produced batch (at least one record) or of a fetch response
     #[arg(long, value_name = "BYTES")]
     request_bytes: Option<usize>,
-    /// Bytes of a record's value; without it those of the load, but no more than --request-bytes
+    /// Size of a record's value [default: the workload's, at most --request-bytes]
     #[arg(long, value_name = "BYTES")]
     record_bytes: Option<usize>,
-    /// Records that compress as ordinary ones do, in batches of this codec: none, gzip, snappy, lz4
-    /// or zstd; without it they are random bytes. Sizes are those before compression
+    /// Send compressible records with this codec: none, gzip, snappy, lz4 or zstd [default: random
+    /// bytes]. Sizes are before compression
     #[arg(long, value_name = "CODEC", value_parser = |name: &str| name.parse::<Codec>())]
     compression: Option<Codec>,
     /// Partitions of each topic
     #[arg(long, value_name = "N")]
     partitions: Option<i32>,
-    /// Nodes that keep each partition; without it as many as the cluster gives
+    /// Replication factor [default: the cluster's]
     #[arg(long, visible_alias = "replication-factor", value_name = "N")]
     replicas: Option<i16>,
-    /// Topics; connections share them
+    /// Number of topics, shared by the connections
     #[arg(long, value_name = "N", default_value_t = 1)]
     topics: usize,
-    /// Who must hold a record before it is answered: all or 1
+    /// Producer acks: all or 1
     #[arg(long, default_value = "all")]
     acks: sordini_client::producer::Acks,
-    /// Requests under way on each connection
+    /// Requests in flight per connection
     #[arg(long, value_name = "N", default_value_t = 1)]
     in_flight: usize,
-    /// Requests a second whatever the broker does (open loop); without it each answer brings the
-    /// next request
+    /// Send at this fixed rate (open loop) [default: each response triggers the next request]
     #[arg(long, value_name = "PER_SECOND")]
     rate: Option<f64>,
-    /// Seconds that are counted; without it 5, and 120 for `steady`
+    /// Duration of the measurement [default: 5, or 120 for `steady`]
     #[arg(long)]
     seconds: Option<f64>,
-    /// Print the rate of every so many seconds while the load runs; without it 10 for `steady`,
-    /// else never
+    /// Print the rate at this interval [default: 10 for `steady`, otherwise never]
     #[arg(long, value_name = "SECONDS")]
     every: Option<f64>,
-    /// Seconds of data that the topics keep (a broker looks as often as its
-    /// log.retention.check.interval.ms says); without it 60 for `steady`, else all
+    /// Retention of the topics, applied at the broker's log.retention.check.interval.ms [default:
+    /// 60 for `steady`, otherwise unlimited]
     #[arg(long, value_name = "SECONDS")]
     retention: Option<f64>,
-    /// Seconds before that; a broker on a JVM needs more
+    /// Warm-up before the measurement; a broker on a JVM needs more
     #[arg(long, value_name = "SECONDS", default_value_t = 1.0)]
     warm_up: f64,
-    /// Bytes that consumers find
+    /// Bytes to produce before consumers start
     #[arg(long, value_name = "BYTES", default_value_t = 256 << 20)]
     fill_bytes: u64,
-    /// Measure the bare disk (in this directory, which must be there) and the bare loopback too,
+    /// Measure the bare disk (in this existing directory) and the bare loopback too,
     /// and print ratios
     #[arg(long, value_name = "DIR")]
     limits: Option<PathBuf>,
-    /// The broker's process, for its CPU time; found by itself if it is on this machine, and of a
-    /// cluster all nodes' together
+    /// Process ID of the broker, for its CPU time [default: the sum over all brokers on this
+    /// machine]
     #[arg(long)]
     pid: Option<u32>,
     /// One JSON object instead of a table
@@ -213,7 +211,7 @@ pub fn run(args: &BenchArgs) -> Result<()> {
 fn check(args: &BenchArgs, row: &Row) -> Result<()> {
     ensure!(
         row.connections > 0 && args.in_flight > 0 && args.topics > 0 && row.partitions > 0,
-        "expected at least one connection, request under way, topic and partition"
+        "expected at least one connection, request in flight, topic and partition"
     );
     ensure!(
         args.seconds() > 0.0 && args.warm_up >= 0.0,
@@ -224,7 +222,7 @@ fn check(args: &BenchArgs, row: &Row) -> Result<()> {
     ensure!(args.rate.is_none_or(|rate| rate > 0.0), "expected --rate greater than 0");
     ensure!(
         args.acks != sordini_client::producer::Acks::None,
-        "with --acks 0 there is no answer that could be measured; use all or 1"
+        "with --acks 0 there is no response to measure; use all or 1"
     );
     ensure!(
         args.load == Load::Consume || row.record_bytes <= row.request_bytes,
@@ -245,7 +243,7 @@ fn check(args: &BenchArgs, row: &Row) -> Result<()> {
 
 /// The load on topics of its own, which are deleted whatever came of it.
 fn load(args: &BenchArgs, row: &Row, drive: Drive) -> Result<(Outcome, Usage)> {
-    interrupt::heed("interrupted: the topics of the load are deleted; once more, and they remain");
+    interrupt::heed("interrupted: deleting the benchmark topics; interrupt again to keep them");
     let shape = (row.partitions, args.replicas.unwrap_or(-1));
     let stage = Stage::set(&args.broker, "bench", args.topics, shape, &args.settings())?;
     let measured = match args.load {

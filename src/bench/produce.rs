@@ -138,7 +138,7 @@ pub fn open(frame: Bytes, key: ApiKey, version: i16, correlation: i32) -> Result
     let header = ResponseHeader::decode(&mut reader, api.response_header_version(version))?;
     ensure!(
         header.correlation_id == correlation,
-        "expected the answer to request {correlation}, that to {} came",
+        "expected correlation ID {correlation}, got {}",
         header.correlation_id
     );
     Ok(reader)

@@ -194,7 +194,7 @@ impl Report<'_> {
         let (row, outcome) = (&self.row, &self.outcome);
         let loop_kind = match self.args.rate {
             Some(rate) => format!("open loop at {rate} requests/s"),
-            None => format!("closed loop, {} under way each", self.args.in_flight),
+            None => format!("closed loop, {} in flight each", self.args.in_flight),
         };
         let compressed = match self.args.compression {
             Some(codec) => format!(" (compression {codec})"),

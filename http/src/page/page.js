@@ -161,7 +161,7 @@ async function refresh() {
       complain(state.broker.read_only ? "The disk is nearly full: produce requests are rejected." : "");
       drawAll();
     } catch (error) {
-      complain(`The broker does not answer: ${error.message}`);
+      complain(`The broker does not respond: ${error.message}`);
     }
   }
   setTimeout(refresh, REFRESH_MS);
