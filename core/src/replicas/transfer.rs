@@ -149,10 +149,14 @@ impl Replicas {
         members.is_quorum(|id| is_link_up(env, from, id.node) && is_timely(id.node))
     }
 
-    /// How many members of a log a node is linked with.
+    /// How many members of a log a node is linked with. For the metadata log, new nodes count too:
+    /// only a controller that reaches them can make them members.
     fn reach(&self, env: &Env, from: NodeId, log: LogId) -> usize {
         let members = self.partition(log).replicated.replica.hard().configuration.members();
-        members.iter().filter(|id| is_link_up(env, from, id.node)).count()
+        let members = members.iter().map(|id| id.node);
+        let is_new = |node: &NodeId| log == LogId::METADATA && members.clone().all(|n| n != *node);
+        let new = env.peers.nodes().filter(is_new);
+        members.clone().chain(new).filter(|node| is_link_up(env, from, *node)).count()
     }
 
     /// The followers of a log that could lead it well.
