@@ -241,6 +241,7 @@ impl Log {
         }
         self.place(wall, &head, rolls);
         self.tell(seq, head.next, head.bytes.into());
+        self.keep_moved(base);
         self.cache.clear();
         self.tail = Tail::of(stored);
         self.file_synced = if stored.tail.is_empty() { head.next } else { head.base };
@@ -253,6 +254,19 @@ impl Log {
             self.marks.iter().find_map(|mark| mark.time).map_or(segment.time_entries, |t| t.0);
         let known = Segment { index_entries: index, time_entries: time, ..segment };
         self.writer.stored(Stale::of(&known), stored);
+    }
+
+    /// Recovery begins a segment after a lost batch, for batches that an earlier process wrote to
+    /// another file. Keeps those in segments below `until`, which the writer will pass over.
+    fn keep_moved(&mut self, until: Offset) {
+        let mut moved_to = None;
+        for batch in self.cache.from(self.written).take_while(|batch| batch.segment < until) {
+            if batch.bytes.is_empty() {
+                moved_to = Some(batch.next);
+            } else if moved_to == Some(batch.segment) {
+                self.writer.moved.push(batch.clone());
+            }
+        }
     }
 
     /// Takes a batch whose bytes are lost but whose offsets are known: it is held and cannot be read.
@@ -437,6 +451,7 @@ impl Log {
             self.cut_last_segment(to, at);
         }
         self.cut_marks(to);
+        self.writer.moved.retain(|batch| batch.base < to);
         self.expected.truncate(to);
         // A recovery may not know where in its segment it was cut.
         self.vague = Some(u64::MAX);

@@ -19,6 +19,7 @@
 //! names it; a segment is synced when it closes, its indexes then and now and then. Remains of an earlier life are cut off before the
 //! first piece: recovery believes a segment only up to the checkpoint.
 
+use crate::cache::Cached;
 use crate::config::StorageConfig;
 use crate::disk::{Data, DirName, DiskOp, Done, FileName, LogFile, OpKind, SegmentStep};
 use crate::id::{Generation, Offset};
@@ -129,6 +130,8 @@ pub(crate) struct Writer {
     pub stale: Option<Stale>,
     /// What must be written before anybody reads the log.
     pub mend: Option<Tail>,
+    /// The batches of segments that recovery began after a lost batch, and takes for written.
+    pub moved: Vec<Cached>,
     /// Whether the last segment takes no more: it ends with a lost batch, or it is not known where it ends.
     pub closed: bool,
     /// Whether files of an earlier life may lie about in the directory.

@@ -6,24 +6,27 @@
 //! destroy all of that block: then they are in the journal or in the checkpoint ([`crate::tail`]).
 //! They are not synced here; as long as they are not, a start that comes after this one finds them
 //! where they were.
+//!
+//! Segments that recovery has begun after a lost batch are written here too, and synced, if a later
+//! large batch has put them behind the writer.
 
 use super::{Note, Storage};
 use crate::disk::{
     BootStep, Data, DirName, DiskErrorKind, DiskOp, DiskResult, Done, LogFile, OpKind,
 };
-use crate::id::LogId;
+use crate::id::{LogId, Offset};
 use crate::io_errors::{Purpose, Verdict};
-use crate::tail::Tail;
+use crate::log::Log;
 use crate::time::Now;
 use smallvec::SmallVec;
 use sordini_marks::Mark;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// Logs whose segments lack something.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Mending {
-    /// Those that wait for it.
-    waiting: BTreeSet<LogId>,
+    /// Those that wait for it, with their remaining operations, which run one at a time.
+    waiting: BTreeMap<LogId, VecDeque<OpKind>>,
     /// Those of them for which the disk was too full.
     refused: BTreeSet<LogId>,
     /// Those whose directory was missing.
@@ -36,29 +39,48 @@ impl Mending {
     }
 }
 
+impl Log {
+    /// The operations that give its segments what they lack.
+    fn mending_ops(&mut self) -> VecDeque<OpKind> {
+        let (moved, tail) = (std::mem::take(&mut self.writer.moved), self.writer.mend.take());
+        let is_there = |base: Offset| self.segments.iter().any(|s| s.base == base);
+        let file = |base: Offset| self.file(LogFile::Segment(base.into()));
+        let mut ops = VecDeque::new();
+        for batches in moved.chunk_by(|a, b| a.segment == b.segment) {
+            let segment = batches[0].segment;
+            if is_there(segment) {
+                let data = Data::Slices(batches.iter().map(|batch| batch.bytes.clone()).collect());
+                ops.push_back(OpKind::Write { file: file(segment), at: 0, data, sync: true });
+            }
+        }
+        if !ops.is_empty() {
+            ops.push_back(OpKind::SyncDir { dir: DirName::Log(self.dir.clone()) });
+        }
+        if let Some(tail) = tail.filter(|tail| !tail.bytes.is_empty() && is_there(tail.segment)) {
+            let (file, data) =
+                (file(tail.segment), Data::Slices(SmallVec::from_iter([tail.bytes])));
+            ops.push_back(OpKind::Write { file, at: tail.at, data, sync: false });
+        }
+        ops
+    }
+}
+
 impl Storage {
     /// Begins, once the logs are known.
     pub(super) fn mend(&mut self, out: &mut Vec<DiskOp>) {
-        for log in self.logs.values_mut() {
-            let is_there = |tail: &Tail| log.segments.iter().any(|s| s.base == tail.segment);
-            log.writer.mend.take_if(|tail| tail.bytes.is_empty() || !is_there(tail));
-        }
-        let lacking = self.logs.values().filter(|log| log.writer.mend.is_some());
-        self.mending.waiting = lacking.map(|log| log.dir.log).collect();
+        let all = self.logs.iter_mut().map(|(id, log)| (*id, log.mending_ops()));
+        self.mending.waiting = all.filter(|(_, ops)| !ops.is_empty()).collect();
         self.marks.mark_if(Mark::SegmentMended, !self.mending.is_over());
-        self.mending.refused = self.mending.waiting.clone();
+        self.mending.refused = self.mending.waiting.keys().copied().collect();
         self.mend_refused(out);
     }
 
     /// Writes what was not written yet.
     pub(super) fn mend_refused(&mut self, out: &mut Vec<DiskOp>) {
         for id in std::mem::take(&mut self.mending.refused) {
-            let Some(log) = self.logs.get(&id) else { continue };
-            let Some(Tail { segment, at, bytes }) = &log.writer.mend else { continue };
-            let data = Data::Slices(SmallVec::from_iter([bytes.clone()]));
-            let file = log.file(LogFile::Segment((*segment).into()));
-            let kind = OpKind::Write { file, at: *at, data, sync: false };
-            out.push(DiskOp { kind, done: Done::Boot(BootStep::Mended { log: id }) });
+            let next = self.mending.waiting.get(&id).and_then(VecDeque::front);
+            let done = Done::Boot(BootStep::Mended { log: id });
+            out.extend(next.map(|kind| DiskOp { kind: kind.clone(), done }));
         }
     }
 
@@ -93,7 +115,11 @@ impl Storage {
             }
             Ok(_) => self.space.taken(),
         }
-        log.writer.mend = None;
-        self.mending.waiting.remove(&id);
+        let Some(ops) = self.mending.waiting.get_mut(&id) else { return };
+        ops.pop_front();
+        match ops.front().cloned() {
+            Some(kind) => out.push(DiskOp { kind, done: Done::Boot(BootStep::Mended { log: id }) }),
+            None => drop(self.mending.waiting.remove(&id)),
+        }
     }
 }

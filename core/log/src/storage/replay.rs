@@ -12,7 +12,7 @@ use crate::compatibility;
 use crate::id::{Epoch, GroupSeq, LogId, Offset};
 use crate::journal::{Finding, Frame, FrameKind, Identity, JournalImage};
 use crate::log::{Expected, Log};
-use crate::segment::{Head, LogConfig};
+use crate::segment::{Head, LogConfig, Segment};
 use crate::span::Spans;
 use crate::tail::Tail;
 use crate::time::Wall;
@@ -42,6 +42,8 @@ pub(super) struct Rebuilt {
     again: bool,
     /// Appends of that group of which only a mark is left.
     lost: Vec<Identity>,
+    /// The log and offset of the last `Roll` frame.
+    last_roll: Option<(LogId, Offset)>,
     /// Pieces of states that logs may go on with.
     states: BTreeMap<LogId, BytesMut>,
 }
@@ -76,6 +78,7 @@ pub(super) fn rebuild(
         wall,
         again: false,
         lost: Vec::new(),
+        last_roll: None,
         states: BTreeMap::new(),
         recovered: Box::new(Recovered { sections: checkpoint.sections, ..Recovered::default() }),
     };
@@ -238,6 +241,7 @@ impl Rebuilt {
         let (at, told) = (self.wall, self.rolls);
         let (log, what) = match frame {
             Frame::Roll { log: id, base } => {
+                self.last_roll = Some((id, base));
                 let log = self.log(id)?;
                 // A checkpoint may have seen it, with the batch behind it.
                 if base == log.end {
@@ -400,8 +404,13 @@ impl Rebuilt {
         id: LogId,
         (epoch, from, to): (Epoch, Offset, Offset),
     ) -> Result<(), String> {
-        let wall = self.wall;
-        self.log(id)?.append_lost(wall, seq, from, to);
+        let (wall, rolls) = (self.wall, self.last_roll.take() == Some((id, from)));
+        let log = self.log(id)?;
+        // The sweep must keep its file: the next recovery may find the frame intact, and trust it.
+        if rolls {
+            log.segments.push(Segment::new(from, wall));
+        }
+        log.append_lost(wall, seq, from, to);
         self.marks.entry(id).or_default().add(from, to);
         let what = Replayed::Lost { epoch, from, to };
         self.recovered.replay.push(Replay { log: id, wall, what });
