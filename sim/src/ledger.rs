@@ -254,6 +254,8 @@ pub struct Ledger {
     pub transactions_unreadable: bool,
     /// The highest [`Clock::pace`](crate::clock::Clock::pace) that a drift has made.
     pub fastest_pace: u64,
+    /// How far apart the wall clocks of the nodes are as a client sends.
+    pub clock_skew_ms: u64,
     /// When a wall clock last jumped. A broker that starts tells by its own how old a transaction is.
     pub wall_jumped: Option<Nanos>,
     /// Offsets that were looked up, with what was said.

@@ -286,9 +286,12 @@ impl Transactor {
         let transaction = self.transaction.as_ref().expect("it asked");
         // In milliseconds, of which two may be lost to rounding.
         let pace = ctx.ledger.fastest_pace.max(1_000_000);
-        let soonest = (self.timeout_ms as u64 - 2) * 1_000_000 / pace * MS;
+        // A new coordinator compares its wall clock with the start time that another one wrote.
+        let soonest =
+            |skew| (self.timeout_ms as u64 - 2).saturating_sub(skew) * 1_000_000 / pace * MS;
         let jumped = ctx.ledger.wall_jumped.unwrap_or(0);
-        let is_over = transaction.begun.is_some_and(|b| ctx.now - b >= soonest || jumped >= b);
+        let is_over =
+            transaction.begun.is_some_and(|(b, skew)| ctx.now - b >= soonest(skew) || jumped >= b);
         if is_over || ctx.ledger.transactions_damaged {
             return Ok(());
         }
@@ -302,7 +305,7 @@ impl Transactor {
     fn ask_partitions(&mut self, ctx: &mut ClientContext<'_>) -> Ask {
         let (topic_name, transactional_id) = (self.topic(), self.id(ctx));
         let transaction = self.transaction.as_mut().expect("the caller has looked");
-        transaction.begun.get_or_insert(ctx.now);
+        transaction.begun.get_or_insert((ctx.now, ctx.ledger.clock_skew_ms));
         let (id, epoch) = self.producer.expect("the caller has looked");
         let partitions: BTreeSet<i32> = transaction.writes.iter().map(|w| w.partition).collect();
         let topic = AddPartitionsToTxnTopic {
@@ -325,7 +328,7 @@ impl Transactor {
         let (name, transactional_id) = (self.topic(), Some(self.id(ctx)));
         let (id, epoch) = self.producer.expect("the caller has looked");
         let transaction = self.transaction.as_mut().expect("the caller has looked");
-        transaction.begun.get_or_insert(ctx.now);
+        transaction.begun.get_or_insert((ctx.now, ctx.ledger.clock_skew_ms));
         let write = &mut transaction.writes[next];
         write.sent = true;
         let sequence = self.sequences.entry(write.partition).or_default();

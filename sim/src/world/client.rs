@@ -305,6 +305,11 @@ impl World {
     /// Everything that the client wants to send goes out.
     fn send_requests(&mut self, id: u32) {
         let wall_ms = self.wall_ms();
+        if self.scenario.cluster {
+            let walls = self.nodes.iter().map(|node| node.clock.wall(self.now).0);
+            let (last, first) = (walls.clone().max().unwrap_or(0), walls.min().unwrap_or(0));
+            self.ledger.clock_skew_ms = last.abs_diff(first);
+        }
         loop {
             let client = &mut self.clients[id as usize];
             let is_routing = client.waiting.back().is_some_and(|last| last.unrouted.is_some());
