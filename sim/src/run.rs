@@ -106,6 +106,9 @@ fn live(world: &mut World, watch: Watch) -> Result<(), Failure> {
     world.check_availability()?;
     world.heal();
     let within = world.scenario.checks.converged_within;
+    if world.scenario.is_drawn && world.scenario.cluster && world.ledger.tally.acked == 0 {
+        world.await_first_acknowledgement(within)?;
+    }
     world.run_until(within, "converged", "convergence", World::is_converged)?;
     world.audit()?;
     is_meaningful(world)

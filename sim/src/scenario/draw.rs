@@ -17,6 +17,7 @@ use std::fmt::Write;
 pub fn draw(seed: u64) -> Scenario {
     let text = text(seed);
     Scenario::parse(&format!("swarm seed {seed}"), &text)
+        .map(|scenario| Scenario { is_drawn: true, ..scenario })
         .unwrap_or_else(|e| panic!("the swarm draws scenarios that can be read: {e}\n{text}"))
 }
 

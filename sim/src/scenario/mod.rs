@@ -98,6 +98,8 @@ pub struct Scenario {
     pub checks: check::Wanted,
     /// What the first broker's disk holds when a run begins, if anything.
     pub image: Option<Arc<Image>>,
+    /// Whether the swarm drew it.
+    pub is_drawn: bool,
     /// What is valid but probably not meant, with its line.
     pub warnings: Vec<BadInput>,
 }
@@ -265,6 +267,7 @@ impl Scenario {
             faults,
             checks: check::Wanted::read(root)?,
             image: None,
+            is_drawn: false,
             warnings,
         })
     }

@@ -365,6 +365,17 @@ impl World {
         self.clients.iter_mut().for_each(|client| client.making = false);
         self.links.iter_mut().for_each(|link| link.byte_ns = 0);
     }
+
+    /// Drawn faults may defeat every operation of a short run. The workloads then go on after
+    /// [`World::heal`] until one succeeds, except for the operator, whose restarts are faults too.
+    pub fn await_first_acknowledgement(&mut self, limit: Nanos) -> Result<(), Failure> {
+        self.ledger.fleet.operator = Some(u32::MAX); // no client holds that role
+        self.clients.iter_mut().for_each(|client| client.making = true);
+        let is_acked = |world: &World| world.ledger.tally.acked > 0;
+        self.run_until(limit, "converged", "an acknowledgement", is_acked)?;
+        self.clients.iter_mut().for_each(|client| client.making = false);
+        Ok(())
+    }
 }
 
 /// When records go by themselves. Limits that no run is long or large enough for are none.
