@@ -20,7 +20,7 @@ use crate::writer::{DirectoryOwner, DirectoryState, Stale};
 use bytes::BytesMut;
 use sordini_mutant::mutant;
 use sordini_wire::batch::Batch;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// What recovery built.
 #[derive(Clone, Debug)]
@@ -42,10 +42,21 @@ pub(super) struct Rebuilt {
     again: bool,
     /// Appends of that group of which only a mark is left.
     lost: Vec<Identity>,
+    /// See [`earlier_losses`].
+    earlier_losses: Vec<Loss>,
     /// The log and offset of the last `Roll` frame.
     last_roll: Option<(LogId, Offset)>,
     /// Pieces of states that logs may go on with.
     states: BTreeMap<LogId, BytesMut>,
+}
+
+/// Offsets that a recovery marked as lost, in group `marked_in`.
+#[derive(Clone, Copy, Debug)]
+struct Loss {
+    log: LogId,
+    marked_in: GroupSeq,
+    from: Offset,
+    to: Offset,
 }
 
 /// Builds the logs; the text of an error says what does not fit and where.
@@ -78,6 +89,7 @@ pub(super) fn rebuild(
         wall,
         again: false,
         lost: Vec::new(),
+        earlier_losses: earlier_losses(&image),
         last_roll: None,
         states: BTreeMap::new(),
         recovered: Box::new(Recovered { sections: checkpoint.sections, ..Recovered::default() }),
@@ -177,6 +189,30 @@ fn lost_hard_states(image: &JournalImage) -> Vec<LogId> {
     last.into_keys().collect()
 }
 
+/// What earlier recoveries lost of logs that had large batches. These frames stay lost even if they
+/// can be read now: that recovery moved the batches behind them to other files, so a `Stored` frame
+/// no longer vouches for the original ones.
+fn earlier_losses(image: &JournalImage) -> Vec<Loss> {
+    let (mut losses, mut has_stored) = (Vec::new(), BTreeSet::new());
+    for group in &image.groups {
+        let is_of_recovery = matches!(group.frames.last(), Some(Frame::Boot { .. }));
+        for frame in &group.frames {
+            match *frame {
+                Frame::Stored { log, .. } => {
+                    has_stored.insert(log);
+                }
+                Frame::FaultyMark { log, from, to, .. }
+                    if is_of_recovery && has_stored.contains(&log) =>
+                {
+                    losses.push(Loss { log, marked_in: group.seq, from, to });
+                }
+                _ => {}
+            }
+        }
+    }
+    losses
+}
+
 /// The last start of each log that the journal says something of.
 fn starts_of(image: &JournalImage) -> BTreeMap<LogId, Offset> {
     let frames = image.groups.iter().flat_map(|group| &group.frames);
@@ -237,6 +273,15 @@ impl Rebuilt {
         // The checkpoint saw the log deleted: what is said of it here was said before.
         if self.again && self.removals.contains_key(&frame.log()) {
             return Ok(());
+        }
+        if let Frame::Append { log, epoch, base, last, .. }
+        | Frame::Stored { log, epoch, base, last, .. } = frame
+        {
+            let covers =
+                |l: &Loss| l.log == log && seq < l.marked_in && l.from <= last && base < l.to;
+            if self.earlier_losses.iter().any(covers) && base == self.log(log)?.end {
+                return self.lost(seq, log, (epoch, base, Offset(last.0 + 1)));
+            }
         }
         let (at, told) = (self.wall, self.rolls);
         let (log, what) = match frame {
@@ -406,7 +451,7 @@ impl Rebuilt {
     ) -> Result<(), String> {
         let (wall, rolls) = (self.wall, self.last_roll.take() == Some((id, from)));
         let log = self.log(id)?;
-        // The sweep must keep its file: the next recovery may find the frame intact, and trust it.
+        // The sweep must keep its file, which a recovery that finds the frame intact may trust.
         if rolls {
             log.segments.push(Segment::new(from, wall));
         }
