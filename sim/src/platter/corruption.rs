@@ -463,9 +463,10 @@ fn batches_at(log: LogId, segment: &[u8], sector: u64, file: &File) -> (Vec<Dama
     // Those since the last that are proof enough, how many up to the last bad one, and where the good ones behind it begin.
     let (mut found, mut spoilt, mut good_from) = (Vec::new(), 0, None);
     let mut is_here = false;
-    let mut batches = walk(segment);
+    let first = after_holes(segment, struck.end as usize);
+    let mut batches = walk(&segment[first..]);
     for placed in batches.by_ref().map_while(Result::ok) {
-        let (start, header) = (placed.position as u64, placed.batch.header());
+        let (start, header) = ((first + placed.position) as u64, placed.batch.header());
         let bytes = start..start + header.size() as u64;
         let (from, to) = (header.base_offset() as u64, header.next_offset() as u64);
         let is_struck = bytes.start < struck.end && struck.start < bytes.end;
@@ -485,9 +486,26 @@ fn batches_at(log: LogId, segment: &[u8], sector: u64, file: &File) -> (Vec<Dama
         }
     }
     found.truncate(if is_here { spoilt } else { 0 });
-    let rest = batches.position() as u64..segment.len() as u64;
+    let rest = (first + batches.position()) as u64..segment.len() as u64;
     let is_open = !rest.is_empty() && rest.start < struck.end && struck.start < rest.end;
     (found, is_open)
+}
+
+/// Where batches resume behind the last hole before byte `until`. A broker that appends to a
+/// shortened file leaves one.
+fn after_holes(segment: &[u8], until: usize) -> usize {
+    let is_batch = |at: &usize| matches!(walk(&segment[*at..]).next(), Some(Ok(placed)) if placed.batch.check_crc().is_ok());
+    let mut first = 0;
+    loop {
+        let mut batches = walk(&segment[first..]);
+        if batches.all(|placed| placed.is_ok()) {
+            return first;
+        }
+        match (first + batches.position()..until.min(segment.len())).find(is_batch) {
+            Some(at) => first = at,
+            None => return first,
+        }
+    }
 }
 
 /// What a path is for, as far as veils are laid.
