@@ -209,3 +209,22 @@ fn nodes_know_each_other_by_certificates_and_let_in_nobody_else() {
         assert!(!out.status.success(), "{certificate}: {}", text(&out.stdout));
     }
 }
+
+#[test]
+fn a_peer_that_cannot_be_reached_is_logged_with_its_address() {
+    let scratch = tempfile::tempdir().expect("a scratch directory");
+    let ([own, mistyped], log) = (free_ports(), scratch.path().join("log"));
+    let peers = format!("1@127.0.0.1:{own},2@127.0.0.1:{mistyped}");
+    let mut node = Command::new(PROGRAM)
+        .args(["serve", "--node", "1", "--peers", &peers, "--listen", "127.0.0.1:0", "--data"])
+        .arg(scratch.path().join("data"))
+        .stdout(std::process::Stdio::null())
+        .stderr(std::fs::File::create(&log).expect("a log file"))
+        .spawn()
+        .expect("the program starts");
+    let expected = format!("cannot connect to node 2 at 127.0.0.1:{mistyped}");
+    let is_logged = || std::fs::read_to_string(&log).is_ok_and(|log| log.contains(&expected));
+    let waited = std::panic::catch_unwind(|| until("the warning", is_logged));
+    node.kill().and_then(|()| node.wait()).expect("it ends");
+    assert!(waited.is_ok(), "no `{expected}` in the log");
+}

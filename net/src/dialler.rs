@@ -15,6 +15,12 @@ use std::time::Duration;
 /// How long a node may take to answer.
 const PATIENCE: Duration = Duration::from_secs(1);
 
+/// Failed attempts in a row before the first warning: nodes of a cluster start one after another.
+const FAILURES_TO_WARN: u64 = 10;
+
+/// Failed attempts between two warnings.
+const FAILURES_TO_REPEAT: u64 = 600;
+
 /// Dials other nodes.
 pub(crate) struct Dialler {
     addresses: BTreeMap<NodeId, String>,
@@ -22,6 +28,8 @@ pub(crate) struct Dialler {
     scratch: Scratch,
     done: Arc<Mutex<Vec<Dialled>>>,
     waker: LoopWaker,
+    /// Failed attempts in a row, by node.
+    failures: BTreeMap<NodeId, u64>,
 }
 
 /// What came of it.
@@ -39,7 +47,7 @@ impl Dialler {
         scratch: Scratch,
         waker: LoopWaker,
     ) -> Dialler {
-        Dialler { addresses, tls, scratch, done: Arc::default(), waker }
+        Dialler { addresses, tls, scratch, done: Arc::default(), waker, failures: BTreeMap::new() }
     }
 
     /// Dials a node; [`Dialler::done`] has the answer.
@@ -58,9 +66,32 @@ impl Dialler {
         });
     }
 
-    /// Takes the answers that have come.
-    pub fn done(&self) -> Vec<Dialled> {
-        std::mem::take(&mut *self.done.lock().unwrap_or_else(PoisonError::into_inner))
+    /// Takes the attempts that have ended, and logs the peers that stay unreachable.
+    pub fn done(&mut self) -> Vec<Dialled> {
+        let done = std::mem::take(&mut *self.done.lock().unwrap_or_else(PoisonError::into_inner));
+        for dialled in done.iter().filter(|dialled| dialled.lane == Lane::Words) {
+            self.log(dialled.node, dialled.stream.as_ref().err());
+        }
+        done
+    }
+
+    fn log(&mut self, node: NodeId, error: Option<&io::Error>) {
+        let address = self.addresses.get(&node).map_or("an unknown address", String::as_str);
+        let failures = self.failures.entry(node).or_default();
+        let Some(error) = error else {
+            if std::mem::take(failures) >= FAILURES_TO_WARN {
+                tracing::info!("connected to node {} at {address}", node.0);
+            }
+            return;
+        };
+        *failures += 1;
+        if *failures % FAILURES_TO_REPEAT == FAILURES_TO_WARN {
+            tracing::warn!(
+                "cannot connect to node {} at {address}: {error}. If that node is running, check \
+                 that --peers or controller.quorum.voters is the same on all nodes",
+                node.0
+            );
+        }
     }
 }
 

@@ -62,6 +62,8 @@ pub(super) struct Health {
     workers: Stall,
     metadata: Stall,
     links: Stall,
+    /// How long one and the same link has been missing since admission.
+    named_link: Stall,
 }
 
 impl Health {
@@ -92,6 +94,10 @@ impl Replicas {
         health.workers.observe(self.validation.is_away().then_some(health.checked));
         health.metadata.observe(lags.then(|| env.metadata.end().0));
         health.links.observe(missing.map(|_| 0));
+        // Before admission no link is up, whichever peer is to blame.
+        health
+            .named_link
+            .observe(missing.filter(|_| env.peers.is_admitted).map(|node| node.0 as u64));
         health.read_errors.observe((health.read_error_ticks > 0).then_some(0));
         if health.read_errors.ticks == STALL_TICKS {
             health.read_error_ticks = FAILING_TICKS;
@@ -124,7 +130,7 @@ impl Replicas {
                 u64::from(STALL_TICKS) * TICK_MS / 1000
             )));
         }
-        if let Some(node) = missing.filter(|_| health.links.ticks == PARTIAL_TICKS) {
+        if let Some(node) = missing.filter(|_| health.named_link.ticks == PARTIAL_TICKS) {
             ctx.facts.push(Fact::Warning(format!(
                 "the link to node {} is down or slow, though that node is up: leaderships move to \
                  better connected nodes. Check the network between the two",
