@@ -1,8 +1,9 @@
 //! The schema registry of `sordini serve --http`, as its clients see it.
 
 use crate::broker::Broker;
-use crate::cluster::free_ports;
+use crate::cluster::{client, free_ports};
 use crate::http;
+use crate::process::until;
 use crate::shell::{Shell, scratch};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -184,6 +185,36 @@ fn nodes_that_write_at_once_never_give_an_id_twice() {
     assert!(all.iter().all(|one| *one == all[0]), "every node answers alike");
     assert_eq!(all[0].1.as_array().map(Vec::len), Some(4 * SCHEMAS));
     nodes.into_iter().for_each(Broker::kill);
+}
+
+#[test]
+fn the_topic_gets_three_replicas_while_a_node_is_down() {
+    let scratch = scratch();
+    let peers = (1..).zip(free_ports::<3>()).map(|(node, port)| format!("{node}@127.0.0.1:{port}"));
+    let peers = peers.collect::<Vec<_>>().join(",");
+    let start = |node: usize| {
+        let (number, data) = (node.to_string(), scratch.path().join(node.to_string()));
+        let args = ["--node", &number, "--peers", &peers, "--set", "broker.session.timeout.ms=500"];
+        Broker::start(&data, &[&HTTP[..], &args].concat())
+    };
+    let mut nodes: Vec<Broker> = thread::scope(|scope| {
+        let all: Vec<_> = (1..=3).map(|node| scope.spawn(move || start(node))).collect();
+        all.into_iter().map(|one| one.join().expect("it starts")).collect()
+    });
+    let broker = nodes[0].addr.to_string();
+    let run = |args: &[&str]| client(&[args, &["--broker", &broker]].concat(), "");
+    // Once this is committed, all three nodes are registered.
+    run(&["topic", "create", "first", "--replicas", "3"]);
+    nodes.pop().expect("three").kill();
+    until("the node to leave Metadata", || {
+        let cluster: Value = serde_json::from_str(&run(&["cluster", "--json"])).expect("JSON");
+        cluster["nodes"][2]["address"].is_null()
+    });
+    let schema = json!({ "schema": r#""string""# });
+    assert_eq!(ask(&nodes[0], "POST /subjects/s/versions", &schema).0, 200);
+    let topics = run(&["topic", "list"]);
+    let row = topics.lines().find(|line| line.starts_with("_schemas")).expect("it is listed");
+    assert_eq!(row.split_whitespace().collect::<Vec<_>>(), ["_schemas", "1", "3"]);
 }
 
 #[test]

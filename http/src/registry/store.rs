@@ -319,11 +319,14 @@ fn find_leader(cluster: &mut Cluster) -> Result<Option<i32>> {
 
 /// Creates the topic unless it exists.
 fn create(cluster: &mut Cluster) -> Result<()> {
-    let replicas = cluster.nodes()?.len().clamp(1, REPLICAS);
-    let topic = NewTopic::new(TOPIC).partitions(1).replication_factor(replicas as i16);
-    match admin::create_topic(cluster, &topic.config("cleanup.policy", "compact")) {
-        Err(error) if !is(&error, ErrorCode::TOPIC_ALREADY_EXISTS) => return Err(error),
-        _ => {}
+    // Metadata lists only live brokers, but one that is down for now must get a replica too.
+    for replicas in (1..=REPLICAS).rev() {
+        let topic = NewTopic::new(TOPIC).partitions(1).replication_factor(replicas as i16);
+        match admin::create_topic(cluster, &topic.config("cleanup.policy", "compact")) {
+            Err(error) if replicas > 1 && is(&error, ErrorCode::INVALID_REPLICATION_FACTOR) => {}
+            Err(error) if !is(&error, ErrorCode::TOPIC_ALREADY_EXISTS) => return Err(error),
+            _ => break,
+        }
     }
     cluster.new_topic(TOPIC).map(drop)
 }
