@@ -192,6 +192,19 @@ Examples:
   sordini serve --http 127.0.0.1:9080                      web UI, /metrics, /health and /ready
   sordini serve --record /var/tmp/trace                    record for `sordini sim replay`
 
+A cluster with SASL and ACLs. Start each node with its own --node and the same --peers:
+  sordini serve --node 1 --peers 1@a:9093,2@b:9093,3@c:9093 --config secure.properties
+where secure.properties has
+  listeners=SASL_PLAINTEXT://0.0.0.0:9092
+  advertised.listeners=SASL_PLAINTEXT://a:9092
+  sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-512
+  listener.name.sasl_plaintext.plain.sasl.jaas.config=PlainLoginModule required user_admin=\"PW\";
+  authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
+  super.users=User:admin
+Then run `sordini user` and `sordini acl` as admin, with
+  -b SASL_PLAINTEXT://a:9092 -X sasl.mechanism=PLAIN -X sasl.username=admin -X sasl.password=PW
+For TLS, and for mTLS on the peer port, see docs/security.md.
+
 SIGTERM and Ctrl-C shut down gracefully. The broker prints one line to standard output when it is
 ready, and logs to standard error. Each Kafka configuration key is applied, logged as having no
 effect, or rejected; `sordini config check FILE` shows which.";
@@ -259,7 +272,7 @@ Examples:
   sordini bench large --broker 127.0.0.1:9093 --json  any Kafka-compatible broker
 
 The benchmark creates its own topics and deletes them afterwards. One thread drives all connections,
-so give it a dedicated core. The named broker must lead all partitions.";
+so give it a dedicated core. ";
 
 const WATCH_EXAMPLES: &str = "\
 Examples:
@@ -280,7 +293,7 @@ Examples:
   sordini check /var/lib/sordini
 
 Reads every file and changes nothing. DAMAGE (exit code 1) means that records are lost or that the
-broker would not start; a remark is repaired by the next start.";
+broker would not start; the next start repairs what is listed as a remark.";
 
 const BACKUP_EXAMPLES: &str = "\
 Examples:

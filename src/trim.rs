@@ -55,7 +55,7 @@ pub fn run(args: &TrimArgs) -> Result<()> {
         total += (start - first) as u64;
         rows.push([index.into(), first, start, end].map(|n| n.to_string()).to_vec());
     }
-    let headings = ["partition", "old first offset", "new first offset", "next offset"];
+    let headings = ["partition", "old start offset", "new start offset", "end offset"];
     if !rows.is_empty() {
         let total = count(total, "offset");
         let outcome = match args.execute {

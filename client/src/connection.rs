@@ -92,10 +92,18 @@ impl Connection {
             read_timeout: RESPONSE_TIMEOUT,
         };
         connection.set_read_timeout(wait.min(RESPONSE_TIMEOUT))?;
-        let response = connection.negotiate().with_context(|| {
+        let response = connection.negotiate().map_err(|error| {
+            if format!("{error:#}").contains("UnknownIssuer") {
+                return error.context(format!(
+                    "the certificate of {address} is not trusted; set ssl.truststore.location or \
+                     ssl.ca.location"
+                ));
+            }
             let kind =
                 if matches!(connection.link, Transport::Tls(_)) { "TLS" } else { "plaintext" };
-            format!("{address} did not respond as a Kafka broker; is this its {kind} port?")
+            error.context(format!(
+                "{address} did not respond as a Kafka broker; is this its {kind} port?"
+            ))
         })?;
         connection.versions =
             response.api_keys.iter().map(|v| (v.api_key, (v.min_version, v.max_version))).collect();

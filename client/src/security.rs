@@ -67,7 +67,10 @@ impl Security {
             let named = keys("sasl.mechanism").unwrap_or_default();
             let mechanism = Mechanism::parse(named).with_context(|| {
                 let known = Mechanism::ALL.map(Mechanism::name).join(", ");
-                format!("sasl.mechanism={named}: expected {known}")
+                match named {
+                    "" => format!("sasl.mechanism is not set: expected {known}"),
+                    _ => format!("sasl.mechanism={named}: expected {known}"),
+                }
             })?;
             let line = keys("sasl.jaas.config").context("sasl.jaas.config is missing")?;
             let login = Login::read(line).context("sasl.jaas.config")?;

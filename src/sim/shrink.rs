@@ -65,7 +65,7 @@ pub fn run(args: &ShrinkArgs) -> Result<Verdict> {
     }
     let (from, plan) = (shrunk.from, &shrunk.plan);
     eprintln!(
-        "{}: {} of {} operations and {} of {} faults are needed; {} runs, {:.1} s",
+        "{}: {} of {} operations and {} of {} faults remain; {} runs, {:.1} s",
         shrunk.failure.check,
         plan.operations(),
         from.0,
