@@ -74,6 +74,10 @@ struct Disk {
     end: Offset,
     /// It can have acknowledged no more than this.
     acked: Offset,
+    /// The epoch and the vote that it may have announced: the durable ones, unless it was removed.
+    vote: (Epoch, Option<ReplicaId>),
+    /// The same with the write in progress.
+    pending_vote: (Epoch, Option<ReplicaId>),
 }
 
 impl World {
@@ -91,12 +95,14 @@ impl World {
         let partitions = node.shard.node().partitions();
         replicas.horizons.observe(node);
         let mut checked = std::mem::take(replicas.checked.entry(id).or_default());
-        // A replica may sync, acknowledge and be removed in one turn, which hides that last sync.
+        // A replica may sync, acknowledge or vote, and be removed in one turn, hiding that sync.
         if !checked.iter().map(|last| &last.log).eq(partitions.keys()) {
             let is_removed =
                 |last: &&Revision| last.process == node.life && !partitions.contains_key(&last.log);
             for last in checked.iter().filter(is_removed) {
-                replicas.disks.entry((id, last.log)).and_modify(|disk| disk.acked = disk.end);
+                replicas.disks.entry((id, last.log)).and_modify(|disk| {
+                    (disk.acked, disk.vote) = (disk.end, disk.pending_vote);
+                });
             }
         }
         checked.resize(partitions.len(), Revision::default());
@@ -123,6 +129,8 @@ impl World {
                 hard: replica.durable().clone(),
                 synced,
                 acked: synced,
+                vote: (replica.durable().epoch, replica.durable().voted_for),
+                pending_vote: (replica.hard().epoch, replica.hard().voted_for),
                 end: replica.log().end(),
             };
             // Without a durable replica set, the creation of the log was not durable yet.
@@ -218,8 +226,8 @@ fn is_elected<'a>(
     }
     let own = (leader.durable().log_epoch, leader.log().end());
     let has_voted = |id: ReplicaId| {
-        disk(id).is_none_or(|Disk { hard, synced, .. }| {
-            let is_for_it = (hard.epoch, hard.voted_for) == (epoch, Some(me));
+        disk(id).is_none_or(|Disk { hard, synced, vote, .. }| {
+            let is_for_it = *vote == (epoch, Some(me));
             hard.epoch > epoch || is_for_it && (hard.log_epoch, *synced) <= own
         })
     };
