@@ -25,7 +25,7 @@ const METADATA_TOPIC: &str = "__cluster_metadata";
 
 /// `sordini cluster`
 #[derive(Args, Debug)]
-pub struct ClusterArgs {
+pub struct StatusArgs {
     /// Print JSON
     #[arg(long)]
     json: bool,
@@ -57,7 +57,7 @@ struct Amiss {
 }
 
 /// Runs the command. A cluster that is looked at may just be electing somebody.
-pub fn run(args: &ClusterArgs) -> Result<()> {
+pub fn run(args: &StatusArgs) -> Result<()> {
     let until = Instant::now() + args.broker.timeout();
     loop {
         match look(args) {
@@ -69,7 +69,7 @@ pub fn run(args: &ClusterArgs) -> Result<()> {
     }
 }
 
-fn look(args: &ClusterArgs) -> Result<()> {
+fn look(args: &StatusArgs) -> Result<()> {
     let mut cluster = args.broker.connect()?;
     let described = cluster.call(&DescribeClusterRequest::default())?;
     let what = || "describe the cluster".to_owned();
