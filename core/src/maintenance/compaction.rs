@@ -37,6 +37,8 @@ use std::collections::BTreeMap;
 
 /// How soon the logs are checked after a coordinator's log has rolled, ms.
 const HURRIED_MS: u64 = 1000;
+/// How long a repair waits for a cleaning of its log, and the cleaner then for the repair, ms.
+const REPAIR_WAIT_MS: u64 = 1000;
 /// Keys that a replica takes at once to catch up, however small its dedupe buffer is.
 const CATCH_UP_KEYS_MIN: usize = 10_000;
 
@@ -85,6 +87,8 @@ struct ActiveCleaning {
     horizon_max: Offset,
     /// The clean point that was proposed, and when. The cleaning waits for its commit.
     decision: Option<(Offset, Mono)>,
+    /// Since when a repair of the log has been waiting for it.
+    blocks_repair_since: Option<Mono>,
 }
 
 /// Bytes that the disk was asked to read or write.
@@ -337,6 +341,7 @@ impl Maintenance {
             decided: choice.decided,
             horizon_max,
             decision: None,
+            blocks_repair_since: None,
         });
         self.continue_cleaning(controller, replicas, env, ctx, step);
         true
@@ -476,6 +481,17 @@ impl Maintenance {
         }
         let is_same = self.compactor.number == number && self.compactor.work.is_some();
         is_same && env.stage == Stage::Serving
+    }
+
+    /// A repair waits for the running cleaning, which ends if it takes long: a throttled one may
+    /// need hours, while the corrupt records cannot be read.
+    pub(super) fn yield_to_repair(&mut self, replicas: &mut Replicas, ctx: &mut TurnContext<'_>) {
+        let Some(work) = &mut self.compactor.work else { return };
+        let now = ctx.now.mono;
+        if work.blocks_repair_since.get_or_insert(now).after_ms(REPAIR_WAIT_MS) <= now {
+            self.abandon_cleaning(replicas, ctx);
+            self.compactor.look_at = Some(now.after_ms(REPAIR_WAIT_MS));
+        }
     }
 
     /// Ends the cleaning and removes the files of its current stage.

@@ -84,7 +84,16 @@ impl Repairs {
 
 impl Maintenance {
     /// Whether corrupt records could be rewritten now. If not, prepares their segment for it.
-    pub(crate) fn can_repair(&self, replicas: &mut Replicas, log: LogId, at: Offset) -> bool {
+    pub(crate) fn can_repair(
+        &mut self,
+        replicas: &mut Replicas,
+        ctx: &mut TurnContext<'_>,
+        log: LogId,
+        at: Offset,
+    ) -> bool {
+        if self.compactor.has(log) {
+            self.yield_to_repair(replicas, ctx);
+        }
         if self.repairs.work.is_some() || self.compactor.has(log) {
             return false;
         }
@@ -119,7 +128,7 @@ impl Maintenance {
         if batches.is_empty() || span.to > own.end() || own.agrees(span) < span.to {
             return; // a response from before a truncation
         }
-        if self.can_repair(replicas, log, at)
+        if self.can_repair(replicas, ctx, log, at)
             && !self.begin_repair(replicas, env, ctx, log, (from, at))
         {
             return;

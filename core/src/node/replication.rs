@@ -155,7 +155,7 @@ impl Node {
                     self.env.waits.committed(log, end);
                 }
                 Event::RepairRequest { at, to, message } => {
-                    if self.maintenance.can_repair(&mut self.replicas, log, at) {
+                    if self.maintenance.can_repair(&mut self.replicas, ctx, log, at) {
                         self.replicas.send_to_replica(&mut self.env, ctx, log, to, message);
                     }
                 }
