@@ -75,11 +75,15 @@ impl DiskTasks {
         self.tasks.remove(&number)
     }
 
-    /// The number of the oldest read that a client, a coordinator or a follower waits for.
+    /// The number of the oldest operation that a client, a coordinator or a follower waits for.
+    /// They wait for a repair too, since they cannot read past corrupt records.
     pub fn oldest_awaited(&self) -> Option<u64> {
-        use Ticket::{Follower, Groups, Request, Transactions};
+        use Ticket::{Follower, Groups, Repair, Request, Transactions};
         let is_awaited = |ticket: &Ticket| {
-            matches!(ticket, Request { .. } | Groups(..) | Transactions(..) | Follower(..))
+            matches!(
+                ticket,
+                Request { .. } | Groups(..) | Transactions(..) | Follower(..) | Repair(_)
+            )
         };
         self.tasks.iter().find(|(_, (ticket, _))| is_awaited(ticket)).map(|(number, _)| *number)
     }
