@@ -464,6 +464,8 @@ fn batches_at(log: LogId, segment: &[u8], sector: u64, file: &File) -> (Vec<Dama
     let (mut found, mut spoilt, mut good_from) = (Vec::new(), 0, None);
     let mut is_here = false;
     let first = after_holes(segment, struck.end as usize);
+    // The hole that a lost file leaves is a bad place too.
+    let mut follows_hole = first > 0;
     let mut batches = walk(&segment[first..]);
     for placed in batches.by_ref().map_while(Result::ok) {
         let (start, header) = ((first + placed.position) as u64, placed.batch.header());
@@ -475,14 +477,14 @@ fn batches_at(log: LogId, segment: &[u8], sector: u64, file: &File) -> (Vec<Dama
             (spoilt, good_from) = (found.len(), None);
             is_here |= is_struck;
         } else if start - *good_from.get_or_insert(start) < PROOF_BYTES {
-            if spoilt > 0 {
+            if spoilt > 0 || follows_hole {
                 found.push(Damaged { log, from, to });
             }
         } else if is_here {
             break;
         } else {
             found.clear();
-            spoilt = 0;
+            (spoilt, follows_hole) = (0, false);
         }
     }
     found.truncate(if is_here { spoilt } else { 0 });
