@@ -75,6 +75,8 @@ pub const FORMATS: &[Format] = &[
     Format { released: None, parts: &[
         (Part::HardState, 2),
         (Part::Section(section::PARTITION), 2),
+        // Written only from feature level 2 on.
+        (Part::Section(section::METADATA), 2), (Part::Record(40), 0),
     ] },
 ];
 
@@ -98,7 +100,7 @@ fn rows() -> impl DoubleEndedIterator<Item = (Part, u32)> {
     FORMATS.iter().flat_map(|format| format.parts).copied()
 }
 
-/// The version in which a part is written: the one that came last.
+/// The newest version of a part. Where that needs a feature level, its writer chooses the version.
 pub fn version(part: Part) -> u32 {
     let row = rows().rfind(|(known, _)| *known == part);
     row.unwrap_or_else(|| panic!("{part} is missing from the format table")).1

@@ -6,9 +6,12 @@
 //! do not respond are waited for only briefly, or no node could restart while another is down.
 
 mod fencing;
+mod levels;
 
+pub use crate::env::UNSUPPORTED_LEVEL;
 pub use fencing::CONFLICT;
 pub(crate) use fencing::diverged_metadata;
+pub(crate) use levels::enforce_level;
 
 use crate::base::ConnId;
 use crate::env::{Env, TurnContext};
@@ -79,7 +82,7 @@ impl Admission {
         replicas: &Replicas,
         env: &Env,
         (to, lane): (NodeId, Lane),
-    ) -> [Frame; 2] {
+    ) -> [Frame; 3] {
         let mut topics: Vec<_> = env.first_logs().into_iter().collect();
         if topics.len() > 2 * TOPIC_SAMPLE {
             topics.drain(TOPIC_SAMPLE..topics.len() - TOPIC_SAMPLE);
@@ -90,7 +93,11 @@ impl Admission {
             members: replicas.metadata_replicas().clone(),
             topics,
         };
-        [Frame::Hello(replicas.hello(env, lane)), Frame::Handshake(Handshake::Directory(directory))]
+        [
+            Frame::Hello(replicas.hello(env, lane)),
+            levels::offer(env),
+            Frame::Handshake(Handshake::Directory(directory)),
+        ]
     }
 
     /// Takes a frame about the data directory of a peer, or about this node's.
@@ -124,6 +131,9 @@ impl Admission {
             {
                 self.conflict_reported(replicas, env, ctx, from, log, has_quorum);
             }
+            Frame::Handshake(Handshake::Levels(theirs)) => {
+                levels::stop_if_unsupported(env, ctx, from, theirs);
+            }
             Frame::Forgotten { process, groups } if process == own => {
                 self.stop_if_stale(ctx, from, groups);
             }
@@ -155,7 +165,9 @@ impl Admission {
         let is_legacy = sent.is_none();
         let directory =
             sent.unwrap_or_else(|| Directory { runs: vec![hello.began], ..Directory::default() });
-        if !self.check_peer(replicas, env, ctx, conn, &hello, &directory) {
+        if !self.check_peer(replicas, env, ctx, conn, &hello, &directory)
+            || !levels::check_peer(env, ctx, conn, node)
+        {
             return false;
         }
         if !env.peers.greeted(ctx.now.mono, conn, hello, directory.members) {

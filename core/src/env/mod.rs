@@ -3,12 +3,14 @@
 mod caps;
 mod context;
 mod disk_tasks;
+mod levels;
 
 pub(crate) use caps::Cap;
 pub(crate) use context::LeaderRead;
 pub use context::{RequestContext, TurnContext};
 pub(crate) use disk_tasks::Scope;
 pub use disk_tasks::{Suspicion, Ticket};
+pub use levels::UNSUPPORTED_LEVEL;
 
 use crate::acl::Rights;
 use crate::auth::confidence::Confidence;

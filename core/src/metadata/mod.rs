@@ -8,6 +8,7 @@
 mod committed;
 pub mod draft;
 pub mod effects;
+mod features;
 pub mod members;
 pub mod placement;
 mod quotas;
@@ -23,6 +24,7 @@ mod tests;
 pub use committed::Committed;
 pub use draft::{Admin, Draft, Drafted, PartitionFacts};
 pub use effects::Effect;
+pub use features::{FeatureLevel, LevelRange};
 pub use members::Member;
 pub use records::{MetadataRecord, RecordError};
 
@@ -261,6 +263,8 @@ pub struct Metadata {
     nodes: BTreeMap<NodeId, Member>,
     /// The members of the metadata log, as they were named last.
     members: Configuration,
+    /// Which formats and peer messages may be used.
+    feature_level: FeatureLevel,
 }
 
 impl Metadata {
@@ -398,7 +402,12 @@ impl Fold for Metadata {
                 self.end
             ));
         }
+        let raises = matches!(record, MetadataRecord::FeatureLevelRaised { .. });
+        if !raises && record.level() > self.feature_level {
+            return contradiction(format!("a record above feature level {}", self.feature_level));
+        }
         match record {
+            MetadataRecord::FeatureLevelRaised { level } => self.level_raised(*level)?,
             MetadataRecord::ClusterId { id } => {
                 if let Some(old) = &self.cluster_id {
                     return contradiction(format!("the cluster ID changes from {old} to {id}"));

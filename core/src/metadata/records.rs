@@ -14,7 +14,7 @@
 
 use super::quotas::put_quota;
 use super::users::{put_credential, put_user};
-use super::{Compaction, NodeId, Resource, ResourceKind, TopicId};
+use super::{Compaction, FeatureLevel, NodeId, Resource, ResourceKind, TopicId};
 use crate::acl::{Acl, Grant, Kind, Operation, Pattern};
 use crate::auth::Principal;
 use crate::auth::scram::{Credential, Hash};
@@ -32,6 +32,8 @@ use sordini_raft::consensus::Configuration;
 pub enum MetadataRecord {
     /// The cluster got its id; once, before anything else.
     ClusterId { id: String },
+    /// The cluster uses this feature level from now on.
+    FeatureLevelRaised { level: FeatureLevel },
     /// A topic came to be, still without partitions.
     TopicCreated { topic: TopicId, name: String },
     /// A topic's next partition came to be: `partition` is the number of those before it.
@@ -91,6 +93,12 @@ pub enum RecordError {
         /// Version as read.
         version: u16,
     },
+    /// A level that only a newer program supports.
+    #[error("unknown feature level {level}: it was set by a newer sordini; run that version")]
+    UnknownLevel {
+        /// Level as read.
+        level: FeatureLevel,
+    },
     /// The bytes end early, or hold what cannot be.
     #[error("metadata record is corrupt: {what} at byte {at} of {len}")]
     Damaged {
@@ -124,6 +132,7 @@ const QUOTA_SET: u16 = 22;
 const QUOTA_REMOVED: u16 = 23;
 const USER_SET: u16 = 30;
 const USER_REMOVED: u16 = 31;
+const FEATURE_LEVEL_RAISED: u16 = 40;
 
 impl MetadataRecord {
     /// The record's bytes, all of them in the newest version.
@@ -133,6 +142,10 @@ impl MetadataRecord {
             MetadataRecord::ClusterId { id } => {
                 head(&mut out, CLUSTER_ID);
                 put_str(&mut out, id);
+            }
+            MetadataRecord::FeatureLevelRaised { level } => {
+                head(&mut out, FEATURE_LEVEL_RAISED);
+                out.put_u16(level.0);
             }
             MetadataRecord::TopicCreated { topic, name } => {
                 head(&mut out, TOPIC_CREATED);
@@ -228,6 +241,7 @@ impl MetadataRecord {
         let (kind, version) = (r.u16("kind")?, r.u16("version")?);
         let record = match (kind, version) {
             (CLUSTER_ID, 0) => MetadataRecord::ClusterId { id: r.str("cluster id")? },
+            (FEATURE_LEVEL_RAISED, 0) => MetadataRecord::FeatureLevelRaised { level: r.level()? },
             (TOPIC_CREATED, 0) => {
                 MetadataRecord::TopicCreated { topic: r.topic()?, name: r.str("topic name")? }
             }
@@ -413,6 +427,13 @@ impl<'a> Reader<'a> {
     pub(super) fn text(&mut self, what: &'static str) -> Result<String, RecordError> {
         let len = self.u32(what)?;
         self.utf8(len as usize, what)
+    }
+
+    pub(super) fn level(&mut self) -> Result<FeatureLevel, RecordError> {
+        match FeatureLevel(self.u16("feature level")?) {
+            level if level > FeatureLevel::LATEST => Err(RecordError::UnknownLevel { level }),
+            level => Ok(level),
+        }
     }
 
     pub(super) fn topic(&mut self) -> Result<TopicId, RecordError> {

@@ -1,7 +1,7 @@
 //! The fold in a checkpoint: what is committed, and the records behind it.
 //!
 //! ```text
-//! u16 = 1
+//! u16 = 1, or 2 in version 2
 //! u64 end | u64 log_next | i64 producer_id_next
 //! u8 has cluster id | str cluster id
 //! members of the metadata log
@@ -12,13 +12,15 @@
 //! u32 entries of access control lists, as in their records
 //! u32 quotas, as in their records
 //! u32 passwords of users, as in their records
+//! in version 2: u16 feature level
 //! u32 records that are not committed: u32 length | the record
 //! ```
 //!
 //! A compaction is three offsets, u64 each, and an i64; members are those of hard states. Version 0
 //! has neither, but `u32 replicas: i32 node`, and no nodes, no lists and no records. Integers, `str`
 //! and `text` are those of [`super::records`]. Topics come sorted by id, the rest by name, so that
-//! equal states have equal bytes. This is version 1 of the section.
+//! equal states have equal bytes. Version 2 is written from feature level 2 on, so that a node can
+//! be rolled back until then.
 
 use super::quotas::put_quotas;
 use super::records::{Reader, put_acl, put_compaction, put_nodes, put_resource, put_str, put_text};
@@ -26,16 +28,17 @@ use super::users::{Users, put_users};
 use super::{
     Committed, Compaction, Member, Metadata, MetadataRecord, NodeId, Partition, RecordError,
 };
-use super::{Resource, Topic};
+use super::{FeatureLevel, Resource, Topic};
 use crate::base::replica_set::put_configuration;
 use crate::quota::Quotas;
 use bytes::{BufMut, Bytes, BytesMut};
-use sordini_log::format::{self, Part, section};
+use sordini_log::checkpoint::Section;
+use sordini_log::format::section;
 use sordini_log::{LogId, Offset};
 use std::collections::BTreeMap;
 
-/// First field of version 0; what counts is the section's own version.
-const FRONT: u16 = 1;
+/// The newest version of the section.
+const VERSION: u16 = 2;
 
 impl Committed<Metadata> {
     /// Offset of the next record, whether those before it are committed or not.
@@ -47,12 +50,17 @@ impl Committed<Metadata> {
     /// What is committed, for another node, which reads it with [`Metadata::given`].
     pub fn give(&self) -> Bytes {
         let mut out = BytesMut::new();
-        out.put_u16(format::version(Part::Section(section::METADATA)) as u16);
+        out.put_u16(self.version());
         out.extend_from_slice(&Committed::new(self.state().clone()).save());
         out.freeze()
     }
 
-    /// All of it, for the checkpoint.
+    /// The checkpoint's section, in the version that the feature level allows.
+    pub fn section(&self) -> Section {
+        Section { name: section::METADATA, log: None, version: self.version(), bytes: self.save() }
+    }
+
+    /// The contents of that section.
     pub fn save(&self) -> Bytes {
         assert!(self.newer().is_none(), "whoever gets a newer state carries it out at once");
         let mut out = BytesMut::new();
@@ -69,7 +77,7 @@ impl Committed<Metadata> {
     /// Reads the checkpoint's section in this version, as [`Committed::save`] writes it or an
     /// earlier program wrote it.
     pub fn load(version: u16, bytes: &[u8]) -> Result<Committed<Metadata>, RecordError> {
-        if version > 1 {
+        if version > VERSION {
             return Err(RecordError::UnknownSave { version });
         }
         let mut r = Reader::new(bytes);
@@ -99,8 +107,12 @@ impl Metadata {
         out.freeze()
     }
 
+    fn version(&self) -> u16 {
+        if self.feature_level >= FeatureLevel::STORED { 2 } else { 1 }
+    }
+
     fn put(&self, out: &mut BytesMut) {
-        out.put_u16(FRONT);
+        out.put_u16(self.version());
         out.put_u64(self.end.0);
         out.put_u64(self.log_next.0);
         out.put_i64(self.producer_id_next);
@@ -137,10 +149,15 @@ impl Metadata {
         self.acls.iter().for_each(|acl| put_acl(out, &acl));
         put_quotas(out, &self.quotas);
         put_users(out, &self.users);
+        if self.version() >= 2 {
+            out.put_u16(self.feature_level.0);
+        }
     }
 
     fn load(version: u16, r: &mut Reader<'_>) -> Result<Metadata, RecordError> {
-        if r.u16("front")? != FRONT {
+        // Versions 0 and 1 both begin with 1.
+        let front = r.u16("front")?;
+        if !(1..=version.max(1)).contains(&front) {
             return Err(r.damaged("front"));
         }
         let mut metadata = Metadata {
@@ -173,6 +190,9 @@ impl Metadata {
         }
         metadata.quotas = if version > 0 { r.quotas()? } else { Quotas::new() };
         metadata.users = if version > 0 { r.users()? } else { Users::new() };
+        if front >= 2 {
+            metadata.feature_level = r.level()?;
+        }
         Ok(metadata)
     }
 

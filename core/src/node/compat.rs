@@ -18,7 +18,7 @@ pub mod damage {
 
 /// Conflicts between data directories.
 pub mod fencing {
-    pub use crate::admission::CONFLICT;
+    pub use crate::admission::{CONFLICT, UNSUPPORTED_LEVEL};
 }
 
 /// Group coordinators.

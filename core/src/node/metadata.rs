@@ -1,7 +1,7 @@
 //! Applies committed metadata to the components, and founds a cluster.
 
 use super::Node;
-use crate::admission::diverged_metadata;
+use crate::admission::{diverged_metadata, enforce_level};
 use crate::env::TurnContext;
 use crate::metadata::Effect;
 use crate::partition::About;
@@ -13,6 +13,7 @@ impl Node {
     /// The metadata log is committed up to `end`: applies its records to the logs and coordinators.
     /// Returns whether logs were created or deleted.
     pub(super) fn apply_metadata(&mut self, ctx: &mut TurnContext<'_>, end: Offset) -> bool {
+        let level = self.env.metadata.feature_level();
         let changes = match self.replicas.commit_metadata(&mut self.env, end) {
             Ok(changes) => changes,
             Err(why) => {
@@ -20,6 +21,9 @@ impl Node {
                 return false;
             }
         };
+        if self.env.metadata.feature_level() > level {
+            enforce_level(&mut self.env);
+        }
         for effect in changes.effects {
             match effect {
                 Effect::Members { dir, topic, name, partition: index, config, members, begins } => {

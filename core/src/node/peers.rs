@@ -145,6 +145,11 @@ impl Node {
     /// Bytes of a peer have arrived.
     pub fn peer_sent(&mut self, ctx: &mut TurnContext<'_>, conn: ConnId, bytes: BytesMut) {
         for frame in self.env.peers.receive(conn, bytes) {
+            if let Frame::Handshake(Handshake::Levels(levels)) = frame
+                && self.env.peers.offer_levels(conn, levels)
+            {
+                continue;
+            }
             // A hello is judged with the next frame, since older releases send no directory.
             if let Some(hello) = self.env.peers.take_hello(conn) {
                 let directory = match &frame {

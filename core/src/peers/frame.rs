@@ -6,7 +6,8 @@
 //! [`Hello`] at the start of a connection carries the version of all this.
 //!
 //! The layout of a released frame never changes. New frames are *extensions*, which a node skips if
-//! it does not know them, so that releases can be mixed during a rolling upgrade.
+//! it does not know them, so that releases can be mixed during a rolling upgrade. One that must be
+//! understood is sent only from its [`FeatureLevel`](crate::metadata::FeatureLevel) on.
 
 use crate::auth::Principal;
 use crate::base::replica_set;
@@ -33,7 +34,7 @@ mod replica;
 mod transaction;
 
 pub use cluster::{LeaderReport, Loss};
-pub use handshake::{Directory, Handshake};
+pub use handshake::{Directory, Handshake, Levels};
 use handshake::{handshake, put_handshake};
 pub use query::Query;
 use query::{put_query, query};
@@ -322,7 +323,7 @@ impl Frame {
 fn read(bytes: &mut Bytes) -> Option<Frame> {
     let frame = match bytes.try_get_u8().ok()? {
         0 => Frame::Hello(hello(bytes)?),
-        kind @ 20..=22 => Frame::Handshake(handshake(kind, bytes)?),
+        kind @ 20..=23 => Frame::Handshake(handshake(kind, bytes)?),
         1 => Frame::Members(members(bytes)?),
         2 => {
             let log = LogId(bytes.try_get_u64().ok()?);

@@ -7,6 +7,7 @@
 
 pub mod frame;
 pub mod history;
+mod levels;
 pub mod listeners;
 mod liveness;
 pub mod memory;
@@ -16,7 +17,7 @@ use crate::base::{ConnId, ListenerId};
 use crate::metadata::draft::Broker;
 use crate::seam::{Body, CloseReason, Fact, Lane, NetOp, Outbox, Part};
 use bytes::{Bytes, BytesMut};
-use frame::{Frame, Handshake, Hello, Malformed};
+use frame::{Frame, Handshake, Hello, Levels, Malformed};
 use history::Position;
 use listeners::Listeners;
 use liveness::Liveness;
@@ -75,6 +76,8 @@ struct Peer {
     hello: Option<Hello>,
     /// The replica set of its metadata log when it connected.
     members: Configuration,
+    /// The feature levels with which it last connected.
+    levels: Option<Levels>,
     /// Whether the last attempt to dial it failed.
     is_down: bool,
     /// The connection on which it says short words, if there is one.
@@ -126,6 +129,8 @@ struct Accepted {
     has_words: bool,
     /// Its hello, until that is judged.
     hello: Option<Hello>,
+    /// The feature levels that came with the hello.
+    levels: Levels,
     /// The number of the last request that was forwarded on it.
     last_request: Option<u64>,
 }
@@ -232,8 +237,14 @@ impl Peers {
     /// Somebody has dialled this node.
     pub fn accept(&mut self, conn: ConnId, frame_bytes_max: u32) {
         let splitter = FrameSplitter::new(frame_bytes_max);
-        let accepted =
-            Accepted { splitter, from: None, has_words: false, hello: None, last_request: None };
+        let accepted = Accepted {
+            splitter,
+            from: None,
+            has_words: false,
+            hello: None,
+            levels: Levels::default(),
+            last_request: None,
+        };
         self.accepted.insert(conn, accepted);
     }
 
@@ -242,7 +253,7 @@ impl Peers {
         &mut self,
         now: Mono,
         (node, lane): (NodeId, Lane),
-        opened: Option<(ConnId, [Frame; 2])>,
+        opened: Option<(ConnId, [Frame; 3])>,
     ) {
         let Some(peer) = self.all.get_mut(&node) else { return };
         peer.is_down = opened.is_none();
@@ -334,6 +345,7 @@ impl Peers {
         {
             peer.heard_on.take_if(|_| hello.has_words);
             (accepted.from, accepted.has_words) = (Some(node), hello.has_words);
+            peer.levels = Some(accepted.levels);
             (peer.hello, peer.relayed_hello, peer.members) = (Some(hello), None, members);
         }
         true

@@ -2,7 +2,7 @@
 
 use super::Replicas;
 use crate::env::{Env, Stage, TurnContext};
-use crate::metadata::{Committed, MetadataRecord};
+use crate::metadata::{Committed, FeatureLevel, Metadata, MetadataRecord};
 use crate::partition::hard_state::Kept;
 use crate::peers::history::History;
 use crate::seam::Fact;
@@ -35,6 +35,13 @@ fn refusal(env: &Env, found: &Recovered) -> Option<String> {
         && let Some(id) = cluster_id(found).filter(|id| id != wanted)
     {
         return Some(other_cluster(&id, wanted));
+    }
+    let supported = env.supported_levels().max;
+    // What is above this build's own levels does not parse.
+    if supported < FeatureLevel::LATEST
+        && let Some(level) = stored_level(found).filter(|level| *level > supported)
+    {
+        return Some(env.unsupported_level("the data directory", level));
     }
     let logs = found.logs.iter();
     let states: BTreeMap<LogId, Kept> =
@@ -92,6 +99,23 @@ fn cluster_id(found: &Recovered) -> Option<String> {
         MetadataRecord::ClusterId { id } => Some(id),
         _ => None,
     }
+}
+
+/// The highest feature level in the checkpoint and the journal, committed or not.
+fn stored_level(found: &Recovered) -> Option<FeatureLevel> {
+    let saved = found.sections.iter().filter(|section| section.name == section::METADATA);
+    let saved =
+        saved.filter_map(|s| Some(Committed::load(s.version, &s.bytes).ok()?.drafted_level()));
+    let replays = found.replay.iter().filter(|replay| replay.log == LogId::METADATA);
+    let replayed = replays.filter_map(|replay| match &replay.what {
+        Replayed::Batch { batch, .. } => {
+            let values = batch.records(batch.bytes().len()).ok()?.filter_map(|r| r.ok()?.value);
+            values.filter_map(|value| Some(MetadataRecord::decode(&value).ok()?.level())).max()
+        }
+        Replayed::Restart { state, .. } => Some(Metadata::given(state).ok()?.feature_level()),
+        _ => None,
+    });
+    saved.chain(replayed).max()
 }
 
 /// A replica with records of which neither checkpoint nor journal has the derived state. Serving

@@ -210,8 +210,7 @@ impl Replicas {
 
     /// Begins a checkpoint with all state that a start would otherwise replay from the journal.
     fn checkpoint(&mut self, env: &Env, ctx: &mut TurnContext<'_>) {
-        let metadata = env.metadata.save();
-        let mut sections = vec![Section::new(section::METADATA, None, metadata)];
+        let mut sections = vec![env.metadata.section()];
         for (log, partition) in &self.partitions {
             let mut bytes = Vec::new();
             partition.save(&mut bytes);

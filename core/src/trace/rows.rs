@@ -358,6 +358,7 @@ fields!(Limits {
     aborted_filed_min,
     compaction_keys_max,
     compaction_piece_bytes,
+    feature_level_max,
 });
 
 fields!(StorageConfig {

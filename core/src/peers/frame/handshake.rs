@@ -2,7 +2,7 @@
 
 use super::{EXTENSION, flag, members, numbers};
 use crate::base::replica_set::put_configuration;
-use crate::metadata::TopicId;
+use crate::metadata::{FeatureLevel, LevelRange, TopicId};
 use crate::peers::history::{Position, list, position, put_list, put_position, put_run, run};
 use crate::peers::memory::Beginning;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
@@ -22,11 +22,22 @@ pub struct Directory {
     pub topics: Vec<(LogId, TopicId)>,
 }
 
+/// The sender's feature levels. The default describes releases that send none.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Levels {
+    /// Those that it supports.
+    pub supported: LevelRange,
+    /// That of its committed metadata.
+    pub current: FeatureLevel,
+}
+
 /// A frame about data directories. `process` is always the receiver's.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[allow(missing_docs)] // a variant says what its fields are
 pub enum Handshake {
-    /// Follows the [`Hello`](super::Hello) of a connection.
+    /// Follows the [`Hello`](super::Hello) of a connection, and tells a peer why it is refused.
+    Levels(Levels),
+    /// Ends the introduction of a connection.
     Directory(Directory),
     /// The sender has accepted this process, and knows these positions.
     Accepted { process: u64, positions: Vec<Position> },
@@ -46,6 +57,10 @@ pub(super) fn put_handshake(out: &mut BytesMut, frame: &Handshake) {
                 out.put_u64(log.0);
                 out.put_slice(&topic.0);
             });
+        }
+        Handshake::Levels(Levels { supported, current }) => {
+            out.put_u8(23);
+            [supported.min, supported.max, *current].iter().for_each(|level| out.put_u16(level.0));
         }
         Handshake::Accepted { process, positions } => {
             out.put_u8(21);
@@ -79,6 +94,11 @@ pub(super) fn handshake(kind: u8, bytes: &mut Bytes) -> Option<Handshake> {
         22 => {
             let [process, log] = numbers(bytes)?;
             Handshake::Conflict { process, log: LogId(log), has_quorum: flag(bytes)? }
+        }
+        23 => {
+            let mut level = || bytes.try_get_u16().ok().map(FeatureLevel);
+            let supported = LevelRange { min: level()?, max: level()? };
+            Handshake::Levels(Levels { supported, current: level()? })
         }
         _ => return None,
     })

@@ -1,0 +1,96 @@
+//! The negotiation of feature levels between nodes.
+//!
+//! A peer is refused unless it supports the committed level. A level that is only proposed may
+//! still be lost, so it merely keeps the metadata log from such a peer ([`Env::can_read_metadata`]).
+
+use crate::base::ConnId;
+use crate::env::{Env, TurnContext};
+use crate::metadata::{FeatureLevel, LevelRange};
+use crate::peers::frame::{Frame, Handshake, Levels};
+use crate::seam::Fact;
+use sordini_raft::NodeId;
+
+/// The frame that tells a peer this node's levels.
+pub(super) fn offer(env: &Env) -> Frame {
+    let (supported, current) = (env.supported_levels(), env.metadata.feature_level());
+    Frame::Handshake(Handshake::Levels(Levels { supported, current }))
+}
+
+/// Whether a peer of this cluster may connect with the levels that it offered. Rejects it otherwise.
+pub(super) fn check_peer(
+    env: &mut Env,
+    ctx: &mut TurnContext<'_>,
+    conn: ConnId,
+    node: NodeId,
+) -> bool {
+    let theirs = env.peers.offered_levels(conn);
+    stop_if_unsupported(env, ctx, node, theirs);
+    let own = env.supported_levels();
+    let Some(why) = mismatch(node, theirs.supported, own, env.metadata.feature_level()) else {
+        return true;
+    };
+    env.peers.send_handshake(node, &offer(env));
+    env.peers.refuse(conn, why);
+    false
+}
+
+fn mismatch(
+    node: NodeId,
+    theirs: LevelRange,
+    own: LevelRange,
+    current: FeatureLevel,
+) -> Option<String> {
+    let cause = match theirs.overlaps(own) {
+        true if theirs.contains(current) => return None,
+        true => format!("the cluster is at level {current}"),
+        false => format!("this node supports {own}"),
+    };
+    let remedy = match theirs.max < current {
+        true => format!("run a release that supports level {current} on that node"),
+        false => format!("upgrade the cluster to level {} before that node", theirs.min),
+    };
+    Some(format!("node {} supports {theirs}, but {cause}: {remedy}", node.0))
+}
+
+/// Stops this node if a peer has committed a level above those that it supports.
+pub(super) fn stop_if_unsupported(env: &Env, ctx: &mut TurnContext<'_>, by: NodeId, of: Levels) {
+    if of.current > env.supported_levels().max {
+        let what = format!("the cluster of node {}", by.0);
+        ctx.facts.push(Fact::Fatal(env.unsupported_level(&what, of.current)));
+    }
+}
+
+/// The level was raised: disconnects peers that were rolled back meanwhile, and tells them why.
+pub(crate) fn enforce_level(env: &mut Env) {
+    let level = env.metadata.feature_level();
+    for node in env.peers.nodes().collect::<Vec<_>>() {
+        if env.peers.levels_of(node).is_some_and(|levels| !levels.contains(level)) {
+            env.peers.send_handshake(node, &offer(env));
+            env.peers.disconnect(node);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn why(theirs: (u16, u16), own: (u16, u16), current: u16) -> Option<String> {
+        let range = |(min, max)| LevelRange { min: FeatureLevel(min), max: FeatureLevel(max) };
+        mismatch(NodeId(7), range(theirs), range(own), FeatureLevel(current))
+    }
+
+    #[test]
+    fn a_peer_must_support_the_level_of_the_cluster() {
+        assert_eq!(why((1, 1), (1, 2), 1), None);
+        assert_eq!(why((2, 5), (1, 2), 2), None);
+        let refusals = [
+            (why((1, 1), (1, 2), 2), "the cluster is at level 2: run a release that supports"),
+            (why((2, 3), (1, 2), 1), "the cluster is at level 1: upgrade the cluster to level 2"),
+            (why((3, 4), (1, 2), 2), "node supports feature levels 1 to 2: upgrade the cluster"),
+        ];
+        for (why, expected) in refusals {
+            assert!(why.as_ref().is_some_and(|why| why.contains(expected)), "{why:?}");
+        }
+    }
+}

@@ -1,0 +1,150 @@
+//! The cluster's feature level: which stored formats and peer messages may be used.
+//!
+//! Whatever an earlier release cannot read waits for a level that such a release does not support.
+//! The controller checks its proposed metadata before it writes a record; everything else checks
+//! the committed metadata. See `docs/rolling-upgrades.md`.
+
+use super::{Admin, Committed, Metadata, MetadataRecord, RecordError};
+use std::fmt;
+
+/// A feature level. It never decreases.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct FeatureLevel(pub u16);
+
+impl FeatureLevel {
+    /// The level of a metadata log that names none, and of a peer that offers none.
+    pub const BASE: FeatureLevel = FeatureLevel(1);
+    /// The level is stored, in a record and in version 2 of the metadata section.
+    pub const STORED: FeatureLevel = FeatureLevel(2);
+    /// Nodes join a running cluster, and the controller carries out rebalancing.
+    pub const JOIN: FeatureLevel = FeatureLevel(2);
+    /// A partition can continue without a majority of its replicas.
+    pub const UNCLEAN_ELECTION: FeatureLevel = FeatureLevel(2);
+    /// The highest level that this build supports.
+    pub const LATEST: FeatureLevel = FeatureLevel(2);
+}
+
+impl Default for FeatureLevel {
+    fn default() -> FeatureLevel {
+        FeatureLevel::BASE
+    }
+}
+
+impl fmt::Display for FeatureLevel {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+/// The levels that a node supports, both inclusive.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct LevelRange {
+    /// The lowest.
+    pub min: FeatureLevel,
+    /// The highest.
+    pub max: FeatureLevel,
+}
+
+impl LevelRange {
+    /// Whether the level is in the range.
+    pub fn contains(self, level: FeatureLevel) -> bool {
+        (self.min..=self.max).contains(&level)
+    }
+
+    /// Whether the two ranges have a level in common.
+    pub fn overlaps(self, other: LevelRange) -> bool {
+        self.min.max(other.min) <= self.max.min(other.max)
+    }
+}
+
+impl fmt::Display for LevelRange {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.min == self.max {
+            true => write!(f, "only feature level {}", self.max),
+            false => write!(f, "feature levels {} to {}", self.min, self.max),
+        }
+    }
+}
+
+impl Metadata {
+    /// The cluster's feature level.
+    pub fn feature_level(&self) -> FeatureLevel {
+        self.feature_level
+    }
+
+    /// Refuses an operation that needs a higher level, with cause and remedy. `what` is the
+    /// subject of the message, such as "an unclean election".
+    pub fn require_level(&self, level: FeatureLevel, what: &str) -> Result<(), String> {
+        if self.feature_level >= level {
+            return Ok(());
+        }
+        Err(format!(
+            "{what} needs feature level {level}, but the cluster is at level {}. Upgrade all \
+             nodes, then run `sordini cluster features --upgrade`",
+            self.feature_level
+        ))
+    }
+
+    pub(super) fn level_raised(&mut self, level: FeatureLevel) -> Result<(), RecordError> {
+        if level <= self.feature_level {
+            let what = format!("the feature level goes from {} to {level}", self.feature_level);
+            return Err(RecordError::Contradiction(what));
+        }
+        self.feature_level = level;
+        Ok(())
+    }
+}
+
+impl Committed<Metadata> {
+    /// The level that a node must support to read this log, uncommitted records included.
+    pub fn drafted_level(&self) -> FeatureLevel {
+        let known = self.newer().unwrap_or(self.state()).feature_level();
+        self.tail().map(|(_, record)| record.level()).fold(known, FeatureLevel::max)
+    }
+}
+
+impl MetadataRecord {
+    /// The level that a node must support to apply the record.
+    pub fn level(&self) -> FeatureLevel {
+        use MetadataRecord::*;
+        match self {
+            FeatureLevelRaised { level } => *level,
+            // This list is closed, so that a new record is gated without being named here.
+            _ if matches!(
+                self,
+                ClusterId { .. }
+                    | TopicCreated { .. }
+                    | PartitionCreated { .. }
+                    | TopicDeleted { .. }
+                    | ConfigSet { .. }
+                    | ConfigRemoved { .. }
+                    | PartitionCompacted { .. }
+                    | ProducerIdBlock { .. }
+                    | NodeJoined { .. }
+                    | NodeLeft { .. }
+                    | PartitionMoves { .. }
+                    | MembersChanged { .. }
+                    | AclAdded { .. }
+                    | AclRemoved { .. }
+                    | QuotaSet { .. }
+                    | QuotaRemoved { .. }
+                    | UserSet { .. }
+                    | UserRemoved { .. }
+            ) =>
+            {
+                FeatureLevel::BASE
+            }
+            _ => FeatureLevel::LATEST,
+        }
+    }
+}
+
+impl Admin<'_> {
+    /// Raises the level, unless the cluster already has it. The caller knows that all nodes
+    /// support it.
+    pub fn raise_level(&mut self, level: FeatureLevel) {
+        if level > self.metadata().feature_level() {
+            self.draft.put(MetadataRecord::FeatureLevelRaised { level });
+        }
+    }
+}
