@@ -55,7 +55,6 @@ fn a_file_of_kafka_3_starts_with_specific_warnings() {
         "cordoned.log.dirs has no effect: Cordoning",
         "follower.replication.throttled.rate has no effect: Replication throttles",
         "leader.replication.throttled.rate has no effect: Replication throttles",
-        "unclean.leader.election.enable has no effect: Unclean elections",
         "zookeeper.connect has no effect: There is no ZooKeeper, so brokers",
     ];
     for words in expected {

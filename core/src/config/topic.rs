@@ -55,6 +55,8 @@ pub struct TopicConfig {
     pub compaction_lag_ms_max: u64,
     /// `min.cleanable.dirty.ratio`, in millionths: compact when so much of the log is dirty.
     pub cleanable_dirty_millionths_min: u32,
+    /// `unclean.leader.election.enable`.
+    pub unclean_leader_election: bool,
 }
 
 /// `compression.type`: what the broker stores.
@@ -169,6 +171,7 @@ impl TopicConfig {
             compaction_lag_ms_min: positive("min.compaction.lag.ms"),
             compaction_lag_ms_max: positive("max.compaction.lag.ms"),
             cleanable_dirty_millionths_min: dirty,
+            unclean_leader_election: text("unclean.leader.election.enable") == "true",
         }
     }
 

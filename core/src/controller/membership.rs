@@ -6,6 +6,7 @@
 
 use super::Controller;
 use super::internal_topics::INTERNAL_REPLICAS;
+use super::resizing::Resizing;
 use crate::env::{Env, TurnContext};
 use crate::metadata::members::Progress;
 use crate::metadata::{MetadataRecord, PartitionId, TopicId};
@@ -60,6 +61,7 @@ impl Controller {
         if replicas.is_controller() && !replicas.is_transferring(LogId::METADATA) {
             resend_voters(replicas, env);
             self.propose_membership(replicas, env, ctx);
+            self.propose_resizing(replicas, env, ctx);
         }
     }
 
@@ -176,6 +178,7 @@ impl Controller {
     pub(crate) fn resign(&mut self) {
         self.reassignments.progress.clear();
         self.reassignments.losses.clear();
+        self.resizing = Resizing::default();
     }
 }
 

@@ -14,10 +14,12 @@ mod membership;
 mod producer_ids;
 mod propagation;
 mod rebuild;
+mod resizing;
 
 use crate::metadata::Metadata;
 use forwarding::Forwarding;
 use membership::Reassignments;
+use resizing::Resizing;
 use sordini_log::{Mono, Offset};
 use sordini_raft::NodeId;
 use std::collections::BTreeMap;
@@ -30,6 +32,7 @@ pub(crate) struct Controller {
     /// on the controller.
     proposed: Metadata,
     reassignments: Reassignments,
+    resizing: Resizing,
     forwarding: Forwarding,
     /// How far each peer has applied the metadata.
     applied: BTreeMap<NodeId, Offset>,
@@ -46,6 +49,7 @@ impl Controller {
         Controller {
             proposed: Metadata::new(),
             reassignments: Reassignments::default(),
+            resizing: Resizing::default(),
             forwarding: Forwarding::default(),
             applied: BTreeMap::new(),
             producer_ids: 0..0,

@@ -9,8 +9,9 @@
 //! version of the log's members it was added: a log that leaves a node and comes back is another
 //! replica.
 
-use super::topics::TopicError;
-use super::{Admin, Metadata, MetadataRecord, NodeId, Partition, RecordError, TopicId};
+use super::settings::WANTED_REPLICAS;
+use super::topics::{NAME_LEN_MAX, TopicError};
+use super::{Admin, Metadata, MetadataRecord, NodeId, Partition, RecordError, Resource, TopicId};
 use sordini_log::LogId;
 use sordini_raft::consensus::{Configuration, ReplicaId};
 
@@ -324,6 +325,15 @@ impl Partition {
         }
     }
 
+    /// The nodes that it is on once all changes that have begun are complete.
+    pub fn destination(&self) -> Vec<NodeId> {
+        match (&self.target[..], &self.members.incoming[..]) {
+            ([], []) => self.replicas.clone(),
+            ([], incoming) => incoming.iter().map(|id| id.node).collect(),
+            (target, _) => target.to_vec(),
+        }
+    }
+
     /// One that is where it was to go does not move any more.
     fn end_move(&mut self) {
         let Configuration { incoming, learners, .. } = &self.members;
@@ -366,11 +376,23 @@ impl Admin<'_> {
         let partition = self.metadata().topic_by_id(topic).and_then(|topic| topic.partition(index));
         let partition = partition.expect("the caller found it");
         let is_there = partition.replicas == target && partition.target.is_empty();
+        let count = if target.is_empty() { partition.replicas.len() } else { target.len() };
+        self.check_room(2, 4 * target.len() + NAME_LEN_MAX + WANTED_REPLICAS.len())?;
         if !is_there {
-            self.check_room(1, 4 * target.len())?;
             self.draft.put(MetadataRecord::PartitionMoves { topic, partition: index, target });
         }
+        self.overrule_wanted_replicas(topic, count);
         Ok(())
+    }
+
+    /// Deletes a `replication.factor` by which the controller would undo an operator's choice.
+    fn overrule_wanted_replicas(&mut self, topic: TopicId, count: usize) {
+        let topic = self.metadata().topic_by_id(topic).expect("the caller found it");
+        let wanted = self.metadata().wanted_replicas(topic);
+        if wanted.is_some_and(|wanted| count < wanted.min(self.nodes.len())) {
+            let (resource, key) = (Resource::topic(&topic.name), WANTED_REPLICAS.to_owned());
+            self.draft.put(MetadataRecord::ConfigRemoved { resource, key });
+        }
     }
 
     /// After nodes have joined: what the broker itself keeps gets so many replicas.
@@ -381,10 +403,11 @@ impl Admin<'_> {
         let mut moves = Vec::new();
         for topic in self.metadata().topics().filter(|topic| topic.internal()) {
             for (index, partition) in (0..).zip(&topic.partitions) {
-                if partition.replicas.len() >= wanted || !partition.target.is_empty() {
+                // It may still be growing to the node that joined before.
+                let mut target = partition.destination();
+                if target.len() >= wanted {
                     continue;
                 }
-                let mut target = partition.replicas.clone();
                 sites.fill(&mut target, wanted, index as usize);
                 let (topic, partition) = (topic.id, index);
                 moves.push(MetadataRecord::PartitionMoves { topic, partition, target });

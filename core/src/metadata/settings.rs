@@ -268,6 +268,12 @@ impl Admin<'_> {
 }
 
 impl super::Metadata {
+    /// The topic's `replication.factor`, if it is set.
+    pub fn wanted_replicas(&self, topic: &super::Topic) -> Option<usize> {
+        let value = self.configs(&Resource::topic(&topic.name)).get(WANTED_REPLICAS)?;
+        value.trim().parse().ok()
+    }
+
     /// The default that this cluster was founded with, where it differs from that of older ones.
     pub fn founding_default(&self, key: &str) -> Option<&str> {
         let applies = key == REPLICATION_FACTOR && self.nodes().len() >= 3;
@@ -282,6 +288,9 @@ fn founding_defaults() -> Resource {
 
 /// The key whose default depends on how the cluster was founded.
 pub const REPLICATION_FACTOR: &str = "default.replication.factor";
+
+/// The topic key with the number of replicas to which the controller grows its partitions.
+pub const WANTED_REPLICAS: &str = "replication.factor";
 
 /// Longest value in bytes: it can be appended to, request by request.
 const VALUE_BYTES_MAX: usize = i16::MAX as usize;

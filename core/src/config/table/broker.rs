@@ -326,5 +326,5 @@ pub const BROKER: &[Row] = &[
     row("transactional.id.expiration.ms", Int, Some("604800000"), Min(1), ReadOnly, "1",
         "Time in ms after which an unused transactional ID expires."),
     row("unclean.leader.election.enable", Boolean, Some("false"), Any, ClusterWide, "",
-        "Unclean elections are not implemented: a partition without a majority of its replicas stays offline.").warned(),
+        "Default of the topic key: whether a partition that has lost a majority of its replicas for good continues from its best surviving replica."),
 ];

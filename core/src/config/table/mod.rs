@@ -210,7 +210,8 @@ impl Row {
         matches!(
             self.name,
             "batch.check" | "flush" | "log.batch.check" | "log.flush" | "log.scrub.interval.ms"
-        ) || self.name.starts_with("journal.")
+        ) || self.name == "replication.factor"
+            || self.name.starts_with("journal.")
     }
 
     /// Reads and checks a value as Kafka does: spaces around it do not count.

@@ -80,6 +80,8 @@ pub const TOPIC: &[Row] = &[
         "No effect: tiered storage is not supported."),
     row("remote.storage.enable", Boolean, "false", Off, &[], "",
         "Tiered storage is not supported, so only false is accepted."),
+    row("replication.factor", Int, "1", Range(1, 32_767), &[], "",
+        "The controller adds replicas to partitions that have fewer, as nodes become available. It removes none. A reassignment to fewer replicas deletes the key."),
     row("retention.bytes", Long, "-1", Any, &[("log.retention.bytes", 1)], "1",
         "With cleanup.policy=delete, the partition size in bytes above which the oldest segments are deleted; -1 means no limit."),
     row("retention.ms", Long, "604800000", Min(-1), &[("log.retention.ms", 1), ("log.retention.minutes", MINUTE_MS), ("log.retention.hours", HOUR_MS)], "1",
@@ -93,5 +95,5 @@ pub const TOPIC: &[Row] = &[
     row("segment.ms", Long, "604800000", Min(1), &[("log.roll.ms", 1), ("log.roll.hours", HOUR_MS)], "1",
         "Age in ms at which a segment is rolled even if it is not full."),
     row("unclean.leader.election.enable", Boolean, "false", Any, &[("unclean.leader.election.enable", 1)], "",
-        "No effect: a replica that lacks committed records is never elected, so a partition without a majority stays offline."),
+        "With true, a partition that has lost a majority of its replicas for good, because their directories were replaced or their nodes unregistered, continues from its best surviving replica. Acknowledged records may be lost."),
 ];

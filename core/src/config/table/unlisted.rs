@@ -65,7 +65,7 @@ pub const UNLISTED: &[Row] = &[
     row("server.max.startup.time.ms", Long, Some("9223372036854775807"), "A node waits for its cluster without a time limit; /ready reports when it accepts clients."),
     row("share.coordinator.cold.partition.snapshot.interval.ms", Int, Some("300000"), SHARE),
     row("share.coordinator.state.topic.prune.interval.ms", Int, Some("300000"), SHARE),
-    row("unclean.leader.election.interval.ms", Long, Some("300000"), "A replica that lacks acknowledged records is never elected."),
+    row("unclean.leader.election.interval.ms", Long, Some("300000"), "The controller checks for unclean elections continuously."),
     row("unstable.api.versions.enable", Boolean, Some("false"), "There are no unstable API or feature versions to enable."),
     row("unstable.feature.versions.enable", Boolean, Some("false"), "There are no unstable API or feature versions to enable."),
     row("unstable.metadata.versions.enable", Boolean, Some("false"), "There are no unstable API or feature versions to enable."),
