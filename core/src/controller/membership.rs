@@ -159,9 +159,11 @@ impl Controller {
         }
         let metadata = &replicas.partition(LogId::METADATA).replicated.replica;
         let members = metadata.hard().configuration.clone();
+        let level = env.common_level(members.members().iter().map(|id| id.node));
         self.propose(replicas, env, ctx, |admin| {
             if !is_named {
                 admin.found_cluster();
+                admin.raise_level(level);
             }
             if !is_enrolled {
                 admin.enrol(&members);

@@ -196,6 +196,12 @@ impl Replicas {
         message: Message,
         lent: &[Bytes],
     ) {
+        // This node must neither lead nor repair a peer that cannot read its log.
+        let offers = matches!(message.body, Body::PreVote(_) | Body::Vote(_) | Body::Append(_));
+        if log == LogId::METADATA && (offers || !lent.is_empty()) && !env.can_read_metadata(to.node)
+        {
+            return;
+        }
         let from = self.partition(log).replicated.replica.me().life;
         let lives = Lives { from, to: to.life };
         env.peers.say(to.node, &Frame::Log { log, lives, message, batches: Bytes::new() }, lent);
