@@ -5,10 +5,10 @@ use sordini_wire::message::{
     add_partitions_to_txn, alter_user_scram_credentials, api_versions, consumer_group_describe,
     create_acls, create_partitions, create_topics, delete_acls, delete_groups, delete_records,
     delete_topics, describe_acls, describe_cluster, describe_configs, describe_groups,
-    describe_quorum, describe_user_scram_credentials, end_txn, fetch, find_coordinator, heartbeat,
-    incremental_alter_configs, init_producer_id, join_group, leave_group, list_groups,
-    list_offsets, list_partition_reassignments, metadata, offset_commit, offset_fetch, produce,
-    sasl_authenticate, sasl_handshake, sync_group,
+    describe_quorum, describe_user_scram_credentials, elect_leaders, end_txn, fetch,
+    find_coordinator, heartbeat, incremental_alter_configs, init_producer_id, join_group,
+    leave_group, list_groups, list_offsets, list_partition_reassignments, metadata, offset_commit,
+    offset_fetch, produce, sasl_authenticate, sasl_handshake, sync_group,
 };
 
 /// A request that the client can send.
@@ -41,6 +41,7 @@ pairs! {
     describe_configs: DescribeConfigsRequest => DescribeConfigsResponse;
     describe_quorum: DescribeQuorumRequest => DescribeQuorumResponse;
     describe_groups: DescribeGroupsRequest => DescribeGroupsResponse;
+    elect_leaders: ElectLeadersRequest => ElectLeadersResponse;
     end_txn: EndTxnRequest => EndTxnResponse;
     fetch: FetchRequest => FetchResponse;
     find_coordinator: FindCoordinatorRequest => FindCoordinatorResponse;

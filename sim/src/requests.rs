@@ -29,6 +29,7 @@ pub struct Request {
     pub fixed: &'static [(&'static str, &'static str)],
 }
 
+const ONE_ELECTION: &str = "the unclean load requests one kind of election, for one partition";
 const ONE_TOPIC: &str = "the clients of a load share one topic";
 const ONE_NODE: &str = "the broker decides about replicas";
 const FOR_BROKERS: &str = "only brokers and administrators ask so";
@@ -258,7 +259,7 @@ pub const REQUESTS: &[Request] = &[
         fixed: &[(ONE_NODE, "topics.assignments topics.assignments.broker_ids")],
     },
     Request { api: "DeleteGroups", varied: &[], fixed: &[(TESTED_BESIDE, "groups_names")] },
-    Request { api: "ElectLeaders", varied: &[], fixed: &[(FOR_BROKERS, "election_type topic_partitions topic_partitions.topic topic_partitions.partitions timeout_ms")] },
+    Request { api: "ElectLeaders", varied: &[], fixed: &[(ONE_ELECTION, "election_type topic_partitions topic_partitions.topic topic_partitions.partitions timeout_ms")] },
     Request {
         api: "IncrementalAlterConfigs",
         varied: &[("configs", "resources.configs resources.configs.name resources.configs.config_operation resources.configs.value validate_only")],

@@ -115,7 +115,7 @@ fn list(args: ListArgs) -> Result<()> {
 }
 
 /// All groups of the cluster, sorted by name.
-fn all(cluster: &mut Cluster, wait: Duration) -> Result<Vec<ListedGroup>> {
+pub fn all(cluster: &mut Cluster, wait: Duration) -> Result<Vec<ListedGroup>> {
     let deadline = Instant::now() + wait;
     let nodes: Vec<i32> = cluster.nodes()?.keys().copied().collect();
     let mut groups = Vec::new();

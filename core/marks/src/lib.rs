@@ -73,6 +73,7 @@ table! {
     LeaderResigned "a leader stepped down and asked a follower to take over";
     TransferTimedOut "a leadership transfer timed out";
     HardStateLost "a node started though the hard state of a replica was unreadable";
+    UncleanlyElected "a surviving replica continued a partition after an unclean election";
 }
 
 /// How often each was reached.

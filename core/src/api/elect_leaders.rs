@@ -1,8 +1,8 @@
-//! ElectLeaders (key 43, versions 0-2): have partitions led by the replicas that are preferred
-//! (KIP-460).
+//! ElectLeaders (key 43, versions 0-2): preferred and unclean leader elections (KIP-460).
 //!
-//! Each leader is asked for a transfer, and 0 says that this is under way. An unclean election is
-//! never held, since it would give up records that were acknowledged.
+//! 0 says that the election is under way. With an unclean one the operator vouches that the silent
+//! replicas are stopped. Where none is running the partition starts empty, but only if the request
+//! names it or all its replicas are known to be lost.
 
 use super::Stop;
 use super::metadata::{Led, led};
@@ -10,7 +10,7 @@ use super::refusal::Refusal;
 use crate::acl::Operation;
 use crate::base::Call;
 use crate::metadata::draft::Admin;
-use crate::metadata::{Topic, TopicRef};
+use crate::metadata::{FeatureLevel, NodeId, Partition, Topic, TopicRef};
 use crate::node::{Node, TurnContext};
 use crate::waits::Served;
 use sordini_wire::error::ErrorCode;
@@ -34,7 +34,11 @@ pub fn handle(
     let response = response.expect("it changes no metadata");
     for topic in &response.replica_election_results {
         for granted in topic.partition_result.iter().filter(|result| result.error_code == 0) {
-            if let Some(log) = node.log_of(&TopicRef::Name(&topic.topic), granted.partition_id) {
+            if request.election_type == UNCLEAN {
+                node.request_unclean(ctx, &topic.topic, granted.partition_id);
+            } else if let Some(log) =
+                node.log_of(&TopicRef::Name(&topic.topic), granted.partition_id)
+            {
                 node.request_preferred(log);
             }
         }
@@ -61,7 +65,7 @@ pub fn answer(admin: &Admin<'_>, request: &ElectLeadersRequest) -> ElectLeadersR
     for topic in all {
         let elect = |index: &i32| {
             let done = match &whole {
-                Ok(()) => elect(admin, &topic.topic, *index, wanted),
+                Ok(()) => elect(admin, &topic.topic, *index, wanted, is_named),
                 Err(why) => Err(why.clone()),
             };
             PartitionResult {
@@ -97,7 +101,13 @@ fn everything(topic: &Topic) -> TopicPartitions {
     TopicPartitions { topic, partitions, ..TopicPartitions::default() }
 }
 
-fn elect(admin: &Admin<'_>, name: &str, index: i32, wanted: i8) -> Result<(), Refusal> {
+fn elect(
+    admin: &Admin<'_>,
+    name: &str,
+    index: i32,
+    wanted: i8,
+    is_named: bool,
+) -> Result<(), Refusal> {
     let unknown = |words| Refusal::new(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, words);
     let topic = admin.metadata().topic(name);
     let topic = topic.ok_or_else(|| unknown(format!("No such topic as {name}")))?;
@@ -108,7 +118,7 @@ fn elect(admin: &Admin<'_>, name: &str, index: i32, wanted: i8) -> Result<(), Re
     let Led { leader, isr, .. } = led(admin, &admin.partitions.brokers(admin.listener), partition);
     let preferred = partition.replicas[0].0;
     match (wanted, leader) {
-        (UNCLEAN, -1) => refused(ErrorCode::ELIGIBLE_LEADERS_NOT_AVAILABLE),
+        (UNCLEAN, -1) => check_unclean(admin, partition, is_named),
         (UNCLEAN, _) => refused(ErrorCode::ELECTION_NOT_NEEDED),
         _ if leader == preferred => refused(ErrorCode::ELECTION_NOT_NEEDED),
         _ if leader < 0 || !isr.contains(&preferred) => {
@@ -116,4 +126,28 @@ fn elect(admin: &Admin<'_>, name: &str, index: i32, wanted: i8) -> Result<(), Re
         }
         _ => Ok(()),
     }
+}
+
+/// Whether a partition without a leader may get one at the cost of records.
+fn check_unclean(admin: &Admin<'_>, partition: &Partition, is_named: bool) -> Result<(), Refusal> {
+    let (metadata, alive) = (admin.metadata(), admin.partitions.brokers(admin.listener));
+    let is_up = |node: NodeId| alive.iter().any(|broker| broker.node == node);
+    let unavailable = |why: String| Refusal::new(ErrorCode::ELIGIBLE_LEADERS_NOT_AVAILABLE, why);
+    if metadata.nodes().is_empty() || metadata.can_elect(partition, is_up) {
+        let why = "A majority of the replicas is running, and elects a leader without data loss";
+        return Err(Refusal::new(ErrorCode::ELECTION_NOT_NEEDED, why));
+    }
+    let level = FeatureLevel::UNCLEAN_ELECTION;
+    metadata.require_level(level, "An unclean election").map_err(unavailable)?;
+    if !admin.partitions.controller().is_some_and(is_up) {
+        let why = "The cluster has no controller. Start a majority of its nodes, or restore it \
+                   from a surviving directory with `sordini restore`";
+        return Err(unavailable(why.into()));
+    }
+    let survivors = metadata.survivors(partition);
+    if !is_named && !survivors.is_empty() && !survivors.iter().any(|id| is_up(id.node)) {
+        let why = "No replica is running. Name the partition to start it empty";
+        return Err(unavailable(why.into()));
+    }
+    Ok(())
 }

@@ -15,6 +15,7 @@ mod producer_ids;
 mod propagation;
 mod rebuild;
 mod resizing;
+mod unclean;
 
 use crate::metadata::Metadata;
 use forwarding::Forwarding;
@@ -24,6 +25,7 @@ use sordini_log::{Mono, Offset};
 use sordini_raft::NodeId;
 use std::collections::BTreeMap;
 use std::ops::Range;
+use unclean::UncleanElections;
 
 /// See the module.
 #[derive(Clone, Debug)]
@@ -33,6 +35,7 @@ pub(crate) struct Controller {
     proposed: Metadata,
     reassignments: Reassignments,
     resizing: Resizing,
+    unclean: UncleanElections,
     forwarding: Forwarding,
     /// How far each peer has applied the metadata.
     applied: BTreeMap<NodeId, Offset>,
@@ -50,6 +53,7 @@ impl Controller {
             proposed: Metadata::new(),
             reassignments: Reassignments::default(),
             resizing: Resizing::default(),
+            unclean: UncleanElections::default(),
             forwarding: Forwarding::default(),
             applied: BTreeMap::new(),
             producer_ids: 0..0,

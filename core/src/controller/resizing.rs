@@ -34,7 +34,7 @@ impl Controller {
         }
     }
 
-    fn planner_nodes(&self, replicas: &Replicas, env: &Env) -> Vec<Node> {
+    pub(super) fn planner_nodes(&self, replicas: &Replicas, env: &Env) -> Vec<Node> {
         let node = |id: &_| {
             let (condition, rack) = match *id == env.me() {
                 true => (Some(replicas.condition()), env.config.rack.clone()),

@@ -115,7 +115,7 @@ impl Metadata {
     }
 
     /// Whether a member has lost its directory, or its own state.
-    fn is_lost(&self, members: &Configuration, id: ReplicaId) -> bool {
+    pub(super) fn is_lost(&self, members: &Configuration, id: ReplicaId) -> bool {
         let mut later = members.learners.iter().chain(&members.incoming);
         !self.is_there(&id) || later.any(|later| supersedes(*later, id))
     }
@@ -133,7 +133,7 @@ impl Metadata {
         now.members().into_iter().find(is_it).unwrap_or_else(|| self.new_replica(now, node))
     }
 
-    fn new_replica(&self, now: &Configuration, node: NodeId) -> ReplicaId {
+    pub(super) fn new_replica(&self, now: &Configuration, node: NodeId) -> ReplicaId {
         ReplicaId { node, life: self.life_of(node) | (now.version + 1) & ((1 << STAY_BITS) - 1) }
     }
 
@@ -302,6 +302,10 @@ impl Metadata {
             return Ok(());
         };
         let partition = &mut topic.partitions[partition as usize];
+        if members.is_unclean_after(&partition.members) {
+            // The offsets that were compacted may be assigned again.
+            partition.compaction = super::Compaction::default();
+        }
         partition.members.clone_from(members);
         partition.replicas = members.voters.iter().map(|id| id.node).collect();
         partition.end_move();

@@ -16,6 +16,7 @@ pub mod records;
 mod save;
 pub mod settings;
 pub mod topics;
+pub mod unclean;
 mod users;
 
 #[cfg(test)]

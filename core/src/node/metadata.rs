@@ -89,7 +89,8 @@ impl Node {
         let Some(role) = self.replicas.begin_assignment(&self.env, ctx.now, &assignment) else {
             return;
         };
-        self.step(ctx, Step { log, cause: Cause::Configure(assignment.members.clone()) });
+        let cause = self.replicas.reconfiguration(&self.env, ctx, &assignment);
+        self.step(ctx, Step { log, cause });
         if let Some(created) = self.replicas.finish_assignment(&mut self.env, assignment, role) {
             if self.env.is_clustered() {
                 self.check_leadership(ctx, log);

@@ -70,6 +70,10 @@ impl Node {
             Frame::MetadataEnd { round, end } => {
                 self.coordinators.on_metadata_end(&self.env, from, round, end)
             }
+            Frame::Unclean(message) => {
+                let (replicas, env) = (&self.replicas, &mut self.env);
+                self.controller.on_unclean(replicas, env, ctx.now.mono, from, message);
+            }
             Frame::Rebuild { topic, partition, loss } => {
                 self.controller.on_loss(&self.replicas, from, (topic, partition), loss);
             }

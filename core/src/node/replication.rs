@@ -57,6 +57,7 @@ impl Node {
                 ctx,
                 self.admission.has_conflicts(),
             );
+            self.controller.unclean_tick(&mut self.replicas, &mut self.env, ctx);
             self.repairs_tick(ctx);
         }
         self.controller.check_propagation(&mut self.env, now);

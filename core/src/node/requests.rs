@@ -335,6 +335,13 @@ impl Node {
         self.replicas.request_preferred(&mut self.env, log)
     }
 
+    /// Begins an unclean election, for an operator who vouches that silent replicas are stopped.
+    pub fn request_unclean(&mut self, ctx: &TurnContext<'_>, topic: &str, index: i32) {
+        if let Some(topic) = self.env.metadata.topic(topic).map(|topic| topic.id) {
+            self.controller.request_unclean(&self.env, ctx.now.mono, (topic, index));
+        }
+    }
+
     /// A worker has validated a batch.
     pub fn checked(
         &mut self,

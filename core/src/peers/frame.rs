@@ -32,6 +32,7 @@ mod handshake;
 mod query;
 mod replica;
 mod transaction;
+mod unclean;
 
 pub use cluster::{LeaderReport, Loss};
 pub use handshake::{Directory, Handshake, Levels};
@@ -40,6 +41,7 @@ pub use query::Query;
 use query::{put_query, query};
 use replica::{body, put_body};
 use transaction::{put_transaction, transaction};
+pub use unclean::{LogPosition, Unclean, UncleanStep};
 
 /// The version that is spoken.
 pub const VERSION: u16 = 1;
@@ -154,6 +156,8 @@ pub enum Frame {
     WantMetadataEnd { round: u64 },
     /// The response to that.
     MetadataEnd { round: u64, end: Offset },
+    /// A step of an unclean election.
+    Unclean(Unclean),
     /// To the controller: a replica of this partition must be replaced.
     Rebuild { topic: TopicId, partition: i32, loss: Loss },
     /// The names of the sender's client listeners.
@@ -285,6 +289,7 @@ impl Frame {
                 out.put_u8(30);
                 put_query(out, query);
             }
+            Frame::Unclean(message) => unclean::put(out, message),
             Frame::WantProducerIds => out.put_u8(7),
             Frame::ProducerIds(ids) => {
                 out.put_u8(8);
@@ -350,6 +355,7 @@ fn read(bytes: &mut Bytes) -> Option<Frame> {
         }
         6 => Frame::Transaction(transaction(bytes)?),
         30 => Frame::Query(query(bytes)?),
+        unclean::KIND => Frame::Unclean(unclean::read(bytes)?),
         kind @ 50..=59 => cluster::read(kind, bytes)?,
         7 => Frame::WantProducerIds,
         8 => Frame::ProducerIds(bytes.try_get_i64().ok()?..bytes.try_get_i64().ok()?),

@@ -4,7 +4,7 @@ use super::Replicas;
 use super::events::{Assignment, Role};
 use crate::config::topic::TopicConfig;
 use crate::env::Env;
-use crate::metadata::members::directory;
+use crate::metadata::members::{added_in, directory};
 use crate::partition::hard_state::Kept;
 use crate::partition::replica::Replicated;
 use crate::partition::{Partition, Saved, log_config};
@@ -13,10 +13,6 @@ use crate::seam::Fact;
 use sordini_log::{Epoch, LogId, Now, Offset};
 use sordini_mutant::mutant;
 use sordini_raft::consensus::{Configuration, ReplicaId};
-
-/// A log that begins again has epochs above those that clients know, if it had fewer than so many
-/// for each version of its members.
-const EPOCHS: u32 = 1 << 12;
 
 impl Replicas {
     /// Deletes a log, as the metadata below `committed` say.
@@ -115,7 +111,7 @@ impl Replicas {
             self.recover_partition(env, about.clone(), saved, now);
         }
         let held = self.partitions.get(&log).map(|partition| partition.replicated.replica.me());
-        Some(Role { held, assigned: me, now })
+        Some(Role { held, assigned: me, is_discarded: self.is_discarded(log, members), now })
     }
 
     /// Creates, replaces or removes this node's replica, once any that it has knows the new set.
@@ -126,16 +122,19 @@ impl Replicas {
         assignment: Assignment,
         role: Role,
     ) -> Option<Fact> {
-        let (Assignment { dir, about, members, begins }, Role { held, assigned, now }) =
-            (assignment, role);
+        let (
+            Assignment { dir, about, members, begins },
+            Role { held, assigned, is_discarded, now },
+        ) = (assignment, role);
         let log = about.log;
+        let epoch = self.first_epoch(env, log, members.version);
         match (held, assigned) {
-            (Some(_), None) => {
+            (Some(_), None) if !is_discarded => {
                 self.leave(env, log);
                 return None;
             }
             (Some(held), Some(assigned)) if held == assigned => return None,
-            (Some(_), Some(_)) => self.remove_replica(env, log),
+            (Some(_), _) => self.remove_replica(env, log),
             (None, _) => {}
         }
         if self.storage.contains(log) {
@@ -150,13 +149,14 @@ impl Replicas {
             self.storage.create(dir, about.topic.0, index as u32, config);
         }
         let storage = &mut self.storage;
-        let partition = match begins {
+        // A snapshot of the metadata does not show that an unclean election started the log empty.
+        let is_restarted = members.voters == [me] && added_in(me) == members.version;
+        let partition = match begins || is_restarted {
             true => {
                 if env.limits.first_offset > 0 {
                     let start = Offset(env.limits.first_offset);
                     storage.restart(log, start, Epoch(0), &Saved::empty_snapshot());
                 }
-                let epoch = env.limits.first_leader_epoch + (members.version - 1) as u32 * EPOCHS;
                 let first = (members.voters[0], epoch);
                 Partition::create(about, Replicated::create(me, log, members, first, storage))
             }

@@ -120,5 +120,7 @@ pub(crate) struct Role {
     pub(super) held: Option<ReplicaId>,
     /// The replica that it is to have.
     pub(super) assigned: Option<ReplicaId>,
+    /// Whether an unclean election has dropped the one that it had.
+    pub(super) is_discarded: bool,
     pub(super) now: Wall,
 }

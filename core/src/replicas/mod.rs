@@ -26,6 +26,7 @@ mod scope;
 pub(crate) mod snapshots;
 mod storage;
 mod transfer;
+mod unclean;
 
 use crate::base::Condition;
 use crate::counts::Traffic;

@@ -33,6 +33,7 @@ pub(crate) mod tables;
 mod topics;
 pub(crate) mod transactional;
 mod transactions;
+pub(crate) mod unclean;
 pub mod wire;
 mod zombie;
 
@@ -244,6 +245,7 @@ pub const LOADS: &[Row] = &[
     tables::ROW,
     topics::ROW,
     transactions::ROW,
+    unclean::ROW,
     zombie::ROW,
 ];
 

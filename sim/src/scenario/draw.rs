@@ -318,6 +318,9 @@ fn loads(chance: &mut Chance, out: &mut String, shape: &Shape) {
         let one_in = match row.name {
             "produce" => 1,
             "new_topics" => 6,
+            // Each election skips thousands of leader epochs, and the protocol has no more.
+            "unclean" if out.contains("first_leader_epoch = 21474") => continue,
+            "unclean" => 6,
             "operator" if shape.founders < shape.nodes => 1,
             "operator" if shape.nodes > 3 => 3,
             _ if !shape.is_small => 2 + u64::from(shape.is_cluster()),
@@ -352,6 +355,7 @@ fn load(chance: &mut Chance, out: &mut String, row: &Row, shape: &Shape) {
         _ => &[5, 20, 60, 200],
     });
     let clients = chance.pick(if shape.is_small { &[1, 1, 1, 2] } else { &[1, 1, 2, 3] });
+    let clients = if kind == "unclean" { &2 } else { clients };
     let timeout = chance.pick(&["500ms", "2s", "5s"]);
     // A client that is patient learns little of a life that is short.
     let backoff = chance.pick(&["1ms", "20ms", "400ms"]);

@@ -49,6 +49,7 @@ impl Shape {
             Runs::All => true,
             Runs::SingleNodes => !self.is_cluster(),
             Runs::Clusters => self.is_cluster(),
+            Runs::Destructive => self.is_destructive,
             Runs::FewReplicas => self.is_cluster() && self.replicas < 3,
             Runs::NoSurvivor => self.is_cluster() && (self.replicas < 2 || self.founders < 3),
         };
@@ -66,6 +67,8 @@ pub enum Runs {
     SingleNodes,
     /// Runs of a cluster.
     Clusters,
+    /// Runs whose faults destroy durable bytes.
+    Destructive,
     /// Clusters in which a partition with records may have fewer than three replicas.
     FewReplicas,
     /// Clusters with single replicas, or with two voters of the metadata log.
@@ -79,6 +82,7 @@ impl Runs {
             Runs::All => "the swarm",
             Runs::SingleNodes => "single nodes",
             Runs::Clusters => "clusters",
+            Runs::Destructive => "runs that damage disks",
             Runs::FewReplicas => "clusters with fewer than three replicas",
             Runs::NoSurvivor => "clusters with one replica or two nodes",
         }
@@ -129,6 +133,7 @@ pub const EXCLUSIONS: &[Exclusion] = &[
             "operator",
             "peer_link",
             "replicas_equal",
+            "unclean",
         ],
         runs: Runs::SingleNodes,
         reason: "they need a second node",
@@ -142,6 +147,11 @@ pub const EXCLUSIONS: &[Exclusion] = &[
         names: DESTRUCTIVE.split_at(1).1,
         runs: Runs::FewReplicas,
         reason: "no intact majority remains; single nodes cover damage that cannot be repaired",
+    },
+    Exclusion {
+        names: &["unclean"],
+        runs: Runs::Destructive,
+        reason: "it may leave the damaged replica as the only one, which nothing can repair",
     },
     Exclusion {
         names: &["over_budget"],

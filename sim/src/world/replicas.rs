@@ -9,9 +9,12 @@ mod horizons;
 
 use super::{Node, World};
 use crate::failure::Failure;
+use crate::load::unclean;
 use sordini_core::partition::Partition;
 use sordini_log::LogId;
-use sordini_raft::consensus::{Configuration, Epoch, HardState, Offset, Replica, ReplicaId};
+use sordini_raft::consensus::{
+    Configuration, Epoch, FENCED_EPOCHS, HardState, Offset, Replica, ReplicaId,
+};
 use std::collections::BTreeMap;
 
 /// The check that fails, and what it found.
@@ -20,7 +23,8 @@ type Broken = (&'static str, String);
 /// What was seen of all replicas.
 #[derive(Clone, Debug, Default)]
 pub struct Replicas {
-    logs: BTreeMap<LogId, Log>,
+    /// Each log has one history, and another after each unclean election.
+    logs: BTreeMap<(LogId, Epoch), Log>,
     horizons: horizons::Horizons,
     /// What the disk of a node has of a log, as its process has said last.
     disks: BTreeMap<(u32, LogId), Disk>,
@@ -86,6 +90,7 @@ impl World {
         if !self.scenario.cluster || !self.nodes[id as usize].up {
             return Ok(());
         }
+        let first_epoch = self.scenario.limits.first_leader_epoch;
         let World { nodes, replicas, looks, .. } = self;
         let node = &nodes[id as usize];
         let broken = |check: &'static str, partition: &Partition, what: String| {
@@ -158,7 +163,12 @@ impl World {
             let now = &replica.durable().configuration;
             let before = before.filter(|b| (b.me, b.life) == (replica.me(), node.life));
             let members = [before.as_ref().map_or(now, |b| &b.hard.configuration), now];
-            if let Err((check, what)) = replicas.look(node, *log, replica, members) {
+            // An unclean election skips so many epochs that they tell its histories apart.
+            let history = match &*partition.name {
+                unclean::TOPIC => replica.epoch().saturating_sub(first_epoch) / FENCED_EPOCHS,
+                _ => 0,
+            };
+            if let Err((check, what)) = replicas.look(node, (*log, history), replica, members) {
                 return broken(check, partition, what);
             }
         }
@@ -182,7 +192,7 @@ impl Node {
 impl Replicas {
     /// The highest epoch in which any node has led a log.
     pub(super) fn newest_epoch(&self, log: LogId) -> Option<Epoch> {
-        self.logs.get(&log)?.elected
+        self.logs.range((log, 0)..=(log, Epoch::MAX)).filter_map(|(_, seen)| seen.elected).max()
     }
 
     /// The node has another disk.
@@ -194,11 +204,11 @@ impl Replicas {
     fn look(
         &mut self,
         node: &Node,
-        log: LogId,
+        history @ (log, _): (LogId, Epoch),
         replica: &Replica,
         members: [&Configuration; 2],
     ) -> Result<(), Broken> {
-        let seen = self.logs.entry(log).or_default();
+        let seen = self.logs.entry(history).or_default();
         let disk =
             |id: ReplicaId| self.disks.get(&(id.node.0 as u32, log)).filter(|disk| disk.me == id);
         if replica.serves() && seen.elected < Some(replica.epoch()) {

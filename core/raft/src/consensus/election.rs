@@ -96,6 +96,10 @@ impl Replica {
         if self.is_alone() && self.unresolved().is_none() {
             return self.lead_alone(out);
         }
+        // After an unclean election the earlier voters must not be asked, and learn the epoch.
+        if self.image.hard.configuration.is_unclean_after(&self.durable.configuration) {
+            return;
+        }
         self.role = Role::PreCandidate { votes: Vec::new() };
         self.ask_voters(Body::PreVote(self.candidacy()), out);
         self.pre_voted(self.me, out);

@@ -40,11 +40,13 @@ mod repair;
 mod replica;
 #[cfg(test)]
 mod tests;
+mod unclean;
 
 pub use configuration::{Configuration, ReplicaId};
 pub use log::{Log, Span};
 pub use message::{Ack, Append, Body, Candidacy, Holding, Message};
 pub use replica::{Follower, Image, Replica, Standing, Timing};
+pub use unclean::FENCED_EPOCHS;
 
 /// A leader epoch: at most one replica leads in it, ever.
 pub type Epoch = u32;
@@ -86,6 +88,14 @@ pub enum Cause {
     /// Whoever decides about members issued this configuration. An older one than the known is
     /// ignored.
     Configure(Configuration),
+    /// An unclean election has made this replica the only voter. Committed records that it lacks
+    /// are lost.
+    Salvage {
+        /// The new replica set. An older one than the known is ignored.
+        configuration: Configuration,
+        /// At least [`FENCED_EPOCHS`] above any epoch of the dropped replicas.
+        epoch: Epoch,
+    },
     /// Records below are not to be shown any more, whoever leads: retention, a deletion. They are
     /// committed. Only while [`Replica::serves`].
     GiveUp {

@@ -247,6 +247,7 @@ impl Replica {
                 }
             }
             Cause::Configure(configuration) => self.configure(configuration, out),
+            Cause::Salvage { configuration, epoch } => self.salvage(configuration, epoch, out),
             Cause::GiveUp { floor } => self.give_up(floor, out),
             Cause::Trim { start } => self.trim(start, out),
             Cause::Unreadable(span) => self.lost(span),
@@ -520,7 +521,7 @@ impl Replica {
 
     fn receive(&mut self, from: ReplicaId, message: Message, out: &mut Vec<Effect>) {
         if clause!(self, HearOldEpochs, message.epoch < self.epoch(), false) {
-            if message.body.is_request() {
+            if message.body.is_request() && !self.is_fenced(from, &message) {
                 self.send(from, Body::Outdated, out);
             }
             return;

@@ -1,0 +1,255 @@
+//! Unclean elections: a partition without a majority continues from its best surviving replica.
+//!
+//! One begins when an operator requests it, which vouches that the silent replicas are stopped. With
+//! `unclean.leader.election.enable` it also begins once a majority is lost for good, but then waits
+//! for every voter that may still exist. The controller surveys the survivors, and proposes the
+//! records of [`crate::metadata::unclean`].
+
+use super::Controller;
+use crate::config::topic::TopicConfig;
+use crate::env::{Env, TurnContext};
+use crate::metadata::{Admin, FeatureLevel, Metadata, PartitionId, ResourceKind};
+use crate::peers::frame::{Frame, LogPosition, Unclean, UncleanStep};
+use crate::replicas::Replicas;
+use crate::seam::Fact;
+use sordini_log::{LogId, Mono, Offset};
+use sordini_raft::NodeId;
+use sordini_raft::consensus::ReplicaId;
+use std::collections::BTreeMap;
+
+const KEY: &str = "unclean.leader.election.enable";
+/// How long a node repeats an operator's request to the controller, ms.
+const REQUEST_MS: u64 = 10_000;
+/// How long the controller acts on one such message, ms.
+const VOUCHED_MS: u64 = 1000;
+
+/// The unclean elections in progress.
+#[derive(Clone, Debug, Default)]
+pub(super) struct UncleanElections {
+    /// The end of the committed metadata from which `automatic` was computed.
+    seen: Offset,
+    /// The partitions that have lost their majority, and whose topic enables the election.
+    automatic: Vec<PartitionId>,
+    has_announced_key: bool,
+    /// Operators' requests to this node: the version of the replica set, and their deadline.
+    requests: BTreeMap<PartitionId, (u64, Mono)>,
+    /// On the controller.
+    surveys: BTreeMap<PartitionId, Survey>,
+}
+
+#[derive(Clone, Debug, Default)]
+struct Survey {
+    version: u64,
+    /// Until when silent replicas count as stopped.
+    vouched_until: Mono,
+    positions: BTreeMap<NodeId, Option<LogPosition>>,
+}
+
+impl UncleanElections {
+    /// The survey of this version of a partition's replica set.
+    fn survey(&mut self, place: PartitionId, version: u64) -> &mut Survey {
+        let survey = self.surveys.entry(place).or_default();
+        if survey.version != version {
+            *survey = Survey { version, ..Survey::default() };
+        }
+        survey
+    }
+
+    fn refresh(&mut self, env: &Env, ctx: &mut TurnContext<'_>) {
+        if std::mem::replace(&mut self.seen, env.metadata.end()) == self.seen {
+            return;
+        }
+        let is_enabled = |name: &str| {
+            TopicConfig::resolve(&env.metadata, &env.config, name).unclean_leader_election
+        };
+        self.automatic = env.metadata.without_majority();
+        self.automatic.retain(|(topic, _)| {
+            env.metadata.feature_level() >= FeatureLevel::UNCLEAN_ELECTION
+                && env.metadata.topic_by_id(*topic).is_some_and(|topic| is_enabled(&topic.name))
+        });
+        self.automatic.sort_unstable();
+        if !self.has_announced_key && is_key_set(env) {
+            self.has_announced_key = true;
+            ctx.facts.push(Fact::Warning(format!(
+                "{KEY}=true: from feature level {} on, a partition whose majority is replaced or \
+                 unregistered continues without the records that only those replicas had. Earlier \
+                 releases ignored this key",
+                FeatureLevel::UNCLEAN_ELECTION
+            )));
+        }
+    }
+}
+
+/// Whether the key is true as a default, or on any topic.
+fn is_key_set(env: &Env) -> bool {
+    let topics = env.metadata.configured(ResourceKind::Topic);
+    let mut values = topics.filter_map(|topic| env.metadata.configs(topic).get(KEY));
+    TopicConfig::resolve(&env.metadata, &env.config, "").unclean_leader_election
+        || values.any(|value| value.trim().eq_ignore_ascii_case("true"))
+}
+
+fn version_of(metadata: &Metadata, place: PartitionId) -> Option<u64> {
+    metadata.partition_at(place).map(|partition| partition.members.version)
+}
+
+fn name_of(metadata: &Metadata, (topic, index): PartitionId) -> String {
+    format!("{}-{index}", metadata.topic_by_id(topic).map_or("", |topic| &topic.name))
+}
+
+impl Controller {
+    /// An operator has requested an unclean election from this node.
+    pub(crate) fn request_unclean(&mut self, env: &Env, now: Mono, place: PartitionId) {
+        if let Some(version) = version_of(&env.metadata, place) {
+            self.unclean.requests.insert(place, (version, now.after_ms(REQUEST_MS)));
+        }
+    }
+
+    /// Repeats requests. The controller advances its surveys.
+    pub(crate) fn unclean_tick(
+        &mut self,
+        replicas: &mut Replicas,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+    ) {
+        self.unclean.refresh(env, ctx);
+        self.repeat_requests(replicas, env, ctx);
+        if !replicas.is_controller() || replicas.is_transferring(LogId::METADATA) {
+            return self.unclean.surveys.clear();
+        }
+        let (now, unclean) = (ctx.now.mono, &mut self.unclean);
+        let automatic = unclean.automatic.clone();
+        let is_wanted = |place: &PartitionId| automatic.binary_search(place).is_ok();
+        unclean.surveys.retain(|place, survey| now < survey.vouched_until || is_wanted(place));
+        for place in &automatic {
+            if let Some(version) = version_of(&env.metadata, *place) {
+                unclean.survey(*place, version);
+            }
+        }
+        for place in self.unclean.surveys.keys().copied().collect::<Vec<_>>() {
+            self.advance_survey(replicas, env, ctx, place);
+        }
+    }
+
+    fn repeat_requests(&mut self, replicas: &Replicas, env: &mut Env, ctx: &mut TurnContext<'_>) {
+        for (partition, (version, deadline)) in std::mem::take(&mut self.unclean.requests) {
+            let Some(known) = env.metadata.partition_at(partition) else { continue };
+            let is_up = |node| node == env.me() || env.peers.is_reachable(node);
+            if known.members.version != version || env.metadata.can_elect(known, is_up) {
+                continue;
+            }
+            if deadline <= ctx.now.mono {
+                ctx.facts.push(Fact::Warning(format!(
+                    "{}: the unclean election has timed out. It needs a controller that reaches \
+                     every running replica. Check `sordini cluster`, and request it again",
+                    name_of(&env.metadata, partition)
+                )));
+                continue;
+            }
+            self.unclean.requests.insert(partition, (version, deadline));
+            if let Some((controller, _)) = replicas.leader_of(LogId::METADATA) {
+                let request = Unclean { partition, version, step: UncleanStep::Request };
+                self.send_unclean(replicas, env, ctx.now.mono, controller, request);
+            }
+        }
+    }
+
+    fn send_unclean(
+        &mut self,
+        replicas: &Replicas,
+        env: &mut Env,
+        now: Mono,
+        to: NodeId,
+        message: Unclean,
+    ) {
+        match to == env.me() {
+            true => self.on_unclean(replicas, env, now, to, message),
+            false => env.peers.say(to, &Frame::Unclean(message), &[]),
+        }
+    }
+
+    /// Handles a message of an unclean election.
+    pub(crate) fn on_unclean(
+        &mut self,
+        replicas: &Replicas,
+        env: &mut Env,
+        now: Mono,
+        from: NodeId,
+        message @ Unclean { partition, version, step }: Unclean,
+    ) {
+        let known = env.metadata.partition_at(partition);
+        let Some(known) = known.filter(|known| known.members.version == version) else { return };
+        match step {
+            UncleanStep::Request if replicas.is_controller() => {
+                self.unclean.survey(partition, version).vouched_until = now.after_ms(VOUCHED_MS);
+            }
+            UncleanStep::Request => {}
+            // A replica that has a leader does not respond, which holds up the election.
+            UncleanStep::Survey if replicas.has_leader(known.log) => {}
+            UncleanStep::Survey => {
+                let step = UncleanStep::Position(replicas.position(known.log));
+                self.send_unclean(replicas, env, now, from, Unclean { step, ..message });
+            }
+            UncleanStep::Position(position) => {
+                let survey = self.unclean.surveys.get_mut(&partition);
+                if let Some(survey) = survey.filter(|survey| survey.version == version) {
+                    survey.positions.insert(from, position);
+                }
+            }
+        }
+    }
+
+    /// Asks the replicas that have not responded, or elects the best one.
+    fn advance_survey(
+        &mut self,
+        replicas: &mut Replicas,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+        place: PartitionId,
+    ) {
+        let Survey { version, vouched_until, ref positions } = self.unclean.surveys[&place];
+        let is_vouched = ctx.now.mono < vouched_until;
+        let is_up = |node| node == env.me() || env.peers.is_reachable(node);
+        let counts = |node| is_up(node) || !is_vouched;
+        let known = self.proposed.partition_at(place).filter(|known| {
+            known.members.version == version && !self.proposed.can_elect(known, counts)
+        });
+        let Some(known) = known else { return drop(self.unclean.surveys.remove(&place)) };
+        let mut survivors = self.proposed.survivors(known);
+        survivors.retain(|id| is_up(id.node) || !is_vouched && known.members.is_voter(*id));
+        let nodes = survivors.iter().map(|id| id.node);
+        let awaited: Vec<NodeId> = nodes.filter(|node| !positions.contains_key(node)).collect();
+        if awaited.is_empty() {
+            let best = survivors.iter().filter_map(|id| Some((positions[&id.node]?, *id))).max();
+            return self.elect(replicas, env, ctx, place, best);
+        }
+        for node in awaited {
+            let survey = Unclean { partition: place, version, step: UncleanStep::Survey };
+            self.send_unclean(replicas, env, ctx.now.mono, node, survey);
+        }
+    }
+
+    fn elect(
+        &mut self,
+        replicas: &mut Replicas,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+        place: PartitionId,
+        best: Option<(LogPosition, ReplicaId)>,
+    ) {
+        let (nodes, survivor) = (self.planner_nodes(replicas, env), best.map(|(_, id)| id));
+        let elect = |admin: &mut Admin<'_>| admin.elect_uncleanly(place, survivor, &nodes);
+        let (Some(node), _) = self.propose(replicas, env, ctx, elect) else { return };
+        self.unclean.surveys.remove(&place);
+        let outcome = match best {
+            None => format!("starts empty on node {}, and all its records are lost", node.0),
+            Some((LogPosition { epoch, end, is_intact }, _)) => format!(
+                "continues from the replica on node {}, which ends at offset {end} in epoch \
+                 {epoch}{}. Any acknowledged records after that are lost",
+                node.0,
+                if is_intact { "" } else { " and has corrupt records" }
+            ),
+        };
+        let name = name_of(&self.proposed, place);
+        ctx.facts.push(Fact::Warning(format!("{name}: unclean election: it {outcome}")));
+    }
+}

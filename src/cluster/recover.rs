@@ -1,0 +1,213 @@
+//! `sordini cluster recover`: unclean elections for partitions that have lost their majority.
+
+use crate::cli::BrokerArg;
+use crate::output::{Progress, count, print, table};
+use anyhow::{Result, bail, ensure};
+use clap::Args;
+use sordini_client::offsets::{LATEST, list_all};
+use sordini_client::{Cluster, RETRY_BACKOFF, check_code, group_offsets};
+use sordini_wire::error::ErrorCode;
+use sordini_wire::message::elect_leaders::{ElectLeadersRequest, TopicPartitions};
+use sordini_wire::message::metadata::MetadataResponsePartition;
+use sordini_wire::primitive::Str;
+use std::collections::{BTreeMap, BTreeSet};
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+/// ElectLeaders' election type.
+const UNCLEAN: i8 = 1;
+/// How long a node repeats the request to the controller, and a little more.
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(15);
+
+pub const EXAMPLES: &str = "\
+Examples:
+  sordini cluster recover                              list the partitions without a leader
+  sordini cluster recover --stopped 4,5 --execute      continue them without nodes 4 and 5
+  sordini cluster recover --topic orders --partition 3 --stopped 4 --execute
+
+This gives up acknowledged records. If a stopped node can be started with its data, do that instead.";
+
+/// `sordini cluster recover`
+#[derive(Args, Debug)]
+pub struct RecoverArgs {
+    /// Only this topic [default: all]
+    #[arg(long)]
+    topic: Option<String>,
+    /// Only this partition of the topic
+    #[arg(long, requires = "topic")]
+    partition: Option<i32>,
+    /// Confirm that these nodes are stopped. Their replicas are deleted when they return
+    #[arg(long, value_name = "NODES", value_delimiter = ',')]
+    stopped: Vec<i32>,
+    /// Hold the elections; without it they are only shown
+    #[arg(long)]
+    execute: bool,
+    #[command(flatten)]
+    broker: BrokerArg,
+}
+
+type Partitions = BTreeMap<(Str, i32), MetadataResponsePartition>;
+/// The log end offset of each partition.
+type Ends = BTreeMap<(Str, i32), i64>;
+
+/// Runs the command.
+pub fn run(args: &RecoverArgs) -> Result<()> {
+    let mut cluster = args.broker.connect()?;
+    let mut offline = selected(&mut cluster, args)?;
+    offline.retain(|_, partition| partition.leader_id < 0);
+    if offline.is_empty() {
+        return Ok(print("every partition has a leader; there is nothing to recover\n")?);
+    }
+    print(&plan(&offline))?;
+    let down: BTreeSet<i32> = offline.values().flat_map(|p| p.offline_replicas.clone()).collect();
+    let confirmation = match down.is_empty() {
+        true => "--execute".to_owned(),
+        false => format!("--stopped {} --execute", list(down.iter().copied())),
+    };
+    if !args.execute {
+        return Ok(print(&format!("\nnothing was changed; to proceed, add {confirmation}\n"))?);
+    }
+    ensure!(
+        down.iter().all(|node| args.stopped.contains(node)),
+        "a node that is only cut off would go on acknowledging records that are then lost. Make \
+         sure that the nodes that are down are stopped, and confirm it with {confirmation}"
+    );
+    let elected = request(&mut cluster, &offline)?;
+    let ends = wait_for_leaders(&mut cluster, args, &elected)?;
+    print(&outcome(&ends, offline.len() - elected.len()))?;
+    // The partitions are recovered even if a coordinator cannot be asked.
+    match groups_ahead(&mut cluster, &ends, args.broker.timeout()) {
+        Ok(report) => print(&report)?,
+        Err(error) => eprintln!("warning: cannot check the offsets of consumer groups: {error:#}"),
+    }
+    Ok(())
+}
+
+/// The partitions that the arguments name.
+fn selected(cluster: &mut Cluster, args: &RecoverArgs) -> Result<Partitions> {
+    let names = args.topic.as_deref().map(|name| vec![Str::from(name)]);
+    let mut all = Partitions::new();
+    for topic in cluster.metadata(names, false)?.topics {
+        let name = topic.name.unwrap_or_default();
+        check_code(topic.error_code, None, || format!("describe topic {name}"))?;
+        all.extend(topic.partitions.into_iter().map(|p| ((name.clone(), p.partition_index), p)));
+    }
+    if let (Some(topic), Some(wanted)) = (&args.topic, args.partition) {
+        all.retain(|(_, index), _| *index == wanted);
+        ensure!(!all.is_empty(), "topic {topic} has no partition {wanted}");
+    }
+    Ok(all)
+}
+
+fn list(nodes: impl Iterator<Item = i32>) -> String {
+    let nodes: Vec<String> = nodes.map(|node| node.to_string()).collect();
+    if nodes.is_empty() { "-".to_owned() } else { nodes.join(",") }
+}
+
+fn plan(offline: &Partitions) -> String {
+    let row = |((topic, index), partition): (&(Str, i32), &MetadataResponsePartition)| {
+        let down = &partition.offline_replicas;
+        let running = list(partition.replica_nodes.iter().copied().filter(|n| !down.contains(n)));
+        let effect = match running.as_str() {
+            "-" => "starts empty: all records are lost",
+            _ => "keeps what the most complete running replica has, if any",
+        };
+        vec![format!("{topic}-{index}"), running, list(down.iter().copied()), effect.to_owned()]
+    };
+    table(&["partition", "running", "down", "effect"], &offline.iter().map(row).collect::<Vec<_>>())
+}
+
+/// Requests the elections. Returns the partitions that need one.
+fn request(cluster: &mut Cluster, offline: &Partitions) -> Result<BTreeSet<(Str, i32)>> {
+    let mut topics = BTreeMap::<Str, Vec<i32>>::new();
+    for (topic, index) in offline.keys() {
+        topics.entry(topic.clone()).or_default().push(*index);
+    }
+    let topic = |(topic, partitions)| TopicPartitions { topic, partitions, ..Default::default() };
+    let response = cluster.call_controller(&ElectLeadersRequest {
+        election_type: UNCLEAN,
+        topic_partitions: Some(topics.into_iter().map(topic).collect()),
+        ..Default::default()
+    })?;
+    check_code(response.error_code, None, || "hold an unclean election".to_owned())?;
+    let mut elected = BTreeSet::new();
+    for topic in response.replica_election_results {
+        for result in topic.partition_result {
+            if result.error_code != ErrorCode::ELECTION_NOT_NEEDED.0 {
+                check_code(result.error_code, result.error_message.as_deref(), || {
+                    format!("elect a leader for {}-{}", topic.topic, result.partition_id)
+                })?;
+                elected.insert((topic.topic.clone(), result.partition_id));
+            }
+        }
+    }
+    Ok(elected)
+}
+
+fn wait_for_leaders(
+    cluster: &mut Cluster,
+    args: &RecoverArgs,
+    elected: &BTreeSet<(Str, i32)>,
+) -> Result<Ends> {
+    let (mut ends, mut progress) =
+        (Ends::new(), Progress::pieces(elected.len() as u64, "elections"));
+    let deadline = Instant::now() + ELECTION_TIMEOUT + args.broker.timeout();
+    while let Some((topic, index)) = elected.iter().find(|place| !ends.contains_key(*place)) {
+        if Instant::now() > deadline {
+            bail!(
+                "{topic}-{index} still has no leader; {} of {} were recovered. See the log of the \
+                 controller, and repeat the command",
+                ends.len(),
+                count(elected.len() as u64, "partition")
+            );
+        }
+        sleep(RETRY_BACKOFF);
+        let mut led = selected(cluster, args)?;
+        led.retain(|at, p| p.leader_id >= 0 && elected.contains(at) && !ends.contains_key(at));
+        let led = led.into_iter().map(|((topic, index), p)| (p.leader_id, topic, index));
+        let found = list_all(cluster, led, LATEST)?.into_iter();
+        ends.extend(found.filter(|(_, p)| p.error_code == 0).map(|(at, p)| (at, p.offset)));
+        progress.set(ends.len() as u64);
+    }
+    Ok(ends)
+}
+
+fn outcome(ends: &Ends, not_needed: usize) -> String {
+    let mut text = String::from("\n");
+    for ((topic, index), end) in ends {
+        text += &format!("{topic}-{index} continues at offset {end}");
+        text += match &**topic {
+            "__consumer_offsets" => "; groups may read records again\n",
+            "__transaction_state" => "; restart transactional producers\n",
+            _ => "; any acknowledged records from there on are lost\n",
+        };
+    }
+    if !ends.is_empty() {
+        text += "Each has a single copy until `sordini cluster` shows no reassignment.\n";
+    }
+    if not_needed > 0 {
+        let partitions = count(not_needed as u64, "partition");
+        text +=
+            &format!("{partitions} with a running majority did not need an unclean election.\n");
+    }
+    text
+}
+
+/// The groups that have consumed records which are gone, and would skip the ones that replace them.
+fn groups_ahead(cluster: &mut Cluster, ends: &Ends, wait: Duration) -> Result<String> {
+    let names = crate::group::all(cluster, wait)?.into_iter().map(|group| group.group_id);
+    let mut text = String::new();
+    for (group, offsets) in group_offsets::committed(cluster, names.collect(), wait)? {
+        for (place @ (topic, index), committed) in &offsets? {
+            if let Some(end) = ends.get(place).filter(|end| **end < committed.offset) {
+                text += &format!(
+                    "group {group} is at offset {} of {topic}-{index}, so at least {} are lost. \
+                     Move it to {end} with `sordini group reset`, or it may skip new records\n",
+                    committed.offset,
+                    count((committed.offset - end) as u64, "record")
+                );
+            }
+        }
+    }
+    Ok(text)
+}
