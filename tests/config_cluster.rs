@@ -116,8 +116,8 @@ fn a_listed_node_joins_waits_or_is_refused() {
     let dir = scratch.path();
     // Founded by voters; node 3 has the other key, and learns the ids from one running member.
     let one = layout.plain(dir, 1, &layout.voters());
-    let mut three = layout.plain(dir, 3, &layout.servers(3));
-    three.ready();
+    let three = layout.plain(dir, 3, &layout.servers(3));
+    three.logs("waiting for node 2");
     let two = layout.plain(dir, 2, &layout.voters());
     client(&["topic", "create", "t", "--replicas", "3", "--broker", &layout.client(3)], "");
     wait_until_whole(&layout.client(1));
@@ -221,7 +221,7 @@ fn the_inter_broker_listener_secures_the_peer_port_and_its_host_check_can_be_tur
     let (one, _two) = (launch(1, ""), launch(2, ""));
     one.logs("not valid for name \"127.0.0.2\"");
     drop(one);
-    launch(1, "ssl.endpoint.identification.algorithm=").ready();
+    launch(1, "ssl.endpoint.identification.algorithm=").logs("waiting for node 2");
 }
 
 #[test]

@@ -20,26 +20,19 @@ pub struct DiskHost {
     read_only: bool,
     /// The start of the current log window, and the rejections in it.
     rejected: (Instant, u32),
-    /// Called when recovery has finished.
-    on_recovered: Option<Box<dyn FnOnce() + Send>>,
     /// Requests a JWKS refresh when a token names an unknown key.
     pub refetch: Refetch,
 }
 
 impl DiskHost {
     /// `started` is the origin of the monotonic clock.
-    pub fn new(
-        disk: RealDisk,
-        started: Instant,
-        on_recovered: Box<dyn FnOnce() + Send>,
-    ) -> DiskHost {
+    pub fn new(disk: RealDisk, started: Instant) -> DiskHost {
         DiskHost {
             reader: disk.reader(),
             disk,
             started,
             read_only: false,
             rejected: (started, 0),
-            on_recovered: Some(on_recovered),
             refetch: Refetch::default(),
         }
     }
@@ -100,9 +93,6 @@ impl Host for DiskHost {
             Fact::Recovered { boot, logs, groups, replayed_bytes } => {
                 let ms = self.started.elapsed().as_millis() as u64;
                 tracing::info!(boot, logs, groups, replayed_bytes, ms, "recovered");
-                if let Some(on_recovered) = self.on_recovered.take() {
-                    on_recovered();
-                }
             }
             Fact::Warning(what) => tracing::warn!("{what}"),
             // The loop ends and returns this as its error.

@@ -17,6 +17,7 @@
 mod builder;
 mod certificates;
 mod checkpoint_request;
+mod cluster_log;
 pub mod config;
 pub mod data_dir;
 mod descriptors;
@@ -25,6 +26,8 @@ mod handle;
 mod host;
 mod jwks;
 mod local_cluster;
+mod own_address;
+pub mod readiness;
 mod recording;
 pub mod report;
 mod server;

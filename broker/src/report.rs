@@ -3,10 +3,14 @@
 //! The event loop builds a report itself, a few rows per turn, so that no client waits for it.
 //! While one is pending, the machine's deadline keeps the loop turning.
 
+use crate::cluster_log::ClusterLog;
+use crate::readiness::Gate;
 use sordini_core::Shard;
 use sordini_core::counts::Times;
 use sordini_core::report::{Place, Row};
-use sordini_core::seam::{Completion, ConnId, Done, Event, Machine, Mono, Now, Outbox};
+use sordini_core::seam::{
+    Completion, ConnId, Done, Event, Fact, LogId, Machine, Mono, Now, Outbox,
+};
 use sordini_core::trace::recording::{Recorder, RecordingSink};
 use sordini_log::GroupSeq;
 use sordini_net::LoopWaker;
@@ -26,11 +30,46 @@ pub struct Report {
     pieces: Vec<Vec<Row>>,
     /// Latencies of journal commits since the start.
     pub syncs: Times,
+    /// How long the oldest journal commit in flight has been waiting.
+    pub pending_sync: Duration,
+    /// Events since the start.
+    pub events: EventCounts,
     /// Event-loop time spent on this report.
     pub loop_time: Duration,
 }
 
+/// Counts of the core's facts.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct EventCounts {
+    /// Leaderships of partitions that this node has gained, by election or by transfer.
+    pub leaderships_gained: u64,
+    /// Those that it has lost or handed over.
+    pub leaderships_lost: u64,
+    /// Ranges of offsets that were found to be corrupt.
+    pub corrupt_ranges: u64,
+    /// Those that were repaired from another replica.
+    pub repaired_ranges: u64,
+}
+
+impl EventCounts {
+    fn add(&mut self, fact: &Fact) {
+        match fact {
+            Fact::Leads { log: LogId::METADATA, .. } => {}
+            Fact::Leads { epoch: Some(_), .. } => self.leaderships_gained += 1,
+            Fact::Leads { epoch: None, .. } => self.leaderships_lost += 1,
+            Fact::Faulty { .. } => self.corrupt_ranges += 1,
+            Fact::Mended { .. } => self.repaired_ranges += 1,
+            _ => {}
+        }
+    }
+}
+
 impl Report {
+    /// All rows, to be completed with what other nodes know.
+    pub fn rows_mut(&mut self) -> impl Iterator<Item = &mut Row> {
+        self.pieces.iter_mut().flatten()
+    }
+
     /// All rows; the first is the broker.
     pub fn rows(&self) -> impl Iterator<Item = &Row> + Clone {
         self.pieces.iter().flatten()
@@ -101,7 +140,7 @@ impl<T: RecordingSink> HasShard for Recorder<Shard, T> {
     }
 }
 
-/// Wraps a machine to serve a [`ReportChannel`].
+/// Wraps a machine to serve a [`ReportChannel`], to report its readiness and to log its cluster.
 pub(crate) struct Reporting<M> {
     machine: M,
     channel: Option<Arc<ReportChannel>>,
@@ -110,13 +149,44 @@ pub(crate) struct Reporting<M> {
     syncs: Times,
     /// Journal commits in flight, with their start times.
     groups: VecDeque<(GroupSeq, Mono)>,
+    events: EventCounts,
+    gate: Gate,
+    log: ClusterLog,
 }
 
 impl<M: HasShard> Reporting<M> {
-    /// Without a channel, the wrapper does nothing.
-    pub fn new(machine: M, channel: Option<Arc<ReportChannel>>) -> Reporting<M> {
+    /// Without a channel, it makes no reports.
+    pub fn new(
+        machine: M,
+        channel: Option<Arc<ReportChannel>>,
+        gate: Gate,
+        log: ClusterLog,
+    ) -> Reporting<M> {
         let (open, syncs, groups) = (None, Times::default(), VecDeque::new());
-        Reporting { machine, channel, open, syncs, groups }
+        Reporting {
+            machine,
+            channel,
+            open,
+            syncs,
+            groups,
+            events: EventCounts::default(),
+            gate,
+            log,
+        }
+    }
+
+    /// Passes on what has changed in this turn.
+    fn observe(&mut self, now: Now, out: &Outbox) {
+        // Nothing of a fatal turn takes effect, so it must not announce readiness either.
+        if out.facts.iter().any(|fact| matches!(fact, Fact::Fatal(_))) {
+            return;
+        }
+        out.facts.iter().for_each(|fact| self.events.add(fact));
+        let shard = self.machine.shard();
+        self.gate.update(shard.readiness());
+        if self.log.is_due(now.mono) {
+            self.log.write(now.mono, shard.cluster_row(), self.events);
+        }
     }
 
     /// Adds a few rows to the pending report, if any.
@@ -135,7 +205,9 @@ impl<M: HasShard> Reporting<M> {
         report.loop_time += started.elapsed();
         if *place == Place::End || !pending.whole {
             let (pending, mut report, _) = self.open.take().expect("just seen");
-            report.syncs = self.syncs.clone();
+            (report.syncs, report.events) = (self.syncs.clone(), self.events);
+            let oldest = self.groups.front().map(|(_, since)| now.mono - *since);
+            report.pending_sync = oldest.unwrap_or_default();
             let _ = pending.reply.send(report); // the requester may be gone
         }
     }
@@ -153,6 +225,12 @@ impl<M: HasShard> Reporting<M> {
     }
 }
 
+impl<M> Drop for Reporting<M> {
+    fn drop(&mut self) {
+        self.gate.close();
+    }
+}
+
 impl<M: HasShard> Machine for Reporting<M> {
     fn step(&mut self, now: Now, event: Event, out: &mut Outbox) {
         if let Event::Disk(Completion { done: Done::Group(seq), .. }) = &event
@@ -167,6 +245,7 @@ impl<M: HasShard> Machine for Reporting<M> {
     fn flush(&mut self, now: Now, out: &mut Outbox) {
         self.machine.flush(now, out);
         self.time_commits(now, out);
+        self.observe(now, out);
         self.report(now);
     }
 

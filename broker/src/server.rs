@@ -5,16 +5,17 @@
 
 use crate::builder::Builder;
 use crate::certificates::Certificates;
+use crate::cluster_log::ClusterLog;
 use crate::config::{Membership, Port, Properties, Settings};
 use crate::discovery::{self, Roster};
 use crate::handle::{Ready, wait_until_ready};
 use crate::host::DiskHost;
+use crate::readiness::{Gate, Status, StatusCell};
 use crate::recording::RecordingFile;
 use crate::report::{ReportChannel, Reporting};
-use crate::{Broker, checkpoint_request, descriptors, jwks, resolve, storage, topics};
+use crate::{Broker, checkpoint_request, descriptors, jwks, own_address, resolve, storage};
 use anyhow::{Context, Result, ensure};
-use sordini_client::connection::RESPONSE_TIMEOUT;
-use sordini_client::{Connection, LocalBroker};
+use sordini_client::LocalBroker;
 use sordini_core::Shard;
 use sordini_core::config::broker::BrokerConfig;
 use sordini_core::limits::Limits;
@@ -27,7 +28,6 @@ use std::io::Read;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
@@ -62,7 +62,7 @@ pub(crate) struct Setup {
     /// The result of a discovery, to be stored in the data directory.
     roster: Option<Roster>,
     is_secured: bool,
-    is_ready: Arc<AtomicBool>,
+    status: StatusCell,
 }
 
 impl Bound {
@@ -124,7 +124,7 @@ impl Bound {
             certificates: Arc::new(certificates),
             started,
             data: settings.data,
-            is_ready: Arc::default(),
+            status: StatusCell::default(),
         };
         Ok(Bound { setup, listeners, temporary })
     }
@@ -199,27 +199,20 @@ impl Setup {
         LocalBroker { connector: Arc::new(move || waker.visit()), node: self.config.node_id.0 }
     }
 
-    /// What the host calls after recovery: creates the initial topics, then calls `on_ready`.
+    /// What reports the core's readiness. `on_ready` is called once: when the broker is first
+    /// ready, or with the error of creating the initial topics.
+    pub fn gate(&self, on_ready: impl FnOnce(Result<()>) + Send + 'static) -> Gate {
+        Gate::new(self.status.clone(), self.builder.topics.clone(), self.local(), on_ready)
+    }
+
+    /// What the host of an in-memory broker calls after recovery.
+    #[cfg(feature = "testing")]
     pub fn on_recovered(
         &self,
         on_ready: impl FnOnce(Result<()>) + Send + 'static,
     ) -> Box<dyn FnOnce() + Send> {
-        let (topics, local) = (self.builder.topics.clone(), self.local());
-        let is_ready = self.is_ready.clone();
-        let report = move |result: Result<()>| {
-            is_ready.store(result.is_ok(), Ordering::Release);
-            on_ready(result);
-        };
-        if topics.is_empty() {
-            return Box::new(move || report(Ok(())));
-        }
-        // The host runs on the event loop, which must keep turning to serve the request.
-        Box::new(move || {
-            std::thread::spawn(move || {
-                let connection = Connection::local(&*local.connector, RESPONSE_TIMEOUT);
-                report(connection.and_then(|mut broker| topics::create(&mut broker, &topics)));
-            });
-        })
+        let mut gate = self.gate(on_ready);
+        Box::new(move || gate.update(sordini_core::report::Readiness::Ready))
     }
 }
 
@@ -238,8 +231,8 @@ pub struct Monitor {
     pub local: LocalBroker,
     /// Reports of the broker's state.
     pub reports: Arc<ReportChannel>,
-    /// Whether recovery has finished and the initial topics exist.
-    pub is_ready: Arc<AtomicBool>,
+    /// Whether the broker is ready.
+    pub status: StatusCell,
     /// Whether the broker authenticates or authorizes all its clients.
     pub is_secured: bool,
     /// The certificates of its listeners.
@@ -269,20 +262,27 @@ impl Server {
         Monitor {
             local: setup.local(),
             reports: self.reports.get_or_insert_with(channel).clone(),
-            is_ready: setup.is_ready.clone(),
+            status: setup.status.clone(),
             is_secured: setup.is_secured,
             certificates: setup.certificates.clone(),
         }
     }
 
+    /// Calls `listener` whenever the broker's status changes. It may run on the event loop, so it
+    /// must not wait for the broker.
+    pub fn on_status(&mut self, listener: impl FnMut(&Status) + Send + 'static) {
+        self.bound.setup.status.listen(Box::new(listener));
+    }
+
     /// Runs the broker on the calling thread until it is shut down.
     ///
-    /// `on_ready` is called once recovery has finished and the initial topics exist, or with the
-    /// error of creating them. It may run on the event loop, so it must not wait for the broker.
+    /// `on_ready` is called when the broker is first [ready](Status), or with the error of creating
+    /// the initial topics. It may run on the event loop, so it must not wait for the broker.
     pub fn run(self, on_ready: impl FnOnce(Result<()>) + Send + 'static) -> Result<()> {
         let Server { disk, bound: Bound { setup, listeners, temporary: _temporary }, reports } =
             self;
-        let mut host = DiskHost::new(disk, setup.started, setup.on_recovered(on_ready));
+        let mut host = DiskHost::new(disk, setup.started);
+        let (gate, log) = (setup.gate(on_ready), ClusterLog::new(setup.options.peers.clone()));
         host.refetch = jwks::follow(&setup.config, &setup.waker)?;
         setup.certificates.watch()?;
         let _polling = checkpoint_request::follow(&setup.data, &setup.waker)?;
@@ -290,13 +290,13 @@ impl Server {
         let (shard, waker, options) = (setup.shard(&machine), setup.waker, setup.options);
         let exit = match &setup.builder.recording {
             None => {
-                let mut machine = Reporting::new(shard, reports);
+                let mut machine = Reporting::new(shard, reports, gate, log);
                 sordini_net::run(&mut machine, &mut host, listeners, waker, options)
             }
             Some(recording) => {
                 let file = RecordingFile::create(&recording.path)?;
                 let recorder = Recorder::new(shard, &machine, file, recording.max_bytes);
-                let mut machine = Reporting::new(recorder, reports);
+                let mut machine = Reporting::new(recorder, reports, gate, log);
                 sordini_net::run(&mut machine, &mut host, listeners, waker, options)
             }
         };
@@ -324,8 +324,10 @@ impl Server {
 
 fn bind(settings: &Settings) -> Result<Listeners> {
     let clients = settings.listen.iter().zip(0..).map(|(one, n)| (ListenerId(n), &one.address));
-    let peers = settings.membership.port(settings.node).map(|at| (ListenerId::PEERS, at));
-    let all = clients.chain(peers).map(|(id, address)| Ok((id, resolve(address)?)));
+    // First, since the client listeners may have the same host name.
+    let peers = settings.membership.port(settings.node).map(own_address::wait).transpose()?;
+    let clients = clients.map(|(id, address)| Ok((id, resolve(address)?)));
+    let all = clients.chain(peers.map(|address| Ok((ListenerId::PEERS, address))));
     Ok(Listeners::bind(&all.collect::<Result<Vec<_>>>()?, BACKLOG)?)
 }
 

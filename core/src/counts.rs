@@ -126,6 +126,24 @@ impl Requests {
     }
 }
 
+/// Error codes in responses, by API key and code. As in Kafka, each item of a response counts.
+#[derive(Clone, Debug, Default)]
+pub struct Errors(BTreeMap<(i16, i16), u64>);
+
+impl Errors {
+    /// Counts a code, unless it means success.
+    pub fn add(&mut self, key: i16, code: i16) {
+        if code != 0 {
+            *self.0.entry((key, code)).or_default() += 1;
+        }
+    }
+
+    /// The counts, by API key and code.
+    pub fn by_code(&self) -> &BTreeMap<(i16, i16), u64> {
+        &self.0
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

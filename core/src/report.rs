@@ -4,11 +4,16 @@
 //! by piece, in as many turns as it takes: a [`Place`] says where it goes on. Each row is true for
 //! the moment in which it was made, and so is the lag in it; two rows may be of different moments.
 
+mod cluster;
+
 pub use crate::base::rows::{BrokerRow, GroupPlace, GroupRow, OffsetRow, PartitionRow, Row};
-use crate::node::{Node, Stage};
+pub use crate::base::rows::{ClusterRow, LedRow, ReplicationRow};
+pub use crate::base::{Condition, Readiness};
+use crate::node::Node;
 use crate::shard::Shard;
 use sordini_log::{LogId, Now, Room};
 use std::ops::Bound;
+use std::sync::Arc;
 
 /// A segment costs this part of what a row costs.
 const SEGMENTS_PER_ROW: usize = 32;
@@ -22,6 +27,8 @@ pub enum Place {
     Start,
     /// Behind the partition with this log.
     Partitions(LogId),
+    /// At this partition of the cluster's topics, in the order of their names.
+    Replication(Arc<str>, usize),
     /// In this partition of `__consumer_offsets`, from its first group on or from where it says.
     Groups(i32, Option<GroupPlace>),
     /// All was shown.
@@ -41,6 +48,9 @@ impl Shard {
                     partitions(node, Bound::Unbounded, &mut left, into)
                 }
                 Place::Partitions(log) => partitions(node, Bound::Excluded(log), &mut left, into),
+                Place::Replication(topic, index) => {
+                    cluster::replication(node, (&topic, index), &mut left, into)
+                }
                 Place::Groups(index, within) => groups(node, index, within, &mut left, into),
                 Place::End => Place::End,
             };
@@ -54,7 +64,7 @@ impl Shard {
             node_id: node.config().node_id.0,
             cluster_id: node.metadata().cluster_id().unwrap_or_default().to_owned(),
             up_ms: now.mono.0 / 1_000_000,
-            is_serving: node.stage() == Stage::Serving,
+            cluster: self.cluster_row(),
             connections: self.connections(),
             partitions: node.partitions().len().saturating_sub(1), // the metadata log is no topic's
             disk_free: now.disk_free,
@@ -63,6 +73,7 @@ impl Shard {
             journal: (levels.journal_bytes, levels.journal_used),
             cached: (levels.cached_bytes, levels.unwritten_bytes),
             requests: self.requests().clone(),
+            errors: node.env().waits.errors().clone(),
             deleted: node.replicas().deleted_traffic(),
             refusals: self.refusals(),
             state_bytes: node.coordinator_memory(),
@@ -83,6 +94,7 @@ fn partitions(node: &Node, from: Bound<LogId>, left: &mut usize, into: &mut Vec<
             end: partition.high_watermark(),
             bytes: node.storage().size(*log),
             segments,
+            corrupt: node.storage().faulty(*log).iter().map(|span| span.to.0 - span.from.0).sum(),
             traffic: partition.traffic,
         }));
         *left = left.saturating_sub(1 + segments / SEGMENTS_PER_ROW);
@@ -90,7 +102,7 @@ fn partitions(node: &Node, from: Bound<LogId>, left: &mut usize, into: &mut Vec<
             return Place::Partitions(*log);
         }
     }
-    Place::Groups(i32::MIN, None)
+    Place::Replication(Arc::default(), 0)
 }
 
 fn groups(

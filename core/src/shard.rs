@@ -221,6 +221,14 @@ impl Shard {
                     self.node.env_mut().waits.hold(id, Some(since.after_ms(wait_ms)), need);
                     break;
                 }
+                Err(Stop::AtLeader(leader)) => {
+                    let (principal, listener) = (session.principal.clone(), session.listener);
+                    let request =
+                        RequestContext { principal, listener, ..RequestContext::default() };
+                    let ctx = TurnContext { request, ..context(now, out) };
+                    self.node.pass_to(&ctx, leader, id, &frame);
+                    session.stalled_since = None;
+                }
                 Err(Stop::Elsewhere) => {
                     let client = Client { host: Some(session.peer.ip()), ..Client::default() };
                     let listener = session.listener;

@@ -8,6 +8,7 @@
 
 use crate::base::{Call, ConnId, RequestId};
 pub use crate::base::{Need, Needs, Scarce};
+use crate::counts::Errors;
 use crate::fetch::Fetch;
 use crate::offsets::Lookup;
 use crate::response::Reply;
@@ -137,6 +138,7 @@ pub struct Waits {
     propagated: Offset,
     /// Connections whose stalled or held request has timed out.
     timed_out: Vec<ConnId>,
+    errors: Errors,
 }
 
 impl Waits {
@@ -161,13 +163,25 @@ impl Waits {
         self.replies.push((id, reply));
     }
 
+    /// Encodes and queues a response, and counts its errors.
+    pub fn respond_with(&mut self, call: Call, response: &Response) {
+        response.count_errors(call, &mut self.errors);
+        self.respond(call.id, response.reply(call));
+    }
+
+    /// The errors in all responses so far.
+    pub fn errors(&self) -> &Errors {
+        &self.errors
+    }
+
     /// Responds to a request whose outcome this node will never learn.
     pub fn respond_deposed(&mut self, call: Call, mut response: Response) {
-        let reply = match response.depose() {
-            true => response.reply(call),
-            false => Reply::Close("another node leads the partition now".into()),
-        };
-        self.respond(call.id, reply);
+        match response.depose() {
+            true => self.respond_with(call, &response),
+            false => {
+                self.respond(call.id, Reply::Close("another node leads the partition now".into()))
+            }
+        }
     }
 
     /// The responses that are ready to be sent.
@@ -386,7 +400,7 @@ impl Waits {
         if *missing == 0
             && let Some(Wait::Answer { call, answer, .. }) = self.take(id)
         {
-            self.respond(call.id, answer.reply(call));
+            self.respond_with(call, &answer);
         }
     }
 

@@ -20,6 +20,7 @@
 
 mod auth;
 mod error;
+mod lag;
 mod limited_listener;
 mod messages;
 mod metrics;

@@ -1,10 +1,9 @@
 //! The record browser of the status page.
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use serde::Deserialize;
 use serde_json::Value;
-use sordini_client::connection::RESPONSE_TIMEOUT;
-use sordini_client::{Connection, Consumer, ConsumerConfig, LocalBroker, Str};
+use sordini_client::{Cluster, Consumer, ConsumerConfig, LocalBroker, Security, Str};
 use std::ops::ControlFlow;
 
 /// The most records in a response.
@@ -20,17 +19,23 @@ pub struct MessageQuery {
     from: i64,
 }
 
-/// One page of records, read from this node's replica.
-pub fn read(broker: &LocalBroker, query: &MessageQuery) -> Result<Vec<Value>> {
+/// One page of records, read from the leader. `security` applies if that is another node.
+pub fn read(broker: &LocalBroker, security: Security, query: &MessageQuery) -> Result<Vec<Value>> {
     let MessageQuery { topic, partition, from } = query;
-    let mut connection = Connection::local(&*broker.connector, RESPONSE_TIMEOUT)?;
+    let mut cluster = Cluster::local(broker, security)?;
+    let metadata = cluster.metadata(Some(vec![Str::from(topic.as_str())]), false)?;
+    let mut partitions = metadata.topics.iter().flat_map(|topic| &topic.partitions);
+    // This node's response says what is wrong with a partition that has no leader.
+    let leader = partitions.find(|p| p.partition_index == *partition && p.leader_id >= 0);
+    let leader = leader.map_or(broker.node, |p| p.leader_id);
+    let connection = cluster.broker(leader).with_context(|| format!("node {leader} leads it"))?;
     let mut records = Vec::new();
     let partition = (Str::from(topic.as_str()), *partition);
     let mut consumer = Consumer::new(ConsumerConfig::immediate(1 << 20));
     consumer.assign(partition.clone(), *from, None);
     loop {
         let before = consumer.position(&partition);
-        let mut errors = consumer.fetch_from(&mut connection, |record| {
+        let mut errors = consumer.fetch_from(connection, |record| {
             records.push(record.to_json());
             if records.len() < RECORDS_MAX {
                 ControlFlow::Continue(())

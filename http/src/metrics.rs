@@ -4,12 +4,15 @@
 //! `kafka_exporter`. Metrics that Kafka lacks begin with `sordini_`. The format is simple enough to
 //! write here.
 
+mod cluster;
+
 use crate::process;
 use sordini_broker::Certificates;
 use sordini_broker::report::Report;
 use sordini_core::api;
 use sordini_core::counts::{Times, Traffic};
 use sordini_core::report::{BrokerRow, GroupRow, OffsetRow, PartitionRow, Row};
+use sordini_wire::error::ErrorCode;
 use std::collections::BTreeMap;
 use std::fmt::{Display, Write};
 use std::time::{Duration, Instant};
@@ -126,7 +129,12 @@ fn request_name(key: i16) -> String {
 }
 
 /// The whole page.
-pub fn page(report: &Report, state: &mut ScrapeState, certificates: &Certificates) -> String {
+pub fn page(
+    report: &Report,
+    is_ready: bool,
+    state: &mut ScrapeState,
+    certificates: &Certificates,
+) -> String {
     let mut text = Text::default();
     let rows = report.rows();
     let Some(Row::Broker(broker)) = rows.clone().next() else { return text.0 };
@@ -140,6 +148,9 @@ pub fn page(report: &Report, state: &mut ScrapeState, certificates: &Certificate
     requests(&mut text, broker, report, state);
     logs(&mut text, broker, &partitions);
     of_groups(&mut text, &groups.collect::<Vec<_>>(), &offsets.collect::<Vec<_>>());
+    text.one("sordini_ready", "gauge", "1 while the broker is ready.", u8::from(is_ready));
+    cluster::write(&mut text, broker, report);
+    faults(&mut text, report, &partitions);
     levels(&mut text, broker);
     guards(&mut text, broker);
     of_certificates(&mut text, certificates);
@@ -150,6 +161,17 @@ pub fn page(report: &Report, state: &mut ScrapeState, certificates: &Certificate
         report.loop_time.as_secs_f64(),
     );
     text.0
+}
+
+fn faults(text: &mut Text, report: &Report, rows: &[&PartitionRow]) {
+    let help = "Age of the oldest journal write that is not yet synced.";
+    text.one("sordini_pending_sync_seconds", "gauge", help, report.pending_sync.as_secs_f64());
+    let (events, corrupt) = (report.events, rows.iter().map(|row| row.corrupt).sum::<u64>());
+    let help = "Ranges of record batches that were found to be corrupt.";
+    text.one("sordini_corrupt_ranges_total", "counter", help, events.corrupt_ranges);
+    let help = "Corrupt ranges that were repaired from another replica.";
+    text.one("sordini_repaired_ranges_total", "counter", help, events.repaired_ranges);
+    text.one("sordini_corrupt_records", "gauge", "Offsets that await repair.", corrupt);
 }
 
 fn guards(text: &mut Text, broker: &BrokerRow) {
@@ -193,6 +215,7 @@ fn traffic(text: &mut Text, broker: &BrokerRow, rows: &[&PartitionRow], state: &
 fn requests(text: &mut Text, broker: &BrokerRow, report: &Report, state: &mut ScrapeState) {
     const TIMES: &str = "kafka_network_requestmetrics_totaltimems";
     const COUNT: &str = "kafka_network_requestmetrics_requests_total";
+    const ERRORS: &str = "kafka_network_requestmetrics_errors_total";
     const SYNCS: &str = "kafka_log_logflushstats_logflushrateandtimems";
     let by_key = broker.requests.by_key().iter();
     let mut all: Histograms =
@@ -203,6 +226,11 @@ fn requests(text: &mut Text, broker: &BrokerRow, report: &Report, state: &mut Sc
     text.family(COUNT, "counter", "Requests completed.");
     for (name, times) in &all {
         text.sample(COUNT, &[("request", name)], times.count);
+    }
+    text.family(ERRORS, "counter", "Error codes in responses, one for each failed item.");
+    for ((key, code), count) in broker.errors.by_code() {
+        let (request, error) = (request_name(*key), ErrorCode(*code).name());
+        text.sample(ERRORS, &[("request", &request), ("error", &error)], count);
     }
     text.family(
         TIMES,
@@ -261,6 +289,9 @@ fn of_groups(text: &mut Text, groups: &[&GroupRow], offsets: &[&OffsetRow]) {
     for (row, lag) in offsets.iter().filter_map(|row| Some((row, row.lag?))) {
         text.sample(name, &offset_labels(row), lag);
     }
+    let unknown = offsets.iter().filter(|row| row.lag.is_none()).count();
+    let help = "Committed offsets whose lag is missing because no leader has responded.";
+    text.one("sordini_consumergroup_lag_unknown", "gauge", help, unknown);
     let mut sums: BTreeMap<(&str, &str), i64> = BTreeMap::new();
     for row in offsets {
         // A negative lag must not cancel another partition's.

@@ -10,7 +10,7 @@ use crate::metrics::{self, ScrapeState};
 use crate::registry::{self, worker::WORKERS_MAX};
 use crate::request::{ApiRequest, ApiResponse};
 use crate::rest::{self, Proxy};
-use crate::{auth, status};
+use crate::{auth, lag, status};
 use anyhow::{Context, Result, ensure};
 use axum::Router;
 use axum::extract::{DefaultBodyLimit, Query, Request, State};
@@ -22,12 +22,11 @@ use bytes::Bytes;
 use serde_json::Value;
 use sordini_broker::Certificates;
 use sordini_broker::Monitor;
+use sordini_broker::readiness::StatusCell;
 use sordini_broker::report::{Report, ReportChannel};
 use sordini_client::error_chain;
 use sordini_client::{LocalBroker, Security};
-use sordini_core::report::Row;
 use std::net::{SocketAddr, TcpListener};
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::{Semaphore, oneshot};
@@ -73,13 +72,14 @@ pub struct Serving {
 /// What the handlers share.
 struct AppState {
     reports: Arc<ReportChannel>,
-    /// Whether recovery has finished and the initial topics exist.
-    is_ready: Arc<AtomicBool>,
+    status: StatusCell,
+    /// The broker, through which leaders are asked for their end offsets, one report at a time.
+    local: Mutex<LocalBroker>,
     token: Option<String>,
     certificates: Arc<Certificates>,
     scrapes: Mutex<ScrapeState>,
     /// The broker to read records from, if the record browser is enabled.
-    messages: Option<LocalBroker>,
+    messages: Option<(LocalBroker, Security)>,
     schemas: Arc<registry::Store>,
     registry_permits: Arc<Semaphore>,
     /// The REST proxy, if it is enabled.
@@ -111,11 +111,11 @@ impl HttpServer {
         self.address
     }
 
-    /// Serves a broker on background threads. The registry and the REST proxy use `security` to
-    /// connect to the other nodes of its cluster.
+    /// Serves a broker on background threads. The registry, the REST proxy and the record browser
+    /// use `security` to connect to the other nodes of its cluster.
     pub fn serve(self, monitor: Monitor, security: Security) -> Result<Serving> {
         let HttpServer { listener, config: HttpConfig { token, messages, rest }, .. } = self;
-        let Monitor { local, is_secured, reports, is_ready, certificates } = monitor;
+        let Monitor { local, is_secured, reports, status, certificates } = monitor;
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .thread_name("http-worker")
@@ -131,15 +131,16 @@ impl HttpServer {
             "this broker authenticates or authorizes its clients, and --http-messages would show \
              all records to every user of this machine; set SORDINI_HTTP_TOKEN or --http-token"
         );
-        let messages = messages.then(|| local.clone());
+        let messages = messages.then(|| (local.clone(), security.clone()));
         // If Kafka clients must authenticate, so must those who change schemas.
         let may_write = token.is_some() || !is_secured;
         let schemas = registry::Store::new(local.clone(), security.clone(), may_write);
         let schemas = Arc::new(schemas);
-        let rest = rest.then(|| Proxy::new(local, security, schemas.clone()));
+        let rest = rest.then(|| Proxy::new(local.clone(), security, schemas.clone()));
         let app = Arc::new(AppState {
             reports,
-            is_ready,
+            status,
+            local: Mutex::new(local),
             token,
             certificates,
             scrapes: Mutex::default(),
@@ -190,7 +191,7 @@ fn router(app: Arc<AppState>) -> Router {
     let guarded = guarded
         .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
         .layer(middleware::from_fn_with_state(app.clone(), authorize));
-    // Probes need no token, since they reveal nothing.
+    // Probes need no token, since they reveal nothing but node IDs.
     let open = Router::new().route("/health", get(health)).route("/ready", get(ready));
     open.merge(guarded).with_state(app)
 }
@@ -249,30 +250,39 @@ async fn health(State(app): Shared) -> Response {
     }
 }
 
-/// Whether the broker serves clients and its initial topics exist.
+/// Whether the broker is ready, and its event loop responsive.
 async fn ready(State(app): Shared) -> Response {
-    let report =
-        tokio::time::timeout(HEALTH_TIMEOUT, app.reports.request(false)).await.ok().flatten();
-    let is_serving = |report: &Report| {
-        report.rows().any(|row| matches!(row, Row::Broker(broker) if broker.is_serving))
+    let report = tokio::time::timeout(HEALTH_TIMEOUT, app.reports.request(false)).await;
+    let why = match app.status.get() {
+        status if !status.is_ready() => status.to_string(),
+        _ if matches!(report, Ok(Some(_))) => return "ready\n".into_response(),
+        _ => "the event loop does not respond".into(),
     };
-    match report.is_some_and(|report| is_serving(&report)) && app.is_ready.load(Ordering::Acquire) {
-        true => "ready\n".into_response(),
-        false => (StatusCode::SERVICE_UNAVAILABLE, "not ready\n").into_response(),
-    }
+    (StatusCode::SERVICE_UNAVAILABLE, format!("not ready: {why}\n")).into_response()
+}
+
+/// A report with the consumer lag on all partitions. `None` if the broker has stopped.
+async fn whole_report(app: &Arc<AppState>) -> Option<Report> {
+    let (mut report, app) = (app.reports.request(true).await?, app.clone());
+    let complete = move || {
+        lag::complete(&mut report, &app.local.lock().unwrap_or_else(PoisonError::into_inner));
+        report
+    };
+    tokio::task::spawn_blocking(complete).await.ok()
 }
 
 async fn show_state(State(app): Shared) -> Response {
-    let Some(report) = app.reports.request(true).await else { return ended() };
-    json(&status::state(&report, app.messages.is_some()))
+    let Some(report) = whole_report(&app).await else { return ended() };
+    json(&status::state(&report, &app.status.get(), app.messages.is_some()))
 }
 
 async fn show_messages(State(app): Shared, Query(wanted): Query<MessageQuery>) -> Response {
-    let Some(broker) = app.messages.clone() else {
+    let Some((broker, security)) = app.messages.clone() else {
         let why = "records are shown only with --http-messages\n";
         return (StatusCode::FORBIDDEN, why).into_response();
     };
-    let read = tokio::task::spawn_blocking(move || messages::read(&broker, &wanted)).await;
+    let read =
+        tokio::task::spawn_blocking(move || messages::read(&broker, security, &wanted)).await;
     match read.map_err(anyhow::Error::from).flatten() {
         Ok(records) => json(&records.into()),
         Err(error) => {
@@ -282,9 +292,9 @@ async fn show_messages(State(app): Shared, Query(wanted): Query<MessageQuery>) -
 }
 
 async fn show_metrics(State(app): Shared) -> Response {
-    let Some(report) = app.reports.request(true).await else { return ended() };
+    let Some(report) = whole_report(&app).await else { return ended() };
     let mut scrapes = app.scrapes.lock().unwrap_or_else(PoisonError::into_inner);
-    let page = metrics::page(&report, &mut scrapes, &app.certificates);
+    let page = metrics::page(&report, app.status.get().is_ready(), &mut scrapes, &app.certificates);
     ([(header::CONTENT_TYPE, metrics::KIND)], page).into_response()
 }
 
@@ -351,7 +361,8 @@ mod tests {
         };
         let app = Arc::new(AppState {
             reports: Arc::new(ReportChannel::new(broker)),
-            is_ready: Arc::new(AtomicBool::new(true)),
+            status: StatusCell::default(),
+            local: Mutex::new(local.clone()),
             token: None,
             certificates: Arc::default(),
             scrapes: Mutex::default(),

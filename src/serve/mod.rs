@@ -6,6 +6,7 @@ pub mod logs;
 mod overrides;
 mod ready;
 
+use crate::output::story;
 use crate::{build, cli};
 use anyhow::Result;
 use clap::Args;
@@ -30,10 +31,13 @@ pub struct ServeArgs {
     /// Create this topic before the broker reports ready; may be repeated
     #[arg(long = "topic", value_name = "NAME[:PARTITIONS[:REPLICAS[:POLICY]]]", value_parser = parse_topic)]
     topics: Vec<NewTopic>,
-    /// Create this file, containing the listen address, when the broker is ready, and remove it on
-    /// exit
+    /// Keep this file, containing the listen addresses, for as long as the broker is ready
     #[arg(long, value_name = "FILE")]
     ready_file: Option<PathBuf>,
+    /// Write the listen addresses and the HTTP URL to this file as soon as the ports are bound,
+    /// without waiting for other nodes, and remove it on exit
+    #[arg(long, value_name = "FILE")]
+    address_file: Option<PathBuf>,
     #[command(flatten)]
     http: HttpArgs,
     /// Record all inputs of the broker for `sordini sim replay FILE`; not available on cluster
@@ -67,23 +71,27 @@ pub fn run(args: &ServeArgs) -> Result<()> {
     let (bound, http) = (builder.bind()?, args.http.bind()?);
     let mut server =
         bound.open_reserving(if http.is_some() { sordini_http::DESCRIPTORS } else { 0 })?;
-    let page =
-        http.as_ref().map(|http| format!(", http://{}/", http.address())).unwrap_or_default();
+    let url = http.as_ref().map(|http| format!("http://{}/", http.address()));
+    let page = url.as_ref().map(|url| format!(", {url}")).unwrap_or_default();
     let (addresses, data) = (server.addresses(), server.data_dir().display());
-    let announcement = Announcement {
-        line: format!("sordini is listening on {} (data in {data}){page}", list(addresses)),
-        addresses: addresses.to_vec(),
-        file: args.ready_file.clone(),
-    };
-    announcement.clear()?;
+    let line = format!("sordini is listening on {} (data in {data}){page}", list(addresses));
+    let mut lines: String = addresses.iter().map(|address| format!("{address}\n")).collect();
+    if server.is_clustered() {
+        tracing::info!("bound {}{page}; clients are accepted once ready", list(addresses));
+    }
+    let file = args.ready_file.clone().map(|path| (path, lines.clone()));
+    let mut announcement = Announcement::new(line, file)?;
+    server.on_status(move |status| announcement.update(status));
     // A single broker connects to no other.
     let needs_security = http.is_some() && server.is_clustered();
     let security = if needs_security { cli::security(None)? } else { Security::default() };
     let _serving = http.map(|http| http.serve(server.monitor(), security)).transpose()?;
-    let on_ready = announcement.clone();
-    let ran = server.run(move |ready| on_ready.make(ready));
-    announcement.clear()?;
-    ran
+    lines.extend(url.map(|url| url + "\n"));
+    args.address_file.iter().try_for_each(|path| ready::write(path, &lines))?;
+    let ran = server.run(|ready| {
+        ready.unwrap_or_else(|error| tracing::error!("not ready: {}", story(&error)));
+    });
+    ran.and(args.address_file.as_deref().map_or(Ok(()), ready::remove))
 }
 
 fn list(bound: &[SocketAddr]) -> String {

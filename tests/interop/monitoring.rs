@@ -60,7 +60,8 @@ fn the_lag_is_that_of_the_command_line() {
             expected.insert(place, row["lag"].as_f64().expect("a number"));
         }
     }
-    let samples = samples(&page(&shell.broker));
+    let metrics = page(&shell.broker);
+    let samples = samples(&metrics);
     let lags = samples.iter().filter(|(name, ..)| name == "kafka_consumergroup_lag");
     let lags: BTreeMap<[String; 3], f64> = lags
         .map(|(_, labels, lag)| {
@@ -82,7 +83,8 @@ fn the_lag_is_that_of_the_command_line() {
         let words = expression.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
         let prefixes = ["kafka_", "sordini_", "process_"];
         for name in words.filter(|word| prefixes.iter().any(|prefix| word.starts_with(prefix))) {
-            assert!(samples.iter().any(|(there, ..)| there == name), "there is no {name}");
+            // A single broker has no samples for peers.
+            assert!(metrics.contains(&format!("# TYPE {name} ")), "there is no {name}");
             asked += 1;
         }
     }

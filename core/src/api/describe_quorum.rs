@@ -3,15 +3,19 @@
 //!
 //! 1: when each was heard (KIP-836). 2: ids of directories, and where the nodes are reached
 //! (KIP-853). Any log but the metadata's is unknown here.
+//!
+//! A node that has lost contact with the controller responds itself, with NOT_LEADER_OR_FOLLOWER
+//! and the voters that it knows.
 
 use super::refusal::Refusal;
 use super::{Stop, needs_controller};
 use crate::acl::Operation;
-use crate::base::Call;
+use crate::base::{Call, Condition};
 use crate::metadata::topics::METADATA_TOPIC;
 use crate::node::{Node, TurnContext};
 use crate::partition::replica::TICK_MS;
 use crate::waits::Served;
+use bytes::Bytes;
 use sordini_log::LogId;
 use sordini_raft::consensus::ReplicaId;
 use sordini_wire::error::ErrorCode;
@@ -20,6 +24,11 @@ use sordini_wire::message::describe_quorum::{
     ReplicaState,
 };
 use sordini_wire::primitive::{Str, Uuid};
+use sordini_wire::table::UnknownTags;
+
+/// A tagged field with which `sordini cluster` asks for more. The response then has the number of
+/// topics (u64) under this tag, and each live replica the [`Condition`] of its node (u8).
+pub const HEALTH_TAG: u32 = 10_000;
 
 /// What the only listener that is told of is called.
 const LISTENER: &str = "CLIENT";
@@ -38,12 +47,15 @@ pub fn handle(
             ..DescribeQuorumResponse::default()
         }));
     }
-    needs_controller(node)?;
+    if !node.is_cut_off() {
+        needs_controller(node)?;
+    }
+    let wants_health = request.unknown_tags.as_slice().iter().any(|one| one.tag == HEALTH_TAG);
     let mut topics = Vec::new();
     for topic in super::distinct(request.topics, |topic| topic.topic_name.clone()) {
         let asked = super::distinct(topic.partitions, |partition| partition.partition_index);
         let describe = |index: i32| match *topic.topic_name == *METADATA_TOPIC && index == 0 {
-            true => quorum(node, ctx),
+            true => quorum(node, ctx, wants_health),
             false => unknown(index),
         };
         topics.push(QuorumTopic {
@@ -67,8 +79,25 @@ pub fn handle(
         error_message: None,
         topics,
         nodes: nodes.collect(),
+        unknown_tags: health(wants_health.then(|| {
+            Bytes::copy_from_slice(&(node.metadata().topic_count() as u64).to_be_bytes())
+        })),
         ..DescribeQuorumResponse::default()
     }))
+}
+
+fn health(data: Option<Bytes>) -> UnknownTags {
+    let mut tags = UnknownTags::default();
+    data.into_iter().for_each(|data| tags.insert(HEALTH_TAG, data));
+    tags
+}
+
+fn condition(node: &Node, id: &ReplicaId) -> Option<Condition> {
+    match id.node == node.me() {
+        true if node.is_clustered() => Some(node.replicas().condition()),
+        true => Some(Condition::Healthy),
+        false => node.peers().condition(id.node),
+    }
 }
 
 fn unknown(partition_index: i32) -> QuorumPartition {
@@ -81,7 +110,7 @@ fn unknown(partition_index: i32) -> QuorumPartition {
     }
 }
 
-fn quorum(node: &Node, ctx: &TurnContext<'_>) -> QuorumPartition {
+fn quorum(node: &Node, ctx: &TurnContext<'_>, wants_health: bool) -> QuorumPartition {
     let replica = &node.partition(LogId::METADATA).replicated.replica;
     let (me, end, now_ms) = (replica.me(), replica.log().end(), ctx.now.wall.0);
     let describe = |id: &ReplicaId| {
@@ -93,6 +122,7 @@ fn quorum(node: &Node, ctx: &TurnContext<'_>) -> QuorumPartition {
             (_, Some(held)) => (held as i64, now_ms - quiet_ms),
             (_, None) => (-1, -1),
         };
+        let condition = condition(node, id).filter(|_| wants_health);
         let mut directory = [0; 16];
         directory[..8].copy_from_slice(&id.life.to_be_bytes());
         ReplicaState {
@@ -101,14 +131,19 @@ fn quorum(node: &Node, ctx: &TurnContext<'_>) -> QuorumPartition {
             log_end_offset,
             last_fetch_timestamp: heard_ms,
             last_caught_up_timestamp: if log_end_offset == end as i64 { heard_ms } else { -1 },
-            ..ReplicaState::default()
+            unknown_tags: health(condition.map(|condition| vec![condition as u8].into())),
         }
     };
     let members = &replica.hard().configuration;
     let joining = members.incoming.iter().filter(|id| !members.voters.contains(id));
+    let (code, leader_id) = match node.is_controller() {
+        true => (ErrorCode::NONE, me.node.0),
+        false => (ErrorCode::NOT_LEADER_OR_FOLLOWER, -1),
+    };
     QuorumPartition {
-        error_message: None,
-        leader_id: me.node.0,
+        error_code: code.0,
+        error_message: (leader_id < 0).then(|| Str::of("this node cannot reach a controller")),
+        leader_id,
         leader_epoch: replica.epoch() as i32,
         high_watermark: node.partition(LogId::METADATA).high_watermark().wire(),
         current_voters: members.voters.iter().chain(joining).map(describe).collect(),

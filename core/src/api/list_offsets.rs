@@ -8,9 +8,9 @@
 
 use super::Stop;
 use crate::acl::{Kind, Operation};
-use crate::base::Call;
+use crate::base::{Call, ListenerId};
 use crate::fetch::check_epoch;
-use crate::metadata::TopicRef;
+use crate::metadata::{NodeId, TopicRef};
 use crate::node::{Node, TurnContext};
 use crate::offsets::Asked;
 use crate::offsets::Search;
@@ -45,6 +45,13 @@ pub fn handle(
     call: Call,
     request: ListOffsetsRequest,
 ) -> Result<Served, Stop> {
+    // Services in this process, such as the metrics, have no credentials for other nodes.
+    if ctx.request.listener == ListenerId::OWN
+        && !node.peers().knows(call.id.conn)
+        && let Some(leader) = remote_leader(node, &request)
+    {
+        return Err(Stop::AtLeader(leader));
+    }
     let mut times: BTreeMap<(Str, i32), u32> = BTreeMap::new();
     for topic in &request.topics {
         for p in &topic.partitions {
@@ -90,6 +97,17 @@ pub fn handle(
         shape.topics.push((topic.name, partitions));
     }
     Ok(node.look_up(ctx, call, shape, slots, due))
+}
+
+/// The reachable peer that leads the first partition of a request, if this node leads none.
+fn remote_leader(node: &Node, request: &ListOffsetsRequest) -> Option<NodeId> {
+    let logs = request.topics.iter().flat_map(|topic| {
+        let log = |index| node.log_of(&TopicRef::Name(&topic.name), index);
+        topic.partitions.iter().filter_map(move |p| log(p.partition_index))
+    });
+    let mut leaders = logs.filter_map(|log| Some(node.leader_of(log)?.0));
+    let first = leaders.next().filter(|leader| node.peers().is_heard(*leader))?;
+    leaders.all(|leader| leader != node.me()).then_some(first)
 }
 
 fn failed(code: ErrorCode) -> ListOffsetsPartitionResponse {

@@ -17,6 +17,7 @@ use crate::metadata::topics::{Size, TopicError, check_name};
 use crate::metadata::{Metadata, NodeId, Partition, Topic, TopicId, is_internal};
 use crate::node::{Node, TurnContext};
 use crate::waits::Served;
+use sordini_log::Epoch;
 use sordini_mutant::mutant;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::metadata::{
@@ -305,30 +306,45 @@ pub struct Led {
     pub isr: Vec<i32>,
     /// Replicas whose node is down.
     pub offline: Vec<i32>,
-    /// All replicas.
+    /// All replicas, including those that a reassignment adds.
     pub replicas: Vec<i32>,
 }
 
 /// See [`Led`].
 pub fn led(admin: &Admin<'_>, alive: &[Broker], partition: &Partition) -> Led {
+    let reported = (admin.partitions.leader(partition.log), admin.partitions.isr(partition.log));
     let is_alive = |node: NodeId| alive.iter().any(|broker| broker.node == node);
-    let leader = admin.partitions.leader(partition.log).filter(|(node, _)| is_alive(*node));
-    let replicas = partition.assigned();
-    let reported = admin.partitions.isr(partition.log);
-    let is_in_sync = |node: &NodeId| {
-        let leads = leader.is_some_and(|(leader, _)| leader == *node);
-        admin.metadata().has_replica(partition, *node)
-            && (leads || reported.is_none_or(|isr| isr.contains(node)))
-    };
-    let numbers = |keep: &dyn Fn(&NodeId) -> bool| {
-        replicas.iter().filter(|node| keep(node)).map(|node| node.0).collect()
-    };
-    Led {
-        leader: leader.map_or(-1, |(node, _)| node.0),
-        epoch: leader.map_or(-1, |(_, epoch)| epoch.wire()),
-        isr: numbers(&|node| is_alive(*node) && is_in_sync(node)),
-        offline: numbers(&|node| !is_alive(*node)),
-        replicas: numbers(&|_| true),
+    Led::of(admin.metadata(), partition, reported, is_alive)
+}
+
+impl Led {
+    /// From the leader and the ISR that were reported last.
+    pub fn of(
+        metadata: &Metadata,
+        partition: &Partition,
+        (leader, reported): (Option<(NodeId, Epoch)>, Option<&[NodeId]>),
+        is_alive: impl Fn(NodeId) -> bool,
+    ) -> Led {
+        let leader = leader.filter(|(node, _)| is_alive(*node));
+        // As in Kafka, a reassignment lists its target first, then the replicas that it removes.
+        let mut replicas = partition.assigned();
+        replicas.retain(|node| !partition.target.contains(node));
+        replicas.splice(..0, partition.target.iter().copied());
+        let is_in_sync = |node: &NodeId| {
+            let leads = leader.is_some_and(|(leader, _)| leader == *node);
+            metadata.has_replica(partition, *node)
+                && (leads || reported.is_none_or(|isr| isr.contains(node)))
+        };
+        let numbers = |keep: &dyn Fn(&NodeId) -> bool| {
+            replicas.iter().filter(|node| keep(node)).map(|node| node.0).collect()
+        };
+        Led {
+            leader: leader.map_or(-1, |(node, _)| node.0),
+            epoch: leader.map_or(-1, |(_, epoch)| epoch.wire()),
+            isr: numbers(&|node| is_alive(*node) && is_in_sync(node)),
+            offline: numbers(&|node| !is_alive(*node)),
+            replicas: numbers(&|_| true),
+        }
     }
 }
 

@@ -3,6 +3,7 @@
 mod condition;
 mod ids;
 mod need;
+mod readiness;
 mod record;
 pub(crate) mod replica_set;
 pub mod rows;
@@ -10,4 +11,5 @@ pub mod rows;
 pub use condition::Condition;
 pub use ids::{Call, ConnId, ListenerId, RequestId};
 pub use need::{Need, Needs, Scarce, Stop};
+pub use readiness::Readiness;
 pub use record::Record;

@@ -2,6 +2,7 @@
 
 use smallvec::SmallVec;
 use sordini_log::{Epoch, LogId, Offset};
+use sordini_raft::NodeId;
 use sordini_wire::primitive::DecodeError;
 
 /// A position of a log that a response depends on. One with an epoch can be met only while this
@@ -134,6 +135,8 @@ pub enum Stop {
     Until { need: Need, wait_ms: u64 },
     /// Only the controller can serve it.
     Elsewhere,
+    /// It is forwarded to this node, which leads its partitions.
+    AtLeader(NodeId),
 }
 
 impl From<DecodeError> for Stop {

@@ -1,7 +1,9 @@
 //! The rows of the broker's report, from which metrics and the web page are made.
 
-use crate::counts::{Refusals, Requests, Traffic};
+use super::{Condition, Readiness};
+use crate::counts::{Errors, Refusals, Requests, Traffic};
 use sordini_log::Offset;
+use sordini_raft::NodeId;
 use sordini_wire::primitive::Str;
 use std::sync::Arc;
 
@@ -14,8 +16,10 @@ pub type GroupPlace = (Str, Option<(Str, i32)>);
 pub enum Row {
     /// The broker itself; always the first one.
     Broker(BrokerRow),
-    /// A partition.
+    /// A partition that has a replica on this node.
     Partition(PartitionRow),
+    /// The replicas of a partition, for every partition of the cluster.
+    Replication(ReplicationRow),
     /// A group; its offsets follow.
     Group(GroupRow),
     /// How far a group has read a partition.
@@ -31,8 +35,8 @@ pub struct BrokerRow {
     pub cluster_id: String,
     /// Since when it runs, ms.
     pub up_ms: u64,
-    /// Whether clients are served: it has recovered, and was not told to end.
-    pub is_serving: bool,
+    /// Its view of the cluster.
+    pub cluster: ClusterRow,
     /// Open connections.
     pub connections: usize,
     /// Partitions; those of the broker's own topics count.
@@ -49,12 +53,57 @@ pub struct BrokerRow {
     pub cached: (u64, u64),
     /// Requests since the start.
     pub requests: Requests,
+    /// Error codes in their responses.
+    pub errors: Errors,
     /// What partitions took and gave that were deleted since the start.
     pub deleted: Traffic,
     /// Denials and failed logins since the start.
     pub refusals: Refusals,
     /// What counts towards `max.group.state.bytes` and `max.transaction.state.bytes`.
     pub state_bytes: (u64, u64),
+}
+
+/// A node's view of its cluster.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ClusterRow {
+    /// Whether the node is ready, or what it waits for.
+    pub readiness: Readiness,
+    /// The condition that it reports to its peers.
+    pub condition: Condition,
+    /// The active controller and its epoch, if this node is in contact with one.
+    pub controller: Option<(NodeId, u32)>,
+    /// The other nodes, with the condition of those that are alive.
+    pub peers: Vec<(NodeId, Option<Condition>)>,
+}
+
+/// The replicas of a partition.
+#[derive(Clone, Debug)]
+pub struct ReplicationRow {
+    /// Its topic.
+    pub topic: Arc<str>,
+    /// Its number.
+    pub partition: i32,
+    /// Its leader, if that is alive.
+    pub leader: Option<i32>,
+    /// All replicas, including those that a reassignment adds.
+    pub replicas: Vec<i32>,
+    /// The in-sync replicas.
+    pub isr: Vec<i32>,
+    /// Whether the ISR is smaller than the replication factor.
+    pub is_under_replicated: bool,
+    /// Whether a reassignment is in progress.
+    pub is_reassigning: bool,
+    /// Set if this node is the leader.
+    pub led: Option<LedRow>,
+}
+
+/// What only a partition's leader knows.
+#[derive(Clone, Debug)]
+pub struct LedRow {
+    /// Whether the ISR is smaller than a majority or than `min.insync.replicas`.
+    pub is_under_min_isr: bool,
+    /// The committed offsets that each follower lacks, if it has responded in this epoch.
+    pub lags: Vec<(i32, u64)>,
 }
 
 /// A partition.
@@ -72,6 +121,8 @@ pub struct PartitionRow {
     pub bytes: u64,
     /// Segments that they lie in.
     pub segments: usize,
+    /// Offsets that are corrupt and not yet repaired.
+    pub corrupt: u64,
     /// What it took and gave since the start.
     pub traffic: Traffic,
 }
@@ -99,6 +150,6 @@ pub struct OffsetRow {
     /// The offset of the record that it reads next, as it has said.
     pub committed: i64,
     /// Records that it has not read, as Kafka's tools count them: below 0 if it has said that it read
-    /// more than there is. None if nobody here knows the partition.
+    /// more than there is. None if this node has no replica of the partition.
     pub lag: Option<i64>,
 }

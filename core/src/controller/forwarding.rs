@@ -58,11 +58,23 @@ impl Controller {
         request: &Bytes,
     ) -> bool {
         let Some(to) = remote_controller(replicas, env) else { return false };
+        self.forward_to(env, ctx, to, id, request);
+        true
+    }
+
+    /// Forwards a client's request to a node.
+    pub(crate) fn forward_to(
+        &mut self,
+        env: &mut Env,
+        ctx: &TurnContext<'_>,
+        to: NodeId,
+        id: RequestId,
+        request: &Bytes,
+    ) {
         let (listener, host) = (ctx.request.listener.0, ctx.request.client.host);
         let (principal, request) = (ctx.request.principal.clone(), request.clone());
         let due = Some(ctx.now.mono.after_ms(FORWARDED_MS));
         self.forward(env, to, ForwardedRequest { id, listener, host, principal, request, due });
-        true
     }
 
     fn forward(&mut self, env: &mut Env, to: NodeId, forwarded: ForwardedRequest) {

@@ -166,6 +166,11 @@ impl Node {
         self.controller.forward_request(&self.replicas, &mut self.env, ctx, id, request)
     }
 
+    /// Forwards a request to another node.
+    pub fn pass_to(&mut self, ctx: &TurnContext<'_>, to: NodeId, id: RequestId, request: &Bytes) {
+        self.controller.forward_to(&mut self.env, ctx, to, id, request)
+    }
+
     /// A request that was to be served here cannot be now, and has changed nothing.
     pub fn decline(&mut self, forwarded: ForwardedRequest) {
         self.controller.decline(&mut self.env, forwarded)

@@ -21,7 +21,7 @@ impl Replicas {
                 let needs = needs.into_iter().map(|need| self.durable_need(need));
                 let missing: Needs = needs.filter(|need| !self.is_met(env, *need)).collect();
                 match missing.is_empty() {
-                    true => env.waits.respond(call.id, answer.reply(call)),
+                    true => env.waits.respond_with(call, &answer),
                     false => env.waits.keep_answer(call, answer, missing, due),
                 }
             }

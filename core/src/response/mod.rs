@@ -3,10 +3,12 @@
 //! A response that waits can still time out ([`Response::time_out`]) or lose its leader
 //! ([`Response::depose`]). Its successful items then get an error that leaves the outcome open.
 
+mod errors;
 pub mod group;
 pub mod produce;
 
 use crate::base::Call;
+use crate::counts::Errors;
 use crate::fetch::ReadError;
 use crate::seam::{Body, Part};
 use smallvec::SmallVec;
@@ -133,6 +135,15 @@ macro_rules! responses {
                     Response::Fetch(response, files) => encode(call, response, files),
                     Response::FindCoordinator(response) => encode(call, &**response, &[]),
                     Response::JoinGroup(response) => encode(call, &**response, &[]),
+                }
+            }
+
+            fn visit_errors(&self, call: Call, errors: &mut Errors) {
+                match self {
+                    $(Response::$name(response) => errors::visit(call, response, errors),)*
+                    Response::Fetch(response, _) => errors::visit(call, response, errors),
+                    Response::FindCoordinator(response) => errors::visit(call, &**response, errors),
+                    Response::JoinGroup(response) => errors::visit(call, &**response, errors),
                 }
             }
 

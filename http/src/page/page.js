@@ -23,6 +23,7 @@ function make(tag, attributes = {}, ...children) {
 const number = (n) => (n === null ? "–" : n.toLocaleString("en"));
 
 function size(bytes) {
+  if (bytes === null) return "–";
   const units = ["B", "KiB", "MiB", "GiB", "TiB", "PiB"];
   let power = 0;
   for (; bytes >= 1024 && power < units.length - 1; power++) bytes /= 1024;
@@ -48,7 +49,7 @@ function table(headings, rows) {
 }
 
 /** Draws a table's rows: each has a key, cells, and parts that open below it. */
-function draw(selector, rows, none) {
+function draw(selector, rows, none, scope) {
   const shown = rows.slice(0, ROWS_MAX).flatMap(({ key, name, values, parts }) => {
     const isOpen = open.has(key);
     const button = make("button", { type: "button", "aria-expanded": isOpen, "data-key": key }, name);
@@ -68,11 +69,23 @@ function draw(selector, rows, none) {
     [...within.querySelectorAll("[data-key]")].find((b) => b.dataset.key === focused)?.focus();
   }
   const more = rows.length - ROWS_MAX;
-  within.nextElementSibling.textContent =
-    more > 0 ? `${number(more)} more: use the filter` : rows.length === 0 ? none : "";
+  const note = more > 0 ? `${number(more)} more: use the filter.` : rows.length === 0 ? none : "";
+  within.nextElementSibling.textContent = isClustered() ? `${note} ${scope}` : note;
 }
 
 const sum = (values) => values.reduce((all, value) => all + value, 0);
+
+const isClustered = () => state.broker.peers.length > 0;
+
+/** The leader, replicas and ISR of a partition, marked where something is missing. */
+function replication({ leader, replicas, isr }) {
+  const marked = (isBad, text) => make("span", isBad ? { class: "behind" } : {}, text);
+  return [
+    marked(leader === null, leader ?? "none"),
+    replicas.join(", "),
+    marked(isr.length < replicas.length, isr.join(", ") || "none"),
+  ];
+}
 
 function drawTopics(wanted) {
   const internal = find("#internal").checked;
@@ -89,15 +102,18 @@ function drawTopics(wanted) {
     ],
     parts: () => {
       const headings = ["Partition", "First offset", "Next offset", "Size"];
+      if (isClustered()) headings.push("Leader", "Replicas", "ISR");
       const row = (p) => {
         const values = [p.partition, number(p.start), number(p.end), size(p.bytes)];
+        if (isClustered()) values.push(...replication(p));
         return cells(state.broker.messages ? [...values, looker(name, p)] : values);
       };
       partitions.sort((a, b) => a.partition - b.partition);
       return table(state.broker.messages ? [...headings, ""] : headings, partitions.map(row));
     },
   }));
-  draw("#topics", rows, "There are none.");
+  const scope = "Records, offsets and sizes are those of this node's replicas.";
+  draw("#topics", rows, "There are none.", scope);
 }
 
 function drawGroups(wanted) {
@@ -120,17 +136,20 @@ function drawGroups(wanted) {
       },
     };
   });
-  draw("#groups", rows, "There are none.");
+  const scope = "Each node shows the groups that it coordinates.";
+  draw("#groups", rows, isClustered() ? "There are none on this node." : "There are none.", scope);
 }
 
 function drawAll() {
   if (state === null) return;
   const { broker } = state;
   const disk = broker.disk_bytes === null ? "" : ` of ${size(broker.disk_bytes)}`;
+  const peers = broker.peers.map(({ id, up }) => (up ? id : `${id} (down)`)).join(", ");
   find("#broker").replaceChildren(
     ...facts([
       ["Cluster", broker.cluster],
       ["Broker", broker.node],
+      ...(isClustered() ? [["Controller", broker.controller ?? "none"], ["Peers", peers]] : []),
       ["Version", broker.version],
       ["Running for", time(broker.up_ms)],
       ["Connections", number(broker.connections)],
@@ -148,6 +167,15 @@ function complain(text) {
   find("#problem").hidden = text === "";
 }
 
+function problems({ broker, topics }) {
+  const offline = Object.values(topics).flat().filter((p) => p.leader === null).length;
+  return [
+    !broker.ready && `This node is not ready: ${broker.status}.`,
+    broker.read_only && "The disk is nearly full: produce requests are rejected.",
+    offline > 0 && `Partitions without a leader: ${number(offline)}.`,
+  ].filter(Boolean);
+}
+
 async function ask(path) {
   const answer = await fetch(path);
   if (!answer.ok) throw new Error((await answer.text()).trim() || answer.statusText);
@@ -158,7 +186,7 @@ async function refresh() {
   if (!document.hidden) {
     try {
       state = await ask("state");
-      complain(state.broker.read_only ? "The disk is nearly full: produce requests are rejected." : "");
+      complain(problems(state).join(" "));
       drawAll();
     } catch (error) {
       complain(`The broker does not respond: ${error.message}`);
@@ -174,12 +202,12 @@ let looked = null;
 
 function looker(topic, partition) {
   const button = make("button", { type: "button", "data-key": `look ${topic} ${partition.partition}` }, "Messages");
-  button.disabled = partition.end === partition.start;
+  button.disabled = partition.end !== null && partition.end === partition.start;
   button.addEventListener("click", () => {
     looked = { topic, partition: partition.partition, next: 0 };
     find("#place").textContent = `${topic}, partition ${partition.partition}`;
     find("#messages").showModal();
-    look(Math.max(partition.start, partition.end - PAGE));
+    look(Math.max(partition.start ?? 0, (partition.end ?? 0) - PAGE));
   });
   return button;
 }
