@@ -1,5 +1,7 @@
 //! `sordini serve --http`: what Prometheus, load balancers and dashboards are told.
 
+mod cluster;
+
 use crate::broker::Broker;
 use crate::http;
 use crate::metrics::{HTTP, page, shown};

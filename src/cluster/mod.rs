@@ -1,5 +1,6 @@
 //! `sordini cluster`: a cluster's status, and the commands that operate it.
 
+mod check;
 mod recover;
 mod status;
 
@@ -18,6 +19,9 @@ pub struct ClusterArgs {
 
 #[derive(Debug, Subcommand)]
 enum ClusterCommand {
+    /// Check that the cluster is healthy, or that a node can be stopped; exit code 1 if not
+    #[command(after_help = check::EXAMPLES)]
+    Check(check::CheckArgs),
     /// Continue partitions that have lost their majority, by unclean leader elections
     #[command(after_help = recover::EXAMPLES)]
     Recover(recover::RecoverArgs),
@@ -27,6 +31,7 @@ enum ClusterCommand {
 pub fn run(args: &ClusterArgs) -> Result<()> {
     match &args.command {
         None => status::run(&args.status),
+        Some(ClusterCommand::Check(args)) => check::run(args),
         Some(ClusterCommand::Recover(args)) => recover::run(args),
     }
 }

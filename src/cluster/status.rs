@@ -1,27 +1,24 @@
-//! `sordini cluster`: which nodes there are, what they lead and hold, and what is amiss.
+//! `sordini cluster`: the nodes, what they lead and hold, and the partitions that are unhealthy.
+
+pub mod survey;
 
 use crate::cli::BrokerArg;
 use crate::output::{count, print, table};
 use anyhow::Result;
 use clap::Args;
 use serde_json::{Value, json};
-use sordini_client::RETRY_BACKOFF;
-use sordini_client::check_code;
-use sordini_client::is_disconnected;
-use sordini_client::is_retriable;
-use sordini_wire::message::describe_cluster::DescribeClusterRequest;
-use sordini_wire::message::describe_quorum::{
-    DescribeQuorumPartition, DescribeQuorumRequest, DescribeQuorumTopic, QuorumPartition,
-};
-use sordini_wire::message::list_partition_reassignments::ListPartitionReassignmentsRequest;
-use sordini_wire::message::metadata::MetadataResponsePartition;
-use sordini_wire::primitive::Str;
-use std::collections::BTreeMap;
-use std::thread::sleep;
-use std::time::Instant;
+use survey::{Configs, Node, Partition, Survey};
 
-/// Kafka's name of the log that all nodes vote on.
-const METADATA_TOPIC: &str = "__cluster_metadata";
+/// How many partitions the text names; JSON has all.
+pub const NAMED_MAX: usize = 20;
+
+/// The states of a partition, the worst first: JSON key, text, and test.
+type State = (&'static str, &'static str, fn(&Partition) -> bool);
+const STATES: [State; 3] = [
+    ("without_leader", "without a leader", |partition| partition.leader.is_none()),
+    ("incomplete", "under-replicated", Partition::is_under_replicated),
+    ("moving", "being reassigned", |partition| partition.is_moving),
+];
 
 /// `sordini cluster`
 #[derive(Args, Debug)]
@@ -33,137 +30,127 @@ pub struct StatusArgs {
     broker: BrokerArg,
 }
 
-/// What a node has.
-#[derive(Clone, Debug, Default)]
-struct Node {
-    address: Option<String>,
-    rack: Option<String>,
-    leads: u64,
-    replicas: u64,
-    /// Replicas that lack something.
-    behind: u64,
-    /// What it does with the metadata log.
-    role: &'static str,
-    /// Records of the metadata log that it lacks.
-    lag: Option<i64>,
-}
-
-/// What is amiss with partitions.
-#[derive(Clone, Copy, Debug, Default)]
-struct Amiss {
-    without_leader: u64,
-    incomplete: u64,
-    moving: u64,
-}
-
-/// Runs the command. A cluster that is looked at may just be electing somebody.
+/// Runs the command.
 pub fn run(args: &StatusArgs) -> Result<()> {
-    let until = Instant::now() + args.broker.timeout();
-    loop {
-        match look(args) {
-            Err(why) if (is_disconnected(&why) || is_retriable(&why)) && Instant::now() < until => {
-                sleep(RETRY_BACKOFF);
-            }
-            done => return done,
-        }
-    }
+    let survey = survey::take(&args.broker, Configs::Skip)?;
+    Ok(print(&match args.json {
+        true => format!("{}\n", serde_json::to_string_pretty(&as_json(&survey))?),
+        false => text(&survey),
+    })?)
 }
 
-fn look(args: &StatusArgs) -> Result<()> {
-    let mut cluster = args.broker.connect()?;
-    let described = cluster.call(&DescribeClusterRequest::default())?;
-    let what = || "describe the cluster".to_owned();
-    check_code(described.error_code, described.error_message.as_deref(), what)?;
-    let mut nodes = BTreeMap::<i32, Node>::new();
-    for broker in &described.brokers {
-        let node = nodes.entry(broker.broker_id).or_default();
-        node.address = Some(format!("{}:{}", broker.host, broker.port));
-        node.rack = broker.rack.as_deref().map(str::to_owned);
-    }
-    let mut amiss = Amiss::default();
-    for topic in cluster.metadata(None, false)?.topics {
-        topic.partitions.iter().for_each(|partition| add(&mut nodes, &mut amiss, partition));
-    }
-    let partitions = vec![DescribeQuorumPartition::default()];
-    let topic_name = Str::from(METADATA_TOPIC);
-    let topic = DescribeQuorumTopic { topic_name, partitions, ..DescribeQuorumTopic::default() };
-    let request = DescribeQuorumRequest { topics: vec![topic], ..Default::default() };
-    let quorum = cluster.call_controller(&request)?;
-    check_code(quorum.error_code, quorum.error_message.as_deref(), what)?;
-    quorum.topics.iter().flat_map(|t| &t.partitions).for_each(|p| vote(&mut nodes, p));
-    let moves = cluster.call_controller(&ListPartitionReassignmentsRequest::default())?;
-    check_code(moves.error_code, moves.error_message.as_deref(), what)?;
-    amiss.moving = moves.topics.iter().map(|topic| topic.partitions.len() as u64).sum();
-    if args.json {
-        let shown = json!({
-            "cluster": &*described.cluster_id,
-            "controller": described.controller_id,
-            "nodes": nodes.iter().map(|(id, node)| as_json(*id, node)).collect::<Vec<_>>(),
-            "partitions": { "without_leader": amiss.without_leader,
-                            "incomplete": amiss.incomplete, "moving": amiss.moving },
-        });
-        return Ok(print(&format!("{}\n", serde_json::to_string_pretty(&shown)?))?);
-    }
-    Ok(print(&text(&described.cluster_id, &nodes, amiss))?)
+/// How many partitions a node leads, how many replicas it has, and how many are outside the ISR.
+fn load(survey: &Survey, id: i32) -> [usize; 3] {
+    let own = || survey.partitions.iter().filter(|partition| partition.replicas.contains(&id));
+    let leads = survey.partitions.iter().filter(|partition| partition.leader == Some(id));
+    [leads.count(), own().count(), own().filter(|partition| !partition.isr.contains(&id)).count()]
 }
 
-fn add(nodes: &mut BTreeMap<i32, Node>, amiss: &mut Amiss, of: &MetadataResponsePartition) {
-    match of.leader_id {
-        -1 => amiss.without_leader += 1,
-        leader => nodes.entry(leader).or_default().leads += 1,
-    }
-    amiss.incomplete += u64::from(of.isr_nodes.len() < of.replica_nodes.len());
-    for id in &of.replica_nodes {
-        let node = nodes.entry(*id).or_default();
-        node.replicas += 1;
-        node.behind += u64::from(!of.isr_nodes.contains(id));
-    }
+/// The partitions that are in one of the [`STATES`], each with the index of its worst.
+fn affected(survey: &Survey) -> Vec<(usize, &Partition)> {
+    let state = |partition| Some((STATES.iter().position(|(.., is)| is(partition))?, partition));
+    let mut all: Vec<_> = survey.partitions.iter().filter_map(state).collect();
+    all.sort_by_key(|(state, partition)| (*state, partition.topic.starts_with("__")));
+    all
 }
 
-fn vote(nodes: &mut BTreeMap<i32, Node>, of: &QuorumPartition) {
-    let voters = of.current_voters.iter().map(|replica| (replica, "votes"));
-    let observers = of.observers.iter().map(|replica| (replica, "listens"));
-    for (replica, role) in voters.chain(observers) {
-        let node = nodes.entry(replica.replica_id).or_default();
-        node.role = if replica.replica_id == of.leader_id { "controls" } else { role };
-        let end = replica.log_end_offset;
-        node.lag = (end >= 0).then(|| (of.high_watermark - end).max(0));
+fn number_in(survey: &Survey, (.., is): State) -> usize {
+    survey.partitions.iter().filter(|partition| is(partition)).count()
+}
+
+fn as_json(survey: &Survey) -> Value {
+    let node = |(id, node): (&i32, &Node)| {
+        let [leads, replicas, behind] = load(survey, *id);
+        json!({ "id": id, "address": node.address, "rack": node.rack, "leads": leads,
+                "replicas": replicas, "behind": behind, "metadata": node.role,
+                "metadata_lag": node.lag, "impairment": node.impairment })
+    };
+    let partition = |(state, of): (usize, &Partition)| {
+        json!({ "topic": &*of.topic, "partition": of.index, "state": STATES[state].0,
+                "leader": of.leader, "replicas": of.replicas, "isr": of.isr,
+                "adding": of.adding, "removing": of.removing })
+    };
+    let numbers = STATES.map(|state| (state.0.to_owned(), json!(number_in(survey, state))));
+    let mut numbers = Value::Object(numbers.into_iter().collect());
+    if survey.controller.is_none() {
+        numbers["moving"] = Value::Null; // only a controller lists reassignments
     }
+    json!({
+        "cluster": survey.cluster_id,
+        "controller": survey.controller.unwrap_or(-1),
+        "quorum": survey.controller.is_some(),
+        "nodes": survey.nodes.iter().map(node).collect::<Vec<_>>(),
+        "partitions": numbers,
+        "affected": affected(survey).into_iter().map(partition).collect::<Vec<_>>(),
+    })
 }
 
-fn as_json(id: i32, node: &Node) -> Value {
-    json!({ "id": id, "address": node.address, "rack": node.rack, "leads": node.leads,
-            "replicas": node.replicas, "behind": node.behind, "metadata": node.role,
-            "metadata_lag": node.lag })
-}
-
-fn text(id: &str, nodes: &BTreeMap<i32, Node>, amiss: Amiss) -> String {
+fn text(survey: &Survey) -> String {
     let row = |(id, node): (&i32, &Node)| {
-        vec![
+        let mut row = vec![
             id.to_string(),
             node.address.clone().unwrap_or_else(|| "gone".to_owned()),
             node.rack.clone().unwrap_or_else(|| "-".to_owned()),
-            node.leads.to_string(),
-            node.replicas.to_string(),
-            node.behind.to_string(),
-            node.role.to_owned(),
-            node.lag.map_or_else(|| "-".to_owned(), |lag| lag.to_string()),
+        ];
+        row.extend(load(survey, *id).map(|number| number.to_string()));
+        row.push(node.role.to_owned());
+        row.push(node.lag.map_or_else(|| "-".to_owned(), |lag| lag.to_string()));
+        row
+    };
+    let rows: Vec<Vec<String>> = survey.nodes.iter().map(row).collect();
+    let headings = ["node", "address", "rack", "leads", "replicas", "behind", "metadata", "lag"];
+    let sections = [
+        format!("cluster {}\n", survey.cluster_id),
+        table(&headings, &rows),
+        summary(survey),
+        partitions(survey),
+    ];
+    sections.into_iter().filter(|section| !section.is_empty()).collect::<Vec<_>>().join("\n")
+}
+
+fn summary(survey: &Survey) -> String {
+    let mut lines = Vec::new();
+    if survey.controller.is_none() {
+        lines.push(format!("no metadata quorum: this is the view of {}\n", survey.source));
+    }
+    for (id, node) in &survey.nodes {
+        lines.extend(node.impairment.map(|impairment| format!("node {id} {impairment}\n")));
+    }
+    for state in STATES {
+        if let number @ 1.. = number_in(survey, state) {
+            lines.push(format!("{} {}\n", count(number as u64, "partition"), state.1));
+        }
+    }
+    if survey.hidden_topics > 0 {
+        lines.push(format!("{} hidden by ACLs\n", count(survey.hidden_topics, "topic")));
+    }
+    lines.concat()
+}
+
+fn partitions(survey: &Survey) -> String {
+    let all = affected(survey);
+    let row = |(state, partition): &(usize, &Partition)| {
+        vec![
+            format!("{}-{}", partition.topic, partition.index),
+            partition.leader.map_or_else(|| "-".to_owned(), |leader| leader.to_string()),
+            list(&partition.replicas),
+            list(&partition.isr),
+            STATES[*state].1.to_owned(),
         ]
     };
-    let rows: Vec<Vec<String>> = nodes.iter().map(row).collect();
-    let headings = ["node", "address", "rack", "leads", "replicas", "behind", "metadata", "lag"];
-    let mut text = format!("cluster {id}\n\n{}", table(&headings, &rows));
-    let Amiss { without_leader, incomplete, moving } = amiss;
-    let all = [
-        (without_leader, "without a leader"),
-        (incomplete, "under-replicated"),
-        (moving, "being reassigned"),
-    ];
-    for (number, what) in all.into_iter().filter(|(number, _)| *number > 0) {
-        text.push_str(&format!("\n{} {what}", count(number, "partition")));
+    let rows: Vec<Vec<String>> = all.iter().take(NAMED_MAX).map(row).collect();
+    let text = table(&["partition", "leader", "replicas", "isr", "state"], &rows);
+    match all.len() {
+        0 => String::new(),
+        ..=NAMED_MAX => text,
+        more => format!("{text}and {} more; --json lists all\n", more - NAMED_MAX),
     }
-    if !text.ends_with('\n') {
-        text.push('\n');
+}
+
+/// Node IDs, as `1,2,3`.
+pub fn list(nodes: &[i32]) -> String {
+    match nodes {
+        [] => "-".to_owned(),
+        _ => nodes.iter().map(i32::to_string).collect::<Vec<_>>().join(","),
     }
-    text
 }

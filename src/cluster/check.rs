@@ -1,0 +1,91 @@
+//! `sordini cluster check`: whether a cluster is healthy, or whether a node can be stopped.
+
+mod rules;
+
+use super::status::NAMED_MAX;
+use super::status::survey::{self, Configs};
+use crate::cli::BrokerArg;
+use crate::output::{count, print};
+use anyhow::{Result, ensure};
+use clap::Args;
+use rules::Problem;
+use serde_json::json;
+use std::time::{Duration, Instant};
+
+/// For the help text.
+pub const EXAMPLES: &str = "\
+Examples:
+  sordini cluster check                          name what is down or under-replicated
+  sordini cluster check --wait 300               wait until a restarted node has caught up
+  sordini cluster check --can-stop 2 --wait 300  wait until node 2 can be stopped safely";
+
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// `sordini cluster check`
+#[derive(Args, Debug)]
+pub struct CheckArgs {
+    /// Check instead that the metadata quorum and every partition stay writable without this node
+    #[arg(long, value_name = "NODE")]
+    can_stop: Option<i32>,
+    /// With --can-stop, accept the outage of partitions that need all their replicas: those with
+    /// one or two, or with min.insync.replicas equal to their replication factor
+    #[arg(long, requires = "can_stop")]
+    allow_unavoidable: bool,
+    /// Repeat the check until it passes, for up to this long
+    #[arg(long, value_name = "SECONDS", default_value_t = 0)]
+    wait: u32,
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    broker: BrokerArg,
+}
+
+/// Runs the command. It fails if the check does.
+pub fn run(args: &CheckArgs) -> Result<()> {
+    let problems = wait(args)?;
+    let (passed, failed) = match args.can_stop {
+        Some(id) => (format!("node {id} can be stopped"), format!("node {id} cannot be stopped")),
+        None => ("the cluster is healthy".into(), "the cluster is not healthy".into()),
+    };
+    let printed = print(&match (args.json, problems.is_empty()) {
+        (true, ok) => format!("{:#}\n", json!({ "ok": ok, "problems": problems })),
+        (false, true) => format!("{passed}\n"),
+        (false, false) => text(&problems),
+    });
+    // First, since a closed pipe would end the program with exit code 0.
+    ensure!(problems.is_empty(), "{failed}: {}", count(problems.len() as u64, "problem"));
+    Ok(printed?)
+}
+
+/// The problems of the first check that has none, or of the last one.
+fn wait(args: &CheckArgs) -> Result<Vec<Problem>> {
+    let (until, mut is_announced) = (Instant::now() + Duration::from_secs(args.wait.into()), false);
+    loop {
+        let found = check(args);
+        let is_over = Instant::now() + POLL_INTERVAL >= until;
+        let why = match &found {
+            Ok(problems) if !is_over && !problems.is_empty() => problems[0].message.clone(),
+            Err(error) if !is_over && sordini_client::is_disconnected(error) => error.to_string(),
+            _ => return found,
+        };
+        if !std::mem::replace(&mut is_announced, true) {
+            eprintln!("sordini: {why}; waiting for up to {} s (--wait)", args.wait);
+        }
+        std::thread::sleep(POLL_INTERVAL);
+    }
+}
+
+fn check(args: &CheckArgs) -> Result<Vec<Problem>> {
+    let survey = survey::take(&args.broker, Configs::Read)?;
+    let Some(id) = args.can_stop else { return Ok(rules::health(&survey)) };
+    let known: Vec<i32> = survey.nodes.keys().copied().collect();
+    ensure!(known.contains(&id), "there is no node {id}; the nodes are {known:?}");
+    Ok(rules::stop(&survey, id, args.allow_unavoidable))
+}
+
+fn text(problems: &[Problem]) -> String {
+    let named = problems.iter().take(NAMED_MAX).map(|problem| format!("{}\n", problem.message));
+    let more = problems.len().saturating_sub(NAMED_MAX);
+    named.chain((more > 0).then(|| format!("and {more} more; --json lists all\n"))).collect()
+}
