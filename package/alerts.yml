@@ -1,0 +1,166 @@
+# Prometheus alert rules for Sordini. Scrape each cluster as one job; see docs/monitoring.md.
+groups:
+  - name: sordini-availability
+    rules:
+      - alert: SordiniNodeDown
+        # A target counts as a Sordini node for a day after its last successful scrape.
+        expr: up == 0 and on (job, instance) max_over_time(sordini_uptime_seconds[1d])
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} does not respond to scrapes"
+          description: Restart the node, and stop no other until `sordini cluster check` passes.
+
+      - alert: SordiniPeerUnreachable
+        expr: count by (job, peer) (sordini_peer_up == 0)
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Node {{ $labels.peer }} is unreachable for {{ $value }} of its peers"
+          description: If the node is running, check the network between the peer ports.
+
+      - alert: SordiniNotReady
+        expr: sordini_ready == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is running but not ready"
+          description: Its log and `/ready` say what it waits for.
+
+      - alert: SordiniNoController
+        expr: max by (job) (kafka_controller_kafkacontroller_activecontrollercount) == 0
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.job }} has no metadata quorum"
+          description: Start a majority of the voters. `sordini cluster` shows which are gone.
+
+      - alert: SordiniOfflinePartitions
+        # While there is a controller, the view of a node that is cut off does not count.
+        expr: |
+          max by (job) (
+            kafka_controller_kafkacontroller_offlinepartitionscount
+            and kafka_controller_kafkacontroller_activecontrollercount == 1
+          ) > 0
+          or (
+            max by (job) (kafka_controller_kafkacontroller_offlinepartitionscount) > 0
+            unless max by (job) (kafka_controller_kafkacontroller_activecontrollercount) == 1
+          )
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "Partitions without a leader in {{ $labels.job }}: {{ $value }}"
+          description: "`sordini cluster` names them. Start a majority of their replicas."
+
+  - name: sordini-replication
+    rules:
+      - alert: SordiniUnderMinIsr
+        expr: sum by (job) (kafka_server_replicamanager_underminisrpartitioncount) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Partitions below their minimum ISR in {{ $labels.job }}: {{ $value }}"
+          description: Producers with acks=all fail or wait. `sordini cluster check` names them.
+
+      - alert: SordiniUnderReplicated
+        expr: sum by (job) (kafka_server_replicamanager_underreplicatedpartitions) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Under-replicated partitions in {{ $labels.job }}: {{ $value }}"
+          description: "`sordini cluster` names them, and the nodes that are behind."
+
+      - alert: SordiniFrequentElections
+        # A rolling restart moves each leadership about twice.
+        expr: |
+          sum by (job) (increase(sordini_leader_elections_total[15m]))
+          > 6 * (sum by (job) (kafka_server_replicamanager_leadercount) > 0)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Leaders keep changing in {{ $labels.job }}"
+          description: Look for a node that restarts, an unstable link or a starved CPU.
+
+      - alert: SordiniReassignmentSlow
+        expr: sum by (job) (kafka_server_replicamanager_reassigningpartitions) > 0
+        for: 6h
+        labels: {severity: info}
+        annotations:
+          summary: "Reassignments in {{ $labels.job }} have been running for six hours"
+          description: Check that the target nodes are up, and that the throttle exceeds the load.
+
+  - name: sordini-storage
+    rules:
+      - alert: SordiniDiskFilling
+        expr: sordini_disk_free_bytes / sordini_disk_size_bytes < 0.15
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has {{ $value | humanizePercentage }} of its disk free"
+          description: Lower retention, move replicas away or enlarge the file system.
+
+      - alert: SordiniDiskFull
+        expr: sordini_read_only == 1
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} rejects records because its disk is full"
+          description: Delete topics or records, lower retention or enlarge the file system.
+
+      - alert: SordiniDiskStalled
+        expr: sordini_pending_sync_seconds > 5 or sordini_stalled == 1
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "The disk or the workers of {{ $labels.instance }} hang"
+          description: The node's log names the operation. Check its disk and CPU.
+
+      - alert: SordiniCorruptionFound
+        expr: increase(sordini_corrupt_ranges_total[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has found corrupt records"
+          description: They are repaired from another replica if there is one. Check the disk.
+
+      - alert: SordiniCorruptionUnrepaired
+        expr: sordini_corrupt_records > 0
+        for: 15m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has corrupt records that are not being repaired"
+          description: Start the other replicas. The node's log names the offsets.
+
+  - name: sordini-clients
+    rules:
+      - alert: SordiniRequestErrors
+        # Errors that the cluster causes; clients cause many others in normal operation.
+        expr: |
+          sum by (job, request, error) (rate(kafka_network_requestmetrics_errors_total{
+            error=~"KAFKA_STORAGE_ERROR|NOT_ENOUGH_REPLICAS.*|REQUEST_TIMED_OUT|UNKNOWN_SERVER.*"
+          }[2m])) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.request }} keeps failing with {{ $labels.error }}"
+          description: Run `sordini cluster check`, and read the logs of the nodes.
+
+      - alert: SordiniConsumerStalled
+        # A group without members may be retired, and a lag of 1 may be a transaction marker.
+        expr: |
+          max by (job, consumergroup, topic) (
+            kafka_consumergroup_lag and changes(kafka_consumergroup_current_offset[5m]) == 0
+          ) > 1
+          and on (job, consumergroup) kafka_consumergroup_members > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.consumergroup }} lags on {{ $labels.topic }} and does not advance"
+          description: "`sordini group describe` shows the partitions and their members."
+
+      - alert: SordiniCertificateExpiring
+        expr: sordini_certificate_days_left < 14
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The {{ $labels.listener }} certificate of {{ $labels.instance }} expires soon"
+          description: Replace the keystore file. The node reloads it without a restart.

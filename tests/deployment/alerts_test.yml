@@ -1,0 +1,256 @@
+# `promtool test rules`: each incident fires exactly these alerts. A sample is one minute.
+rule_files: [../../package/alerts.yml]
+evaluation_interval: 30s
+tests:
+  - name: a node dies, and an unrelated target is down
+    interval: 1m
+    input_series:
+      - series: up{job="s", instance="a"}
+        values: 1 0x20
+      - series: sordini_uptime_seconds{job="s", instance="a"}
+        values: 5 stale
+      - series: up{job="other", instance="x"}
+        values: 0x20
+      - series: sordini_peer_up{job="s", instance="b", peer="1"}
+        values: 1 0x20
+      - series: kafka_server_replicamanager_underreplicatedpartitions{job="s", instance="b"}
+        values: 0 4x20
+    promql_expr_test:
+      - expr: &firing count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 3m
+        exp_samples:
+          - {labels: '{alertname="SordiniNodeDown"}', value: 1}
+          - {labels: '{alertname="SordiniPeerUnreachable"}', value: 1}
+      - expr: *firing
+        eval_time: 7m
+        exp_samples:
+          - {labels: '{alertname="SordiniNodeDown"}', value: 1}
+          - {labels: '{alertname="SordiniPeerUnreachable"}', value: 1}
+          - {labels: '{alertname="SordiniUnderReplicated"}', value: 1}
+
+  - name: a quick restart fires nothing
+    interval: 1m
+    input_series:
+      - series: up{job="s", instance="a"}
+        values: 1 0 1x20
+      - series: sordini_uptime_seconds{job="s", instance="a"}
+        values: 5 stale 1+60x20
+      - series: sordini_peer_up{job="s", instance="b", peer="1"}
+        values: 1 0 1x20
+      - series: sordini_ready{job="s", instance="a"}
+        values: 1 stale 0 1x20
+      - series: kafka_server_replicamanager_underreplicatedpartitions{job="s", instance="b"}
+        values: 0 4 4 0x20
+      - series: sordini_leader_elections_total{job="s", instance="b"}
+        values: 0 10 20x20
+      - series: kafka_server_replicamanager_leadercount{job="s", instance="b"}
+        values: 10x20
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 1m30s
+        exp_samples: []
+      - expr: *firing
+        eval_time: 3m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 10m
+        exp_samples: []
+
+  - name: the quorum is lost
+    interval: 1m
+    input_series:
+      - series: kafka_controller_kafkacontroller_activecontrollercount{job="s", instance="a"}
+        values: 1 0x20
+      - series: kafka_controller_kafkacontroller_offlinepartitionscount{job="s", instance="a"}
+        values: 0 9x20
+      - series: sordini_ready{job="s", instance="a"}
+        values: 1 0x20
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 2m
+        exp_samples:
+          - {labels: '{alertname="SordiniNoController"}', value: 1}
+          - {labels: '{alertname="SordiniOfflinePartitions"}', value: 1}
+      - expr: *firing
+        eval_time: 7m
+        exp_samples:
+          - {labels: '{alertname="SordiniNoController"}', value: 1}
+          - {labels: '{alertname="SordiniNotReady"}', value: 1}
+          - {labels: '{alertname="SordiniOfflinePartitions"}', value: 1}
+
+  - name: a node that is cut off sees no leaders, but the controller does
+    interval: 1m
+    input_series:
+      - series: kafka_controller_kafkacontroller_activecontrollercount{job="s", instance="a"}
+        values: 1x20
+      - series: kafka_controller_kafkacontroller_offlinepartitionscount{job="s", instance="a"}
+        values: 0x20
+      - series: kafka_controller_kafkacontroller_activecontrollercount{job="s", instance="b"}
+        values: 0x20
+      - series: kafka_controller_kafkacontroller_offlinepartitionscount{job="s", instance="b"}
+        values: 9x20
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 5m
+        exp_samples: []
+
+  - name: partitions are offline or below their minimum ISR
+    interval: 1m
+    input_series:
+      - series: kafka_controller_kafkacontroller_activecontrollercount{job="s", instance="a"}
+        values: 1x20
+      - series: kafka_controller_kafkacontroller_offlinepartitionscount{job="s", instance="a"}
+        values: 1x20
+      - series: kafka_server_replicamanager_underminisrpartitioncount{job="s", instance="a"}
+        values: 2x20
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 2m
+        exp_samples:
+          - {labels: '{alertname="SordiniOfflinePartitions"}', value: 1}
+          - {labels: '{alertname="SordiniUnderMinIsr"}', value: 1}
+
+  - name: leaders keep changing
+    interval: 1m
+    input_series:
+      - series: sordini_leader_elections_total{job="s", instance="a"}
+        values: 0+10x30
+      - series: kafka_server_replicamanager_leadercount{job="s", instance="a"}
+        values: 10x30
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 5m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="SordiniFrequentElections"}', value: 1}
+
+  - name: a reassignment does not end
+    interval: 1m
+    input_series:
+      - series: kafka_server_replicamanager_reassigningpartitions{job="s", instance="a"}
+        values: 1x400
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 5h
+        exp_samples: []
+      - expr: *firing
+        eval_time: 6h5m
+        exp_samples:
+          - {labels: '{alertname="SordiniReassignmentSlow"}', value: 1}
+
+  - name: a disk fills up
+    interval: 1m
+    input_series:
+      - series: sordini_disk_size_bytes{job="s", instance="a"}
+        values: 100x20
+      - series: sordini_disk_free_bytes{job="s", instance="a"}
+        values: 50 10x20
+      - series: sordini_read_only{job="s", instance="a"}
+        values: 0x9 1x9
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 3m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 8m
+        exp_samples:
+          - {labels: '{alertname="SordiniDiskFilling"}', value: 1}
+      - expr: *firing
+        eval_time: 12m
+        exp_samples:
+          - {labels: '{alertname="SordiniDiskFilling"}', value: 1}
+          - {labels: '{alertname="SordiniDiskFull"}', value: 1}
+
+  - name: a sync hangs
+    interval: 1m
+    input_series:
+      - series: sordini_pending_sync_seconds{job="s", instance="a"}
+        values: 0.1 0.1 30+60x5
+      - series: sordini_stalled{job="s", instance="a"}
+        values: 0x7
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 1m30s
+        exp_samples: []
+      - expr: *firing
+        eval_time: 3m
+        exp_samples:
+          - {labels: '{alertname="SordiniDiskStalled"}', value: 1}
+
+  - name: corrupt records are found and not repaired
+    interval: 1m
+    input_series:
+      - series: sordini_corrupt_ranges_total{job="s", instance="a"}
+        values: 0 1x90
+      - series: sordini_corrupt_records{job="s", instance="a"}
+        values: 0 50x90
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 2m
+        exp_samples:
+          - {labels: '{alertname="SordiniCorruptionFound"}', value: 1}
+      - expr: *firing
+        eval_time: 80m
+        exp_samples:
+          - {labels: '{alertname="SordiniCorruptionUnrepaired"}', value: 1}
+
+  - name: errors that clients cause are ignored
+    interval: 1m
+    input_series:
+      - series: >-
+          kafka_network_requestmetrics_errors_total{
+          job="s", instance="a", request="Fetch", error="NOT_LEADER_OR_FOLLOWER"}
+        values: 0+9x20
+      - series: >-
+          kafka_network_requestmetrics_errors_total{
+          job="s", instance="a", request="Produce", error="NOT_ENOUGH_REPLICAS"}
+        values: 0x9 1+9x20
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 9m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 18m
+        exp_samples:
+          - {labels: '{alertname="SordiniRequestErrors"}', value: 1}
+
+  - name: a consumer lags while it advances, then stops
+    interval: 1m
+    input_series:
+      - series: >-
+          kafka_consumergroup_lag{
+          job="s", instance="a", consumergroup="g", topic="t", partition="0"}
+        values: 500x60
+      - series: >-
+          kafka_consumergroup_current_offset{
+          job="s", instance="a", consumergroup="g", topic="t", partition="0"}
+        values: 0+10x20 200x40
+      - series: kafka_consumergroup_members{job="s", instance="a", consumergroup="g"}
+        values: 1x45 0x15
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 20m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 40m
+        exp_samples:
+          - {labels: '{alertname="SordiniConsumerStalled"}', value: 1}
+      - expr: *firing
+        eval_time: 50m
+        exp_samples: []
+
+  - name: a certificate expires
+    interval: 1m
+    input_series:
+      - series: sordini_certificate_days_left{job="s", instance="a", listener="SSL"}
+        values: 14x9 13x9
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 9m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 17m
+        exp_samples:
+          - {labels: '{alertname="SordiniCertificateExpiring"}', value: 1}
