@@ -303,6 +303,10 @@ fn goes_on(format: u32, name: &str) {
     drop(nodes); // kill -9
     let nodes = Nodes::start(&dirs);
     verify(&nodes, &manifest);
+    // An existing directory keeps its feature level until the operator raises it.
+    assert!(
+        nodes.run("cluster features --upgrade", "").contains("Raised the feature level from 1")
+    );
     write_on(&nodes, &mut manifest);
     nodes.stop();
     check();
@@ -360,7 +364,7 @@ fn an_old_directory_survives_power_failures_in_the_simulator() {
 }
 
 /// All files below a directory but `.lock`.
-fn contents(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+pub fn contents(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     let mut files = BTreeMap::new();
     for entry in fs::read_dir(dir).expect("a directory").map(|entry| entry.expect("an entry")) {
         let path = entry.path();

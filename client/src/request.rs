@@ -8,7 +8,7 @@ use sordini_wire::message::{
     describe_quorum, describe_user_scram_credentials, elect_leaders, end_txn, fetch,
     find_coordinator, heartbeat, incremental_alter_configs, init_producer_id, join_group,
     leave_group, list_groups, list_offsets, list_partition_reassignments, metadata, offset_commit,
-    offset_fetch, produce, sasl_authenticate, sasl_handshake, sync_group,
+    offset_fetch, produce, sasl_authenticate, sasl_handshake, sync_group, update_features,
 };
 
 /// A request that the client can send.
@@ -58,6 +58,7 @@ pairs! {
     offset_fetch: OffsetFetchRequest => OffsetFetchResponse;
     produce: ProduceRequest => ProduceResponse;
     sync_group: SyncGroupRequest => SyncGroupResponse;
+    update_features: UpdateFeaturesRequest => UpdateFeaturesResponse;
     sasl_handshake: SaslHandshakeRequest => SaslHandshakeResponse;
     sasl_authenticate: SaslAuthenticateRequest => SaslAuthenticateResponse;
     describe_user_scram_credentials: DescribeUserScramCredentialsRequest => DescribeUserScramCredentialsResponse;

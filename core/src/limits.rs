@@ -52,8 +52,6 @@ pub struct Limits {
     pub compaction_keys_max: usize,
     /// Bytes that a cleaning reads at a time.
     pub compaction_piece_bytes: u64,
-    /// The node supports no higher feature level, like an earlier release (`feature.level.max`).
-    pub feature_level_max: u16,
 }
 
 /// What a fresh broker uses.
@@ -82,7 +80,6 @@ pub const DEFAULT: Limits = Limits {
     compaction_keys_max: usize::MAX,
     // What is found in it is taken into the table at once, in some 100 us.
     compaction_piece_bytes: 256 * 1024,
-    feature_level_max: u16::MAX,
 };
 
 impl Default for Limits {

@@ -14,6 +14,7 @@ pub mod incarnations;
 pub mod propagation;
 mod record_id;
 pub mod relaxed;
+pub mod releases;
 pub mod replicas;
 pub mod tables;
 mod weight;
@@ -184,6 +185,8 @@ pub struct Ledger {
     pub is_cluster: bool,
     /// The nodes, as their operator sees them.
     pub fleet: fleet::Fleet,
+    /// What is installed on its machines.
+    pub releases: releases::Releases,
     /// The replicas of each partition at rest, with its name.
     pub replicas: Vec<(String, Vec<replicas::ReplicaState>)>,
     /// Whether followers serve readers: they may not know yet where a log ends.

@@ -244,6 +244,12 @@ pub const REQUESTS: &[Request] = &[
         ],
     },
     Request {
+        api: "AlterReplicaLogDirs",
+        varied: &[],
+        fixed: &[(FOR_BROKERS, "dirs dirs.path dirs.topics dirs.topics.name \
+                                dirs.topics.partitions")],
+    },
+    Request {
         api: "DescribeLogDirs",
         varied: &[("look", "topics.partitions")],
         fixed: &[(ONE_TOPIC, "topics topics.topic")],
@@ -299,6 +305,13 @@ pub const REQUESTS: &[Request] = &[
     },
     Request { api: "DescribeQuorum", varied: &[], fixed: &[(FOR_BROKERS, "topics topics.topic_name topics.partitions topics.partitions.partition_index")] },
     Request {
+        api: "UpdateFeatures",
+        varied: &[("features", "timeout_ms validate_only feature_updates feature_updates.feature \
+                                feature_updates.max_version_level feature_updates.allow_downgrade \
+                                feature_updates.upgrade_type")],
+        fixed: &[],
+    },
+    Request {
         api: "DescribeCluster",
         varied: &[("look", "include_cluster_authorized_operations endpoint_type include_fenced_brokers")],
         fixed: &[],
@@ -328,6 +341,7 @@ pub const REQUESTS: &[Request] = &[
         varied: &[],
         fixed: &[(TESTED_BESIDE, "group_ids"), (NO_SECURITY, "include_authorized_operations")],
     },
+    Request { api: "ListConfigResources", varied: &[], fixed: &[(FOR_BROKERS, "resource_types")] },
     Request {
         api: "DescribeTopicPartitions",
         varied: &[("look", "response_partition_limit cursor.partition_index")],

@@ -1,6 +1,7 @@
 //! `sordini cluster`: a cluster's status, and the commands that operate it.
 
 mod check;
+mod features;
 mod recover;
 mod status;
 
@@ -25,6 +26,9 @@ enum ClusterCommand {
     /// Continue partitions that have lost their majority, by unclean leader elections
     #[command(after_help = recover::EXAMPLES)]
     Recover(recover::RecoverArgs),
+    /// Show the feature level, or raise it after a rolling upgrade
+    #[command(after_help = features::EXAMPLES)]
+    Features(features::FeaturesArgs),
 }
 
 /// Runs the command.
@@ -33,5 +37,6 @@ pub fn run(args: &ClusterArgs) -> Result<()> {
         None => status::run(&args.status),
         Some(ClusterCommand::Check(args)) => check::run(args),
         Some(ClusterCommand::Recover(args)) => recover::run(args),
+        Some(ClusterCommand::Features(args)) => features::run(args),
     }
 }

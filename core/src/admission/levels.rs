@@ -3,12 +3,16 @@
 //! A peer is refused unless it supports the committed level. A level that is only proposed may
 //! still be lost, so it merely keeps the metadata log from such a peer ([`Env::can_read_metadata`]).
 
+use super::Admission;
 use crate::base::ConnId;
 use crate::env::{Env, TurnContext};
-use crate::metadata::{FeatureLevel, LevelRange};
+use crate::metadata::{FeatureLevel, LevelRange, batch_level};
 use crate::peers::frame::{Frame, Handshake, Levels};
 use crate::seam::Fact;
+use sordini_log::LogId;
 use sordini_raft::NodeId;
+use sordini_wire::batch::{self, Batch};
+use std::collections::BTreeSet;
 
 /// The frame that tells a peer this node's levels.
 pub(super) fn offer(env: &Env) -> Frame {
@@ -31,6 +35,8 @@ pub(super) fn check_peer(
     };
     env.peers.send_handshake(node, &offer(env));
     env.peers.refuse(conn, why);
+    // Otherwise it would still be sent what was meant for its previous process.
+    env.peers.disconnect(node);
     false
 }
 
@@ -60,14 +66,42 @@ pub(super) fn stop_if_unsupported(env: &Env, ctx: &mut TurnContext<'_>, by: Node
     }
 }
 
-/// The level was raised: disconnects peers that were rolled back meanwhile, and tells them why.
+/// The level was raised: tells all peers, and disconnects those that were rolled back meanwhile.
 pub(crate) fn enforce_level(env: &mut Env) {
     let level = env.metadata.feature_level();
     for node in env.peers.nodes().collect::<Vec<_>>() {
+        env.peers.send_handshake(node, &offer(env));
         if env.peers.levels_of(node).is_some_and(|levels| !levels.contains(level)) {
-            env.peers.send_handshake(node, &offer(env));
             env.peers.disconnect(node);
         }
+    }
+}
+
+/// Whether a frame has nothing that `feature.level.max` excludes. The sender may not know yet that
+/// this node has restarted with that key.
+pub(crate) fn is_supported(env: &Env, frame: &Frame) -> bool {
+    let max = env.supported_levels().max;
+    let Frame::Log { log: LogId::METADATA, batches, .. } = frame else { return true };
+    let is_above = |batch: Batch| batch_level(&batch).is_some_and(|level| level > max);
+    max == FeatureLevel::LATEST
+        || !batch::split(batches.clone()).unwrap_or_default().into_iter().any(is_above)
+}
+
+impl Admission {
+    /// Warns once of each peer that is kept from the metadata log by a level that is not committed.
+    pub(super) fn warn_of_rollbacks(&mut self, env: &Env, ctx: &mut TurnContext<'_>) {
+        let is_excluded =
+            |node: &NodeId| env.peers.is_alive(*node) && !env.can_read_metadata(*node);
+        let excluded: BTreeSet<NodeId> = env.peers.nodes().filter(is_excluded).collect();
+        for node in excluded.difference(&self.rolled_back) {
+            ctx.facts.push(Fact::Warning(format!(
+                "node {} does not support feature level {}, which is being set, so it gets no \
+                 metadata from this node: upgrade it",
+                node.0,
+                env.metadata.drafted_level()
+            )));
+        }
+        self.rolled_back = excluded;
     }
 }
 

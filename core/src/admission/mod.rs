@@ -11,7 +11,7 @@ mod levels;
 pub use crate::env::UNSUPPORTED_LEVEL;
 pub use fencing::CONFLICT;
 pub(crate) use fencing::diverged_metadata;
-pub(crate) use levels::enforce_level;
+pub(crate) use levels::{enforce_level, is_supported};
 
 use crate::base::ConnId;
 use crate::env::{Env, TurnContext};
@@ -52,6 +52,8 @@ pub(crate) struct Admission {
     is_intact: BTreeMap<NodeId, bool>,
     /// Peers whose directories conflict with this one, and the ticks since that was last seen.
     conflicts: BTreeMap<NodeId, (Conflict, u16)>,
+    /// Peers that do not support a feature level that is proposed.
+    rolled_back: BTreeSet<NodeId>,
 }
 
 impl Admission {
@@ -212,6 +214,7 @@ impl Admission {
         ticks: u64,
     ) {
         self.age_conflicts();
+        self.warn_of_rollbacks(env, ctx);
         if !env.peers.is_admitted {
             let is_quorum = replicas.metadata_replicas().is_quorum(|id| id.node == env.me());
             let counts = is_quorum || !self.accepted_by.is_empty();

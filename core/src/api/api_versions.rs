@@ -3,14 +3,14 @@
 //! 1: throttle time. 3: flexible; the client names its software (KIP-511), features (KIP-584). 4: features with minimum 0 (KIP-1022).
 //! 5: a client that has reached another broker than it wanted hears REBOOTSTRAP_REQUIRED (KIP-1242).
 //!
-//! The one feature is `transaction.version`: by it clients know that each transaction has an epoch of
-//! its own (KIP-890).
+//! Of the features, only `sordini.version` can change. Kafka's tell clients what they may rely on.
 //!
 //! The answer's header is always version 0, and a version that the broker does not know is answered in
 //! version 0 with UNSUPPORTED_VERSION and the range that it does know: the client cannot know better before.
 
 use super::{Stop, TABLE};
 use crate::base::Call;
+use crate::metadata::FeatureLevel;
 use crate::node::{Node, TurnContext};
 use crate::txn::OWN_EPOCHS;
 use crate::waits::Served;
@@ -22,6 +22,20 @@ use sordini_wire::primitive::Str;
 
 /// The API key.
 pub const KEY: i16 = 18;
+
+/// Kafka's features that Sordini has, each at one level.
+pub(super) const FIXED_FEATURES: [(&str, i16); 3] = [
+    // The consumer group protocol (KIP-848).
+    ("group.version", 1),
+    // 4.3-IV0. Tools derive the Kafka release from it; it says nothing about stored formats.
+    ("metadata.version", 30),
+    // Each transaction has an epoch of its own (KIP-890).
+    ("transaction.version", OWN_EPOCHS),
+];
+
+/// Kafka's other features. They are not advertised, which means level 0.
+pub(super) const DISABLED_FEATURES: [&str; 4] =
+    ["eligible.leader.replicas.version", "kraft.version", "share.version", "streams.version"];
 
 /// Serves a request.
 pub fn handle(
@@ -46,28 +60,36 @@ pub fn handle(
     let answer = if let Some(code) = refused {
         ApiVersionsResponse { error_code: code.0, ..ApiVersionsResponse::default() }
     } else {
-        let name = Str::of("transaction.version");
-        // Clients from before version 4 end when they hear of a feature that can be off.
-        let (first, last) = (i16::from(call.version < 4), OWN_EPOCHS);
-        ApiVersionsResponse {
-            api_keys: all(),
-            supported_features: vec![SupportedFeatureKey {
-                name: name.clone(),
-                min_version: first,
-                max_version: last,
-                ..Default::default()
-            }],
-            finalized_features_epoch: 0,
-            finalized_features: vec![FinalizedFeatureKey {
-                name,
-                max_version_level: last,
-                min_version_level: last,
-                ..Default::default()
-            }],
-            ..ApiVersionsResponse::default()
-        }
+        describe(node)
     };
     Ok(Served::now(answer))
+}
+
+fn describe(node: &Node) -> ApiVersionsResponse {
+    let (range, level) = (node.env().supported_levels(), node.metadata().feature_level());
+    let own = (FeatureLevel::NAME, [range.min, range.max, level].map(|level| level.0 as i16));
+    let fixed = FIXED_FEATURES.map(|(name, level)| (name, [level; 3]));
+    let mut response = ApiVersionsResponse {
+        api_keys: all(),
+        // Clients keep the features with the highest epoch.
+        finalized_features_epoch: i64::from(level.0 - FeatureLevel::BASE.0),
+        ..ApiVersionsResponse::default()
+    };
+    for (name, [min_version, max_version, level]) in fixed.into_iter().chain([own]) {
+        response.supported_features.push(SupportedFeatureKey {
+            name: Str::of(name),
+            min_version,
+            max_version,
+            ..Default::default()
+        });
+        response.finalized_features.push(FinalizedFeatureKey {
+            name: Str::of(name),
+            max_version_level: level,
+            min_version_level: level,
+            ..Default::default()
+        });
+    }
+    response
 }
 
 /// Answers a version that is not known.

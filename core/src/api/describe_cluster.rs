@@ -1,11 +1,16 @@
 //! DescribeCluster (key 60, versions 0-2): which cluster this is, and of which brokers (KIP-700).
 //!
-//! 1: the asker says which kind of endpoint it means (KIP-919). 2: fenced brokers may be asked for; there are none.
+//! 1: the asker says which kind of endpoint it means (KIP-919). 2: fenced brokers may be asked for.
+//! Those are the registered nodes that are down, at their last known address if there is one.
 //! Refused: controllers (MISMATCHED_ENDPOINT_TYPE), any other kind (UNSUPPORTED_ENDPOINT_TYPE).
 
+use super::Stop;
 use super::metadata::NOT_ASKED;
 use super::refusal::Refusal;
+use crate::base::Call;
 use crate::metadata::draft::{Admin, Broker};
+use crate::node::{Node, TurnContext};
+use crate::waits::Served;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::describe_cluster::{
     DescribeClusterBroker, DescribeClusterRequest, DescribeClusterResponse,
@@ -15,8 +20,31 @@ use sordini_wire::primitive::Str;
 const BROKERS: i8 = 1;
 const CONTROLLERS: i8 = 2;
 
-/// The answer to a request.
-pub fn answer(admin: &Admin<'_>, request: &DescribeClusterRequest) -> DescribeClusterResponse {
+/// Serves a request.
+pub fn handle(
+    node: &mut Node,
+    ctx: &mut TurnContext<'_>,
+    _call: Call,
+    request: DescribeClusterRequest,
+) -> Result<Served, Stop> {
+    let response = node.read_metadata(ctx, |admin| answer(admin, &request));
+    let mut response = response.expect("it asks for no change");
+    if request.include_fenced_brokers && response.error_code == 0 {
+        for id in node.metadata().nodes().keys() {
+            let Err(at) = response.brokers.binary_search_by_key(&id.0, |b| b.broker_id) else {
+                continue;
+            };
+            let known = node.peers().recent_broker(*id, ctx.request.listener, u32::MAX);
+            let unknown =
+                || DescribeClusterBroker { broker_id: id.0, port: -1, ..Default::default() };
+            let fenced = known.map_or_else(unknown, broker);
+            response.brokers.insert(at, DescribeClusterBroker { is_fenced: true, ..fenced });
+        }
+    }
+    Ok(Served::now(response))
+}
+
+fn answer(admin: &Admin<'_>, request: &DescribeClusterRequest) -> DescribeClusterResponse {
     match request.endpoint_type {
         BROKERS => described(admin, request),
         CONTROLLERS => refused(Refusal::new(

@@ -5,6 +5,8 @@
 //!
 //! By time: the first record whose timestamp is at least the one asked for, exact inside the batch. A special
 //! timestamp that the request's version does not know yet is UNSUPPORTED_VERSION, a partition that is named twice INVALID_REQUEST.
+//!
+//! Followers respond to replica id -2, which debugging tools send, from what they know is committed.
 
 use super::Stop;
 use crate::acl::{Kind, Operation};
@@ -25,6 +27,8 @@ use sordini_wire::message::list_offsets::{
 use sordini_wire::primitive::Str;
 use std::collections::{BTreeMap, BTreeSet};
 
+/// The replica id of a request that any replica serves.
+const DEBUGGING: i32 = -2;
 /// The end of what may be read.
 const LATEST: i64 = -1;
 /// The start of the log.
@@ -60,6 +64,7 @@ pub fn handle(
     }
     // Clients that say nothing of it send 0.
     let due = (request.timeout_ms > 0).then(|| super::due(ctx, request.timeout_ms));
+    let is_debugging = request.replica_id == DEBUGGING;
     let mut shape = Shape::default();
     let mut slots = Vec::new();
     for topic in request.topics {
@@ -78,9 +83,14 @@ pub fn handle(
             let ready = match (twice, request.isolation_level) {
                 _ if !may_see => Err(failed(ErrorCode::TOPIC_AUTHORIZATION_FAILED)),
                 (true, _) => Err(failed(ErrorCode::INVALID_REQUEST)),
-                (_, 0 | 1) => {
-                    ask(node, call.version, &topic.name, &asked, &request.isolation_level)
-                }
+                (_, 0 | 1) => ask(
+                    node,
+                    call.version,
+                    &topic.name,
+                    &asked,
+                    &request.isolation_level,
+                    is_debugging,
+                ),
                 _ => Err(failed(ErrorCode::UNKNOWN_SERVER_ERROR)),
             };
             let ready = match ready {
@@ -133,6 +143,7 @@ fn ask(
     topic: &str,
     asked: &ListOffsetsPartition,
     isolation_level: &i8,
+    is_debugging: bool,
 ) -> Result<Search, ListOffsetsPartitionResponse> {
     if known_since(asked.timestamp).is_none_or(|since| version < since) {
         return Err(failed(ErrorCode::UNSUPPORTED_VERSION));
@@ -143,7 +154,7 @@ fn ask(
             false => ErrorCode::NOT_LEADER_OR_FOLLOWER,
         })
     })?;
-    if !node.leads(log) {
+    if !(node.leads(log) || is_debugging && node.follows(log)) {
         return Err(failed(ErrorCode::NOT_LEADER_OR_FOLLOWER));
     }
     let partition = node.partition(log);

@@ -8,8 +8,8 @@ pub mod add_partitions_to_txn;
 pub mod alter_client_quotas;
 pub mod alter_configs;
 pub mod alter_partition_reassignments;
+pub mod alter_replica_log_dirs;
 pub mod alter_user_scram_credentials;
-
 pub mod api_versions;
 pub mod consumer_group_describe;
 pub mod consumer_group_heartbeat;
@@ -40,6 +40,7 @@ pub mod incremental_alter_configs;
 pub mod init_producer_id;
 pub mod join_group;
 pub mod leave_group;
+pub mod list_config_resources;
 pub mod list_groups;
 pub mod list_offsets;
 pub mod list_partition_reassignments;
@@ -57,6 +58,7 @@ pub mod sync_group;
 pub mod transactions;
 pub mod txn_offset_commit;
 pub mod unregister_broker;
+pub mod update_features;
 pub mod write_txn_markers;
 
 use crate::acl::{Asks, Kind, Operation};
@@ -277,6 +279,8 @@ pub const TABLE: &[Row] = rows! {
         => administered |a, r, _| describe_configs::answer(a, r);
     33 "AlterConfigs" 0..=2, 0..=2, [AlterConfigs Topic, AlterConfigs Cluster, AlterConfigs Group]
         => changed |a, r, _| alter_configs::answer(a, r);
+    34 "AlterReplicaLogDirs" 1..=2, 1..=2, [Alter Cluster]
+        => administered |a, r, _| alter_replica_log_dirs::answer(a, r);
     35 "DescribeLogDirs" 1..=5, 1..=5, [Describe Cluster]
         => administered |a, r, _| describe_log_dirs::answer(a, r);
     36 "SaslAuthenticate" 0..=2, 0..=2, []
@@ -305,8 +309,10 @@ pub const TABLE: &[Row] = rows! {
         => changed |a, r, _| alter_user_scram_credentials::answer(a, r);
     55 "DescribeQuorum" 0..=2, 0..=2, [Describe Cluster]
         => decoded describe_quorum::handle;
+    57 "UpdateFeatures" 0..=2, 0..=2, [Alter Cluster]
+        => decoded update_features::handle;
     60 "DescribeCluster" 0..=2, 0..=2, [Describe Cluster]
-        => administered |a, r, _| describe_cluster::answer(a, r);
+        => decoded describe_cluster::handle;
     61 "DescribeProducers" 0..=0, 0..=0, [Read Topic]
         => decoded describe_producers::handle;
     64 "UnregisterBroker" 0..=0, 0..=0, [Alter Cluster]
@@ -319,6 +325,8 @@ pub const TABLE: &[Row] = rows! {
         => decoded consumer_group_heartbeat::handle;
     69 "ConsumerGroupDescribe" 0..=1, 0..=1, [Describe Group, Describe Topic]
         => decoded consumer_group_describe::handle;
+    74 "ListConfigResources" 0..=1, 0..=1, [DescribeConfigs Cluster]
+        => administered |a, r, v| list_config_resources::answer(a, r, v);
     75 "DescribeTopicPartitions" 0..=0, 0..=0, [Describe Topic]
         => administered |a, r, _| describe_topic_partitions::answer(a, r);
 };

@@ -94,6 +94,8 @@ pub struct BrokerConfig {
     pub caps: Caps,
     /// What holds for groups.
     pub groups: GroupSettings,
+    /// `feature.level.max`.
+    pub feature_level_max: u16,
     /// `journal.bytes`.
     pub journal_bytes: u64,
     /// `journal.file.bytes`.
@@ -331,6 +333,7 @@ impl BrokerConfig {
                 segment_bytes: number("offsets.topic.segment.bytes"),
                 consumer: ConsumerSettings::read(value),
             },
+            feature_level_max: number("feature.level.max") as u16,
             journal_bytes: number("journal.bytes") as u64,
             journal_file_bytes: small("journal.file.bytes"),
             given,

@@ -10,7 +10,7 @@ pub const UNSUPPORTED_LEVEL: &str = "unsupported feature level";
 impl Env {
     /// The levels that this node supports.
     pub(crate) fn supported_levels(&self) -> LevelRange {
-        let max = FeatureLevel(self.limits.feature_level_max);
+        let max = FeatureLevel(self.config.feature_level_max);
         let max = max.clamp(FeatureLevel::BASE, FeatureLevel::LATEST);
         LevelRange { min: FeatureLevel::BASE, max }
     }

@@ -5,6 +5,7 @@
 //! the committed metadata. See `docs/rolling-upgrades.md`.
 
 use super::{Admin, Committed, Metadata, MetadataRecord, RecordError};
+use sordini_wire::batch::Batch;
 use std::fmt;
 
 /// A feature level. It never decreases.
@@ -12,6 +13,8 @@ use std::fmt;
 pub struct FeatureLevel(pub u16);
 
 impl FeatureLevel {
+    /// The feature's name in ApiVersions and UpdateFeatures.
+    pub const NAME: &str = "sordini.version";
     /// The level of a metadata log that names none, and of a peer that offers none.
     pub const BASE: FeatureLevel = FeatureLevel(1);
     /// The level is stored, in a record and in version 2 of the metadata section.
@@ -137,6 +140,12 @@ impl MetadataRecord {
             _ => FeatureLevel::LATEST,
         }
     }
+}
+
+/// The highest level among the readable records of a batch of the metadata log.
+pub(crate) fn batch_level(batch: &Batch) -> Option<FeatureLevel> {
+    let values = batch.records(batch.bytes().len()).ok()?.filter_map(|record| record.ok()?.value);
+    values.filter_map(|value| Some(MetadataRecord::decode(&value).ok()?.level())).max()
 }
 
 impl Admin<'_> {

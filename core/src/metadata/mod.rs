@@ -25,6 +25,7 @@ mod tests;
 pub use committed::Committed;
 pub use draft::{Admin, Draft, Drafted, PartitionFacts};
 pub use effects::Effect;
+pub(crate) use features::batch_level;
 pub use features::{FeatureLevel, LevelRange};
 pub use members::Member;
 pub use records::{MetadataRecord, RecordError};

@@ -1,6 +1,7 @@
 //! Routes the frames of other nodes to the components.
 
 use super::Node;
+use crate::admission::is_supported;
 use crate::base::{ConnId, RequestId};
 use crate::controller::forwarding::ForwardedRequest;
 use crate::env::TurnContext;
@@ -215,6 +216,7 @@ impl Node {
                     self.learn_voters(ctx, members);
                 }
             }
+            _ if !is_supported(&self.env, &frame) => {}
             _ if is_announcement || self.env.peers.is_admitted => {
                 self.route_frame(ctx, conn, from, frame)
             }

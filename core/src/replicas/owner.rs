@@ -2,7 +2,7 @@
 
 use super::Replicas;
 use crate::env::{Env, Stage, TurnContext};
-use crate::metadata::{Committed, FeatureLevel, Metadata, MetadataRecord};
+use crate::metadata::{Committed, FeatureLevel, Metadata, MetadataRecord, batch_level};
 use crate::partition::hard_state::Kept;
 use crate::peers::history::History;
 use crate::seam::Fact;
@@ -25,7 +25,7 @@ impl Replicas {
             return;
         }
         let Some(found) = self.storage.recovering() else { return };
-        ctx.facts.extend(refusal(env, found).map(Fact::Fatal));
+        ctx.facts.extend(refusal(env, found).or_else(|| unsupported(env, found)).map(Fact::Fatal));
         self.is_owner_checked = true;
     }
 }
@@ -35,13 +35,6 @@ fn refusal(env: &Env, found: &Recovered) -> Option<String> {
         && let Some(id) = cluster_id(found).filter(|id| id != wanted)
     {
         return Some(other_cluster(&id, wanted));
-    }
-    let supported = env.supported_levels().max;
-    // What is above this build's own levels does not parse.
-    if supported < FeatureLevel::LATEST
-        && let Some(level) = stored_level(found).filter(|level| *level > supported)
-    {
-        return Some(env.unsupported_level("the data directory", level));
     }
     let logs = found.logs.iter();
     let states: BTreeMap<LogId, Kept> =
@@ -101,6 +94,13 @@ fn cluster_id(found: &Recovered) -> Option<String> {
     }
 }
 
+/// Refuses a level above `feature.level.max`. One above this build's levels does not parse.
+fn unsupported(env: &Env, found: &Recovered) -> Option<String> {
+    let max = Some(env.supported_levels().max).filter(|max| *max < FeatureLevel::LATEST)?;
+    let level = stored_level(found).filter(|level| *level > max)?;
+    Some(env.unsupported_level("the data directory", level))
+}
+
 /// The highest feature level in the checkpoint and the journal, committed or not.
 fn stored_level(found: &Recovered) -> Option<FeatureLevel> {
     let saved = found.sections.iter().filter(|section| section.name == section::METADATA);
@@ -108,10 +108,7 @@ fn stored_level(found: &Recovered) -> Option<FeatureLevel> {
         saved.filter_map(|s| Some(Committed::load(s.version, &s.bytes).ok()?.drafted_level()));
     let replays = found.replay.iter().filter(|replay| replay.log == LogId::METADATA);
     let replayed = replays.filter_map(|replay| match &replay.what {
-        Replayed::Batch { batch, .. } => {
-            let values = batch.records(batch.bytes().len()).ok()?.filter_map(|r| r.ok()?.value);
-            values.filter_map(|value| Some(MetadataRecord::decode(&value).ok()?.level())).max()
-        }
+        Replayed::Batch { batch, .. } => batch_level(batch),
         Replayed::Restart { state, .. } => Some(Metadata::given(state).ok()?.feature_level()),
         _ => None,
     });

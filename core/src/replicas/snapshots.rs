@@ -241,9 +241,9 @@ impl Replicas {
             return self.request_snapshot(env, ctx.now.mono, from, log);
         }
         let is_good = match log {
-            LogId::METADATA => {
-                Metadata::given(&downloads.bytes).is_ok_and(|given| given.end() == end)
-            }
+            LogId::METADATA => Metadata::given(&downloads.bytes).is_ok_and(|given| {
+                given.end() == end && env.supported_levels().contains(given.feature_level())
+            }),
             _ => Saved::given(&downloads.bytes).is_some_and(|given| given.end == end),
         };
         if !is_good {

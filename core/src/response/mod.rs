@@ -20,6 +20,7 @@ use sordini_wire::message::add_partitions_to_txn::AddPartitionsToTxnResponse;
 use sordini_wire::message::alter_client_quotas::AlterClientQuotasResponse;
 use sordini_wire::message::alter_configs::AlterConfigsResponse;
 use sordini_wire::message::alter_partition_reassignments::AlterPartitionReassignmentsResponse;
+use sordini_wire::message::alter_replica_log_dirs::AlterReplicaLogDirsResponse;
 use sordini_wire::message::alter_user_scram_credentials::AlterUserScramCredentialsResponse;
 use sordini_wire::message::api_versions::ApiVersionsResponse;
 use sordini_wire::message::consumer_group_describe::ConsumerGroupDescribeResponse;
@@ -51,6 +52,7 @@ use sordini_wire::message::incremental_alter_configs::IncrementalAlterConfigsRes
 use sordini_wire::message::init_producer_id::InitProducerIdResponse;
 use sordini_wire::message::join_group::JoinGroupResponse;
 use sordini_wire::message::leave_group::LeaveGroupResponse;
+use sordini_wire::message::list_config_resources::ListConfigResourcesResponse;
 use sordini_wire::message::list_groups::ListGroupsResponse;
 use sordini_wire::message::list_offsets::ListOffsetsResponse;
 use sordini_wire::message::list_partition_reassignments::ListPartitionReassignmentsResponse;
@@ -66,6 +68,7 @@ use sordini_wire::message::sasl_handshake::SaslHandshakeResponse;
 use sordini_wire::message::sync_group::SyncGroupResponse;
 use sordini_wire::message::txn_offset_commit::TxnOffsetCommitResponse;
 use sordini_wire::message::unregister_broker::UnregisterBrokerResponse;
+use sordini_wire::message::update_features::UpdateFeaturesResponse;
 use sordini_wire::message::write_txn_markers::WriteTxnMarkersResponse;
 use sordini_wire::primitive::{self, EncodeError, Writer};
 
@@ -243,6 +246,12 @@ responses! {
     ListPartitionReassignments(ListPartitionReassignmentsResponse);
     DescribeQuorum(DescribeQuorumResponse);
     UnregisterBroker(UnregisterBrokerResponse);
+    AlterReplicaLogDirs(AlterReplicaLogDirsResponse);
+    ListConfigResources(ListConfigResourcesResponse);
+    UpdateFeatures(UpdateFeaturesResponse) late |a, why| {
+        (a.error_code, a.error_message) = (why.code(ErrorCode::NOT_CONTROLLER), None);
+        a.results.clear();
+    };
 }
 
 impl Response {

@@ -1,5 +1,6 @@
 //! A shard and the world around it, driven by hand: two that live the same are the same; what a topic takes.
 
+mod admin;
 mod answers;
 mod compaction;
 mod coordinators;

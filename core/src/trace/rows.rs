@@ -358,7 +358,6 @@ fields!(Limits {
     aborted_filed_min,
     compaction_keys_max,
     compaction_piece_bytes,
-    feature_level_max,
 });
 
 fields!(StorageConfig {

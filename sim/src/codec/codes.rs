@@ -75,6 +75,8 @@ const LEGAL: &[(i16, &[i16])] = &[
     (32, &[3, 7, 17, 29, 30, 31, 35, 40, 41, 42, 44, 91]),
     // AlterConfigs.
     (33, &[-1, 3, 7, 17, 29, 30, 31, 40, 41, 42, 44, 56, 91]),
+    // AlterReplicaLogDirs.
+    (34, &[3, 9, 17, 31, 56, 57]),
     // DescribeLogDirs.
     (35, &[3, 31, 42, 56, 57]),
     // CreatePartitions.
@@ -98,6 +100,8 @@ const LEGAL: &[(i16, &[i16])] = &[
     (51, &[31, 33, 44, 91, 92, 93]),
     // DescribeQuorum.
     (55, &[3, 31, 41, 42]),
+    // UpdateFeatures.
+    (57, &[7, 31, 41, 42, 95, 96]),
     // DescribeCluster.
     (60, &[35, 42, 114, 115]),
     // DescribeProducers.
@@ -112,6 +116,8 @@ const LEGAL: &[(i16, &[i16])] = &[
     (68, &[14, 15, 16, 24, 25, 29, 30, 35, 42, 69, 81, 82, 110, 111, 112, 128]),
     // ConsumerGroupDescribe.
     (69, &[14, 15, 16, 24, 29, 30, 42, 69]),
+    // ListConfigResources.
+    (74, &[31, 35]),
     // DescribeTopicPartitions.
     (75, &[3, 5, 17, 29, 42, 100]),
 ];

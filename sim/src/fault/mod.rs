@@ -39,6 +39,7 @@ mod peer_link;
 mod power_loss;
 mod process_crash;
 mod process_stop;
+mod release;
 mod segment_missing;
 mod stale_lap;
 mod sync_lies;
@@ -175,6 +176,7 @@ pub const FAULTS: &[Row] = &[
     power_loss::ROW,
     process_crash::ROW,
     process_stop::ROW,
+    release::ROW,
     segment_missing::ROW,
     stale_lap::ROW,
     sync_lies::ROW,

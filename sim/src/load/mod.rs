@@ -14,6 +14,7 @@ mod consumer_groups;
 mod delete_records;
 mod epochs;
 mod exactly_once;
+mod features;
 mod groups;
 mod hostile;
 mod look;
@@ -228,6 +229,7 @@ pub const LOADS: &[Row] = &[
     delete_records::ROW,
     epochs::ROW,
     exactly_once::ROW,
+    features::ROW,
     groups::ROW,
     hostile::ROW,
     look::ROW,

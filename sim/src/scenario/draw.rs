@@ -69,10 +69,29 @@ fn text(seed: u64) -> String {
     if shape.replicas > 1 && chance.odds(1, if shape.allows("bit_rot") { 4 } else { 12 }) {
         cleanings(&mut chance, &mut out, shape);
     }
+    if chance.odds(1, 6) {
+        upgrade(&mut chance, &mut out, shape);
+    }
     if shape.nodes > 2 {
         lasting(&mut chance, &mut out, shape);
     }
     out
+}
+
+/// The nodes start at feature level 1. Most are upgraded, some are rolled back for a while, and the
+/// operator raises the level as soon as the cluster allows it.
+fn upgrade(chance: &mut Chance, out: &mut String, shape: &Shape) {
+    *out = out.replacen("[broker]\n", "[broker]\n\"feature.level.max\" = 1\n", 1);
+    *out +=
+        "[[load]]\nkind = \"features\"\nrate = \"20/s\"\ntimeout = \"500ms\"\nbackoff = \"20ms\"\n";
+    for node in 0..shape.nodes {
+        if !chance.odds(1, 10) {
+            let own = format!("to = \"latest\"\nwhere = \"node {node}\"\n");
+            write_fault(out, "release", 1, (200, shape.span_s / 2), "20ms..500ms", &own);
+        }
+    }
+    let (times, own) = (1 + chance.below(4), aimed(chance, shape, String::new()));
+    write_fault(out, "release", times, (500, shape.span_s), "20ms..1s", &own);
 }
 
 /// Faults that outlast the safety phase, and so stay during the availability check.

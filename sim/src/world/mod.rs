@@ -24,6 +24,7 @@
 //! | `strikes` | faults begin and end, aimed at roles and moments |
 //! | `health` | who leads, and whether a cluster has converged |
 //! | `fleet` | the operator's commands on machines |
+//! | `levels` | what a node of an earlier release is sent and stores |
 //! | `replica_audit` | what each replica holds at rest |
 //! | `wires` | connections between nodes |
 //! | `work` | what workers do for a node |
@@ -41,6 +42,7 @@ mod disk;
 mod fleet;
 mod health;
 mod held;
+mod levels;
 mod net;
 mod node;
 mod old_disks;
@@ -147,6 +149,7 @@ pub struct World {
     pub(super) watermarks: BTreeMap<(u32, LogId), u64>,
     /// Copies of disks that may come back.
     old_disks: old_disks::OldDisks,
+    levels: levels::Levels,
     /// The schedule of faults.
     pub strikes: Vec<Strike>,
     /// Aimed strikes that are due and wait for their target.
@@ -228,6 +231,7 @@ impl World {
             logs: BTreeMap::new(),
             watermarks: BTreeMap::new(),
             old_disks: old_disks::OldDisks::default(),
+            levels: levels::Levels::default(),
             strikes,
             aimed: Vec::new(),
             struck: vec![0; FAULTS.len()],

@@ -9,12 +9,12 @@ use crate::clock::Clock;
 use crate::digest::Digest;
 use crate::failure::Failure;
 use crate::heap::{MS, Nanos};
-use crate::ledger::fleet::Fleet;
+use crate::ledger::Ledger;
 use crate::link::Piece;
 use crate::platter::{Platter, Role};
 use crate::scenario::Scenario;
 use sordini_core::limits::EVENTS_PER_TURN_MAX;
-use sordini_core::node::fencing::CONFLICT;
+use sordini_core::node::fencing::{CONFLICT, UNSUPPORTED_LEVEL};
 use sordini_core::peers::memory::OLDER_COPY;
 use sordini_core::seam::{
     self, Adapters, CloseReason, ConnId, Event, Fact, Job, Machine, Now, Outbox,
@@ -182,7 +182,7 @@ impl Node {
             faults_at_boot: 0,
             full_at_boot: 0,
             founded: false,
-            shard: shard(scenario, id, &Fleet::default(), [0; 32]),
+            shard: shard(scenario, id, &Ledger::default(), [0; 32]),
             out: Outbox::default(),
             inbox: Vec::new(),
             jobs: Vec::new(),
@@ -271,11 +271,12 @@ impl fmt::Display for Node {
     }
 }
 
-pub(super) fn shard(scenario: &Scenario, id: u32, fleet: &Fleet, seed: [u8; 32]) -> Shard {
+pub(super) fn shard(scenario: &Scenario, id: u32, ledger: &Ledger, seed: [u8; 32]) -> Shard {
     let (mut broker, limits) = scenario.settings_of(id);
     if scenario.cluster {
-        broker.members = fleet.members.iter().map(|id| seam::NodeId(*id as i32)).collect();
+        broker.members = ledger.fleet.members.iter().map(|id| seam::NodeId(*id as i32)).collect();
     }
+    broker.feature_level_max = ledger.releases.level_max(id, broker.feature_level_max);
     Shard::new(broker, limits, scenario.storage.clone(), seed)
 }
 
@@ -295,7 +296,7 @@ impl World {
         }
         let mut seed = [0; 32];
         seed.as_chunks_mut::<8>().0.iter_mut().for_each(|b| *b = node.seeds.bits().to_le_bytes());
-        node.shard = shard(&self.scenario, id, &self.ledger.fleet, seed);
+        node.shard = shard(&self.scenario, id, &self.ledger, seed);
         node.life += 1;
         node.ruined = node.built_on_ruins;
         node.may_refuse = node.built_on_ruins && node.platter.counts.lifted > 0;
@@ -392,6 +393,7 @@ impl World {
         }
         self.tell_stands(id);
         self.check_wrong_disks(id)?;
+        self.check_levels(id)?;
         self.look_at_replicas(id)
     }
 
@@ -412,8 +414,11 @@ impl World {
             if let Some(text) = self.log_names.get(&id).map(|names| names.fact(&fact)) {
                 self.tell_as(kind, Actor::Node(id), || text);
             }
+            let is_outdated = matches!(&fact, Fact::Fatal(why) if why.contains(UNSUPPORTED_LEVEL))
+                && self.level_refused(id);
             let node = &mut self.nodes[id as usize];
             match &fact {
+                Fact::Fatal(_) if is_outdated => fatal = Some(()),
                 Fact::Recovered { .. } => node.knows_the_time = true,
                 Fact::HighWatermark { log, offset } => {
                     self.watermarks.insert((id, *log), *offset);

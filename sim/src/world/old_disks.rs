@@ -109,7 +109,7 @@ impl World {
         let mut disk = Platter::default();
         disk.restore(self.nodes[owner as usize].platter.clone(), strike);
         let is_damaged = !disk.is_sound();
-        let mut shard = shard(&self.scenario, id, &self.ledger.fleet, [0; 32]);
+        let mut shard = shard(&self.scenario, id, &self.ledger, [0; 32]);
         let now = Now { mono: Mono(0), wall: Wall(self.wall_ms()), disk_free: disk.free() };
         let writes = |op: &&DiskOp| {
             op.kind.lane() != Lane::Reads && !matches!(op.kind, OpKind::SyncDir { .. })

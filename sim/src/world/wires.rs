@@ -230,6 +230,11 @@ impl World {
             let Part::Memory(part) = part else { unreachable!("nodes send each other no files") };
             bytes.extend_from_slice(&part);
         }
+        if let Some(Wire { from: (from, Some(a)), to: (to, Some(b)), .. }) =
+            self.wires.all.get(&conn.0)
+        {
+            self.check_sent_levels([(*from, *a), (*to, *b)], &bytes);
+        }
         self.push_piece(conn.0, Piece::Bytes(bytes));
         self.fill_send_buffer(conn.0);
     }

@@ -2,7 +2,7 @@
 
 use super::Check::{Any, Each, GzipLevel, Min, OneOf, Range};
 use super::Mode::{ClusterWide, ReadOnly};
-use super::Type::{Boolean, Double, Int, List, Long, Password, String};
+use super::Type::{Boolean, Double, Int, List, Long, Password, Short, String};
 use super::{Check, Fate, Mode, Row, Satisfied, Type};
 use crate::acl::authorizer::CLASS;
 
@@ -95,6 +95,8 @@ pub const BROKER: &[Row] = &[
         "Replication factor of topics created without one. If unset, it is 3 in a cluster of three or more nodes, unless the cluster began as a single broker or with storage format 2."),
     row("delete.topic.enable", Boolean, Some("true"), Any, ReadOnly, "false",
         "Whether topics can be deleted."),
+    row("feature.level.max", Short, Some("32767"), Min(1), ReadOnly, "",
+        "Highest feature level that this node supports, as if it ran an earlier release."),
     row("fetch.max.bytes", Int, Some("57671680"), Min(1024), ReadOnly, "1024",
         "Upper bound in bytes on a Fetch response, whatever the client requests."),
     row("group.consumer.assignors", List, Some("uniform,range"), Each(ASSIGNORS), ReadOnly, "range",

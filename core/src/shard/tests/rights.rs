@@ -19,6 +19,7 @@ use sordini_wire::message::alter_configs::{self, AlterConfigsRequest};
 use sordini_wire::message::alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
 };
+use sordini_wire::message::alter_replica_log_dirs::*;
 use sordini_wire::message::alter_user_scram_credentials::{
     AlterUserScramCredentialsRequest, ScramCredentialUpsertion,
 };
@@ -49,6 +50,7 @@ use sordini_wire::message::incremental_alter_configs::{self, IncrementalAlterCon
 use sordini_wire::message::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
 use sordini_wire::message::join_group::{JoinGroupRequest, JoinGroupRequestProtocol};
 use sordini_wire::message::leave_group::{LeaveGroupRequest, MemberIdentity};
+use sordini_wire::message::list_config_resources::ListConfigResourcesRequest;
 use sordini_wire::message::list_groups::ListGroupsRequest;
 use sordini_wire::message::list_offsets::*;
 use sordini_wire::message::list_partition_reassignments::ListPartitionReassignmentsRequest;
@@ -61,6 +63,7 @@ use sordini_wire::message::offset_for_leader_epoch::*;
 use sordini_wire::message::sync_group::SyncGroupRequest;
 use sordini_wire::message::txn_offset_commit::*;
 use sordini_wire::message::unregister_broker::UnregisterBrokerRequest;
+use sordini_wire::message::update_features::UpdateFeaturesRequest;
 use sordini_wire::message::write_txn_markers::*;
 use sordini_wire::primitive::{Str, Uuid};
 use sordini_wire::table::UnknownTags;
@@ -579,6 +582,13 @@ fn asked(key: i16) -> Vec<Asked> {
             let all = RESOURCES.into_iter().map(request).enumerate();
             all.map(|(right, (told, request))| ask(right, 2, told, &request)).collect()
         }
+        34 => {
+            let topic =
+                AlterReplicaLogDirTopic { name: topic, partitions: vec![0], ..Default::default() };
+            let dirs = vec![AlterReplicaLogDir { topics: vec![topic], ..Default::default() }];
+            let request = AlterReplicaLogDirsRequest { dirs, ..Default::default() };
+            vec![ask(0, 2, CLUSTER_DENIED, &request)]
+        }
         35 => {
             let request = DescribeLogDirsRequest { topics: None, ..Default::default() };
             vec![ask(0, 4, CLUSTER_DENIED, &request)]
@@ -662,6 +672,7 @@ fn asked(key: i16) -> Vec<Asked> {
             vec![ask(0, 0, CLUSTER_DENIED, &request)]
         }
         55 => vec![ask(0, 2, CLUSTER_DENIED, &DescribeQuorumRequest::default())],
+        57 => vec![ask(0, 2, CLUSTER_DENIED, &UpdateFeaturesRequest::default())],
         60 => {
             let request = DescribeClusterRequest {
                 include_cluster_authorized_operations: true,
@@ -693,6 +704,7 @@ fn asked(key: i16) -> Vec<Asked> {
             let request = ConsumerGroupDescribeRequest { group_ids, ..Default::default() };
             vec![ask(0, 1, GROUP_DENIED, &request), ask(1, 1, TOPIC_DENIED, &request)]
         }
+        74 => vec![ask(0, 1, CLUSTER_DENIED, &ListConfigResourcesRequest::default())],
         75 => {
             let topic =
                 describe_topic_partitions::TopicRequest { name: topic, ..Default::default() };

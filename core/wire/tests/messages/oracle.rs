@@ -70,6 +70,7 @@ fn oracles() -> Vec<Oracle> {
         describe_configs: DescribeConfigsRequest DescribeConfigsResponse;
         alter_configs: AlterConfigsRequest AlterConfigsResponse;
         incremental_alter_configs: IncrementalAlterConfigsRequest IncrementalAlterConfigsResponse;
+        alter_replica_log_dirs: AlterReplicaLogDirsRequest AlterReplicaLogDirsResponse;
         describe_log_dirs: DescribeLogDirsRequest DescribeLogDirsResponse;
         create_partitions: CreatePartitionsRequest CreatePartitionsResponse;
         elect_leaders: ElectLeadersRequest ElectLeadersResponse;
@@ -77,7 +78,9 @@ fn oracles() -> Vec<Oracle> {
         list_partition_reassignments: ListPartitionReassignmentsRequest ListPartitionReassignmentsResponse;
         describe_quorum: DescribeQuorumRequest DescribeQuorumResponse;
         unregister_broker: UnregisterBrokerRequest UnregisterBrokerResponse;
+        update_features: UpdateFeaturesRequest UpdateFeaturesResponse;
         describe_cluster: DescribeClusterRequest DescribeClusterResponse;
+        list_config_resources: ListConfigResourcesRequest ListConfigResourcesResponse;
         describe_topic_partitions: DescribeTopicPartitionsRequest DescribeTopicPartitionsResponse;
         find_coordinator: FindCoordinatorRequest FindCoordinatorResponse;
         join_group: JoinGroupRequest JoinGroupResponse;

@@ -1,0 +1,94 @@
+//! Three nodes with SASL_SSL for clients, mTLS between them, and ACLs.
+
+use crate::broker::Broker;
+use crate::certificates::{AUTHORIZER, make_certificates, path, write_config};
+use crate::ports::reserve;
+use crate::shell::{scratch, sordini, text};
+use std::net::SocketAddr;
+use std::path::Path;
+use std::process::Output;
+
+/// The cluster; its nodes are killed when it is dropped.
+pub struct SecuredCluster {
+    nodes: [Option<Broker>; 3],
+    listen: [SocketAddr; 3],
+    common: Vec<String>,
+    client_config: String,
+    dir: tempfile::TempDir,
+}
+
+impl SecuredCluster {
+    /// Founds a cluster. `more` gives the further arguments of a node from the directory and its id.
+    pub fn found(more: impl Fn(&Path, usize) -> Vec<String> + Sync) -> SecuredCluster {
+        let dir = scratch();
+        make_certificates(dir.path());
+        let peers = [1, 2, 3].map(|id| format!("{id}@{}", reserve())).join(",");
+        let config = write_config(dir.path(), "server.properties", 2);
+        let mut common = vec!["--config".to_owned(), config, "--peers".to_owned(), peers];
+        let truststore = format!("ssl.truststore.location={}", path(dir.path(), "authority.pem"));
+        let peer_tls = "security.inter.broker.protocol=SSL";
+        for setting in [&truststore, peer_tls, AUTHORIZER, "super.users=User:admin"] {
+            common.extend(["--set".to_owned(), setting.to_owned()]);
+        }
+        let client_config = write_config(dir.path(), "client.properties", 3);
+        let (nodes, listen) = ([None, None, None], [(); 3].map(|()| reserve()));
+        let mut cluster = SecuredCluster { nodes, listen, common, client_config, dir };
+        cluster.nodes = std::thread::scope(|scope| {
+            let (cluster, more) = (&cluster, &more);
+            let start = |id| scope.spawn(move || cluster.spawn(id, &more(cluster.dir(), id)));
+            [1, 2, 3].map(start).map(|node| Some(node.join().expect("it starts")))
+        });
+        cluster
+    }
+
+    /// The directory that has all files.
+    pub fn dir(&self) -> &Path {
+        self.dir.path()
+    }
+
+    fn arguments(&self, id: usize, more: &[String]) -> Vec<String> {
+        [&self.common[..], &["--node".to_owned(), id.to_string()], more].concat()
+    }
+
+    fn spawn(&self, id: usize, more: &[String]) -> Broker {
+        let args = self.arguments(id, more);
+        let args: Vec<&str> = args.iter().map(String::as_str).collect();
+        Broker::start_at(&self.listen[id - 1].to_string(), &self.dir().join(id.to_string()), &args)
+    }
+
+    /// Stops a node in order, if it runs.
+    pub fn stop(&mut self, id: usize) {
+        self.nodes[id - 1].take().into_iter().for_each(Broker::stop);
+    }
+
+    /// Starts a node again, and waits until it serves.
+    pub fn restart(&mut self, id: usize, more: &[String]) {
+        self.stop(id);
+        self.nodes[id - 1] = Some(self.spawn(id, more));
+    }
+
+    /// Runs a stopped node that must exit with an error, and returns its log.
+    pub fn refusal(&self, id: usize, more: &[String]) -> String {
+        let (listen, data) = (self.listen[id - 1].to_string(), path(self.dir(), &id.to_string()));
+        let args = self.arguments(id, more);
+        let serve = ["serve", "--listen", &listen, "--data", &data].into_iter();
+        let out = sordini(serve.chain(args.iter().map(String::as_str)), "");
+        assert!(!out.status.success(), "{}", text(&out.stdout));
+        text(&out.stderr)
+    }
+
+    /// Runs a command as the administrator, with one node as the bootstrap server.
+    pub fn run(&self, id: usize, words: &str, input: &str) -> Output {
+        let broker = self.listen[id - 1].to_string();
+        let options = ["--broker", &broker, "--command-config", &self.client_config];
+        sordini(words.split(' ').chain(options), input)
+    }
+
+    /// The same for a command that must succeed; what it prints.
+    #[track_caller]
+    pub fn ok(&self, id: usize, words: &str, input: &str) -> String {
+        let out = self.run(id, words, input);
+        assert!(out.status.success(), "{words}: {}", text(&out.stderr));
+        text(&out.stdout)
+    }
+}
