@@ -1,6 +1,7 @@
 //! This node's own condition: whether it should lead, and whether clients should stay.
 //!
-//! Everything is counted in ticks, so a paused process does not take its pause for a stall.
+//! Everything is counted in ticks, so a paused process does not take its pause for a stall. For
+//! the disk and the workers a late tick counts as several, so a starved process notices in time.
 
 use super::Replicas;
 use crate::base::Condition;
@@ -8,11 +9,13 @@ use crate::env::{Env, Stage, TurnContext};
 use crate::partition::replica::TICK_MS;
 use crate::response::Reply;
 use crate::seam::{DiskError, DiskErrorKind, Fact};
-use sordini_log::{LogId, Room};
+use sordini_log::{LogId, Mono, Room};
 use sordini_mutant::mutant;
 
 /// After so many ticks without a completion the disk, or the workers, count as stalled.
 const STALL_TICKS: u16 = 50;
+/// A late tick counts as at most so many of those.
+const LATE_TICKS_MAX: u64 = 10;
 /// Reads that fail count as one stall while they are at most so many ticks apart.
 const READ_ERROR_TICKS: u16 = 20;
 /// A stall of that kind lasts so much longer: reads end with the leaderships, and prove nothing.
@@ -29,9 +32,15 @@ const SYNC_TICKS_MAX: u16 = 30;
 struct Stall {
     position: Option<u64>,
     ticks: u16,
+    /// The ticks that were skipped meanwhile.
+    skipped: u16,
 }
 
 impl Stall {
+    fn is_too_long(self) -> bool {
+        self.ticks.saturating_add(self.skipped) >= STALL_TICKS
+    }
+
     /// `position` is none if nothing waits. Returns the ticks of a wait that has ended.
     fn observe(&mut self, position: Option<u64>) -> Option<u16> {
         let before = std::mem::replace(&mut self.position, position);
@@ -39,6 +48,7 @@ impl Stall {
             self.ticks = self.ticks.saturating_add(1);
             return None;
         }
+        self.skipped = 0;
         before.map(|_| std::mem::take(&mut self.ticks))
     }
 }
@@ -55,6 +65,7 @@ pub(super) struct Health {
     pub checked: u64,
     /// Ticks for which the last read error still counts.
     read_error_ticks: u16,
+    last_tick: Mono,
     read_errors: Stall,
     journal: Stall,
     backlog: Stall,
@@ -83,6 +94,12 @@ impl Replicas {
         let lags = !self.has_controller(env) || env.metadata.end().0 < self.metadata_committed;
         let missing = env.peers.nodes().find(|node| env.is_missing_link(*node));
         let (health, room) = (&mut self.health, self.storage.room());
+        let since = std::mem::replace(&mut health.last_tick, ctx.now.mono);
+        let skipped = (ctx.now.mono.ms_since(since) / TICK_MS).clamp(1, LATE_TICKS_MAX) as u16 - 1;
+        let Health { journal, backlog, reads, workers, .. } = health;
+        for stall in [journal, backlog, reads, workers] {
+            stall.skipped = stall.skipped.saturating_add(skipped);
+        }
         let unsynced = (!self.storage.is_synced()).then(|| self.storage.durable().0);
         if let Some(ticks) = health.journal.observe(unsynced) {
             health.sync_ticks = ticks.min(SYNC_TICKS_MAX);
@@ -110,7 +127,7 @@ impl Replicas {
             (health.reads, "a disk read"),
             (health.workers, "the validation of a batch"),
         ];
-        let stall = stalls.into_iter().find(|(stall, _)| stall.ticks >= STALL_TICKS);
+        let stall = stalls.into_iter().find(|(stall, _)| stall.is_too_long());
         let condition = match env.stage {
             Stage::Draining => Condition::Stopping,
             _ if self.transfers.is_stopping() => Condition::Stopping,
@@ -167,7 +184,7 @@ impl Replicas {
     /// Closes the connections that wait for a stalled read: their clients would wait until their
     /// own timeout before they look for the new leader.
     pub(super) fn abandon_stalled_reads(&self, env: &mut Env) {
-        if self.health.reads.ticks < STALL_TICKS {
+        if !self.health.reads.is_too_long() {
             return;
         }
         for id in env.disk_tasks.requests() {
