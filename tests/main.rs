@@ -59,5 +59,6 @@ mod stop;
 mod tester;
 mod tidy;
 mod transaction_kill;
+mod unclean;
 mod watch;
 mod wire;

@@ -59,6 +59,9 @@ impl UncleanElections {
         if std::mem::replace(&mut self.seen, env.metadata.end()) == self.seen {
             return;
         }
+        if !is_key_set(env) {
+            return self.automatic.clear();
+        }
         let is_enabled = |name: &str| {
             TopicConfig::resolve(&env.metadata, &env.config, name).unclean_leader_election
         };
@@ -68,8 +71,7 @@ impl UncleanElections {
                 && env.metadata.topic_by_id(*topic).is_some_and(|topic| is_enabled(&topic.name))
         });
         self.automatic.sort_unstable();
-        if !self.has_announced_key && is_key_set(env) {
-            self.has_announced_key = true;
+        if !std::mem::replace(&mut self.has_announced_key, true) {
             ctx.facts.push(Fact::Warning(format!(
                 "{KEY}=true: from feature level {} on, a partition whose majority is replaced or \
                  unregistered continues without the records that only those replicas had. Earlier \

@@ -98,3 +98,57 @@ fn replacements(partition: &Partition, survivor: Option<NodeId>, nodes: &[Node])
     }
     target
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::metadata::{Compaction, Fold, TopicId};
+    use sordini_log::clean::CleanPoint;
+    use sordini_log::{LogId, Offset};
+
+    const TOPIC: TopicId = TopicId([1; 16]);
+
+    /// Metadata with one partition on nodes 1 to 3, and these further records.
+    fn metadata(records: Vec<MetadataRecord>) -> Metadata {
+        let (log, replicas) = (LogId(1), [1, 2, 3].map(NodeId).into());
+        let first = [
+            MetadataRecord::TopicCreated { topic: TOPIC, name: "t".into() },
+            MetadataRecord::PartitionCreated { topic: TOPIC, partition: 0, log, replicas },
+        ];
+        let mut metadata = Metadata::new();
+        for record in first.iter().chain(&records) {
+            metadata.apply(metadata.end(), record).unwrap();
+        }
+        metadata
+    }
+
+    #[test]
+    fn compaction_starts_over() {
+        let point = CleanPoint { through: Offset(90), horizon: Offset(50) };
+        let compaction = Compaction { point, ..Compaction::default() };
+        let voters = vec![ReplicaId { node: NodeId(2), life: 0 }];
+        let members = Configuration { version: 2, voters, ..Configuration::default() };
+        let metadata = metadata(vec![
+            MetadataRecord::PartitionCompacted { topic: TOPIC, partition: 0, compaction },
+            MetadataRecord::MembersChanged { topic: TOPIC, partition: 0, members },
+        ]);
+        assert_eq!(metadata.partition_at((TOPIC, 0)).unwrap().compaction, Compaction::default());
+    }
+
+    #[test]
+    fn running_nodes_replace_stopped_ones_as_far_as_there_are_any() {
+        use Role::{Cordoned, Down, Open};
+        let metadata = metadata(Vec::new());
+        let target = |roles: &[Role]| {
+            let node = |(id, role): (i32, &Role)| Node { id: NodeId(id), rack: None, role: *role };
+            let nodes: Vec<Node> = (1..).zip(roles).map(node).collect();
+            let partition = metadata.partition_at((TOPIC, 0)).unwrap();
+            let target = replacements(partition, Some(NodeId(2)), &nodes);
+            target.into_iter().map(|node| node.0).collect::<Vec<_>>()
+        };
+        assert_eq!(target(&[Down, Open, Down, Open, Open]), [2, 4, 5]);
+        assert_eq!(target(&[Down, Open, Down, Cordoned, Open]), [2, 5, 1]);
+        assert_eq!(target(&[Open, Open, Open]), [1, 2, 3]);
+        assert_eq!(target(&[Down, Open]), [2, 1], "node 3 is unregistered");
+    }
+}

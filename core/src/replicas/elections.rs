@@ -115,7 +115,8 @@ impl Replicas {
         // An epoch had its leader even if that could not bring this replica up to date.
         let led = self.partition(log).replicated.led_epoch.max(hard.log_epoch);
         let failed = hard.epoch.saturating_sub(led);
-        if failed > 0 {
+        // A sole voter has no rival to back off from, and skips epochs in an unclean election.
+        if failed > 0 && !hard.configuration.is_quorum(|id| id == me) {
             let base = (ELECTION_TICKS + slow) << (failed - 1).min(DOUBLINGS_MAX);
             let delay = if is_fit { delay } else { delay + base };
             return Timing { election: base + env.peers.margin() + delay, spread: base };

@@ -11,6 +11,7 @@ mod placement;
 mod relaxed;
 mod stuck;
 mod trio;
+mod unclean;
 
 use sordini_log::journal::JournalConfig;
 use sordini_log::storage::StorageConfig;

@@ -1,0 +1,113 @@
+//! Partitions that have lost their majority, and the elections that give up records.
+
+use super::trio::Trio;
+use sordini_sim::platter::Platter;
+use sordini_wire::error::ErrorCode;
+use sordini_wire::message::elect_leaders::{
+    ElectLeadersRequest, ElectLeadersResponse, TopicPartitions,
+};
+
+const ENABLED: (&str, &str) = ("unclean.leader.election.enable", "true");
+
+/// A cluster with one record in `t`, and the nodes of its replicas followed by the others.
+fn with_replicas(factor: i16, settings: &[(&'static str, &'static str)]) -> (Trio, [usize; 3]) {
+    let mut trio = Trio::default();
+    trio.settings = settings.to_vec();
+    trio.start(&[0, 1, 2]);
+    trio.create(0, "t", factor);
+    trio.write();
+    let mut nodes = [0, 1, 2];
+    nodes.sort_by_key(|n| trio.replica(*n).is_none());
+    (trio, nodes)
+}
+
+fn elect(trio: &mut Trio, n: usize, is_named: bool) -> ErrorCode {
+    let named = TopicPartitions { topic: "t".into(), partitions: vec![0], ..Default::default() };
+    let topic_partitions = is_named.then(|| vec![named]);
+    let request = ElectLeadersRequest { election_type: 1, topic_partitions, ..Default::default() };
+    let response: ElectLeadersResponse = trio.ask(n, &request, 2);
+    trio.run(5000);
+    ErrorCode(response.replica_election_results[0].partition_result[0].error_code)
+}
+
+fn wipe(trio: &mut Trio, n: usize) {
+    trio.kill(&[n]);
+    trio.disks[n] = Platter::default();
+    trio.start(&[n]);
+}
+
+fn warns(trio: &Trio, words: &str) -> bool {
+    trio.warnings.iter().any(|warning| warning.contains(words))
+}
+
+#[test]
+fn a_survivor_continues_and_the_old_replica_is_deleted_when_it_returns() {
+    let (mut trio, [survivor, silent, spare]) = with_replicas(2, &[]);
+    assert_eq!(elect(&mut trio, spare, true), ErrorCode::ELECTION_NOT_NEEDED);
+    trio.kill(&[silent]);
+    trio.run(5000);
+    assert_eq!(trio.leader(), None);
+
+    assert_eq!(elect(&mut trio, spare, false), ErrorCode::NONE);
+    assert_eq!(trio.leader(), Some(survivor), "{:?}", trio.warnings);
+    assert_eq!(trio.write(), 2);
+    assert!(warns(&trio, "which ends at offset 1"), "{:?}", trio.warnings);
+    assert_eq!(trio.replica(spare).expect("it has taken the other's place").end().0, 2);
+
+    trio.start(&[silent]);
+    assert!(trio.replica(silent).is_none() && warns(&trio, "Its records are deleted"));
+    assert_eq!(trio.serving(), [true; 3]);
+}
+
+#[test]
+fn a_partition_starts_empty_only_if_it_is_named_and_in_a_later_epoch() {
+    let (mut trio, [silent, other, _]) = with_replicas(1, &[]);
+    trio.kill(&[silent]);
+    trio.start(&[silent]);
+    let epoch = trio.replica(silent).expect("it runs").epoch();
+    trio.kill(&[silent]);
+    trio.run(5000);
+    assert_eq!(elect(&mut trio, other, false), ErrorCode::ELIGIBLE_LEADERS_NOT_AVAILABLE);
+    assert_eq!(elect(&mut trio, other, true), ErrorCode::NONE);
+    assert_eq!(trio.write(), 1);
+    trio.start(&[silent]);
+    let leader = trio.leader().expect("a leader");
+    assert!(leader != silent && trio.replica(leader).expect("it leads").epoch() > epoch);
+}
+
+#[test]
+fn the_key_does_not_act_on_silence() {
+    let (mut trio, [silent, ..]) = with_replicas(1, &[ENABLED]);
+    trio.kill(&[silent]);
+    trio.run(60_000);
+    assert_eq!(trio.leader(), None);
+    trio.start(&[silent]);
+    assert_eq!(trio.write(), 2);
+    wipe(&mut trio, silent);
+    assert_eq!(trio.write(), 1);
+    assert!(warns(&trio, "Earlier releases ignored this key") && warns(&trio, "starts empty"));
+}
+
+#[test]
+fn the_key_waits_for_the_last_replica_of_a_replaced_majority() {
+    let (mut trio, _) = with_replicas(3, &[]);
+    trio.kill(&[0, 1, 2]);
+    trio.start(&[0, 1, 2]);
+    // It copies the metadata but no records, so it cannot adopt the new epoch and become a voter.
+    trio.starved = Some(0);
+    wipe(&mut trio, 0);
+    wipe(&mut trio, 1);
+    trio.starved = None;
+    trio.run(20_000);
+    assert_eq!(trio.leader(), None, "the key is off");
+
+    trio.kill(&[0, 1, 2]);
+    trio.settings.push(ENABLED);
+    trio.start(&[0, 1]);
+    trio.run(20_000);
+    assert_eq!((trio.serving(), trio.leader()), ([true, true, false], None));
+
+    trio.start(&[2]);
+    assert_eq!(trio.write(), 2);
+    assert!((0..3).all(|n| trio.replica(n).is_some_and(|replica| replica.end().0 == 2)));
+}

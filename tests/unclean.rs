@@ -1,0 +1,65 @@
+//! `sordini cluster recover` on five real nodes.
+
+use crate::broker::Broker;
+use crate::cluster::{client, free_ports};
+use crate::process::until;
+use crate::shell::{sordini, text};
+use serde_json::Value;
+use std::thread;
+
+#[test]
+fn the_most_complete_survivor_continues_and_old_replicas_return_harmlessly() {
+    let scratch = tempfile::tempdir().expect("a scratch directory");
+    let ports: [u16; 10] = free_ports();
+    let peers =
+        [1, 2, 3, 4, 5].map(|node| format!("{node}@127.0.0.1:{}", ports[node - 1])).join(",");
+    let listen = |node: usize| format!("127.0.0.1:{}", ports[4 + node]);
+    let start = |nodes: &[usize]| {
+        let one = |node: usize| {
+            let args = ["--node", &node.to_string(), "--peers", &peers];
+            Broker::start_at(&listen(node), &scratch.path().join(node.to_string()), &args)
+        };
+        thread::scope(|scope| {
+            let all: Vec<_> = nodes.iter().map(|node| scope.spawn(|| one(*node))).collect();
+            all.into_iter().map(|one| Some(one.join().expect("it starts"))).collect::<Vec<_>>()
+        })
+    };
+    let brokers = [1, 2, 3, 4, 5].map(listen).join(",");
+    let run = |args: &[&str], input: &str| client(&[args, &["--broker", &brokers]].concat(), input);
+    let mut nodes = start(&[1, 2, 3, 4, 5]);
+    run(&["topic", "create", "t", "--replicas", "4"], "");
+    run(&["produce", "t"], "one\n");
+    let shown = run(&["topic", "describe", "t", "--json"], "");
+    let shown: Value = serde_json::from_str(&shown).expect("JSON");
+    let holders: Vec<usize> =
+        serde_json::from_value(shown["partitions"][0]["replicas"].clone()).expect("node IDs");
+    let [_, down, also_down, behind] = holders[..] else { panic!("four replicas: {holders:?}") };
+
+    nodes[behind - 1].take().expect("it runs").kill();
+    run(&["produce", "t"], "two\n");
+    nodes[down - 1].take().expect("it runs").kill();
+    nodes[also_down - 1].take().expect("it runs").kill();
+    let _behind = start(&[behind]);
+    let stopped = format!("{},{}", down.min(also_down), down.max(also_down));
+    let confirmation = format!("add --stopped {stopped} --execute");
+    until("a plan without the two nodes", || {
+        text(&sordini(["cluster", "recover", "--broker", &brokers], "").stdout)
+            .contains(&confirmation)
+    });
+    let unconfirmed = sordini(["cluster", "recover", "--execute", "--broker", &brokers], "");
+    assert!(!unconfirmed.status.success() && text(&unconfirmed.stderr).contains("--stopped"));
+
+    let said = run(&["cluster", "recover", "--stopped", &stopped, "--execute"], "");
+    assert!(said.contains("t-0 continues at offset 2"), "{said}");
+    run(&["produce", "t"], "three\n");
+
+    let _returned = start(&[down, also_down]);
+    until("four replicas in sync", || {
+        let shown: Value = serde_json::from_str(&run(&["cluster", "--json"], "")).expect("JSON");
+        let nodes = shown["nodes"].as_array().expect("nodes").iter();
+        let replicas: u64 = nodes.map(|node| node["replicas"].as_u64().expect("a count")).sum();
+        let is_zero = |count: &str| shown["partitions"][count] == 0;
+        replicas >= 4 && ["without_leader", "incomplete", "moving"].into_iter().all(is_zero)
+    });
+    assert_eq!(run(&["consume", "t", "--from", "beginning"], ""), "one\ntwo\nthree\n");
+}
