@@ -14,18 +14,13 @@ use crate::output::{print, table};
 use anyhow::Result;
 use clap::{Args, Subcommand};
 use serde_json::json;
-use sordini_client::{BrokerError, Cluster, check_code};
-use sordini_client::{combine_errors, is_retriable};
+use sordini_client::{BrokerError, Cluster, check_code, combine_errors};
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::delete_groups::{DeletableGroupResult, DeleteGroupsRequest};
 use sordini_wire::message::list_groups::{ListGroupsRequest, ListedGroup};
 use sordini_wire::primitive::Str;
 use std::collections::BTreeSet;
-use std::thread::sleep;
-use std::time::{Duration, Instant};
-
-/// Pause before a broker that still reads its groups is asked again.
-const RETRY_WAIT: Duration = Duration::from_millis(100);
+use std::time::Duration;
 
 /// What to do with consumer groups.
 #[derive(Debug, Subcommand)]
@@ -116,22 +111,17 @@ fn list(args: ListArgs) -> Result<()> {
 
 /// All groups of the cluster, sorted by name.
 pub fn all(cluster: &mut Cluster, wait: Duration) -> Result<Vec<ListedGroup>> {
-    let deadline = Instant::now() + wait;
-    let nodes: Vec<i32> = cluster.nodes()?.keys().copied().collect();
-    let mut groups = Vec::new();
-    for node in nodes {
-        groups.extend(loop {
+    // A node that has just died stays in Metadata for some seconds.
+    let mut groups = cluster.with_retries(wait, |cluster| {
+        let nodes: Vec<i32> = cluster.nodes()?.keys().copied().collect();
+        let mut groups = Vec::new();
+        for node in nodes {
             let answer = cluster.broker(node)?.call(&ListGroupsRequest::default())?;
-            match check_code(answer.error_code, None, || format!("list the groups of node {node}"))
-            {
-                Ok(()) => break answer.groups,
-                Err(error) if is_retriable(&error) && Instant::now() < deadline => {
-                    sleep(RETRY_WAIT)
-                }
-                Err(error) => return Err(error),
-            }
-        });
-    }
+            check_code(answer.error_code, None, || format!("list the groups of node {node}"))?;
+            groups.extend(answer.groups);
+        }
+        Ok(groups)
+    })?;
     groups.sort_by(|a, b| a.group_id.cmp(&b.group_id));
     Ok(groups)
 }

@@ -142,6 +142,8 @@ fn a_secured_cluster_tells_the_truth_as_it_forms_and_loses_its_nodes() {
     cluster.sums_to("kafka_consumergroup_lag_sum", 3);
 
     cluster.running.remove(&3);
+    // Metadata still lists the node.
+    cluster.ok("group list", "");
     cluster.running[&1].logs(&format!("WARN lost contact with {three}"));
     cluster.fails("admin", "cluster check", "node 3 is down");
     cluster.fails("admin", "cluster check --can-stop 2", "quorum would have 1 in-sync voter");
