@@ -83,6 +83,8 @@ fn a_report_is_the_same_in_pieces_of_any_size() {
     let Row::Broker(broker) = &whole[0] else { panic!("the broker comes first") };
     assert_eq!(broker.partitions, 3 + 50);
     assert_eq!(broker.requests.by_key()[&0].count, 5, "of Produce");
+    let led = |row: &&Row| matches!(row, Row::Replication(row) if row.led.is_some());
+    assert_eq!(whole.iter().filter(led).count(), 3 + 50);
     let orders = whole.iter().find_map(|row| match row {
         Row::Partition(row) if &*row.topic == "orders" => Some(row),
         _ => None,

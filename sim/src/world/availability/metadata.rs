@@ -5,6 +5,7 @@ use crate::check::{AVAILABLE, METADATA_TRUE};
 use crate::failure::Failure;
 use crate::heap::MS;
 use sordini_core::metadata::Partition;
+use sordini_core::report::Readiness;
 use sordini_core::seam::NodeId;
 use sordini_wire::message::metadata::{
     MetadataRequest, MetadataResponse, MetadataResponsePartition,
@@ -34,6 +35,10 @@ impl Probe<'_> {
             return Err(Miss::Retry(format!("node {id} is not listed")));
         }
         let Some(informed) = self.world.informed(self.majority) else { return Ok(()) };
+        let readiness = self.world.nodes[node as usize].shard.readiness();
+        if readiness != Readiness::Ready && self.world.can_control(self.majority) {
+            return Err(Miss::Retry(format!("it is not ready: {readiness}")));
+        }
         for topic in informed.metadata().topics() {
             let shown = response.topics.iter().find(|t| t.name.as_deref() == Some(&*topic.name));
             for (index, partition) in topic.partitions.iter().enumerate() {
