@@ -1,11 +1,11 @@
 #!/bin/sh
 # What the image runs. Like Apache Kafka's image it takes each variable KAFKA_A_B_C for the key a.b.c, where
-# __ stands for _ and ___ for -. With arguments: `test` runs brokers for tests, anything else is a
-# command of its own.
+# __ stands for _ and ___ for -. With arguments: `serve` passes its options on, `test` runs
+# brokers for tests, anything else is a command of its own.
 set -eu
 
 case "${1:-serve}" in
-serve) ;;
+serve) [ $# = 0 ] || shift ;;
 test) exec sordini "$@" ;;
 *) exec "$@" ;;
 esac
@@ -56,7 +56,6 @@ awk 'BEGIN {
     if (ENVIRON["CLUSTER_ID"] != "") print "cluster.id=" ENVIRON["CLUSTER_ID"]
 }' >> "$config"
 
-set --
 old=$IFS
 IFS=' ,'
 for topic in ${KAFKA_CREATE_TOPICS:-}; do
@@ -65,7 +64,8 @@ done
 IFS=$old
 
 # Whoever waits for Apache Kafka's image looks for these words.
-ready="$config.ready"
+ready=${SORDINI_READY_FILE:-$config.ready}
+rm -f "$ready"
 (
     until [ -f "$ready" ]; do
         kill -0 $$ 2> /dev/null || exit 0

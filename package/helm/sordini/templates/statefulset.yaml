@@ -1,0 +1,151 @@
+{{- $name := include "sordini.name" . }}
+{{- $clientSecret := include "sordini.clientSecret" . }}
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ $name }}
+  labels: {{- include "sordini.labels" . | nindent 4 }}
+spec:
+  replicas: {{ .Values.replicas }}
+  serviceName: {{ $name }}-nodes
+  # No node is ready before the others run, so pods must not wait for each other.
+  podManagementPolicy: Parallel
+  minReadySeconds: 10
+  selector:
+    matchLabels: {{- include "sordini.selector" . | nindent 6 }}
+  template:
+    metadata:
+      labels: {{- include "sordini.labels" . | nindent 8 }}
+      annotations: {{- toYaml .Values.podAnnotations | nindent 8 }}
+    spec:
+      # The hook's wait, one more attempt, and the broker's own 30 s.
+      terminationGracePeriodSeconds: {{ add .Values.safeStopSeconds 75 }}
+      automountServiceAccountToken: false
+      # A service named kafka-... would add variables that look like configuration keys.
+      enableServiceLinks: false
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 1000
+        runAsGroup: 1000
+        fsGroup: 1000
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: {type: RuntimeDefault}
+      imagePullSecrets: {{- toYaml .Values.image.pullSecrets | nindent 8 }}
+      nodeSelector: {{- toYaml .Values.nodeSelector | nindent 8 }}
+      tolerations: {{- toYaml .Values.tolerations | nindent 8 }}
+      topologySpreadConstraints: {{- toYaml .Values.topologySpreadConstraints | nindent 8 }}
+      affinity:
+        podAntiAffinity:
+          {{- if eq .Values.antiAffinity "required" }}
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels: {{- include "sordini.selector" . | nindent 18 }}
+          {{- else if eq .Values.antiAffinity "preferred" }}
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector:
+                  matchLabels: {{- include "sordini.selector" . | nindent 20 }}
+          {{- else }}
+          {{- fail "antiAffinity: expected required or preferred" }}
+          {{- end }}
+      containers:
+        - name: sordini
+          {{- $image := required "set image.repository to your image" .Values.image.repository }}
+          image: "{{ $image }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          args: [serve, --http, "0.0.0.0:9080"]
+          ports:
+            - {name: kafka, containerPort: 9092}
+            - {name: peers, containerPort: 9093}
+            - {name: http, containerPort: 9080}
+          env:
+            - name: POD_NAME
+              valueFrom:
+                fieldRef: {fieldPath: metadata.name}
+            - name: POD_INDEX
+              valueFrom:
+                fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}
+            - name: SORDINI_HTTP_TOKEN
+              valueFrom:
+                secretKeyRef:
+                  name: {{ .Values.http.tokenSecret | default (print $name "-http") }}
+                  key: token
+            - name: SORDINI_BROKER
+              value: $(POD_NAME).{{ include "sordini.domain" . }}:9092
+            {{- if $clientSecret }}
+            - name: SORDINI_COMMAND_CONFIG
+              value: /etc/sordini/client/client.properties
+            {{- end }}
+            {{- include "sordini.config" . | trim | nindent 12 }}
+          {{- with .Values.configSecret }}
+          envFrom:
+            - secretRef: {name: {{ . | quote }}}
+          {{- end }}
+          # The HTTP port opens once the pod's own name resolves, which the node awaits for 2 min.
+          startupProbe:
+            httpGet: {path: /health, port: http}
+            periodSeconds: 2
+            timeoutSeconds: 6
+            failureThreshold: 90
+          # Not /ready: restarting a node does not bring back its peers.
+          livenessProbe:
+            httpGet: {path: /health, port: http}
+            periodSeconds: 10
+            timeoutSeconds: 6
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: {path: /ready, port: http}
+            periodSeconds: 2
+            timeoutSeconds: 6
+            failureThreshold: 3
+          # A ready node may still be copying records, so the next one must wait for it. A node
+          # that accepts no clients has nothing to protect.
+          lifecycle:
+            preStop:
+              exec:
+                command:
+                  - sh
+                  - -c
+                  - >-
+                    ! sordini health --timeout 5 ||
+                    sordini cluster check --can-stop "$POD_INDEX" --allow-unavoidable
+                    --timeout 5 --wait {{ int .Values.safeStopSeconds }}
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          resources: {{- toYaml .Values.resources | nindent 12 }}
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/sordini}
+            - {name: tmp, mountPath: /tmp}
+            {{- if .Values.tls.secret }}
+            - {name: tls, mountPath: /etc/sordini/tls, readOnly: true}
+            {{- end }}
+            {{- if $clientSecret }}
+            - {name: client, mountPath: /etc/sordini/client, readOnly: true}
+            {{- end }}
+      volumes:
+        # The start script writes the configuration here, passwords included.
+        - name: tmp
+          emptyDir: {medium: Memory, sizeLimit: 16Mi}
+        {{- with .Values.tls.secret }}
+        - name: tls
+          secret: {secretName: {{ . | quote }}, defaultMode: 288} # 0440
+        {{- end }}
+        {{- with $clientSecret }}
+        - name: client
+          secret: {secretName: {{ . | quote }}, defaultMode: 288} # 0440
+        {{- end }}
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .Values.storage.className }}
+        storageClassName: {{ . | quote }}
+        {{- end }}
+        resources:
+          requests: {storage: {{ .Values.storage.size | quote }}}

@@ -1,0 +1,58 @@
+# See docs/kubernetes.md.
+
+image:
+  # Required: where you have pushed the image that the Containerfile builds.
+  repository: ""
+  # The default is the chart's appVersion.
+  tag: ""
+  pullPolicy: IfNotPresent
+  pullSecrets: []
+
+# The number of nodes. Their IDs are the pod ordinals, from 0.
+replicas: 3
+
+# Broker configuration keys. The chart sets the node ID, listeners, voters and data directory.
+config:
+  group.initial.rebalance.delay.ms: 3000
+# A Secret whose entries become environment variables, for KAFKA_... keys that hold passwords.
+configSecret: ""
+
+tls:
+  # A Secret with tls.crt, tls.key and ca.crt. It enables TLS for clients and mTLS between nodes.
+  secret: ""
+  # An entry of that Secret with both key and certificate, such as cert-manager's tls-combined.pem.
+  # Unlike tls.crt and tls.key, it is reloaded without a restart.
+  keystore: ""
+
+sasl:
+  # Such as SCRAM-SHA-512. Define the first user in configSecret.
+  mechanisms: []
+# A Secret with a client.properties, with which the pods connect to each other's client ports.
+# Required if clients must authenticate.
+clientSecret: ""
+
+http:
+  # A Secret with a `token` for the status page, metrics and schema registry. Generated if empty.
+  tokenSecret: ""
+
+# NetworkPolicy peers that may reach the client and HTTP ports. Empty admits everybody.
+allowedClients: []
+
+# How long a terminating pod waits until it can stop without making a partition unavailable.
+safeStopSeconds: 300
+
+storage:
+  size: 20Gi
+  # The default is the cluster's default class.
+  className: ""
+
+resources:
+  requests: {cpu: 500m, memory: 1Gi}
+
+# `required` puts every node on another machine; `preferred` also schedules on a small cluster.
+antiAffinity: required
+topologySpreadConstraints: []
+nodeSelector: {}
+tolerations: []
+podAnnotations: {}
+clusterDomain: cluster.local

@@ -1,0 +1,87 @@
+"""Renders the Helm chart, and turns its StatefulSet into containers as a kubelet would."""
+
+import base64
+import json
+import re
+import subprocess
+from pathlib import Path
+from typing import Any
+
+import yaml
+from containers import ROOT, Container, network
+
+NAMESPACE = "streaming"
+Secrets = dict[str, dict[str, str]]
+
+
+def render(values: dict[str, Any]) -> subprocess.CompletedProcess[str]:
+    command = ["helm", "template", "orders", str(ROOT / "package/helm/sordini")]
+    command += ["--namespace", NAMESPACE, "--values", "-"]
+    given = json.dumps({"image": {"repository": "sordini"}} | values)
+    return subprocess.run(command, input=given, capture_output=True, text=True)
+
+
+class Release:
+    """The rendered objects, and the Secrets that exist beside them."""
+
+    def __init__(self, values: dict[str, Any]) -> None:
+        rendered = render(values)
+        assert rendered.returncode == 0, rendered.stderr
+        self.objects = [one for one in yaml.safe_load_all(rendered.stdout) if one]
+        [self.set] = self.all("StatefulSet")
+        self.template = self.set["spec"]["template"]
+        [self.container] = self.template["spec"]["containers"]
+        self.secrets: Secrets = {}
+        for secret in self.all("Secret"):
+            data = {key: base64.b64decode(v).decode() for key, v in secret.get("data", {}).items()}
+            self.secrets[secret["metadata"]["name"]] = data | secret.get("stringData", {})
+        name, service = self.set["metadata"]["name"], self.set["spec"]["serviceName"]
+        self.names = [f"{name}-{index}" for index in range(self.set["spec"]["replicas"])]
+        self.hosts = network(
+            [f"{pod}.{service}.{NAMESPACE}.svc.cluster.local" for pod in self.names]
+        )
+
+    def all(self, kind: str) -> list[Any]:
+        return [one for one in self.objects if one["kind"] == kind]
+
+    def pod(self, index: int, directory: Path) -> Container:
+        volumes = {volume["name"]: volume for volume in self.template["spec"]["volumes"]}
+        volumes |= {c["metadata"]["name"]: {} for c in self.set["spec"]["volumeClaimTemplates"]}
+        mounts = {}
+        for mount in self.container["volumeMounts"]:
+            secret = volumes[mount["name"]].get("secret")
+            mounts[mount["mountPath"]] = self.secrets[secret["secretName"]] if secret else {}
+        home, host = directory / self.names[index], list(self.hosts)[index]
+        return Container(home, self.hosts, host, self.container["args"], self.env(index), mounts)
+
+    def env(self, index: int) -> dict[str, str]:
+        fields = {
+            "metadata.name": self.names[index],
+            "metadata.labels['apps.kubernetes.io/pod-index']": str(index),
+        }
+        env: dict[str, str] = {}
+        for source in self.container.get("envFrom", []):
+            env |= self.secrets[source["secretRef"]["name"]]
+        for variable in self.container["env"]:
+            match variable:
+                case {"value": str(value)}:
+                    value = re.sub(r"\$\((\w+)\)", lambda found: env[found[1]], value)
+                case {"valueFrom": {"fieldRef": {"fieldPath": path}}}:
+                    value = fields[path]
+                case {"valueFrom": {"secretKeyRef": {"name": name, "key": key}}}:
+                    value = self.secrets[name][key]
+                case _:
+                    raise AssertionError(f"Kubernetes would reject {variable}")
+            env[variable["name"]] = value
+        return env
+
+    def port(self, name: str) -> int:
+        [port] = [one["containerPort"] for one in self.container["ports"] if one["name"] == name]
+        return int(port)
+
+    def probe(self, pod: Container, kind: str) -> bool:
+        get = self.container[f"{kind}Probe"]["httpGet"]
+        return pod.status(self.port(get["port"]), get["path"]) == 200
+
+    def pre_stop(self, pod: Container) -> subprocess.CompletedProcess[str]:
+        return pod.exec(*self.container["lifecycle"]["preStop"]["exec"]["command"])
