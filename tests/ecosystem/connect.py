@@ -36,7 +36,7 @@ class Worker:
         }
         for kind in ("config", "offset", "status"):
             properties[f"{kind}.storage.topic"] = f"connect-{kind}"
-            properties[f"{kind}.storage.replication.factor"] = 1
+            properties[f"{kind}.storage.replication.factor"] = lab.replicas
         self.config = write_properties(lab.home / f"{self.name}.properties", properties)
 
     def start(self) -> None:
@@ -90,6 +90,7 @@ def main() -> None:
             lab.kill(victim.name)
             lab.say(f"{victim.name}, which had the source, is killed")
             victim.start()
+            lab.until_next_kill()
         lab.until_more(broker, TOPIC, len(lines) - 1)
         assert lab.values(broker, TOPIC) == lines, "a line is there twice, or at the wrong place"
         lab.until("every line is in the file", lambda: set(lines) <= set(sink.read_text().splitlines()))

@@ -56,6 +56,7 @@ def main() -> None:
             assert checkpoint, "there is no checkpoint"
             lab.say(f"Flink is killed, and goes on from {checkpoint.name}")
             lab.start("flink", [*command, checkpoint])
+            lab.until_next_kill()
         lab.until_more(broker, "copies", len(orders) - 1)
         assert Counter(lab.values(broker, "copies")) == Counter(orders), "an order was copied twice, or never"
 

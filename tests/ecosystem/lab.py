@@ -2,6 +2,7 @@
 
 Each check is one command and needs Java 17, Maven and kcat. The broker is `target/release/sordini`, which is built
 first, or what the environment variable SORDINI names. Everything lies below `target/ecosystem`, jars are fetched once.
+With SORDINI_NODES=3 the broker is a cluster whose nodes are killed in turn; see nodes.py.
 """
 
 from __future__ import annotations
@@ -20,6 +21,8 @@ from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 from types import TracebackType
 from typing import Any
+
+from nodes import Nodes
 
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
@@ -45,6 +48,11 @@ class Lab:
         self.program = program()
         self.processes: dict[str, subprocess.Popen[bytes]] = {}
         self.since = time.monotonic()
+        self.replicas = int(os.environ.get("SORDINI_NODES", "1"))
+        assert self.replicas in (1, 3), "SORDINI_NODES must be 1 or 3"
+        self.nodes = Nodes(self.program, self.home, self.say)
+        # The address of each node's HTTP port.
+        self.pages: list[str] = []
 
     def __enter__(self) -> Lab:
         return self
@@ -52,11 +60,15 @@ class Lab:
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
-        for name in reversed(list(self.processes)):
-            self.end(name, signal.SIGKILL if error else signal.SIGTERM)
+        try:
+            for name in reversed(list(self.processes)):
+                self.end(name, signal.SIGKILL if error else signal.SIGTERM)
+        finally:
+            self.nodes.close()
         if error:
             print(f"{self.name} failed; logs are in {self.home}", file=sys.stderr)
         else:
+            self.nodes.verify()
             self.say("all is as it should be")
 
     def say(self, what: str) -> None:
@@ -92,6 +104,7 @@ class Lab:
         """Waits for something to be there, and returns it."""
         until = time.monotonic() + patience
         while True:
+            self.nodes.raise_failure()
             found = holds()
             if found:
                 self.say(what)
@@ -103,20 +116,33 @@ class Lab:
 
     # The broker
 
-    def broker(self, name: str = "broker", options: Iterable[str] = ()) -> str:
-        """Starts a broker. Returns its address."""
+    def broker(self, name: str = "broker") -> str:
+        """Starts a broker, or three nodes. Returns the value for bootstrap.servers."""
+        if self.replicas > 1:
+            self.nodes.start()
+            self.nodes.kill_in_turn()
+            self.pages = [node.page for node in self.nodes.all]
+            return self.nodes.bootstrap
         address = f"127.0.0.1:{free_port()}"
+        self.pages = [f"127.0.0.1:{free_port()}"]
         ready = self.home / f"{name}.ready"
         data = self.home / f"{name}-data"
         command = [self.program, "serve", "--listen", address, "--data", data, "--ready-file", ready]
-        self.start(name, [*command, *options])
+        self.start(name, [*command, "--http", *self.pages])
         self.until(f"{name} is ready at {address}", ready.exists)
         return address
+
+    def until_next_kill(self) -> None:
+        """In a cluster, waits until a node has just been killed."""
+        before = self.nodes.kills
+        if self.replicas > 1:
+            self.until("the check goes on without that node", lambda: self.nodes.kills > before)
 
     def sordini(self, address: str, *words: object, text: str = "") -> str:
         """What a command of the broker's program prints."""
         command = [str(word) for word in (self.program, *words, "--broker", address)]
-        done = subprocess.run(command, input=text, capture_output=True, text=True, check=False)
+        with self.nodes.no_kill:
+            done = subprocess.run(command, input=text, capture_output=True, text=True, check=False)
         if done.returncode:
             raise AssertionError(f"{' '.join(command)}: {done.stderr}")
         return done.stdout
@@ -124,7 +150,8 @@ class Lab:
     def values(self, address: str, topic: str, *options: str) -> list[str]:
         """All values of a topic that count: none of transactions that were aborted."""
         command = ["kcat", "-b", address, "-C", "-t", topic, "-e", "-q", *options]
-        return subprocess.run(command, capture_output=True, text=True, check=True).stdout.splitlines()
+        with self.nodes.no_kill:
+            return subprocess.run(command, capture_output=True, text=True, check=True).stdout.splitlines()
 
     def kafka(self, name: str = "kafka") -> str:
         """Starts Apache Kafka beside it. Returns its address."""

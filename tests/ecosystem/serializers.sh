@@ -39,6 +39,9 @@ message Person {
 PROTO
 venv/bin/python -m grpc_tools.protoc -I. --python_out=. place.proto person.proto
 rm -rf data
+if [ "${SORDINI_NODES:-1}" = 3 ]; then
+    exec python3 "$own/serializers_nodes.py" "$program"
+fi
 "$program" serve --data data --listen 127.0.0.1:0 --http 127.0.0.1:0 --ready-file ready \
     --log error > said &
 broker=$!

@@ -30,6 +30,7 @@ def main() -> None:
             for _ in range(EACH // 100):
                 lab.sordini(broker, "produce", "words", text="".join(f"{word}\n" for word in WORDS) * 100)
             lab.until_all(broker, "counts", [f"{word} {number * EACH}" for word in WORDS])
+            lab.until_next_kill()
             lab.kill("spark")
         most = {
             word: max(int(line.split()[1]) for line in lab.values(broker, "counts") if word in line) for word in WORDS

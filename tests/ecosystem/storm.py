@@ -33,6 +33,7 @@ def main() -> None:
             orders += new
             lab.sordini(broker, "produce", "orders", text="\n".join(new) + "\n")
             lab.until_all(broker, "copies", orders)
+            lab.until_next_kill()
             lab.until("the spout has committed all", lambda: set(lags(lab, broker)) == {0})
             lab.kill("storm")
         again = len(lab.values(broker, "copies")) - len(orders)

@@ -37,6 +37,7 @@ def main() -> None:
             shutil.rmtree(state)
             lab.say("the program is killed, and its state is gone")
             lab.start("join", command)
+            lab.until_next_kill()
         lab.until_more(broker, "counted", total - 1)
         each = range(1, total // len(CUSTOMERS) + 1)
         expected = Counter(f"{name} {n}" for name in CUSTOMERS.values() for n in each)

@@ -1,0 +1,119 @@
+"""Three nodes of Sordini that are killed in turn while a check runs."""
+
+import itertools
+import socket
+import subprocess
+import threading
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+
+DOWN_SECONDS = 5.0
+# Long enough for leaderships to return, so that the next kill hits leaders again.
+HEALTHY_SECONDS = 12.0
+RECOVERY_SECONDS = 120
+
+
+@dataclass
+class Node:
+    id: int
+    client: str
+    peer: str
+    page: str
+    process: subprocess.Popen[bytes] | None = None
+
+
+class Nodes:
+    """Nothing runs before `start`."""
+
+    def __init__(self, program: Path, home: Path, say: Callable[[str], None]) -> None:
+        self.program, self.home, self.say = program, home, say
+        self.all: list[Node] = []
+        self.kills = 0
+        # Held by a check's own commands, so that only the program under test sees a kill midway.
+        self.no_kill = threading.Lock()
+        self.reserved: list[socket.socket] = []
+        self.killer: threading.Thread | None = None
+        self.is_closing = threading.Event()
+        self.failure: Exception | None = None
+
+    @property
+    def bootstrap(self) -> str:
+        return ",".join(node.client for node in self.all)
+
+    def reserve(self) -> str:
+        """An address that no other socket is given while its node is down."""
+        held = socket.socket()
+        held.bind(("127.0.0.1", 0))
+        held.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        self.reserved.append(held)
+        return f"127.0.0.1:{held.getsockname()[1]}"
+
+    def start(self) -> None:
+        self.all = [Node(n, self.reserve(), self.reserve(), self.reserve()) for n in (1, 2, 3)]
+        for node in self.all:
+            self.launch(node)
+        self.wait_until_healthy()
+        self.say(f"three nodes are ready at {self.bootstrap}")
+
+    def launch(self, node: Node) -> None:
+        peers = ",".join(f"{one.id}@{one.peer}" for one in self.all)
+        command = [str(self.program), "serve", "--node", str(node.id), "--peers", peers]
+        command += ["--listen", node.client, "--http", node.page]
+        command += ["--data", str(self.home / f"node-{node.id}-data")]
+        with (self.home / f"node-{node.id}.log").open("ab") as log:
+            node.process = subprocess.Popen(command, stdout=log, stderr=log)
+
+    def wait_until_healthy(self) -> None:
+        command = [str(self.program), "cluster", "check", "--wait", str(RECOVERY_SECONDS)]
+        done = subprocess.run([*command, "-b", self.bootstrap], capture_output=True, text=True)
+        assert done.returncode == 0, done.stdout + done.stderr
+
+    @contextmanager
+    def without(self, node: Node) -> Iterator[None]:
+        """Kills a node, and afterwards restarts it and waits until it has caught up."""
+        with self.no_kill:
+            assert node.process and node.process.poll() is None, f"node {node.id} has exited"
+            node.process.kill()
+            node.process.wait()
+            self.kills += 1
+        self.say(f"node {node.id} is killed")
+        yield
+        self.launch(node)
+        self.wait_until_healthy()
+
+    def kill_in_turn(self) -> None:
+        """From now on, in the background."""
+
+        def run() -> None:
+            try:
+                for node in itertools.cycle(self.all):
+                    if self.is_closing.wait(HEALTHY_SECONDS):
+                        return
+                    with self.without(node):
+                        self.is_closing.wait(DOWN_SECONDS)
+            except Exception as error:
+                self.failure = error
+
+        self.killer = threading.Thread(target=run)
+        self.killer.start()
+
+    def raise_failure(self) -> None:
+        if self.failure:
+            raise AssertionError("the cluster has not recovered from a kill") from self.failure
+
+    def verify(self) -> None:
+        """After a check has passed: every node was killed, and the cluster always recovered."""
+        self.raise_failure()
+        assert self.kills >= len(self.all), f"the check ended after only {self.kills} kills"
+
+    def close(self) -> None:
+        self.is_closing.set()
+        if self.killer:
+            self.killer.join()
+        for process in (node.process for node in self.all if node.process):
+            process.kill()
+            process.wait()
+        for held in self.reserved:
+            held.close()
