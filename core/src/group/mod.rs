@@ -315,6 +315,10 @@ impl Groups {
         let group = self.groups.entry(id.clone()).or_insert_with(|| Group::new(true));
         group.saved.apply(change);
         group.charge(&id, &mut self.memory);
+        // Its tombstones must not bring a deleted group back.
+        if group.saved.is_empty() {
+            self.remove(&id);
+        }
     }
 
     /// The log was read to its end: members of before get one session timeout to be heard of.
