@@ -17,6 +17,11 @@ use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
+/// The file that marks a new data directory until an import or restore has filled it.
+pub const INCOMPLETE: &str = ".incomplete";
+/// The file that describes the backup of a cluster.
+pub const BACKUP_MANIFEST: &str = "backup.json";
+
 /// Why a data directory could not be opened.
 #[derive(Debug, thiserror::Error)]
 #[allow(missing_docs)] // the messages say what the fields are
@@ -56,6 +61,18 @@ pub enum OpenError {
          choose an empty directory, or use `sordini import` for Kafka's data", dir.display()
     )]
     Foreign { dir: PathBuf, entry: String },
+    /// An import or restore into it has not finished.
+    #[error(
+        "data directory {} is incomplete: `sordini import` or `sordini restore` has not finished \
+         writing it. Run that command again", dir.display()
+    )]
+    Incomplete { dir: PathBuf },
+    /// It was written by `sordini backup --broker`.
+    #[error(
+        "{} is the backup of a cluster, not a data directory: make one of it with `sordini \
+         restore`, or update it with `sordini backup --broker`", dir.display()
+    )]
+    ClusterBackup { dir: PathBuf },
     /// Anything else that the system said.
     #[error("cannot {what} {}: {cause}", path.display())]
     Io { what: &'static str, path: PathBuf, cause: String },
@@ -165,6 +182,12 @@ fn take_lock(dir: &Path, root: &OwnedFd) -> Result<File, OpenError> {
 
 /// The directory's format, up to `newest`; none yet if it is empty. Anybody else's is refused.
 fn format_of(dir: &Path, root: &OwnedFd, newest: u32) -> Result<Option<u32>, OpenError> {
+    if dir.join(INCOMPLETE).exists() {
+        return Err(OpenError::Incomplete { dir: dir.into() });
+    }
+    if dir.join(BACKUP_MANIFEST).exists() && !dir.join(".sordini").exists() {
+        return Err(OpenError::ClusterBackup { dir: dir.into() });
+    }
     let path = dir.join(".sordini");
     // Listed before `.sordini` is looked for: whoever makes the directory ours right now writes
     // that first.

@@ -38,7 +38,7 @@ mod transfer;
 #[cfg(test)]
 mod tests;
 
-pub use data_directory::{OpenError, check_format};
+pub use data_directory::{BACKUP_MANIFEST, INCOMPLETE, OpenError, check_format};
 pub use reader::{FileReader, Reply};
 
 use checked::Pool;

@@ -6,13 +6,15 @@
 //! Answered when it is decided for good. The partitions hear of it then, and the next transaction
 //! waits until they have.
 
+use super::fetch::backup::PAUSE_MS_MAX;
 use super::transactions::{busy, code};
 use super::{Stop, wait_for_room};
 use crate::acl::{Kind, Operation};
-use crate::base::Call;
+use crate::base::{Call, Need};
 use crate::node::{Node, TurnContext};
 use crate::txn::{OWN_EPOCHS, Producer};
 use crate::waits::Served;
+use sordini_log::LogId;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::end_txn::{EndTxnRequest, EndTxnResponse};
 
@@ -20,6 +22,8 @@ use sordini_wire::message::end_txn::{EndTxnRequest, EndTxnResponse};
 const KNOWS_FENCED: i16 = 2;
 /// Versions from this one on give each transaction an epoch of its own.
 const GIVES_EPOCHS: i16 = 5;
+/// How often a held commit checks whether the pause is over, ms.
+const PAUSE_POLL_MS: u64 = 10;
 
 /// Serves a request.
 pub fn handle(
@@ -41,6 +45,9 @@ pub fn handle(
     if who.is_used_up() && !node.keep_producer_ids(ctx)? {
         return Ok(Served::now(failed(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)));
     }
+    if request.committed {
+        pass_commit_gate(node, ctx)?;
+    }
     let version = if call.version >= GIVES_EPOCHS { OWN_EPOCHS } else { 0 };
     let done =
         node.transact(ctx, id, |all, turn| all.end(turn, id, who, request.committed, version));
@@ -58,6 +65,17 @@ pub fn handle(
             Ok(Served::now(failed(code(why, call.version >= KNOWS_FENCED))))
         }
     }
+}
+
+/// Holds a commit while a backup reads the end offsets, and counts it afterwards.
+fn pass_commit_gate(node: &mut Node, ctx: &TurnContext<'_>) -> Result<(), Stop> {
+    let (gate, stalled_ms) = (node.commit_gate(), ctx.request.stalled_ms);
+    if ctx.now.mono < gate.paused_until && stalled_ms < PAUSE_MS_MAX {
+        let need = Need::Told { log: LogId::METADATA };
+        return Err(Stop::Until { need, wait_ms: stalled_ms + PAUSE_POLL_MS });
+    }
+    gate.commits += 1;
+    Ok(())
 }
 
 fn failed(code: ErrorCode) -> EndTxnResponse {

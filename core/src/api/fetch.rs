@@ -9,6 +9,8 @@
 //! Waits until `min_bytes` are there, `max_wait_ms` have passed or a partition has an error. The first batch of the
 //! answer comes however large it is, so that a client always gets on.
 
+pub mod backup;
+
 use super::Stop;
 use crate::acl::{Kind, Operation};
 use crate::base::Call;
@@ -43,6 +45,9 @@ pub fn handle(
     call: Call,
     request: FetchRequest,
 ) -> Result<Served, Stop> {
+    if let Some(served) = backup::handle(node, ctx, &request) {
+        return Ok(served);
+    }
     let (allowance, is_in_debt) = allowance(node, ctx);
     // A client must not escape its quota by connecting again.
     let is_throttled = is_in_debt && !ctx.request.has_waited;

@@ -221,7 +221,7 @@ pub const TABLE: &[Row] = rows! {
     // Produce 0-2 are refused, yet listed: librdkafka looks for them (KAFKA-18659).
     0 "Produce" 3..=13, 0..=13, [Write TransactionalId, Write Topic]
         => decoded produce::handle;
-    1 "Fetch" 4..=18, 4..=18, [Read Topic]
+    1 "Fetch" 4..=18, 4..=18, [Read Topic | ClusterAction Cluster]
         => decoded fetch::handle;
     2 "ListOffsets" 1..=11, 1..=11, [Describe Topic]
         => decoded list_offsets::handle;

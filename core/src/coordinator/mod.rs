@@ -2,6 +2,7 @@
 //! partitions. Their rules are the pure machines of [`crate::group`] and [`crate::txn`].
 
 mod barriers;
+pub(crate) mod commit_gate;
 pub(crate) mod groups;
 mod messages;
 mod orphans;
@@ -35,6 +36,7 @@ pub(crate) struct Coordinators {
     transactions: TransactionCoordinators,
     messages: MessageQueue,
     barriers: Barriers,
+    commit_gate: commit_gate::CommitGate,
 }
 
 impl Coordinators {

@@ -307,6 +307,16 @@ impl Node {
         self.coordinators.list_transactions(&self.replicas, ctx)
     }
 
+    /// The pause of transaction commits, and their count.
+    pub fn commit_gate(&mut self) -> &mut crate::coordinator::commit_gate::CommitGate {
+        self.coordinators.commit_gate()
+    }
+
+    /// Whether each loaded transaction coordinator is writing commit markers.
+    pub fn committing(&self, ctx: &mut TurnContext<'_>) -> (Vec<(LogId, bool)>, Needs) {
+        self.coordinators.committing(&self.replicas, ctx)
+    }
+
     /// Writes a marker without the producer's coordinator.
     pub fn end_transaction(
         &mut self,

@@ -23,6 +23,7 @@ mod life;
 mod mend;
 mod missing;
 mod notes;
+pub mod offline;
 mod reindex;
 mod remove;
 mod replay;
