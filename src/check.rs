@@ -18,7 +18,7 @@ use std::path::{Path, PathBuf};
 /// `sordini check`
 #[derive(Args, Debug)]
 pub struct CheckArgs {
-    /// The data directory of a stopped broker
+    /// The data directory of a stopped broker, or a backup
     #[arg(default_value = "sordini-data")]
     dir: PathBuf,
 }
@@ -26,6 +26,9 @@ pub struct CheckArgs {
 /// Runs the command. Damage is an error; remarks are not.
 pub fn run(args: &CheckArgs) -> Result<()> {
     let dir = &args.dir;
+    if crate::backup::cluster::manifest::Manifest::is_in(dir) {
+        return crate::backup::cluster::check(dir);
+    }
     let _lock = hold(dir)?;
     let progress = Progress::bytes(bytes_below(dir).unwrap_or(0));
     let tree = Rest { dir, read: RefCell::new((0, progress)) };

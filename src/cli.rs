@@ -75,10 +75,10 @@ enum Command {
     /// Verify the data directory of a stopped broker
     #[command(after_help = CHECK_EXAMPLES)]
     Check(check::CheckArgs),
-    /// Back up a running broker, fully or incrementally
+    /// Back up a running broker or cluster, fully or incrementally
     #[command(after_help = BACKUP_EXAMPLES)]
     Backup(backup::BackupArgs),
-    /// Restore a backup, optionally to an earlier time or offset
+    /// Restore a backup or a surviving node, optionally to an earlier time or offset
     #[command(after_help = RESTORE_EXAMPLES)]
     Restore(backup::restore::RestoreArgs),
     /// Import the topics, records and consumer groups of a stopped Kafka node
@@ -299,14 +299,16 @@ const BACKUP_EXAMPLES: &str = "\
 Examples:
   sordini backup /mnt/backup/sordini                            the broker in ./sordini-data
   sordini backup /mnt/backup/sordini --data /var/lib/sordini    repeated backups are incremental
+  sordini backup /mnt/backup/cluster --broker 10.0.0.1:9092     a cluster, from any machine
   sordini check /mnt/backup/sordini
 
-A backup is a data directory with everything that was acknowledged before the command started. An
-interrupted backup leaves the previous one intact.";
+A backup has everything that was acknowledged before the command started. An interrupted backup
+leaves the previous one intact.";
 
 const RESTORE_EXAMPLES: &str = "\
 Examples:
   sordini restore /mnt/backup/sordini --data /var/lib/sordini
+  sordini restore /var/lib/last-node --data /var/lib/sordini    the only node that is left
   sordini restore /mnt/backup/sordini --until 2026-11-20T18:00:00Z
   sordini restore /mnt/backup/sordini --until -2h
   sordini restore /mnt/backup/sordini --offset orders-0=1234 --offset orders-1=987";

@@ -109,6 +109,11 @@ impl BrokerArg {
         Cluster::connect(&brokers, config)
     }
 
+    /// Whether the command line names brokers or client properties.
+    pub fn is_given(&self) -> bool {
+        self.broker.is_some() || self.command_config.is_some() || !self.properties.is_empty()
+    }
+
     /// How long to retry.
     pub fn timeout(&self) -> Duration {
         Duration::from_secs(self.timeout.into())

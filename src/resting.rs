@@ -62,7 +62,8 @@ impl Resting {
         let metadata = metadata_of(&checkpoint)?;
         ensure!(
             metadata.nodes().is_empty(),
-            "{} belongs to a cluster node, whose data cannot be changed offline",
+            "{} belongs to a cluster node, whose data cannot be changed offline: choose a new \
+             directory",
             dir.display()
         );
         Ok(Resting { dir: dir.into(), disk, woken, is_new, checkpoint, metadata })
@@ -117,12 +118,12 @@ impl Resting {
     fn enter_metadata(&mut self) {
         let Resting { checkpoint, metadata, .. } = self;
         let end = metadata.end();
-        let saved = Committed::new(metadata.clone()).save();
+        let saved = Committed::new(metadata.clone()).section();
         let is_old = |s: &Section| s.name == section::METADATA || s.log == Some(LogId::METADATA);
         let epochs = checkpoint.sections.iter().find(|s| s.log == Some(LogId::METADATA));
         let epochs = epochs.and_then(|s| Saved::load(s.version, &s.bytes)).unwrap_or_default();
         checkpoint.sections.retain(|s| !is_old(s));
-        checkpoint.sections.push(Section::new(section::METADATA, None, saved));
+        checkpoint.sections.push(saved);
         let epochs = Saved { end, ..epochs };
         checkpoint.sections.push(partition_section(LogId::METADATA, &epochs));
         let known = checkpoint.logs.iter().position(|log| log.dir.log == LogId::METADATA);

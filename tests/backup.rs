@@ -1,5 +1,8 @@
 //! `sordini backup` of a broker at work, and `sordini restore`.
 
+mod cluster;
+mod losses;
+
 use crate::broker::Broker;
 use crate::shell::{Shell, scratch, sordini, text};
 use std::fs;

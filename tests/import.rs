@@ -42,8 +42,9 @@ fn short(text: &str) -> Vec<u8> {
 }
 
 fn partition(index: i32, topic: Uuid) -> Vec<u8> {
-    // No replicas of any sort, leader, its epoch and the partition's: nobody reads them here.
-    told(3, &[&index.to_be_bytes(), &topic.0, &[1; 4], &[0; 12]])
+    // Node 3 is the only replica and in the ISR; nobody reads the leader and the epochs.
+    let three = [2, 0, 0, 0, 3];
+    told(3, &[&index.to_be_bytes(), &topic.0, &three, &three, &[1; 2], &[0; 12]])
 }
 
 fn segment(dir: &Path, name: i64, batches: &[Batch]) {
@@ -218,4 +219,94 @@ fn a_directory_in_use_gets_more_topics_and_those_of_zookeepers_days_have_no_sett
     assert_eq!(shell.ok("consume own"), "mine\n");
     assert_eq!(shell.ok("consume orders -p 1 --from -1"), "109\n");
     assert!(shell.ok("group describe readers").contains("107"));
+}
+
+/// Adds records to the metadata log of [`kafka`].
+fn tell(kafka: &Path, records: &[Vec<u8>]) {
+    let mut batch = BatchBuilder::new(Codec::None).base_offset(100);
+    records.iter().for_each(|record| batch.push(1, None, Some(record), &[]));
+    segment(&kafka.join("__cluster_metadata-0"), 100, &[batch.build_batch()]);
+}
+
+fn config(kind: u8, name: &str, key: &str, value: &str) -> Vec<u8> {
+    told(4, &[&[kind], &short(name), &short(key), &short(value)])
+}
+
+/// A topic with ten records of 1970 and no configs.
+fn old_topic(kafka: &Path) -> [Vec<u8>; 2] {
+    segment(&kafka.join("old-0"), 0, &[batch(Codec::None, 0, 10)]);
+    [told(2, &[&short("old"), &[6; 16]]), partition(0, Uuid([6; 16]))]
+}
+
+#[test]
+fn dynamic_configs_are_carried_over_and_everything_else_is_listed() {
+    let dir = scratch();
+    let (kafka, data) = (kafka(dir.path()), dir.path().join("data"));
+    // Tags 0 and 2: node 4 is the whole ISR of the replicas 3 and 4.
+    let changed = [2, 0, 5, 2, 0, 0, 0, 4, 2, 9, 3, 0, 0, 0, 3, 0, 0, 0, 4];
+    let token = [short("User:a"), short("User:a"), vec![1], vec![0; 24], short("t")].concat();
+    let more = [
+        config(4, "", "log.retention.ms", "-1"),
+        config(4, "3", "message.max.bytes", "3000000"),
+        config(4, "3", "listener.name.ssl.ssl.key.password", "hunter2"),
+        config(4, "4", "log.retention.bytes", "5"),
+        config(32, "readers", "consumer.session.timeout.ms", "50000"),
+        config(32, "readers", "share.auto.offset.reset", "earliest"),
+        config(16, "all", "interval.ms", "1000"),
+        config(2, "orders", "remote.storage.enable", "true"),
+        told(14, &[&[2], &short("user"), &short("ann"), &[0], &short("odd_rate"), &BYTES, &[0]]),
+        told(10, &[&token]),
+        [&[1, 5, 0, 0, 0, 0, 1][..], &ORDERS.0, &changed].concat(),
+    ];
+    tell(&kafka, &[&old_topic(&kafka)[..], &more].concat());
+    segment(&kafka.join("orphan-0"), 0, &[batch(Codec::None, 0, 1)]);
+    // The group has committed 107.
+    segment(&kafka.join("orders-1"), 100, &[batch(Codec::None, 100, 5)]);
+    fs::write(kafka.join("replication-offset-checkpoint"), "0\n1\nold 0 8\n").expect("written");
+    let out = import(&kafka, &data, &[]);
+    let said = text(&out.stdout);
+    assert!(out.status.success(), "{said}{}", text(&out.stderr));
+    for expected in [
+        "ssl.key.password was skipped",
+        "dynamic configs of broker 4 were skipped: log.retention.bytes",
+        "group readers: share.auto.offset.reset=earliest is not supported",
+        "client metrics subscription all",
+        "orders: records that are only in tiered storage",
+        "the quota odd_rate of user=ann is not supported",
+        "1 delegation token",
+        "records may be missing from orders-1: the given replicas were not in the ISR",
+        "regain their replication factors as nodes join (`sordini serve --join`): orders (2)",
+        "orphan-0 was skipped",
+        "orders-0: no segment has offsets 0 to 1",
+        "old-0: offsets 8 to 9 were above Kafka's stored high watermark",
+        "group readers: its offset in orders-1 was moved from 107 to 105",
+        "1 ACL will not be enforced",
+    ] {
+        assert!(said.contains(expected), "no `{expected}` in {said}");
+    }
+    assert!(!said.contains("hunter2") && !said.contains("retention will delete"), "{said}");
+    let shell = Shell::new(&data);
+    shell.fed("produce big", &"x".repeat(2_000_000));
+    assert_eq!(shell.ok("consume old").lines().count(), 10);
+    assert!(shell.ok("topic describe orders --json").contains("replication.factor"));
+    assert!(shell.ok("group describe readers").contains("  105  "));
+}
+
+#[test]
+fn what_retention_would_delete_is_counted_and_can_be_kept() {
+    let dir = scratch();
+    let kafka = kafka(dir.path());
+    tell(&kafka, &old_topic(&kafka));
+    let said =
+        |name: &str, more: &[&str]| text(&import(&kafka, &dir.path().join(name), more).stdout);
+    let warned = said("default", &[]);
+    assert!(warned.contains("old: at the first start, retention will delete 10 of 10"), "{warned}");
+    let file = dir.path().join("server.properties");
+    fs::write(&file, "node.id=3\nlog.retention.hours=-1\n").expect("written");
+    let configured = said("configured", &["--config", file.to_str().expect("UTF-8")]);
+    assert!(configured.contains("node 3") && !configured.contains("retention"), "{configured}");
+    assert!(said("kept", &["--keep-expired"]).contains("old: retention is now unlimited"));
+    let shell = Shell::new(&dir.path().join("kept"));
+    assert!(shell.ok("topic describe old --json").contains("\"retention.ms\": \"-1\""));
+    assert_eq!(shell.ok("consume old").lines().count(), 10);
 }

@@ -7,10 +7,16 @@
 //! copied (retention, compaction) are noticed, and the next checkpoint names others.
 //!
 //! The journal is not copied. The backup has one in which nothing was ever written.
+//!
+//! A cluster is backed up over the network instead ([`cluster`]).
 
+pub mod cluster;
+mod directory;
 mod files;
 pub mod restore;
+mod rewind;
 
+use crate::connect::BrokerArg;
 use crate::output::{Progress, count, print, size};
 use crate::private;
 use crate::resting::{Resting, metadata_of};
@@ -38,9 +44,12 @@ const PASSES_MAX: u32 = 20;
 pub struct BackupArgs {
     /// Backup directory: a new one, or a previous backup to update incrementally
     dir: PathBuf,
-    /// The data directory of the running broker
+    /// The data directory of a running single broker. For a cluster, use --broker
     #[arg(long, short, value_name = "DIR", default_value = "sordini-data")]
+    #[arg(conflicts_with_all = ["broker", "command_config", "properties"])]
     data: PathBuf,
+    #[command(flatten)]
+    cluster: BrokerArg,
 }
 
 /// What a backup has durably, by log and name: so many bytes.
@@ -50,6 +59,9 @@ type Known = BTreeMap<(LogId, SegmentName), u64>;
 pub fn run(args: &BackupArgs) -> Result<()> {
     let began = Instant::now();
     private::restrict_umask();
+    if args.cluster.is_given() {
+        return cluster::run(&args.dir, &args.cluster);
+    }
     refuse_stopped(&args.data)?;
     let untouched = read_journal(&args.dir)?.iter().all(|(_, b)| b.iter().all(|byte| *byte == 0));
     ensure!(
@@ -133,7 +145,11 @@ pub fn run(args: &BackupArgs) -> Result<()> {
 fn refuse_stopped(data: &Path) -> Result<()> {
     let path = data.join(".lock");
     let lock = File::open(&path).with_context(|| {
-        format!("{} is not a data directory: pass the broker's with --data", data.display())
+        format!(
+            "{} is not a data directory: pass the broker's with --data, or back up a cluster with \
+             --broker",
+            data.display()
+        )
     })?;
     match lock.try_lock_shared() {
         Err(TryLockError::WouldBlock) => Ok(()),
@@ -149,8 +165,8 @@ fn refuse_strangers(checkpoint: &Checkpoint, backup: &Resting, dir: &Path) -> Re
     let metadata = metadata_of(checkpoint)?;
     ensure!(
         metadata.nodes().is_empty(),
-        "a cluster node cannot be backed up: restoring a stale copy would undo its later votes and \
-         acknowledgements. Its records are replicated on the other nodes"
+        "a cluster node cannot be backed up through its data directory: back up the whole cluster \
+         with --broker HOST:PORT instead of --data"
     );
     ensure!(
         backup.is_new || backup.metadata.cluster_id() == metadata.cluster_id(),

@@ -1,114 +1,296 @@
-//! `sordini restore`: a new data directory out of a backup, as it was at the end or at an earlier
-//! point.
+//! `sordini restore`: a new data directory out of a backup or the directories of surviving nodes,
+//! as of their end or an earlier point.
 //!
 //! Each log is copied up to that point, and what a broker knows beside it is made of its records
-//! again, as for records that come from Kafka ([`crate::import`]). What is no log's (rights,
-//! quotas, passwords) is as the backup has it.
+//! again, as for records that come from Kafka ([`crate::import`]). The result is a single broker.
+//! If the source was a cluster it gets a new cluster ID, so that no old replica can join it.
 
-use crate::import::kafka::{KafkaLog, KafkaSegment, Source};
-use crate::import::log::Until;
-use crate::import::metadata::{KafkaMetadata, KafkaTopic};
-use crate::import::{Order, take};
-use crate::resting::Resting;
-use anyhow::{Context, Result, ensure};
+use super::cluster::manifest::Manifest;
+use super::directory::{Directory, Replica};
+use super::rewind::{self, Point};
+use crate::import::kafka::{KafkaLog, Place, Source};
+use crate::import::log::Cut;
+use crate::import::metadata::{KafkaTopic, Replicas};
+use crate::import::report::names;
+use crate::import::settings::DRAINING;
+use crate::import::{Order, TRANSACTION_TOPIC, TargetArgs, apply, new_id, take};
+use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
-use sordini_client::time::parse_time;
-use sordini_core::metadata::{Fold, MetadataRecord, Resource};
-use sordini_core::partition::Saved;
+use sordini_client::time::{now_ms, parse_time, rfc3339};
+use sordini_core::metadata::{Metadata, MetadataRecord, Resource, ResourceKind, TopicId};
 use sordini_core::seam::NodeId;
-use sordini_log::checkpoint::SavedLog;
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
-use std::time::{SystemTime, UNIX_EPOCH};
+
+/// As seconds these are the years 2001 to 2286, as milliseconds a few months of 1970.
+const UNIX_SECONDS: Range<i64> = 1_000_000_000..10_000_000_000;
+/// More producer IDs than a cluster gives out between a backup and its restore.
+const PRODUCER_IDS_SKIPPED: i64 = 1 << 40;
 
 /// `sordini restore`
 #[derive(Args, Debug)]
 pub struct RestoreArgs {
-    /// The backup, or the data directory of a stopped broker
-    dir: PathBuf,
+    /// A backup, the data directory of a stopped broker, or those of a cluster's surviving nodes
+    #[arg(required = true, value_name = "DIR")]
+    dirs: Vec<PathBuf>,
     /// The new data directory
     #[arg(long, short, value_name = "DIR", default_value = "sordini-data")]
     data: PathBuf,
-    /// Point in time to restore to; later records, offset commits and transaction state are
-    /// omitted. Unix milliseconds, RFC 3339 (2026-11-20T18:00:00Z), or relative (-2h)
-    #[arg(long, value_name = "TIME", value_parser = parse_time, allow_hyphen_values = true)]
+    /// Point in time to restore to; later records, offset commits and transactions are omitted.
+    /// Unix milliseconds, RFC 3339 (2026-11-20T18:00:00Z), or relative (-2h)
+    #[arg(long, value_name = "TIME", value_parser = time, allow_hyphen_values = true)]
     until: Option<i64>,
     /// Omit a partition's records from this offset on, such as orders-0=1234; may be repeated
     #[arg(long = "offset", value_name = "PARTITION=OFFSET", value_parser = place)]
-    offsets: Vec<(String, i64)>,
-    /// Skip unreadable data instead of failing
-    #[arg(long)]
-    skip_damaged: bool,
+    offsets: Vec<(Place, u64)>,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+/// What is restored.
+struct Found {
+    metadata: Metadata,
+    logs: BTreeMap<(TopicId, u32), KafkaLog>,
+    node: Option<NodeId>,
+    origin: Origin,
+    /// Only its locks and notes are set.
+    source: Source,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Origin {
+    /// One instant of a single broker. Its coordinators can end the open transactions.
+    Broker,
+    /// A backup over the network. No transaction that is open in it had committed.
+    Backup,
+    /// Replicas, each with its own lag.
+    Nodes,
 }
 
 /// Runs the command.
 pub fn run(args: &RestoreArgs) -> Result<()> {
-    ensure!(
-        args.dir.join("checkpoint").is_dir(),
-        "{} is not a backup: it has no checkpoint directory",
-        args.dir.display()
-    );
-    let backup = Resting::open(&args.dir)?;
-    let offsets: BTreeMap<&str, i64> =
-        args.offsets.iter().map(|(name, offset)| (name.as_str(), *offset)).collect();
-    let source = source(&backup, &args.dir)?;
-    let is_known = |name: &str| {
-        let place = name.rsplit_once('-').and_then(|(t, p)| Some((t.to_owned(), p.parse().ok()?)));
-        place.is_some_and(|place| source.logs.contains_key(&place))
+    let found = match &args.dirs[..] {
+        [dir] if Manifest::is_in(dir) => backup(dir)?,
+        dirs => directories(dirs)?,
     };
-    if let Some(unknown) = offsets.keys().find(|name| !is_known(name)) {
-        anyhow::bail!("--offset {unknown}: the backup has no such partition");
+    let (origin, node) = (found.origin, found.node.unwrap_or(NodeId(1)));
+    let is_clustered = origin == Origin::Nodes || !found.metadata.nodes().is_empty();
+    let mut source = source(found, is_clustered)?;
+    let point = Point { time_ms: args.until, offsets: args.offsets.iter().cloned().collect() };
+    if let Some((topic, index)) = point.offsets.keys().find(|p| !source.logs.contains_key(p)) {
+        bail!("--offset {topic}-{index}: the backup has no such partition");
     }
-    let until = |name: &str| Until {
-        time_ms: args.until.unwrap_or(i64::MAX),
-        offset: offsets.get(name).copied().unwrap_or(i64::MAX),
+    let is_rewound = point.time_ms.is_some() || !point.offsets.is_empty();
+    let mut cuts = match origin {
+        Origin::Broker if !is_rewound => None,
+        Origin::Backup if !is_rewound => Some(BTreeMap::new()),
+        _ => Some(rewind::plan(&mut source, &point, is_clustered)?),
     };
-    let node = backup.node().unwrap_or(NodeId(1));
-    take(source, &Order { data: &args.data, node, skip_damaged: args.skip_damaged, until: &until })
+    // Their state is of another instant than the partitions, whose transactions are all ended.
+    let coordinators = source.logs.iter().filter(|((topic, _), _)| topic == TRANSACTION_TOPIC);
+    if let Some(cuts) = cuts.as_mut().filter(|_| coordinators.clone().next().is_some()) {
+        let emptied = Cut { end: Some(0), ..Cut::default() };
+        cuts.extend(coordinators.map(|(place, _)| (place.clone(), emptied.clone())));
+        source.notes.push(
+            "transactional IDs were reset: each gets a new producer ID when its producer restarts"
+                .into(),
+        );
+    }
+    take(source, &Order { data: &args.data, args: &args.target, node, cuts })
 }
 
-/// The backup as if it came from elsewhere.
-fn source(backup: &Resting, dir: &Path) -> Result<Source> {
-    let (mut rest, mut source) = (backup.metadata.clone(), Source::default());
-    for topic in backup.metadata.topics() {
-        let settings = backup.metadata.configs(&Resource::topic(&topic.name)).clone();
-        let partitions = topic.partitions.len() as u32;
-        let known = KafkaTopic { id: topic.id, partitions, settings };
-        source.topics.insert(topic.name.to_string(), known);
-        for (index, partition) in (0..).zip(&topic.partitions) {
-            let log = backup.checkpoint.logs.iter().find(|log| log.dir.log == partition.log);
-            let log = log.with_context(|| format!("{}-{index} has no log", topic.name))?;
-            let section = backup.checkpoint.sections.iter().find(|s| s.log == Some(partition.log));
-            let saved = section.and_then(|s| Saved::load(s.version, &s.bytes));
-            let epoch = saved.and_then(|saved| saved.history.last());
-            source.logs.insert((topic.name.to_string(), index), described(log, epoch, dir)?);
-        }
-        rest.apply(rest.end(), &MetadataRecord::TopicDeleted { topic: topic.id })?;
+fn backup(dir: &Path) -> Result<Found> {
+    let (lock, manifest) = Manifest::open(dir)?;
+    let snapshot = manifest.snapshot(dir)?;
+    let mut source = Source { locks: lock.into_iter().collect(), ..Source::default() };
+    let taken = rfc3339(manifest.taken_ms);
+    source.notes.push(format!("the backup was taken at {taken}; nothing later is restored"));
+    source.notes.extend(snapshot.omissions());
+    let mut logs = BTreeMap::new();
+    for log in &manifest.logs {
+        logs.insert((log.id()?, log.partition), log.source(dir));
     }
-    source.metadata = Some(KafkaMetadata::default());
-    source.rest = Some(rest);
+    let metadata = snapshot.metadata;
+    let alone = metadata.topics().next().map(|topic| topic.partitions[0].replicas[0]);
+    let node = metadata.nodes().keys().next().copied().or(alone);
+    Ok(Found { metadata, logs, node, origin: Origin::Backup, source })
+}
+
+/// The newest metadata, and the most complete replica of each partition.
+fn directories(paths: &[PathBuf]) -> Result<Found> {
+    let (mut source, mut dirs) = (Source::default(), Vec::<Directory>::new());
+    for path in paths {
+        ensure!(
+            path.join("checkpoint").is_dir(),
+            "{} is not a backup: it has no checkpoint directory",
+            path.display()
+        );
+        let dir = Directory::read(path)?;
+        let id = dir.metadata.cluster_id();
+        ensure!(id.is_some(), "{} is empty: its broker never had any metadata", path.display());
+        ensure!(
+            dirs.iter().all(|first| first.is_clustered && first.metadata.cluster_id() == id),
+            "{} is not a node of the same cluster as the preceding directories",
+            path.display()
+        );
+        dirs.push(dir);
+    }
+    let newest = dirs.iter().max_by_key(|dir| dir.reach).context("no directory")?;
+    let (metadata, node, is_clustered) =
+        (newest.metadata.clone(), dirs[0].node, newest.is_clustered);
+    let given: Vec<NodeId> = dirs.iter().filter_map(|dir| dir.node).collect();
+    let mut best: BTreeMap<(TopicId, u32), Replica> = BTreeMap::new();
+    for dir in dirs {
+        source.locks.extend(dir.lock);
+        for (key, replica) in dir.replicas {
+            if best.get(&key).is_none_or(|known| known.reach < replica.reach) {
+                best.insert(key, replica);
+            }
+        }
+    }
+    if is_clustered {
+        source.notes.extend(losses(&metadata, &best, &given));
+    }
+    let logs = best.into_iter().map(|(key, replica)| (key, replica.log)).collect();
+    let origin = if is_clustered { Origin::Nodes } else { Origin::Broker };
+    Ok(Found { metadata, logs, node, origin, source })
+}
+
+/// What the nodes that were not given may have had.
+fn losses(
+    metadata: &Metadata,
+    replicas: &BTreeMap<(TopicId, u32), Replica>,
+    given: &[NodeId],
+) -> Vec<String> {
+    let (mut notes, mut tails) = (Vec::new(), Vec::new());
+    for topic in metadata.topics() {
+        let (mut absent, mut learners, mut ends) = (Vec::new(), Vec::new(), Vec::new());
+        for (index, partition) in (0..).zip(&topic.partitions) {
+            let others = partition.replicas.iter().filter(|node| !given.contains(node)).count();
+            match replicas.get(&(topic.id, index)) {
+                None => absent.push(format!("{}-{index}", topic.name)),
+                Some(replica) if replica.is_learner => {
+                    learners.push(format!("{}-{index} at offset {}", topic.name, replica.log.end));
+                }
+                // An acknowledged record is on a majority of the replicas.
+                Some(replica) if others > partition.replicas.len() / 2 => {
+                    ends.push(format!("{index}={}", replica.log.end));
+                }
+                Some(_) => {}
+            }
+        }
+        if !absent.is_empty() {
+            let absent = names(absent);
+            notes.push(format!("LOST, since no given node had a replica; now empty: {absent}"));
+        }
+        if !learners.is_empty() {
+            let learners = names(learners);
+            notes.push(format!("INCOMPLETE, since the replica was still being copied: {learners}"));
+        }
+        match ends.is_empty() {
+            true => {}
+            false if topic.internal() => tails.push(format!("\n    {}", topic.name)),
+            false => tails.push(format!("\n    {}: {}", topic.name, names(ends))),
+        }
+    }
+    if !tails.is_empty() {
+        notes.push(format!(
+            "other nodes may have acknowledged records, offset commits and parts of transactions \
+             after these ends (partition=offset), and topics or configs that are unknown here:{}",
+            tails.concat()
+        ));
+    }
+    notes.push(
+        "uncommitted tails are kept: the last records of a partition may never have been \
+         acknowledged"
+            .into(),
+    );
+    notes
+}
+
+/// The topics as if they came from elsewhere, and the rest of the metadata.
+fn source(found: Found, is_clustered: bool) -> Result<Source> {
+    let Found { metadata, mut logs, mut source, origin, .. } = found;
+    for topic in metadata.topics() {
+        let mut known = KafkaTopic {
+            id: topic.id,
+            partitions: topic.partitions.len() as u32,
+            settings: metadata.configs(&Resource::topic(&topic.name)).clone(),
+            replicas: BTreeMap::new(),
+        };
+        for (index, partition) in (0..).zip(&topic.partitions) {
+            let is_moving = !partition.target.is_empty();
+            let nodes = if is_moving { &partition.target } else { &partition.replicas };
+            let nodes = nodes.iter().map(|node| node.0).collect();
+            known.replicas.insert(index, Replicas { nodes, ..Replicas::default() });
+            // The notes name the partitions that no surviving node had.
+            let log = logs.remove(&(topic.id, index));
+            let Some(mut log) = log.or((origin == Origin::Nodes).then(KafkaLog::default)) else {
+                continue;
+            };
+            log.compacted_through = log.compacted_through.max(partition.compaction.point.through.0);
+            source.logs.insert((topic.name.to_string(), index), log);
+        }
+        source.topics.insert(topic.name.to_string(), known);
+    }
+    let old = metadata.cluster_id().context("the metadata have no cluster ID")?;
+    let id = if is_clustered { new_id()?.to_string() } else { old.to_owned() };
+    if is_clustered {
+        source.notes.push(format!(
+            "the cluster ID was {old} and is now {id}: change cluster.id if it is configured, and \
+             restart all clients. Other nodes must join with empty data directories"
+        ));
+    }
+    source.rest = Some(without_topics(&metadata, id, &mut source.notes)?);
     Ok(source)
 }
 
-fn described(log: &SavedLog, epoch: Option<u32>, dir: &Path) -> Result<KafkaLog> {
-    let path = dir.join(&*log.dir.name);
-    let mut segments = Vec::new();
-    for segment in log.segments.iter().filter(|segment| segment.bytes > 0) {
-        let path = path.join(format!("{}.log", segment.name()));
-        let meta = path.metadata().with_context(|| format!("cannot open {}", path.display()))?;
-        let written = meta.modified().unwrap_or(SystemTime::now());
-        let written_ms = written.duration_since(UNIX_EPOCH).map_or(0, |t| t.as_millis() as i64);
-        let (base, bytes) = (segment.base.0, segment.bytes);
-        segments.push(KafkaSegment { base, path, bytes, written_ms });
+/// The configs, ACLs, quotas and users, in a cluster of no nodes.
+fn without_topics(old: &Metadata, id: String, notes: &mut Vec<String>) -> Result<Metadata> {
+    // Producers of the old cluster may still be running, and so may those of an earlier restore.
+    let next = (old.producer_id_next() + PRODUCER_IDS_SKIPPED).max(now_ms() * 1000);
+    let mut records =
+        vec![MetadataRecord::ClusterId { id }, MetadataRecord::ProducerIdBlock { next }];
+    let kinds = [ResourceKind::Broker, ResourceKind::Group, ResourceKind::ClientMetrics];
+    let resources = kinds.into_iter().flat_map(|kind| old.configured(kind));
+    // The new cluster must not dial the nodes of the old one.
+    let is_address_book = |r: &Resource| r.kind == ResourceKind::Broker && r.name == "<peers>";
+    for resource in resources.filter(|resource| !is_address_book(resource)) {
+        for (key, value) in old.configs(resource).clone() {
+            if DRAINING.contains(&key.as_str()) {
+                notes.push(format!("the config {key} of node {} was skipped", resource.name));
+                continue;
+            }
+            records.push(MetadataRecord::ConfigSet { resource: resource.clone(), key, value });
+        }
     }
-    let (start, end) = (log.start.0, log.end.0);
-    let epoch = epoch.map(|epoch| (epoch, end));
-    Ok(KafkaLog { path, start, end, epoch, segments })
+    records.extend(old.acls().iter().map(|acl| MetadataRecord::AclAdded { acl }));
+    for (entity, limits) in old.quotas() {
+        for (limit, amount) in limits.clone() {
+            records.push(MetadataRecord::QuotaSet { entity: entity.clone(), limit, amount });
+        }
+    }
+    for (name, credentials) in old.users() {
+        for (hash, credential) in credentials.clone() {
+            records.push(MetadataRecord::UserSet { name: name.clone(), hash, credential });
+        }
+    }
+    let mut metadata = Metadata::new();
+    records.into_iter().try_for_each(|record| apply(&mut metadata, record))?;
+    Ok(metadata)
+}
+
+fn time(text: &str) -> Result<i64> {
+    let is_seconds = text.parse().is_ok_and(|number| UNIX_SECONDS.contains(&number));
+    ensure!(!is_seconds, "expected milliseconds, but this looks like seconds; use {text}000");
+    parse_time(text)
 }
 
 /// `orders-0=1234`
-fn place(text: &str) -> Result<(String, i64)> {
+fn place(text: &str) -> Result<(Place, u64)> {
     let (name, offset) = text.split_once('=').context("expected PARTITION=OFFSET")?;
-    let offset = offset.parse().ok().filter(|offset| *offset >= 0);
-    Ok((name.to_owned(), offset.context("the offset must be a non-negative number")?))
+    let offset = offset.parse().ok().context("the offset must be a non-negative number")?;
+    let place = name.rsplit_once('-').and_then(|(t, p)| Some((t.to_owned(), p.parse().ok()?)));
+    Ok((place.context("expected a partition such as orders-0")?, offset))
 }

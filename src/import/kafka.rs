@@ -2,14 +2,17 @@
 //! files beside them say. Nothing here is ever written.
 
 use super::metadata::{self, KafkaMetadata, KafkaTopic};
+use super::report::names;
 use anyhow::{Context, Result, bail, ensure};
+use bytes::Bytes;
 use rustix::fs::{FlockOperation, fcntl_lock};
 use rustix::io::Errno;
 use sordini_core::metadata::{Metadata, TopicId};
 use sordini_wire::primitive::Uuid;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::{ErrorKind, Read};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -17,7 +20,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 const METADATA: &str = "__cluster_metadata-0";
 
 /// A segment of a partition.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct KafkaSegment {
     /// The offset in its name.
     pub base: u64,
@@ -27,6 +30,10 @@ pub struct KafkaSegment {
     pub bytes: u64,
     /// When it was written last, ms.
     pub written_ms: i64,
+    /// The offset after its last batch, if that is known.
+    pub next: Option<u64>,
+    /// Bytes that a journal has and the file may lack, with their positions.
+    pub unwritten: Vec<(u64, Bytes)>,
 }
 
 /// A partition's directory.
@@ -42,7 +49,18 @@ pub struct KafkaLog {
     pub epoch: Option<(u32, u64)>,
     /// Segments, oldest first.
     pub segments: Vec<KafkaSegment>,
+    /// Offsets whose records are known to be lost.
+    pub lost: Vec<Range<u64>>,
+    /// Records below this offset may have replaced others in a compaction; 0 if that is not known.
+    pub compacted_through: u64,
+    /// The Kafka node that had it.
+    pub node: Option<i32>,
+    /// The high watermark that this node has stored.
+    pub high_watermark: Option<u64>,
 }
+
+/// A topic's name and a partition's index.
+pub type Place = (String, u32);
 
 /// Everything that is moved.
 #[derive(Default)]
@@ -54,23 +72,42 @@ pub struct Source {
     /// Topics by name.
     pub topics: BTreeMap<String, KafkaTopic>,
     /// Partitions by topic and index.
-    pub logs: BTreeMap<(String, u32), KafkaLog>,
+    pub logs: BTreeMap<Place, KafkaLog>,
     /// What a broker of ours knew, but for its topics.
     pub rest: Option<Metadata>,
     /// Held so that no broker starts meanwhile.
     pub locks: Vec<File>,
+    /// The Kafka nodes whose directories were given, in that order.
+    pub nodes: Vec<i32>,
+    /// What is left out or changed, for people.
+    pub notes: Vec<String>,
 }
 
 impl Source {
     /// Looks through the log directories of one node, or of several of one cluster.
     pub fn find(dirs: &[PathBuf]) -> Result<Source> {
-        let mut source = Source::default();
+        let (mut source, mut replicas) = (Source::default(), Vec::new());
         for dir in dirs {
-            source.look_into(dir)?;
+            source.look_into(dir, &mut replicas)?;
         }
-        if let Some(metadata) = &source.metadata {
-            source.topics = metadata.topics.clone();
-            source.logs.retain(|(name, _), _| metadata.topics.contains_key(name));
+        source.topics = source.metadata.as_ref().map(|m| m.topics.clone()).unwrap_or_default();
+        for (place, log) in replicas {
+            let (topic, id) = (source.topics.get(&place.0), topic_id(&log.path));
+            let is_current = |topic: &KafkaTopic| {
+                place.1 < topic.partitions && id.is_none_or(|id| id == topic.id)
+            };
+            if source.metadata.is_some() && !topic.is_some_and(is_current) {
+                source.notes.push(format!(
+                    "{} was skipped: Kafka's metadata have no such partition, or another topic ID",
+                    log.path.display()
+                ));
+            // Of two replicas the one that has heard more.
+            } else if source.logs.get(&place).is_none_or(|known| known.reach() < log.reach()) {
+                source.logs.insert(place, log);
+            }
+        }
+        if source.metadata.is_some() {
+            source.note_stale_replicas();
             return Ok(source);
         }
         for ((name, index), log) in &source.logs {
@@ -81,7 +118,39 @@ impl Source {
         Ok(source)
     }
 
-    fn look_into(&mut self, dir: &Path) -> Result<()> {
+    /// Names the partitions of which a node that was not given may have more.
+    fn note_stale_replicas(&mut self) {
+        let (mut behind, mut shared, mut absent) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
+        for ((name, index), log) in &self.logs {
+            let Some(known) = self.topics[name].replicas.get(index) else { continue };
+            let others = known.nodes.iter().filter(|node| !self.nodes.contains(node));
+            if others.clone().next().is_none() {
+                continue;
+            }
+            absent.extend(others);
+            match log.node.is_some_and(|node| known.isr.contains(&node)) {
+                true => _ = shared.insert(name),
+                false => behind.push(format!("{name}-{index}")),
+            }
+        }
+        let absent: Vec<i32> = absent.into_iter().collect();
+        let remedy = format!("add the log directories of node {}", names(absent));
+        if !behind.is_empty() {
+            self.notes.push(format!(
+                "records may be missing from {}: the given replicas were not in the ISR; {remedy}",
+                names(behind)
+            ));
+        }
+        if !shared.is_empty() {
+            self.notes.push(format!(
+                "records are missing from {} if other nodes ran longer than the given ones; \
+                 {remedy}",
+                names(shared)
+            ));
+        }
+    }
+
+    fn look_into(&mut self, dir: &Path, replicas: &mut Vec<(Place, KafkaLog)>) -> Result<()> {
         let properties = dir.join("meta.properties");
         let text = fs::read_to_string(&properties).with_context(|| {
             format!(
@@ -99,28 +168,32 @@ impl Source {
         );
         self.cluster_id = id;
         self.locks.extend(hold(dir)?);
+        let value = |key| text.lines().find_map(|line| line.strip_prefix(key)?.trim().parse().ok());
+        let node: Option<i32> = value("node.id=").or(value("broker.id="));
+        self.nodes.extend(node);
+        let high_watermarks = offsets(&dir.join("replication-offset-checkpoint"))?;
         let starts = offsets(&dir.join("log-start-offset-checkpoint"))?;
         for entry in fs::read_dir(dir).with_context(|| format!("cannot list {}", dir.display()))? {
             let entry = entry?;
             let name = entry.file_name().to_string_lossy().into_owned();
             if name == METADATA {
                 let found = metadata::read(&entry.path())?;
-                let topics = |m: &KafkaMetadata| m.topics.len();
-                if self.metadata.as_ref().is_none_or(|known| topics(known) < topics(&found)) {
+                if self.metadata.as_ref().is_none_or(|known| known.end < found.end) {
                     self.metadata = Some(found);
                 }
                 continue;
+            }
+            if name.ends_with("-stray") {
+                let path = entry.path();
+                self.notes.push(format!("{} was skipped: it is a stray replica", path.display()));
             }
             // One that is deleted, or on its way to another disk, has more behind its name.
             let place = name.rsplit_once('-').and_then(|(t, p)| Some((t, p.parse::<u32>().ok()?)));
             let Some((topic, index)) = place.filter(|_| entry.path().is_dir()) else { continue };
             let start = starts.get(&name).copied().unwrap_or(0);
             let log = KafkaLog::read(&entry.path(), start)?;
-            let known = self.logs.entry((topic.to_owned(), index)).or_default();
-            // Of two replicas the one that has heard more.
-            if known.path.as_os_str().is_empty() || known.reach() < log.reach() {
-                *known = log;
-            }
+            let high_watermark = high_watermarks.get(&name).copied();
+            replicas.push(((topic.to_owned(), index), KafkaLog { node, high_watermark, ..log }));
         }
         Ok(())
     }
@@ -152,6 +225,7 @@ impl KafkaLog {
                 path: entry.path(),
                 bytes: meta.len(),
                 written_ms,
+                ..KafkaSegment::default()
             });
         }
         log.segments.sort_unstable();
@@ -160,6 +234,11 @@ impl KafkaLog {
         let epoch = epochs.last().and_then(|line| line.split_once(' '));
         log.epoch = epoch.and_then(|(epoch, at)| Some((epoch.parse().ok()?, at.parse().ok()?)));
         Ok(log)
+    }
+
+    /// Its log start offset.
+    pub fn first(&self) -> u64 {
+        self.segments.first().map_or(0, |first| first.base).max(self.start)
     }
 
     /// Length of its segments.

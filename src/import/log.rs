@@ -2,41 +2,53 @@
 //! compaction has left. In our files a batch reaches over the gap behind it, so that a wrong
 //! offset, which no checksum covers, is noticed.
 
-use super::kafka::{KafkaLog, KafkaSegment};
+use super::batches;
+use super::groups::{Commits, Ends};
+use super::kafka::KafkaLog;
+use super::workers::Course;
 use crate::resting::empty_log;
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
+use sordini_client::time::now_ms;
 use sordini_core::limits::Limits;
 use sordini_core::metadata::TopicId;
 use sordini_core::partition::Saved;
 use sordini_log::checkpoint::SavedLog;
 use sordini_log::segment::{LogConfig, Whole};
 use sordini_log::{LogDir, Offset, Segment, Wall, directory_owner};
-use sordini_wire::batch::{Batch, BatchView, HEADER_SIZE, reach, walk};
+use sordini_wire::batch::{Batch, BatchBuilder, BatchView, HEADER_SIZE, Marker, reach};
+use std::collections::BTreeSet;
 use std::fs::{self, File};
-use std::io::{BufWriter, Read, Write};
+use std::io::{BufWriter, Write};
+use std::ops::{ControlFlow, Range};
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 
-/// How much is read at a time, but for a larger batch.
-const PIECE_BYTES: usize = 4 << 20;
 /// How much is written at a time.
 const WRITE_BYTES: usize = 1 << 20;
 /// Where a header says how long the rest is.
-const LENGTH: std::ops::Range<usize> = 8..12;
+const LENGTH: Range<usize> = 8..12;
 
-/// Where a partition ends, if not with its last record.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Until {
-    /// In front of the first batch that has a later record, ms.
-    pub time_ms: i64,
-    /// In front of the first batch that has this offset or a later one.
-    pub offset: i64,
+/// Where a restored partition ends, and what becomes of the transactions that are open there.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Cut {
+    /// Batches that go beyond this offset are omitted.
+    pub end: Option<u64>,
+    /// The transactions that are committed, by producer ID and first offset. Others are aborted.
+    pub commits: BTreeSet<(i64, u64)>,
 }
 
-impl Until {
-    /// With its last record.
-    pub const END: Until = Until { time_ms: i64::MAX, offset: i64::MAX };
+/// A partition on its way.
+pub struct Job<'a> {
+    /// Its new directory.
+    pub dir: LogDir,
+    /// Its topic.
+    pub topic: TopicId,
+    /// Its index.
+    pub index: u32,
+    /// Where it is.
+    pub from: &'a KafkaLog,
+    /// Without one, it is copied whole and open transactions stay open.
+    pub cut: Option<&'a Cut>,
 }
 
 /// A partition that is there now.
@@ -49,191 +61,156 @@ pub struct Moved {
     pub producer_id: i64,
     /// What could not be read.
     pub damage: Vec<String>,
-}
-
-/// How all moves come on, and whether they go on.
-#[derive(Default)]
-pub struct Course {
-    /// Bytes that were read.
-    pub bytes: AtomicU64,
-    /// Nobody wants the rest.
-    pub is_over: AtomicBool,
+    /// The number of records in each segment.
+    pub records: Vec<u64>,
+    /// The first offsets that were in no batch.
+    pub gap: Option<Range<u64>>,
+    /// The open transactions that were ended: producer ID, first offset and outcome.
+    pub ended: Vec<(i64, u64, Marker)>,
+    /// The committed offsets, in a partition of `__consumer_offsets`.
+    pub commits: Option<Commits>,
 }
 
 /// A move under way.
-struct Move<'a> {
+struct Move {
     dir: PathBuf,
-    course: &'a Course,
     config: LogConfig,
     producers_max: usize,
     /// The file that is being written.
     target: Option<(Whole, BufWriter<File>)>,
+    /// The base of the source segment that it is a copy of.
+    source: Option<u64>,
     /// The last batch: how far it reaches is known with the next one.
     held: Vec<u8>,
     segments: Vec<Segment>,
+    records: Vec<u64>,
     saved: Saved,
     producer_id: i64,
-    damage: Vec<String>,
-    until: Until,
-    /// Whether it has come there.
-    is_cut: bool,
+    commits: Option<Commits>,
 }
 
 /// Moves a partition into the data directory `data`. All that it writes is durable then, but for
-/// the name of its directory.
-pub fn copy(
-    from: &KafkaLog,
-    data: &Path,
-    (dir, topic, partition): (LogDir, TopicId, u32),
-    until: Until,
-    course: &Course,
-) -> Result<Moved> {
-    let path = data.join(&*dir.name);
-    fs::create_dir(&path).with_context(|| format!("cannot create {}", path.display()))?;
-    let owner = path.join("partition.metadata");
-    let mut file = File::create(&owner).with_context(|| format!("create {}", owner.display()))?;
-    file.write_all(directory_owner::encode(&dir, &topic.0).as_bytes())?;
-    file.sync_all()?;
-    let mut copy = Move {
-        dir: path,
-        course,
-        config: LogConfig::default(),
-        producers_max: Limits::default().producers_per_partition_max,
-        target: None,
-        held: Vec::new(),
-        segments: Vec::new(),
-        saved: Saved::default(),
-        producer_id: -1,
-        damage: Vec::new(),
-        until,
-        is_cut: false,
-    };
-    let bases = from.segments.iter().map(|segment| segment.base);
-    let start = bases.clone().next().unwrap_or(0).max(from.start);
-    // What lies below the start is on its way out.
-    let wanted = |(segment, next): &(&KafkaSegment, Option<u64>)| {
-        let is_wanted = next.is_none_or(|next| next > start);
-        if !is_wanted {
-            course.bytes.fetch_add(segment.bytes, Relaxed);
+/// the name of its directory. With `ends`, it holds committed offsets, which are clamped to those.
+pub fn copy(job: &Job<'_>, data: &Path, ends: Option<&Ends>, course: &Course) -> Result<Moved> {
+    let Job { dir, topic, index, from, cut } = job;
+    let mut copy = Move::new(data, dir, *topic)?;
+    copy.commits = ends.map(|_| Commits::default());
+    let (start, until) = (from.first(), cut.and_then(|cut| cut.end));
+    let mut gap = None;
+    let damage = batches::read(from, course, |batch, segment| {
+        if until.is_some_and(|until| batch.next_offset() as u64 > until) {
+            return Ok(ControlFlow::Break(()));
         }
-        is_wanted
-    };
-    let next = bases.skip(1).map(Some).chain([None]);
-    for (segment, _) in from.segments.iter().zip(next).filter(wanted) {
-        copy.segment(segment)?;
-        if copy.is_cut {
-            break;
+        let skipped = copy.saved.end.0.max(start)..batch.base_offset() as u64;
+        if !skipped.is_empty() {
+            gap.get_or_insert(skipped);
         }
-    }
-    let known = if copy.is_cut { start } else { from.end.max(start) };
-    let end = copy.saved.end.0.max(known);
+        copy.batch(batch, segment.base, Wall(segment.written_ms))?;
+        Ok(ControlFlow::Continue(()))
+    })?;
+    let copied = copy.saved.end.0.max(start);
+    let end = if until.is_some() { copied } else { copied.max(from.end) };
+    gap = gap.or((copied < end).then_some(copied..end));
     copy.finish(end)?;
-    let Move { segments, mut saved, producer_id, damage, dir: path, .. } = copy;
-    File::open(&path).and_then(|dir| dir.sync_all()).context("cannot sync a directory")?;
-    saved.end = Offset(end);
-    if let Some((epoch, _)) = from.epoch.filter(|(epoch, _)| saved.history.last() < Some(*epoch)) {
-        saved.history.begin(epoch, end);
+    copy.saved.end = Offset(end);
+    if let Some((epoch, _)) = from.epoch.filter(|(e, _)| copy.saved.history.last() < Some(*e)) {
+        copy.saved.history.begin(epoch, end);
     }
+    let ended = cut.map(|cut| copy.end_transactions(cut)).transpose()?.unwrap_or_default();
+    let clamps = copy.commits.as_mut().zip(ends).map(|(all, ends)| all.clamp(ends, now_ms()));
+    clamps.into_iter().flatten().try_for_each(|batch| copy.append(batch))?;
+    copy.finish(copy.saved.end.0)?;
+    let Move { segments, saved, producer_id, records, commits, dir: path, .. } = copy;
+    super::incomplete::sync(&path)?;
     let log = SavedLog {
         made: true,
         // What comes next begins a file of its own: nothing of Kafka's is ever written to again.
         closed: true,
         start: Offset(start),
-        end: Offset(end),
+        end: saved.end,
         segments,
-        ..empty_log(dir, topic, partition)
+        ..empty_log(dir.clone(), *topic, *index)
     };
-    Ok(Moved { log, saved, producer_id, damage })
+    Ok(Moved { log, saved, producer_id, damage, records, gap, ended, commits })
 }
 
-impl Move<'_> {
-    fn segment(&mut self, from: &KafkaSegment) -> Result<()> {
-        let named = || format!("cannot read {}", from.path.display());
-        let mut file = File::open(&from.path).with_context(named)?.take(from.bytes);
-        let (mut bytes, mut at, mut wanted) = (Vec::new(), 0, PIECE_BYTES);
-        let mut is_begun = false;
-        loop {
-            ensure!(!self.course.is_over.load(Relaxed), "cancelled");
-            let missing = wanted.saturating_sub(bytes.len()) as u64;
-            let came = (&mut file).take(missing).read_to_end(&mut bytes).with_context(named)?;
-            self.course.bytes.fetch_add(came as u64, Relaxed);
-            let mut batches = walk(&bytes);
-            for placed in batches.by_ref() {
-                let (place, batch) = match placed {
-                    Ok(placed) => (at + placed.position as u64, placed.batch),
-                    Err(error) => {
-                        let what = format!("from byte {at} on: {error}");
-                        self.damaged(from, &what);
-                        return Ok(());
-                    }
-                };
-                if let Some(what) = self.wrong(&batch) {
-                    self.damaged(from, &format!("the batch at byte {place}: {what}"));
-                    continue;
-                }
-                let Until { time_ms, offset } = self.until;
-                if batch.max_timestamp() > time_ms || batch.next_offset() > offset {
-                    self.is_cut = true;
-                    return Ok(());
-                }
-                self.batch(&batch, from, &mut is_begun)?;
-            }
-            let done = batches.position();
-            bytes.drain(..done);
-            at += done as u64;
-            if came == 0 && missing > 0 {
-                break;
-            }
-            wanted = if done == 0 { 2 * wanted } else { PIECE_BYTES };
+impl Move {
+    fn new(data: &Path, dir: &LogDir, topic: TopicId) -> Result<Move> {
+        let path = data.join(&*dir.name);
+        if path.exists() {
+            // No log has it: it is what another import or a deleted topic left.
+            fs::remove_dir_all(&path).with_context(|| format!("remove {}", path.display()))?;
         }
-        // A file that was made longer in advance ends with zeroes.
-        if bytes.iter().any(|byte| *byte != 0) {
-            self.damaged(from, &format!("truncated at byte {at}"));
-        }
-        self.saved.transactions.committed(self.saved.end);
-        Ok(())
+        fs::create_dir(&path).with_context(|| format!("cannot create {}", path.display()))?;
+        let owner = path.join("partition.metadata");
+        let mut file =
+            File::create(&owner).with_context(|| format!("create {}", owner.display()))?;
+        file.write_all(directory_owner::encode(dir, &topic.0).as_bytes())?;
+        file.sync_all()?;
+        Ok(Move {
+            dir: path,
+            config: LogConfig::default(),
+            producers_max: Limits::default().producers_per_partition_max,
+            target: None,
+            source: None,
+            held: Vec::new(),
+            segments: Vec::new(),
+            records: Vec::new(),
+            saved: Saved::default(),
+            producer_id: -1,
+            commits: None,
+        })
     }
 
-    fn damaged(&mut self, from: &KafkaSegment, what: &str) {
-        self.damage.push(format!("{}: {what}", from.path.display()));
-    }
-
-    /// Why a batch cannot be taken.
-    fn wrong(&self, batch: &BatchView<'_>) -> Option<String> {
-        let (base, next, due) = (batch.base_offset(), batch.next_offset(), self.saved.end.0);
-        match batch.check_crc() {
-            Err(error) => Some(error.to_string()),
-            Ok(()) if base < due as i64 || next <= base => {
-                Some(format!("got offsets {base} to {next}, expected {due}"))
-            }
-            Ok(()) => None,
+    /// Writes a marker for each open transaction.
+    fn end_transactions(&mut self, cut: &Cut) -> Result<Vec<(i64, u64, Marker)>> {
+        let mut ended = Vec::new();
+        for id in self.saved.transactions.open().collect::<Vec<_>>() {
+            let first = self.saved.transactions.first_of(id).expect("it is open").0;
+            let seen = self.saved.producers.seen(id);
+            let (epoch, coordinator) = seen.map_or((0, 0), |s| (s.epoch, s.coordinator_epoch));
+            let commits = cut.commits.contains(&(id, first));
+            let marker = if commits { Marker::Commit } else { Marker::Abort };
+            // The next epoch fences a producer that is still running.
+            self.append(marker.batch(now_ms(), id, epoch.saturating_add(1), coordinator.max(0)))?;
+            ended.push((id, first, marker));
         }
+        Ok(ended)
     }
 
-    fn batch(
-        &mut self,
-        batch: &BatchView<'_>,
-        from: &KafkaSegment,
-        is_begun: &mut bool,
-    ) -> Result<()> {
+    /// Appends a batch that the source does not have.
+    fn append(&mut self, batch: BatchBuilder) -> Result<()> {
+        let epoch = self.saved.history.last().unwrap_or(0) as i32;
+        let batch = batch.base_offset(self.saved.end.wire()).leader_epoch(epoch).build_batch();
+        self.batch(&batch.view(), u64::MAX, Wall(now_ms()))
+    }
+
+    /// Takes a batch of the source segment with base `source`, which was last written `at`.
+    fn batch(&mut self, batch: &BatchView<'_>, source: u64, at: Wall) -> Result<()> {
         let base = batch.base_offset() as u64;
-        if !std::mem::replace(is_begun, true) {
+        if self.source.replace(source) != Some(source) {
             self.finish(base)?;
-            let segment = Segment::new(Offset(base), Wall(from.written_ms));
+            let segment = Segment::new(Offset(base), at);
             let path = self.dir.join(format!("{}.log", segment.name()));
             let file = File::create(&path).with_context(|| format!("create {}", path.display()))?;
             self.target = Some((Whole::new(segment), BufWriter::with_capacity(WRITE_BYTES, file)));
+            self.records.push(0);
         }
         self.release(base)?;
         self.held.extend_from_slice(batch.bytes());
         self.producer_id = self.producer_id.max(batch.producer_id());
+        self.commits.iter_mut().for_each(|commits| commits.see(batch));
         // Only of a marker the record is looked at.
         let is_marker = batch.attributes().control();
+        if let Some(records) = self.records.last_mut().filter(|_| !is_marker) {
+            *records += batch.records_count().max(0) as u64;
+        }
         let len = if is_marker { batch.size() } else { HEADER_SIZE };
         let mut known = batch.bytes()[..len].to_vec();
         known[LENGTH].copy_from_slice(&((len - LENGTH.end) as u32).to_be_bytes());
         let known = Batch::parse(Bytes::from(known)).context("a header")?;
-        self.saved.replay(&known, Wall(from.written_ms), self.producers_max);
+        self.saved.replay(&known, at, self.producers_max);
+        self.saved.transactions.committed(self.saved.end);
         Ok(())
     }
 

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use sordini_core::metadata::TopicId;
 use sordini_wire::batch::{Batch, split_prefix};
 use sordini_wire::primitive::{DecodeError, Reader};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 
@@ -27,8 +27,11 @@ mod kind {
     pub const TOPIC: u32 = 2;
     pub const PARTITION: u32 = 3;
     pub const CONFIG: u32 = 4;
+    pub const PARTITION_CHANGE: u32 = 5;
     pub const REMOVE_TOPIC: u32 = 9;
+    pub const TOKEN: u32 = 10;
     pub const PRODUCER_IDS: u32 = 15;
+    pub const REMOVE_TOKEN: u32 = 26;
 }
 
 /// A topic, as Kafka's controller knows it.
@@ -40,6 +43,27 @@ pub struct KafkaTopic {
     pub partitions: u32,
     /// What was set on it.
     pub settings: BTreeMap<String, String>,
+    /// Where its partitions were, by index.
+    pub replicas: BTreeMap<u32, Replicas>,
+}
+
+impl KafkaTopic {
+    /// The most replicas that a partition has, or would have had after its reassignment.
+    pub fn replication_factor(&self) -> usize {
+        let staying = |r: &Replicas| r.nodes.iter().filter(|n| !r.removing.contains(n)).count();
+        self.replicas.values().map(staying).max().unwrap_or(1)
+    }
+}
+
+/// The replicas of a partition.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Replicas {
+    /// Their nodes.
+    pub nodes: Vec<i32>,
+    /// Those in the ISR.
+    pub isr: Vec<i32>,
+    /// Those that a reassignment removes.
+    pub removing: Vec<i32>,
 }
 
 /// What the controller knows.
@@ -51,6 +75,13 @@ pub struct KafkaMetadata {
     pub producer_id_next: i64,
     /// Who may do what.
     pub rights: Rights,
+    /// The dynamic configs of everything but topics, by resource type and name.
+    pub configs: BTreeMap<(i8, String), BTreeMap<String, String>>,
+    /// The IDs of delegation tokens.
+    pub tokens: BTreeSet<String>,
+    /// The offset after the last record that was read.
+    pub end: i64,
+    names: BTreeMap<TopicId, String>,
 }
 
 /// Reads a directory `__cluster_metadata-0`.
@@ -66,6 +97,7 @@ pub fn read(dir: &Path) -> Result<KafkaMetadata> {
     if let Some(snapshot) = files.iter().rfind(|name| name.ends_with(".checkpoint")) {
         next = numbered(snapshot).with_context(|| format!("the name of {snapshot}"))?;
         metadata.read(&dir.join(snapshot), i64::MIN)?;
+        metadata.end = next;
     }
     for segment in files.iter().filter(|name| name.ends_with(".log") && numbered(name).is_some()) {
         metadata.read(&dir.join(segment), next)?;
@@ -83,6 +115,7 @@ impl KafkaMetadata {
         ensure!(rest.is_empty(), "{} ends in the middle of a batch", path.display());
         for batch in batches.iter().filter(|batch| batch.header().base_offset() >= from) {
             batch.check_crc().map_err(|e| anyhow!("{e}")).with_context(named)?;
+            self.end = batch.next_offset();
             if !batch.attributes().control() {
                 self.take(batch).with_context(named)?;
             }
@@ -107,31 +140,48 @@ impl KafkaMetadata {
         match kind {
             kind::TOPIC => {
                 let (name, id) = (text(r)?, TopicId::from(r.uuid()?));
+                self.names.insert(id, name.clone());
                 self.topics.entry(name).or_default().id = id;
             }
             kind::PARTITION => {
                 let (index, id) = (r.i32()?, TopicId::from(r.uuid()?));
-                if let Some(topic) = self.topics.values_mut().find(|topic| topic.id == id) {
+                let replicas = Replicas { nodes: nodes(r)?, isr: nodes(r)?, removing: nodes(r)? };
+                if let Some(topic) = self.topic(id) {
                     topic.partitions = topic.partitions.max(index.max(0) as u32 + 1);
+                    topic.replicas.insert(index.max(0) as u32, replicas);
+                }
+            }
+            kind::PARTITION_CHANGE => {
+                let (index, id) = (r.i32()? as u32, TopicId::from(r.uuid()?));
+                if let Some(replicas) = self.topic(id).and_then(|t| t.replicas.get_mut(&index)) {
+                    replicas.change(r)?;
                 }
             }
             kind::CONFIG => {
                 let (what, name) = (r.i8()?, text(r)?);
                 let (key, value) = (text(r)?, r.string(true)?);
-                if what != TOPIC {
-                    return Ok(());
-                }
                 // A topic's settings come behind it, and a deleted one's before.
-                let Some(topic) = self.topics.get_mut(&name) else { return Ok(()) };
+                let settings = match self.topics.get_mut(&name) {
+                    _ if what != TOPIC => self.configs.entry((what, name)).or_default(),
+                    Some(topic) => &mut topic.settings,
+                    None => return Ok(()),
+                };
                 match value {
-                    Some(value) => topic.settings.insert(key, value.to_string()),
-                    None => topic.settings.remove(&key),
+                    Some(value) => settings.insert(key, value.to_string()),
+                    None => settings.remove(&key),
                 };
             }
             kind::REMOVE_TOPIC => {
-                let id = TopicId::from(r.uuid()?);
-                self.topics.retain(|_, topic| topic.id != id);
+                let name = self.names.remove(&TopicId::from(r.uuid()?));
+                name.and_then(|name| self.topics.remove(&name));
             }
+            kind::TOKEN => {
+                let (_owner, _requester) = (text(r)?, text(r)?);
+                (1..r.uvarint()?).try_for_each(|_renewer| text(r).map(drop))?;
+                let _timestamps = r.array::<24>()?;
+                self.tokens.insert(text(r)?);
+            }
+            kind::REMOVE_TOKEN => _ = self.tokens.remove(&text(r)?),
             kind::PRODUCER_IDS => {
                 let (_broker, _epoch) = (r.i32()?, r.i64()?);
                 self.producer_id_next = r.i64()?.max(self.producer_id_next);
@@ -140,6 +190,31 @@ impl KafkaMetadata {
         }
         Ok(())
     }
+
+    fn topic(&mut self, id: TopicId) -> Option<&mut KafkaTopic> {
+        self.topics.get_mut(self.names.get(&id)?)
+    }
+}
+
+impl Replicas {
+    /// Takes the tagged fields of a PartitionChangeRecord, which has only those that change.
+    fn change(&mut self, r: &mut Reader) -> Result<(), DecodeError> {
+        for _ in 0..r.uvarint()? {
+            let (tag, len) = (r.uvarint()?, r.uvarint()?);
+            let field = &mut Reader::new(r.slice(len as usize)?);
+            match tag {
+                0 => self.isr = nodes(field)?,
+                2 => self.nodes = nodes(field)?,
+                3 => self.removing = nodes(field)?,
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+}
+
+fn nodes(r: &mut Reader) -> Result<Vec<i32>, DecodeError> {
+    (1..r.uvarint()?).map(|_| r.i32()).collect()
 }
 
 /// A string that is always there.

@@ -3,52 +3,71 @@
 //! Segments have the same format, so their bytes are copied ([`log`]); what a broker knows beside
 //! them (topics, producers, transactions, epochs) is made of their batches and of Kafka's own
 //! metadata, and goes into the checkpoint. Nothing counts before that is replaced, in one act.
-//! Until then the old one, which names the new directories as those of deleted logs, has the next
-//! start remove what an import left behind that did not end.
+//! Until then a new directory is marked as [`incomplete`]. In one that was in use, the old
+//! checkpoint names the new logs as deleted, so that the next start removes what was copied.
 
+pub mod batches;
+mod groups;
+pub mod incomplete;
 pub mod kafka;
 pub mod log;
 pub mod metadata;
+pub mod report;
 mod rights;
+pub mod settings;
+pub mod workers;
 
 use crate::interrupt;
 use crate::output::{Progress, count, print, size};
-use crate::resting::{Resting, empty_log, partition_section};
+use crate::resting::{Resting, partition_section};
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
-use kafka::{KafkaLog, Source};
-use log::{Course, Moved, Until};
-use metadata::KafkaTopic;
-use sordini_core::config::table;
-use sordini_core::metadata::{Fold, Metadata, MetadataRecord, Resource, TopicId, is_internal};
+use groups::Ends;
+use kafka::{KafkaLog, Place, Source};
+use log::{Cut, Job, Moved};
+use sordini_core::metadata::{FeatureLevel, Fold, Metadata, MetadataRecord, TopicId, is_internal};
 use sordini_core::seam::NodeId;
 use sordini_log::checkpoint::Checkpoint;
 use sordini_log::{LogDir, LogId};
-use std::collections::VecDeque;
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::Read;
 use std::path::{Path, PathBuf};
-use std::sync::Mutex;
-use std::sync::atomic::Ordering::Relaxed;
-use std::time::Duration;
 
-/// Partitions that are copied at the same time: while one waits for its sync, another is read.
-const THREADS: usize = 4;
+/// The topic of committed offsets.
+pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
+/// The topic of the transaction coordinators.
+pub const TRANSACTION_TOPIC: &str = "__transaction_state";
+
 /// Room that is left on the disk.
 const SPARE_BYTES: u64 = 256 << 20;
 
 /// `sordini import`
 #[derive(Args, Debug)]
 pub struct ImportArgs {
-    /// The stopped node's log directories: every entry of its log.dirs
+    /// The log directories (log.dirs) of a stopped node, or of all nodes of a stopped cluster
     #[arg(required = true, value_name = "DIR")]
     dirs: Vec<PathBuf>,
     /// Target data directory: a new one, or that of a stopped broker
     #[arg(long, short, value_name = "DIR", default_value = "sordini-data")]
     data: PathBuf,
-    /// Node ID for a new data directory
-    #[arg(long, value_name = "NUMBER", default_value_t = 1)]
-    node: i32,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+/// The options that `import` and `restore` share.
+#[derive(Args, Debug)]
+pub struct TargetArgs {
+    /// Node ID for a new data directory [default: node.id in --config, the restored node's, 1]
+    #[arg(long, value_name = "NUMBER")]
+    node: Option<i32>,
+    /// The configuration file that the broker will be started with. It tells what retention will
+    /// delete, and whether ACLs will be enforced
+    #[arg(long, short, value_name = "FILE")]
+    config: Option<PathBuf>,
+    /// Switch retention off for the topics of which it would delete records at the first start
+    #[arg(long)]
+    keep_expired: bool,
     /// Skip unreadable data instead of failing
     #[arg(long)]
     skip_damaged: bool,
@@ -58,104 +77,105 @@ pub struct ImportArgs {
 pub struct Order<'a> {
     /// The data directory.
     pub data: &'a Path,
-    /// For which node, if it is new.
+    /// The options.
+    pub args: &'a TargetArgs,
+    /// The node of a new directory, unless the options name one.
     pub node: NodeId,
-    /// Whether what cannot be read is left out.
-    pub skip_damaged: bool,
-    /// Where each partition ends, by the name of its directory.
-    pub until: &'a (dyn Fn(&str) -> Until + Sync),
-}
-
-/// A partition on its way.
-struct Job<'a> {
-    dir: LogDir,
-    topic: TopicId,
-    index: u32,
-    /// Where it is; none if it is missing.
-    from: Option<&'a KafkaLog>,
-    until: Until,
+    /// Where partitions end. With these, no transaction stays open in any partition.
+    pub cuts: Option<BTreeMap<Place, Cut>>,
 }
 
 /// Runs the command.
 pub fn run(args: &ImportArgs) -> Result<()> {
     let source = Source::find(&args.dirs)?;
-    let (data, node, skip_damaged) = (&args.data, NodeId(args.node), args.skip_damaged);
-    take(source, &Order { data, node, skip_damaged, until: &|_| Until::END })
+    ensure!(!source.topics.is_empty(), "there are no topics in these directories");
+    take(source, &Order { data: &args.data, args: &args.target, node: NodeId(1), cuts: None })
 }
 
-/// Puts everything into a data directory.
+/// Puts everything into a data directory, and lists what was left out or changed.
 pub fn take(mut source: Source, order: &Order<'_>) -> Result<()> {
     let data = order.data;
-    ensure!(!source.topics.is_empty(), "there are no topics in these directories");
+    let mut config = settings::read_config(order.args.config.as_deref())?;
     for topic in source.topics.values_mut().filter(|topic| topic.id == TopicId::default()) {
         topic.id = new_id()?;
     }
     crate::private::restrict_umask();
+    incomplete::clear(data)?;
     let mut target = Resting::open(data)?;
-    let node = target.node().unwrap_or(order.node);
+    let (is_new, mut notes) = (target.is_new, std::mem::take(&mut source.notes));
+    let given = order.args.node.map(NodeId).or(settings::node_of(&config));
+    let node = target.node().or(given).unwrap_or(order.node);
+    config.node_id = node;
     if let Some(rest) = source.rest.take() {
-        ensure!(target.is_new, "{} is not empty: choose a new directory", data.display());
+        ensure!(is_new, "{} is not empty: choose a new directory", data.display());
         target.metadata = rest;
+        settings::renumber(&mut target.metadata, order.node, node)?;
+    } else {
+        settings::enter_cluster(&mut target.metadata, &mut source, node, &mut notes)?;
+    }
+    if is_new {
+        // As in any new cluster. Nodes could not join otherwise.
+        let level = FeatureLevel::LATEST;
+        apply(&mut target.metadata, MetadataRecord::FeatureLevelRaised { level })?;
     }
     refuse_known(&source, &target.metadata, data)?;
-    let mut logs = target.metadata.log_next().0..;
-    let mut jobs = VecDeque::new();
+    let (nothing, whole, mut missing) = (KafkaLog::default(), Cut::default(), Vec::new());
+    let (mut logs, mut jobs) = (target.metadata.log_next().0.., Vec::new());
     for (name, topic) in &source.topics {
         for index in 0..topic.partitions {
-            let log = LogId(logs.next().context("log ids")?);
+            let (log, place) = (LogId(logs.next().context("log ids")?), (name.clone(), index));
             let dir = LogDir { name: format!("{name}-{index}").into(), log };
-            let from = source.logs.get(&(name.clone(), index));
-            let until = (order.until)(&dir.name);
-            jobs.push_back(Job { dir, topic: topic.id, index, from, until });
+            let from = source.logs.get(&place).unwrap_or_else(|| {
+                missing.push(format!(
+                    "{name}-{index}: not found in these directories; add the log directories of \
+                     other nodes"
+                ));
+                &nothing
+            });
+            let cut = order.cuts.as_ref().map(|cuts| cuts.get(&place).unwrap_or(&whole));
+            jobs.push(Job { dir, topic: topic.id, index, from, cut });
         }
     }
-    let bytes = jobs.iter().filter_map(|job| job.from).map(KafkaLog::bytes).sum();
+    let bytes: u64 = jobs.iter().map(|job| job.from.bytes()).sum();
     ensure!(
         target.free() > bytes + SPARE_BYTES,
         "{} has {} free, but {} are needed",
         data.display(),
         size(target.free()),
-        size(bytes)
+        size(bytes + SPARE_BYTES)
     );
     interrupt::heed("stopping; press Ctrl-C again to exit now");
-    let mut left = String::new();
-    let is_founded = target.metadata.cluster_id().is_some();
-    if !is_founded {
-        let id = source.cluster_id.clone().context("meta.properties has no cluster.id")?;
-        apply(&mut target.metadata, MetadataRecord::ClusterId { id })?;
-        left += &enter_rights(&mut target.metadata, &source)?;
-    } else if source.metadata.as_ref().is_some_and(|known| !known.rights.is_empty()) {
-        left += "ACLs, quotas and SCRAM credentials were not imported: set them again\n";
-    }
     let before = (target.checkpoint.clone(), target.metadata.clone());
-    announce(&mut target, &jobs, node)?;
-    let dirs: Vec<PathBuf> = jobs.iter().map(|job| data.join(&*job.dir.name)).collect();
-    let moved = copy_all(jobs, data, bytes).and_then(|moved| {
-        let damage: Vec<&String> = moved.iter().flat_map(|moved| &moved.damage).collect();
-        for what in &damage {
-            eprintln!("{what}");
+    if is_new {
+        incomplete::mark(data)?;
+    } else {
+        announce(&mut target, &jobs, node)?;
+    }
+    let copied = copy_all(&jobs, data).and_then(|moved| {
+        missing.extend(moved.iter().flat_map(|moved| moved.damage.clone()));
+        if !missing.is_empty() && !order.args.skip_damaged {
+            missing.iter().for_each(|what| eprintln!("{what}"));
+            bail!(
+                "{} cannot be read (see above), so nothing was copied; --skip-damaged copies \
+                 the rest",
+                count(missing.len() as u64, "corrupt location")
+            );
         }
-        ensure!(
-            damage.is_empty() || order.skip_damaged,
-            "{} cannot be read (see above), so nothing was copied; --skip-damaged copies the rest",
-            count(damage.len() as u64, "corrupt location")
-        );
         Ok(moved)
     });
-    let moved = match moved {
-        Ok(moved) => moved,
-        Err(error) => {
-            // The next start would do it too.
-            dirs.iter().for_each(|dir| _ = fs::remove_dir_all(dir));
-            return Err(error);
-        }
-    };
+    // The next start or the next attempt would remove them too.
+    let remove = |job: &Job<'_>| _ = fs::remove_dir_all(data.join(&*job.dir.name));
+    let moved = copied.inspect_err(|_| jobs.iter().for_each(remove))?;
+    notes.extend(missing.iter().map(|what| format!("{what}; skipped")));
     (target.checkpoint, target.metadata) =
         (Checkpoint { number: target.checkpoint.number, ..before.0 }, before.1);
     // A deleted log of the same name has lost its directory by now.
     target.checkpoint.removals.retain(|gone| !moved.iter().any(|m| m.log.dir.name == gone.name));
-    left += &enter_topics(&mut target.metadata, &source, &moved, node)?;
+    enter_topics(&mut target.metadata, &source, &moved, node, &mut notes)?;
+    let deletions = report::findings(&jobs, &moved, &target.metadata, &config, &mut notes);
+    settings::expiring(&mut target.metadata, &deletions, order.args.keep_expired, &mut notes)?;
     let (topics, partitions) = (source.topics.len() as u64, moved.len() as u64);
+    let bytes = moved.iter().flat_map(|moved| &moved.log.segments).map(|s| s.bytes).sum();
     for Moved { log, saved, .. } in moved {
         target.checkpoint.sections.push(partition_section(log.dir.log, &saved));
         target.checkpoint.logs.push(log);
@@ -163,14 +183,19 @@ pub fn take(mut source: Source, order: &Order<'_>) -> Result<()> {
     // Twice: if the first cannot be read one day, the one before says the same.
     target.commit()?;
     target.commit()?;
-    left += &format!(
-        "copied {} with {} ({}) to {}\n",
+    if is_new {
+        incomplete::unmark(data)?;
+    }
+    Ok(print(&format!(
+        "copied {} with {} ({}) to {}\nIt is the data directory of node {} in cluster {}.\n{}",
         count(topics, "topic"),
         count(partitions, "partition"),
         size(bytes),
-        data.display()
-    );
-    Ok(print(&left)?)
+        data.display(),
+        node.0,
+        target.metadata.cluster_id().unwrap_or_default(),
+        report::list(&notes)
+    ))?)
 }
 
 /// Nothing is added to a topic that is there.
@@ -204,10 +229,10 @@ fn refuse_known(source: &Source, metadata: &Metadata, data: &Path) -> Result<()>
 
 /// Has the next start remove what is copied from now on, unless a later checkpoint says otherwise;
 /// and no other log ever gets the same numbers.
-fn announce(target: &mut Resting, jobs: &VecDeque<Job<'_>>, node: NodeId) -> Result<()> {
+fn announce(target: &mut Resting, jobs: &[Job<'_>], node: NodeId) -> Result<()> {
     let dirs = jobs.iter().map(|job| job.dir.clone());
     target.checkpoint.removals.extend(dirs);
-    let last = jobs.back().context("topics have partitions")?;
+    let last = jobs.last().context("topics have partitions")?;
     let name = last.dir.name.rsplit_once('-').context("a partition's name")?.0;
     let (topic, name) = (last.topic, name.to_owned());
     let records = [
@@ -224,108 +249,60 @@ fn announce(target: &mut Resting, jobs: &VecDeque<Job<'_>>, node: NodeId) -> Res
     target.commit()
 }
 
-fn apply(metadata: &mut Metadata, record: MetadataRecord) -> Result<()> {
+/// Applies a record that no metadata log will have.
+pub fn apply(metadata: &mut Metadata, record: MetadataRecord) -> Result<()> {
     Ok(metadata.apply(metadata.end(), &record)?)
 }
 
 /// Copies all partitions, several at a time; in the order of their logs.
-fn copy_all(jobs: VecDeque<Job<'_>>, data: &Path, bytes: u64) -> Result<Vec<Moved>> {
-    let course = Course::default();
-    let (jobs, moved) = (Mutex::new(jobs), Mutex::new(Vec::new()));
-    let next = || jobs.lock().expect("nobody panics with it").pop_front();
-    let work = || {
-        while let Some(job) = next() {
-            let result = copy_one(&job, data, &course);
-            if result.is_err() {
-                course.is_over.store(true, Relaxed);
-            }
-            moved.lock().expect("nobody panics with it").push(result);
-        }
+fn copy_all(jobs: &[Job<'_>], data: &Path) -> Result<Vec<Moved>> {
+    let copy = |jobs: Vec<&Job<'_>>, ends: Option<&Ends>| {
+        let progress = Progress::bytes(jobs.iter().map(|job| job.from.bytes()).sum());
+        workers::run(jobs, progress, |job, course| log::copy(job, data, ends, course))
     };
-    let mut progress = Progress::bytes(bytes);
-    std::thread::scope(|scope| {
-        let threads: Vec<_> = (0..THREADS).map(|_| scope.spawn(work)).collect();
-        while threads.iter().any(|thread| !thread.is_finished()) {
-            std::thread::sleep(Duration::from_millis(20));
-            progress.set(course.bytes.load(Relaxed));
-            if interrupt::came().is_some() {
-                course.is_over.store(true, Relaxed);
-            }
-        }
-    });
-    drop(progress);
-    ensure!(interrupt::came().is_none(), "interrupted; nothing was copied");
-    // The first error is the cause of the others.
-    let mut moved = moved.into_inner().expect("nobody panicked");
-    if let Some(at) = moved.iter().position(Result::is_err) {
-        moved.swap(0, at);
+    // Committed offsets come last, since they are clamped to the ends of the others.
+    let (offsets, others) = jobs.iter().partition(|job| topic_of(&job.dir) == OFFSETS_TOPIC);
+    let (mut moved, mut ends) = (copy(others, None)?, Ends::new());
+    for Moved { log, .. } in &moved {
+        let topic = ends.entry(topic_of(&log.dir).to_owned());
+        topic.or_insert((TopicId(log.topic_id), Vec::new())).1.push(log.end.0);
     }
-    let mut moved = moved.into_iter().collect::<Result<Vec<Moved>>>()?;
+    moved.extend(copy(offsets, Some(&ends))?);
     moved.sort_by_key(|moved| moved.log.dir.log);
-    File::open(data).and_then(|dir| dir.sync_all()).context("cannot sync the data directory")?;
+    incomplete::sync(data)?;
     Ok(moved)
 }
 
-fn copy_one(job: &Job<'_>, data: &Path, course: &Course) -> Result<Moved> {
-    let path = data.join(&*job.dir.name);
-    if path.exists() {
-        // No log has it: it is what another import or a deleted topic left.
-        fs::remove_dir_all(&path).with_context(|| format!("cannot remove {}", path.display()))?;
-    }
-    match job.from {
-        Some(from) => {
-            let place = (job.dir.clone(), job.topic, job.index);
-            log::copy(from, data, place, job.until, course)
-        }
-        None => Ok(Moved {
-            log: empty_log(job.dir.clone(), job.topic, job.index),
-            saved: Default::default(),
-            producer_id: -1,
-            damage: vec![format!(
-                "{}: not found in these directories; add the log directories of other nodes",
-                job.dir.name
-            )],
-        }),
-    }
+/// The topic of a partition that is copied.
+fn topic_of(dir: &LogDir) -> &str {
+    dir.name.rsplit_once('-').map_or("", |(topic, _)| topic)
 }
 
-/// Gives everybody the same rights, quotas and passwords in a new data directory. Returns what was
-/// left behind, for people.
-fn enter_rights(metadata: &mut Metadata, source: &Source) -> Result<String> {
-    let Some(known) = &source.metadata else { return Ok(String::new()) };
-    let (records, strange) = known.rights.records();
-    records.into_iter().try_for_each(|record| apply(metadata, record))?;
-    Ok(strange.into_iter().map(|what| format!("{what}; skipped\n")).collect())
-}
-
-/// Creates the topics. Returns what was left behind, for people.
+/// Creates the topics.
 fn enter_topics(
     metadata: &mut Metadata,
     source: &Source,
     moved: &[Moved],
     node: NodeId,
-) -> Result<String> {
-    let (mut left, mut logs) = (String::new(), moved.iter().map(|moved| moved.log.dir.log));
-    for (name, KafkaTopic { id, partitions, settings }) in &source.topics {
-        // What groups and transactions amount to has no age at which it could go.
-        let mut settings = settings.clone();
-        if is_internal(name) {
-            settings.entry("cleanup.policy".into()).or_insert_with(|| "compact".into());
+    notes: &mut Vec<String>,
+) -> Result<()> {
+    let mut logs = moved.iter().map(|moved| moved.log.dir.log);
+    for (name, topic) in &source.topics {
+        apply(metadata, MetadataRecord::TopicCreated { topic: topic.id, name: name.clone() })?;
+        settings::enter_topic(metadata, name, topic, notes)?;
+        for (partition, log) in (0..topic.partitions as i32).zip(logs.by_ref()) {
+            let (topic, replicas) = (topic.id, vec![node]);
+            apply(metadata, MetadataRecord::PartitionCreated { topic, partition, log, replicas })?;
         }
-        apply(metadata, MetadataRecord::TopicCreated { topic: *id, name: name.clone() })?;
-        for (key, value) in &settings {
-            if table::topic(key).is_none_or(|row| row.parse(value).is_err()) {
-                left += &format!("{name}: {key}={value} is not supported and was skipped\n");
-                continue;
-            }
-            let (resource, key, value) = (Resource::topic(name), key.clone(), value.clone());
-            apply(metadata, MetadataRecord::ConfigSet { resource, key, value })?;
-        }
-        for (partition, log) in (0..*partitions as i32).zip(logs.by_ref()) {
-            let replicas = vec![node];
-            let record = MetadataRecord::PartitionCreated { topic: *id, partition, log, replicas };
-            apply(metadata, record)?;
-        }
+    }
+    let replicated = source.topics.iter().filter(|(_, topic)| topic.replication_factor() > 1);
+    let replicated = replicated.map(|(name, t)| format!("{name} ({})", t.replication_factor()));
+    let replicated = report::names(replicated);
+    if !replicated.is_empty() {
+        notes.push(format!(
+            "every partition has one replica. These topics regain their replication factors as \
+             nodes join (`sordini serve --join`): {replicated}"
+        ));
     }
     let seen = moved.iter().map(|moved| moved.producer_id + 1).max().unwrap_or(0);
     let told = source.metadata.as_ref().map_or(0, |metadata| metadata.producer_id_next);
@@ -333,15 +310,11 @@ fn enter_topics(
     if next > metadata.producer_id_next() {
         apply(metadata, MetadataRecord::ProducerIdBlock { next })?;
     }
-    if source.metadata.is_none() {
-        left +=
-            "no KRaft metadata log was found, so topic configs were not imported: set them again\n";
-    }
-    Ok(left)
+    Ok(())
 }
 
-/// An id for a topic of the days before there were any.
-fn new_id() -> Result<TopicId> {
+/// A random ID for a topic or a cluster.
+pub fn new_id() -> Result<TopicId> {
     let mut bytes = [0; 16];
     loop {
         File::open("/dev/urandom")?.read_exact(&mut bytes).context("cannot read /dev/urandom")?;

@@ -31,6 +31,8 @@ pub struct Rights {
     /// Entries of access control lists by Kafka's ids; those without a meaning here in words.
     acls: BTreeMap<Uuid, Result<Acl, String>>,
     quotas: BTreeMap<(Entity, Limit), Amount>,
+    /// Quotas that have no meaning here, in words.
+    strange_quotas: BTreeSet<String>,
     users: BTreeMap<(String, i8), Credential>,
 }
 
@@ -70,7 +72,18 @@ impl Rights {
                         true => self.quotas.remove(&(entity, limit)),
                         false => self.quotas.insert((entity, limit), Amount::from(value)),
                     };
+                    return Ok(());
                 }
+                let part = |part: &EntityData| {
+                    let name = part.entity_name.as_deref().unwrap_or("<default>");
+                    format!("{}={name}", part.entity_type)
+                };
+                let owner = super::report::names(parts.iter().map(part));
+                let what = format!("the quota {key} of {owner} is not supported");
+                match is_gone {
+                    true => self.strange_quotas.remove(&what),
+                    false => self.strange_quotas.insert(what),
+                };
             }
             kind::USER => {
                 let key = (text(r)?, r.i8()?);
@@ -87,14 +100,18 @@ impl Rights {
 
     /// Whether there is nothing of all that.
     pub fn is_empty(&self) -> bool {
-        self.acls.is_empty() && self.quotas.is_empty() && self.users.is_empty()
+        *self == Rights::default()
     }
 
     /// What must be said to have the same here; and the entries that nobody understands.
-    pub fn records(&self) -> (Vec<MetadataRecord>, Vec<&String>) {
+    pub fn records(&self) -> (Vec<MetadataRecord>, Vec<String>) {
         // The same entry may have been made twice.
         let acls: BTreeSet<&Acl> = self.acls.values().flatten().collect();
-        let strange = self.acls.values().filter_map(|acl| acl.as_ref().err()).collect();
+        let strange = self.acls.values().filter_map(|acl| acl.as_ref().err());
+        let mut strange: Vec<String> = strange.chain(&self.strange_quotas).cloned().collect();
+        let unknown = self.users.keys().filter(|(_, code)| Hash::from_code(*code).is_none());
+        strange
+            .extend(unknown.map(|(name, code)| format!("{name}: unknown SCRAM mechanism {code}")));
         let acls = acls.into_iter().map(|acl| MetadataRecord::AclAdded { acl: acl.clone() });
         let quotas = self.quotas.iter().map(|((entity, limit), amount)| MetadataRecord::QuotaSet {
             entity: entity.clone(),

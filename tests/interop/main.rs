@@ -7,6 +7,7 @@
 
 #![allow(dead_code)] // the helpers are shared with tests/main.rs, which uses more of them
 
+mod backup;
 mod clients;
 mod groups;
 mod monitoring;

@@ -1,0 +1,273 @@
+//! Fetches the batches that a backup lacks from the partitions' leaders, and appends them to its
+//! files. Each worker holds one response at a time.
+
+use super::manifest::{Log, Part};
+use super::nodes::{Again, Key, Nodes, is_transient, leaderless};
+use crate::import::incomplete::sync;
+use crate::import::workers::{self, Course};
+use crate::output::Progress;
+use anyhow::{Context, Result, anyhow, ensure};
+use bytes::Bytes;
+use sordini_client::connection::RESPONSE_TIMEOUT;
+use sordini_client::time::now_ms;
+use sordini_client::{Connection, ErrorCode, check_code};
+use sordini_core::metadata::Metadata;
+use sordini_log::segment::OPENED_BYTES_MAX;
+use sordini_wire::batch::{Batch, walk};
+use sordini_wire::message::fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData};
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, File};
+use std::os::unix::fs::FileExt;
+use std::path::Path;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::{Duration, Instant};
+
+/// The size of a Fetch response, but for a larger batch.
+const FETCH_BYTES: i32 = 4 << 20;
+/// The partitions in one request.
+const FETCH_PARTITIONS: usize = 128;
+/// Connections to each leader: while one response is written, another arrives.
+const CONNECTIONS: usize = 2;
+/// A file takes no more once it has this size. Retention frees whole files.
+const PART_BYTES: u64 = 128 << 20;
+
+/// A partition that is being backed up.
+#[derive(Debug, Default)]
+pub struct Copy {
+    /// What the backup has of it.
+    pub log: Log,
+    /// The offset up to which it is wanted.
+    pub target: u64,
+    /// The offset at which this pass began to add records, if it did.
+    pub read_from: Option<u64>,
+    /// Compaction had removed tombstones only below this offset when its records were read.
+    pub horizon: u64,
+    /// Whether the target cannot be reached, because records or the topic were deleted.
+    pub is_outdated: bool,
+    /// Whether the leader has confirmed in this pass that its log continues the backup's.
+    pub is_confirmed: bool,
+    /// Bytes that were written.
+    pub written: u64,
+    /// Set when the leader has rejected the epoch of the last batch. After a compaction that can
+    /// happen to a correct copy too, so it is not asked again.
+    has_diverged: bool,
+    /// The files that need a sync.
+    dirty: BTreeSet<String>,
+}
+
+impl Copy {
+    /// Goes on from what a backup has.
+    pub fn new(log: Log) -> Copy {
+        Copy { log, ..Copy::default() }
+    }
+
+    /// Forgets the records. Their files stay until the backup is complete.
+    pub fn reset(&mut self) {
+        self.log.parts.clear();
+        (self.log.end, self.read_from) = (self.log.start, None);
+    }
+
+    fn is_done(&self) -> bool {
+        self.is_outdated || self.is_confirmed && self.log.end >= self.target
+    }
+
+    fn wanted(&self) -> FetchPartition {
+        let has_epoch = !self.log.parts.is_empty() && !self.has_diverged;
+        FetchPartition {
+            partition: self.log.partition as i32,
+            fetch_offset: self.log.end as i64,
+            last_fetched_epoch: if has_epoch { self.log.batch_epoch } else { -1 },
+            partition_max_bytes: if self.log.end < self.target { FETCH_BYTES } else { 0 },
+            ..FetchPartition::default()
+        }
+    }
+
+    fn take(&mut self, data: &PartitionData, place: Destination<'_>) -> Result<()> {
+        let is_out_of_range = data.error_code == ErrorCode::OFFSET_OUT_OF_RANGE.0;
+        if is_out_of_range || data.diverging_epoch.end_offset >= 0 {
+            (self.has_diverged, self.is_outdated) = (true, is_out_of_range);
+            self.reset();
+            return Ok(());
+        }
+        let name = format!("{}-{}", self.log.topic, self.log.partition);
+        check_code(data.error_code, None, || format!("back up {name}"))?;
+        self.is_confirmed = true;
+        let records = data.records.as_ref().and_then(|records| records.contiguous());
+        let records = records.unwrap_or_default();
+        self.append(&records, place).with_context(|| format!("cannot back up {name}"))
+    }
+
+    fn append(&mut self, records: &Bytes, place: Destination<'_>) -> Result<()> {
+        let (mut end, mut kept) = (self.log.end, None);
+        for placed in walk(records) {
+            let (position, batch) = placed.map(|placed| (placed.position, placed.batch))?;
+            let (base, next) = (batch.base_offset() as u64, batch.next_offset() as u64);
+            if end >= self.target {
+                break;
+            }
+            batch.check_crc()?;
+            ensure!(next > end && (base >= end || kept.is_none()), "got offset {base} at {end}");
+            self.read_from.get_or_insert(end);
+            if base >= self.target {
+                end = self.target;
+                break;
+            }
+            let after = position + batch.size();
+            // Compaction extends a batch over the gap behind it. The backup has that batch.
+            if base < end && !self.log.parts.is_empty() {
+                let records_end = Batch::parse(records.slice(position..after))?;
+                if records_end.records_end(OPENED_BYTES_MAX) > end as i64 {
+                    self.reset();
+                    return Ok(());
+                }
+            } else {
+                let (from, first) =
+                    kept.map_or((position, base), |(from, first, _, _)| (from, first));
+                kept = Some((from, first, after, next));
+                self.log.batch_epoch = batch.partition_leader_epoch();
+            }
+            end = next;
+        }
+        if let Some((from, base, to, next)) = kept {
+            self.write(&records[from..to], base, next, place)?;
+        }
+        self.log.end = end;
+        Ok(())
+    }
+
+    fn write(&mut self, bytes: &[u8], base: u64, next: u64, place: Destination<'_>) -> Result<()> {
+        let dir = self.log.dir(place.dir);
+        // The index of a restored segment has 31 bits for an offset.
+        let is_full = |part: &Part| part.bytes >= PART_BYTES || next - part.base > i32::MAX as u64;
+        if self.log.parts.last().is_none_or(is_full) {
+            fs::create_dir_all(&dir).with_context(|| format!("create {}", dir.display()))?;
+            let generation = place.generation;
+            self.log.parts.push(Part { base, generation, next, bytes: 0, written_ms: 0 });
+        }
+        let part = self.log.parts.last_mut().expect("one was pushed if there was none");
+        let path = dir.join(part.name());
+        let file = File::options().write(true).create(true).truncate(part.bytes == 0).open(&path);
+        let written = file.and_then(|file| file.write_all_at(bytes, part.bytes));
+        written.with_context(|| format!("cannot write {}", path.display()))?;
+        (part.next, part.written_ms) = (next, now_ms());
+        part.bytes += bytes.len() as u64;
+        self.written += bytes.len() as u64;
+        self.dirty.insert(part.name());
+        Ok(())
+    }
+
+    /// Makes what was written durable, but for the name of its directory.
+    pub fn sync(&self, backup: &Path) -> Result<()> {
+        let dir = self.log.dir(backup);
+        for name in &self.dirty {
+            let synced = File::open(dir.join(name)).and_then(|file| file.sync_data());
+            synced.with_context(|| format!("cannot sync {name} in {}", dir.display()))?;
+        }
+        if self.dirty.is_empty() { Ok(()) } else { sync(&dir) }
+    }
+}
+
+/// The backup that is being written.
+#[derive(Clone, Copy)]
+pub struct Destination<'a> {
+    /// Its directory.
+    pub dir: &'a Path,
+    /// The generation that it will have.
+    pub generation: u64,
+}
+
+type Share<'a> = BTreeMap<Key, &'a mut Copy>;
+
+/// Copies every partition up to its target, or marks it as outdated. Follows leader changes.
+pub fn run(
+    nodes: &mut Nodes,
+    metadata: &Metadata,
+    copies: &mut BTreeMap<Key, Copy>,
+    place: Destination<'_>,
+) -> Result<()> {
+    let left = |copies: &BTreeMap<Key, Copy>| -> u64 {
+        let unfinished = copies.values().filter(|copy| !copy.is_done());
+        unfinished.map(|copy| 1 + copy.target.saturating_sub(copy.log.end)).sum()
+    };
+    let mut deadline = Instant::now() + nodes.timeout;
+    while left(copies) > 0 {
+        let before = left(copies);
+        let leaders = nodes.retry(|nodes| nodes.leaders(metadata))?;
+        let (mut shares, mut failure) = (BTreeMap::<(usize, i32), Share<'_>>::new(), None);
+        let mut counts: BTreeMap<i32, usize> = BTreeMap::new();
+        for (key, copy) in copies.iter_mut().filter(|(_, copy)| !copy.is_done()) {
+            match leaders.get(key) {
+                None => copy.is_outdated = true,
+                Some((_, leader)) if nodes.addresses.contains_key(leader) => {
+                    let count = counts.entry(*leader).or_default();
+                    *count += usize::from(copy.log.end < copy.target);
+                    shares.entry((*count % CONNECTIONS, *leader)).or_default().insert(*key, copy);
+                }
+                Some((topic, _)) => failure = Some(leaderless(topic, key.1)),
+            }
+        }
+        let (addresses, security) = (&nodes.addresses, nodes.security());
+        let progress = Progress::pieces(before, "offsets");
+        let work = |((_, leader), share): ((usize, i32), Share<'_>), course: &Course| {
+            let connection = Connection::open(&addresses[&leader], security, RESPONSE_TIMEOUT);
+            match connection.and_then(|connection| fetch(connection, share, place, course)) {
+                Err(error) if is_transient(&error) => Ok(Some(error)),
+                done => done.map(|()| None),
+            }
+        };
+        let failures = workers::run(shares.into_iter().collect(), progress, work)?;
+        if left(copies) < before {
+            deadline = Instant::now() + nodes.timeout;
+        }
+        if let Some(error) = failures.into_iter().flatten().next().or(failure) {
+            nodes.back_off(error, deadline)?;
+        }
+    }
+    Ok(())
+}
+
+/// Copies from one leader. A transient error is returned once the other partitions are done.
+fn fetch(
+    mut connection: Connection,
+    mut share: Share<'_>,
+    place: Destination<'_>,
+    course: &Course,
+) -> Result<()> {
+    let mut failure = None;
+    while !share.is_empty() {
+        ensure!(!course.is_over.load(Relaxed), "cancelled");
+        let mut request = FetchRequest { max_bytes: FETCH_BYTES, ..FetchRequest::default() };
+        for ((id, _), copy) in share.iter().take(FETCH_PARTITIONS) {
+            let (topic_id, partitions) = ((*id).into(), vec![copy.wanted()]);
+            request.topics.push(FetchTopic { topic_id, partitions, ..FetchTopic::default() });
+        }
+        let response = connection.call(&request)?;
+        check_code(response.error_code, None, || "fetch records".into())?;
+        let mut has_advanced = false;
+        for topic in &response.responses {
+            for data in &topic.partitions {
+                let key = (topic.topic_id.into(), data.partition_index as u32);
+                let Some(copy) = share.get_mut(&key) else { continue };
+                let (before, taken) = (copy.log.end, copy.take(data, place));
+                course.done.fetch_add(copy.log.end.saturating_sub(before), Relaxed);
+                let is_over = copy.is_done() || taken.is_err();
+                has_advanced |= is_over || copy.log.end != before;
+                if is_over {
+                    share.remove(&key);
+                }
+                match taken {
+                    Err(error) if is_transient(&error) => failure = Some(error),
+                    taken => taken?,
+                }
+            }
+        }
+        if response.throttle_time_ms > 0 {
+            std::thread::sleep(Duration::from_millis(response.throttle_time_ms as u64));
+        } else if let Some(copy) = share.values().next().filter(|_| !has_advanced) {
+            let Log { topic, partition, end, .. } = &copy.log;
+            let error = anyhow!(Again("its leader returns no records"));
+            return Err(error.context(format!("cannot back up {topic}-{partition} from {end}")));
+        }
+    }
+    failure.map_or(Ok(()), Err)
+}

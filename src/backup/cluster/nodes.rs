@@ -1,0 +1,215 @@
+//! The requests with which a backup learns a cluster's state, and their retries.
+
+use super::manifest::Snapshot;
+use anyhow::{Context, Result, anyhow, bail, ensure};
+use sordini_client::{
+    Address, Cluster, ErrorCode, RETRY_BACKOFF, Request, Security, Str, check_code,
+    is_disconnected, is_retriable,
+};
+use sordini_core::api::fetch::backup::{self, Coordinator};
+use sordini_core::metadata::{Metadata, TopicId};
+use sordini_wire::message::fetch::{FetchResponse, PartitionData};
+use sordini_wire::message::list_offsets::{
+    ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
+};
+use std::collections::{BTreeMap, BTreeSet};
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+/// A topic and a partition index.
+pub type Key = (TopicId, u32);
+/// The topic name and the leader of partitions; -1 if there is none.
+pub type Leaders = BTreeMap<Key, (Str, i32)>;
+
+/// A failure after which the next attempt may succeed.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct Again(pub &'static str);
+
+/// Whether the next attempt may succeed.
+pub fn is_transient(error: &anyhow::Error) -> bool {
+    is_disconnected(error) || is_retriable(error) || error.downcast_ref::<Again>().is_some()
+}
+
+/// The nodes of a cluster.
+pub struct Nodes {
+    cluster: Cluster,
+    /// The cluster's ID.
+    pub id: String,
+    /// How long to retry without progress.
+    pub timeout: Duration,
+    /// Where the nodes were when leaders were last looked up.
+    pub addresses: BTreeMap<i32, Address>,
+}
+
+impl Nodes {
+    /// Asks a cluster for its ID.
+    pub fn new(mut cluster: Cluster, timeout: Duration) -> Result<Nodes> {
+        let found = cluster.with_retries(timeout, |c| c.metadata(Some(Vec::new()), false))?;
+        let id = found.cluster_id.context("the cluster has no ID")?.to_string();
+        Ok(Nodes { cluster, id, timeout, addresses: BTreeMap::new() })
+    }
+
+    /// The settings of its connections.
+    pub fn security(&self) -> &Security {
+        self.cluster.security()
+    }
+
+    /// Discards responses that are still in flight.
+    pub fn disconnect(&mut self) {
+        self.addresses.keys().for_each(|node| self.cluster.disconnect(*node));
+    }
+
+    /// Repeats `attempt` after transient failures, until the timeout.
+    pub fn retry<T>(&mut self, mut attempt: impl FnMut(&mut Nodes) -> Result<T>) -> Result<T> {
+        let deadline = Instant::now() + self.timeout;
+        loop {
+            match attempt(self) {
+                Err(error) => self.back_off(error, deadline)?,
+                done => return done,
+            }
+        }
+    }
+
+    /// Waits and reconnects if the error is transient and there is time left.
+    pub fn back_off(&mut self, error: anyhow::Error, deadline: Instant) -> Result<()> {
+        if !is_transient(&error) {
+            return Err(error);
+        }
+        if Instant::now() >= deadline {
+            let seconds = self.timeout.as_secs();
+            return Err(error.context(format!("gave up after {seconds} s (--timeout)")));
+        }
+        sleep(RETRY_BACKOFF);
+        let _ = self.cluster.reconnect(); // the next attempt reports a failure
+        Ok(())
+    }
+
+    /// The controller's metadata.
+    pub fn snapshot(&mut self) -> Result<Snapshot> {
+        let request = backup::request(&self.id, backup::SNAPSHOT, 0);
+        let entries = entries(self.cluster.call_controller(&request)?)?;
+        let records = entries.first().and_then(|data| data.records.as_ref()?.contiguous());
+        Snapshot::parse(records.context("the controller sent no metadata")?)
+    }
+
+    /// Pauses transaction commits on these nodes for so long. Returns their coordinators.
+    pub fn pause(&mut self, nodes: &BTreeSet<i32>, ms: u64) -> Result<Vec<Coordinator>> {
+        let request = backup::request(&self.id, backup::PAUSE, ms);
+        let mut found = Vec::new();
+        for response in self.call_all(nodes.iter().map(|node| (*node, request.clone())))? {
+            found.extend(entries(response)?.iter().map(Coordinator::read));
+        }
+        Ok(found)
+    }
+
+    /// The leaders of those partitions that still exist.
+    pub fn leaders(&mut self, metadata: &Metadata) -> Result<Leaders> {
+        // A request for all topics would silently omit those that the user may not describe.
+        let names = metadata.topics().map(|topic| Str::from(&*topic.name)).collect();
+        let response = self.cluster.metadata(Some(names), false)?;
+        for broker in &response.brokers {
+            let (host, port) = (broker.host.to_string(), broker.port as u16);
+            self.addresses.insert(broker.node_id, Address { host, port });
+        }
+        let mut leaders = Leaders::new();
+        for topic in response.topics {
+            let name = topic.name.unwrap_or_default().detached();
+            if topic.error_code != ErrorCode::UNKNOWN_TOPIC_OR_PARTITION.0 {
+                check_code(topic.error_code, None, || format!("back up the topic {name}"))?;
+            }
+            for partition in topic.partitions {
+                let key = (topic.topic_id.into(), partition.partition_index as u32);
+                leaders.insert(key, (name.clone(), partition.leader_id));
+            }
+        }
+        Ok(leaders)
+    }
+
+    /// The leaders of exactly these partitions, if each has one.
+    pub fn all_leaders(&mut self, metadata: &Metadata) -> Result<Leaders> {
+        let (mut found, mut leaders) = (self.leaders(metadata)?, Leaders::new());
+        for topic in metadata.topics() {
+            for index in 0..topic.partitions.len() as u32 {
+                let Some(leader) = found.remove(&(topic.id, index)).filter(|(_, id)| *id >= 0)
+                else {
+                    return Err(leaderless(&topic.name, index));
+                };
+                leaders.insert((topic.id, index), leader);
+            }
+        }
+        Ok(leaders)
+    }
+
+    /// The offset for a special timestamp and its leader epoch, in the topics that are `wanted`.
+    pub fn offsets(
+        &mut self,
+        leaders: &Leaders,
+        timestamp: i64,
+        wanted: impl Fn(&str) -> bool,
+    ) -> Result<BTreeMap<Key, (u64, i32)>> {
+        let (mut requests, mut ids) = (BTreeMap::<i32, ListOffsetsRequest>::new(), BTreeMap::new());
+        let mut asked = 0;
+        for ((id, index), (name, leader)) in leaders.iter().filter(|(_, (name, _))| wanted(name)) {
+            let new =
+                || ListOffsetsRequest { replica_id: -1, timeout_ms: 10_000, ..<_>::default() };
+            let topics = &mut requests.entry(*leader).or_insert_with(new).topics;
+            if topics.last().is_none_or(|last| last.name != *name) {
+                topics.push(ListOffsetsTopic { name: name.clone(), ..Default::default() });
+                ids.insert(name.clone(), *id);
+            }
+            let partition_index = *index as i32;
+            let partition = ListOffsetsPartition { partition_index, timestamp, ..<_>::default() };
+            topics.last_mut().expect("one was pushed").partitions.push(partition);
+            asked += 1;
+        }
+        let mut found = BTreeMap::new();
+        for topic in self.call_all(requests)?.into_iter().flat_map(|response| response.topics) {
+            let id = *ids.get(&topic.name).context("the response has another topic")?;
+            for p in topic.partitions {
+                let index = p.partition_index;
+                check_code(p.error_code, None, || format!("back up {}-{index}", topic.name))?;
+                found.insert((id, index as u32), (u64::try_from(p.offset)?, p.leader_epoch));
+            }
+        }
+        ensure!(found.len() == asked, "a ListOffsets response omits partitions");
+        Ok(found)
+    }
+
+    /// Sends all requests before it waits for a response.
+    fn call_all<R: Request>(
+        &mut self,
+        requests: impl IntoIterator<Item = (i32, R)>,
+    ) -> Result<Vec<R::Response>> {
+        let send = |(node, request): (i32, R)| -> Result<_> {
+            let connection = self.cluster.broker(node)?;
+            Ok((node, connection.send(&request, connection.version::<R>(i16::MAX)?)?))
+        };
+        // One node's failure must not keep the others from resuming commits.
+        let sent: Vec<_> = requests.into_iter().map(send).collect();
+        let receive = |sent: Result<_>| {
+            let (node, handle) = sent?;
+            self.cluster.broker(node)?.receive::<R>(handle)
+        };
+        sent.into_iter().map(receive).collect::<Vec<_>>().into_iter().collect()
+    }
+}
+
+/// The error for a partition without a leader.
+pub fn leaderless(topic: &str, index: u32) -> anyhow::Error {
+    anyhow!(Again("it has no leader")).context(format!("cannot back up {topic}-{index}"))
+}
+
+/// The entries of the response to a [`backup::request`].
+fn entries(response: FetchResponse) -> Result<Vec<PartitionData>> {
+    if response.error_code == ErrorCode::CLUSTER_AUTHORIZATION_FAILED.0 {
+        bail!("a backup needs the ClusterAction permission on the cluster, and Read on all topics");
+    }
+    check_code(response.error_code, None, || "read the cluster's metadata".into())?;
+    let entries: Vec<_> = response.responses.into_iter().flat_map(|t| t.partitions).collect();
+    ensure!(
+        entries.iter().all(|data| data.error_code == 0),
+        "the cluster does not support backups: it is not Sordini, or a node has an older version"
+    );
+    Ok(entries)
+}
