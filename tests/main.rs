@@ -45,6 +45,7 @@ mod produce;
 mod racks;
 mod reassignment;
 mod record;
+mod record_cluster;
 mod recordings;
 mod rest;
 mod rolling_upgrade;

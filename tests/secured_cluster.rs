@@ -3,7 +3,9 @@
 use crate::broker::Broker;
 use crate::certificates::{AUTHORIZER, make_certificates, path, write_config};
 use crate::ports::reserve;
+use crate::process::DEADLINE;
 use crate::shell::{scratch, sordini, text};
+use sordini_client::{ClientConfig, Cluster, Security};
 use std::net::SocketAddr;
 use std::path::Path;
 use std::process::Output;
@@ -75,6 +77,14 @@ impl SecuredCluster {
         let out = sordini(serve.chain(args.iter().map(String::as_str)), "");
         assert!(!out.status.success(), "{}", text(&out.stdout));
         text(&out.stderr)
+    }
+
+    /// A client of the administrator, with one node as the bootstrap server.
+    pub fn client(&self, id: usize) -> Cluster {
+        let security = Security::read(Path::new(&self.client_config)).expect("valid settings");
+        let broker = self.listen[id - 1].to_string().parse().expect("an address");
+        let config = ClientConfig { security, timeout: DEADLINE, ..Default::default() };
+        Cluster::connect(&broker, config).expect("it connects")
     }
 
     /// Runs a command as the administrator, with one node as the bootstrap server.

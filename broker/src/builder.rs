@@ -129,7 +129,7 @@ impl Builder {
         Builder { handles_signals: true, ..self }
     }
 
-    /// Records up to `max_bytes` of a single broker's events, for deterministic replay. `build`
+    /// Records up to `max_bytes` of the broker's events, for deterministic replay. `build`
     /// identifies the program, since only the same build can replay them.
     pub fn record(self, path: impl Into<PathBuf>, max_bytes: u64, build: String) -> Builder {
         Builder { recording: Some(Recording { path: path.into(), max_bytes, build }), ..self }

@@ -14,7 +14,7 @@ use crate::readiness::{Gate, Status, StatusCell};
 use crate::recording::RecordingFile;
 use crate::report::{ReportChannel, Reporting};
 use crate::{Broker, checkpoint_request, descriptors, jwks, own_address, resolve, storage};
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use sordini_client::LocalBroker;
 use sordini_core::Shard;
 use sordini_core::config::broker::BrokerConfig;
@@ -78,10 +78,6 @@ impl Bound {
             tracing::warn!("{key}: {why}");
         }
         let (config, certificates) = settings.verify().map_err(|why| given.locate(why))?;
-        ensure!(
-            builder.recording.is_none() || settings.membership == Membership::Alone,
-            "--record works only on a single broker, not on a node of a cluster"
-        );
         let peers = match &settings.membership {
             Membership::Alone => None,
             Membership::Named(peers) => Some(peers.clone()),
@@ -172,6 +168,8 @@ impl Setup {
             program: self.builder.recording.as_ref().map(|r| r.build.clone()).unwrap_or_default(),
             seed,
             given: config.without_secrets(),
+            members: config.members.clone(),
+            roster: config.roster.clone(),
             disk_bytes: config.disk_bytes,
             limits: Limits {
                 request_bytes_max: config.request_bytes_max,

@@ -40,9 +40,8 @@ pub struct ServeArgs {
     address_file: Option<PathBuf>,
     #[command(flatten)]
     http: HttpArgs,
-    /// Record all inputs of the broker for `sordini sim replay FILE`; not available on cluster
-    /// nodes
-    #[arg(long, value_name = "FILE", conflicts_with = "peers")]
+    /// Record all inputs of the broker for `sordini sim replay FILE`
+    #[arg(long, value_name = "FILE")]
     record: Option<PathBuf>,
     /// Maximum size of the recording; when it is reached, recording stops and the broker continues
     #[arg(long, value_name = "BYTES", default_value_t = 1 << 30)]

@@ -118,6 +118,8 @@ pub struct SwarmArgs {
 pub struct ReplayArgs {
     /// Scenario file, `swarm` for the seed's random scenario, or a `serve --record` recording
     file: PathBuf,
+    /// Further recordings, such as those of the other nodes, for one timeline
+    more: Vec<PathBuf>,
     /// Seed; required unless the scenario sets `seed`
     #[arg(long)]
     seed: Option<u64>,
@@ -414,7 +416,8 @@ const REPLAY_EXAMPLES: &str = "\
 Examples:
   sordini sim replay swarm --seed 7 --log                  print every event
   sordini sim replay scenarios/storage/power_loss.toml --seed 3 --html run.html
-  sordini sim replay /var/tmp/trace --html trace.html      replay a recording";
+  sordini sim replay /var/tmp/trace --html trace.html      replay a recording
+  sordini sim replay node1 node2 node3 --html cluster.html one timeline of several";
 const SHRINK_EXAMPLES: &str = "\
 Examples:
   sordini sim shrink swarm --seed 7 > small.toml

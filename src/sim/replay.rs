@@ -3,7 +3,7 @@
 use super::summary::Summary;
 use super::{ReplayArgs, Verdict, image, on, repeat, subject};
 use crate::output::print;
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use sordini_sim::explain::html;
 use sordini_sim::progress::NO_HANG;
 use sordini_sim::run::{Outcome, Watch, run as run_one};
@@ -14,6 +14,11 @@ pub fn run(args: &ReplayArgs) -> Result<Verdict> {
     if super::recording::is_one(&args.file) {
         return super::recording::run(args);
     }
+    ensure!(
+        args.more.is_empty(),
+        "{} is not a recording; only recordings can be replayed together",
+        args.file.display()
+    );
     let image = args.image.as_deref().map(image::open).transpose()?;
     let (scenario, seed) = subject(&args.file, args.seed)?;
     let scenario = on(scenario, image.as_ref())?;

@@ -23,6 +23,7 @@ use sordini_log::clean::CleanPoint;
 use sordini_log::{LogId, Offset};
 use sordini_raft::NodeId;
 use sordini_raft::consensus::{Configuration, Message};
+use sordini_wire::api::ApiKey;
 use sordini_wire::primitive::Str;
 use std::net::IpAddr;
 use std::ops::Range;
@@ -53,6 +54,9 @@ pub const EXTENSION: [u8; 10] = [5, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x
 /// The extension frame with which a node that knows only addresses asks for the node ids. The
 /// response comes back on the same connection, which is then closed.
 pub const ROSTER_REQUEST: [u8; 11] = [5, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 1, 50];
+
+/// The kind of a [`Frame::Request`].
+pub const REQUEST: u8 = 4;
 
 /// Who speaks.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -192,6 +196,12 @@ impl Frame {
         out
     }
 
+    /// Whether it forwards a request with passwords, which no trace may show or hash.
+    pub fn is_secret(&self) -> bool {
+        let key = ApiKey::ALTER_USER_SCRAM_CREDENTIALS.0.to_be_bytes();
+        matches!(self, Frame::Request { request, .. } if request.starts_with(&key))
+    }
+
     fn put(&self, out: &mut BytesMut) {
         match self {
             Frame::Hello(hello) => {
@@ -217,7 +227,7 @@ impl Frame {
                 out.put_u32(*epoch);
             }
             Frame::Request { number, listener, host, principal, request } => {
-                out.put_u8(4);
+                out.put_u8(REQUEST);
                 out.put_u64(*number);
                 out.put_u16(*listener);
                 put_text(out, &host.map(|host| host.to_string()).unwrap_or_default());
@@ -341,7 +351,7 @@ fn read(bytes: &mut Bytes) -> Option<Frame> {
             let log = LogId(bytes.try_get_u64().ok()?);
             Frame::Leads { log, epoch: bytes.try_get_u32().ok()? }
         }
-        4 => {
+        REQUEST => {
             let (number, listener) = (bytes.try_get_u64().ok()?, bytes.try_get_u16().ok()?);
             let host = text(bytes)?.parse().ok();
             let principal = Principal { kind: name(bytes)?, name: name(bytes)? };

@@ -15,7 +15,7 @@ pub mod status;
 
 use crate::base::{ConnId, ListenerId};
 use crate::metadata::draft::Broker;
-use crate::seam::{Body, CloseReason, Fact, Lane, NetOp, Outbox, Part};
+use crate::seam::{Body, CloseReason, Fact, Hidden, Lane, NetOp, Outbox, Part};
 use bytes::{Bytes, BytesMut};
 use frame::{Frame, Handshake, Hello, Levels, Malformed};
 use history::Position;
@@ -495,6 +495,10 @@ impl Way {
         let len = batches.iter().map(Bytes::len).sum::<usize>();
         let head = frame.head(len);
         self.waiting += (head.len() + len) as u64;
+        if frame.is_secret() {
+            self.end_small();
+            return self.parts.push(Part::Secret(Hidden(head.freeze())));
+        }
         self.small.extend_from_slice(&head);
         if len > 0 {
             self.end_small();

@@ -21,17 +21,17 @@
 //! A process that is killed leaves the front of a recording; a record that is not whole ends it. One that is whole and
 //! does not fit its CRC is damage.
 
-use super::sieve::{Piece, Stream};
+use super::sieve::{Piece, Sender, Stream};
 use super::{BadTrace, Sink, VERSION, decode, encode};
 use crate::auth::confidence::Outcomes;
-use crate::base::ConnId;
+use crate::base::{ConnId, ListenerId};
 use crate::config::broker::BrokerConfig;
 use crate::limits::Limits;
-use crate::seam::{Event, Machine, Mono, Now, Outbox};
+use crate::seam::{Event, Machine, Mono, NodeId, Now, Outbox};
 use crate::shard::Shard;
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 use sordini_log::StorageConfig;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 const MAGIC: &[u8; 7] = b"SORDTRC";
 const BIRTH: u8 = 0;
@@ -50,6 +50,10 @@ pub struct MachineSetup {
     pub seed: [u8; 32],
     /// What the broker was configured with, by key.
     pub given: BTreeMap<String, String>,
+    /// See [`BrokerConfig::members`].
+    pub members: Vec<NodeId>,
+    /// See [`BrokerConfig::roster`].
+    pub roster: Bytes,
     /// See [`BrokerConfig::disk_bytes`].
     pub disk_bytes: Option<u64>,
     /// Bounds.
@@ -66,6 +70,7 @@ impl MachineSetup {
         let lines = given.iter_mut().filter(|(key, _)| key.ends_with("sasl.jaas.config"));
         lines.for_each(|(_, line)| *line = "Nobody required;".into());
         let mut config = BrokerConfig::new(given).map_err(|e| BadTrace(e.to_string()))?;
+        (config.members, config.roster) = (self.members.clone(), self.roster.clone());
         config.disk_bytes = self.disk_bytes;
         Ok(Shard::new(config, self.limits.clone(), self.storage.clone(), self.seed))
     }
@@ -89,6 +94,8 @@ pub struct Recorder<M, T> {
     turn: Vec<u8>,
     /// How far connections are with their frames.
     streams: BTreeMap<ConnId, Stream>,
+    /// The connections that other nodes have opened.
+    peers: BTreeSet<ConnId>,
     /// Its time; none before its first event.
     now: Option<Now>,
 }
@@ -110,7 +117,7 @@ impl<M: Machine, T: RecordingSink> Recorder<M, T> {
         let wanted = tape.write(&front);
         let left = bytes_max.saturating_sub(front.len() as u64);
         let (tape, turn, streams) = (wanted.then_some(tape), Vec::new(), BTreeMap::new());
-        Recorder { machine, tape, left, turn, streams, now: None }
+        Recorder { machine, tape, left, turn, streams, peers: BTreeSet::new(), now: None }
     }
 
     /// The machine.
@@ -157,12 +164,16 @@ impl<M: Machine, T: RecordingSink> Recorder<M, T> {
 }
 
 impl<M: Machine, T> Recorder<M, T> {
-    /// Bytes of a client, piece by piece: what is said in confidence is a piece of its own.
+    /// Bytes of a client or peer, piece by piece: what is said in confidence is a piece of its own.
     fn hear(&mut self, now: Now, conn: ConnId, mut bytes: BytesMut, out: &mut Outbox) {
         loop {
             let stream = self.streams.entry(conn).or_default();
-            let is_bare = self.machine.expects_token(conn);
-            let Some(Piece { bytes, shown }) = stream.next(&mut bytes, is_bare) else { return };
+            let sender = match self.peers.contains(&conn) {
+                true => Sender::Peer,
+                false if self.machine.expects_token(conn) => Sender::Token,
+                false => Sender::Client,
+            };
+            let Some(Piece { bytes, shown }) = stream.next(&mut bytes, sender) else { return };
             match shown {
                 None => {
                     let event = Event::Bytes { conn, bytes };
@@ -184,7 +195,13 @@ impl<M: Machine, T: RecordingSink> Machine for Recorder<M, T> {
             self.begin_turn(now);
             match event {
                 Event::Bytes { conn, bytes } => return self.hear(now, conn, bytes, out),
-                Event::Closed { conn, .. } => _ = self.streams.remove(&conn),
+                Event::Opened { conn, listener: ListenerId::PEERS, .. } => {
+                    self.peers.insert(conn);
+                }
+                Event::Closed { conn, .. } => {
+                    self.streams.remove(&conn);
+                    self.peers.remove(&conn);
+                }
                 _ => {}
             }
             encode(&event, &mut self.turn);

@@ -386,7 +386,7 @@ variants!(Verdict {
     3 UnknownKey(word),
 });
 
-fields!(MachineSetup { program, seed, given, disk_bytes, limits, storage });
+fields!(MachineSetup { program, seed, given, members, roster, disk_bytes, limits, storage });
 
 fields!(JournalConfig { bytes, file_bytes, first_file_bytes, group_bytes_max, queue_bytes_max });
 

@@ -2,14 +2,27 @@
 //!
 //! Passwords, proofs and tokens are in requests of two APIs, and in the bare frames of old clients.
 //! The machine gets such a frame in a piece of its own, and the recording gets it with zeros in
-//! their place. Whatever else clients say passes as it came.
+//! their place. Whatever else clients say passes as it came. Of a peer's frames, only a forwarded
+//! request can have a secret.
 
 use crate::api::{self, alter_user_scram_credentials, sasl_authenticate, sasl_handshake};
 use crate::base::{ConnId, RequestId};
+use crate::peers::frame::{self, Frame};
 use bytes::{Bytes, BytesMut};
 use smallvec::SmallVec;
 use sordini_wire::message::alter_user_scram_credentials::AlterUserScramCredentialsRequest;
 use sordini_wire::message::sasl_authenticate::SaslAuthenticateRequest;
+
+/// What the next frame of a connection is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Sender {
+    /// A client's request.
+    Client,
+    /// A client's token, and nothing else.
+    Token,
+    /// A frame of the peer protocol.
+    Peer,
+}
 
 /// A piece of what a client has sent.
 #[derive(Debug)]
@@ -31,7 +44,7 @@ pub(super) enum Stream {
     Open { left: usize, greeting: bool },
     /// So many are yet to come of one that is said in confidence, and has begun so.
     #[allow(missing_docs)] // as above
-    Confided { head: SmallVec<[u8; 8]>, is_bare: bool, left: usize, held: BytesMut },
+    Confided { head: SmallVec<[u8; 8]>, sender: Sender, left: usize, held: BytesMut },
 }
 
 impl Default for Stream {
@@ -41,9 +54,9 @@ impl Default for Stream {
 }
 
 impl Stream {
-    /// Takes the next piece out of `bytes`; none if all of it is held until more comes. `is_bare`
-    /// says that the next frame is a token and nothing else.
-    pub fn next(&mut self, bytes: &mut BytesMut, is_bare: bool) -> Option<Piece> {
+    /// Takes the next piece out of `bytes`; none if all of it is held until more comes.
+    pub fn next(&mut self, bytes: &mut BytesMut, sender: Sender) -> Option<Piece> {
+        let is_bare = sender == Sender::Token;
         let mut at = 0;
         while at < bytes.len() {
             match self {
@@ -58,12 +71,14 @@ impl Stream {
                     }
                     let left = length.unwrap_or(0) + 4 - head.len();
                     let key = head.get(4..6).map(|key| i16::from_be_bytes([key[0], key[1]]));
-                    let is_secret = is_bare
-                        || key == Some(sasl_authenticate::KEY)
-                        || key == Some(alter_user_scram_credentials::KEY);
+                    let is_secret = match sender {
+                        Sender::Client => key.is_some_and(has_secrets),
+                        Sender::Token => true,
+                        Sender::Peer => head.get(4) == Some(&frame::REQUEST),
+                    };
                     if is_secret && left > 0 {
                         let head = std::mem::take(head);
-                        *self = Stream::Confided { head, is_bare, left, held: BytesMut::new() };
+                        *self = Stream::Confided { head, sender, left, held: BytesMut::new() };
                         if at > 0 {
                             break;
                         }
@@ -82,14 +97,14 @@ impl Stream {
                         }
                     }
                 }
-                Stream::Confided { head, is_bare, left, held } => {
+                Stream::Confided { head, sender, left, held } => {
                     let taken = (*left).min(bytes.len());
                     held.unsplit(bytes.split_to(taken));
                     *left -= taken;
                     if *left > 0 {
                         return None;
                     }
-                    let piece = confided(head.get(4..).unwrap_or_default(), held, *is_bare);
+                    let piece = confided(head.get(4..).unwrap_or_default(), held, *sender);
                     *self = Stream::default();
                     return Some(piece);
                 }
@@ -109,14 +124,14 @@ impl Stream {
 
 /// The rest of a frame that began with `head`. What is no request tells nobody where its secrets
 /// are: the machine then refuses the zeros.
-fn confided(head: &[u8], held: &mut BytesMut, is_bare: bool) -> Piece {
+fn confided(head: &[u8], held: &mut BytesMut, sender: Sender) -> Piece {
     let mut shown = BytesMut::zeroed(held.len());
     let mut bytes = held.split();
-    if is_bare {
+    if sender == Sender::Token {
         return Piece { bytes, shown: Some(shown) };
     }
     let frame = Bytes::from([head, &bytes].concat());
-    match secrets(&frame) {
+    match if sender == Sender::Peer { forwarded_secrets(&frame) } else { secrets(&frame) } {
         Some(secrets) => {
             shown.copy_from_slice(&bytes);
             let begins = frame.as_ptr().addr() + head.len();
@@ -128,6 +143,19 @@ fn confided(head: &[u8], held: &mut BytesMut, is_bare: bool) -> Piece {
         None => bytes.fill(0),
     }
     Piece { bytes, shown: Some(shown) }
+}
+
+fn has_secrets(key: i16) -> bool {
+    key == sasl_authenticate::KEY || key == alter_user_scram_credentials::KEY
+}
+
+/// The secrets of the request that a peer has forwarded in this frame.
+fn forwarded_secrets(frame: &Bytes) -> Option<Vec<Bytes>> {
+    let Ok(Frame::Request { request, .. }) = Frame::read(frame.clone()) else { return None };
+    match api::peek(&request).is_ok_and(|head| has_secrets(head.key)) {
+        true => secrets(&request),
+        false => Some(Vec::new()),
+    }
 }
 
 /// What a request says in confidence: slices of it.
@@ -157,11 +185,17 @@ mod tests {
     }
 
     /// What the machine gets and what is shown of it, if the bytes come in pieces of this size.
-    fn sifted(sent: &[u8], size: usize, mut bare: usize) -> (Vec<u8>, Vec<u8>) {
+    fn sifted(sent: &[u8], size: usize, bare: usize) -> (Vec<u8>, Vec<u8>) {
+        sifted_of(Sender::Client, sent, size, bare)
+    }
+
+    fn sifted_of(sender: Sender, sent: &[u8], size: usize, mut bare: usize) -> (Vec<u8>, Vec<u8>) {
         let (mut stream, mut all) = (Stream::default(), (Vec::new(), Vec::new()));
         for some in sent.chunks(size) {
             let mut some = BytesMut::from(some);
-            while let Some(Piece { bytes, shown }) = stream.next(&mut some, bare > 0) {
+            while let Some(Piece { bytes, shown }) =
+                stream.next(&mut some, if bare > 0 { Sender::Token } else { sender })
+            {
                 all.0.extend_from_slice(&bytes);
                 all.1.extend_from_slice(shown.as_ref().unwrap_or(&bytes));
                 bare -= usize::from(bare > 0 && shown.is_some());
@@ -183,14 +217,32 @@ mod tests {
 
     #[test]
     fn a_password_that_a_user_is_given_is_hidden_and_its_user_is_not() {
-        let request = |password: &[u8; 5]| {
-            // Correlation id, no client id, no tags; nobody to delete, one to set.
-            let head = [0, 0, 0, 7, 255, 255, 0, 1, 2];
-            let user = [&b"\x04bob\x01\0\0\x10\0\x05salt\x06"[..], password, &[0, 0]].concat();
-            frame(51, &[&head[..], &user].concat())
-        };
-        let (sent, shown) = (request(b"12345"), request(&[0; 5]));
+        let (sent, shown) = (set_password(b"12345"), set_password(&[0; 5]));
         assert_eq!(sifted(&sent, 7, 0), (sent, shown));
+    }
+
+    fn set_password(password: &[u8; 5]) -> Vec<u8> {
+        // Correlation id, no client id, no tags; nobody to delete, one to set.
+        let head = [0, 0, 0, 7, 255, 255, 0, 1, 2];
+        let user = [&b"\x04bob\x01\0\0\x10\0\x05salt\x06"[..], password, &[0, 0]].concat();
+        frame(51, &[&head[..], &user].concat())
+    }
+
+    #[test]
+    fn a_password_is_also_hidden_in_a_request_that_a_peer_forwards() {
+        let forward = |request: Vec<u8>| {
+            let principal = crate::auth::Principal { kind: "User".into(), name: "admin".into() };
+            let request = Bytes::from(request).slice(4..);
+            Frame::Request { number: 1, listener: 0, host: None, principal, request }.head(0)
+        };
+        let all = |password| {
+            let (short, other) = (Frame::WantProducerIds.head(0), forward(frame(19, &[1; 30])));
+            [&short[..], &forward(set_password(password)), &other, &short].concat()
+        };
+        let (sent, shown) = (all(b"12345"), all(&[0; 5]));
+        for size in 1..=sent.len() {
+            assert_eq!(sifted_of(Sender::Peer, &sent, size, 0), (sent.clone(), shown.clone()));
+        }
     }
 
     #[test]

@@ -217,6 +217,8 @@ fn birth() -> MachineSetup {
         program: "0".into(),
         seed: [9; 32],
         given: [("num.partitions".to_owned(), "3".to_owned())].into(),
+        members: Vec::new(),
+        roster: Default::default(),
         disk_bytes: None,
         limits: Limits::default(),
         storage: StorageConfig::default(),

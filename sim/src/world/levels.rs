@@ -165,3 +165,29 @@ fn check_records(batch: &Batch) -> Result<(), String> {
     }
     Ok(())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use sordini_core::metadata::MetadataRecord;
+    use sordini_wire::batch::BatchBuilder;
+    use sordini_wire::codec::Codec;
+
+    #[test]
+    fn records_snapshots_and_frames_of_level_2_are_found() {
+        let check = |record: MetadataRecord| {
+            let mut builder = BatchBuilder::new(Codec::None);
+            builder.push(0, None, Some(&record.encode()), &[]);
+            check_records(&builder.build_batch()).is_ok()
+        };
+        assert!(check(MetadataRecord::ProducerIdBlock { next: 1 }));
+        assert!(!check(MetadataRecord::FeatureLevelRaised { level: FeatureLevel::LATEST }));
+        let snapshot = |version| {
+            let (log, end, bytes) = (LogId::METADATA, Default::default(), Bytes::new());
+            let head = Frame::State { log, end, at: 0, len: 2, bytes }.head(2);
+            check_frame(&[&head[4..], &[0, version]].concat()).is_ok()
+        };
+        assert!(snapshot(1) && !snapshot(2));
+        assert!(check_frame(&[&EXTENSION[..], &[90]].concat()).is_err());
+    }
+}

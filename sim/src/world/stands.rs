@@ -1,8 +1,9 @@
 //! How the replicas of a cluster stand, for people: who leads which log and since when, and how far
 //! each has come. Only a run whose story is written down has this.
 
+use super::World;
 use super::trace::{Actor, Kind};
-use super::{Node, World};
+use sordini_core::node::Node;
 use sordini_log::LogId;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -38,46 +39,53 @@ pub enum Role {
     Leads,
 }
 
-impl Node {
-    /// How the replicas that it has stand, if its process runs.
-    fn stands(&self) -> impl Iterator<Item = (LogId, Stand)> {
-        let partitions = self.up.then(|| self.shard.node().partitions().iter());
-        partitions.into_iter().flatten().map(|(log, partition)| {
-            let replica = &partition.replicated.replica;
-            let standing = replica.standing();
-            let role = match standing.leader {
-                _ if standing.serves => Role::Leads,
-                Some(leader) if leader != replica.me() => Role::Follows(leader.node.0 as u32),
-                None if replica.hard().voted_for != Some(replica.me()) => Role::Waits,
-                _ => Role::Stands,
-            };
-            let stand = Stand {
-                name: format!("{}-{}", partition.name, partition.index),
-                epoch: standing.epoch,
-                role,
-                committed: replica.high_watermark(),
-                end: replica.log().end(),
-            };
-            (*log, stand)
-        })
+/// How the replicas of a node stand.
+fn stands(node: &Node) -> impl Iterator<Item = (LogId, Stand)> {
+    node.partitions().iter().map(|(log, partition)| {
+        let replica = &partition.replicated.replica;
+        let standing = replica.standing();
+        let role = match standing.leader {
+            _ if standing.serves => Role::Leads,
+            Some(leader) if leader != replica.me() => Role::Follows(leader.node.0 as u32),
+            None if replica.hard().voted_for != Some(replica.me()) => Role::Waits,
+            _ => Role::Stands,
+        };
+        let stand = Stand {
+            name: format!("{}-{}", partition.name, partition.index),
+            epoch: standing.epoch,
+            role,
+            committed: replica.high_watermark(),
+            end: replica.log().end(),
+        };
+        (*log, stand)
+    })
+}
+
+/// The lines for what has changed in the replicas of a node since `told`, which is updated.
+pub fn changes(told: &mut Stands, id: u32, node: &Node) -> Vec<(Kind, String)> {
+    let mut lines = Vec::new();
+    for (log, stand) in stands(node) {
+        let stand = stand.after(told.get(&(id, log)));
+        let last = told.insert((id, log), stand.clone());
+        match last {
+            Some(last) if last == stand => {}
+            Some(last) if (last.epoch, last.role) == (stand.epoch, stand.role) => {
+                lines.push((Kind::Extent(stand.clone().into()), stand.extent()));
+            }
+            _ => lines.push((Kind::Stand(stand.clone().into()), stand.to_string())),
+        }
     }
+    lines
 }
 
 impl World {
     /// Tells what has changed for the replicas of a node.
     pub(super) fn tell_stands(&mut self, id: u32) {
-        if self.story.is_none() || !self.scenario.cluster {
+        let node = &self.nodes[id as usize];
+        if self.story.is_none() || !self.scenario.cluster || !node.up {
             return;
         }
-        let before = |log| self.stands.get(&(id, log));
-        let now =
-            self.nodes[id as usize].stands().map(|(log, stand)| (log, stand.after(before(log))));
-        let changed: Vec<_> = now.filter(|(log, stand)| before(*log) != Some(stand)).collect();
-        for (log, stand) in changed {
-            let last = self.stands.insert((id, log), stand.clone());
-            let is_same = last.is_some_and(|l| (l.epoch, l.role) == (stand.epoch, stand.role));
-            let text = if is_same { stand.extent() } else { stand.to_string() };
-            let kind = if is_same { Kind::Extent(stand.into()) } else { Kind::Stand(stand.into()) };
+        for (kind, text) in changes(&mut self.stands, id, node.shard.node()) {
             self.tell_as(kind, Actor::Node(id), || text);
         }
     }

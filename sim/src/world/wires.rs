@@ -9,7 +9,9 @@ use super::{World, WorldEvent};
 use crate::heap::Nanos;
 use crate::story;
 use bytes::BytesMut;
-use sordini_core::seam::{Body, CloseReason, ConnId, Event, Lane, ListenerId, NodeId, Part};
+use sordini_core::seam::{
+    Body, CloseReason, ConnId, Event, Hidden, Lane, ListenerId, NodeId, Part,
+};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::{Ipv4Addr, SocketAddr};
 
@@ -227,7 +229,9 @@ impl World {
     pub(super) fn say(&mut self, conn: ConnId, body: Body) {
         let mut bytes = BytesMut::new();
         for part in body.parts {
-            let Part::Memory(part) = part else { unreachable!("nodes send each other no files") };
+            let (Part::Memory(part) | Part::Secret(Hidden(part))) = part else {
+                unreachable!("nodes send each other no files")
+            };
             bytes.extend_from_slice(&part);
         }
         if let Some(Wire { from: (from, Some(a)), to: (to, Some(b)), .. }) =
