@@ -1,4 +1,4 @@
-# Sourced from the repository's root: puts helm, docker-compose, prometheus and promtool on the PATH.
+# Sourced from the repository's root: puts helm, docker-compose and Prometheus on the PATH.
 # Missing ones are installed below target/tools, from conda-forge and from Debian.
 PATH=$PATH:$PWD/target/tools/conda/bin:$PWD/target/tools/debian/usr/bin
 

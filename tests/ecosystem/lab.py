@@ -151,7 +151,8 @@ class Lab:
         """All values of a topic that count: none of transactions that were aborted."""
         command = ["kcat", "-b", address, "-C", "-t", topic, "-e", "-q", *options]
         with self.nodes.no_kill:
-            return subprocess.run(command, capture_output=True, text=True, check=True).stdout.splitlines()
+            done = subprocess.run(command, capture_output=True, text=True, check=True)
+        return done.stdout.splitlines()
 
     def kafka(self, name: str = "kafka") -> str:
         """Starts Apache Kafka beside it. Returns its address."""

@@ -27,7 +27,8 @@ def main() -> None:
         for address, topic in ((theirs, "orders"), (ours, "returns")):
             lab.sordini(address, "topic", "create", topic, "--partitions", PARTITIONS)
             lab.sordini(address, "produce", topic, text="\n".join(records) + "\n")
-        before = lab.sordini(theirs, "consume", "orders", "--group", "billing", "--count", RECORDS).splitlines()
+        consume = ("consume", "orders", "--group", "billing")
+        before = lab.sordini(theirs, *consume, "--count", RECORDS).splitlines()
 
         properties = {
             "clusters": "kafka, sordini",
@@ -79,7 +80,7 @@ def main() -> None:
             lab.until_next_kill()
             lab.sordini(theirs, "produce", "orders", text="\n".join(later[third::3]) + "\n")
         lab.until_all(ours, "orders", later)
-        after = lab.sordini(ours, "consume", "orders", "--group", "billing").splitlines()
+        after = lab.sordini(ours, *consume).splitlines()
         again = len(before) + len(after) - RECORDS - LATER
         assert set(before) | set(after) == set(records + later), "the consumer has missed some"
         lab.say(f"the consumer has read {again} of {RECORDS} records again, and the others once")

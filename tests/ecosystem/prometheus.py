@@ -43,7 +43,7 @@ def main() -> None:
                 lab.until_next_kill()
                 lab.sordini(broker, "produce", "orders", text="more\n")
                 behind += 1
-                lab.until(f"Prometheus sees a lag of {behind}", lambda lag=behind: scraped(url) == lag)
+                lab.until(f"it sees a lag of {behind}", lambda lag=behind: scraped(url) == lag)
         assert told(lab, jars, broker) == behind, "Kafka's tool sees another lag"
 
 
@@ -58,7 +58,7 @@ def told(lab: Lab, jars: Path, broker: str) -> int:
     tool = "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand"
     command = lab.java(jars, tool, "--bootstrap-server", broker, "--describe", "--group", "billing")
     with lab.nodes.no_kill:
-        said = subprocess.run([str(word) for word in command], capture_output=True, text=True, check=True).stdout
+        said = subprocess.check_output([str(word) for word in command], text=True)
     table = [line.split() for line in said.splitlines() if "billing" in line or "LAG" in line]
     column = next(line for line in table if "LAG" in line).index("LAG")
     return sum(int(line[column]) for line in table if line[0] == "billing")

@@ -42,7 +42,8 @@ impl Cluster {
             true => format!(
                 "listener.security.protocol.map=B:SASL_SSL,C:SSL\n{AUTHORIZER}\n\
                  super.users=User:admin\nsasl.enabled.mechanisms=PLAIN\n\
-                 listener.name.b.plain.sasl.jaas.config=P required user_admin=\"a\" user_ops=\"a\";\n\
+                 listener.name.b.plain.sasl.jaas.config=P required \
+                 user_admin=\"a\" user_ops=\"a\";\n\
                  ssl.keystore.location=broker.pem\nssl.truststore.location=authority.pem"
             ),
         };
@@ -62,7 +63,8 @@ impl Cluster {
     fn run_as(&self, user: &str, words: &str, input: &str) -> (i32, String) {
         let login = format!(
             "security.protocol=SASL_SSL\nssl.truststore.location=DIR/authority.pem\n\
-             sasl.mechanism=PLAIN\nsasl.jaas.config=P required username=\"{user}\" password=\"a\";\n"
+             sasl.mechanism=PLAIN\n\
+             sasl.jaas.config=P required username=\"{user}\" password=\"a\";\n"
         );
         let brokers: Vec<_> = self.running.keys().map(|id| self.ports[id][0].to_string()).collect();
         let keys = if self.is_secured { &login } else { "" };

@@ -1,7 +1,7 @@
 {{/* Short enough for the suffixes of pods, services and revision labels. */}}
 {{- define "sordini.name" -}}
-{{- $name := ternary .Release.Name (print .Release.Name "-sordini") (contains "sordini" .Release.Name) -}}
-{{- $name | trunc 50 | trimSuffix "-" -}}
+{{- $suffix := ternary "" "-sordini" (contains "sordini" .Release.Name) -}}
+{{- print .Release.Name $suffix | trunc 50 | trimSuffix "-" -}}
 {{- end }}
 
 {{- define "sordini.selector" -}}
@@ -29,7 +29,8 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 
 {{/* The security protocol of the client listener. */}}
 {{- define "sordini.protocol" -}}
-{{ if .Values.sasl.mechanisms }}SASL_{{ end }}{{ if .Values.tls.secret }}SSL{{ else }}PLAINTEXT{{ end }}
+{{ if .Values.sasl.mechanisms }}SASL_{{ end }}
+{{- if .Values.tls.secret }}SSL{{ else }}PLAINTEXT{{ end }}
 {{- end }}
 
 {{/* The Secret with client.properties, if one is needed. */}}
@@ -75,7 +76,7 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
   {{- if hasKey $own $key -}}
     {{- fail (printf "config: the chart sets %s itself" $key) -}}
   {{- else if or (kindIs "map" $value) (kindIs "slice" $value) -}}
-    {{- fail (printf "config.%s: expected one value; with --set, write dots in keys as \\." $key) -}}
+    {{- fail (printf "config.%s: expected one value; with --set, write dots as \\." $key) -}}
   {{- end -}}
   {{- /* As JSON, since Helm would print a large number with an exponent. */ -}}
   {{- $_ := set $own $key (ternary $value (toJson $value) (kindIs "string" $value)) -}}
