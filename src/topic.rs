@@ -1,6 +1,7 @@
 //! `sordini topic`: create, list, describe, alter and delete topics.
 
 use crate::cli::BrokerArg;
+use crate::cluster::resize::{self, MoveArgs};
 use crate::output::{count, print, table};
 use crate::trim;
 use anyhow::{Result, bail, ensure};
@@ -33,7 +34,7 @@ pub enum TopicCommand {
     /// Show a topic's partitions, leaders, ISR, offsets, configs and durability
     #[command(after_help = DESCRIBE_EXAMPLES)]
     Describe(DescribeArgs),
-    /// Add partitions to a topic, set or unset its configs
+    /// Add partitions to a topic, change its replication factor, set or unset its configs
     #[command(after_help = ALTER_EXAMPLES)]
     Alter(AlterArgs),
     /// Delete the oldest records of a topic (DeleteRecords)
@@ -101,6 +102,12 @@ pub struct AlterArgs {
     /// Increase the number of partitions to N
     #[arg(long, short, value_name = "N")]
     partitions: Option<i32>,
+    /// Change the replication factor to N, by reassigning the partitions
+    #[arg(long, short, visible_alias = "replication-factor", value_name = "N",
+          value_parser = clap::value_parser!(u16).range(1..))]
+    replicas: Option<u16>,
+    #[command(flatten)]
+    moves: MoveArgs,
     /// Set a config; may be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = pair)]
     set: Vec<(String, String)>,
@@ -283,10 +290,17 @@ fn all_configs(cluster: &mut Cluster, name: &str) -> Result<Vec<DescribeConfigsR
 
 fn alter(args: AlterArgs) -> Result<()> {
     let changes = args.set.len() + args.unset.len();
+    let only_replicas = changes == 0 && args.partitions.is_none();
     ensure!(
-        changes > 0 || args.partitions.is_some(),
-        "nothing to alter; pass --partitions N, --set KEY=VALUE or --unset KEY"
+        !only_replicas || args.replicas.is_some(),
+        "nothing to alter; pass --partitions N, --replicas N, --set KEY=VALUE or --unset KEY"
     );
+    let MoveArgs { dry_run, throttle, no_wait } = args.moves;
+    ensure!(
+        args.replicas.is_some() || !(no_wait || throttle.is_some()),
+        "--throttle and --no-wait apply to --replicas only"
+    );
+    ensure!(only_replicas || !dry_run, "--dry-run applies to --replicas alone");
     let mut cluster = args.broker.connect()?;
     // Two requests: what may refuse the second is asked before the first, so that a refusal changes nothing.
     if let Some(partitions) = args.partitions.filter(|_| changes > 0) {
@@ -302,7 +316,8 @@ fn alter(args: AlterArgs) -> Result<()> {
         add_partitions(&mut cluster, &args.name, partitions, false)?;
         print(&format!("topic {} now has {}\n", args.name, count(partitions as u64, "partition")))?;
     }
-    Ok(())
+    let set = |replicas| resize::set_replicas(&args.broker, &args.name, replicas, &args.moves);
+    args.replicas.map_or(Ok(()), set)
 }
 
 fn delete(args: DeleteArgs) -> Result<()> {
@@ -344,6 +359,7 @@ const DESCRIBE_EXAMPLES: &str = "Examples:
 
 const ALTER_EXAMPLES: &str = "Examples:
   sordini topic alter orders --partitions 24               existing records are not moved
+  sordini topic alter orders --replicas 3 --throttle 50M
   sordini topic alter orders --set retention.ms=3600000 --set flush=relaxed
   sordini topic alter orders --unset retention.ms";
 

@@ -51,12 +51,7 @@ fn a_file_of_kafka_3_starts_with_specific_warnings() {
     node.ready();
     let log = node.log();
     let warnings: Vec<&str> = log.lines().filter(|line| line.contains("WARN")).collect();
-    let expected = [
-        "cordoned.log.dirs has no effect: Cordoning",
-        "follower.replication.throttled.rate has no effect: Replication throttles",
-        "leader.replication.throttled.rate has no effect: Replication throttles",
-        "zookeeper.connect has no effect: There is no ZooKeeper, so brokers",
-    ];
+    let expected = ["zookeeper.connect has no effect: There is no ZooKeeper, so brokers"];
     for words in expected {
         assert!(warnings.iter().any(|line| line.contains(words)), "{words}: {log}");
     }
@@ -124,6 +119,17 @@ fn values_that_are_satisfied_are_accepted_and_others_refused() {
     }
 }
 
+/// The keys that take effect in a file.
+fn given_keys() -> impl Iterator<Item = &'static Row> {
+    rows().filter(|row| row.fate == Fate::Obeyed && row.name != "broker.decommission")
+}
+
+#[test]
+fn a_decommission_in_a_file_is_refused() {
+    let (exit, row) = checked("broker.decommission=true\n", "broker.decommission");
+    assert!(exit == Some(1) && row.contains("sordini cluster decommission"), "{row}");
+}
+
 /// A valid value that is not the default.
 fn another(row: &Row) -> String {
     let default = row.default.unwrap_or("1000");
@@ -169,11 +175,16 @@ const READ_ELSEWHERE: &[(&str, &str)] = &[
     ("config.providers", "tests/config_effects.rs"),
     ("controller.listener.names", "tests/config_cluster.rs"),
     ("controller.quorum.", "tests/config_cluster.rs"),
+    ("dead.broker.", "tests/resizing.rs"),
+    ("follower.replication.", "sim/tests/stories/reassignments.rs"),
     ("inter.broker.listener.name", "tests/config_cluster.rs"),
+    ("leader.replication.", "sim/tests/stories/reassignments.rs"),
     ("log.cleaner.", "core/src/shard/tests/compaction.rs"),
     ("log.scrub.", "scenarios/cluster/damage.toml"),
+    ("peer.join.hosts", "tests/resizing.rs"),
     ("process.roles", "tests/config_cluster.rs"),
     ("producer.id.expiration.ms", "core/src/shard/tests/settings.rs"),
+    ("reassignment.", "sim/tests/stories/reassignments.rs"),
     ("security.inter.broker.protocol", "tests/cluster.rs"),
     ("ssl.endpoint.", "tests/config_cluster.rs"),
     ("ssl.", "tests/config_effects.rs"),
@@ -182,7 +193,7 @@ const READ_ELSEWHERE: &[(&str, &str)] = &[
 #[test]
 fn every_obeyed_key_has_an_effect() {
     let (plain, mut idle) = (typed(None), Vec::new());
-    for row in rows().filter(|row| row.fate == Fate::Obeyed) {
+    for row in given_keys() {
         let is_topic_default = TOPIC.iter().flat_map(|key| key.sources).any(|s| s.0 == row.name);
         let prefix = if row.name == "sasl.jaas.config" { "listener.name.a.plain." } else { "" };
         let key = format!("{prefix}{}", row.name);
@@ -202,7 +213,7 @@ fn every_obeyed_key_has_an_effect() {
 fn every_prefix_that_is_accepted_has_the_effect_of_the_key() {
     let plain = typed(None);
     let mut tried = 0;
-    for row in rows().filter(|row| row.fate == Fate::Obeyed && row.name != "sasl.jaas.config") {
+    for row in given_keys().filter(|row| row.name != "sasl.jaas.config") {
         for prefix in ["a.", "a.oauthbearer.", "a.plain."] {
             let (key, value) = (format!("listener.name.{prefix}{}", row.name), another(row));
             let is_typed = typed(Some((row.name, &value))) != plain;

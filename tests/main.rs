@@ -47,6 +47,7 @@ mod reassignment;
 mod record;
 mod record_cluster;
 mod recordings;
+mod resizing;
 mod rest;
 mod rolling_upgrade;
 mod schema_workers;

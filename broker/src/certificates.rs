@@ -6,7 +6,7 @@
 use crate::config::listeners::Listener;
 use anyhow::{Context, Result};
 use rustls::ClientConfig;
-use sordini_client::tls::{self, ServerSettings};
+use sordini_client::tls::{self, PeerHosts, ServerSettings};
 use sordini_core::config::listener::{own_key, tls_setting};
 use sordini_core::seam::ListenerId;
 use sordini_net::{ClientTls, ServerTls};
@@ -31,7 +31,7 @@ pub struct PeerTls {
     /// The listener whose keys apply where there are none for [`PEERS`].
     pub listener: String,
     /// The hosts of the other nodes; a peer's certificate must name one.
-    pub hosts: Vec<String>,
+    pub hosts: PeerHosts,
 }
 
 /// The certificates of all TLS listeners.
@@ -89,6 +89,12 @@ impl Certificates {
     /// The TLS settings for connecting to other nodes, if they use TLS.
     pub(crate) fn peers(&self) -> Option<ClientTls> {
         self.0.iter().find_map(|one| one.peers.clone())
+    }
+
+    /// The hosts that a peer's certificate may name.
+    pub(crate) fn peer_hosts(&self) -> PeerHosts {
+        let of_peers = self.0.iter().find_map(|one| one.of_peers.as_ref());
+        of_peers.map(|peers| peers.hosts.clone()).unwrap_or_default()
     }
 
     /// The settings of each TLS listener.

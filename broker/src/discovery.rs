@@ -7,6 +7,10 @@
 //!
 //! The result is stored in the data directory, so that a restart needs no other node.
 
+mod join;
+
+pub use join::join;
+
 use crate::certificates::Certificates;
 use crate::config::membership::{SERVERS, Servers};
 use crate::config::peers::Peers;
@@ -217,13 +221,18 @@ fn pause() -> Result<impl FnMut() -> Result<()>> {
 }
 
 fn ask(to: &Address, tls: Option<&ClientTls>) -> Result<Roster> {
+    Ok(serde_json::from_slice(&exchange(to, tls, &ROSTER_REQUEST)?)?)
+}
+
+/// Sends one frame to a peer port, and reads the response.
+fn exchange(to: &Address, tls: Option<&ClientTls>, request: &[u8]) -> Result<Vec<u8>> {
     let stream = with_timeouts(to.connect(TIMEOUT)?)?;
     let mut link = match tls {
         Some(tls) => Transport::encrypted(stream, tls.now(), &to.host)?,
         None => Transport::from(stream),
     };
-    write_frame(&mut link, &ROSTER_REQUEST)?;
-    Ok(serde_json::from_slice(&read_frame(&mut link, ROSTER_BYTES_MAX)?)?)
+    write_frame(&mut link, request)?;
+    read_frame(&mut link, ROSTER_BYTES_MAX)
 }
 
 /// Serves requests until `is_done`. Running nodes connect to this port too; their connections are

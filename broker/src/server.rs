@@ -78,6 +78,7 @@ impl Bound {
             tracing::warn!("{key}: {why}");
         }
         let (config, certificates) = settings.verify().map_err(|why| given.locate(why))?;
+        let mut joined = None;
         let peers = match &settings.membership {
             Membership::Alone => None,
             Membership::Named(peers) => Some(peers.clone()),
@@ -85,21 +86,31 @@ impl Bound {
                 let own = (settings.node, config.cluster_id);
                 Some(discovery::discover(servers, own, &settings.data, &certificates)?)
             }
+            Membership::Joining(join) => {
+                let own = (settings.node, config.cluster_id.as_deref());
+                let (cluster, peers) = discovery::join(join, own, &settings.data, &certificates)?;
+                joined = Some(cluster);
+                Some(peers)
+            }
         };
         let listeners = listeners.map_or_else(|| bind(&settings), Ok)?;
         let bound = listeners.addrs()?.into_iter().filter(|(id, _)| *id != ListenerId::PEERS);
         let addresses: Vec<SocketAddr> = bound.map(|(_, address)| address).collect();
         let mut config = settings.config(&addresses).map_err(|why| given.locate(why))?;
+        config.joins = joined.is_some();
+        config.cluster_id = joined.or(config.cluster_id);
         let roster =
             peers.as_ref().map(|all| Roster::of(all, settings.node, config.cluster_id.clone()));
         if let Some((peers, roster)) = peers.as_ref().zip(roster.as_ref()) {
             (config.members, config.roster) = (peers.nodes(), roster.encode());
+            config.addresses = peers.addresses();
         }
         warn_of_risks(&settings, &config, &addresses);
         let is_open = settings.ports()[..addresses.len()].iter().any(|port| port.is_open);
         let defaults = Options::default();
         let options = Options {
-            peers: peers.map(|peers| peers.others(config.node_id)).unwrap_or_default(),
+            peers: config.addresses.clone(),
+            peer_hosts: certificates.peer_hosts(),
             peer_tls: certificates.peers(),
             tls: certificates.tls(),
             unfinished_bytes_max: UNFINISHED_BYTES_MAX.max(4 * u64::from(config.request_bytes_max)),
@@ -111,7 +122,7 @@ impl Bound {
         };
         let setup = Setup {
             is_secured: config.authorizer.is_some() || !is_open,
-            roster: roster.filter(|_| matches!(settings.membership, Membership::Listed(_))),
+            roster: roster.filter(|_| !matches!(settings.membership, Membership::Named(_))),
             builder,
             config,
             options,
@@ -170,6 +181,8 @@ impl Setup {
             given: config.without_secrets(),
             members: config.members.clone(),
             roster: config.roster.clone(),
+            addresses: config.addresses.clone(),
+            joins: config.joins,
             disk_bytes: config.disk_bytes,
             limits: Limits {
                 request_bytes_max: config.request_bytes_max,
@@ -331,7 +344,7 @@ fn bind(settings: &Settings) -> Result<Listeners> {
 
 /// Warns of a configuration that works, but probably not as intended.
 fn warn_of_risks(settings: &Settings, config: &BrokerConfig, bound: &[SocketAddr]) {
-    if config.members.len() == 2 {
+    if config.members.len() == 2 && !config.joins {
         tracing::warn!(
             "a cluster of two nodes tolerates no failure, because writes need both; use three to \
              tolerate one"

@@ -2,13 +2,14 @@
 
 use sordini_wire::message::Message;
 use sordini_wire::message::{
-    add_partitions_to_txn, alter_user_scram_credentials, api_versions, consumer_group_describe,
-    create_acls, create_partitions, create_topics, delete_acls, delete_groups, delete_records,
-    delete_topics, describe_acls, describe_cluster, describe_configs, describe_groups,
-    describe_quorum, describe_user_scram_credentials, elect_leaders, end_txn, fetch,
-    find_coordinator, heartbeat, incremental_alter_configs, init_producer_id, join_group,
-    leave_group, list_groups, list_offsets, list_partition_reassignments, metadata, offset_commit,
-    offset_fetch, produce, sasl_authenticate, sasl_handshake, sync_group, update_features,
+    add_partitions_to_txn, alter_partition_reassignments, alter_user_scram_credentials,
+    api_versions, consumer_group_describe, create_acls, create_partitions, create_topics,
+    delete_acls, delete_groups, delete_records, delete_topics, describe_acls, describe_cluster,
+    describe_configs, describe_groups, describe_log_dirs, describe_quorum,
+    describe_user_scram_credentials, elect_leaders, end_txn, fetch, find_coordinator, heartbeat,
+    incremental_alter_configs, init_producer_id, join_group, leave_group, list_groups,
+    list_offsets, list_partition_reassignments, metadata, offset_commit, offset_fetch, produce,
+    sasl_authenticate, sasl_handshake, sync_group, update_features,
 };
 
 /// A request that the client can send.
@@ -27,6 +28,8 @@ macro_rules! pairs {
 
 pairs! {
     add_partitions_to_txn: AddPartitionsToTxnRequest => AddPartitionsToTxnResponse;
+    alter_partition_reassignments: AlterPartitionReassignmentsRequest
+        => AlterPartitionReassignmentsResponse;
     api_versions: ApiVersionsRequest => ApiVersionsResponse;
     consumer_group_describe: ConsumerGroupDescribeRequest => ConsumerGroupDescribeResponse;
     create_acls: CreateAclsRequest => CreateAclsResponse;
@@ -39,6 +42,7 @@ pairs! {
     describe_acls: DescribeAclsRequest => DescribeAclsResponse;
     describe_cluster: DescribeClusterRequest => DescribeClusterResponse;
     describe_configs: DescribeConfigsRequest => DescribeConfigsResponse;
+    describe_log_dirs: DescribeLogDirsRequest => DescribeLogDirsResponse;
     describe_quorum: DescribeQuorumRequest => DescribeQuorumResponse;
     describe_groups: DescribeGroupsRequest => DescribeGroupsResponse;
     elect_leaders: ElectLeadersRequest => ElectLeadersResponse;

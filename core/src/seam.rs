@@ -195,6 +195,8 @@ pub enum NetOp {
     Close { conn: ConnId, why: CloseReason },
     /// Connect to another node of the cluster; [`Event::Dialled`] follows.
     Dial { node: NodeId, lane: Lane },
+    /// The nodes of the cluster have changed.
+    Peers(Box<PeerAddresses>),
     /// Start to accept connections of other nodes.
     ListenToPeers,
     /// Start to accept connections of clients.
@@ -203,6 +205,15 @@ pub enum NetOp {
     Limit(Box<ConnectionLimits>),
     /// Stop to accept connections.
     Deafen,
+}
+
+/// Whom the network dials, and whose certificates it accepts on the peer port.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct PeerAddresses {
+    /// The `host:port` of each node, this one included.
+    pub nodes: std::collections::BTreeMap<NodeId, String>,
+    /// The hosts of nodes that may join.
+    pub expected_hosts: Vec<String>,
 }
 
 /// Work that would keep everybody waiting. It needs nothing but what is in it, so any thread will

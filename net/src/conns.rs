@@ -518,6 +518,7 @@ impl Conns {
         else {
             return match op {
                 NetOp::Dial { node, lane } => self.dialler.dial(node, lane),
+                NetOp::Peers(peers) => self.dialler.set_peers(*peers, &self.options.peer_hosts),
                 NetOp::ListenToPeers => self.acceptor.open(Open::Peers),
                 NetOp::Limit(limits) => self.acceptor.limit(*limits),
                 NetOp::Listen => self.acceptor.open(Open::Everybody),

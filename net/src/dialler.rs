@@ -4,12 +4,12 @@ use crate::pipe::Pipe;
 use crate::system::{self, connect, timeout, tune};
 use crate::tls::{ClientTls, Scratch, TlsStream};
 use crate::waker::LoopWaker;
-use sordini_core::seam::{Lane, NodeId};
+use sordini_core::seam::{Lane, NodeId, PeerAddresses};
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::io;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::Duration;
 
 /// How long a node may take to answer.
@@ -48,6 +48,15 @@ impl Dialler {
         waker: LoopWaker,
     ) -> Dialler {
         Dialler { addresses, tls, scratch, done: Arc::default(), waker, failures: BTreeMap::new() }
+    }
+
+    /// The nodes of the cluster have changed. `hosts` are those that the peer port accepts.
+    pub fn set_peers(&mut self, peers: PeerAddresses, hosts: &RwLock<Vec<String>>) {
+        let known = peers.nodes.values().map(|address| host(address).to_owned());
+        *hosts.write().unwrap_or_else(PoisonError::into_inner) =
+            known.chain(peers.expected_hosts).collect();
+        self.failures.retain(|node, _| peers.nodes.contains_key(node));
+        self.addresses = peers.nodes;
     }
 
     /// Dials a node; [`Dialler::done`] has the answer.
@@ -95,14 +104,18 @@ impl Dialler {
     }
 }
 
+fn host(address: &str) -> &str {
+    let host = address.rsplit_once(':').map_or("", |(host, _)| host);
+    host.trim_start_matches('[').trim_end_matches(']')
+}
+
 /// Connects, and agrees on how to encrypt if that is wanted.
 async fn reach(
     address: String,
     tls: Option<ClientTls>,
     scratch: Scratch,
 ) -> io::Result<(Pipe, SocketAddr)> {
-    let host = address.rsplit_once(':').map_or("", |(host, _)| host);
-    let host = host.trim_start_matches('[').trim_end_matches(']').to_owned();
+    let host = host(&address).to_owned();
     let (stream, peer) = connect(address, PATIENCE).await?;
     let _ = tune(&stream); // no more than a wish
     let Some(tls) = tls else { return Ok((Pipe::Plain(stream), peer)) };

@@ -77,6 +77,8 @@ pub trait Host {
 pub struct Options {
     /// Where the other nodes of the cluster listen for each other, each as `host:port`.
     pub peers: BTreeMap<NodeId, String>,
+    /// The hosts that a peer's certificate may name. The loop keeps them up to date.
+    pub peer_hosts: std::sync::Arc<std::sync::RwLock<Vec<String>>>,
     /// How they are spoken to, if that is encrypted.
     pub peer_tls: Option<ClientTls>,
     /// Listeners that speak TLS, and how; the others do not.
@@ -111,6 +113,7 @@ impl Default for Options {
     fn default() -> Options {
         Options {
             peers: BTreeMap::new(),
+            peer_hosts: Default::default(),
             peer_tls: None,
             tls: BTreeMap::new(),
             connections_max: 16_384,

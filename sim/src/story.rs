@@ -162,6 +162,7 @@ pub fn net_operation(op: &NetOp) -> String {
         NetOp::Dial { node, lane } => format!("connect to node {} ({})", node.0, channel(*lane)),
         NetOp::ListenToPeers => "listen for peers".into(),
         NetOp::Listen => "listen for clients".into(),
+        NetOp::Peers(peers) => format!("the nodes are {:?}", peers.nodes.values()),
         NetOp::Limit(_) => "set connection limits".into(),
         NetOp::Deafen => "stop listening".into(),
     }

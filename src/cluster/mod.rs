@@ -3,6 +3,7 @@
 mod check;
 mod features;
 mod recover;
+pub mod resize;
 mod status;
 
 use anyhow::Result;
@@ -29,6 +30,15 @@ enum ClusterCommand {
     /// Show the feature level, or raise it after a rolling upgrade
     #[command(after_help = features::EXAMPLES)]
     Features(features::FeaturesArgs),
+    /// Spread replicas and preferred leaders evenly over the nodes and racks
+    #[command(after_help = resize::REBALANCE_EXAMPLES)]
+    Rebalance(resize::RebalanceArgs),
+    /// Move all replicas off a node, and remove it from the cluster
+    #[command(after_help = resize::DECOMMISSION_EXAMPLES)]
+    Decommission(resize::DecommissionArgs),
+    /// Let a new host join a cluster that uses mTLS between its nodes
+    #[command(after_help = resize::ALLOW_EXAMPLES)]
+    Allow(resize::AllowArgs),
 }
 
 /// Runs the command.
@@ -38,5 +48,8 @@ pub fn run(args: &ClusterArgs) -> Result<()> {
         Some(ClusterCommand::Check(args)) => check::run(args),
         Some(ClusterCommand::Recover(args)) => recover::run(args),
         Some(ClusterCommand::Features(args)) => features::run(args),
+        Some(ClusterCommand::Rebalance(args)) => resize::rebalance(args),
+        Some(ClusterCommand::Decommission(args)) => resize::decommission(args),
+        Some(ClusterCommand::Allow(args)) => resize::allow(args),
     }
 }

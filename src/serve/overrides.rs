@@ -24,6 +24,10 @@ pub struct OverrideArgs {
     /// controller.quorum.bootstrap.servers]
     #[arg(long, value_name = "NODE@HOST:PORT,...")]
     peers: Option<Peers>,
+    /// Join a running cluster through the peer address of any of its nodes. This node's own peer
+    /// address is its entry in --peers [default: its controller listener, or its client port + 100]
+    #[arg(long, value_name = "HOST:PORT,...", value_delimiter = ',')]
+    join: Vec<Address>,
     /// Data directory; created if missing [default: sordini-data]
     #[arg(long, short, value_name = "DIR")]
     data: Option<PathBuf>,
@@ -39,7 +43,8 @@ pub struct OverrideArgs {
 impl OverrideArgs {
     /// The options as the broker takes them.
     pub fn get(&self) -> Overrides {
-        let OverrideArgs { listen, advertise, node, peers, data, set, skip_unknown } = self.clone();
-        Overrides { listen, advertise, node, peers, data, set, skip_unknown }
+        let OverrideArgs { listen, advertise, node, peers, join, data, set, skip_unknown } =
+            self.clone();
+        Overrides { listen, advertise, node, peers, join, data, set, skip_unknown }
     }
 }

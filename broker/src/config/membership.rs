@@ -1,11 +1,11 @@
-//! Cluster membership, from `--peers` or Kafka's `controller.quorum.*` keys.
+//! Cluster membership, from `--peers`, `--join` or Kafka's `controller.quorum.*` keys.
 //!
 //! A configuration that mentions other nodes never yields a standalone broker, because several of
 //! those would each accept writes. The exception is a directory that already belongs to one.
 
 use super::listeners;
 use super::peers::Peers;
-use super::properties::{Blame, ConfigError, Keys};
+use super::properties::{Blame, ConfigError, Keys, Overrides};
 use crate::data_dir::{read_checkpoint, read_journal};
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use sordini_client::Address;
@@ -21,6 +21,8 @@ pub const VOTERS: &str = "controller.quorum.voters";
 /// The key that names only their addresses.
 pub const SERVERS: &str = "controller.quorum.bootstrap.servers";
 const ROLES: &str = "process.roles";
+/// Without other settings, the peer port of a joining node is so far above its client port.
+const PEER_PORT_OFFSET: u16 = 100;
 
 /// How a node finds the others.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,6 +33,53 @@ pub enum Membership {
     Named(Peers),
     /// Only addresses are given; the IDs are [discovered](crate::discovery).
     Listed(Servers),
+    /// The others are learnt from a member of a running cluster.
+    Joining(Join),
+}
+
+/// The addresses of a node that is started with `--join`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Join {
+    /// This node's, as the others dial it.
+    pub own: Address,
+    /// The address that this node binds.
+    pub listen: Address,
+    /// The peer addresses of members; any one is enough.
+    pub via: Vec<Address>,
+}
+
+impl Join {
+    /// The node's own peer address is its entry in `--peers`, else its controller listener, else
+    /// derived from `client`: its first client listener, and the host that it advertises.
+    pub fn read(
+        keys: &Keys,
+        node: NodeId,
+        overrides: &Overrides,
+        (client, advertised): (&Address, Option<&str>),
+    ) -> Result<Join> {
+        ensure!(list(keys, ROLES) != ["controller"], "--join needs {ROLES}=broker,controller");
+        let via = overrides.join.clone();
+        if let Some(peers) = &overrides.peers {
+            let own = peers.own(node)?.clone();
+            return Ok(Join { listen: own.clone(), own, via });
+        }
+        let port = client.port.checked_add(PEER_PORT_OFFSET).filter(|_| client.port > 0);
+        let derived = Address { host: client.host.clone(), port: port.unwrap_or(0) };
+        let listen = listeners::of_controller(keys, "listeners").unwrap_or(derived);
+        let is_any = |host: &str| host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified());
+        let mut own =
+            listeners::of_controller(keys, "advertised.listeners").unwrap_or(listen.clone());
+        if let Some(host) = advertised.filter(|_| is_any(&own.host)) {
+            own.host = host.to_owned();
+        }
+        ensure!(
+            listen.port > 0 && own.port > 0 && !is_any(&own.host),
+            "--join needs the address at which the other nodes reach this one: add --peers \
+             {}@HOST:PORT",
+            node.0
+        );
+        Ok(Join { own, listen, via })
+    }
 }
 
 /// The addresses of `controller.quorum.bootstrap.servers`.
@@ -93,6 +142,7 @@ impl Membership {
             Membership::Alone => None,
             Membership::Named(peers) => peers.own(node).ok(),
             Membership::Listed(servers) => Some(&servers.listen),
+            Membership::Joining(join) => Some(&join.listen),
         }
     }
 
@@ -104,6 +154,7 @@ impl Membership {
                 peers.iter().filter(|(id, _)| *id != node).map(|(_, address)| address).collect()
             }
             Membership::Listed(servers) => servers.others.iter().collect(),
+            Membership::Joining(join) => join.via.iter().collect(),
         }
     }
 }

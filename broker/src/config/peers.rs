@@ -23,7 +23,7 @@ impl FromStr for Peers {
             ensure!(address.port > 0, "node {node} needs a fixed port, not 0");
             ensure!(all.insert(NodeId(node), address).is_none(), "node {node} is named twice");
         }
-        ensure!(all.len() > 1, "expected at least two nodes, got {text:?}");
+        ensure!(!all.is_empty(), "expected NODE@HOST:PORT,..., got {text:?}");
         Ok(Peers(all))
     }
 }
@@ -51,10 +51,9 @@ impl Peers {
         self.0.iter().map(|(node, address)| (*node, address))
     }
 
-    /// The peer addresses of all nodes except `node`.
-    pub(crate) fn others(&self, node: NodeId) -> BTreeMap<NodeId, String> {
-        let others = self.0.iter().filter(|(other, _)| **other != node);
-        others.map(|(other, address)| (*other, address.to_string())).collect()
+    /// The peer addresses of all nodes, as text.
+    pub(crate) fn addresses(&self) -> BTreeMap<NodeId, String> {
+        self.0.iter().map(|(node, address)| (*node, address.to_string())).collect()
     }
 }
 
@@ -67,10 +66,10 @@ mod tests {
         let peers: Peers = "1@a:1, 2@b:2,3@[::1]:3,".parse().unwrap();
         assert_eq!(peers.nodes(), [NodeId(1), NodeId(2), NodeId(3)]);
         assert_eq!(peers.own(NodeId(2)).unwrap().to_string(), "b:2");
-        assert_eq!(peers.others(NodeId(2))[&NodeId(3)], "[::1]:3");
+        assert_eq!(peers.addresses()[&NodeId(3)], "[::1]:3");
         let invalid = |text: &str| text.parse::<Peers>().unwrap_err().to_string();
         assert!(peers.own(NodeId(4)).unwrap_err().to_string().contains("--node"));
-        assert!(invalid("1@a:1").contains("two nodes"));
+        assert!(invalid(",").contains("NODE@HOST:PORT"));
         assert!(invalid("1@a:1,1@b:1").contains("named twice"));
         assert!(invalid("1@a:1,2@b:0").contains("needs a fixed port"));
         assert!(invalid("a:1,b:1").contains("NODE@HOST:PORT"));

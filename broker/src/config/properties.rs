@@ -32,6 +32,8 @@ pub struct Overrides {
     pub node: Option<u32>,
     /// All nodes of the cluster.
     pub peers: Option<Peers>,
+    /// Peer addresses of a running cluster to join.
+    pub join: Vec<Address>,
     /// The data directory.
     pub data: Option<PathBuf>,
     /// Broker properties; a later one wins.

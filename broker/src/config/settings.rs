@@ -1,20 +1,23 @@
 //! Combines properties and overrides into listeners, cluster membership and a data directory.
 
 use super::listeners::{self, Listener};
-use super::membership::{self, Membership, SERVERS, VOTERS, list};
+use super::membership::{self, Join, Membership, SERVERS, VOTERS, list};
 use super::ports::{self, Port};
 use super::properties::{Blame, ConfigError, Keys, Overrides};
 use crate::certificates::{Certificates, PEERS, PeerTls};
 use crate::resolve;
 use anyhow::{Context, Result, anyhow, ensure};
+use rustls::pki_types::ServerName;
 use sordini_client::error_chain;
 use sordini_core::config::broker::BrokerConfig;
 use sordini_core::config::listener::{Protocol, own_key};
 use sordini_core::config::table;
+use sordini_core::metadata::members::nodes::CORDONED;
 use sordini_core::metadata::topics::NEW_PARTITIONS_MAX;
 use sordini_core::seam::NodeId;
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::sync::{Arc, RwLock};
 
 /// The default listen address.
 const LISTEN: &str = "127.0.0.1:9092";
@@ -52,7 +55,9 @@ impl Settings {
         let id = |key: &str| given.get(key)?.parse().ok().filter(|id| *id >= 0);
         let node = NodeId(id("node.id").or(id("broker.id")).unwrap_or(1));
         let mut warnings = Vec::new();
-        let membership = match Membership::read(given, node, overrides.peers.as_ref()) {
+        let mut membership = match Membership::read(given, node, overrides.peers.as_ref()) {
+            // Decided below, once the listeners are known.
+            _ if !overrides.join.is_empty() => Membership::Alone,
             // Older releases ignored these keys, and their data must stay reachable.
             Err(ConfigError { key, error })
                 if overrides.peers.is_none() && membership::is_single_node(&data) =>
@@ -88,6 +93,11 @@ impl Settings {
             }
             None => listeners::advertised(given, &listen).blame("advertised.listeners")?,
         };
+        if !overrides.join.is_empty() {
+            let mut announced = advertised.iter().filter(|l| !l.address.host.is_empty());
+            let client = (&listen[0].address, announced.next().map(|l| l.address.host.as_str()));
+            membership = Membership::Joining(Join::read(given, node, overrides, client).blame("")?);
+        }
         let peer_tls = if membership == Membership::Alone { None } else { ports::peer_tls(given)? };
         let given = given.clone();
         let mut settings =
@@ -107,7 +117,9 @@ impl Settings {
     /// Membership keys that another setting overrides.
     fn overridden(&self, overrides: &Overrides) -> Vec<(String, String)> {
         let named = [VOTERS, SERVERS].into_iter().filter(|key| !list(&self.given, key).is_empty());
-        let mut named = overrides.peers.iter().map(|_| "--peers").chain(named);
+        let option = overrides.join.first().map(|_| "--join");
+        let option = option.or(overrides.peers.as_ref().map(|_| "--peers"));
+        let mut named = option.into_iter().chain(named);
         let winner = named.next().unwrap_or_default();
         named.map(|key| (key.into(), format!("It has no effect: {winner} wins."))).collect()
     }
@@ -154,6 +166,9 @@ impl Settings {
 
     /// Keys that ask for more replicas of the internal topics than there are nodes.
     fn unreplicated(&self) -> Vec<(String, String)> {
+        if matches!(self.membership, Membership::Joining(_)) {
+            return Vec::new();
+        }
         let nodes = 1 + self.membership.others(self.node).len();
         let keys = [
             "offsets.topic.replication.factor",
@@ -186,6 +201,12 @@ impl Settings {
         if self.number("broker.id").is_some_and(|id| id >= 0 && id != i64::from(self.node.0)) {
             let why = format!("It has no effect: node.id wins, and this is node {}.", self.node.0);
             all.push(("broker.id".into(), why));
+        }
+        let (cordoned, data) = (list(&self.given, CORDONED), self.data.display().to_string());
+        if !cordoned.is_empty() && !cordoned.iter().any(|dir| *dir == "*" || *dir == data) {
+            let why =
+                format!("It has no effect: it names neither * nor the data directory {data}.");
+            all.push((CORDONED.into(), why));
         }
         let controller = listeners::of_controller(&self.given, "listeners");
         if let Some((asked, bound)) = controller.zip(self.membership.port(self.node))
@@ -229,10 +250,15 @@ impl Settings {
         let config = self.config(&addresses.collect::<Result<Vec<_>>>().blame("listeners")?)?;
         ports::distinct(&self.ports()).blame("listeners")?;
         require_passwords(&config)?;
-        let peers = self.peer_tls.clone().map(|listener| {
-            let others = self.membership.others(self.node).into_iter();
-            PeerTls { listener, hosts: others.map(|address| address.host.clone()).collect() }
-        });
+        let others = self.membership.others(self.node).into_iter();
+        let hosts: Vec<String> = others.map(|address| address.host.clone()).collect();
+        for host in hosts.iter().filter(|_| self.peer_tls.is_some()) {
+            ServerName::try_from(host.as_str())
+                .context("invalid host name in --peers")
+                .blame("")?;
+        }
+        let hosts = Arc::new(RwLock::new(hosts));
+        let peers = self.peer_tls.clone().map(|listener| PeerTls { listener, hosts });
         Ok((config, Certificates::read(&self.given, &self.listen, peers).blame("")?))
     }
 

@@ -14,11 +14,14 @@ use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, Distinguishe
 use rustls::{RootCertStore, ServerConfig, SignatureScheme};
 use rustls::{SupportedCipherSuite, SupportedProtocolVersion};
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, PoisonError, RwLock};
 use store::KeyPair;
 
 /// Looks up the value of a property.
 pub type Keys<'a> = dyn Fn(&str) -> Option<&'a str> + 'a;
+
+/// The hosts of a cluster's nodes, which change while a node runs.
+pub type PeerHosts = Arc<RwLock<Vec<String>>>;
 
 /// The TLS settings of a listener.
 pub struct ServerSettings {
@@ -45,12 +48,10 @@ pub fn server(keys: &Keys<'_>) -> Result<ServerSettings> {
 
 /// The server and client settings for mutual TLS between nodes. A connecting node's certificate
 /// must name one of `hosts`.
-pub fn peer(keys: &Keys<'_>, hosts: &[String]) -> Result<(ServerSettings, ClientConfig)> {
+pub fn peer(keys: &Keys<'_>, hosts: &PeerHosts) -> Result<(ServerSettings, ClientConfig)> {
     let served = serve(keys, &|provider| {
         let verifier = WebPkiClientVerifier::builder_with_provider(client_cas(keys)?, provider);
-        let names = hosts.iter().map(|host| ServerName::try_from(host.clone()));
-        let names = names.collect::<Result<_, _>>().context("invalid host name in --peers")?;
-        Ok(Some(Arc::new(NamedPeerVerifier { signed: verifier.build()?, names })))
+        Ok(Some(Arc::new(NamedPeerVerifier { signed: verifier.build()?, hosts: hosts.clone() })))
     })?;
     Ok((served, client(keys)?))
 }
@@ -136,11 +137,11 @@ pub fn client(keys: &Keys<'_>) -> Result<ClientConfig> {
     }
 }
 
-/// Accepts only client certificates that name one of `names`.
+/// Accepts only client certificates that name one of `hosts`.
 #[derive(Debug)]
 struct NamedPeerVerifier {
     signed: Arc<dyn ClientCertVerifier>,
-    names: Vec<ServerName<'static>>,
+    hosts: PeerHosts,
 }
 
 impl ClientCertVerifier for NamedPeerVerifier {
@@ -156,7 +157,9 @@ impl ClientCertVerifier for NamedPeerVerifier {
     ) -> Result<ClientCertVerified, Error> {
         let verified = self.signed.verify_client_cert(certificate, intermediates, now)?;
         let parsed = ParsedCertificate::try_from(certificate)?;
-        match self.names.iter().any(|name| verify_server_name(&parsed, name).is_ok()) {
+        let hosts = self.hosts.read().unwrap_or_else(PoisonError::into_inner);
+        let mut names = hosts.iter().filter_map(|host| ServerName::try_from(host.as_str()).ok());
+        match names.any(|name| verify_server_name(&parsed, &name).is_ok()) {
             true => Ok(verified),
             false => Err(Error::InvalidCertificate(CertificateError::NotValidForName)),
         }

@@ -64,7 +64,7 @@ impl Admission {
         let lost = known.iter().find(|position| position.is_lost_in(&directory.runs)).copied();
         let is_known_process = known.iter().any(|position| position.process == began.process);
         let why = if !env.peers.nodes().any(|peer| peer == node) {
-            format!("node {} is not among the other nodes in --peers", node.0)
+            format!("node {} is not among the other nodes in --peers, and has not joined", node.0)
         } else if current.is_some_and(|current| current.life != life) {
             format!("node {} is already connected, with a different data directory", node.0)
         } else if let Some(conflict) = self.foreign(replicas, env, hello, directory) {
@@ -89,7 +89,7 @@ impl Admission {
         false
     }
 
-    fn foreign(
+    pub(super) fn foreign(
         &self,
         replicas: &Replicas,
         env: &Env,
@@ -140,7 +140,7 @@ impl Admission {
         if let Some(stored) = stored {
             let is_intact = !stored.is_lost_in(&directory.runs);
             let intact = self.is_intact.iter().filter(|(peer, is)| **is && **peer != node);
-            let is_majority_intact = intact.count() + 1 > env.config.members.len() / 2;
+            let is_majority_intact = intact.count() + 1 > env.peers.nodes().count().div_ceil(2);
             if !is_intact && directory.missed_receiver && !is_majority_intact {
                 env.peers.close(conn);
                 self.record_conflict(env, ctx, node, Conflict::Restored);
@@ -234,7 +234,7 @@ impl Admission {
         }
         // Two restored nodes may be a quorum of some partition.
         let restored = conflicts.values().filter(|(c, _)| *c == Conflict::Restored).count();
-        ctx.facts.push(if conflicts.len() > env.config.members.len() / 2 || restored > 1 {
+        ctx.facts.push(if conflicts.len() > env.peers.nodes().count().div_ceil(2) || restored > 1 {
             self.fenced()
         } else {
             Fact::Warning(format!(

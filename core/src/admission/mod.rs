@@ -7,6 +7,7 @@
 
 mod fencing;
 mod levels;
+mod membership;
 
 pub use crate::env::UNSUPPORTED_LEVEL;
 pub use fencing::CONFLICT;
@@ -15,11 +16,13 @@ pub(crate) use levels::{enforce_level, is_supported};
 
 use crate::base::ConnId;
 use crate::env::{Env, TurnContext};
+use crate::metadata::members::voter_count;
 use crate::peers::frame::{Directory, Frame, Handshake, Hello};
 use crate::peers::history::{History, Position};
 use crate::replicas::Replicas;
 use crate::seam::Lane;
 use fencing::Conflict;
+use membership::Acquaintances;
 use sordini_log::{GroupSeq, Room};
 use sordini_raft::NodeId;
 use sordini_raft::consensus::{Configuration, ReplicaId};
@@ -29,6 +32,8 @@ use std::collections::{BTreeMap, BTreeSet};
 const DOWN_TICKS: u16 = 3;
 /// Ticks that it waits for a peer that is silent.
 const SILENT_TICKS: u16 = 20;
+/// Ticks that a node without peers waits to be dialled: its directory may be lost or stale.
+const LONE_TICKS: u16 = 10;
 /// Ticks that it waits for any peer during a restore: the absent one may have the newest copy.
 const RESTORE_TICKS: u16 = 50;
 /// How often positions are passed on and stored, in ticks.
@@ -54,6 +59,7 @@ pub(crate) struct Admission {
     conflicts: BTreeMap<NodeId, (Conflict, u16)>,
     /// Peers that do not support a feature level that is proposed.
     rolled_back: BTreeSet<NodeId>,
+    acquaintances: Acquaintances,
 }
 
 impl Admission {
@@ -84,7 +90,7 @@ impl Admission {
         replicas: &Replicas,
         env: &Env,
         (to, lane): (NodeId, Lane),
-    ) -> [Frame; 3] {
+    ) -> [Frame; 4] {
         let mut topics: Vec<_> = env.first_logs().into_iter().collect();
         if topics.len() > 2 * TOPIC_SAMPLE {
             topics.drain(TOPIC_SAMPLE..topics.len() - TOPIC_SAMPLE);
@@ -98,6 +104,7 @@ impl Admission {
         [
             Frame::Hello(replicas.hello(env, lane)),
             levels::offer(env),
+            self.profile(env, to),
             Frame::Handshake(Handshake::Directory(directory)),
         ]
     }
@@ -167,7 +174,8 @@ impl Admission {
         let is_legacy = sent.is_none();
         let directory =
             sent.unwrap_or_else(|| Directory { runs: vec![hello.began], ..Directory::default() });
-        if !self.check_peer(replicas, env, ctx, conn, &hello, &directory)
+        if !self.check_membership(replicas, env, conn, (&hello, &directory))
+            || !self.check_peer(replicas, env, ctx, conn, &hello, &directory)
             || !levels::check_peer(env, ctx, conn, node)
         {
             return false;
@@ -176,6 +184,9 @@ impl Admission {
             return false;
         }
         env.peers.note_release(node, is_legacy);
+        if let Some(profile) = env.peers.profile(node).cloned() {
+            self.on_profile(replicas, env, node, &profile);
+        }
         // Releases without this handshake send no response.
         if is_legacy {
             self.accepted_by.insert(node);
@@ -215,9 +226,10 @@ impl Admission {
     ) {
         self.age_conflicts();
         self.warn_of_rollbacks(env, ctx);
+        self.peers_tick(env);
         if !env.peers.is_admitted {
             let is_quorum = replicas.metadata_replicas().is_quorum(|id| id.node == env.me());
-            let counts = is_quorum || !self.accepted_by.is_empty();
+            let counts = is_quorum || is_alone(env) || !self.accepted_by.is_empty();
             self.waited = self.waited.saturating_add(counts.into());
             if self.is_rejected() && self.waited >= SILENT_TICKS {
                 ctx.facts.push(self.fenced());
@@ -243,7 +255,7 @@ impl Admission {
     }
 
     fn try_admission(&mut self, replicas: &mut Replicas, env: &Env) {
-        if self.is_rejected() {
+        if self.is_rejected() || is_alone(env) && self.waited < LONE_TICKS {
             return;
         }
         let Admission { admitted_in: None, accepted_by, waited, is_intact, .. } = self else {
@@ -297,7 +309,7 @@ impl Admission {
 
     /// The voters of a new cluster, if this node is to name them and has met them all.
     pub(crate) fn founders(&self, replicas: &Replicas, env: &mut Env) -> Option<Configuration> {
-        let is_first = env.config.members.iter().min() == Some(&env.me());
+        let is_first = env.config.members.iter().min() == Some(&env.me()) && !env.config.joins;
         if !is_first || !env.peers.is_admitted || replicas.metadata_replicas().version > 0 {
             return None;
         }
@@ -307,10 +319,15 @@ impl Admission {
             voters.push(ReplicaId { node, life: hello.life });
         }
         voters.sort_unstable();
-        let members = Configuration { version: 1, voters, ..Configuration::default() };
+        let learners = voters.split_off(voter_count(voters.len()));
+        let members = Configuration { version: 1, voters, learners, ..Configuration::default() };
         env.peers.say_all(&Frame::Members(members.clone()));
         Some(members)
     }
+}
+
+fn is_alone(env: &Env) -> bool {
+    env.peers.nodes().next().is_none()
 }
 
 /// Sends a peer what it may have missed while the two could not talk.

@@ -1,7 +1,7 @@
 //! DescribeLogDirs (key 35, versions 1-5): what lies in the data directory (KIP-113).
 //!
 //! 2: flexible. 3: an error for the whole. 4: size and free space of the volume (KIP-827). 5: whether the directory
-//! takes no new partitions (KIP-1066); it always does.
+//! takes no new partitions (KIP-1066).
 //!
 //! Null asks for all topics. What is asked for and not there is left out; nothing is refused.
 
@@ -36,6 +36,7 @@ pub fn answer(admin: &Admin<'_>, request: &DescribeLogDirsRequest) -> DescribeLo
         log_dir: admin.config.log_dir.as_str().into(),
         topics,
         total_bytes: admin.config.disk_bytes.map_or(-1, bytes),
+        is_cordoned: admin.is_cordoned(admin.node()),
         usable_bytes: bytes(admin.now.disk_free),
         ..DescribeLogDirsResult::default()
     };

@@ -11,6 +11,8 @@ use crate::acl::Authorizer;
 use crate::base::ListenerId;
 use crate::caps::Caps;
 use crate::metadata::NodeId;
+use crate::metadata::members::nodes::{CORDONED, DECOMMISSION};
+use crate::metadata::settings::elements;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -29,6 +31,12 @@ pub struct BrokerConfig {
     /// All nodes of the cluster, this one among them; empty for one that is alone. The program says
     /// so, and where they are.
     pub members: Vec<NodeId>,
+    /// The peer addresses of those nodes.
+    pub addresses: BTreeMap<NodeId, String>,
+    /// Whether the node joins a running cluster, from which it has learnt the other nodes.
+    pub joins: bool,
+    /// Whether `cordoned.log.dirs` names the data directory.
+    pub is_cordoned: bool,
     /// The program's description of those nodes, for a starting node that asks for it.
     pub roster: Bytes,
     /// `cluster.id`, a key of ours: the id that a new data directory gets; none draws one.
@@ -264,9 +272,18 @@ impl BrokerConfig {
             true => PRODUCER_CHECK,
             false => "log.retention.check.interval.ms",
         };
+        let log_dir = dir(text("log.dirs").or(text("log.dir")))?;
+        let cordoned = text(CORDONED).unwrap_or_default();
+        if flag(DECOMMISSION) {
+            let why = "It can only be set dynamically; run `sordini cluster decommission`.";
+            return Err(GivenError::Refused { name: DECOMMISSION.into(), why });
+        }
         Ok(BrokerConfig {
             node_id: NodeId(i32::try_from(node).expect("the row is an INT")),
             members: Vec::new(),
+            addresses: BTreeMap::new(),
+            joins: false,
+            is_cordoned: elements(&cordoned).any(|dir| dir == "*" || dir == log_dir),
             roster: Bytes::new(),
             cluster_id: cluster_id(&given)?,
             endpoints,
@@ -287,7 +304,7 @@ impl BrokerConfig {
                 .then(|| number(REBALANCE_INTERVAL).min(i32::MAX.into()) as u64 * 1000),
             controlled_shutdown: flag("controlled.shutdown.enable"),
             reads_nearby: text("replica.selector.class").as_deref() == Some(RACK_SELECTOR),
-            log_dir: dir(text("log.dirs").or(text("log.dir")))?,
+            log_dir,
             disk_bytes: None,
             authorizer: authorizer(
                 text("authorizer.class.name"),

@@ -12,5 +12,6 @@ pub mod group_coordinator;
 pub mod listener;
 pub mod lookup;
 pub mod table;
+pub mod throttle;
 pub mod topic;
 pub mod transaction_coordinator;

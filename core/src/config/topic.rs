@@ -3,6 +3,7 @@
 use super::broker::BrokerConfig;
 use super::lookup::Lookup;
 use super::table::{self, Value, ValueError};
+use super::throttle::ThrottledReplicas;
 use crate::metadata::{Metadata, Resource};
 use std::collections::BTreeMap;
 
@@ -57,6 +58,10 @@ pub struct TopicConfig {
     pub cleanable_dirty_millionths_min: u32,
     /// `unclean.leader.election.enable`.
     pub unclean_leader_election: bool,
+    /// `leader.replication.throttled.replicas`.
+    pub throttled_leaders: ThrottledReplicas,
+    /// `follower.replication.throttled.replicas`.
+    pub throttled_followers: ThrottledReplicas,
 }
 
 /// `compression.type`: what the broker stores.
@@ -122,6 +127,7 @@ impl TopicConfig {
         let positive = |key: &str| u64::try_from(number(key)).unwrap_or(0);
         let limit = |key: &str| u64::try_from(number(key)).ok();
         let small = |key: &str| u32::try_from(number(key)).unwrap_or(0);
+        let throttled = |key: &str| ThrottledReplicas::parse(&text(key));
         let level = |key: &str| number(key) as i32;
         let policy = match value("cleanup.policy") {
             Value::List(policy) => policy,
@@ -172,6 +178,8 @@ impl TopicConfig {
             compaction_lag_ms_max: positive("max.compaction.lag.ms"),
             cleanable_dirty_millionths_min: dirty,
             unclean_leader_election: text("unclean.leader.election.enable") == "true",
+            throttled_leaders: throttled("leader.replication.throttled.replicas"),
+            throttled_followers: throttled("follower.replication.throttled.replicas"),
         }
     }
 
@@ -198,6 +206,9 @@ pub enum SettingsError {
     /// A value that its key does not take.
     #[error(transparent)]
     Value(#[from] ValueError),
+    /// A key that some nodes of the cluster may not know.
+    #[error("{0}")]
+    Level(String),
     /// Two values that cannot both hold.
     #[error(
         "conflict topic config setting min.compaction.lag.ms ({min}) > max.compaction.lag.ms ({max})"

@@ -66,6 +66,10 @@ impl PartitionFacts for Facts<'_> {
         }
     }
 
+    fn log_dir(&self, node: NodeId) -> Option<(&str, bool)> {
+        self.peers.profile(node).map(|profile| (&*profile.log_dir, profile.is_cordoned))
+    }
+
     fn controller(&self) -> Option<NodeId> {
         self.leader(LogId::METADATA).map(|(node, _)| node)
     }

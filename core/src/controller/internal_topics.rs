@@ -4,7 +4,7 @@ use super::Controller;
 use crate::base::Need;
 use crate::env::{Env, TurnContext};
 use crate::metadata::draft::Admin;
-use crate::metadata::topics::{Size, TopicError};
+use crate::metadata::topics::{Placement, Size, TopicError};
 use crate::replicas::Replicas;
 
 /// Replicas of the broker's own topics, if there are so many nodes.
@@ -84,8 +84,8 @@ impl Admin<'_> {
             ("compression.type", "producer".to_owned()),
             ("segment.bytes", segment_bytes.to_string()),
         ];
-        let replicas = Some(self.nodes.len().min(INTERNAL_REPLICAS) as i16);
-        self.create_default_topic(name, Size { partitions: Some(partitions), replicas }, set)
+        self.check_new_name(name)?;
+        self.create_placed_topic(name, self.place_internal(partitions, INTERNAL_REPLICAS)?, set)
     }
 
     /// Creates a topic on the nodes that the broker chooses.
@@ -98,9 +98,17 @@ impl Admin<'_> {
         size: Size,
         set: impl IntoIterator<Item = (&'static str, String)>,
     ) -> Result<(), TopicError> {
-        let set = set.into_iter().map(|(key, value)| (key.to_owned(), value)).collect();
         self.check_new_name(name)?;
-        let placement = self.place(size)?;
+        self.create_placed_topic(name, self.place(size)?, set)
+    }
+
+    fn create_placed_topic(
+        &mut self,
+        name: &str,
+        placement: Placement,
+        set: impl IntoIterator<Item = (&'static str, String)>,
+    ) -> Result<(), TopicError> {
+        let set = set.into_iter().map(|(key, value)| (key.to_owned(), value)).collect();
         self.check_new_topic(name, &set, &placement)?;
         self.create_topic(name, set, placement);
         Ok(())

@@ -6,10 +6,12 @@
 
 use super::Controller;
 use super::internal_topics::INTERNAL_REPLICAS;
-use super::resizing::Resizing;
+use super::resizing::{Resizing, is_healthy, is_reachable};
+use crate::config::lookup::Lookup;
 use crate::env::{Env, TurnContext};
 use crate::metadata::members::Progress;
-use crate::metadata::{MetadataRecord, PartitionId, TopicId};
+use crate::metadata::members::nodes::PeerEntry;
+use crate::metadata::{MetadataRecord, Partition, PartitionId, TopicId};
 use crate::peers::frame::{Frame, Loss};
 use crate::replicas::Replicas;
 use crate::seam::Fact;
@@ -20,6 +22,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// A learner becomes a voter once it lacks at most this many records.
 const READY_RECORDS: u64 = 1000;
+/// Of the reassignments that wait for their turn, about so many are reported in one tick.
+const QUEUED_REPORTS: usize = 256;
 /// An upper bound of the size of a replica set in a record.
 const MEMBERS_BYTES: usize = 400;
 
@@ -29,6 +33,8 @@ pub(super) struct Reassignments {
     /// The end of the committed metadata from which the lists below were computed.
     seen: Offset,
     logs: Vec<(TopicId, i32, LogId)>,
+    /// Counts the ticks.
+    round: usize,
     /// This node's replicas that lost their hard state and are still members.
     pub quarantined: Vec<(PartitionId, LogId)>,
     /// The losses that nodes have reported, for the controller.
@@ -52,8 +58,14 @@ impl Controller {
             self.reassignments.quarantined = replicas.quarantined(env);
             self.reassignments.seen = end;
         }
-        for (topic, index, log) in self.reassignments.logs.clone() {
-            self.report_progress(replicas, env, log);
+        self.reassignments.round += 1;
+        let (logs, round) = (self.reassignments.logs.clone(), self.reassignments.round);
+        let period = logs.len().div_ceil(QUEUED_REPORTS);
+        for (n, (topic, index, log)) in logs.into_iter().enumerate() {
+            let partition = env.metadata.topic_by_id(topic).and_then(|t| t.partition(index));
+            if (n + round).is_multiple_of(period) || !partition.is_some_and(is_queued) {
+                self.report_progress(replicas, env, log);
+            }
             self.report_survival(replicas, env, (topic, index), has_conflicts);
         }
         self.report_quarantined(replicas, env);
@@ -74,7 +86,10 @@ impl Controller {
         let replica = &partition.replicated.replica;
         let Some(version) = replica.settled() else { return };
         let end = replica.log().end();
-        let is_ready = |f: &&Follower| f.ack.held.is_some_and(|held| held + READY_RECORDS >= end);
+        let is_ready = |f: &&Follower| {
+            f.ack.held.is_some_and(|held| held + READY_RECORDS >= end)
+                && replicas.has_caught_up(env, log, f)
+        };
         let ready = replica.followers().iter().filter(is_ready).map(|f| f.id).collect();
         let progress = Progress { version, ready };
         match replicas.leader_of(LogId::METADATA) {
@@ -99,10 +114,21 @@ impl Controller {
             let logs: BTreeSet<LogId> = changing.iter().map(|(_, _, log)| *log).collect();
             self.reassignments.progress.retain(|log, _| logs.contains(log));
             let progress = &self.reassignments.progress;
-            let next = |(topic, partition, log): (TopicId, i32, LogId)| {
-                let place = (topic, partition);
-                let rebuild = self.rebuild_step(place, losses.remove(&place));
-                rebuild.or_else(|| self.proposed.next_members(place, progress.get(&log)?))
+            let mut free = self.free_copies(replicas, env, &changing);
+            let next = |(topic, index, log): (TopicId, i32, LogId)| {
+                let place = (topic, index);
+                self.rebuild_step(place, losses.remove(&place)).or_else(|| {
+                    let is_up = |node| is_reachable(env, node);
+                    let partition =
+                        self.proposed.topic_by_id(topic).and_then(|t| t.partition(index));
+                    let waiting = partition.filter(|partition| is_queued(partition));
+                    if waiting.is_some_and(|p| free == 0 || !added(p).all(is_up)) {
+                        return None;
+                    }
+                    let record = self.proposed.next_members(place, progress.get(&log)?, is_up)?;
+                    free -= usize::from(waiting.is_some());
+                    Some(record)
+                })
             };
             records.extend(changing.into_iter().filter_map(next));
             records.extend(losses.into_iter().filter_map(|(at, l)| self.rebuild_step(at, Some(l))));
@@ -124,12 +150,35 @@ impl Controller {
         });
     }
 
-    /// Nodes that are connected with another data directory than the metadata have.
+    /// How many more partitions may begin to copy. One that cannot advance holds up no other.
+    fn free_copies(&self, replicas: &Replicas, env: &Env, all: &[(TopicId, i32, LogId)]) -> usize {
+        let partitions = all
+            .iter()
+            .filter_map(|(topic, index, _)| self.proposed.topic_by_id(*topic)?.partition(*index));
+        let copying = partitions.filter(|partition| {
+            !partition.target.is_empty()
+                && replicas.leader_of(partition.log).is_some()
+                && partition.members.learners.iter().any(|id| is_healthy(replicas, env, id.node))
+        });
+        let lookup = Lookup { metadata: &self.proposed, config: &env.config };
+        (lookup.number("reassignment.max.concurrent.copies") as usize)
+            .saturating_sub(copying.count())
+    }
+
+    /// Nodes that are connected with another data directory or address than the metadata have.
     fn newcomers(&self, env: &Env, ctx: &mut TurnContext<'_>) -> Vec<MetadataRecord> {
         let mut records = Vec::new();
         for node in env.peers.nodes().filter(|node| env.peers.is_alive(*node)) {
             let Some(life) = env.peers.hello(node).map(|hello| hello.life) else { continue };
             let known = self.proposed.nodes().get(&node);
+            if self.proposed.is_decommissioned(node, life) {
+                continue;
+            }
+            // The others have the address of a founder in their configuration.
+            let has_joined = matches!(self.proposed.peer_entry(node), Some(PeerEntry::Joined(_)));
+            let profile = env.peers.profile(node).filter(|profile| profile.joins || has_joined);
+            let entry = profile.map(|profile| PeerEntry::Joined(&profile.address));
+            records.extend(self.proposed.peer_entry_record(node, entry));
             if known.is_some_and(|known| known.life == life) {
                 continue;
             }
@@ -182,6 +231,17 @@ impl Controller {
         self.reassignments.losses.clear();
         self.resizing = Resizing::default();
     }
+}
+
+/// The nodes to which a reassignment has to copy a partition.
+fn added(partition: &Partition) -> impl Iterator<Item = NodeId> {
+    partition.target.iter().copied().filter(|node| !partition.replicas.contains(node))
+}
+
+/// Whether a reassignment has yet to begin copying.
+fn is_queued(partition: &Partition) -> bool {
+    let members = &partition.members;
+    members.learners.is_empty() && members.incoming.is_empty() && added(partition).next().is_some()
 }
 
 /// Repeats the replica set of the metadata log to members that lack it: a new one takes no

@@ -1,19 +1,36 @@
 //! Reassignments that the controller begins by itself: it grows topics to their
-//! `replication.factor`.
+//! `replication.factor`, drains and removes decommissioned nodes, and replaces the replicas of dead
+//! ones.
 //!
 //! What is wanted is stored in the metadata, so a new controller continues where the last stopped.
 
 use super::Controller;
+use crate::config::lookup::Lookup;
+use crate::config::throttle::MOVE_RATE;
 use crate::env::{Env, TurnContext};
+use crate::metadata::members::nodes::PeerEntry;
 use crate::metadata::placement::planner::{self, Layout, Node, Role, Scope};
-use crate::metadata::{Admin, MetadataRecord, PartitionId};
+use crate::metadata::{Admin, FeatureLevel, MetadataRecord, NodeId, Partition, Resource, Topic};
 use crate::replicas::Replicas;
-use sordini_log::Offset;
+use crate::seam::Fact;
+use sordini_log::{LogId, Mono, Offset};
+use std::collections::{BTreeMap, BTreeSet};
 
-/// What the last plan was based on. Without a change there is nothing new to plan.
+/// How often a drain is planned again without a change of the metadata: leaders come and go.
+const REPLAN_MS: u64 = 2000;
+
+/// What the controller remembers between two plans.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Resizing {
+    /// What the last plan was based on. Without a change there is nothing new to plan.
     planned: Option<(Offset, Vec<Node>)>,
+    replan_at: Mono,
+    /// Since when nodes have been unreachable, as far as this controller has seen.
+    silent: BTreeMap<NodeId, Mono>,
+    /// Those whose replicas are being replaced.
+    dead: BTreeSet<NodeId>,
+    /// Whether a reassignment has run under the current `reassignment.throttled.rate`.
+    has_throttled: bool,
 }
 
 impl Controller {
@@ -24,53 +41,181 @@ impl Controller {
         env: &mut Env,
         ctx: &mut TurnContext<'_>,
     ) {
-        let nodes = self.planner_nodes(replicas, env);
+        self.find_dead_nodes(env, ctx);
+        let mut nodes = self.planner_nodes(replicas, env);
+        for node in &mut nodes {
+            if self.proposed.is_leaving(node.id) || self.resizing.dead.contains(&node.id) {
+                node.role = Role::Leaving;
+            }
+        }
+        let drains = nodes.iter().any(|node| node.role == Role::Leaving);
         let basis = Some((self.proposed.end(), nodes.clone()));
-        if std::mem::replace(&mut self.resizing.planned, basis) == self.resizing.planned {
+        if basis == self.resizing.planned && !(drains && self.resizing.replan_at <= ctx.now.mono) {
             return;
         }
-        if self.proposed.topics().any(|topic| self.proposed.wanted_replicas(topic).is_some()) {
+        (self.resizing.planned, self.resizing.replan_at) =
+            (basis, ctx.now.mono.after_ms(REPLAN_MS));
+        let grows = |topic: &Topic| {
+            let wanted = self.proposed.wanted_replicas(topic);
+            wanted.is_some_and(|wanted| topic.partitions.iter().any(|p| p.replicas.len() < wanted))
+        };
+        if drains || self.proposed.topics().any(grows) {
             self.propose(replicas, env, ctx, |admin| admin.begin_required_moves(&nodes));
+        }
+        if let Some(node) = self.drained_node(replicas, env).filter(|_| drains) {
+            let entry = PeerEntry::Decommissioned(self.proposed.life_of(node));
+            self.propose(replicas, env, ctx, |admin| admin.unregister(node, entry));
+        }
+        if let Some(record) = self.expired_throttle() {
+            self.propose(replicas, env, ctx, |admin| admin.draft.put(record));
         }
     }
 
+    /// The registered nodes. Whichever is not healthy is down, also if it is cordoned or leaving.
     pub(super) fn planner_nodes(&self, replicas: &Replicas, env: &Env) -> Vec<Node> {
-        let node = |id: &_| {
-            let (condition, rack) = match *id == env.me() {
-                true => (Some(replicas.condition()), env.config.rack.clone()),
-                false => {
-                    (env.peers.condition(*id), env.peers.hello(*id).and_then(|h| h.rack.clone()))
-                }
+        let node = |id: &NodeId| {
+            let (rack, at_start) = match *id == env.me() {
+                true => (env.config.rack.clone(), env.config.is_cordoned),
+                false => (
+                    env.peers.hello(*id).and_then(|hello| hello.rack.clone()),
+                    env.peers.profile(*id).is_some_and(|profile| profile.is_cordoned),
+                ),
             };
-            let is_healthy = condition.is_some_and(|condition| !condition.is_impaired());
-            Node { id: *id, rack, role: if is_healthy { Role::Open } else { Role::Down } }
+            let role = match is_healthy(replicas, env, *id) {
+                false => Role::Down,
+                true if self.proposed.is_cordoned(*id, at_start) => Role::Cordoned,
+                true => Role::Open,
+            };
+            Node { id: *id, rack, role }
         };
         self.proposed.nodes().keys().map(node).collect()
+    }
+
+    fn find_dead_nodes(&mut self, env: &Env, ctx: &mut TurnContext<'_>) {
+        let (now, Resizing { silent, dead, .. }) = (ctx.now.mono, &mut self.resizing);
+        let nodes = self.proposed.nodes().keys().filter(|node| !is_reachable(env, **node));
+        *silent = nodes.map(|node| (*node, silent.get(node).copied().unwrap_or(now))).collect();
+        if silent.is_empty() || self.proposed.feature_level() < FeatureLevel::JOIN {
+            return dead.clear();
+        }
+        let lookup = Lookup { metadata: &self.proposed, config: &env.config };
+        let limit = u64::try_from(lookup.number("dead.broker.replacement.ms")).unwrap_or(u64::MAX);
+        let overdue = silent.iter().filter(|(_, since)| now.ms_since(**since) >= limit);
+        let before = std::mem::replace(dead, overdue.map(|(node, _)| *node).collect());
+        for node in dead.difference(&before) {
+            ctx.facts.push(Fact::Warning(format!(
+                "node {} has been unreachable for {limit} ms (dead.broker.replacement.ms): its \
+                 replicas move to other nodes. Run `sordini cluster rebalance` if it returns",
+                node.0
+            )));
+        }
+    }
+
+    /// A decommissioned node that nothing depends on any more.
+    fn drained_node(&self, replicas: &Replicas, env: &Env) -> Option<NodeId> {
+        // The remaining voters must have their replica set on disk, or they would need the node
+        // again after a crash. A controller that is leaving hands over first.
+        let (metadata, members) = (&self.proposed, self.proposed.members());
+        let settled = replicas.partition(LogId::METADATA).replicated.replica.settled();
+        let votes = |node| members.voters.iter().chain(&members.incoming).any(|id| id.node == node);
+        let mut nodes = metadata.nodes().keys().copied().filter(|node| *node != env.me());
+        nodes
+            .find(|node| {
+                metadata.is_leaving(*node) && !votes(*node) && metadata.replicas_on(*node) == 0
+            })
+            .filter(|_| settled == Some(members.version))
+    }
+
+    /// Deletes the throttle of a command once its reassignments are over: the command may be gone.
+    fn expired_throttle(&mut self) -> Option<MetadataRecord> {
+        let (metadata, resource) = (&self.proposed, Resource::broker(None));
+        let had_throttled = std::mem::take(&mut self.resizing.has_throttled);
+        metadata.configs(&resource).get(MOVE_RATE)?;
+        let mut partitions = metadata.topics().flat_map(|topic| &topic.partitions);
+        self.resizing.has_throttled = partitions.any(|partition| !partition.target.is_empty())
+            || metadata.nodes().keys().any(|node| metadata.is_leaving(*node));
+        (had_throttled && !self.resizing.has_throttled)
+            .then(|| MetadataRecord::ConfigRemoved { resource, key: MOVE_RATE.to_owned() })
+    }
+}
+
+/// Whether a node is this one, or alive for this one or for a peer.
+pub(super) fn is_reachable(env: &Env, node: NodeId) -> bool {
+    node == env.me() || env.peers.is_reachable(node)
+}
+
+/// Whether a node can store records, as far as this one knows.
+pub(super) fn is_healthy(replicas: &Replicas, env: &Env, node: NodeId) -> bool {
+    match node == env.me() {
+        true => !replicas.condition().is_impaired(),
+        false => env.peers.condition(node).is_some_and(|condition| !condition.is_impaired()),
     }
 }
 
 impl Admin<'_> {
     fn begin_required_moves(&mut self, nodes: &[Node]) {
-        let (mut places, mut layouts) = (Vec::<PartitionId>::new(), Vec::new());
+        let metadata = self.metadata();
+        let staying = nodes.iter().filter(|node| !metadata.is_leaving(node.id)).count();
+        let is_leaving = |id: &NodeId| nodes.iter().any(|n| n.id == *id && n.role == Role::Leaving);
+        let shape = |topic: &Topic, factor: usize, partition: &Partition| {
+            let replicas = partition.destination();
+            let wanted = replicas.len().max(factor);
+            // Without a leader nothing can be copied. An operator's reassignment is left alone
+            // unless it leads to a node that is leaving.
+            let is_pinned = match replicas.iter().any(is_leaving) {
+                true => self.partitions.leader(partition.log).is_none(),
+                false => !partition.target.is_empty(),
+            };
+            (if topic.internal() { wanted.min(staying) } else { wanted }, is_pinned)
+        };
+        for record in self.plan_moves(nodes, shape) {
+            // The rest follows with the next plan, since this one changes the metadata.
+            self.put_move(record);
+        }
+    }
+
+    /// After nodes have joined: the internal topics get so many replicas.
+    pub(super) fn widen_internal_topics(&mut self, replicas: usize) {
+        let node = |id: &NodeId| Node {
+            id: *id,
+            rack: self.partitions.rack(*id).map(str::to_owned),
+            role: if self.is_cordoned(*id) { Role::Cordoned } else { Role::Open },
+        };
+        let nodes: Vec<Node> = self.metadata().nodes().keys().map(node).collect();
+        // A partition may still be growing to the node that joined before.
+        let shape = |topic: &Topic, _, partition: &Partition| {
+            (partition.destination().len().max(replicas), !topic.internal())
+        };
+        self.plan_moves(&nodes, shape).into_iter().for_each(|record| self.put_move(record));
+    }
+
+    /// `shape` gets a topic's `replication.factor`, and says how many replicas a partition should
+    /// have and whether it is pinned.
+    fn plan_moves(
+        &self,
+        nodes: &[Node],
+        shape: impl Fn(&Topic, usize, &Partition) -> (usize, bool),
+    ) -> Vec<MetadataRecord> {
+        let (mut places, mut layouts) = (Vec::new(), Vec::new());
         for (number, topic) in self.metadata().topics().enumerate() {
             let factor = self.metadata().wanted_replicas(topic).unwrap_or(0);
             for (index, partition) in (0..).zip(&topic.partitions) {
-                let replicas = partition.destination();
+                let (wanted, is_pinned) = shape(topic, factor, partition);
                 places.push((topic.id, index));
-                layouts.push(Layout {
-                    topic: number,
-                    wanted: replicas.len().max(factor),
-                    is_pinned: !partition.target.is_empty(),
-                    replicas,
-                });
+                let replicas = partition.destination();
+                layouts.push(Layout { topic: number, replicas, wanted, is_pinned });
             }
         }
-        for (at, target) in planner::plan(nodes, &layouts, Scope::Required) {
-            // The rest follows with the next plan, since this one changes the metadata.
-            if self.draft.has_room(1, 4 * target.len()) {
-                let (topic, partition) = places[at];
-                self.draft.put(MetadataRecord::PartitionMoves { topic, partition, target });
-            }
+        let record = |(at, target): (usize, _)| {
+            let (topic, partition) = places[at];
+            MetadataRecord::PartitionMoves { topic, partition, target }
+        };
+        planner::plan(nodes, &layouts, Scope::Required).into_iter().map(record).collect()
+    }
+
+    fn put_move(&mut self, record: MetadataRecord) {
+        if self.draft.has_room(1, 4 * self.metadata().nodes().len()) {
+            self.draft.put(record);
         }
     }
 }

@@ -141,6 +141,10 @@ pub trait PartitionFacts {
     }
     /// The rack that a node says it is in.
     fn rack(&self, node: NodeId) -> Option<&str>;
+    /// Another node's data directory, and whether its own configuration cordons it.
+    fn log_dir(&self, _node: NodeId) -> Option<(&str, bool)> {
+        None
+    }
     /// Who decides about the metadata.
     fn controller(&self) -> Option<NodeId>;
     /// All nodes that live, for clients that came through this listener; sorted.

@@ -9,9 +9,12 @@
 //! version of the log's members it was added: a log that leaves a node and comes back is another
 //! replica.
 
+pub mod nodes;
+
 use super::settings::WANTED_REPLICAS;
 use super::topics::{NAME_LEN_MAX, TopicError};
 use super::{Admin, Metadata, MetadataRecord, NodeId, Partition, RecordError, Resource, TopicId};
+use nodes::PeerEntry;
 use sordini_log::LogId;
 use sordini_raft::consensus::{Configuration, ReplicaId};
 
@@ -76,6 +79,8 @@ pub fn next(now: &Configuration, wanted: &Wanted, progress: &Progress) -> Option
     let is_new = |id: &&ReplicaId| !now.voters.contains(id);
     let new: Vec<ReplicaId> = wanted.voters.iter().filter(is_new).copied().collect();
     let mut learners = [new.as_slice(), &wanted.learners].concat();
+    // A voter that is to become a learner does so when it loses its vote.
+    learners.retain(|id| !now.voters.contains(id));
     learners.sort_unstable();
     if learners != now.learners {
         return Some(to(&now.voters, &learners));
@@ -92,6 +97,12 @@ pub fn next(now: &Configuration, wanted: &Wanted, progress: &Progress) -> Option
 
 /// Most voters of the metadata log.
 const VOTERS_MAX: usize = 5;
+
+/// How many of so many nodes vote on the metadata. An even number would tolerate no more failures
+/// than one fewer.
+pub fn voter_count(nodes: usize) -> usize {
+    if nodes <= 2 { nodes } else { ((nodes - 1) | 1).min(VOTERS_MAX) }
+}
 
 impl Metadata {
     /// The nodes of the cluster; none if its only broker has always been alone.
@@ -177,8 +188,9 @@ impl Metadata {
     pub fn changing(&self) -> Vec<(TopicId, i32, LogId)> {
         let mut changing = Vec::new();
         if !self.nodes.is_empty() {
-            let wanted = self.wanted_of_metadata();
-            if self.members.voters != wanted.voters || self.members.learners != wanted.learners {
+            let Configuration { voters, incoming, learners, .. } = &self.members;
+            let wanted = self.wanted_of_metadata(|_| true);
+            if *voters != wanted.voters || *learners != wanted.learners || !incoming.is_empty() {
                 changing.push((TopicId::METADATA, 0, LogId::METADATA));
             }
         }
@@ -207,16 +219,20 @@ impl Metadata {
         &self,
         (topic, partition): (TopicId, i32),
         progress: &Progress,
+        is_up: impl Fn(NodeId) -> bool,
     ) -> Option<MetadataRecord> {
         let (now, wanted) = match topic {
-            TopicId::METADATA => (&self.members, self.wanted_of_metadata()),
+            TopicId::METADATA => (&self.members, self.wanted_of_metadata(&is_up)),
             _ => {
                 let partition = self.topic_by_id(topic)?.partition(partition)?;
                 (&partition.members, self.wanted_of(partition))
             }
         };
         let members = next(now, &wanted, progress)?;
-        Some(MetadataRecord::MembersChanged { topic, partition, members })
+        // Nothing is committed in a joint configuration without a majority of the new voters.
+        let up = members.incoming.iter().filter(|id| is_up(id.node)).count();
+        (members.incoming.is_empty() || up > members.incoming.len() / 2)
+            .then_some(MetadataRecord::MembersChanged { topic, partition, members })
     }
 
     fn wanted_of(&self, partition: &Partition) -> Wanted {
@@ -232,20 +248,25 @@ impl Metadata {
         Wanted { learners: learners.copied().collect(), voters }
     }
 
-    /// Every node has the metadata; an odd number of them votes, where there are so many.
-    fn wanted_of_metadata(&self) -> Wanted {
-        let most = match self.nodes.len() {
-            few @ ..=2 => few,
-            many => ((many - 1) | 1).min(VOTERS_MAX),
-        };
+    /// Every node has the metadata, and [`voter_count`] of those that stay vote. `is_up` only
+    /// chooses between nodes where the voters are too many or too few.
+    fn wanted_of_metadata(&self, is_up: impl Fn(NodeId) -> bool) -> Wanted {
+        let mut others: Vec<NodeId> = self.nodes.keys().copied().collect();
+        others.retain(|node| !self.is_leaving(*node));
+        let count = voter_count(others.len());
         let before = self.members.voters.iter().map(|id| id.node);
-        let mut voters: Vec<NodeId> = before.filter(|node| self.nodes.contains_key(node)).collect();
-        let others: Vec<NodeId> =
+        let mut voters: Vec<NodeId> = before.filter(|node| others.contains(node)).collect();
+        if voters.len() > count {
+            voters.sort_by_key(|node| !is_up(*node));
+        }
+        others.retain(|node| !voters.contains(node));
+        others.sort_by_key(|node| !is_up(*node));
+        voters.extend(others);
+        voters.truncate(count);
+        let rest: Vec<NodeId> =
             self.nodes.keys().filter(|node| !voters.contains(node)).copied().collect();
-        let (new, rest) = others.split_at(others.len().min(most.saturating_sub(voters.len())));
-        voters.extend(new);
         let replica = |node: &NodeId| ReplicaId { node: *node, life: self.life_of(*node) };
-        let [voters, learners] = [&voters, rest].map(|nodes| nodes.iter().map(replica).collect());
+        let [voters, learners] = [voters, rest].map(|nodes| nodes.iter().map(replica).collect());
         Wanted { voters, learners }
     }
 
@@ -358,8 +379,8 @@ pub enum LeaveError {
     Alive(i32),
     /// Replicas would be missing.
     #[error(
-        "node {node} has replicas of {partitions} partitions: reassign them first, for example \
-         with kafka-reassign-partitions"
+        "node {node} has replicas of {partitions} partitions: reassign them first, or run \
+         `sordini cluster decommission {node}`"
     )]
     Needed {
         /// The node.
@@ -376,9 +397,10 @@ impl Admin<'_> {
         (topic, index): (TopicId, i32),
         nodes: &[i32],
     ) -> Result<(), TopicError> {
-        let target = if nodes.is_empty() { Vec::new() } else { self.replicas(nodes)? };
         let partition = self.metadata().topic_by_id(topic).and_then(|topic| topic.partition(index));
         let partition = partition.expect("the caller found it");
+        let now = [&partition.replicas[..], &partition.target].concat();
+        let target = if nodes.is_empty() { Vec::new() } else { self.replicas(nodes, &now)? };
         let is_there = partition.replicas == target && partition.target.is_empty();
         let count = if target.is_empty() { partition.replicas.len() } else { target.len() };
         self.check_room(2, 4 * target.len() + NAME_LEN_MAX + WANTED_REPLICAS.len())?;
@@ -399,31 +421,6 @@ impl Admin<'_> {
         }
     }
 
-    /// After nodes have joined: what the broker itself keeps gets so many replicas.
-    pub fn widen_internal_topics(&mut self, replicas: usize) {
-        let nodes = self.metadata().nodes().len();
-        let wanted = replicas.min(nodes);
-        let mut sites = self.sites(self.metadata().nodes().keys());
-        let mut moves = Vec::new();
-        for topic in self.metadata().topics().filter(|topic| topic.internal()) {
-            for (index, partition) in (0..).zip(&topic.partitions) {
-                // It may still be growing to the node that joined before.
-                let mut target = partition.destination();
-                if target.len() >= wanted {
-                    continue;
-                }
-                sites.fill(&mut target, wanted, index as usize);
-                let (topic, partition) = (topic.id, index);
-                moves.push(MetadataRecord::PartitionMoves { topic, partition, target });
-            }
-        }
-        for record in moves {
-            if self.draft.has_room(1, 4 * wanted) {
-                self.draft.put(record);
-            }
-        }
-    }
-
     /// Takes a node out of the cluster that is gone and has nothing.
     pub fn remove_node(&mut self, node: NodeId) -> Result<(), LeaveError> {
         if !self.metadata().nodes().contains_key(&node) {
@@ -432,14 +429,9 @@ impl Admin<'_> {
         if self.partitions.brokers(self.listener).iter().any(|broker| broker.node == node) {
             return Err(LeaveError::Alive(node.0));
         }
-        let has = |partition: &&Partition| {
-            let members = partition.members.members();
-            partition.target.contains(&node) || members.iter().any(|id| id.node == node)
-        };
-        let all = self.metadata().topics().flat_map(|topic| &topic.partitions);
-        match all.filter(has).count() {
+        match self.metadata().replicas_on(node) {
             0 => {
-                self.draft.put(MetadataRecord::NodeLeft { node });
+                self.unregister(node, PeerEntry::Unregistered);
                 Ok(())
             }
             partitions => Err(LeaveError::Needed { node: node.0, partitions }),
@@ -501,10 +493,29 @@ mod tests {
         let mut votes = Vec::new();
         for node in 1..=7 {
             metadata.node_joined(NodeId(node), 1 << STAY_BITS).expect("a new node");
-            let Wanted { voters, learners } = metadata.wanted_of_metadata();
+            let Wanted { voters, learners } = metadata.wanted_of_metadata(|_| true);
             assert_eq!(voters.len() + learners.len(), node as usize);
             votes.push(voters.len());
         }
         assert_eq!(votes, [1, 2, 3, 3, 5, 5, 5]);
+    }
+
+    #[test]
+    fn surplus_voters_become_learners_and_a_majority_stays_up() {
+        let all = ids(&[1, 2, 3, 4, 5, 6, 7].map(|node| (node, 0)));
+        let mut metadata = Metadata::new();
+        all.iter().for_each(|id| metadata.node_joined(id.node, 0).expect("a new node"));
+        metadata.members = Configuration { version: 1, voters: all.clone(), ..Default::default() };
+        let step = |metadata: &Metadata, first_up: i32| {
+            let progress = Progress { version: metadata.members.version, ready: all.clone() };
+            metadata.next_members((TopicId::METADATA, 0), &progress, |node| node.0 >= first_up)
+        };
+        assert_eq!(step(&metadata, 6), None, "two nodes are no majority of five");
+        while let Some(MetadataRecord::MembersChanged { members, .. }) = step(&metadata, 4) {
+            assert!(members.is_quorum(|id| id.node.0 >= 4) && members.members() == all);
+            metadata.members = members;
+        }
+        assert_eq!(metadata.members.learners, ids(&[(2, 0), (3, 0)]));
+        assert_eq!((metadata.members.voters.len(), metadata.changing()), (5, vec![]));
     }
 }

@@ -4,7 +4,8 @@
 //! computed, checked as a whole, and what differs is put.
 
 use super::draft::Admin;
-use super::{MetadataRecord, NodeId, Resource, ResourceKind};
+use super::members::nodes::{CORDONED, DECOMMISSION, is_true};
+use super::{FeatureLevel, MetadataRecord, NodeId, Resource, ResourceKind};
 use crate::config::broker::{BrokerConfig, GivenError};
 use crate::config::connections::ConnectionLimits;
 use crate::config::group::{self, GroupError};
@@ -149,6 +150,7 @@ impl Admin<'_> {
         if !self.draft.has_room(old.len() + new.len(), bytes(old) + bytes(new)) {
             return Err(AlterError::TooMuch);
         }
+        self.check_level(old, new)?;
         match resource.kind {
             ResourceKind::Topic => Ok(topic::check(self.lookup(), new)?),
             ResourceKind::Group => Ok(group::check(self.lookup(), new)?),
@@ -157,6 +159,14 @@ impl Admin<'_> {
                 unreachable!("refused before")
             }
         }
+    }
+
+    /// Refuses a new value that an earlier release in the cluster would not obey.
+    pub(super) fn check_level(&self, old: &Settings, new: &Settings) -> Result<(), SettingsError> {
+        let is_set = |key: &&str| new.get(*key).is_some_and(|value| old.get(*key) != Some(value));
+        let key = table::RESIZING_KEYS.into_iter().find(is_set).filter(|_| self.nodes.len() > 1);
+        let required = key.map(|key| self.metadata().require_level(FeatureLevel::JOIN, key));
+        required.unwrap_or(Ok(())).map_err(SettingsError::Level)
     }
 
     fn check_broker(&self, resource: &Resource, new: &Settings) -> Result<(), AlterError> {
@@ -178,6 +188,12 @@ impl Admin<'_> {
         }
         for (key, value) in changed() {
             self.check_broker_key(key, value)?;
+            let checked = match (key.as_str(), node_of(&resource.name)) {
+                (CORDONED, Some(node)) => self.check_cordon(node, value),
+                (DECOMMISSION, Some(node)) if is_true(value) => self.check_decommission(node),
+                _ => Ok(()),
+            };
+            checked.map_err(|why| ValueError { name: key.clone(), value: value.clone(), why })?;
         }
         self.check_connection_limits(resource, new)?;
         let says = |set: &Settings| set.get(INSYNC).cloned();

@@ -107,13 +107,16 @@ pub enum TopicError {
     /// More replicas than nodes.
     #[error(
         "Unable to replicate the partition {wanted} time(s): The target replication factor of \
-         {wanted} cannot be reached because only {nodes} broker(s) are registered."
+         {wanted} cannot be reached because only {nodes} broker(s) are registered{}.",
+        if *.cordoned > 0 { format!(", and {cordoned} of them cordoned") } else { String::new() }
     )]
     TooFewNodes {
         /// How many replicas are wanted.
         wanted: i32,
         /// How many nodes there are.
         nodes: usize,
+        /// How many of them take no new replicas.
+        cordoned: usize,
     },
     /// Replicas were assigned by hand, wrongly.
     #[error(transparent)]
@@ -143,6 +146,12 @@ pub enum AssignmentError {
         "The manual partition assignment includes broker {0}, but no such broker is registered."
     )]
     UnknownNode(i32),
+    /// A node that takes no new replicas.
+    #[error(
+        "The manual partition assignment includes broker {0}, which is cordoned or is being \
+         decommissioned."
+    )]
+    Cordoned(i32),
     /// Two replicas on one node.
     #[error("The manual partition assignment includes the broker {0} more than once.")]
     NodeTwice(i32),
@@ -197,6 +206,7 @@ impl Admin<'_> {
 
     /// Whether a new topic may have these settings.
     pub fn check_new_settings(&self, set: &BTreeMap<String, String>) -> Result<(), TopicError> {
+        self.check_level(&BTreeMap::new(), set)?;
         Ok(topic::check(self.lookup(), set)?)
     }
 
@@ -222,20 +232,55 @@ impl Admin<'_> {
 
     /// Where the replicas of more partitions go.
     fn place_more(&self, partitions: usize, replicas: i32) -> Result<Placement, TopicError> {
-        if replicas as usize > self.nodes.len() {
-            return Err(TopicError::TooFewNodes { wanted: replicas, nodes: self.nodes.len() });
+        let open = self.open_nodes();
+        if replicas as usize > open.len() {
+            let (nodes, cordoned) = (self.nodes.len(), self.nodes.len() - open.len());
+            return Err(TopicError::TooFewNodes { wanted: replicas, nodes, cordoned });
         }
+        self.place_on(&open, &[], partitions, replicas as usize)
+    }
+
+    /// Where the replicas of an internal topic go. Coordinators cannot do without it, so cordoned
+    /// nodes serve where the others are too few.
+    pub fn place_internal(
+        &self,
+        partitions: i32,
+        replicas: usize,
+    ) -> Result<Placement, TopicError> {
+        let mut staying = self.nodes.clone();
+        staying.retain(|node| !self.metadata().is_leaving(*node));
+        let partitions = usize::try_from(partitions).ok().filter(|n| *n > 0);
+        self.place_on(
+            &self.open_nodes(),
+            &staying,
+            partitions.ok_or(TopicError::Partitions)?,
+            replicas,
+        )
+    }
+
+    fn open_nodes(&self) -> Vec<NodeId> {
+        self.nodes.iter().copied().filter(|node| !self.is_cordoned(*node)).collect()
+    }
+
+    fn place_on(
+        &self,
+        open: &[NodeId],
+        last_resort: &[NodeId],
+        partitions: usize,
+        replicas: usize,
+    ) -> Result<Placement, TopicError> {
         self.check_number(partitions)?;
         let first = self.metadata().log_next().0 as usize;
         // Healthy nodes first, then impaired ones, then those that are down.
         let condition = |node: &&NodeId| self.partitions.condition(**node);
-        let alive = self.nodes.iter().filter(|node| condition(node).is_some());
+        let alive = open.iter().filter(|node| condition(node).is_some());
         let healthy =
             alive.clone().filter(|node| condition(node).is_some_and(|c| !c.is_impaired()));
-        let mut tiers = [self.sites(healthy), self.sites(alive), self.sites(&self.nodes)];
+        let mut tiers =
+            [self.sites(healthy), self.sites(alive), self.sites(open), self.sites(last_resort)];
         let of = |n: usize| {
             let mut nodes = Vec::new();
-            tiers.iter_mut().for_each(|sites| sites.fill(&mut nodes, replicas as usize, first + n));
+            tiers.iter_mut().for_each(|sites| sites.fill(&mut nodes, replicas, first + n));
             nodes
         };
         Ok((0..partitions).map(of).collect())
@@ -291,7 +336,7 @@ impl Admin<'_> {
             if placement.contains_key(&partition) {
                 return Err(AssignmentError::PartitionTwice(partition).into());
             }
-            placement.insert(partition, self.replicas(nodes)?);
+            placement.insert(partition, self.replicas(nodes, &[])?);
         }
         if !placement.keys().copied().eq(0..placement.len() as i32) {
             return Err(AssignmentError::Gap.into());
@@ -300,8 +345,12 @@ impl Admin<'_> {
         Ok(placement.into_values().collect())
     }
 
-    /// One partition's nodes, checked.
-    pub(super) fn replicas(&self, nodes: &[i32]) -> Result<Vec<NodeId>, AssignmentError> {
+    /// One partition's nodes, checked. A cordoned node may keep a replica that it has in `now`.
+    pub(super) fn replicas(
+        &self,
+        nodes: &[i32],
+        now: &[NodeId],
+    ) -> Result<Vec<NodeId>, AssignmentError> {
         if nodes.is_empty() {
             return Err(AssignmentError::Empty);
         }
@@ -312,6 +361,10 @@ impl Admin<'_> {
             }
             if !seen.insert(node) {
                 return Err(AssignmentError::NodeTwice(*node));
+            }
+            let id = NodeId(*node);
+            if self.is_cordoned(id) && (!now.contains(&id) || self.metadata().is_leaving(id)) {
+                return Err(AssignmentError::Cordoned(*node));
             }
         }
         Ok(nodes.iter().map(|n| NodeId(*n)).collect())
@@ -345,7 +398,7 @@ impl Admin<'_> {
             return Err(AssignmentError::Count { wanted: more, assigned }.into());
         }
         self.check_number(more)?;
-        assigned.map(|nodes| Ok(self.replicas(nodes)?)).collect()
+        assigned.map(|nodes| Ok(self.replicas(nodes, &[])?)).collect()
     }
 
     /// Creates a topic that was checked.

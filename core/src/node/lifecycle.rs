@@ -4,12 +4,16 @@
 //! those epochs is durable: a response of the new epoch must not depend on state that can vanish.
 
 use super::Node;
+use crate::base::Condition;
 use crate::env::{Stage, TurnContext};
 use crate::replicas::events::Restored;
 use crate::seam::Fact;
 use sordini_log::{LogId, Recovered, Wall};
 use sordini_marks::Mark;
 use std::time::Duration;
+
+const DECOMMISSIONED: &str = "this node was decommissioned";
+const REJOIN: &str = "To add it again, start it with an empty data directory and --join";
 
 impl Node {
     /// For tests: does what would be due after so much idle time. Retention applies, offsets and
@@ -40,10 +44,16 @@ impl Node {
             Ok(restored) => restored,
             Err(why) => return ctx.facts.push(Fact::Fatal(why)),
         };
+        if self.env.is_clustered() {
+            self.admission.restore_peers(&mut self.env, &proposed);
+        }
         self.controller.set_proposed(proposed);
         self.admission.restore_history(history);
         let committed = self.replicas.partition(LogId::METADATA).high_watermark();
         let resumed = self.apply_metadata(ctx, committed);
+        if self.env.metadata.is_decommissioned(self.env.me(), self.replicas.directory_id()) {
+            return ctx.facts.push(Fact::Fatal(format!("{DECOMMISSIONED}. {REJOIN}")));
+        }
         self.replicas.marks().mark_if(Mark::ChangeResumed, resumed);
         match self.env.is_clustered() {
             // Peers must not learn of this directory id before it is durable.
@@ -79,6 +89,16 @@ impl Node {
             &mut self.env,
             ctx,
         );
+    }
+
+    /// A decommissioned node stops by itself. It may still lead partitions that it has left.
+    pub(super) fn stop_if_decommissioned(&mut self, ctx: &mut TurnContext<'_>) {
+        if self.replicas.condition() != Condition::Stopping
+            && self.admission.is_decommissioned(&self.replicas, &self.env)
+        {
+            ctx.facts.push(Fact::Warning(format!("{DECOMMISSIONED}, and stops. {REJOIN}")));
+            self.shut_down(ctx);
+        }
     }
 
     /// Begins an orderly shutdown, in a cluster by transferring all leaderships.

@@ -5,7 +5,7 @@ use crate::admission::is_supported;
 use crate::base::{ConnId, RequestId};
 use crate::controller::forwarding::ForwardedRequest;
 use crate::env::TurnContext;
-use crate::peers::frame::{Frame, Handshake, LeaderReport};
+use crate::peers::frame::{Frame, Handshake, LeaderReport, Membership};
 use crate::replicas::events::Inbound;
 use crate::replicas::snapshots::Chunk;
 use crate::seam::Fact;
@@ -48,6 +48,8 @@ impl Node {
             Frame::Log { log, lives, message, batches } => {
                 self.receive(ctx, Inbound { from, lives, log, message, batches });
             }
+            Frame::Membership(Membership::Throttling(to)) => self.replicas.on_throttling(from, to),
+            Frame::Membership(_) => {}
             Frame::Progress { log, progress } => self.controller.on_progress(log, progress),
             Frame::Status(status) => self.env.peers.status_received(from, status),
             Frame::Ping { tick } => self.env.peers.ping_received(from, tick),
@@ -155,6 +157,11 @@ impl Node {
             {
                 continue;
             }
+            if let Frame::Membership(Membership::Profile(profile)) = &frame
+                && self.env.peers.offer_profile(conn, profile)
+            {
+                continue;
+            }
             // A hello is judged with the next frame, since older releases send no directory.
             if let Some(hello) = self.env.peers.take_hello(conn) {
                 let directory = match &frame {
@@ -174,6 +181,9 @@ impl Node {
             }
             match (frame, self.env.peers.speaker(conn)) {
                 (Frame::Hello(hello), None) => self.env.peers.introduced(conn, hello),
+                (Frame::Membership(Membership::WantInvitation), None) => {
+                    self.admission.invite(&mut self.env, conn)
+                }
                 (frame, Some(from)) => self.handle_frame(ctx, conn, from, frame),
                 (_, None) => {} // it was rejected, or has not said who it is
             }
@@ -203,6 +213,9 @@ impl Node {
                     from,
                     frame,
                 );
+            }
+            Frame::Membership(Membership::Profile(profile)) => {
+                self.admission.on_profile(&self.replicas, &mut self.env, from, &profile)
             }
             Frame::Members(members) => {
                 let is_same_cluster = self.admission.check_lineage(

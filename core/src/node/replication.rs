@@ -36,6 +36,7 @@ impl Node {
         self.tick_at = now.after_ms(TICK_MS);
         let ticks = self.replicas.heartbeat(&mut self.env, ctx);
         self.admission.admission_tick(&mut self.replicas, &mut self.env, ctx, ticks);
+        self.stop_if_decommissioned(ctx);
         if !self.env.peers.is_admitted {
             return;
         }
@@ -43,6 +44,7 @@ impl Node {
         self.replicas.relays_tick(&mut self.env, ticks);
         self.replicas.resign_superseded(&mut self.env);
         self.replicas.congestion_tick(&self.env);
+        self.replicas.throttle_tick(&mut self.env, ctx);
         self.replicas.resend_rounds(&mut self.env);
         self.coordinators.barriers_tick(&mut self.replicas, &mut self.env, ctx);
         self.tick_replicas(ctx);

@@ -30,6 +30,7 @@ use std::ops::Range;
 
 mod cluster;
 mod handshake;
+mod membership;
 mod query;
 mod replica;
 mod transaction;
@@ -38,6 +39,7 @@ mod unclean;
 pub use cluster::{LeaderReport, Loss};
 pub use handshake::{Directory, Handshake, Levels};
 use handshake::{handshake, put_handshake};
+pub use membership::{Invitation, Membership, Profile};
 pub use query::Query;
 use query::{put_query, query};
 use replica::{body, put_body};
@@ -96,6 +98,8 @@ pub enum Frame {
     Hello(Hello),
     /// About the data directories of the two nodes.
     Handshake(Handshake),
+    /// About the nodes of the cluster.
+    Membership(Membership),
     /// These are the members of the metadata log.
     Members(Configuration),
     /// From one replica of a log to another; with the batches that it speaks of.
@@ -209,6 +213,7 @@ impl Frame {
                 put_hello(out, hello);
             }
             Frame::Handshake(frame) => put_handshake(out, frame),
+            Frame::Membership(frame) => membership::put(out, frame),
             Frame::Members(members) => {
                 out.put_u8(1);
                 replica_set::put_configuration(out, members);
@@ -339,6 +344,7 @@ fn read(bytes: &mut Bytes) -> Option<Frame> {
     let frame = match bytes.try_get_u8().ok()? {
         0 => Frame::Hello(hello(bytes)?),
         kind @ 20..=23 => Frame::Handshake(handshake(kind, bytes)?),
+        membership::KIND => Frame::Membership(membership::read(bytes)?),
         1 => Frame::Members(members(bytes)?),
         2 => {
             let log = LogId(bytes.try_get_u64().ok()?);

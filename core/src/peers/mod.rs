@@ -10,6 +10,7 @@ pub mod history;
 mod levels;
 pub mod listeners;
 mod liveness;
+mod membership;
 pub mod memory;
 pub mod status;
 
@@ -17,10 +18,11 @@ use crate::base::{ConnId, ListenerId};
 use crate::metadata::draft::Broker;
 use crate::seam::{Body, CloseReason, Fact, Hidden, Lane, NetOp, Outbox, Part};
 use bytes::{Bytes, BytesMut};
-use frame::{Frame, Handshake, Hello, Levels, Malformed};
+use frame::{Frame, Handshake, Hello, Levels, Malformed, Profile};
 use history::Position;
 use listeners::Listeners;
 use liveness::Liveness;
+use membership::Book;
 use memory::Memory;
 use smallvec::SmallVec;
 use sordini_log::Mono;
@@ -66,6 +68,7 @@ pub struct Peers {
     roster: (Bytes, Vec<ConnId>),
     /// Peers whose release predates queries.
     legacy: BTreeSet<NodeId>,
+    book: Book,
 }
 
 /// One of them.
@@ -78,6 +81,8 @@ struct Peer {
     members: Configuration,
     /// The feature levels with which it last connected.
     levels: Option<Levels>,
+    /// The profile with which it last connected.
+    profile: Option<Box<Profile>>,
     /// Whether the last attempt to dial it failed.
     is_down: bool,
     /// The connection on which it says short words, if there is one.
@@ -131,6 +136,8 @@ struct Accepted {
     hello: Option<Hello>,
     /// The feature levels that came with the hello.
     levels: Levels,
+    /// The profile that came with the hello.
+    profile: Option<Box<Profile>>,
     /// The number of the last request that was forwarded on it.
     last_request: Option<u64>,
 }
@@ -243,6 +250,7 @@ impl Peers {
             has_words: false,
             hello: None,
             levels: Levels::default(),
+            profile: None,
             last_request: None,
         };
         self.accepted.insert(conn, accepted);
@@ -253,11 +261,15 @@ impl Peers {
         &mut self,
         now: Mono,
         (node, lane): (NodeId, Lane),
-        opened: Option<(ConnId, [Frame; 3])>,
+        opened: Option<(ConnId, [Frame; 4])>,
     ) {
-        let Some(peer) = self.all.get_mut(&node) else { return };
+        // The node may have left, or even joined again, while it was dialled.
+        let Some(peer) = self.all.get_mut(&node) else {
+            return self.refused.extend(opened.map(|(conn, _)| (conn, None)));
+        };
         peer.is_down = opened.is_none();
         let way = &mut peer.lanes[lane as usize];
+        self.refused.extend(way.abandon(now).map(|conn| (conn, None)));
         *way = Way::default();
         match opened {
             Some((conn, introduction)) => {
@@ -346,6 +358,7 @@ impl Peers {
             peer.heard_on.take_if(|_| hello.has_words);
             (accepted.from, accepted.has_words) = (Some(node), hello.has_words);
             peer.levels = Some(accepted.levels);
+            peer.profile.clone_from(&accepted.profile);
             (peer.hello, peer.relayed_hello, peer.members) = (Some(hello), None, members);
         }
         true
@@ -429,6 +442,7 @@ impl Peers {
     /// End of a turn: everything that was said leaves, and who can be dialled is.
     pub fn flush(&mut self, now: Mono, out: &mut Outbox) {
         let net = &mut out.net;
+        self.book.flush(net);
         let (roster, asked) = &mut self.roster;
         for conn in asked.drain(..) {
             let framed = [&(roster.len() as u32).to_be_bytes()[..], roster].concat();

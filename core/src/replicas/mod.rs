@@ -25,6 +25,7 @@ mod responses;
 mod scope;
 pub(crate) mod snapshots;
 mod storage;
+mod throttle;
 mod transfer;
 mod unclean;
 
@@ -46,6 +47,7 @@ use sordini_marks::MarkCounts;
 use sordini_raft::NodeId;
 use sordini_raft::consensus::{Message, ReplicaId};
 use std::collections::{BTreeMap, BTreeSet};
+use throttle::Throttle;
 use transfer::Transfers;
 
 /// See the module.
@@ -89,6 +91,7 @@ pub(crate) struct Replicas {
     active: ActiveLogs,
     health: Health,
     congestion: Congestion,
+    throttle: Throttle,
     /// The highest high watermark that a controller has sent.
     metadata_committed: u64,
     /// Disk reads for followers, each with the message that its batches go with.
@@ -124,6 +127,7 @@ impl Replicas {
             active: ActiveLogs::default(),
             health: Health::default(),
             congestion: Congestion::default(),
+            throttle: Throttle::default(),
             metadata_committed: 0,
             follower_reads: BTreeMap::new(),
             snapshots: Snapshots::default(),

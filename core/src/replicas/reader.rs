@@ -26,6 +26,8 @@ pub struct LogReader {
     next: Offset,
     /// What the disk was asked for.
     asked: Option<Asked>,
+    /// About how many bytes it reads at a time.
+    pub(super) piece_bytes: u32,
 }
 
 /// What the disk was asked for.
@@ -112,7 +114,13 @@ impl Replicas {
     /// A reader at the start of a log.
     pub(crate) fn log_reader(&self, log: LogId) -> LogReader {
         let generation = self.storage.generation(log);
-        LogReader { log, generation, next: self.storage.start(log), asked: None }
+        LogReader {
+            log,
+            generation,
+            next: self.storage.start(log),
+            asked: None,
+            piece_bytes: PIECE_BYTES,
+        }
     }
 
     /// Reads the next piece of a log. A disk read completes under `ticket`.
@@ -130,7 +138,7 @@ impl Replicas {
         if reader.next >= end {
             return Piece::End;
         }
-        match self.storage.read(log, reader.next, end, PIECE_BYTES) {
+        match self.storage.read(log, reader.next, end, reader.piece_bytes) {
             Read::Hot { batches, next } => {
                 reader.next = next;
                 let batch = |bytes| Batch::parse(bytes).expect("the cache holds whole batches");

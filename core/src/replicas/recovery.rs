@@ -151,7 +151,9 @@ impl Replicas {
         if env.is_clustered() {
             history = History::decode(kept.history.clone()).unwrap_or_default();
             history.node = env.me();
-            history.peers.retain(|peer| env.config.members.contains(&peer.node));
+            let is_member =
+                |node: &_| env.config.members.contains(node) || proposed.nodes().contains_key(node);
+            history.peers.retain(|peer| is_member(&peer.node));
             history.begin(env.peers.memory.own);
             kept.history = history.encode();
         }

@@ -145,12 +145,15 @@ impl Replicas {
     ) {
         let mut lent = Vec::new();
         if let Some(mut span) = span_of(&message.body).filter(|span| span.from < span.to) {
-            if matches!(message.body, Body::Append(_)) && self.is_queued(env, log, to, span) {
-                return;
-            }
+            let allowed = match message.body {
+                Body::Append(_) if self.is_queued(env, log, to, span) => None,
+                Body::Append(_) => self.allowance(env, (log, to), (message, span), APPEND_BYTES),
+                _ => Some(APPEND_BYTES),
+            };
+            let Some(bytes_max) = allowed else { return };
             let Span { from, to: until, .. } = span;
             let is_held = self.storage.start(log).0 <= from && until <= self.storage.end(log).0;
-            match self.storage.read(log, Offset(from), Offset(until), APPEND_BYTES) {
+            match self.storage.read(log, Offset(from), Offset(until), bytes_max) {
                 Read::Hot { batches, next } => {
                     span.to = next.0;
                     let parse = |bytes| Batch::parse(bytes).expect("the cache holds whole batches");
@@ -162,9 +165,11 @@ impl Replicas {
                 }
                 // A compacted batch extends beyond the span.
                 Read::Empty if is_held => {
-                    return self.read_for_follower(env, ctx, log, to, message);
+                    return self.read_for_follower(env, ctx, (log, to), message, bytes_max);
                 }
-                Read::Cold { .. } => return self.read_for_follower(env, ctx, log, to, message),
+                Read::Cold { .. } => {
+                    return self.read_for_follower(env, ctx, (log, to), message, bytes_max);
+                }
                 // A repair response is useless without its batches.
                 Read::Faulty | Read::Empty if !matches!(message.body, Body::Append(_)) => return,
                 Read::Faulty | Read::Empty => span.to = from,
@@ -189,7 +194,7 @@ impl Replicas {
 
     /// Sends a message and its batches as one frame.
     pub(crate) fn send_frame(
-        &self,
+        &mut self,
         env: &mut Env,
         log: LogId,
         to: ReplicaId,
@@ -202,6 +207,9 @@ impl Replicas {
         {
             return;
         }
+        if let (Body::Append(append), false) = (&message.body, lent.is_empty()) {
+            self.count_sent((log, to), append.span, lent.iter().map(Bytes::len).sum());
+        }
         let from = self.partition(log).replicated.replica.me().life;
         let lives = Lives { from, to: to.life };
         env.peers.say(to.node, &Frame::Log { log, lives, message, batches: Bytes::new() }, lent);
@@ -212,9 +220,9 @@ impl Replicas {
         &mut self,
         env: &mut Env,
         ctx: &mut TurnContext<'_>,
-        log: LogId,
-        to: ReplicaId,
+        (log, to): (LogId, ReplicaId),
         message: Message,
+        bytes_max: u32,
     ) {
         let span = span_of(&message.body).expect("it brings records");
         if self.follower_reads.contains_key(&(log, to)) {
@@ -222,6 +230,7 @@ impl Replicas {
         }
         let mut reader = self.log_reader(log);
         reader.skip_to(Offset(span.from));
+        reader.piece_bytes = bytes_max;
         let piece = self.read_next(env, ctx, &mut reader, Ticket::Follower(log, to));
         self.follower_reads.insert((log, to), (reader, message));
         self.send_follower_piece(env, log, to, piece);

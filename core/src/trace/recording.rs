@@ -54,6 +54,10 @@ pub struct MachineSetup {
     pub members: Vec<NodeId>,
     /// See [`BrokerConfig::roster`].
     pub roster: Bytes,
+    /// See [`BrokerConfig::addresses`].
+    pub addresses: BTreeMap<NodeId, String>,
+    /// See [`BrokerConfig::joins`].
+    pub joins: bool,
     /// See [`BrokerConfig::disk_bytes`].
     pub disk_bytes: Option<u64>,
     /// Bounds.
@@ -71,6 +75,7 @@ impl MachineSetup {
         lines.for_each(|(_, line)| *line = "Nobody required;".into());
         let mut config = BrokerConfig::new(given).map_err(|e| BadTrace(e.to_string()))?;
         (config.members, config.roster) = (self.members.clone(), self.roster.clone());
+        (config.addresses, config.joins) = (self.addresses.clone(), self.joins);
         config.disk_bytes = self.disk_bytes;
         Ok(Shard::new(config, self.limits.clone(), self.storage.clone(), self.seed))
     }

@@ -10,7 +10,8 @@ use crate::config::connections::{Capacity, ConnectionLimits};
 use crate::limits::Limits;
 use crate::seam::{
     Body, CloseReason, Completion, DiskError, DiskErrorKind, DiskOp, Done, Event, Fact, FileName,
-    FileSlice, Generation, Job, Lane, LogId, Mono, NetOp, NodeId, Now, Offset, Part, Wall,
+    FileSlice, Generation, Job, Lane, LogId, Mono, NetOp, NodeId, Now, Offset, Part, PeerAddresses,
+    Wall,
 };
 use crate::validation::{Check, Unfit};
 use bytes::{Bytes, BytesMut};
@@ -101,6 +102,7 @@ fields!(DiskOp { kind, done });
 fields!(Body { parts });
 fields!(Capacity { open, rate });
 fields!(ConnectionLimits { broker, listeners, per_ip, overrides });
+fields!(PeerAddresses { nodes, expected_hosts });
 fields!(Task { bytes, due, end, aim });
 fields!(Carry { held, gap_from, writers });
 fields!(Keys { batches, found });
@@ -171,6 +173,7 @@ variants!(NetOp {
     7 Dial { node, lane },
     8 ListenToPeers,
     9 Limit(limits),
+    10 Peers(addresses),
 });
 
 variants!(Fact {
@@ -386,7 +389,18 @@ variants!(Verdict {
     3 UnknownKey(word),
 });
 
-fields!(MachineSetup { program, seed, given, members, roster, disk_bytes, limits, storage });
+fields!(MachineSetup {
+    program,
+    seed,
+    given,
+    members,
+    roster,
+    addresses,
+    joins,
+    disk_bytes,
+    limits,
+    storage
+});
 
 fields!(JournalConfig { bytes, file_bytes, first_file_bytes, group_bytes_max, queue_bytes_max });
 
@@ -573,13 +587,13 @@ impl<T: Traced, E: Traced> Traced for Result<T, E> {
     }
 }
 
-impl Traced for BTreeMap<String, String> {
+impl<K: Traced + Ord> Traced for BTreeMap<K, String> {
     fn write<S: Sink>(&self, to: &mut Encoding<'_, S>) -> Result<(), EncodeError> {
         (self.len() as u64).write(to)?;
         self.iter().try_for_each(|(key, value)| key.write(to).and_then(|()| value.write(to)))
     }
-    fn read(from: &mut Decoding<'_, '_>) -> Result<BTreeMap<String, String>, DecodeError> {
+    fn read(from: &mut Decoding<'_, '_>) -> Result<BTreeMap<K, String>, DecodeError> {
         let count = u64::read(from)?;
-        (0..count).map(|_| Ok((String::read(from)?, String::read(from)?))).collect()
+        (0..count).map(|_| Ok((K::read(from)?, String::read(from)?))).collect()
     }
 }

@@ -219,6 +219,8 @@ fn birth() -> MachineSetup {
         given: [("num.partitions".to_owned(), "3".to_owned())].into(),
         members: Vec::new(),
         roster: Default::default(),
+        addresses: Default::default(),
+        joins: false,
         disk_bytes: None,
         limits: Limits::default(),
         storage: StorageConfig::default(),

@@ -295,6 +295,10 @@ impl Load for Configs {
         }
     }
 
+    fn owns_configs(&self) -> bool {
+        true
+    }
+
     fn is_finished(&self) -> bool {
         self.at_hand.is_finished()
     }

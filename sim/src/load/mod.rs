@@ -71,6 +71,10 @@ pub trait Load: fmt::Debug + Send + Sync {
     fn lost(&mut self, ctx: &mut ClientContext<'_>);
     /// Whether nothing that was sampled is still without an answer.
     fn is_finished(&self) -> bool;
+    /// Whether it expects that no other workload sets topic configs.
+    fn owns_configs(&self) -> bool {
+        false
+    }
     /// Whom its certificate names, if it has one; else it may do everything.
     fn user(&self) -> Option<&'static str> {
         None

@@ -56,7 +56,9 @@ impl World {
         let mut chance = Chance::of(self.seed, Entity::World, Purpose::Effect);
         let is_undamaged = |node: &&Node| {
             let is_doubtful = node.is_older_copy || node.has_garbled_journal || node.ruined;
-            node.platter.is_sound() && !node.platter.may_lie() && !is_doubtful
+            // A node that is being decommissioned may stop at any moment.
+            let stays = !self.ledger.fleet.leaving.contains(&node.id);
+            node.platter.is_sound() && !node.platter.may_lie() && !is_doubtful && stays
         };
         let hits = self.strikes.iter().filter_map(|strike| strike.hit.as_ref());
         let rank = |node: &Node| {

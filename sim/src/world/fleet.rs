@@ -27,6 +27,8 @@ impl World {
                 self.shut_down(id);
                 !self.nodes[id as usize].up
             }
+            // It has been decommissioned meanwhile.
+            Command::Start(id) if !self.ledger.fleet.members.contains(&id) => true,
             Command::Start(id) => {
                 if self.ledger.fleet.parked.remove(&id) {
                     self.boot(id);
@@ -34,8 +36,24 @@ impl World {
                 self.nodes[id as usize].listening
             }
             Command::Erase(id) => {
-                self.ledger.fleet.members.remove(&id);
+                let fleet = &mut self.ledger.fleet;
+                fleet.members.remove(&id);
+                fleet.listed.remove(&id);
                 self.lose_disk(id);
+                true
+            }
+            Command::List(id) | Command::Join(id) if self.nodes[id as usize].up => false,
+            Command::List(id) | Command::Join(id) => {
+                if self.ledger.fleet.retired.contains(&id) {
+                    self.lose_disk(id);
+                }
+                let fleet = &mut self.ledger.fleet;
+                fleet.members.insert(id);
+                if command == Command::Join(id) {
+                    fleet.joined.insert(id, fleet.members.clone());
+                } else {
+                    (fleet.listed, fleet.joined) = (fleet.members.clone(), Default::default());
+                }
                 true
             }
         }
@@ -44,10 +62,13 @@ impl World {
     /// Ends an unfinished procedure: every member may start, with a complete peer list.
     pub(super) fn finish_commands(&mut self) {
         let members = self.ledger.fleet.members.clone();
+        let fleet = &self.ledger.fleet;
+        let mut founders = members.clone();
+        founders.retain(|id| !fleet.joined.contains_key(id));
         for id in &members {
             let peers = &self.nodes[*id as usize].shard.node().config().members;
             let knows = |member: &u32| peers.iter().any(|peer| peer.0 as u32 == *member);
-            let is_outdated = self.scenario.cluster && !members.iter().all(knows);
+            let is_outdated = self.scenario.cluster && !founders.iter().all(knows);
             if self.ledger.fleet.parked.remove(id) || is_outdated {
                 self.down(*id, Death::Kill);
             }

@@ -10,7 +10,8 @@ impl World {
         let is_lost = |node: u32| self.nodes[node as usize].is_lost();
         self.members().all(|node| node.listening || node.is_lost())
             && self.clients.iter().all(|client| client.is_finished() || is_lost(client.node()))
-            && (!self.scenario.cluster || self.is_led() && self.is_whole())
+            && (!self.scenario.cluster
+                || self.is_led() && self.is_whole() && self.unfinished_resize().is_none())
     }
 
     /// The nodes that the operator has in the cluster.
@@ -118,6 +119,7 @@ impl World {
         if self.scenario.cluster {
             let leaderless = self.leaderless().into_iter().map(|log| self.partition_name(log));
             causes.extend(leaderless.map(|name| format!("{name} has no leader")));
+            causes.extend(self.unfinished_resize());
             for node in self.members().filter(|n| n.listening && !n.shard.node().is_whole()) {
                 let changing = node.shard.node().metadata().changing();
                 let logs: Vec<_> =

@@ -17,6 +17,8 @@ use std::collections::BTreeSet;
 const CHECK: &str = "levels_kept";
 /// The handshake frame that offers levels, which that release skips.
 const LEVELS_FRAME: u8 = 23;
+/// The frames about addresses and throttles, which it may skip too: a join needs level 2.
+const MEMBERSHIP_FRAME: u8 = 70;
 
 /// What the check remembers.
 #[derive(Clone, Debug, Default)]
@@ -117,7 +119,7 @@ impl World {
 
 fn check_frame(frame: &[u8]) -> Result<(), String> {
     let kind = frame.strip_prefix(&EXTENSION).unwrap_or(frame)[0];
-    if !matches!(kind, 0..=18 | 20..=22 | LEVELS_FRAME | 30 | 40 | 50..=59) {
+    if !matches!(kind, 0..=18 | 20..=22 | LEVELS_FRAME | 30 | 40 | 50..=59 | MEMBERSHIP_FRAME) {
         return Err(format!("a frame of kind {kind}"));
     }
     match Frame::read(Bytes::copy_from_slice(frame)) {

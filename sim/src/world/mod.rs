@@ -51,6 +51,7 @@ mod quiesce;
 mod recorded;
 mod replica_audit;
 mod replicas;
+mod resizing;
 mod restart_audit;
 pub mod scheduled_crashes;
 pub mod stands;
@@ -175,6 +176,7 @@ pub struct World {
     /// With `Some`, a line for everything that happens.
     pub story: Option<Vec<Line>>,
     replicas: replicas::Replicas,
+    resizing: resizing::Resizing,
     /// What it says of replicas so far.
     stands: stands::Stands,
     /// What the story calls the logs of each node.
@@ -208,6 +210,8 @@ impl World {
             machines: scenario.nodes,
             replicas: scenario.replicas,
             members: (0..scenario.founders).collect(),
+            listed: (0..scenario.founders).collect(),
+            may_configure_topics: scenario.loads.iter().all(|spec| !spec.load.owns_configs()),
             parked: (scenario.founders..scenario.nodes).collect(),
             ..Fleet::default()
         };
@@ -245,6 +249,7 @@ impl World {
             hashes: None,
             story: None,
             replicas: replicas::Replicas::default(),
+            resizing: resizing::Resizing::default(),
             stands: stands::Stands::new(),
             log_names: BTreeMap::new(),
             said: None,
@@ -301,6 +306,7 @@ impl World {
             WorldEvent::Turn { node, life } => {
                 self.turn(node, life)?;
                 self.track_metadata();
+                self.follow_resizing(node)?;
                 self.strike_aimed(node);
             }
             WorldEvent::Timer { node, life } => self.timer(node, life),

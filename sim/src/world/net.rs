@@ -338,7 +338,7 @@ impl World {
                 node.built_on_ruins |= node.ruined;
             }
             NetOp::Deafen => self.nodes[id as usize].listening = false,
-            NetOp::Expect { .. } | NetOp::Limit(_) => {}
+            NetOp::Expect { .. } | NetOp::Limit(_) | NetOp::Peers(_) => {}
         }
     }
 

@@ -274,7 +274,7 @@ impl fmt::Display for Node {
 pub(super) fn shard(scenario: &Scenario, id: u32, ledger: &Ledger, seed: [u8; 32]) -> Shard {
     let (mut broker, limits) = scenario.settings_of(id);
     if scenario.cluster {
-        broker.members = ledger.fleet.members.iter().map(|id| seam::NodeId(*id as i32)).collect();
+        ledger.fleet.configure(id, &mut broker);
     }
     broker.feature_level_max = ledger.releases.level_max(id, broker.feature_level_max);
     Shard::new(broker, limits, scenario.storage.clone(), seed)

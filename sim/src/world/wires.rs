@@ -346,7 +346,9 @@ impl World {
         match piece {
             Piece::Open => {
                 let (node, lane) = (NodeId(to.0 as i32), wire.lane);
-                let answers = hearer.up && hearer.listening_to_peers && !is_held;
+                let address = self.nodes[from.0 as usize].shard.node().peers().address(node);
+                let answers =
+                    hearer.up && hearer.listening_to_peers && !is_held && address.is_some();
                 if answers {
                     wire.to.1 = Some(hearer.life);
                     let peer = SocketAddr::from((Ipv4Addr::LOCALHOST, 40_001));

@@ -8,6 +8,7 @@ mod halves;
 mod leadership;
 mod many;
 mod placement;
+mod reassignments;
 mod relaxed;
 mod stuck;
 mod trio;

@@ -1,7 +1,7 @@
 //! The broker's keys that this broker obeys, and the defaults of all topic keys, sorted by name.
 
 use super::Check::{Any, Each, GzipLevel, Min, OneOf, Range};
-use super::Mode::{ClusterWide, ReadOnly};
+use super::Mode::{ClusterWide, PerBroker, ReadOnly};
 use super::Type::{Boolean, Double, Int, List, Long, Password, Short, String};
 use super::{Check, Fate, Mode, Row, Satisfied, Type};
 use crate::acl::authorizer::CLASS;
@@ -57,6 +57,8 @@ pub const BROKER: &[Row] = &[
         "Whether a Metadata request for an unknown topic creates it."),
     row("auto.leader.rebalance.enable", Boolean, Some("true"), Any, ReadOnly, "false",
         "Whether leadership returns to the preferred replica without an ElectLeaders request."),
+    row("broker.decommission", Boolean, Some("false"), Any, PerBroker, "",
+        "With true, the controller moves all replicas off this node and then removes it from the cluster. `sordini cluster decommission` sets it. It cannot be set in a file."),
     row("broker.id", Int, Some("-1"), Any, ReadOnly, "",
         "Older name of node.id; -1 means that node.id is used."),
     row("broker.rack", String, None, Any, ReadOnly, "",
@@ -91,6 +93,10 @@ pub const BROKER: &[Row] = &[
         "Number of sample windows for controller mutation quotas. It sets how large a burst of partition creations and deletions may be."),
     row("controller.quota.window.size.seconds", Int, Some("1"), Min(1), ReadOnly, "",
         "Length in seconds of a sample window for controller mutation quotas."),
+    row("cordoned.log.dirs", List, Some(""), Any, PerBroker, "*",
+        "With * or the path of its data directory, this node gets no new replicas. It keeps those that it has."),
+    row("dead.broker.replacement.ms", Long, Some("-1"), Min(-1), ClusterWide, "",
+        "Time in ms after which the controller moves the replicas of an unreachable node to other nodes; -1 means never."),
     row("default.replication.factor", Int, Some("1"), Any, ReadOnly, "",
         "Replication factor of topics created without one. If unset, it is 3 in a cluster of three or more nodes, unless the cluster began as a single broker or with storage format 2."),
     row("delete.topic.enable", Boolean, Some("true"), Any, ReadOnly, "false",
@@ -247,6 +253,8 @@ pub const BROKER: &[Row] = &[
         "Partition count of __consumer_offsets. It applies when that topic is created."),
     row("offsets.topic.segment.bytes", Int, Some("104857600"), Min(1), ReadOnly, "",
         "Segment size in bytes of __consumer_offsets. It applies when that topic is created."),
+    row("peer.join.hosts", List, Some(""), Any, ClusterWide, "",
+        "With mTLS between nodes: hosts whose certificates the peer port accepts besides those of the cluster's nodes, so that they can join."),
     row("process.roles", List, None, Each(&["broker", "controller"]), ReadOnly, "",
         "Every node is both broker and controller; layouts with dedicated controllers are rejected."),
     row("producer.id.expiration.check.interval.ms", Int, Some("600000"), Min(1), ReadOnly, "",
@@ -257,6 +265,10 @@ pub const BROKER: &[Row] = &[
         "Number of sample windows for client quotas. A client may burst by the unused quota of all windows but one."),
     row("quota.window.size.seconds", Int, Some("1"), Min(1), ReadOnly, "",
         "Length in seconds of a sample window for client quotas."),
+    row("reassignment.max.concurrent.copies", Int, Some("32"), Min(1), ClusterWide, "",
+        "Partitions that reassignments copy at a time, in the whole cluster. The others wait."),
+    row("reassignment.throttled.rate", Long, Some("9223372036854775807"), Min(0), ClusterWide, "",
+        "Bytes per second that each node sends, and receives, for the new replicas of reassignments. `--throttle` sets it for the cluster, and the controller deletes that value when the last reassignment ends."),
     row("replica.lag.time.max.ms", Long, Some("30000"), Any, ReadOnly, "500",
         "Time in ms after which a follower that has not caught up is removed from the ISR."),
     row("replica.selector.class", String, None, Any, ReadOnly, "",

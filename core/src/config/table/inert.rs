@@ -69,7 +69,6 @@ pub const INERT: &[Row] = &[
     row("controller.quorum.request.timeout.ms", Int, Some("2000"), Min(0), ReadOnly, RAFT),
     row("controller.quorum.retry.backoff.ms", Int, Some("20"), Min(0), ReadOnly, RAFT),
     row("controller.socket.timeout.ms", Int, Some("30000"), Any, ReadOnly, RAFT),
-    row("cordoned.log.dirs", List, Some(""), Any, PerBroker, "Cordoning is not implemented: new replicas are still placed on this node.").warned(),
     row("delegation.token.expiry.check.interval.ms", Long, Some("3600000"), Min(1), ReadOnly, TOKENS),
     row("delegation.token.expiry.time.ms", Long, Some("86400000"), Min(1), ReadOnly, TOKENS),
     row("delegation.token.max.lifetime.ms", Long, Some("604800000"), Min(1), ReadOnly, TOKENS),

@@ -21,6 +21,16 @@ use crate::auth::mechanism::Mechanism;
 /// All tables of broker keys.
 pub const BROKER_TABLES: [&[Row]; 4] = [BROKER, FIXED, INERT, UNLISTED];
 
+/// Our keys for resizing a cluster, which nodes below its feature level would not obey.
+pub const RESIZING_KEYS: [&str; 6] = [
+    "broker.decommission",
+    "dead.broker.replacement.ms",
+    "peer.join.hosts",
+    "reassignment.max.concurrent.copies",
+    "reassignment.throttled.rate",
+    "replication.factor",
+];
+
 /// Type of a value, with Kafka's number for it in DescribeConfigs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Type {
@@ -200,6 +210,10 @@ impl Row {
         Row { mode: Mode::ClusterWide, ..self }
     }
 
+    const fn throttle(self) -> Row {
+        Row { fate: Fate::Obeyed, check: Check::Min(0), ..self.dynamic() }
+    }
+
     /// Whether values of this key are never shown.
     pub fn sensitive(&self) -> bool {
         self.kind == Type::Password
@@ -210,7 +224,7 @@ impl Row {
         matches!(
             self.name,
             "batch.check" | "flush" | "log.batch.check" | "log.flush" | "log.scrub.interval.ms"
-        ) || self.name == "replication.factor"
+        ) || RESIZING_KEYS.contains(&self.name)
             || self.name.starts_with("journal.")
     }
 

@@ -16,9 +16,6 @@ const fn row(
     inert::row(name, kind, default, Check::Any, Mode::ReadOnly, doc)
 }
 
-const THROTTLE: &str =
-    "Replication throttles are not implemented: replicas are copied at full speed.";
-
 /// All of them.
 #[rustfmt::skip]
 pub const UNLISTED: &[Row] = &[
@@ -31,7 +28,7 @@ pub const UNLISTED: &[Row] = &[
     row("controller.performance.sample.period.ms", Long, Some("60000"), METRICS),
     row("delegation.token.master.key", Password, None, "Delegation tokens are not supported; use SCRAM or OAUTHBEARER and remove the key.").fixed(Default),
     row("eligible.leader.replicas.enable", Boolean, Some("false"), "Raft elects only replicas that have all acknowledged records."),
-    row("follower.replication.throttled.rate", Long, Some("9223372036854775807"), THROTTLE).dynamic().warned(),
+    row("follower.replication.throttled.rate", Long, Some("9223372036854775807"), "Bytes per second that this node receives for the replicas in follower.replication.throttled.replicas that are not in sync.").throttle(),
     row("group.consumer.regex.refresh.interval.ms", Int, Some("600000"), ASSIGNMENT),
     row("group.coordinator.new.enable", Boolean, Some("false"), "The classic and the consumer group protocol are always available; clients choose."),
     row("group.share.enable", Boolean, Some("false"), SHARE),
@@ -43,7 +40,7 @@ pub const UNLISTED: &[Row] = &[
     row("internal.metadata.log.segment.bytes", Int, None, METADATA),
     row("internal.metadata.max.batch.size.in.bytes", Int, Some("8388608"), METADATA),
     row("leader.imbalance.per.broker.percentage", Int, Some("10"), "Leadership always returns to the preferred replica, regardless of the imbalance."),
-    row("leader.replication.throttled.rate", Long, Some("9223372036854775807"), THROTTLE).dynamic().warned(),
+    row("leader.replication.throttled.rate", Long, Some("9223372036854775807"), "Bytes per second that this node sends from the replicas in leader.replication.throttled.replicas to followers that are not in sync.").throttle(),
     row("log.initial.task.delay.ms", Long, Some("30000"), "Retention and compaction begin as soon as the broker is ready."),
     row("log.message.downconversion.enable", Boolean, Some("true"), "Only record format 2 is accepted and served; nothing is converted."),
     row("log.message.format.version", String, None, "Only record format 2 is accepted and served; nothing is converted."),
