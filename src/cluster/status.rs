@@ -142,7 +142,7 @@ fn partitions(survey: &Survey) -> String {
     let text = table(&["partition", "leader", "replicas", "isr", "state"], &rows);
     match all.len() {
         0 => String::new(),
-        ..=NAMED_MAX => text,
+        1..=NAMED_MAX => text,
         more => format!("{text}and {} more; --json lists all\n", more - NAMED_MAX),
     }
 }
