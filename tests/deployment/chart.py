@@ -52,7 +52,7 @@ class Release:
             secret = volumes[mount["name"]].get("secret")
             mounts[mount["mountPath"]] = self.secrets[secret["secretName"]] if secret else {}
         home, host = directory / self.names[index], list(self.hosts)[index]
-        return Container(home, self.hosts, host, self.container["args"], self.env(index), mounts)
+        return Container(home, self.hosts, host, self.container["command"], self.env(index), mounts)
 
     def env(self, index: int) -> dict[str, str]:
         fields = {

@@ -17,7 +17,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 PROGRAM = Path(os.environ["SORDINI"])
-ENTRYPOINT = ROOT / "src/image/run.sh"
+ENTRYPOINT = "/etc/kafka/docker/run"
 DEADLINE = 120.0
 
 
@@ -41,7 +41,7 @@ class Container:
     home: Path
     hosts: dict[str, str]
     host: str
-    args: list[str]
+    command: list[str]
     env: dict[str, str]
     mounts: dict[str, dict[str, str]]
     process: subprocess.Popen[bytes] | None = field(default=None, init=False)
@@ -54,6 +54,8 @@ class Container:
         """The text with the container's paths and hosts replaced."""
         paths = "|".join(re.escape(path) for path in self.mounts)
         text = re.sub(rf"(?<![\w/])({paths})\b", lambda found: f"{self.home}{found[0]}", text)
+        # The chart's command leaves the pod's name to the shell.
+        text = text.replace("$POD_NAME", self.env.get("POD_NAME", ""))
         # A published port on the host's localhost leads to this container.
         own = dict.fromkeys(["0.0.0.0", "localhost"], self.address)
         for name, address in (self.hosts | own).items():
@@ -73,7 +75,8 @@ class Container:
         if not (self.home / "bin").exists():
             (self.home / "bin").mkdir()
             (self.home / "bin/sordini").symlink_to(PROGRAM)
-        command = [str(ENTRYPOINT), *map(self.local, self.args)]
+        script = str(ROOT / "src/image/run.sh")
+        command = [self.local(word).replace(ENTRYPOINT, script) for word in self.command]
         with (self.home / "log").open("ab") as log:
             self.process = subprocess.Popen(command, env=self.environment(), stdout=log, stderr=log)
 

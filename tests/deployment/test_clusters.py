@@ -7,7 +7,7 @@ import unittest
 from pathlib import Path
 
 from chart import Release, render
-from containers import ROOT, Container, network, until
+from containers import ENTRYPOINT, ROOT, Container, network, until
 
 NEW_KEY = "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes"
 LOGIN = "org.apache.kafka.common.security.scram.ScramLoginModule required"
@@ -58,7 +58,7 @@ class Clusters(unittest.TestCase):
         hosts, nodes, checks, published = network(list(services)), [], [], []
         for name, service in services.items():
             mounts = {"/tmp": {}} | {volume["target"]: {} for volume in service["volumes"]}
-            home, args = self.directory / name, service.get("command") or []
+            home, args = self.directory / name, [ENTRYPOINT, *(service.get("command") or [])]
             node = Container(home, hosts, service["hostname"], args, service["environment"], mounts)
             nodes.append(self.start(node))
             checks.append(service["healthcheck"]["test"][1:])
@@ -132,6 +132,25 @@ class Clusters(unittest.TestCase):
         self.roll(release, pods)
         self.assertNotIn("without authentication", pods[0].log())
 
+    def test_chart_scales_with_tls_and_without_a_restart(self) -> None:
+        values = {"tls": {"secret": "certificate"}, "http": {"tokenSecret": "http"}}
+        release = Release(values | {"replicas": 4})
+        self.assertEqual(release.template, Release(values).template)
+        release.secrets |= {"certificate": self.tls_secret(release), "http": {"token": "t"}}
+        pods = [self.start(release.pod(index, self.directory)) for index in range(3)]
+        pods[0].sordini("cluster check --wait 60")
+        pods[0].sordini("topic create orders --partitions 4")
+        added = release.pod(3, self.directory)
+        pods[0].sordini(f"cluster allow {added.address}")
+        self.start(added)
+        until("the new pod", lambda: release.probe(added, "readiness"))
+        pods[0].sordini("cluster check --wait 60")
+        pods[0].sordini("cluster rebalance")
+        nodes = json.loads(added.sordini("cluster --json"))["nodes"]
+        self.assertEqual([node["replicas"] for node in nodes], [3, 3, 3, 3])
+        pods[0].sordini("cluster decommission 3")
+        pods[0].sordini("cluster check --wait 60")
+
     def test_chart_selects_its_own_pods(self) -> None:
         release = Release({"antiAffinity": "preferred", "allowedClients": [{"podSelector": {}}]})
         [budget], [policy] = release.all("PodDisruptionBudget"), release.all("NetworkPolicy")
@@ -149,6 +168,8 @@ class Clusters(unittest.TestCase):
             ({"config": {"listeners": "A://:1"}}, "sets listeners itself"),
             ({"config": {"log": {"retention": 1}}}, "expected one value"),
             ({"sasl": {"mechanisms": ["PLAIN"]}}, "needs clientSecret"),
+            ({"replicas": 2}, "no more than replicas"),
+            ({"founders": 1}, "no node can join"),
             ({"antiAffinity": "none"}, "expected required or preferred"),
         ]:
             self.assertIn(error, render(values).stderr)

@@ -10,6 +10,8 @@ image:
 
 # The number of nodes. Their IDs are the pod ordinals, from 0.
 replicas: 3
+# How many of them form the cluster; the others join it. Never change this after the installation.
+founders: 3
 
 # Broker configuration keys. The chart sets the node ID, listeners, voters and data directory.
 config:

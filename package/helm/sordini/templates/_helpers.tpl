@@ -21,7 +21,13 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- end }}
 
 {{- define "sordini.voters" -}}
-{{- range $id := until (int .Values.replicas) -}}
+{{- $founders := int .Values.founders -}}
+{{- if or (lt $founders 1) (lt (int .Values.replicas) $founders) -}}
+{{- fail "founders: expected at least 1, and no more than replicas" -}}
+{{- else if and (eq $founders 1) (gt (int .Values.replicas) 1) -}}
+{{- fail "founders: 1 is a single broker, which no node can join" -}}
+{{- end -}}
+{{- range $id := until $founders -}}
 {{ if $id }},{{ end }}{{ $id }}@{{ include "sordini.name" $ }}-{{ $id }}.
 {{- include "sordini.domain" $ }}:9093
 {{- end -}}

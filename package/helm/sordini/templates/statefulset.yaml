@@ -56,7 +56,16 @@ spec:
           {{- $image := required "set image.repository to your image" .Values.image.repository }}
           image: "{{ $image }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
           imagePullPolicy: {{ .Values.image.pullPolicy }}
-          args: [serve, --http, "0.0.0.0:9080"]
+          # Nothing here depends on `replicas`, so scaling restarts no pod.
+          command:
+            - sh
+            - -c
+            - |
+              if [ "$POD_INDEX" -ge {{ int .Values.founders }} ]; then
+                set -- --peers "$POD_INDEX@$POD_NAME.{{ include "sordini.domain" . }}:9093" \
+                  --join {{ regexReplaceAll "[0-9]+@" (include "sordini.voters" .) "" }}
+              fi
+              exec /etc/kafka/docker/run serve --http 0.0.0.0:9080 "$@"
           ports:
             - {name: kafka, containerPort: 9092}
             - {name: peers, containerPort: 9093}
