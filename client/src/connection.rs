@@ -32,6 +32,9 @@ pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The largest response accepted, far above the size of any fetch.
 const RESPONSE_BYTES_MAX: usize = 1 << 30;
 
+/// The most that is allocated for a response before it arrives.
+const FRAME_RESERVE_MAX: usize = 8 << 20;
+
 /// Opens connections to a broker that runs in this process, bypassing its listeners.
 pub trait Connector: Send + Sync {
     /// Opens a connection that needs neither TLS nor authentication.
@@ -256,7 +259,8 @@ pub fn read_frame(stream: &mut impl Read) -> io::Result<Bytes> {
             format!("the response has {length} bytes, more than the limit of {RESPONSE_BYTES_MAX}");
         return Err(io::Error::new(io::ErrorKind::InvalidData, why));
     }
-    let mut frame = Vec::new();
+    // Growing would copy a large fetch several times. The cap is for a length that is wrong.
+    let mut frame = Vec::with_capacity(length.min(FRAME_RESERVE_MAX));
     let read = stream.take(length as u64).read_to_end(&mut frame)?;
     match read == length {
         true => Ok(Bytes::from(frame)),

@@ -128,7 +128,7 @@ impl Source {
                 continue;
             }
             absent.extend(others);
-            match log.node.is_some_and(|node| known.isr.contains(&node)) {
+            match known.isr.is_empty() || log.node.is_some_and(|id| known.isr.contains(&id)) {
                 true => _ = shared.insert(name),
                 false => behind.push(format!("{name}-{index}")),
             }

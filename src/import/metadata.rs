@@ -203,7 +203,11 @@ impl Replicas {
             let (tag, len) = (r.uvarint()?, r.uvarint()?);
             let field = &mut Reader::new(r.slice(len as usize)?);
             match tag {
-                0 => self.isr = nodes(field)?,
+                // It is emptied when its last member stops, which still has every record.
+                0 => match nodes(field)? {
+                    isr if isr.is_empty() => {}
+                    isr => self.isr = isr,
+                },
                 2 => self.nodes = nodes(field)?,
                 3 => self.removing = nodes(field)?,
                 _ => {}

@@ -49,7 +49,8 @@ def fill(program: Path, brokers: str, mib: int) -> None:
     create = ["topic", "create", "t", "--partitions", "12", "--replicas", "3"]
     subprocess.run([program, *create, "--broker", brokers], check=True, stdout=subprocess.DEVNULL)
     lines = b"".join(os.urandom(512).hex()[1:].encode() + b"\n" for _ in range(1024))
-    with subprocess.Popen([program, "produce", "t", "-b", brokers], stdin=subprocess.PIPE) as feed:
+    produce = [program, "produce", "t", "--broker", brokers]
+    with subprocess.Popen(produce, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL) as feed:
         assert feed.stdin
         for _ in range(mib):
             feed.stdin.write(lines)

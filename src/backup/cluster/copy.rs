@@ -8,6 +8,7 @@ use crate::import::workers::{self, Course};
 use crate::output::Progress;
 use anyhow::{Context, Result, anyhow, ensure};
 use bytes::Bytes;
+use rustix::fs::{Advice, fadvise};
 use sordini_client::connection::RESPONSE_TIMEOUT;
 use sordini_client::time::now_ms;
 use sordini_client::{Connection, ErrorCode, check_code};
@@ -20,7 +21,7 @@ use std::fs::{self, File};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::atomic::Ordering::Relaxed;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// The size of a Fetch response, but for a larger batch.
 const FETCH_BYTES: i32 = 4 << 20;
@@ -30,6 +31,8 @@ const FETCH_PARTITIONS: usize = 128;
 const CONNECTIONS: usize = 2;
 /// A file takes no more once it has this size. Retention frees whole files.
 const PART_BYTES: u64 = 128 << 20;
+/// Smaller writes wait for the sync at the end.
+const WRITE_BACK_BYTES: usize = 1 << 20;
 
 /// A partition that is being backed up.
 #[derive(Debug, Default)]
@@ -147,8 +150,12 @@ impl Copy {
         let part = self.log.parts.last_mut().expect("one was pushed if there was none");
         let path = dir.join(part.name());
         let file = File::options().write(true).create(true).truncate(part.bytes == 0).open(&path);
-        let written = file.and_then(|file| file.write_all_at(bytes, part.bytes));
-        written.with_context(|| format!("cannot write {}", path.display()))?;
+        let file = file.and_then(|file| file.write_all_at(bytes, part.bytes).map(|()| file));
+        let file = file.with_context(|| format!("cannot write {}", path.display()))?;
+        if bytes.len() >= WRITE_BACK_BYTES {
+            // This starts the write-back, so that the disk works while the next response arrives.
+            let _ = fadvise(&file, part.bytes, None, Advice::DontNeed);
+        }
         (part.next, part.written_ms) = (next, now_ms());
         part.bytes += bytes.len() as u64;
         self.written += bytes.len() as u64;
@@ -189,7 +196,7 @@ pub fn run(
         let unfinished = copies.values().filter(|copy| !copy.is_done());
         unfinished.map(|copy| 1 + copy.target.saturating_sub(copy.log.end)).sum()
     };
-    let mut deadline = Instant::now() + nodes.timeout;
+    let mut failing_since = None;
     while left(copies) > 0 {
         let before = left(copies);
         let leaders = nodes.retry(|nodes| nodes.leaders(metadata))?;
@@ -217,10 +224,10 @@ pub fn run(
         };
         let failures = workers::run(shares.into_iter().collect(), progress, work)?;
         if left(copies) < before {
-            deadline = Instant::now() + nodes.timeout;
+            failing_since = None;
         }
         if let Some(error) = failures.into_iter().flatten().next().or(failure) {
-            nodes.back_off(error, deadline)?;
+            nodes.back_off(error, &mut failing_since)?;
         }
     }
     Ok(())

@@ -62,21 +62,22 @@ impl Nodes {
 
     /// Repeats `attempt` after transient failures, until the timeout.
     pub fn retry<T>(&mut self, mut attempt: impl FnMut(&mut Nodes) -> Result<T>) -> Result<T> {
-        let deadline = Instant::now() + self.timeout;
+        let mut failing_since = None;
         loop {
             match attempt(self) {
-                Err(error) => self.back_off(error, deadline)?,
+                Err(error) => self.back_off(error, &mut failing_since)?,
                 done => return done,
             }
         }
     }
 
-    /// Waits and reconnects if the error is transient and there is time left.
-    pub fn back_off(&mut self, error: anyhow::Error, deadline: Instant) -> Result<()> {
+    /// Waits and reconnects if the error is transient and there is time left. The timeout counts from
+    /// the first failure, since a silent node takes a whole response timeout to fail.
+    pub fn back_off(&mut self, error: anyhow::Error, since: &mut Option<Instant>) -> Result<()> {
         if !is_transient(&error) {
             return Err(error);
         }
-        if Instant::now() >= deadline {
+        if since.get_or_insert_with(Instant::now).elapsed() >= self.timeout {
             let seconds = self.timeout.as_secs();
             return Err(error.context(format!("gave up after {seconds} s (--timeout)")));
         }
