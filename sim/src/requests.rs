@@ -56,9 +56,10 @@ pub const REQUESTS: &[Request] = &[
                       topics.partitions.partition topics.partitions.fetch_offset \
                       topics.partitions.partition_max_bytes forgotten_topics_data.partitions"),
             ("recreate", "topics.topic_id"),
+            ("backups", "cluster_id"),
         ],
         fixed: &[
-            (ONE_NODE, "replica_id cluster_id replica_state replica_state.replica_id replica_state.replica_epoch \
+            (ONE_NODE, "replica_id replica_state replica_state.replica_id replica_state.replica_epoch \
                         topics.partitions.last_fetched_epoch topics.partitions.log_start_offset \
                         topics.partitions.replica_directory_id topics.partitions.high_watermark"),
             ("`poll` tells what `epochs` has learnt", "topics.partitions.current_leader_epoch"),

@@ -8,6 +8,8 @@ use crate::cluster::{PROGRAM, client, free_ports};
 use crate::process::{DEADLINE, until};
 use crate::shell::{Shell, scratch, sordini, text};
 use crate::wire::Wire;
+use sordini_client::Cluster;
+use sordini_core::api::fetch::backup::{self, Coordinator};
 use sordini_wire::message::alter_client_quotas::*;
 use sordini_wire::message::describe_client_quotas::{
     DescribeClientQuotasRequest, DescribeClientQuotasResponse,
@@ -17,6 +19,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
 use std::thread;
+use std::time::{Duration, Instant};
 
 /// The addresses of three nodes.
 struct Trio {
@@ -155,6 +158,26 @@ fn a_cluster_is_backed_up_under_load_with_a_node_down_and_regains_its_replicas()
     restored.wait_for_replicas("debit");
     let other = sordini(back_up.split(' ').chain(["--broker", &restored.brokers]), "");
     assert!(text(&other.stderr).contains("another cluster"), "{}", text(&other.stderr));
+}
+
+#[test]
+fn a_pause_holds_commits_until_it_lapses_and_the_coordinator_then_reports_them() {
+    let dir = scratch();
+    let shell = Shell::new(&dir.path().join("data"));
+    shell.ok("topic create debit");
+    shell.ok("topic create credit");
+    let cluster = &mut connect(&shell.broker.addr.to_string());
+    let open = transfer(cluster, "held", None).expect("written");
+    let id = cluster.metadata(None, false).expect("metadata").cluster_id.expect("an ID");
+    let pause = |cluster: &mut Cluster, ms| {
+        let response = cluster.call(&backup::request(&id, backup::PAUSE, ms)).expect("a response");
+        Coordinator::read(&response.responses[0].partitions[0]).commits
+    };
+    let since = Instant::now();
+    assert_eq!(pause(cluster, 500), 0);
+    open.commit(cluster).expect("committed");
+    assert!(since.elapsed() >= Duration::from_millis(490), "the commit was not held");
+    assert_eq!(pause(cluster, 0), 1);
 }
 
 #[test]

@@ -7,6 +7,7 @@
 //! tells the [`Ledger`]: what must be seen from now on, what must never be, what may be. Whether it is seen is
 //! for the checks to say.
 
+mod backups;
 mod committed;
 mod configs;
 mod consume;
@@ -227,6 +228,7 @@ pub struct Row {
 
 /// Every load.
 pub const LOADS: &[Row] = &[
+    backups::ROW,
     configs::ROW,
     consume::ROW,
     consumer_groups::ROW,

@@ -9,14 +9,14 @@
 //! moved, the attempt is repeated.
 
 use super::manifest::Snapshot;
-use super::nodes::{Again, Key, Leaders, Nodes};
+use super::nodes::{Again, Leaders, Nodes, Offsets};
 use crate::import::{OFFSETS_TOPIC, TRANSACTION_TOPIC};
 use anyhow::{Result, ensure};
 use sordini_client::offsets::{EARLIEST, LATEST};
 use sordini_client::time::now_ms;
 use sordini_core::api::fetch::backup::{Coordinator, PAUSE_MS_MAX};
 use sordini_core::metadata::Metadata;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
@@ -31,9 +31,9 @@ pub struct Cut {
     /// Its metadata.
     pub snapshot: Snapshot,
     /// The log start offsets from just before. A partition that is newer has none.
-    pub starts: BTreeMap<Key, (u64, i32)>,
+    pub starts: Offsets,
     /// Each partition's high watermark and leader epoch.
-    pub ends: BTreeMap<Key, (u64, i32)>,
+    pub ends: Offsets,
 }
 
 /// One attempt.
@@ -81,7 +81,7 @@ fn read_ends(
     nodes: &mut Nodes,
     before: &Metadata,
     mut leaders: Leaders,
-) -> Result<(Snapshot, BTreeMap<Key, (u64, i32)>)> {
+) -> Result<(Snapshot, Offsets)> {
     // Only now does it have every topic that a committed transaction has written to.
     let snapshot = nodes.snapshot()?;
     let shape = |of: &Metadata| of.topics().map(|t| (t.id, t.partitions.len())).collect::<Vec<_>>();

@@ -20,6 +20,8 @@ use std::time::{Duration, Instant};
 pub type Key = (TopicId, u32);
 /// The topic name and the leader of partitions; -1 if there is none.
 pub type Leaders = BTreeMap<Key, (Str, i32)>;
+/// An offset of each partition, and its leader epoch.
+pub type Offsets = BTreeMap<Key, (u64, i32)>;
 
 /// A failure after which the next attempt may succeed.
 #[derive(Debug, thiserror::Error)]
@@ -148,7 +150,7 @@ impl Nodes {
         leaders: &Leaders,
         timestamp: i64,
         wanted: impl Fn(&str) -> bool,
-    ) -> Result<BTreeMap<Key, (u64, i32)>> {
+    ) -> Result<Offsets> {
         let (mut requests, mut ids) = (BTreeMap::<i32, ListOffsetsRequest>::new(), BTreeMap::new());
         let mut asked = 0;
         for ((id, index), (name, leader)) in leaders.iter().filter(|(_, (name, _))| wanted(name)) {
