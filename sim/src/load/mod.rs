@@ -21,7 +21,7 @@ mod hostile;
 mod look;
 mod moves;
 mod new_topics;
-mod operator;
+pub(crate) mod operator;
 mod poll;
 mod produce;
 mod producer_ids;

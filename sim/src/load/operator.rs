@@ -15,7 +15,8 @@ use crate::failure::Failure;
 use crate::ledger::fleet::Command;
 use crate::scenario::{BadInput, Params};
 use plans::Goal;
-use procedures::{PROCEDURES, Setting, Task};
+pub(crate) use procedures::Setting;
+use procedures::{PROCEDURES, Task};
 use sordini_wire::message::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
     IncrementalAlterConfigsResponse,
@@ -126,7 +127,8 @@ impl Operator {
     }
 }
 
-fn alteration(setting: Setting) -> IncrementalAlterConfigsRequest {
+/// The request that changes a setting.
+pub(crate) fn alteration(setting: Setting) -> IncrementalAlterConfigsRequest {
     let config = AlterableConfig {
         name: setting.key.into(),
         config_operation: setting.value.is_none().into(),

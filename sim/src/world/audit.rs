@@ -77,6 +77,7 @@ impl World {
             self.ledger.found_start(*part, view.start, wall_ms);
         });
         self.audit_image()?;
+        self.stop_replacing_dead_nodes()?;
         self.come_to_rest()?;
         self.audit_replicas()?;
         // A node that dies from now on has nothing left to lose: that excuses nothing.
@@ -313,7 +314,7 @@ impl World {
 
     /// Like [`World::ask`], but retries if the connection closed while a leader was deposed: that
     /// is how a node fails waiting requests that have no error code for it.
-    fn ask_across_elections<M: Message>(
+    pub(super) fn ask_across_elections<M: Message>(
         &mut self,
         conn: &mut ConnId,
         request: &M,

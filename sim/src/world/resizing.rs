@@ -2,11 +2,14 @@
 //! replicas once a run has converged.
 
 use super::World;
+use super::audit::PATIENCE;
 use crate::failure::Failure;
+use crate::load::operator::{Setting, alteration};
 use sordini_core::metadata::members::nodes::PeerEntry;
 use sordini_core::metadata::{FeatureLevel, Metadata, Resource};
 use sordini_core::seam::NodeId;
 use sordini_log::{LogId, Offset};
+use sordini_wire::api::ApiKey;
 use std::collections::{BTreeMap, BTreeSet};
 
 const CHECK: &str = "cordon_obeyed";
@@ -76,6 +79,24 @@ impl World {
             }
         }
         Ok(())
+    }
+
+    /// The audit restarts a node and expects the same metadata, so it must not count as dead.
+    pub(super) fn stop_replacing_dead_nodes(&mut self) -> Result<(), Failure> {
+        let (resource, key) = (Resource::broker(None), "dead.broker.replacement.ms");
+        let is_set = |world: &World| {
+            let mut all = world.members().map(|node| node.shard.node().metadata());
+            all.any(|metadata| metadata.configs(&resource).contains_key(key))
+        };
+        if !is_set(self) {
+            return Ok(());
+        }
+        let request = alteration(Setting { resource: resource.clone(), key, value: None });
+        let mut conn = self.connect(None, self.home(0));
+        self.ask_across_elections(&mut conn, &request, 1, ApiKey::INCREMENTAL_ALTER_CONFIGS.0)?;
+        self.hang_up(conn);
+        let is_done = |world: &World| !is_set(world) && world.is_converged();
+        self.run_until(PATIENCE, "liveness", "the deletion of a dynamic config", is_done)
     }
 
     /// What a resize still owes, now that all members are up.

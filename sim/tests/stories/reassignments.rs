@@ -3,6 +3,8 @@
 use super::broker::{PRODUCE, produce};
 use super::trio::{Trio, encode};
 use sordini_core::metadata::{NodeId, Partition, Resource};
+use sordini_log::StorageConfig;
+use sordini_log::journal::JournalConfig;
 use sordini_wire::message::alter_partition_reassignments::*;
 use sordini_wire::message::incremental_alter_configs::*;
 use sordini_wire::message::produce::ProduceResponse;
@@ -61,7 +63,10 @@ fn fill(trio: &mut Trio, topic: &'static str, records: usize) {
 
 /// Topics with 500 KB each, and their replicas.
 fn cluster(topics: &[(&'static str, &[i32])]) -> Trio {
-    let mut trio = Trio::default();
+    let (mut trio, cold) = (Trio::default(), super::cold());
+    let journal =
+        JournalConfig { bytes: 16 << 20, group_bytes_max: 128 << 10, ..cold.journal.clone() };
+    trio.storage = Some(StorageConfig { journal, ..cold });
     trio.start(&[0, 1, 2]);
     for (name, replicas) in topics {
         trio.create(0, name, 1);

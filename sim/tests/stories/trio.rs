@@ -33,6 +33,8 @@ pub struct Trio {
     pub starved: Option<usize>,
     /// Broker settings beyond the usual ones.
     pub settings: Vec<(&'static str, &'static str)>,
+    /// Storage settings in place of the smallest ones.
+    pub storage: Option<StorageConfig>,
     /// Whether all disks are just below their reserve.
     pub is_full: bool,
     /// The responses to clients, and whether the connection was closed.
@@ -88,7 +90,10 @@ impl Trio {
         config.members = (0..3).filter(|_| is_clustered).map(NodeId).collect();
         self.serial += 1;
         let seed = std::array::from_fn(|i| self.serial.to_le_bytes()[i % 8]);
-        let storage = StorageConfig { reserve_bytes: RESERVE, ..super::cold() };
+        let storage = StorageConfig {
+            reserve_bytes: RESERVE,
+            ..self.storage.clone().unwrap_or_else(super::cold)
+        };
         self.shards[n] = Some(Shard::new(config, Limits::default(), storage, seed));
         self.fatal[n] = None;
         self.turn(n, Event::Boot);
