@@ -254,7 +254,7 @@ fn a_dynamic_change_is_obeyed_logged_or_refused() {
         let said = alter(&mut admin, "1", key, Some(value)).expect_err(key);
         assert!(said.contains(words), "{key}: {said}");
     }
-    for key in ["num.io.threads", "leader.replication.throttled.rate"] {
+    for key in ["num.io.threads", "replica.alter.log.dirs.io.max.bytes.per.second"] {
         alter(&mut admin, "1", key, Some("16")).expect(key);
         let words = format!("the dynamic setting {key} has no effect: ");
         until(&words, || node.log().contains(&words));
