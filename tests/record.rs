@@ -118,7 +118,7 @@ fn a_recording_becomes_a_page_for_a_browser() {
     let out = replay(&life, &["--html", page.to_str().expect("text")]);
     assert!(out.status.success(), "{out:?}");
     let page = std::fs::read_to_string(page).expect("a page");
-    for word in ["Produce 9, ", "responds with ", "node 0", "client 1", "log.dirs="] {
+    for word in ["Produce 9, ", "responds with ", r#""node 1"]"#, "client 1", "log.dirs="] {
         assert!(page.contains(word), "{word}");
     }
 }

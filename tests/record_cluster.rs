@@ -64,6 +64,7 @@ fn the_recording_of_each_node_replays_and_all_share_a_timeline() {
         "leads orders-",
         "Append of ",
         "Request",
+        r#""sync","disk: write "#,
         "end of recording",
     ] {
         assert!(page.contains(part), "the page lacks {part}");

@@ -2,6 +2,7 @@
 
 use crate::ledger::Topic;
 use crate::storage::ledger::JournalEntry;
+use sordini_core::node::Node;
 use sordini_core::seam::{CloseReason, Event, Fact, Lane, NetOp};
 use sordini_log::LogId;
 use sordini_log::disk::{DiskOk, DiskOp, DiskResult, Done, Found, OpKind, Query};
@@ -19,6 +20,13 @@ impl LogNames {
                 self.0.insert(*log, format!("{topic}-{partition}"));
             }
         }
+    }
+
+    /// Remembers the partitions that a node has found on its disk.
+    pub fn learn_recovered(&mut self, node: &Node) {
+        let named =
+            node.partitions().iter().map(|(log, p)| (*log, format!("{}-{}", p.name, p.index)));
+        self.0.extend(named);
     }
 
     /// The partition, as in `orders-0`; the log's number if none was announced.

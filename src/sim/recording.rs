@@ -10,7 +10,7 @@ use crate::build;
 use crate::output::print;
 use anyhow::{Context, Result, ensure};
 use sordini_core::Shard;
-use sordini_core::seam::{Job, Machine, Now, Outbox};
+use sordini_core::seam::{Fact, Job, Machine, Now, Outbox};
 use sordini_core::trace::recording::{MachineSetup, Next, Reader, Turn, hash};
 use sordini_sim::explain::page;
 use sordini_sim::failure::Failure;
@@ -99,6 +99,9 @@ impl<'a> Replay<'a> {
         turn.events.iter().for_each(|event| self.shard.step(turn.now, event.clone(), &mut out));
         self.shard.flush(turn.now, &mut out);
         self.names.learn(&out.facts);
+        if out.facts.iter().any(|fact| matches!(fact, Fact::Recovered { .. })) {
+            self.names.learn_recovered(self.shard.node());
+        }
         self.last = turn.now.mono.0;
         (turn, out)
     }

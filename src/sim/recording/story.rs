@@ -4,10 +4,10 @@ use super::Replay;
 use bytes::Bytes;
 use sordini_core::api::row;
 use sordini_core::peers::frame::Frame;
-use sordini_core::seam::{Body, ConnId, Event, Fact, ListenerId, NetOp, Outbox, Part};
+use sordini_core::seam::{Body, ConnId, Done, Event, Fact, ListenerId, NetOp, Outbox, Part};
 use sordini_core::trace::recording::Turn;
 use sordini_sim::world::stands::{Stands, changes};
-use sordini_sim::world::trace::{LogNames, net_operation, operation};
+use sordini_sim::world::trace::{LogNames, makes_durable, net_operation, operation, result};
 use sordini_sim::world::{Actor, Kind, Line};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -28,6 +28,8 @@ pub struct Story {
     ends: BTreeMap<(usize, ConnId), Option<Actor>>,
     /// Clients so far. Connection numbers repeat between recordings, so several are renumbered.
     clients: Option<u32>,
+    /// By recording and purpose: the disk operations in flight.
+    submitted: BTreeMap<(usize, Done), VecDeque<(Kind, String)>>,
     stands: Stands,
 }
 
@@ -50,7 +52,12 @@ impl Story {
     pub fn add(&mut self, replay: &Replay<'_>, at: u64, turn: &Turn, out: &Outbox) {
         let (node, names) = (Actor::Node(replay.lane()), &replay.names);
         turn.events.iter().for_each(|event| self.add_event(replay, at, event));
-        out.disk.iter().for_each(|op| self.push(at, Kind::Submit, node, operation(op)));
+        for op in &out.disk {
+            self.push(at, Kind::Submit, node, format!("submits {}", operation(op)));
+            let kind = if makes_durable(op) { Kind::Sync } else { Kind::Disk };
+            let submitted = self.submitted.entry((replay.number, op.done)).or_default();
+            submitted.push_back((kind, operation(op)));
+        }
         for op in &out.net {
             let (to, text) = match op {
                 NetOp::Send { conn, body } => match self.end(replay, *conn) {
@@ -80,10 +87,20 @@ impl Story {
 
     fn add_event(&mut self, replay: &Replay<'_>, at: u64, event: &Event) {
         let node = Actor::Node(replay.lane());
-        let mut kind = Kind::Take;
+        let kind = if matches!(event, Event::Boot) { Kind::Boot } else { Kind::Take };
         match event {
-            Event::Boot => kind = Kind::Boot,
-            Event::Disk(_) => kind = Kind::Disk,
+            // The page pairs a completion with its operation by the text.
+            Event::Disk(completion) => {
+                let key = (replay.number, completion.done);
+                let mut submitted = self.submitted.remove(&key).unwrap_or_default();
+                let first = submitted.pop_front();
+                self.submitted.extend((!submitted.is_empty()).then_some((key, submitted)));
+                if let Some((kind, op)) = first {
+                    let kind = if completion.result.is_ok() { kind } else { Kind::Disk };
+                    let text = format!("disk: {op} -> {}", result(&completion.result));
+                    return self.push(at, kind, node, text);
+                }
+            }
             Event::Opened { conn, listener, .. } => {
                 let end = (*listener != ListenerId::PEERS).then(|| self.new_client(*conn));
                 self.ends.insert((replay.number, *conn), end);
