@@ -183,6 +183,7 @@ impl Setup {
             roster: config.roster.clone(),
             addresses: config.addresses.clone(),
             joins: config.joins,
+            cluster_id: config.cluster_id.clone(),
             disk_bytes: config.disk_bytes,
             limits: Limits {
                 request_bytes_max: config.request_bytes_max,

@@ -58,6 +58,8 @@ pub struct MachineSetup {
     pub addresses: BTreeMap<NodeId, String>,
     /// See [`BrokerConfig::joins`].
     pub joins: bool,
+    /// See [`BrokerConfig::cluster_id`]; a joining node learns it before the core starts.
+    pub cluster_id: Option<String>,
     /// See [`BrokerConfig::disk_bytes`].
     pub disk_bytes: Option<u64>,
     /// Bounds.
@@ -76,7 +78,7 @@ impl MachineSetup {
         let mut config = BrokerConfig::new(given).map_err(|e| BadTrace(e.to_string()))?;
         (config.members, config.roster) = (self.members.clone(), self.roster.clone());
         (config.addresses, config.joins) = (self.addresses.clone(), self.joins);
-        config.disk_bytes = self.disk_bytes;
+        (config.cluster_id, config.disk_bytes) = (self.cluster_id.clone(), self.disk_bytes);
         Ok(Shard::new(config, self.limits.clone(), self.storage.clone(), self.seed))
     }
 }

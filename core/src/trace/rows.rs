@@ -397,6 +397,7 @@ fields!(MachineSetup {
     roster,
     addresses,
     joins,
+    cluster_id,
     disk_bytes,
     limits,
     storage

@@ -221,6 +221,7 @@ fn birth() -> MachineSetup {
         roster: Default::default(),
         addresses: Default::default(),
         joins: false,
+        cluster_id: None,
         disk_bytes: None,
         limits: Limits::default(),
         storage: StorageConfig::default(),
