@@ -221,7 +221,7 @@ fn the_inter_broker_listener_secures_the_peer_port_and_its_host_check_can_be_tur
     let (one, _two) = (launch(1, ""), launch(2, ""));
     one.logs("not valid for name \"127.0.0.2\"");
     drop(one);
-    launch(1, "ssl.endpoint.identification.algorithm=").logs("waiting for node 2");
+    launch(1, "ssl.endpoint.identification.algorithm=").ready();
 }
 
 #[test]
