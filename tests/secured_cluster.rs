@@ -20,7 +20,7 @@ pub struct SecuredCluster {
 }
 
 impl SecuredCluster {
-    /// Founds a cluster. `more` gives the further arguments of a node from the directory and its id.
+    /// Founds a cluster. `more` gives the further arguments from the directory and a node id.
     pub fn found(more: impl Fn(&Path, usize) -> Vec<String> + Sync) -> SecuredCluster {
         let dir = scratch();
         make_certificates(dir.path());

@@ -71,7 +71,8 @@ fn attempt(args: &FeaturesArgs) -> Result<String> {
         Some(level) => upgrade(&mut cluster, &levels, level.unwrap_or(levels.highest()), args),
         None if args.json => {
             let nodes = levels.nodes.iter().map(|(id, range)| {
-                json!({ "id": id, "min_level": range.map(|r| r.0), "max_level": range.map(|r| r.1) })
+                let (min, max) = range.unzip();
+                json!({ "id": id, "min_level": min, "max_level": max })
             });
             let nodes: Vec<_> = nodes.collect();
             Ok(format!("{:#}\n", json!({ "level": levels.current, "nodes": nodes })))

@@ -1,7 +1,7 @@
 //! The negotiation of feature levels between nodes.
 //!
 //! A peer is refused unless it supports the committed level. A level that is only proposed may
-//! still be lost, so it merely keeps the metadata log from such a peer ([`Env::can_read_metadata`]).
+//! still be lost, so it merely keeps the metadata log from such a peer.
 
 use super::Admission;
 use crate::base::ConnId;
@@ -20,7 +20,7 @@ pub(super) fn offer(env: &Env) -> Frame {
     Frame::Handshake(Handshake::Levels(Levels { supported, current }))
 }
 
-/// Whether a peer of this cluster may connect with the levels that it offered. Rejects it otherwise.
+/// Whether a peer of this cluster may connect with the levels that it offered. Rejects it if not.
 pub(super) fn check_peer(
     env: &mut Env,
     ctx: &mut TurnContext<'_>,

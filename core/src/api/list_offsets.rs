@@ -6,7 +6,7 @@
 //! By time: the first record whose timestamp is at least the one asked for, exact inside the batch. A special
 //! timestamp that the request's version does not know yet is UNSUPPORTED_VERSION, a partition that is named twice INVALID_REQUEST.
 //!
-//! Followers respond to replica id -2, which debugging tools send, from what they know is committed.
+//! Followers respond to replica id -2, which debugging tools send, with committed offsets.
 
 use super::Stop;
 use crate::acl::{Kind, Operation};

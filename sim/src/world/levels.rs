@@ -28,7 +28,7 @@ pub(super) struct Levels {
     /// Machines whose metadata log has had a higher level, committed or not.
     were_raised: BTreeSet<u32>,
     /// A sender and a level-1 receiver, each with its life, once the sender has had its handshake.
-    /// Before, it cannot tell that process from the previous one, and the receiver drops the frames.
+    /// Before, it cannot tell that process from the previous one; the receiver drops the frames.
     met: BTreeSet<[(u32, u32); 2]>,
     /// Processes whose recovery was checked.
     recovered: BTreeSet<(u32, u32)>,
