@@ -1,0 +1,1 @@
+"""The runbook of the manual, on real processes under a verified load."""
