@@ -12,6 +12,8 @@ use sordini_wire::message::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
 };
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Mutex, PoisonError};
+use std::thread;
 use std::time::Duration;
 
 /// How long a leader may take; well below Prometheus' default scrape timeout of 10 s.
@@ -23,13 +25,23 @@ type Ends = BTreeMap<TopicPartition, i64>;
 
 /// Sets the lag from each leader's end offset. Where no leader responds, the lag stays that of
 /// this node's replica, or unknown.
-pub fn complete(report: &mut Report, broker: &LocalBroker) {
-    let mut ends = Ends::new();
-    for (leader, partitions) in by_remote_leader(report, broker.node) {
-        if let Err(error) = ask(broker, &Vec::from_iter(partitions), &mut ends) {
+pub fn complete(report: &mut Report, broker: &Mutex<LocalBroker>) {
+    let lock = || broker.lock().unwrap_or_else(PoisonError::into_inner);
+    // Neither a slow leader nor another scrape may add to the wait.
+    let of_leader = |(leader, partitions): (i32, BTreeSet<TopicPartition>)| {
+        let connection = Connection::local(&*lock().connector, TIMEOUT);
+        let (partitions, mut ends) = (Vec::from_iter(partitions), Ends::new());
+        if let Err(error) = connection.and_then(|link| ask(link, &partitions, &mut ends)) {
             tracing::debug!("no end offsets from node {leader}: {}", error_chain(&error));
         }
-    }
+        ends
+    };
+    let me = lock().node;
+    let ends: Ends = thread::scope(|scope| {
+        let leaders = by_remote_leader(report, me).into_iter();
+        let asking: Vec<_> = leaders.map(|one| scope.spawn(|| of_leader(one))).collect();
+        asking.into_iter().flat_map(|one| one.join().unwrap_or_default()).collect()
+    });
     for row in report.rows_mut() {
         if let Row::Offset(row) = row
             && let Some(end) = ends.get(&(row.topic.clone(), row.partition))
@@ -61,8 +73,7 @@ fn by_remote_leader(report: &Report, me: i32) -> BTreeMap<i32, BTreeSet<TopicPar
 }
 
 /// Asks for the end offsets of sorted partitions that have one leader.
-fn ask(broker: &LocalBroker, partitions: &[TopicPartition], ends: &mut Ends) -> Result<()> {
-    let mut connection = Connection::local(&*broker.connector, TIMEOUT)?;
+fn ask(mut connection: Connection, partitions: &[TopicPartition], ends: &mut Ends) -> Result<()> {
     let partition = |(_, index): &TopicPartition| ListOffsetsPartition {
         partition_index: *index,
         timestamp: LATEST,

@@ -265,7 +265,7 @@ async fn ready(State(app): Shared) -> Response {
 async fn whole_report(app: &Arc<AppState>) -> Option<Report> {
     let (mut report, app) = (app.reports.request(true).await?, app.clone());
     let complete = move || {
-        lag::complete(&mut report, &app.local.lock().unwrap_or_else(PoisonError::into_inner));
+        lag::complete(&mut report, &app.local);
         report
     };
     tokio::task::spawn_blocking(complete).await.ok()
