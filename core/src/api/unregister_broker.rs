@@ -1,7 +1,8 @@
 //! UnregisterBroker (key 64, version 0): a node that is gone leaves the cluster for good (KIP-631).
 //!
 //! Refused: a node that nobody knows (BROKER_ID_NOT_REGISTERED), one that is still there, and one
-//! that has replicas yet (INVALID_REQUEST): they would be missing.
+//! that has replicas yet (INVALID_REQUEST): they would be missing. Offline partitions with
+//! `unclean.leader.election.enable` do not count.
 
 use super::refusal::Refusal;
 use crate::acl::Operation;

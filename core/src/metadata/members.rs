@@ -380,7 +380,8 @@ pub enum LeaveError {
     /// Replicas would be missing.
     #[error(
         "node {node} has replicas of {partitions} partitions: reassign them first, or run \
-         `sordini cluster decommission {node}`"
+         `sordini cluster decommission {node}`. For those without a leader, see `sordini cluster \
+         recover`"
     )]
     Needed {
         /// The node.
@@ -421,7 +422,7 @@ impl Admin<'_> {
         }
     }
 
-    /// Takes a node out of the cluster that is gone and has nothing.
+    /// Takes a node out of the cluster that is gone, and has no replica that is still wanted.
     pub fn remove_node(&mut self, node: NodeId) -> Result<(), LeaveError> {
         if !self.metadata().nodes().contains_key(&node) {
             return Err(LeaveError::Unknown(node.0));
@@ -429,12 +430,17 @@ impl Admin<'_> {
         if self.partitions.brokers(self.listener).iter().any(|broker| broker.node == node) {
             return Err(LeaveError::Alive(node.0));
         }
-        match self.metadata().replicas_on(node) {
-            0 => {
+        let moves = self.abandon_replicas(node);
+        match self.metadata().replicas_on(node) - moves.len() {
+            0 if self.draft.has_room(moves.len() + 2, moves.len() * 4 * self.nodes.len()) => {
+                moves.into_iter().for_each(|record| self.draft.put(record));
                 self.unregister(node, PeerEntry::Unregistered);
                 Ok(())
             }
-            partitions => Err(LeaveError::Needed { node: node.0, partitions }),
+            _ => {
+                let partitions = self.metadata().replicas_on(node);
+                Err(LeaveError::Needed { node: node.0, partitions })
+            }
         }
     }
 

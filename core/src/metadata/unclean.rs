@@ -5,7 +5,8 @@
 
 use super::placement::Sites;
 use super::placement::planner::{Node, Role};
-use super::{Admin, Metadata, MetadataRecord, NodeId, Partition, PartitionId};
+use super::{Admin, FeatureLevel, Metadata, MetadataRecord, NodeId, Partition, PartitionId};
+use crate::config::topic::TopicConfig;
 use sordini_raft::consensus::{Configuration, ReplicaId};
 
 /// An upper bound of the size of a replica set in a record.
@@ -44,6 +45,43 @@ impl Metadata {
 }
 
 impl Admin<'_> {
+    /// For a node that is to be unregistered: reassignments for its partitions that have no running
+    /// majority, and whose topic accepts an unclean election.
+    pub(super) fn abandon_replicas(&self, node: NodeId) -> Vec<MetadataRecord> {
+        let (metadata, alive) = (self.metadata(), self.partitions.brokers(self.listener));
+        if metadata.feature_level() < FeatureLevel::UNCLEAN_ELECTION {
+            return Vec::new();
+        }
+        let is_up = |id: NodeId| alive.iter().any(|broker| broker.node == id);
+        let other = |id: &NodeId| Node {
+            id: *id,
+            rack: self.partitions.rack(*id).map(str::to_owned),
+            role: match (is_up(*id), self.is_cordoned(*id)) {
+                (false, _) => Role::Down,
+                (true, true) => Role::Cordoned,
+                (true, false) => Role::Open,
+            },
+        };
+        let others: Vec<Node> =
+            metadata.nodes().keys().filter(|id| **id != node).map(other).collect();
+        let mut moves = Vec::new();
+        for topic in metadata.topics() {
+            for (partition, known) in (0..).zip(&topic.partitions) {
+                if known.involves(node)
+                    && !metadata.can_elect(known, is_up)
+                    && TopicConfig::resolve(metadata, self.config, &topic.name)
+                        .unclean_leader_election
+                {
+                    let (topic, target) = (topic.id, replacements(known, None, &others));
+                    let record =
+                        MetadataRecord::PartitionMoves { topic, partition, target: target.clone() };
+                    moves.extend((!target.is_empty()).then_some(record));
+                }
+            }
+        }
+        moves
+    }
+
     /// Makes `survivor`, or else a new and empty replica, the only member of a partition, and
     /// begins to restore the replication factor. Returns its node; none if nothing was drafted.
     pub fn elect_uncleanly(

@@ -6,6 +6,7 @@ use sordini_wire::error::ErrorCode;
 use sordini_wire::message::elect_leaders::{
     ElectLeadersRequest, ElectLeadersResponse, TopicPartitions,
 };
+use sordini_wire::message::unregister_broker::{UnregisterBrokerRequest, UnregisterBrokerResponse};
 
 const ENABLED: (&str, &str) = ("unclean.leader.election.enable", "true");
 
@@ -86,6 +87,23 @@ fn the_key_does_not_act_on_silence() {
     wipe(&mut trio, silent);
     assert_eq!(trio.write(), 1);
     assert!(warns(&trio, "Earlier releases ignored this key") && warns(&trio, "starts empty"));
+}
+
+#[test]
+fn the_key_acts_once_the_silent_node_is_unregistered() {
+    for (factor, settings, end) in
+        [(1, &[][..], None), (1, &[ENABLED], Some(1)), (2, &[ENABLED], Some(2))]
+    {
+        let (mut trio, [silent, other, _]) = with_replicas(factor, settings);
+        trio.kill(&[silent]);
+        trio.run(5000);
+        let request = UnregisterBrokerRequest { broker_id: silent as i32, ..Default::default() };
+        let response: UnregisterBrokerResponse = trio.ask(other, &request, 0);
+        trio.run(10_000);
+        assert_eq!(response.error_code == 0, end.is_some(), "{response:?}");
+        assert_eq!(trio.leader().map(|_| trio.write()), end, "{:?}", trio.warnings);
+        assert!(trio.node(other).expect("it runs").metadata().changing().is_empty());
+    }
 }
 
 #[test]
