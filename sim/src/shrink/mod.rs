@@ -103,7 +103,7 @@ impl Shrunk {
         let told: Vec<&Line> = self.story.iter().filter(|line| line.kind.is_telling()).collect();
         let skipped = told.len().saturating_sub(STORY_LINES_MAX);
         let mut text = format!(
-            "# Why: {}: {}\n# Seen: {}; {operations} of {} operations and {blows} of {} faults are needed.\n",
+            "# Why: {}: {}\n# Seen: {}; {operations} of {} operations and {blows} of {} faults remain.\n",
             failure.check, failure.what, self.origin, from.0, from.1
         );
         if skipped > 0 {

@@ -12,7 +12,7 @@ from failover import ROOT
 from soak.network import HOST, reserve
 
 TIMEOUT = 120
-CONFIG = """global: {scrape_interval: 1s, evaluation_interval: 1s}
+CONFIG = """global: {scrape_interval: 3s, evaluation_interval: 1s}
 rule_files: [alerts.yml]
 scrape_configs:
   - job_name: sordini
@@ -25,7 +25,7 @@ class Prometheus:
         self.directory, self.address = directory, f"{HOST}:{reserve()}"
         directory.mkdir()
         rules = (ROOT / "package/alerts.yml").read_text()
-        (directory / "alerts.yml").write_text(re.sub(r"(?m)^( +for): .*", r"\1: 2s", rules))
+        (directory / "alerts.yml").write_text(re.sub(r"(?m)^( +for): .*", r"\1: 4s", rules))
         (directory / "prometheus.yml").write_text(CONFIG)
         self.watch([])
         with (directory / "log").open("wb") as log:
