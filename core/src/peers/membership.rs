@@ -1,7 +1,7 @@
 //! Peers come and go while the node runs. [`crate::admission`] decides which.
 
+use super::Peers;
 use super::frame::{Frame, Profile};
-use super::{Peer, Peers};
 use crate::base::ConnId;
 use crate::seam::{NetOp, PeerAddresses};
 use bytes::Bytes;
@@ -41,7 +41,7 @@ impl Peers {
             }
         }
         for node in nodes {
-            self.all.entry(*node).or_insert_with(Peer::default);
+            self.all.entry(*node).or_default();
         }
         self.book.is_changed |= self.book.addresses != addresses;
         self.book.addresses = addresses;

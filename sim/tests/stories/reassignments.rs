@@ -64,8 +64,7 @@ fn fill(trio: &mut Trio, topic: &'static str, records: usize) {
 /// Topics with 500 KB each, and their replicas.
 fn cluster(topics: &[(&'static str, &[i32])]) -> Trio {
     let (mut trio, cold) = (Trio::default(), super::cold());
-    let journal =
-        JournalConfig { bytes: 16 << 20, group_bytes_max: 128 << 10, ..cold.journal.clone() };
+    let journal = JournalConfig { bytes: 16 << 20, group_bytes_max: 128 << 10, ..cold.journal };
     trio.storage = Some(StorageConfig { journal, ..cold });
     trio.start(&[0, 1, 2]);
     for (name, replicas) in topics {
