@@ -24,7 +24,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
-from confluent_kafka import OFFSET_STORED, Consumer, KafkaException, Message, Producer
+from confluent_kafka import Consumer, KafkaException, Message, Producer, TopicPartition
 
 PROGRAM, DIR = os.path.abspath(sys.argv[1]), Path(sys.argv[2]).resolve()
 BACKUPS = int(sys.argv[3]) if len(sys.argv) > 3 else 2
@@ -156,18 +156,17 @@ def stage(cluster: Cluster, source: str, target: str, stop: threading.Event) -> 
         with contextlib.suppress(KafkaException):
             for record in records:
                 producer.produce(target, record.value(), record.value())
-            positions = consumer.position(consumer.assignment())
+            last = {record.partition(): record.offset() for record in records}
+            positions = [TopicPartition(source, index, at + 1) for index, at in last.items()]
             producer.send_offsets_to_transaction(positions, consumer.consumer_group_metadata())
             if next(turns) % 7:
                 producer.commit_transaction()
                 continue
             producer.flush()
         producer.abort_transaction()
-        partitions = consumer.assignment()
-        for partition in partitions:
-            partition.offset = OFFSET_STORED
-        consumer.unassign()
-        consumer.assign(partitions)
+        # Not by assigning again: librdkafka stalls if that OffsetFetch gets NOT_COORDINATOR.
+        for index, offset in {r.partition(): r.offset() for r in reversed(records)}.items():
+            consumer.seek(TopicPartition(source, index, offset))
     consumer.close()
 
 
