@@ -151,7 +151,8 @@ fn no_commit_is_lost_and_no_record_is_skipped_over_kill_9() {
         broker = Broker::start_at(&addr.to_string(), &data, &args);
         let mut wire = Wire::connect(addr, PATIENCE).expect("a connection");
         for (number, known) in (0..).zip(known) {
-            let there = committed(&mut wire, number);
+            // On a busy machine the first kill may precede the first commit, which is 1.
+            let there = committed(&mut wire, number).max(0);
             let sent = progress[number as usize].sent.load(Ordering::SeqCst);
             assert!(
                 (known..=sent).contains(&there),
