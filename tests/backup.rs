@@ -1,6 +1,7 @@
 //! `sordini backup` of a broker at work, and `sordini restore`.
 
 mod cluster;
+mod integrity;
 mod losses;
 
 use crate::broker::Broker;

@@ -131,6 +131,7 @@ fn files(dir: &Path, mut contents: Contents) -> KafkaLog {
             written_ms: written.map_or(0, |since| since.as_millis() as i64),
             next: Some(segment.next.0),
             unwritten: contents.unwritten.remove(&segment.base).unwrap_or_default(),
+            runs: Vec::new(),
         });
     }
     KafkaLog {

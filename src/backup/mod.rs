@@ -13,6 +13,7 @@
 pub mod cluster;
 mod directory;
 mod files;
+mod places;
 pub mod restore;
 mod rewind;
 
@@ -23,10 +24,11 @@ use crate::resting::{Resting, metadata_of};
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
 use files::{Copied, Copy};
+use places::Places;
 use sordini_broker::data_dir::{CHECKPOINT_REQUEST, read_journal};
 use sordini_log::checkpoint::{Checkpoint, SavedLog};
 use sordini_log::{GroupSeq, LogDir, LogId, SegmentName};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fs::{self, File, TryLockError};
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -39,8 +41,13 @@ const LOOK: Duration = Duration::from_millis(10);
 /// So often files may go while they are copied. Each time less is left to copy.
 const PASSES_MAX: u32 = 20;
 
+/// Unlike in other commands, `--broker` has no default: without it, `--data` applies.
+const BROKER_HELP: &str = "Back up over the network, through these bootstrap brokers, separated by \
+    commas. $SORDINI_BROKER replaces this option only if --command-config or -X is given";
+
 /// `sordini backup`
 #[derive(Args, Debug)]
+#[command(mut_arg("broker", |arg| arg.help(BROKER_HELP)))]
 pub struct BackupArgs {
     /// Backup directory: a new one, or a previous backup to update incrementally
     dir: PathBuf,
@@ -80,6 +87,7 @@ pub fn run(args: &BackupArgs) -> Result<()> {
     for log in &backup.checkpoint.logs {
         known.extend(log.segments.iter().map(|s| ((log.dir.log, s.name()), s.bytes)));
     }
+    let mut places = Places::new(&args.dir, &backup.checkpoint)?;
     let first = number(&args.data)?;
     let (mut copied, mut pass) = (0, 0);
     let checkpoint = loop {
@@ -87,7 +95,10 @@ pub fn run(args: &BackupArgs) -> Result<()> {
         let mut checkpoint = next_checkpoint(&args.data)?;
         refuse_strangers(&checkpoint, &backup, &args.dir)?;
         let sources: Vec<LogDir> = checkpoint.logs.iter().map(|log| log.dir.clone()).collect();
-        rename(&mut checkpoint, &backup.checkpoint);
+        let mut is_whole = true;
+        for log in &mut checkpoint.logs {
+            is_whole &= places.assign(log, &args.data, &mut known)? == Copied::Whole;
+        }
         let missing = |log: &SavedLog| -> u64 {
             let known = |name| known.get(&(log.dir.log, name)).copied().unwrap_or(0);
             log.segments.iter().map(|s| s.bytes.saturating_sub(known(s.name()))).sum()
@@ -101,7 +112,7 @@ pub fn run(args: &BackupArgs) -> Result<()> {
             size(bytes)
         );
         let mut progress = Progress::bytes(bytes);
-        let (mut is_whole, mut done) = (true, 0);
+        let mut done = 0;
         for (log, from) in checkpoint.logs.iter().zip(&sources).filter(|(log, _)| log.made) {
             let from = args.data.join(&*from.name);
             let copy = Copy { from: &from, to: &args.dir.join(&*log.dir.name), log };
@@ -223,36 +234,20 @@ fn next_checkpoint(data: &Path) -> Result<Checkpoint> {
     }
 }
 
-/// Names the directories of logs as in the backup. Where a topic was deleted and made again, the
-/// old one has the name there until it is gone.
-fn rename(checkpoint: &mut Checkpoint, backup: &Checkpoint) {
-    let own: BTreeMap<LogId, &LogDir> =
-        backup.logs.iter().map(|log| (log.dir.log, &log.dir)).collect();
-    let taken: BTreeSet<&str> = backup.logs.iter().map(|log| &*log.dir.name).collect();
-    for log in &mut checkpoint.logs {
-        let LogDir { name, log } = &mut log.dir;
-        match own.get(log) {
-            Some(dir) => *name = dir.name.clone(),
-            None if taken.contains(&**name) => *name = format!("{name}.{}", log.0).into(),
-            None => {}
-        }
-    }
-}
-
-/// Removes what the backup does not name.
+/// Removes what earlier and interrupted backups have left. Other files and directories stay.
 fn prune(dir: &Path, backup: &Checkpoint) -> Result<()> {
     let logs: BTreeMap<&str, &SavedLog> =
         backup.logs.iter().map(|log| (&*log.dir.name, log)).collect();
     for entry in fs::read_dir(dir)? {
-        let (entry, name) = entry.map(|entry| (entry.path(), entry.file_name()))?;
-        let name = name.to_string_lossy();
-        if !entry.is_dir() || ["journal", "checkpoint"].contains(&&*name) {
-            continue;
-        }
-        match logs.get(&*name) {
-            Some(log) => files::prune(&entry, log)?,
-            None => fs::remove_dir_all(&entry)
-                .with_context(|| format!("cannot remove {}", entry.display()))?,
+        let entry = entry?;
+        let (path, name) = (entry.path(), entry.file_name());
+        match logs.get(&*name.to_string_lossy()) {
+            Some(log) if path.is_dir() => files::prune(&path, log)?,
+            None if entry.file_type()?.is_dir() && files::is_log_dir(&path) => {
+                fs::remove_dir_all(&path)
+                    .with_context(|| format!("cannot remove {}", path.display()))?;
+            }
+            _ => {}
         }
     }
     Ok(())

@@ -12,7 +12,7 @@ use crate::import::kafka::{KafkaLog, Place, Source};
 use crate::import::log::Cut;
 use crate::import::metadata::{KafkaTopic, Replicas};
 use crate::import::report::names;
-use crate::import::settings::DRAINING;
+use crate::import::settings::NOT_CARRIED;
 use crate::import::{Order, TRANSACTION_TOPIC, TargetArgs, apply, new_id, take};
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
@@ -258,8 +258,11 @@ fn without_topics(old: &Metadata, id: String, notes: &mut Vec<String>) -> Result
     let is_address_book = |r: &Resource| r.kind == ResourceKind::Broker && r.name == "<peers>";
     for resource in resources.filter(|resource| !is_address_book(resource)) {
         for (key, value) in old.configs(resource).clone() {
-            if DRAINING.contains(&key.as_str()) {
-                notes.push(format!("the config {key} of node {} was skipped", resource.name));
+            if NOT_CARRIED.contains(&key.as_str()) {
+                notes.push(match resource.name.as_str() {
+                    "" => format!("the cluster-wide config {key} was skipped"),
+                    node => format!("the config {key} of node {node} was skipped"),
+                });
                 continue;
             }
             records.push(MetadataRecord::ConfigSet { resource: resource.clone(), key, value });
@@ -276,6 +279,13 @@ fn without_topics(old: &Metadata, id: String, notes: &mut Vec<String>) -> Result
             records.push(MetadataRecord::UserSet { name: name.clone(), hash, credential });
         }
     }
+    // The new logs get IDs that the source never had, so that its backups cannot mistake them.
+    let (topic, log) = (new_id()?, old.log_next());
+    records.extend([
+        MetadataRecord::TopicCreated { topic, name: "restore".into() },
+        MetadataRecord::PartitionCreated { topic, partition: 0, log, replicas: vec![NodeId(1)] },
+        MetadataRecord::TopicDeleted { topic },
+    ]);
     let mut metadata = Metadata::new();
     records.into_iter().try_for_each(|record| apply(&mut metadata, record))?;
     Ok(metadata)

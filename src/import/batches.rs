@@ -19,7 +19,7 @@ pub fn read(
     course: &Course,
     mut take: impl FnMut(&BatchView<'_>, &KafkaSegment) -> Result<ControlFlow<()>>,
 ) -> Result<Vec<String>> {
-    let mut reader = Reader { course, next: 0, damage: Vec::new() };
+    let mut reader = Reader { course, next: 0, due: None, damage: Vec::new() };
     let mut until = u64::MAX;
     let following = log.segments.iter().skip(1).map(|next| Some(next.base)).chain([None]);
     for (segment, following) in log.segments.iter().zip(following) {
@@ -41,6 +41,8 @@ struct Reader<'a> {
     course: &'a Course,
     /// The offset after the last intact batch.
     next: u64,
+    /// The offset at which the run of the previous batch goes on, unless damage hides it.
+    due: Option<u64>,
     damage: Vec<String>,
 }
 
@@ -74,7 +76,7 @@ impl Reader<'_> {
                         return Ok(self.damaged(from, &format!("from byte {place} on: {error}")));
                     }
                 };
-                if let Some(what) = self.wrong(&batch) {
+                if let Some(what) = self.wrong(&batch, from, place) {
                     let _ = self.damaged(from, &format!("the batch at byte {place}: {what}"));
                 } else if take(&batch, from)?.is_break() {
                     return Ok(ControlFlow::Break(batch.base_offset() as u64));
@@ -111,16 +113,28 @@ impl Reader<'_> {
         ControlFlow::Continue(())
     }
 
-    /// Why a batch cannot be taken.
-    fn wrong(&self, batch: &BatchView<'_>) -> Option<String> {
-        let (base, next, due) = (batch.base_offset(), batch.next_offset(), self.next);
-        match batch.check_crc() {
-            Err(error) => Some(error.to_string()),
-            Ok(()) if base < due as i64 || next <= base => {
-                Some(format!("got offsets {base} to {next}, expected {due}"))
-            }
-            Ok(()) => None,
+    /// Why the batch at byte `place` cannot be taken.
+    fn wrong(&mut self, batch: &BatchView<'_>, from: &KafkaSegment, place: u64) -> Option<String> {
+        let run = from.runs[..from.runs.partition_point(|run| run.position <= place)].last();
+        let previous = self.due.take();
+        let due = run.and_then(|run| if run.position == place { Some(run.base) } else { previous });
+        if let Err(error) = batch.check_crc() {
+            return Some(error.to_string());
         }
+        self.due = due.and_then(|due| due.checked_add_signed(batch.last_offset_delta() as i64 + 1));
+        let (base, epoch) = (batch.base_offset(), batch.partition_leader_epoch());
+        if let Some(due) = due.filter(|due| *due != base as u64) {
+            return Some(format!("got base offset {base}, expected {due}"));
+        }
+        if let Some(run) = run.filter(|run| run.epoch != epoch) {
+            return Some(format!("got leader epoch {epoch}, expected {}", run.epoch));
+        }
+        let next = batch.next_offset();
+        if base < self.next as i64 || next <= base {
+            return Some(format!("got offsets {base} to {next}, expected {}", self.next));
+        }
+        let end = from.next.filter(|end| next as u64 > *end)?;
+        Some(format!("got offsets {base} to {next}, but the file ends at offset {end}"))
     }
 }
 

@@ -7,6 +7,7 @@ use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
 use rustix::fs::{FlockOperation, fcntl_lock};
 use rustix::io::Errno;
+use serde::{Deserialize, Serialize};
 use sordini_core::metadata::{Metadata, TopicId};
 use sordini_wire::primitive::Uuid;
 use std::collections::{BTreeMap, BTreeSet};
@@ -34,6 +35,20 @@ pub struct KafkaSegment {
     pub next: Option<u64>,
     /// Bytes that a journal has and the file may lack, with their positions.
     pub unwritten: Vec<(u64, Bytes)>,
+    /// All its runs, in order; empty if they are not known.
+    pub runs: Vec<Run>,
+}
+
+/// Batches of one leader epoch without a gap between them. No CRC covers a batch's base offset or
+/// epoch, so these are verified against its run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Run {
+    /// The position of the first batch in its file.
+    pub position: u64,
+    /// Its base offset.
+    pub base: u64,
+    /// The leader epoch.
+    pub epoch: i32,
 }
 
 /// A partition's directory.

@@ -122,6 +122,8 @@ pub fn copy(job: &Job<'_>, data: &Path, ends: Option<&Ends>, course: &Course) ->
     copy.finish(copy.saved.end.0)?;
     let Move { segments, saved, producer_id, records, commits, dir: path, .. } = copy;
     super::incomplete::sync(&path)?;
+    // A log without segments has no offsets to read.
+    let start = if segments.is_empty() { saved.end.0 } else { start };
     let log = SavedLog {
         made: true,
         // What comes next begins a file of its own: nothing of Kafka's is ever written to again.

@@ -9,8 +9,8 @@ use anyhow::{Context, Result};
 use sordini_client::properties;
 use sordini_core::config::broker::BrokerConfig;
 use sordini_core::config::fate::Verdict;
-use sordini_core::config::group;
 use sordini_core::config::table::{self, Mode};
+use sordini_core::config::{group, throttle};
 use sordini_core::metadata::settings::Settings;
 use sordini_core::metadata::{Metadata, MetadataRecord, Resource, ResourceKind, is_internal};
 use sordini_core::seam::NodeId;
@@ -19,8 +19,18 @@ use std::path::Path;
 /// The topic config to which the controller grows a topic as nodes join.
 const REPLICATION_FACTOR: &str = "replication.factor";
 
-/// Broker configs that drain a node. The new cluster's nodes may have the same IDs.
-pub const DRAINING: [&str; 2] = ["broker.decommission", "cordoned.log.dirs"];
+/// Broker and topic configs that concern the old cluster's nodes and reassignments. In the new one
+/// they would drain nodes of the same IDs, admit hosts, or slow down the copying of replicas.
+pub const NOT_CARRIED: [&str; 8] = [
+    "broker.decommission",
+    "cordoned.log.dirs",
+    "peer.join.hosts",
+    throttle::MOVE_RATE,
+    throttle::LEADER_RATE,
+    throttle::FOLLOWER_RATE,
+    "leader.replication.throttled.replicas",
+    "follower.replication.throttled.replicas",
+];
 
 /// The valid keys of a broker's configuration file. Only [`BrokerConfig::given`] is set.
 pub fn read_config(file: Option<&Path>) -> Result<BrokerConfig> {
@@ -136,7 +146,7 @@ fn enter_broker(
     for (key, value) in settings {
         let is_static = table::given(key).is_some_and(|row| row.mode == Mode::ReadOnly);
         let fate = match BrokerConfig::judge(key, value) {
-            _ if DRAINING.contains(&key.as_str()) => "was skipped".to_owned(),
+            _ if NOT_CARRIED.contains(&key.as_str()) => "was skipped".to_owned(),
             Err(_) => "is not supported and was skipped".to_owned(),
             Ok(Verdict::Warned(why) | Verdict::Irrelevant(why)) => format!("was skipped: {why}"),
             Ok(_) if is_static => "was skipped: set it in the configuration file".to_owned(),
@@ -194,6 +204,9 @@ pub fn enter_topic(
     }
     for (key, value) in &settings {
         match table::topic(key).is_some_and(|row| row.parse(value).is_ok()) {
+            _ if NOT_CARRIED.contains(&key.as_str()) => {
+                notes.push(format!("{name}: {key}={value} was skipped"));
+            }
             true => set(metadata, &Resource::topic(name), key, value)?,
             false => notes.push(format!("{name}: {key}={value} is not supported and was skipped")),
         }

@@ -80,7 +80,7 @@ fn sorted(lines: &str) -> Vec<&str> {
     lines
 }
 
-fn partition_dir(backup: &Path, topic: &str) -> PathBuf {
+pub fn partition_dir(backup: &Path, topic: &str) -> PathBuf {
     let manifest = fs::read(backup.join("backup.json")).expect("read");
     let manifest: serde_json::Value = serde_json::from_slice(&manifest).expect("JSON");
     let log = manifest["logs"].as_array().expect("logs").iter().find(|log| log["topic"] == topic);

@@ -1,9 +1,10 @@
 //! Fetches the batches that a backup lacks from the partitions' leaders, and appends them to its
 //! files. Each worker holds one response at a time.
 
-use super::manifest::{Log, Part};
+use super::manifest::{Fingerprint, Log, Part};
 use super::nodes::{Again, Key, Nodes, is_transient, leaderless};
 use crate::import::incomplete::sync;
+use crate::import::kafka::Run;
 use crate::import::workers::{self, Course};
 use crate::output::Progress;
 use anyhow::{Context, Result, anyhow, ensure};
@@ -54,6 +55,9 @@ pub struct Copy {
     /// Set when the leader has rejected the epoch of the last batch. After a compaction that can
     /// happen to a correct copy too, so it is not asked again.
     has_diverged: bool,
+    /// Whether the previous backup's last batch has yet to be compared with the leader's. Epochs
+    /// cannot show every divergence, since a restored broker uses them again.
+    is_unproven: bool,
     /// The files that need a sync.
     dirty: BTreeSet<String>,
 }
@@ -61,7 +65,7 @@ pub struct Copy {
 impl Copy {
     /// Goes on from what a backup has.
     pub fn new(log: Log) -> Copy {
-        Copy { log, ..Copy::default() }
+        Copy { is_unproven: !log.parts.is_empty(), log, ..Copy::default() }
     }
 
     /// Forgets the records. Their files stay until the backup is complete.
@@ -74,12 +78,25 @@ impl Copy {
         self.is_outdated || self.is_confirmed && self.log.end >= self.target
     }
 
+    fn needs_proof(&self) -> bool {
+        self.is_unproven && !self.log.parts.is_empty()
+    }
+
     fn wanted(&self) -> FetchPartition {
+        if self.needs_proof() {
+            return FetchPartition {
+                partition: self.log.partition as i32,
+                fetch_offset: self.log.last_batch.base.max(self.log.start) as i64,
+                last_fetched_epoch: -1,
+                partition_max_bytes: self.log.last_batch.bytes as i32,
+                ..FetchPartition::default()
+            };
+        }
         let has_epoch = !self.log.parts.is_empty() && !self.has_diverged;
         FetchPartition {
             partition: self.log.partition as i32,
             fetch_offset: self.log.end as i64,
-            last_fetched_epoch: if has_epoch { self.log.batch_epoch } else { -1 },
+            last_fetched_epoch: if has_epoch { self.log.last_batch.epoch } else { -1 },
             partition_max_bytes: if self.log.end < self.target { FETCH_BYTES } else { 0 },
             ..FetchPartition::default()
         }
@@ -94,10 +111,24 @@ impl Copy {
         }
         let name = format!("{}-{}", self.log.topic, self.log.partition);
         check_code(data.error_code, None, || format!("back up {name}"))?;
-        self.is_confirmed = true;
         let records = data.records.as_ref().and_then(|records| records.contiguous());
         let records = records.unwrap_or_default();
+        if self.needs_proof() {
+            return self.prove(&records).with_context(|| format!("cannot back up {name}"));
+        }
+        (self.is_confirmed, self.is_unproven) = (true, false);
         self.append(&records, place).with_context(|| format!("cannot back up {name}"))
+    }
+
+    /// Starts again unless the leader has the backup's last batch.
+    fn prove(&mut self, records: &Bytes) -> Result<()> {
+        // A full response has no room for it; the next request asks again.
+        let Some(placed) = walk(records).next().transpose()? else { return Ok(()) };
+        self.is_unproven = false;
+        if Fingerprint::of(&placed.batch) != self.log.last_batch {
+            self.reset();
+        }
+        Ok(())
     }
 
     fn append(&mut self, records: &Bytes, place: Destination<'_>) -> Result<()> {
@@ -127,7 +158,7 @@ impl Copy {
                 let (from, first) =
                     kept.map_or((position, base), |(from, first, _, _)| (from, first));
                 kept = Some((from, first, after, next));
-                self.log.batch_epoch = batch.partition_leader_epoch();
+                self.log.last_batch = Fingerprint::of(&batch);
             }
             end = next;
         }
@@ -145,7 +176,8 @@ impl Copy {
         if self.log.parts.last().is_none_or(is_full) {
             fs::create_dir_all(&dir).with_context(|| format!("create {}", dir.display()))?;
             let generation = place.generation;
-            self.log.parts.push(Part { base, generation, next, bytes: 0, written_ms: 0 });
+            let runs = Vec::new();
+            self.log.parts.push(Part { base, generation, next, bytes: 0, written_ms: 0, runs });
         }
         let part = self.log.parts.last_mut().expect("one was pushed if there was none");
         let path = dir.join(part.name());
@@ -156,7 +188,15 @@ impl Copy {
             // This starts the write-back, so that the disk works while the next response arrives.
             let _ = fadvise(&file, part.bytes, None, Advice::DontNeed);
         }
-        (part.next, part.written_ms) = (next, now_ms());
+        for placed in walk(bytes) {
+            let (position, batch) = placed.map(|placed| (placed.position, placed.batch))?;
+            let (base, epoch) = (batch.base_offset() as u64, batch.partition_leader_epoch());
+            if part.runs.last().is_none_or(|run| run.epoch != epoch || part.next != base) {
+                part.runs.push(Run { position: part.bytes + position as u64, base, epoch });
+            }
+            part.next = batch.next_offset() as u64;
+        }
+        part.written_ms = now_ms();
         part.bytes += bytes.len() as u64;
         self.written += bytes.len() as u64;
         self.dirty.insert(part.name());
@@ -255,10 +295,12 @@ fn fetch(
             for data in &topic.partitions {
                 let key = (topic.topic_id.into(), data.partition_index as u32);
                 let Some(copy) = share.get_mut(&key) else { continue };
+                let needed_proof = copy.needs_proof();
                 let (before, taken) = (copy.log.end, copy.take(data, place));
                 course.done.fetch_add(copy.log.end.saturating_sub(before), Relaxed);
                 let is_over = copy.is_done() || taken.is_err();
                 has_advanced |= is_over || copy.log.end != before;
+                has_advanced |= needed_proof != copy.needs_proof();
                 if is_over {
                     share.remove(&key);
                 }

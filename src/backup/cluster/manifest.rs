@@ -9,15 +9,16 @@
 //! A run only appends behind the lengths in the manifest, or writes files of its own generation. So
 //! the previous backup stays whole until the new one is.
 
+use crate::backup::files::segment_of;
 use crate::import::incomplete::sync;
-use crate::import::kafka::{KafkaLog, KafkaSegment};
+use crate::import::kafka::{KafkaLog, KafkaSegment, Run};
 use crate::import::report::names;
 use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use sordini_core::metadata::{Metadata, TopicId};
 use sordini_disk::BACKUP_MANIFEST;
-use sordini_wire::batch::Batch;
+use sordini_wire::batch::{Batch, BatchView};
 use sordini_wire::primitive::Uuid;
 use std::collections::BTreeMap;
 use std::fs::{self, File, TryLockError};
@@ -31,6 +32,8 @@ const FORMAT: u32 = 1;
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Manifest {
     format: u32,
+    /// The CRC-32 of the compact JSON with 0 in this field.
+    crc: u32,
     /// The number of completed backups.
     pub generation: u64,
     /// The cluster.
@@ -56,12 +59,33 @@ pub struct Log {
     pub end: u64,
     /// The partition's leader epoch.
     pub leader_epoch: i32,
-    /// The leader epoch of the last batch.
-    pub batch_epoch: i32,
+    /// The last batch, if there are any files.
+    pub last_batch: Fingerprint,
     /// How far the partition was compacted.
     pub compacted_through: u64,
     /// Its files, oldest first.
     pub parts: Vec<Part>,
+}
+
+/// What tells a batch from the one that another history has at the same offset.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Fingerprint {
+    /// Its base offset.
+    pub base: u64,
+    /// Its leader epoch.
+    pub epoch: i32,
+    /// Its size.
+    pub bytes: u32,
+    /// Its CRC, which covers its records, timestamps and producer.
+    pub crc: u32,
+}
+
+impl Fingerprint {
+    /// That of a batch.
+    pub fn of(batch: &BatchView<'_>) -> Fingerprint {
+        let (base, epoch) = (batch.base_offset() as u64, batch.partition_leader_epoch());
+        Fingerprint { base, epoch, bytes: batch.size() as u32, crc: batch.crc() }
+    }
 }
 
 /// A file of batches.
@@ -77,6 +101,8 @@ pub struct Part {
     pub bytes: u64,
     /// When it was last written, ms.
     pub written_ms: i64,
+    /// The offsets and leader epochs of its batches.
+    pub runs: Vec<Run>,
 }
 
 /// The cluster's metadata.
@@ -135,6 +161,7 @@ impl Log {
             written_ms: part.written_ms,
             next: Some(part.next),
             unwritten: Vec::new(),
+            runs: part.runs.clone(),
         };
         KafkaLog {
             start: self.start,
@@ -216,9 +243,20 @@ impl Manifest {
              wrote it",
             dir.display()
         );
-        let manifest: Manifest = serde_json::from_slice(&bytes).with_context(named)?;
+        let mut manifest: Manifest = serde_json::from_slice(&bytes).with_context(named)?;
+        ensure!(
+            std::mem::take(&mut manifest.crc) == manifest.checksum()?,
+            "{} is damaged or was edited: its checksum is wrong. Use another copy of the backup, \
+             or back up to a new directory",
+            path.display()
+        );
         manifest.logs.iter().try_for_each(|log| log.id().map(drop))?;
         Ok(manifest)
+    }
+
+    /// In memory, `crc` is always 0.
+    fn checksum(&self) -> Result<u32> {
+        Ok(crc32fast::hash(&serde_json::to_vec(self)?))
     }
 
     fn snapshot_name(&self) -> String {
@@ -241,7 +279,8 @@ impl Manifest {
 
     fn write(&self, dir: &Path) -> Result<()> {
         let next = dir.join(".backup.json-new");
-        write_synced(&next, &serde_json::to_vec_pretty(self)?)?;
+        let sealed = Manifest { crc: self.checksum()?, ..self.clone() };
+        write_synced(&next, &serde_json::to_vec_pretty(&sealed)?)?;
         fs::rename(&next, dir.join(BACKUP_MANIFEST))?;
         sync(dir)
     }
@@ -253,12 +292,16 @@ impl Manifest {
             let (path, name) = entry.map(|entry| (entry.path(), entry.file_name()))?;
             let name = name.to_string_lossy();
             let place = name.rsplit_once('-').filter(|(_, index)| index.parse::<u32>().is_ok());
+            let generation = name.strip_prefix("metadata-").and_then(|n| n.strip_suffix(".log"));
             let removed = match logs.get(&path) {
                 Some(log) => prune_parts(&path, log),
                 None if place.is_some_and(|(id, _)| id.parse::<Uuid>().is_ok()) => {
                     fs::remove_dir_all(&path)
                 }
-                None if name.starts_with("metadata-") && name != self.snapshot_name() => {
+                None if generation
+                    .and_then(|g| g.parse().ok())
+                    .is_some_and(|g: u64| g != self.generation) =>
+                {
                     fs::remove_file(&path)
                 }
                 None => Ok(()),
@@ -273,13 +316,13 @@ fn prune_parts(dir: &Path, log: &Log) -> std::io::Result<()> {
     let lengths: BTreeMap<PathBuf, u64> =
         log.parts.iter().map(|part| (dir.join(part.name()), part.bytes)).collect();
     for entry in fs::read_dir(dir)? {
-        let path = entry?.path();
+        let (path, name) = entry.map(|entry| (entry.path(), entry.file_name()))?;
         match lengths.get(&path) {
             Some(bytes) if path.metadata()?.len() > *bytes => {
                 File::options().write(true).open(&path)?.set_len(*bytes)?;
             }
-            Some(_) => {}
-            None => fs::remove_file(&path)?,
+            None if name.to_str().and_then(segment_of).is_some() => fs::remove_file(&path)?,
+            _ => {}
         }
     }
     Ok(())

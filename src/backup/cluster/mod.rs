@@ -123,7 +123,8 @@ fn aim(copies: &mut BTreeMap<Key, Copy>, cut: &Cut, is_first: bool) {
         let continues = (start..=*end).contains(&copy.log.end) && start >= copy.log.start;
         copy.log.start = start;
         copy.log.parts.retain(|part| part.next > start);
-        if is_compacted || !continues {
+        // Without a batch, nothing shows that the leader's log is the one that was copied.
+        if is_compacted || !continues || is_first && copy.log.parts.is_empty() {
             copy.reset();
         }
         if is_first || copy.log.parts.is_empty() {
