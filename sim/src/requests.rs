@@ -34,6 +34,7 @@ const ONE_TOPIC: &str = "the clients of a load share one topic";
 const ONE_NODE: &str = "the broker decides about replicas";
 const FOR_BROKERS: &str = "only brokers and administrators ask so";
 const NO_SECURITY: &str = "everybody may do everything here; the load rights looks at the rest";
+const NO_TOKENS: &str = "delegation tokens are not supported, so every request is rejected";
 const WORDS: &str = "words for people";
 const TESTED_BESIDE: &str = "recorded answers of Kafka test it";
 
@@ -264,6 +265,27 @@ pub const REQUESTS: &[Request] = &[
         api: "CreatePartitions",
         varied: &[("topics", "topics topics.name topics.count timeout_ms validate_only")],
         fixed: &[(ONE_NODE, "topics.assignments topics.assignments.broker_ids")],
+    },
+    Request {
+        api: "CreateDelegationToken",
+        varied: &[],
+        fixed: &[(NO_TOKENS, "owner_principal_type owner_principal_name max_lifetime_ms renewers \
+                              renewers.principal_type renewers.principal_name")],
+    },
+    Request {
+        api: "RenewDelegationToken",
+        varied: &[],
+        fixed: &[(NO_TOKENS, "hmac renew_period_ms")],
+    },
+    Request {
+        api: "ExpireDelegationToken",
+        varied: &[],
+        fixed: &[(NO_TOKENS, "hmac expiry_time_period_ms")],
+    },
+    Request {
+        api: "DescribeDelegationToken",
+        varied: &[],
+        fixed: &[(NO_TOKENS, "owners owners.principal_type owners.principal_name")],
     },
     Request { api: "DeleteGroups", varied: &[], fixed: &[(TESTED_BESIDE, "groups_names")] },
     Request { api: "ElectLeaders", varied: &[], fixed: &[(ONE_ELECTION, "election_type topic_partitions topic_partitions.topic topic_partitions.partitions timeout_ms")] },

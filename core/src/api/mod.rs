@@ -1,7 +1,8 @@
 //! The APIs, one row and one file each: bytes of a request in, an answer or a parked answer out.
 //!
 //! A file here is thin: it checks, calls the node and shapes the answer. Only this folder turns domain errors into
-//! Kafka's error codes. What [`TABLE`] lists is what ApiVersions advertises, and all of it works.
+//! Kafka's error codes. What [`TABLE`] lists is what ApiVersions advertises. All of it works,
+//! but the delegation token APIs only reject requests, as in Kafka's default configuration.
 
 pub mod add_offsets_to_txn;
 pub mod add_partitions_to_txn;
@@ -14,6 +15,7 @@ pub mod api_versions;
 pub mod consumer_group_describe;
 pub mod consumer_group_heartbeat;
 pub mod create_acls;
+pub mod create_delegation_token;
 pub mod create_partitions;
 pub mod create_topics;
 pub mod delete_acls;
@@ -24,6 +26,7 @@ pub mod describe_acls;
 pub mod describe_client_quotas;
 pub mod describe_cluster;
 pub mod describe_configs;
+pub mod describe_delegation_token;
 pub mod describe_groups;
 pub mod describe_log_dirs;
 pub mod describe_producers;
@@ -33,6 +36,7 @@ pub mod describe_transactions;
 pub mod describe_user_scram_credentials;
 pub mod elect_leaders;
 pub mod end_txn;
+pub mod expire_delegation_token;
 pub mod fetch;
 pub mod find_coordinator;
 pub mod heartbeat;
@@ -52,6 +56,7 @@ pub mod offset_fetch;
 pub mod offset_for_leader_epoch;
 pub mod produce;
 pub mod refusal;
+pub mod renew_delegation_token;
 pub mod sasl_authenticate;
 pub mod sasl_handshake;
 pub mod sync_group;
@@ -287,6 +292,14 @@ pub const TABLE: &[Row] = rows! {
         => decoded sasl_authenticate::handle;
     37 "CreatePartitions" 0..=3, 0..=3, [Alter Topic]
         => changed_in_time create_partitions::answer, |r| r.timeout_ms;
+    38 "CreateDelegationToken" 1..=3, 1..=3, [CreateTokens User]
+        => decoded create_delegation_token::handle;
+    39 "RenewDelegationToken" 1..=2, 1..=2, []
+        => decoded renew_delegation_token::handle;
+    40 "ExpireDelegationToken" 1..=2, 1..=2, []
+        => decoded expire_delegation_token::handle;
+    41 "DescribeDelegationToken" 1..=3, 1..=3, []
+        => decoded describe_delegation_token::handle;
     42 "DeleteGroups" 0..=3, 0..=3, [Delete Group]
         => decoded delete_groups::handle;
     43 "ElectLeaders" 0..=2, 0..=2, [Alter Cluster]

@@ -1,11 +1,28 @@
 //! Domain errors of the admin APIs and of groups as Kafka's error codes: one table for each.
 
 use crate::acl::{Operation, Rights};
+use crate::auth::Principal;
 use crate::metadata::draft::Admin;
 use crate::metadata::settings::AlterError;
 use crate::metadata::topics::{NameError, TopicError};
+use crate::node::{Node, TurnContext};
 use sordini_wire::error::ErrorCode;
 use sordini_wire::primitive::Str;
+
+/// Why a delegation token request fails. Kafka first rejects clients that have authenticated with
+/// neither SASL nor a certificate, and then finds that tokens are disabled.
+pub fn token_error(node: &Node, ctx: &TurnContext<'_>) -> ErrorCode {
+    let has_sasl = node.config().sasl(ctx.request.listener).is_some();
+    match has_sasl || ctx.request.principal != Principal::default() {
+        true => ErrorCode::DELEGATION_TOKEN_AUTH_DISABLED,
+        false => ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED,
+    }
+}
+
+/// The timestamps in a rejection: Kafka's controller leaves them 0, and its broker sets -1.
+pub fn token_timestamp(code: ErrorCode) -> i64 {
+    if code == ErrorCode::DELEGATION_TOKEN_AUTH_DISABLED { 0 } else { -1 }
+}
 
 /// What a request is told when it does not get what it wants.
 #[derive(Clone, Debug, PartialEq, Eq)]

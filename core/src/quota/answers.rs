@@ -1,7 +1,8 @@
 //! What answers say of quotas: `throttle_time_ms`, how long a client is held back.
 //!
 //! It is known only when an answer leaves, which is a frame by then. Nearly always the field is the
-//! first of the message: its place follows from the table of the fields.
+//! first of the message: its place follows from the table of the fields. In the responses about
+//! delegation tokens it is the last.
 
 use crate::seam::{Body, Part};
 use bytes::{Bytes, BytesMut};
@@ -36,10 +37,31 @@ fn place(key: i16, version: i16) -> Option<usize> {
     None
 }
 
+/// How far before the end of the frame the field begins, if nothing of variable size follows it.
+fn place_from_end(key: i16, version: i16) -> Option<usize> {
+    let message = MESSAGES.iter().find(|m| m.api_key == key && m.name.ends_with("Response"))?;
+    let fields = message.schema.fields;
+    let last = fields.last()?;
+    let is_last = last.name == "throttle_time_ms" && last.versions.has(version);
+    let has_tags = fields.iter().any(|field| field.tag.is_some());
+    // A flexible message ends with its count of tagged fields, 0.
+    (is_last && !has_tags).then_some(4 + usize::from(version >= message.flexible))
+}
+
+/// The part of a response that has the field, and where it begins there.
+fn locate(key: i16, version: i16, answer: &Body) -> Option<(usize, usize)> {
+    if let Some(at) = place(key, version) {
+        return Some((0, at));
+    }
+    let Part::Memory(last) = answer.parts.last()? else { return None };
+    Some((answer.parts.len() - 1, last.len().checked_sub(place_from_end(key, version)?)?))
+}
+
 /// How long an answer tells its client that it is held back, in ms.
 pub fn told(key: i16, version: i16, answer: &Body) -> i32 {
-    let Some(Part::Memory(first)) = answer.parts.first() else { return 0 };
-    let field = place(key, version).and_then(|at| first.get(at..)?.first_chunk());
+    let Some((part, at)) = locate(key, version, answer) else { return 0 };
+    let Some(Part::Memory(part)) = answer.parts.get(part) else { return 0 };
+    let field = part.get(at..).and_then(<[u8]>::first_chunk);
     field.map_or(0, |field| i32::from_be_bytes(*field))
 }
 
@@ -52,10 +74,13 @@ pub fn tell(key: i16, version: i16, answer: &mut Body, ms: i32) {
         }
         return;
     }
-    let Some(at) = place(key, version).filter(|at| at + 4 <= first.len()) else { return };
-    let mut bytes = BytesMut::from(std::mem::take(first));
-    bytes[at..at + 4].copy_from_slice(&ms.to_be_bytes());
-    *first = bytes.freeze();
+    let Some((part, at)) = locate(key, version, answer) else { return };
+    let Some(Part::Memory(part)) = answer.parts.get_mut(part) else { return };
+    if at + 4 <= part.len() {
+        let mut bytes = BytesMut::from(std::mem::take(part));
+        bytes[at..at + 4].copy_from_slice(&ms.to_be_bytes());
+        *part = bytes.freeze();
+    }
 }
 
 /// The answer to a Produce, which ends with the field.
@@ -77,6 +102,7 @@ mod tests {
     use crate::base::{Call, ConnId, RequestId};
     use crate::response::Response;
     use sordini_wire::message::api_versions::ApiVersionsResponse;
+    use sordini_wire::message::create_delegation_token::CreateDelegationTokenResponse;
     use sordini_wire::message::metadata::MetadataResponse;
     use sordini_wire::message::offset_delete::OffsetDeleteResponse;
     use sordini_wire::message::produce::TopicProduceResponse;
@@ -91,7 +117,8 @@ mod tests {
                 let has = fields.any(|f| f.name == "throttle_time_ms" && f.versions.has(version));
                 // The one ends with it, and nobody is held back before he knows the other.
                 let others = [ProduceResponse::API_KEY, ApiVersionsResponse::API_KEY];
-                let is_found = place(row.key, version).is_some();
+                let is_found =
+                    place(row.key, version).or(place_from_end(row.key, version)).is_some();
                 assert_eq!(is_found, has && !others.contains(&row.key), "{name} v{version}");
             }
         }
@@ -115,6 +142,9 @@ mod tests {
         let topic = TopicProduceResponse { name: "a".into(), ..Default::default() };
         let produced = ProduceResponse { responses: vec![topic], ..Default::default() };
         check(&produced, |m| &mut m.throttle_time_ms);
+        let principal_name = "a".repeat(30_000).into();
+        let token = CreateDelegationTokenResponse { principal_name, ..Default::default() };
+        check(&token, |m| &mut m.throttle_time_ms);
         check(&MetadataResponse::default(), |m| &mut m.throttle_time_ms);
         check(&OffsetDeleteResponse::default(), |m| &mut m.throttle_time_ms);
     }

@@ -26,6 +26,7 @@ use sordini_wire::message::api_versions::ApiVersionsResponse;
 use sordini_wire::message::consumer_group_describe::ConsumerGroupDescribeResponse;
 use sordini_wire::message::consumer_group_heartbeat::ConsumerGroupHeartbeatResponse;
 use sordini_wire::message::create_acls::CreateAclsResponse;
+use sordini_wire::message::create_delegation_token::CreateDelegationTokenResponse;
 use sordini_wire::message::create_partitions::CreatePartitionsResponse;
 use sordini_wire::message::create_topics::CreateTopicsResponse;
 use sordini_wire::message::delete_acls::DeleteAclsResponse;
@@ -36,6 +37,7 @@ use sordini_wire::message::describe_acls::DescribeAclsResponse;
 use sordini_wire::message::describe_client_quotas::DescribeClientQuotasResponse;
 use sordini_wire::message::describe_cluster::DescribeClusterResponse;
 use sordini_wire::message::describe_configs::DescribeConfigsResponse;
+use sordini_wire::message::describe_delegation_token::DescribeDelegationTokenResponse;
 use sordini_wire::message::describe_groups::DescribeGroupsResponse;
 use sordini_wire::message::describe_log_dirs::DescribeLogDirsResponse;
 use sordini_wire::message::describe_producers::DescribeProducersResponse;
@@ -45,6 +47,7 @@ use sordini_wire::message::describe_transactions::DescribeTransactionsResponse;
 use sordini_wire::message::describe_user_scram_credentials::DescribeUserScramCredentialsResponse;
 use sordini_wire::message::elect_leaders::ElectLeadersResponse;
 use sordini_wire::message::end_txn::EndTxnResponse;
+use sordini_wire::message::expire_delegation_token::ExpireDelegationTokenResponse;
 use sordini_wire::message::fetch::FetchResponse;
 use sordini_wire::message::find_coordinator::FindCoordinatorResponse;
 use sordini_wire::message::heartbeat::HeartbeatResponse;
@@ -63,6 +66,7 @@ use sordini_wire::message::offset_delete::OffsetDeleteResponse;
 use sordini_wire::message::offset_fetch::OffsetFetchResponse;
 use sordini_wire::message::offset_for_leader_epoch::OffsetForLeaderEpochResponse;
 use sordini_wire::message::produce::ProduceResponse;
+use sordini_wire::message::renew_delegation_token::RenewDelegationTokenResponse;
 use sordini_wire::message::sasl_authenticate::SaslAuthenticateResponse;
 use sordini_wire::message::sasl_handshake::SaslHandshakeResponse;
 use sordini_wire::message::sync_group::SyncGroupResponse;
@@ -122,6 +126,8 @@ macro_rules! responses {
             FindCoordinator(Box<FindCoordinatorResponse>),
             /// The same.
             JoinGroup(Box<JoinGroupResponse>),
+            /// The same.
+            CreateDelegationToken(Box<CreateDelegationTokenResponse>),
         }
 
         $(impl From<$type> for Response {
@@ -138,6 +144,7 @@ macro_rules! responses {
                     Response::Fetch(response, files) => encode(call, response, files),
                     Response::FindCoordinator(response) => encode(call, &**response, &[]),
                     Response::JoinGroup(response) => encode(call, &**response, &[]),
+                    Response::CreateDelegationToken(response) => encode(call, &**response, &[]),
                 }
             }
 
@@ -147,6 +154,9 @@ macro_rules! responses {
                     Response::Fetch(response, _) => errors::visit(call, response, errors),
                     Response::FindCoordinator(response) => errors::visit(call, &**response, errors),
                     Response::JoinGroup(response) => errors::visit(call, &**response, errors),
+                    Response::CreateDelegationToken(response) => {
+                        errors::visit(call, &**response, errors)
+                    }
                 }
             }
 
@@ -247,6 +257,9 @@ responses! {
     DescribeQuorum(DescribeQuorumResponse);
     UnregisterBroker(UnregisterBrokerResponse);
     AlterReplicaLogDirs(AlterReplicaLogDirsResponse);
+    RenewDelegationToken(RenewDelegationTokenResponse);
+    ExpireDelegationToken(ExpireDelegationTokenResponse);
+    DescribeDelegationToken(DescribeDelegationTokenResponse);
     ListConfigResources(ListConfigResourcesResponse);
     UpdateFeatures(UpdateFeaturesResponse) late |a, why| {
         (a.error_code, a.error_message) = (why.code(ErrorCode::NOT_CONTROLLER), None);
@@ -293,6 +306,12 @@ impl From<FindCoordinatorResponse> for Response {
 impl From<JoinGroupResponse> for Response {
     fn from(response: JoinGroupResponse) -> Response {
         Response::JoinGroup(Box::new(response))
+    }
+}
+
+impl From<CreateDelegationTokenResponse> for Response {
+    fn from(response: CreateDelegationTokenResponse) -> Response {
+        Response::CreateDelegationToken(Box::new(response))
     }
 }
 

@@ -11,6 +11,7 @@ mod report;
 mod rights;
 mod sequences;
 mod settings;
+mod tokens;
 mod work;
 
 use super::Shard;

@@ -1,6 +1,6 @@
 //! What clients say in confidence, kept out of a recording.
 //!
-//! Passwords, proofs and tokens are in requests of two APIs, and in the bare frames of old clients.
+//! Passwords, proofs and tokens are in requests of four APIs, and in old clients' bare frames.
 //! The machine gets such a frame in a piece of its own, and the recording gets it with zeros in
 //! their place. Whatever else clients say passes as it came. Of a peer's frames, only a forwarded
 //! request can have a secret.
@@ -10,7 +10,10 @@ use crate::base::{ConnId, RequestId};
 use crate::peers::frame::{self, Frame};
 use bytes::{Bytes, BytesMut};
 use smallvec::SmallVec;
+use sordini_wire::message::Message;
 use sordini_wire::message::alter_user_scram_credentials::AlterUserScramCredentialsRequest;
+use sordini_wire::message::expire_delegation_token::ExpireDelegationTokenRequest;
+use sordini_wire::message::renew_delegation_token::RenewDelegationTokenRequest;
 use sordini_wire::message::sasl_authenticate::SaslAuthenticateRequest;
 
 /// What the next frame of a connection is.
@@ -146,7 +149,13 @@ fn confided(head: &[u8], held: &mut BytesMut, sender: Sender) -> Piece {
 }
 
 fn has_secrets(key: i16) -> bool {
-    key == sasl_authenticate::KEY || key == alter_user_scram_credentials::KEY
+    matches!(
+        key,
+        sasl_authenticate::KEY
+            | alter_user_scram_credentials::KEY
+            | RenewDelegationTokenRequest::API_KEY
+            | ExpireDelegationTokenRequest::API_KEY
+    )
 }
 
 /// The secrets of the request that a peer has forwarded in this frame.
@@ -161,7 +170,14 @@ fn forwarded_secrets(frame: &Bytes) -> Option<Vec<Bytes>> {
 /// What a request says in confidence: slices of it.
 fn secrets(frame: &Bytes) -> Option<Vec<Bytes>> {
     let id = RequestId { conn: ConnId(0), seq: 0 };
-    if api::peek(frame).ok()?.key == sasl_authenticate::KEY {
+    let key = api::peek(frame).ok()?.key;
+    if key == RenewDelegationTokenRequest::API_KEY {
+        return Some(vec![api::read::<RenewDelegationTokenRequest>(id, frame).ok()?.1.hmac]);
+    }
+    if key == ExpireDelegationTokenRequest::API_KEY {
+        return Some(vec![api::read::<ExpireDelegationTokenRequest>(id, frame).ok()?.1.hmac]);
+    }
+    if key == sasl_authenticate::KEY {
         let (_, request) = api::read::<SaslAuthenticateRequest>(id, frame).ok()?;
         return Some(vec![request.auth_bytes]);
     }
@@ -219,6 +235,23 @@ mod tests {
     fn a_password_that_a_user_is_given_is_hidden_and_its_user_is_not() {
         let (sent, shown) = (set_password(b"12345"), set_password(&[0; 5]));
         assert_eq!(sifted(&sent, 7, 0), (sent, shown));
+    }
+
+    #[test]
+    fn the_hmac_of_a_delegation_token_is_hidden() {
+        for key in [39, 40] {
+            let request = |hmac: &[u8; 5]| {
+                // Correlation id, no client id, the HMAC, a period.
+                let mut frame =
+                    frame(key, &[&[0, 0, 0, 7, 255, 255, 0, 0, 0, 5][..], hmac, &[1; 8]].concat());
+                frame[7] = 1; // the version
+                frame
+            };
+            let (sent, shown) = (request(b"12345"), request(&[0; 5]));
+            for size in 1..=sent.len() {
+                assert_eq!(sifted(&sent, size, 0), (sent.clone(), shown.clone()), "{key} {size}");
+            }
+        }
     }
 
     fn set_password(password: &[u8; 5]) -> Vec<u8> {

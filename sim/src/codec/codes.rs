@@ -81,6 +81,11 @@ const LEGAL: &[(i16, &[i16])] = &[
     (35, &[3, 31, 42, 56, 57]),
     // CreatePartitions.
     (37, &[3, 7, 17, 29, 37, 38, 39, 41, 42, 44, 56, 89]),
+    // The delegation token APIs. An owner without a type is -1, as in Kafka.
+    (38, &[-1, 61, 64, 65, 67]),
+    (39, &[61, 64]),
+    (40, &[61, 64]),
+    (41, &[61, 64]),
     // DeleteGroups.
     (42, &[14, 15, 16, 24, 30, 68, 69]),
     // ElectLeaders.

@@ -88,6 +88,8 @@ impl<'a> Ordinary<'a> {
                 _ => return own(&actor.group),
             },
             (_, "principal" | "principal_filter") => &["User:ANONYMOUS", "User:alice", "User:*"],
+            (_, "principal_type" | "owner_principal_type") => &["User"],
+            (_, "principal_name" | "owner_principal_name") => &["alice", "bob"],
             (_, "host" | "host_filter") => &["*"],
             (_, "entity_type") => &["user", "client-id", "ip"],
             (_, "entity_name" | "r#match") => &["alice", "idle", "10.0.0.1"],

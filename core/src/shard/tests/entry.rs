@@ -22,7 +22,7 @@ const FAILED: i16 = 58;
 const ILLEGAL_STATE: i16 = 34;
 
 /// A broker that asks everybody, and knows alice in the configuration. `CONN` is open.
-fn asking(more: &[(&str, &str)]) -> Rig {
+pub(super) fn asking(more: &[(&str, &str)]) -> Rig {
     let line = "a.Module required user_alice=\"wonder\";";
     let keys = [
         ("listeners", "SASL_PLAINTEXT://:1"),
@@ -62,7 +62,7 @@ fn token_of(token: &str) -> SaslAuthenticateRequest {
 }
 
 /// Proves a password; the code of the last answer.
-fn prove(rig: &mut Rig, user: &str, password: &str) -> Option<i16> {
+pub(super) fn prove(rig: &mut Rig, user: &str, password: &str) -> Option<i16> {
     assert_eq!(rig.choose("SCRAM-SHA-256", 1).error_code, 0);
     let client = Client::new(Hash::Sha256, user, password, "nonce");
     let challenge = rig.say(&client.greeting());

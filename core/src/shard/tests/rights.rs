@@ -26,6 +26,7 @@ use sordini_wire::message::alter_user_scram_credentials::{
 use sordini_wire::message::consumer_group_describe::ConsumerGroupDescribeRequest;
 use sordini_wire::message::consumer_group_heartbeat::*;
 use sordini_wire::message::create_acls::{AclCreation, CreateAclsRequest, CreateAclsResponse};
+use sordini_wire::message::create_delegation_token::CreateDelegationTokenRequest;
 use sordini_wire::message::create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic};
 use sordini_wire::message::delete_acls::{DeleteAclsFilter, DeleteAclsRequest};
 use sordini_wire::message::delete_groups::DeleteGroupsRequest;
@@ -152,12 +153,12 @@ fn grant(rig: &mut Rig, denied: &[(Operation, Kind)]) {
         permission_type,
         ..Default::default()
     };
-    let kinds = [Kind::Topic, Kind::Group, Kind::Cluster, Kind::TransactionalId];
+    let kinds = [Kind::Topic, Kind::Group, Kind::Cluster, Kind::TransactionalId, Kind::User];
     let allowed = kinds.iter().map(|kind| acl(Operation::Every, *kind, 3));
     let denied = denied.iter().map(|(operation, kind)| acl(*operation, *kind, 2));
     let creations = allowed.chain(denied).collect();
     let request = CreateAclsRequest { creations, ..Default::default() };
-    let answer: CreateAclsResponse = rig.ask(&request, 2);
+    let answer: CreateAclsResponse = rig.ask(&request, 3);
     assert!(answer.results.iter().all(|result| result.error_code == 0), "{answer:?}");
 }
 
@@ -259,7 +260,7 @@ fn refused(row: &Row, asked: &Asked, denied: &[(Operation, Kind)], case: &str) {
 
 fn served(row: &Row, asked: &Asked, case: &str) {
     let (seen, answer) = send(&mut broker(&[]), row, asked);
-    let denials = [29, 30, 31, 53, 54];
+    let denials = [29, 30, 31, 53, 54, 65];
     assert!(!seen.codes.iter().any(|code| denials.contains(code)), "{case}, with all: {seen:?}");
     match asked.told {
         Told::Nothing(name) => assert!(contains(&answer, name), "{case}, with all: no {name}"),
@@ -606,6 +607,14 @@ fn asked(key: i16) -> Vec<Asked> {
                 ..Default::default()
             };
             vec![ask(0, 3, TOPIC_DENIED, &request)]
+        }
+        38 => {
+            let request = CreateDelegationTokenRequest {
+                owner_principal_type: Some("User".into()),
+                owner_principal_name: Some("root".into()),
+                ..Default::default()
+            };
+            vec![ask(0, 3, Told::Code(65), &request)]
         }
         42 => {
             let request = DeleteGroupsRequest { groups_names: vec![group], ..Default::default() };

@@ -73,6 +73,10 @@ fn oracles() -> Vec<Oracle> {
         alter_replica_log_dirs: AlterReplicaLogDirsRequest AlterReplicaLogDirsResponse;
         describe_log_dirs: DescribeLogDirsRequest DescribeLogDirsResponse;
         create_partitions: CreatePartitionsRequest CreatePartitionsResponse;
+        create_delegation_token: CreateDelegationTokenRequest CreateDelegationTokenResponse;
+        renew_delegation_token: RenewDelegationTokenRequest RenewDelegationTokenResponse;
+        expire_delegation_token: ExpireDelegationTokenRequest ExpireDelegationTokenResponse;
+        describe_delegation_token: DescribeDelegationTokenRequest DescribeDelegationTokenResponse;
         elect_leaders: ElectLeadersRequest ElectLeadersResponse;
         alter_partition_reassignments: AlterPartitionReassignmentsRequest AlterPartitionReassignmentsResponse;
         list_partition_reassignments: ListPartitionReassignmentsRequest ListPartitionReassignmentsResponse;
