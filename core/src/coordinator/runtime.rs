@@ -16,6 +16,7 @@ use crate::seam::{DiskResult, Fact};
 use crate::txn::Producer;
 use sordini_log::{Epoch, LogId, Mono, Now, Offset};
 use sordini_mutant::mutant;
+use sordini_raft::consensus::FENCED_EPOCHS;
 use sordini_wire::batch::Batch;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
@@ -102,6 +103,16 @@ struct Load {
     damaged: Option<Offset>,
     /// What it waits for if the log refers to topics that the metadata lack.
     barrier: Option<Barrier>,
+    /// The leader epoch of the last batch.
+    epoch: Option<u32>,
+}
+
+impl Load {
+    /// Whether the log has skipped to `epoch` by an unclean election, which may have lost records.
+    fn skips_to(&mut self, epoch: u32) -> bool {
+        let before = self.epoch.replace(epoch);
+        before.is_some_and(|before| epoch.saturating_sub(before) >= 2 * FENCED_EPOCHS)
+    }
 }
 
 impl<C> Default for Runtime<C> {
@@ -225,8 +236,13 @@ impl<C: StateMachine> Runtime<C> {
         (log, epoch): (LogId, Epoch),
         at: Mono,
     ) {
-        let load =
-            Load { reader: replicas.log_reader(log), due: Some(at), damaged: None, barrier: None };
+        let load = Load {
+            reader: replicas.log_reader(log),
+            due: Some(at),
+            damaged: None,
+            barrier: None,
+            epoch: None,
+        };
         let (state, load) = (C::default(), Some(load));
         let coordinator = Coordinator { log, epoch, state, load, look_at: 0, due: None, memory: 0 };
         self.all.insert(index, coordinator);
@@ -285,7 +301,11 @@ impl<C: StateMachine> Runtime<C> {
         let mut folded = 0;
         let ticket = C::ticket(index, coordinator.log);
         let load = coordinator.load.as_mut().expect("it is being read");
+        let is_clustered = env.is_clustered();
         loop {
+            if matches!(piece, Piece::End) && load.skips_to(coordinator.epoch.0) && is_clustered {
+                coordinator.state.lost();
+            }
             match piece {
                 Piece::Asked if mutant!(G01, false, true) => {
                     piece = Piece::End;
@@ -296,6 +316,9 @@ impl<C: StateMachine> Runtime<C> {
                 Piece::Batches(batches) => {
                     for batch in batches {
                         folded += batch.size();
+                        if load.skips_to(batch.partition_leader_epoch() as u32) && is_clustered {
+                            coordinator.state.lost();
+                        }
                         coordinator.state.replay(&batch);
                     }
                     if folded < STEP_BYTES {

@@ -1,11 +1,14 @@
 //! Partitions that have lost their majority, and the elections that give up records.
 
 use super::trio::Trio;
+use sordini_sim::load::wire;
 use sordini_sim::platter::Platter;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::elect_leaders::{
     ElectLeadersRequest, ElectLeadersResponse, TopicPartitions,
 };
+use sordini_wire::message::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
+use sordini_wire::message::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
 use sordini_wire::message::unregister_broker::{UnregisterBrokerRequest, UnregisterBrokerResponse};
 
 const ENABLED: (&str, &str) = ("unclean.leader.election.enable", "true");
@@ -74,6 +77,57 @@ fn a_partition_starts_empty_only_if_it_is_named_and_in_a_later_epoch() {
     trio.start(&[silent]);
     let leader = trio.leader().expect("a leader");
     assert!(leader != silent && trio.replica(leader).expect("it leads").epoch() > epoch);
+}
+
+#[test]
+fn a_partition_without_a_spare_node_regains_its_replicas_when_one_returns() {
+    let (mut trio, _) = with_replicas(3, &[]);
+    trio.kill(&[0, 1, 2]);
+    trio.start(&[0, 1, 2]);
+    trio.starved = Some(0);
+    wipe(&mut trio, 0);
+    trio.kill(&[1]);
+    trio.starved = None;
+    trio.run(5000);
+    assert_eq!(elect(&mut trio, 2, true), ErrorCode::NONE);
+    let voters = |trio: &Trio| {
+        trio.replica(2).expect("it survives").replicated.replica.hard().configuration.voters.len()
+    };
+    assert_eq!((voters(&trio), trio.write()), (2, 2));
+    trio.start(&[1]);
+    assert_eq!((voters(&trio), trio.write()), (3, 3));
+}
+
+#[test]
+fn a_transaction_coordinator_trusts_no_state_from_before_the_election() {
+    let (mut trio, _) = with_replicas(3, &[]);
+    let init = |trio: &mut Trio| {
+        let transactional_id = Some("id".into());
+        let request = InitProducerIdRequest { transactional_id, ..wire::producer_id() };
+        let find = FindCoordinatorRequest { key: "id".into(), key_type: 1, ..Default::default() };
+        let attempt = |n: usize| {
+            let found: FindCoordinatorResponse = trio.ask(2, &find, 3);
+            let node = usize::try_from(found.node_id).unwrap_or(2);
+            trio.run(500 * n as u64);
+            trio.ask::<_, InitProducerIdResponse>(node, &request, 4)
+        };
+        (0..10).map(attempt).find(|r| r.error_code == 0).expect("a producer").producer_id
+    };
+    let first = init(&mut trio);
+    trio.kill(&[0, 1, 2]);
+    trio.start(&[0, 1, 2]);
+    trio.starved = Some(0);
+    wipe(&mut trio, 0);
+    trio.kill(&[1]);
+    trio.starved = None;
+    trio.run(5000);
+    assert_eq!(elect(&mut trio, 2, false), ErrorCode::NONE);
+
+    let second = init(&mut trio);
+    assert_ne!(second, first, "partitions may have seen later epochs and transactions of it");
+    trio.kill(&[0, 2]);
+    trio.start(&[0, 1, 2]);
+    assert_eq!(init(&mut trio), second);
 }
 
 #[test]
