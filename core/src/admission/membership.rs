@@ -163,8 +163,15 @@ impl Admission {
             return true;
         }
         if metadata.is_decommissioned(node, hello.life) {
-            self.meet(env, node, &profile, FAREWELL_TICKS);
-            env.peers.send_handshake(node, &self.profile(env, node));
+            // The address of a node that has taken over the id must stay.
+            if !metadata.nodes().contains_key(&node) {
+                self.meet(env, node, &profile, FAREWELL_TICKS);
+            }
+            let mut farewell = self.profile(env, node);
+            if let Frame::Membership(Membership::Profile(profile)) = &mut farewell {
+                profile.decommissioned = Some(hello.life);
+            }
+            env.peers.send_handshake(node, &farewell);
             env.peers.refuse(conn, format!("node {} was decommissioned", node.0));
             return false;
         }

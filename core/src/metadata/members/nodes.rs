@@ -34,6 +34,11 @@ fn peer_entries() -> Resource {
     Resource { kind: ResourceKind::Broker, name: "<peers>".to_owned() }
 }
 
+/// The entry of a decommissioned directory, which outlasts that of its node.
+fn directory_key(node: NodeId, life: u64) -> String {
+    format!("{}/{life}", node.0)
+}
+
 impl Metadata {
     /// The entry of a node. One that contradicts the registrations came with a restored backup.
     pub fn peer_entry(&self, node: NodeId) -> Option<PeerEntry<'_>> {
@@ -48,9 +53,12 @@ impl Metadata {
         (fits && !self.nodes.is_empty()).then_some(entry)
     }
 
-    /// Whether this directory of a node was decommissioned.
+    /// Whether this directory of a node was decommissioned, also if its id has joined again.
     pub fn is_decommissioned(&self, node: NodeId, life: u64) -> bool {
+        // A restored backup brings the old cluster's entries, and may have the same directory id.
+        let is_other = self.nodes.get(&node).is_some_and(|member| member.life != life);
         self.peer_entry(node) == Some(PeerEntry::Decommissioned(life))
+            || is_other && self.configs(&peer_entries()).contains_key(&directory_key(node, life))
     }
 
     /// The record that gives a node this entry, or none, unless nothing would change.
@@ -163,6 +171,10 @@ impl Admin<'_> {
         keys.retain(|key| entry != PeerEntry::Unregistered || key == DECOMMISSION);
         for key in keys {
             self.draft.put(MetadataRecord::ConfigRemoved { resource: resource.clone(), key });
+        }
+        if let PeerEntry::Decommissioned(life) = entry {
+            let (resource, key) = (peer_entries(), directory_key(node, life));
+            self.draft.put(MetadataRecord::ConfigSet { resource, key, value: String::new() });
         }
         if let Some(record) = self.metadata().peer_entry_record(node, Some(entry)) {
             self.draft.put(record);
