@@ -80,6 +80,14 @@ pub fn plan(nodes: &[Node], partitions: &[Layout], scope: Scope) -> Vec<(usize, 
             state.balance_replicas(&movable);
         }
     }
+    // Removing a preferred leader promotes the next replica, whose node may be down.
+    for p in &movable {
+        let (replicas, roles) = (&mut state.replicas[*p], &state.roles);
+        if replicas.first() != before[*p].first() {
+            let running = replicas.iter().position(|node| roles[*node] != Role::Down);
+            replicas[..=running.unwrap_or(0)].rotate_right(1);
+        }
+    }
     state.balance_leaders(&movable);
     let changed = movable.into_iter().filter(|p| state.replicas[*p] != before[*p]);
     changed.map(|p| (p, state.replicas[p].iter().map(|n| state.ids[*n]).collect())).collect()

@@ -177,3 +177,15 @@ fn new_nodes_get_a_share_of_every_topic() {
         assert!(gap(nodes.iter().map(|node| led(topic, node))) <= 1);
     }
 }
+
+#[test]
+fn a_node_that_is_down_does_not_become_a_preferred_leader() {
+    for seed in 0..SEEDS {
+        let before = topics(&mut ChaCha8Rng::seed_from_u64(seed), 3);
+        let mut nodes = open(5, 0);
+        nodes[0].role = Role::Down;
+        let after = planned(&nodes, &before, Scope::Rebalance);
+        let is_led = |partition: &Layout| partition.replicas[0] == NodeId(0);
+        assert!(after.iter().zip(&before).all(|(a, b)| !is_led(a) || is_led(b)), "seed {seed}");
+    }
+}
