@@ -384,7 +384,10 @@ impl Log {
         if let Some(read) = hot(from) {
             return read;
         }
-        let segment = &self.segments[self.segments.partition_point(|s| s.next <= from)];
+        let Some(segment) = self.segments.get(self.segments.partition_point(|s| s.next <= from))
+        else {
+            return LogRead::Faulty; // the checkpoint claims offsets that no segment has
+        };
         if segment.base > from {
             // Compaction has left a gap in front of it.
             if segment.base >= until {
