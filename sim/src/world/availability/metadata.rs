@@ -4,6 +4,7 @@ use super::probe::{Attempt, Miss, Probe};
 use crate::check::{AVAILABLE, METADATA_TRUE};
 use crate::failure::Failure;
 use crate::heap::MS;
+use crate::world::World;
 use sordini_core::metadata::Partition;
 use sordini_core::report::Readiness;
 use sordini_core::seam::NodeId;
@@ -28,10 +29,17 @@ impl Probe<'_> {
     }
 
     fn compare_at(&mut self, node: u32) -> Attempt<()> {
+        // A decommission may end during the check.
+        let is_member = |world: &World, id: &u32| world.ledger.fleet.members.contains(id);
+        if !is_member(self.world, &node) {
+            return Ok(());
+        }
         let everything = MetadataRequest { topics: None, ..Default::default() };
         let response: MetadataResponse = self.ask_node(node, &everything, 12)?;
         let is_listed = |id: u32| response.brokers.iter().any(|broker| broker.node_id == id as i32);
-        if let Some(id) = self.majority.0.iter().find(|id| !is_listed(**id)) {
+        if let Some(id) =
+            self.majority.0.iter().find(|id| is_member(self.world, id) && !is_listed(**id))
+        {
             return Err(Miss::Retry(format!("node {id} is not listed")));
         }
         let Some(informed) = self.world.informed(self.majority) else { return Ok(()) };
