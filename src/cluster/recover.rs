@@ -1,12 +1,14 @@
 //! `sordini cluster recover`: unclean elections for partitions that have lost their majority.
 
 use crate::cli::BrokerArg;
-use crate::output::{Progress, count, print, table};
+use crate::output::{Progress, count, print, size, table};
 use anyhow::{Result, bail, ensure};
 use clap::Args;
+use sordini_client::group_offsets::Offsets;
 use sordini_client::offsets::{LATEST, list_all};
 use sordini_client::{Cluster, RETRY_BACKOFF, check_code, group_offsets};
 use sordini_wire::error::ErrorCode;
+use sordini_wire::message::describe_log_dirs::DescribeLogDirsRequest;
 use sordini_wire::message::elect_leaders::{ElectLeadersRequest, TopicPartitions};
 use sordini_wire::message::metadata::MetadataResponsePartition;
 use sordini_wire::primitive::Str;
@@ -18,6 +20,7 @@ use std::time::{Duration, Instant};
 const UNCLEAN: i8 = 1;
 /// How long a node repeats the request to the controller, and a little more.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(15);
+const GROUPS_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub const EXAMPLES: &str = "\
 Examples:
@@ -47,6 +50,8 @@ pub struct RecoverArgs {
 }
 
 type Partitions = BTreeMap<(Str, i32), MetadataResponsePartition>;
+/// Descriptions of each partition's running replicas.
+type Copies = BTreeMap<(Str, i32), Vec<String>>;
 /// The log end offset of each partition.
 type Ends = BTreeMap<(Str, i32), i64>;
 
@@ -58,7 +63,7 @@ pub fn run(args: &RecoverArgs) -> Result<()> {
     if offline.is_empty() {
         return Ok(print("every partition has a leader; there is nothing to recover\n")?);
     }
-    print(&plan(&offline))?;
+    print(&plan(&offline, &copies(&mut cluster, &offline)?))?;
     let down: BTreeSet<i32> = offline.values().flat_map(|p| p.offline_replicas.clone()).collect();
     let confirmation = match down.is_empty() {
         true => "--execute".to_owned(),
@@ -72,15 +77,12 @@ pub fn run(args: &RecoverArgs) -> Result<()> {
         "a node that is only cut off would go on acknowledging records that are then lost. Make \
          sure that the nodes that are down are stopped, and confirm it with {confirmation}"
     );
+    // Afterwards, consumers commit offsets of new records.
+    let groups = committed(&mut cluster);
     let elected = request(&mut cluster, &offline)?;
     let ends = wait_for_leaders(&mut cluster, args, &elected)?;
     print(&outcome(&ends, offline.len() - elected.len()))?;
-    // The partitions are recovered even if a coordinator cannot be asked.
-    match groups_ahead(&mut cluster, &ends, args.broker.timeout()) {
-        Ok(report) => print(&report)?,
-        Err(error) => eprintln!("warning: cannot check the offsets of consumer groups: {error:#}"),
-    }
-    Ok(())
+    Ok(print(&groups_ahead(&groups, &ends))?)
 }
 
 /// The partitions that the arguments name.
@@ -104,17 +106,38 @@ fn list(nodes: impl Iterator<Item = i32>) -> String {
     if nodes.is_empty() { "-".to_owned() } else { nodes.join(",") }
 }
 
-fn plan(offline: &Partitions) -> String {
-    let row = |((topic, index), partition): (&(Str, i32), &MetadataResponsePartition)| {
-        let down = &partition.offline_replicas;
-        let running = list(partition.replica_nodes.iter().copied().filter(|n| !down.contains(n)));
-        let effect = match running.as_str() {
-            "-" => "starts empty: all records are lost",
-            _ => "keeps what the most complete running replica has, if any",
-        };
-        vec![format!("{topic}-{index}"), running, list(down.iter().copied()), effect.to_owned()]
+/// The running nodes that store records of each partition. A node with a new disk has none.
+fn copies(cluster: &mut Cluster, offline: &Partitions) -> Result<Copies> {
+    let running = |p: &MetadataResponsePartition| {
+        let nodes = p.replica_nodes.iter().filter(|node| !p.offline_replicas.contains(node));
+        nodes.copied().collect::<Vec<_>>()
     };
-    table(&["partition", "running", "down", "effect"], &offline.iter().map(row).collect::<Vec<_>>())
+    let mut copies = Copies::new();
+    for node in offline.values().flat_map(running).collect::<BTreeSet<_>>() {
+        let request = DescribeLogDirsRequest { topics: None, ..Default::default() };
+        let response = cluster.broker(node)?.call(&request)?;
+        check_code(response.error_code, None, || format!("list the replicas of node {node}"))?;
+        for topic in response.results.into_iter().flat_map(|directory| directory.topics) {
+            for stored in topic.partitions.iter().filter(|stored| stored.partition_size > 0) {
+                let copy = format!("{node} ({})", size(stored.partition_size as u64));
+                copies.entry((topic.name.clone(), stored.partition_index)).or_default().push(copy);
+            }
+        }
+    }
+    Ok(copies)
+}
+
+fn plan(offline: &Partitions, copies: &Copies) -> String {
+    let row = |(place @ (topic, index), partition): (&(Str, i32), &MetadataResponsePartition)| {
+        let (running, effect) = match copies.get(place) {
+            None => ("-".to_owned(), "starts empty: all records are lost"),
+            Some(copies) => (copies.join(", "), "keeps the most complete of these copies"),
+        };
+        let down = list(partition.offline_replicas.iter().copied());
+        vec![format!("{topic}-{index}"), down, running, effect.to_owned()]
+    };
+    let rows: Vec<_> = offline.iter().map(row).collect();
+    table(&["partition", "down", "running copies", "effect"], &rows)
 }
 
 /// Requests the elections. Returns the partitions that need one.
@@ -178,12 +201,15 @@ fn outcome(ends: &Ends, not_needed: usize) -> String {
         text += &format!("{topic}-{index} continues at offset {end}");
         text += match &**topic {
             "__consumer_offsets" => "; groups may read records again\n",
-            "__transaction_state" => "; restart transactional producers\n",
+            "__transaction_state" => {
+                "; restart transactional producers, and look for hanging transactions in the log\n"
+            }
             _ => "; any acknowledged records from there on are lost\n",
         };
     }
     if !ends.is_empty() {
-        text += "Each has a single copy until `sordini cluster` shows no reassignment.\n";
+        text += "Each has a single copy until its new replicas have caught up.\n\
+                 A backup may have the lost records: set it aside before the next one updates it.\n";
     }
     if not_needed > 0 {
         let partitions = count(not_needed as u64, "partition");
@@ -193,21 +219,34 @@ fn outcome(ends: &Ends, not_needed: usize) -> String {
     text
 }
 
+/// The offsets of the groups that have a coordinator. A failure must not prevent the recovery.
+fn committed(cluster: &mut Cluster) -> BTreeMap<Str, Offsets> {
+    let mut read = || {
+        let names = crate::group::all(cluster, GROUPS_TIMEOUT)?.into_iter().map(|g| g.group_id);
+        let all = group_offsets::committed(cluster, names.collect(), GROUPS_TIMEOUT)?.into_iter();
+        all.map(|(group, offsets)| Ok((group, offsets?))).collect::<Result<_>>()
+    };
+    read().unwrap_or_else(|error| {
+        eprintln!("warning: cannot check the offsets of consumer groups: {error:#}");
+        BTreeMap::new()
+    })
+}
+
 /// The groups that have consumed records which are gone, and would skip the ones that replace them.
-fn groups_ahead(cluster: &mut Cluster, ends: &Ends, wait: Duration) -> Result<String> {
-    let names = crate::group::all(cluster, wait)?.into_iter().map(|group| group.group_id);
+fn groups_ahead(groups: &BTreeMap<Str, Offsets>, ends: &Ends) -> String {
     let mut text = String::new();
-    for (group, offsets) in group_offsets::committed(cluster, names.collect(), wait)? {
-        for (place @ (topic, index), committed) in &offsets? {
+    for (group, offsets) in groups {
+        for (place @ (topic, index), committed) in offsets {
             if let Some(end) = ends.get(place).filter(|end| **end < committed.offset) {
                 text += &format!(
-                    "group {group} is at offset {} of {topic}-{index}, so at least {} are lost. \
-                     Move it to {end} with `sordini group reset`, or it may skip new records\n",
+                    "group {group} had reached offset {} of {topic}-{index}, so at least {} are \
+                     lost. Unless its consumers go back by themselves, it skips as many new ones; \
+                     see `sordini group reset`\n",
                     committed.offset,
                     count((committed.offset - end) as u64, "record")
                 );
             }
         }
     }
-    Ok(text)
+    text
 }

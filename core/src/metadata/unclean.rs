@@ -5,7 +5,10 @@
 
 use super::placement::Sites;
 use super::placement::planner::{Node, Role};
-use super::{Admin, FeatureLevel, Metadata, MetadataRecord, NodeId, Partition, PartitionId};
+use super::settings::WANTED_REPLICAS;
+use super::{
+    Admin, FeatureLevel, Metadata, MetadataRecord, NodeId, Partition, PartitionId, Resource,
+};
 use crate::config::topic::TopicConfig;
 use sordini_raft::consensus::{Configuration, ReplicaId};
 
@@ -72,7 +75,12 @@ impl Admin<'_> {
                     && TopicConfig::resolve(metadata, self.config, &topic.name)
                         .unclean_leader_election
                 {
-                    let (topic, target) = (topic.id, replacements(known, None, &others));
+                    let (topic, mut target) = (topic.id, replacements(known, None, &others));
+                    // A silent node may still return with its replica.
+                    let before = known.destination();
+                    let silent = before.iter().filter(|id| **id != node && !is_up(**id));
+                    let silent = silent.filter(|id| metadata.nodes().contains_key(id));
+                    target.extend(silent.take(before.len().saturating_sub(target.len())));
                     let record =
                         MetadataRecord::PartitionMoves { topic, partition, target: target.clone() };
                     moves.extend((!target.is_empty()).then_some(record));
@@ -97,7 +105,11 @@ impl Admin<'_> {
             || Some(self.metadata().new_replica(&known.members, *target.iter().find(is_up)?));
         let elected = survivor.or_else(empty)?;
         let mut now = known.members.clone();
-        if !self.draft.has_room(3, 3 * MEMBERS_BYTES) {
+        let (factor, named) = (known.destination().len(), self.metadata().topic_by_id(topic)?);
+        let is_short =
+            target.len() < factor && self.metadata().wanted_replicas(named) < Some(factor);
+        let resource = is_short.then(|| Resource::topic(&named.name));
+        if !self.draft.has_room(4, 4 * MEMBERS_BYTES) {
             return None;
         }
         // Else the result would look like the orderly end of that reassignment.
@@ -112,12 +124,16 @@ impl Admin<'_> {
         let members = Configuration { version, voters, ..Configuration::default() };
         self.draft.put(MetadataRecord::MembersChanged { topic, partition, members });
         self.draft.put(MetadataRecord::PartitionMoves { topic, partition, target });
+        if let Some(resource) = resource {
+            let (key, value) = (WANTED_REPLICAS.to_owned(), factor.to_string());
+            self.draft.put(MetadataRecord::ConfigSet { resource, key, value });
+        }
         Some(elected.node)
     }
 }
 
-/// Where a partition goes after the election. Running nodes take the places of stopped ones, since
-/// one node that never returns would keep all new replicas from becoming voters.
+/// Where a partition goes after the election. It has running nodes only, since one that never
+/// returns would keep all new replicas from becoming voters.
 fn replacements(partition: &Partition, survivor: Option<NodeId>, nodes: &[Node]) -> Vec<NodeId> {
     let before = partition.destination();
     let role = |id: NodeId| nodes.iter().find(|node| node.id == id).map(|node| node.role);
@@ -129,11 +145,6 @@ fn replacements(partition: &Partition, survivor: Option<NodeId>, nodes: &[Node])
     let usable = nodes.iter().filter(|node| node.role == Role::Open || target.contains(&node.id));
     let mut sites = Sites::new(usable.map(|node| (node.id, node.rack.as_deref())));
     sites.fill(&mut target, before.len(), partition.log.0 as usize);
-    for id in before.iter().filter(|id| role(**id).is_some()) {
-        if target.len() < before.len() && !target.contains(id) {
-            target.push(*id);
-        }
-    }
     target
 }
 
@@ -185,8 +196,8 @@ mod tests {
             target.into_iter().map(|node| node.0).collect::<Vec<_>>()
         };
         assert_eq!(target(&[Down, Open, Down, Open, Open]), [2, 4, 5]);
-        assert_eq!(target(&[Down, Open, Down, Cordoned, Open]), [2, 5, 1]);
+        assert_eq!(target(&[Down, Open, Down, Cordoned, Open]), [2, 5]);
         assert_eq!(target(&[Open, Open, Open]), [1, 2, 3]);
-        assert_eq!(target(&[Down, Open]), [2, 1], "node 3 is unregistered");
+        assert_eq!(target(&[Down, Open]), [2], "node 3 is unregistered");
     }
 }

@@ -37,7 +37,7 @@ impl Problem {
     }
 }
 
-/// What is wrong with a cluster, the worst first. A reassignment in progress is no problem.
+/// What is wrong with a cluster, the worst first. A reassignment by itself is no problem.
 pub fn health(survey: &Survey) -> Vec<Problem> {
     let mut problems = blind_spots(survey);
     for (id, node) in &survey.nodes {
@@ -64,6 +64,8 @@ fn unhealthy(of: &Partition) -> Option<(u8, &Partition, Problem)> {
         (1, "under_min_isr", "has too few in-sync replicas for acks=all")
     } else if of.is_under_replicated() {
         (2, "under_replicated", "is under-replicated")
+    } else if of.current().len() == 1 && of.target().len() > 1 {
+        (2, "single_copy", "has a single copy until its new replicas have caught up")
     } else {
         return None;
     };
@@ -232,6 +234,13 @@ mod tests {
         (survey.partitions[0].adding, survey.partitions[0].removing) = (vec![4], vec![3]);
         assert_eq!(kinds(health(&survey)), "");
         assert_eq!(stops(&survey), ["reassignment", "reassignment", "", "", ""]);
+    }
+
+    #[test]
+    fn a_restored_or_recovered_partition_is_unhealthy_until_it_has_its_replicas() {
+        let mut survey = cluster(&[1, 2, 3], &[1]);
+        survey.partitions[0].adding = vec![2, 3];
+        assert_eq!(kinds(health(&survey)), "single_copy");
     }
 
     #[test]
