@@ -25,6 +25,7 @@ use std::collections::BTreeSet;
 const RECHECK_MS: u64 = 10_000;
 
 /// False for the planted bugs whose effects these checks would repair.
+#[allow(clippy::nonminimal_bool, clippy::eq_op)] // constant without planted bugs
 fn is_enabled() -> bool {
     mutant!(R02, true, false)
         && mutant!(R03, true, false)

@@ -65,6 +65,7 @@ impl Partition {
     }
 
     /// Creates or drops the leadership. Runs after every step of the replica.
+    #[allow(clippy::nonminimal_bool, clippy::unnecessary_literal_unwrap)] // for the planted bug
     pub(super) fn update_leadership(&mut self) {
         let leads = self.leads();
         if self.leadership.as_ref().map(|led| led.epoch) == leads
