@@ -190,6 +190,10 @@ fn a_secured_cluster_replaces_a_dead_node_by_one_on_another_host() {
     four.ready();
     site.write();
     site.has_records(6);
+
+    // The decommissioned directory stays refused after another has taken its ID.
+    site.launch(5, &config("broker.pem"), &site.joining(3, 3, 2)).ready();
+    start(3).logs("this node was decommissioned");
 }
 
 #[test]

@@ -8,8 +8,9 @@ use sordini_wire::message::{
     describe_configs, describe_groups, describe_log_dirs, describe_quorum,
     describe_user_scram_credentials, elect_leaders, end_txn, fetch, find_coordinator, heartbeat,
     incremental_alter_configs, init_producer_id, join_group, leave_group, list_groups,
-    list_offsets, list_partition_reassignments, metadata, offset_commit, offset_fetch, produce,
-    sasl_authenticate, sasl_handshake, sync_group, update_features,
+    list_offsets, list_partition_reassignments, metadata, offset_commit, offset_fetch,
+    offset_for_leader_epoch, produce, sasl_authenticate, sasl_handshake, sync_group,
+    update_features,
 };
 
 /// A request that the client can send.
@@ -60,6 +61,7 @@ pairs! {
     metadata: MetadataRequest => MetadataResponse;
     offset_commit: OffsetCommitRequest => OffsetCommitResponse;
     offset_fetch: OffsetFetchRequest => OffsetFetchResponse;
+    offset_for_leader_epoch: OffsetForLeaderEpochRequest => OffsetForLeaderEpochResponse;
     produce: ProduceRequest => ProduceResponse;
     sync_group: SyncGroupRequest => SyncGroupResponse;
     update_features: UpdateFeaturesRequest => UpdateFeaturesResponse;

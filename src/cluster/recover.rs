@@ -5,12 +5,14 @@ use crate::output::{Progress, count, print, size, table};
 use anyhow::{Result, bail, ensure};
 use clap::Args;
 use sordini_client::group_offsets::Offsets;
-use sordini_client::offsets::{LATEST, list_all};
 use sordini_client::{Cluster, RETRY_BACKOFF, check_code, group_offsets};
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::describe_log_dirs::DescribeLogDirsRequest;
 use sordini_wire::message::elect_leaders::{ElectLeadersRequest, TopicPartitions};
 use sordini_wire::message::metadata::MetadataResponsePartition;
+use sordini_wire::message::offset_for_leader_epoch::{
+    OffsetForLeaderEpochRequest, OffsetForLeaderPartition, OffsetForLeaderTopic,
+};
 use sordini_wire::primitive::Str;
 use std::collections::{BTreeMap, BTreeSet};
 use std::thread::sleep;
@@ -20,7 +22,10 @@ use std::time::{Duration, Instant};
 const UNCLEAN: i8 = 1;
 /// How long a node repeats the request to the controller, and a little more.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(15);
-const GROUPS_TIMEOUT: Duration = Duration::from_secs(5);
+/// A node that has just died is listed for 9 s, and fails the list of groups meanwhile.
+const GROUPS_TIMEOUT: Duration = Duration::from_secs(10);
+/// An election skips twice as many leader epochs, so this far back lies between the two histories.
+const SKIPPED_EPOCHS: i32 = 512;
 
 pub const EXAMPLES: &str = "\
 Examples:
@@ -28,7 +33,7 @@ Examples:
   sordini cluster recover --stopped 4,5 --execute      continue them without nodes 4 and 5
   sordini cluster recover --topic orders --partition 3 --stopped 4 --execute
 
-This gives up acknowledged records. If a stopped node can be started with its data, do that instead.";
+This gives up acknowledged records. If a stopped node can be started with its data, start it.";
 
 /// `sordini cluster recover`
 #[derive(Args, Debug)]
@@ -187,12 +192,30 @@ fn wait_for_leaders(
         sleep(RETRY_BACKOFF);
         let mut led = selected(cluster, args)?;
         led.retain(|at, p| p.leader_id >= 0 && elected.contains(at) && !ends.contains_key(at));
-        let led = led.into_iter().map(|((topic, index), p)| (p.leader_id, topic, index));
-        let found = list_all(cluster, led, LATEST)?.into_iter();
-        ends.extend(found.filter(|(_, p)| p.error_code == 0).map(|(at, p)| (at, p.offset)));
+        for (place, partition) in led {
+            let end = surviving_end(cluster, &place.0, &partition)?;
+            ends.extend(end.map(|end| (place, end)));
+        }
         progress.set(ends.len() as u64);
     }
     Ok(ends)
+}
+
+/// Where the log ended at the election, whatever was produced since. None until its leader serves.
+fn surviving_end(
+    cluster: &mut Cluster,
+    topic: &Str,
+    of: &MetadataResponsePartition,
+) -> Result<Option<i64>> {
+    let (partition, leader_epoch) = (of.partition_index, (of.leader_epoch - SKIPPED_EPOCHS).max(0));
+    let partitions =
+        vec![OffsetForLeaderPartition { partition, leader_epoch, ..Default::default() }];
+    let topics =
+        vec![OffsetForLeaderTopic { topic: topic.clone(), partitions, ..Default::default() }];
+    let request = OffsetForLeaderEpochRequest { replica_id: -1, topics, ..Default::default() };
+    let response = cluster.broker(of.leader_id)?.call(&request)?;
+    let mut ends = response.topics.iter().flat_map(|topic| &topic.partitions);
+    Ok(ends.find(|end| end.error_code == 0).map(|end| end.end_offset.max(0)))
 }
 
 fn outcome(ends: &Ends, not_needed: usize) -> String {
@@ -209,7 +232,7 @@ fn outcome(ends: &Ends, not_needed: usize) -> String {
     }
     if !ends.is_empty() {
         text += "Each has a single copy until its new replicas have caught up.\n\
-                 A backup may have the lost records: set it aside before the next one updates it.\n";
+                 A backup may have the lost records: set it aside before the next backup.\n";
     }
     if not_needed > 0 {
         let partitions = count(not_needed as u64, "partition");
