@@ -73,7 +73,10 @@ impl Leaders {
     /// A node has connected anew, and will report what it still leads.
     pub fn reset(&mut self, node: NodeId) {
         for known in self.logs.values_mut() {
-            known.leader.take_if(|leader| *leader == node);
+            // If a crash undid the creation of the log, it counts the same epoch's reports anew.
+            if known.leader.take_if(|leader| *leader == node).is_some() {
+                known.version = 0;
+            }
         }
     }
 
@@ -296,5 +299,20 @@ fn send_report(env: &mut Env, to: NodeId, report: LeaderReport) {
         env.peers.route(to, Frame::Leader(report));
     } else if !report.isr.is_empty() {
         env.peers.say(to, &Frame::Leads { log: report.log, epoch: report.epoch }, &[]);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_restarted_leader_of_the_same_epoch_is_believed() {
+        let (mut leaders, log, nodes) = (Leaders::default(), LogId(1), [0, 2].map(NodeId));
+        assert!(leaders.record(nodes[0], log, (1, 3), Some(vec![nodes[0]])));
+        assert!(!leaders.record(nodes[0], log, (1, 2), Some(nodes.into())));
+        leaders.reset(nodes[0]);
+        assert!(leaders.record(nodes[0], log, (1, 2), Some(nodes.into())));
+        assert_eq!(leaders.isr(log), Some(&nodes[..]));
     }
 }
