@@ -1,9 +1,9 @@
 //! Unclean elections: a partition without a majority continues from its best surviving replica.
 //!
-//! One begins when an operator requests it, which vouches that the silent replicas are stopped. With
-//! `unclean.leader.election.enable` it also begins once a majority is lost for good, but then waits
-//! for every voter that may still exist. The controller surveys the survivors, and proposes the
-//! records of [`crate::metadata::unclean`].
+//! One begins when an operator requests it, which vouches that the silent replicas are stopped.
+//! With `unclean.leader.election.enable` it also begins once a majority is lost for good, but then
+//! waits for every voter that may still exist. The controller surveys the survivors, and proposes
+//! the records of [`crate::metadata::unclean`].
 
 use super::Controller;
 use crate::config::topic::TopicConfig;

@@ -6,7 +6,7 @@
 //!
 //! Every other client is the operator, and the rest produce and fetch.
 //!
-//! Parameters: `replicas` (2); `automatic` (false), whether the topic enables the elections instead.
+//! Parameters: `replicas` (2); `automatic` (false), whether the topic enables the elections.
 
 use super::single::Single;
 use super::transactional::{create_topic, fetched, is_passing};

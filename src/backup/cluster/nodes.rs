@@ -73,8 +73,8 @@ impl Nodes {
         }
     }
 
-    /// Waits and reconnects if the error is transient and there is time left. The timeout counts from
-    /// the first failure, since a silent node takes a whole response timeout to fail.
+    /// Waits and reconnects if the error is transient and there is time left. The timeout counts
+    /// from the first failure, since a silent node takes a whole response timeout to fail.
     pub fn back_off(&mut self, error: anyhow::Error, since: &mut Option<Instant>) -> Result<()> {
         if !is_transient(&error) {
             return Err(error);
