@@ -8,11 +8,13 @@ use super::Stop;
 use super::metadata::{Led, led};
 use super::refusal::Refusal;
 use crate::acl::Operation;
-use crate::base::Call;
+use crate::base::{Call, Need};
 use crate::metadata::draft::Admin;
 use crate::metadata::{FeatureLevel, NodeId, Partition, Topic, TopicRef};
 use crate::node::{Node, TurnContext};
+use crate::partition::replica::TICK_MS;
 use crate::waits::Served;
+use sordini_log::LogId;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::elect_leaders::{
     ElectLeadersRequest, ElectLeadersResponse, PartitionResult, ReplicaElectionResult,
@@ -22,6 +24,8 @@ use sordini_wire::primitive::Str;
 
 const PREFERRED: i8 = 0;
 const UNCLEAN: i8 = 1;
+/// How long an unclean election waits to learn whether a silent node is gone, ms.
+const DOUBT_MS: u64 = 4000;
 
 /// Serves a request.
 pub fn handle(
@@ -30,6 +34,13 @@ pub fn handle(
     _: Call,
     request: ElectLeadersRequest,
 ) -> Result<Served, Stop> {
+    // A node that has just failed still counts as running, and would make the election needless.
+    let (peers, stalled_ms) = (node.peers(), ctx.request.stalled_ms);
+    let is_in_doubt = |peer| peers.is_reachable(peer) && !peers.is_heard(peer);
+    if request.election_type == UNCLEAN && stalled_ms < DOUBT_MS && peers.nodes().any(is_in_doubt) {
+        let need = Need::Told { log: LogId::METADATA };
+        return Err(Stop::Until { need, wait_ms: stalled_ms + TICK_MS });
+    }
     let response = node.read_metadata(ctx, |admin| answer(admin, &request));
     let response = response.expect("it changes no metadata");
     for topic in &response.replica_election_results {

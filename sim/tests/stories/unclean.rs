@@ -70,7 +70,7 @@ fn a_partition_starts_empty_only_if_it_is_named_and_in_a_later_epoch() {
     trio.start(&[silent]);
     let epoch = trio.replica(silent).expect("it runs").epoch();
     trio.kill(&[silent]);
-    trio.run(5000);
+    // At once: the request waits until the other nodes agree that it is gone.
     assert_eq!(elect(&mut trio, other, false), ErrorCode::ELIGIBLE_LEADERS_NOT_AVAILABLE);
     assert_eq!(elect(&mut trio, other, true), ErrorCode::NONE);
     assert_eq!(trio.write(), 1);
