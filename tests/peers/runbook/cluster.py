@@ -3,6 +3,7 @@
 import shutil
 import subprocess
 from pathlib import Path
+from typing import Any
 
 from soak import cluster as soak
 from soak.network import HOST, reserve
@@ -23,6 +24,10 @@ class Cluster(soak.Cluster):
         self.running = {}
         # The members, each with the options by which it finds the others.
         self.options: dict[int, list[str]] = {}
+
+    def client(self, more: dict[str, Any]) -> dict[str, Any]:
+        # After a re-bootstrap, librdkafka 2.16 may never send a transaction's TxnOffsetCommit.
+        return super().client({"metadata.recovery.strategy": "none", **more})
 
     def data(self, node: int) -> str:
         return str(self.directory / str(node))
