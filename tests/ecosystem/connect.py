@@ -30,6 +30,9 @@ class Worker:
             "offset.flush.interval.ms": 1000,
             "scheduled.rebalance.max.delay.ms": 1000,
             "session.timeout.ms": 6000,
+            # A new coordinator restarts a killed member's session, so 45 s would never pass.
+            "consumer.session.timeout.ms": 6000,
+            "consumer.heartbeat.interval.ms": 2000,
             "heartbeat.interval.ms": 1000,
             "key.converter": "org.apache.kafka.connect.storage.StringConverter",
             "value.converter": "org.apache.kafka.connect.storage.StringConverter",
