@@ -135,6 +135,16 @@ class Cluster:
         with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request) as response:
             return json.load(response)
 
+    def is_led_without(self, node: int) -> bool:
+        """Whether every running node knows of other leaders; `consume` does not wait for that."""
+
+        def knows(address: str) -> bool:
+            client = Producer(self.client(bootstrap_servers=address))
+            topics = client.list_topics(timeout=DEADLINE).topics.values()
+            return all(p.leader not in (-1, node) for t in topics for p in t.partitions.values())
+
+        return all(knows(self.listen[other]) for other in self.processes)
+
     def has_replicas(self, topic: str) -> bool:
         found = Producer(self.client()).list_topics(topic, DEADLINE).topics[topic].partitions
         return len(found) == 5 and all(len(partition.isrs) == 3 for partition in found.values())
@@ -244,6 +254,7 @@ def main() -> None:
             for number in range(BACKUPS):
                 if number == BACKUPS // 2:
                     cluster.kill(4)
+                    until("new leaders", lambda: cluster.is_led_without(4))
                 done = len(cluster.numbers("out"))
                 until("the pipeline", lambda done=done: len(cluster.numbers("out")) > done + 50)
                 expected.append(set(acknowledged[:]))
