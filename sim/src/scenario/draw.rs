@@ -41,7 +41,7 @@ fn text(seed: u64) -> String {
         pace(&mut chance, &mut out);
     }
     limits(&mut chance, &mut out);
-    boundaries(&mut chance, &mut out);
+    boundaries(&mut chance, &mut out, shape);
     // Few runs are as long as the usual wait, and many bugs need a node to lead again.
     if focus.is_some() || !chance.odds(1, 6) {
         let _ = writeln!(out, "preferred_wait_ms = {}", chance.pick(&[0, 0, 0, 300]));
@@ -312,7 +312,7 @@ fn limits(chance: &mut Chance, out: &mut String) {
 }
 
 /// In some runs offsets and epochs start so close below a power of two that they cross it.
-fn boundaries(chance: &mut Chance, out: &mut String) {
+fn boundaries(chance: &mut Chance, out: &mut String, shape: &mut Shape) {
     for (key, limits, distances) in [
         ("first_offset", &[1_u64 << 15, 1 << 31, 1 << 32][..], [3, 30, 300]),
         // The protocol has no leader epoch from 2^31 on, so that limit is only approached.
@@ -323,6 +323,7 @@ fn boundaries(chance: &mut Chance, out: &mut String) {
         if chance.odds(1, 4) {
             let (limit, distance) = (*chance.pick(limits), *chance.pick(&distances));
             let _ = writeln!(out, "{key} = {}", limit - 1 - chance.below(distance));
+            shape.has_last_epochs |= key == "first_leader_epoch" && limit > 1 << 30;
         }
     }
 }
@@ -337,8 +338,6 @@ fn loads(chance: &mut Chance, out: &mut String, shape: &Shape) {
         let one_in = match row.name {
             "produce" => 1,
             "new_topics" => 6,
-            // Each election skips thousands of leader epochs, and the protocol has no more.
-            "unclean" if out.contains("first_leader_epoch = 21474") => continue,
             "unclean" => 6,
             "operator" if shape.founders < shape.nodes => 1,
             "operator" if shape.nodes > 3 => 3,

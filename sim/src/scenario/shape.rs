@@ -20,6 +20,8 @@ pub(super) struct Shape {
     pub is_small: bool,
     /// Whether faults may destroy durable bytes.
     pub is_destructive: bool,
+    /// Whether leader epochs start just below 2^31.
+    pub has_last_epochs: bool,
 }
 
 impl Shape {
@@ -36,7 +38,15 @@ impl Shape {
             (false, false) => &[10, 20, 20, 40],
         });
         let is_destructive = chance.odds(1, 4);
-        Shape { nodes, founders, replicas, span_s, is_small, is_destructive }
+        Shape {
+            nodes,
+            founders,
+            replicas,
+            span_s,
+            is_small,
+            is_destructive,
+            has_last_epochs: false,
+        }
     }
 
     pub fn is_cluster(&self) -> bool {
@@ -52,6 +62,7 @@ impl Shape {
             Runs::Destructive => self.is_destructive,
             Runs::FewReplicas => self.is_cluster() && self.replicas < 3,
             Runs::NoSurvivor => self.is_cluster() && (self.replicas < 2 || self.founders < 3),
+            Runs::LastEpochs => self.has_last_epochs,
         };
         (self.is_destructive || !DESTRUCTIVE.contains(&name))
             && !EXCLUSIONS.iter().any(|row| applies(row.runs) && row.names.contains(&name))
@@ -73,6 +84,8 @@ pub enum Runs {
     FewReplicas,
     /// Clusters with single replicas, or with two voters of the metadata log.
     NoSurvivor,
+    /// Runs whose leader epochs start just below 2^31.
+    LastEpochs,
 }
 
 impl Runs {
@@ -85,6 +98,7 @@ impl Runs {
             Runs::Destructive => "runs that damage disks",
             Runs::FewReplicas => "clusters with fewer than three replicas",
             Runs::NoSurvivor => "clusters with one replica or two nodes",
+            Runs::LastEpochs => "runs with leader epochs near 2^31",
         }
     }
 }
@@ -152,6 +166,11 @@ pub const EXCLUSIONS: &[Exclusion] = &[
         names: &["unclean"],
         runs: Runs::Destructive,
         reason: "it may leave the damaged replica as the only one, which nothing can repair",
+    },
+    Exclusion {
+        names: &["unclean"],
+        runs: Runs::LastEpochs,
+        reason: "each election skips thousands of leader epochs, and the protocol has no more",
     },
     Exclusion {
         names: &["over_budget"],
