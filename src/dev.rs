@@ -1,6 +1,6 @@
 //! `sordini dev`: a whole cluster in one process, for a laptop or a test.
 
-use crate::serve::{logs, notify_systemd};
+use crate::serve::{http, logs, notify_systemd};
 use crate::topic::pair;
 use anyhow::{Result, ensure};
 use clap::Args;
@@ -8,6 +8,7 @@ use sordini_broker::config::Overrides;
 use sordini_broker::{Broker, Builder, parse_topic};
 use sordini_client::Address;
 use sordini_client::admin::NewTopic;
+use sordini_http::HttpServer;
 use std::path::PathBuf;
 use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
@@ -26,6 +27,10 @@ pub struct DevArgs {
     /// Address of the first node; the others use the following ports, or free ones if the port is 0
     #[arg(long, short, value_name = "HOST:PORT", default_value = "127.0.0.1:9092")]
     listen: Address,
+    /// Address for the web console (with records and writes), the schema registry and the REST
+    /// proxy; off by default
+    #[arg(long, value_name = "HOST:PORT")]
+    http: Option<Address>,
     /// Data directory, kept between runs [default: a temporary directory]
     #[arg(long, short, value_name = "DIR")]
     data: Option<PathBuf>,
@@ -57,11 +62,16 @@ pub fn run(args: &DevArgs) -> Result<()> {
     let (listen, data, set) = (Some(args.listen.clone()), args.data.clone(), args.set.clone());
     let builder =
         Builder::ephemeral().overrides(Overrides { listen, data, set, ..Default::default() });
+    let http = args.http.as_ref().map(http::bind_for_development).transpose()?;
     let cluster = builder.topics(args.topics.clone()).start_cluster(args.nodes)?;
+    let serve = |http: HttpServer| http.serve(cluster.nodes()[0].monitor(), Default::default());
+    let serving = http.map(serve).transpose()?;
+    let page = serving.as_ref().map(|http| format!(", {}", http.url())).unwrap_or_default();
     notify_systemd();
     let (servers, data) = (cluster.bootstrap_servers(), cluster.data_dir().display());
     let stays = if args.data.is_some() { "" } else { ", which goes at the end" };
-    crate::output::print(&format!("sordini is listening on {servers} (data in {data}{stays})\n"))?;
+    let line = format!("sordini is listening on {servers} (data in {data}{stays}){page}\n");
+    crate::output::print(&line)?;
     runtime.block_on(async {
         while cluster.nodes().iter().all(Broker::is_running) {
             tokio::select! {

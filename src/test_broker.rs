@@ -2,7 +2,7 @@
 
 use crate::serve::logs;
 use crate::topic::pair;
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use clap::Args;
 use sordini_broker::resolve;
 use sordini_broker::testing::Fault;
@@ -22,6 +22,9 @@ pub struct TestArgs {
     /// Address of the HTTP API that creates brokers and injects faults
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:9080")]
     http: Address,
+    /// Address for the first broker's web console, schema registry and REST proxy; off by default
+    #[arg(long, value_name = "HOST:PORT")]
+    console: Option<Address>,
     /// Bearer token for the HTTP API; required if other machines can reach it [default:
     /// $SORDINI_TEST_TOKEN]
     #[arg(long, value_name = "TEXT")]
@@ -54,9 +57,17 @@ struct FaultFile {
 pub fn run(args: &TestArgs) -> Result<()> {
     logs::start(logs::LogFormat::default(), args.log.as_deref())?;
     let token = args.token.clone().or_else(|| std::env::var(TOKEN_VARIABLE).ok());
+    let has_token = token.as_ref().is_some_and(|token| !token.is_empty());
     let server = TestServer::bind(resolve(&args.http)?, token)?;
     let config = args.set.iter().cloned().collect();
-    let spec = BrokerSpec { topics: args.topics.clone(), seed: args.seed, ttl: None, config };
+    let spec =
+        BrokerSpec { topics: args.topics.clone(), seed: args.seed, config, ..Default::default() };
+    let console = args.console.as_ref().map(resolve).transpose()?;
+    ensure!(
+        has_token || console.is_none_or(|console| console.ip().is_loopback()),
+        "--console can be reached from other machines, and anyone there could read and write all \
+         records; set --token TEXT, or listen on 127.0.0.1"
+    );
     let main = spec.start(resolve(&args.listen)?)?;
     for fault in args.faults.as_ref().map(faults).transpose()?.unwrap_or_default() {
         main.faults().inject(fault).context("in the file of faults")?;
@@ -64,11 +75,12 @@ pub fn run(args: &TestArgs) -> Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {
         let (address, bootstrap) = (server.address(), main.bootstrap_servers());
-        server.add("main", spec, main);
+        let console = server.add("main", (spec, main), console)?;
         let ready = format!(
             "sordini is listening on {bootstrap} (in memory); tests order at http://{address}/v1/brokers\n"
         );
-        crate::output::print(&ready)?;
+        let console = console.map(|url| format!("the console and the registry are at {url}\n"));
+        crate::output::print(&(ready + &console.unwrap_or_default()))?;
         let mut term = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::terminate())?;
         tokio::select! {
             served = server.serve() => Ok(served?),

@@ -5,19 +5,21 @@
 
 use crate::config::listeners::Listener;
 use anyhow::{Context, Result};
-use rustls::ClientConfig;
+use rustls::{ClientConfig, ServerConfig};
 use sordini_client::tls::{self, PeerHosts, ServerSettings};
 use sordini_core::config::listener::{own_key, tls_setting};
 use sordini_core::seam::ListenerId;
 use sordini_net::{ClientTls, ServerTls};
 use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// The listener name of the peer port in configuration keys.
 pub const PEERS: &str = "PEERS";
+/// The listener name of the HTTP port in configuration keys.
+pub const HTTP: &str = "HTTP";
 /// How often the files are polled.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// A warning is logged once when a certificate expires within this many days.
@@ -39,7 +41,8 @@ pub struct PeerTls {
 pub struct Certificates(Vec<Certificate>);
 
 struct Certificate {
-    id: ListenerId,
+    /// `None` for the HTTP port.
+    id: Option<ListenerId>,
     listener: String,
     given: BTreeMap<String, String>,
     /// Only for the peer port.
@@ -47,6 +50,8 @@ struct Certificate {
     tls: ServerTls,
     /// The settings for outgoing peer connections.
     peers: Option<ClientTls>,
+    /// The settings for connecting to this listener of another node, once they are needed.
+    client: Mutex<Option<Arc<ClientConfig>>>,
     /// Expiry, in seconds since the Unix epoch.
     until: AtomicI64,
 }
@@ -55,20 +60,26 @@ struct Certificate {
 type Fingerprint = Vec<Option<[i64; 5]>>;
 
 impl Certificates {
-    /// Loads the certificates of the listeners, and with `peers` that of the peer port.
+    /// Loads the certificates of the listeners, with `peers` that of the peer port, and with
+    /// `https` that of the HTTP port.
     pub(crate) fn read(
         given: &BTreeMap<String, String>,
         listeners: &[Listener],
         peers: Option<PeerTls>,
+        https: bool,
     ) -> Result<Certificates> {
+        let of_http = https.then(|| http_settings(given, listeners));
         let all = listeners.iter().zip(0..).filter(|(listener, _)| listener.protocol.tls);
-        let all = all.map(|(listener, n)| (ListenerId(n), &*listener.name, None));
-        let peers = peers.map(|peers| (ListenerId::PEERS, PEERS, Some(peers)));
-        let read = |(id, listener, of_peers): (ListenerId, &str, Option<PeerTls>)| {
+        let all = all.map(|(listener, n)| (Some(ListenerId(n)), &*listener.name, None));
+        let peers = peers.map(|peers| (Some(ListenerId::PEERS), PEERS, Some(peers)));
+        let http = https.then_some((None, HTTP, None));
+        let read = |(id, listener, of_peers): (Option<ListenerId>, &str, Option<PeerTls>)| {
+            let given = of_http.as_ref().filter(|_| id.is_none()).unwrap_or(given);
             let place = || match &of_peers {
                 Some(PeerTls { listener, .. }) => {
                     format!("the peer port uses mutual TLS, with the settings of {listener}")
                 }
+                None if id.is_none() => "--http-tls uses the broker's ssl.* settings".into(),
                 None => format!("in the settings of the listener {listener}"),
             };
             let (ServerSettings { config, until }, peers) =
@@ -80,10 +91,11 @@ impl Certificates {
                 of_peers,
                 tls: ServerTls::new(config),
                 peers: peers.map(ClientTls::new),
+                client: Mutex::default(),
                 until: until.into(),
             })
         };
-        all.chain(peers).map(read).collect::<Result<_>>().map(Certificates)
+        all.chain(peers).chain(http).map(read).collect::<Result<_>>().map(Certificates)
     }
 
     /// The TLS settings for connecting to other nodes, if they use TLS.
@@ -99,7 +111,29 @@ impl Certificates {
 
     /// The settings of each TLS listener.
     pub(crate) fn tls(&self) -> BTreeMap<ListenerId, ServerTls> {
-        self.0.iter().map(|one| (one.id, one.tls.clone())).collect()
+        self.0.iter().filter_map(|one| Some((one.id?, one.tls.clone()))).collect()
+    }
+
+    /// Whether a listener uses TLS.
+    pub(crate) fn has(&self, listener: ListenerId) -> bool {
+        self.0.iter().any(|one| one.id == Some(listener))
+    }
+
+    /// The current settings of the HTTP port, if it uses TLS.
+    pub fn http(&self) -> Option<Arc<ServerConfig>> {
+        self.0.iter().find(|one| one.id.is_none()).map(|one| one.tls.now())
+    }
+
+    /// The settings for connecting to a listener of another node, from this node's truststore and
+    /// keystore for it. `None` if the listener has no TLS.
+    pub(crate) fn client(&self, listener: ListenerId) -> Result<Option<Arc<ClientConfig>>> {
+        let Some(one) = self.0.iter().find(|one| one.id == Some(listener)) else { return Ok(None) };
+        let mut client = one.client.lock().unwrap_or_else(PoisonError::into_inner);
+        if client.is_none() {
+            let keys = |key: &str| setting(&one.given, &one.listener, None, key);
+            *client = Some(Arc::new(tls::client(&keys)?));
+        }
+        Ok(client.clone())
     }
 
     /// Whole days until each listener's certificate expires; negative once it has.
@@ -131,6 +165,27 @@ impl Certificates {
         let thread = std::thread::Builder::new().name("certificates".into()).spawn(work);
         thread.context("cannot start a thread").map(drop)
     }
+}
+
+/// The keys of the HTTP port. Without a keystore of its own it uses the settings of the first TLS
+/// listener. It asks for client certificates only if its own key says so.
+fn http_settings(
+    given: &BTreeMap<String, String>,
+    listeners: &[Listener],
+) -> BTreeMap<String, String> {
+    const KEYSTORES: [&str; 2] = ["ssl.keystore.location", "ssl.keystore.certificate.chain"];
+    let mut all = given.clone();
+    all.entry(own_key(HTTP, "ssl.client.auth")).or_insert("none".into());
+    let has_own = KEYSTORES.iter().any(|key| given.contains_key(&own_key(HTTP, key)));
+    if let Some(first) = listeners.iter().find(|one| one.protocol.tls && !has_own) {
+        let prefix = own_key(&first.name, "");
+        for (key, value) in given {
+            if let Some(key) = key.strip_prefix(&prefix) {
+                all.entry(own_key(HTTP, key)).or_insert_with(|| value.clone());
+            }
+        }
+    }
+    all
 }
 
 /// The server settings of a listener, and for the peer port also the client settings.
@@ -194,6 +249,7 @@ impl Certificate {
         match load(&self.given, listener, self.of_peers.as_ref()) {
             Ok((ServerSettings { config, until }, client)) => {
                 self.tls.renew(config);
+                *self.client.lock().unwrap_or_else(PoisonError::into_inner) = None;
                 if let Some((peers, client)) = self.peers.as_ref().zip(client) {
                     peers.renew(client);
                 }

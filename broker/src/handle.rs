@@ -1,5 +1,6 @@
 //! The handle of a broker that runs on its own thread.
 
+use crate::Monitor;
 use crate::server::Setup;
 use anyhow::{Context, Result, anyhow, bail};
 use sordini_client::{Cluster, LocalBroker, Security};
@@ -21,13 +22,15 @@ pub struct Broker {
     addresses: Vec<SocketAddr>,
     pub(crate) local: LocalBroker,
     pub(crate) waker: LoopWaker,
+    monitor: Monitor,
     thread: Mutex<Option<JoinHandle<Result<()>>>>,
 }
 
 impl Broker {
     pub(crate) fn new(setup: &Setup) -> Broker {
         let (addresses, waker) = (setup.addresses.clone(), setup.waker.clone());
-        Broker { addresses, local: setup.local(), waker, thread: Mutex::default() }
+        let monitor = Monitor::new(setup);
+        Broker { addresses, local: setup.local(), waker, monitor, thread: Mutex::default() }
     }
 
     /// Runs the event loop `run` on a new thread, within the current tracing span.
@@ -63,6 +66,11 @@ impl Broker {
             bail!("the broker at {} has stopped", self.address());
         }
         Cluster::local(&self.local, Security::default())
+    }
+
+    /// Access for services in this process, such as an HTTP server.
+    pub fn monitor(&self) -> Monitor {
+        self.monitor.clone()
     }
 
     /// False once the broker has stopped or failed.

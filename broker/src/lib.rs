@@ -26,6 +26,7 @@ mod handle;
 mod host;
 mod jwks;
 mod local_cluster;
+mod monitor;
 mod own_address;
 pub mod readiness;
 mod recording;
@@ -35,12 +36,14 @@ mod storage;
 #[cfg(feature = "testing")]
 pub mod testing;
 mod topics;
+pub mod users;
 
 pub use builder::Builder;
 pub use certificates::Certificates;
 pub use handle::Broker;
 pub use local_cluster::LocalCluster;
-pub use server::{Bound, Monitor, Server};
+pub use monitor::Monitor;
+pub use server::{Bound, Server};
 pub use sordini_client as client;
 pub use topics::parse_topic;
 

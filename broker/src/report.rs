@@ -23,6 +23,11 @@ use tokio::sync::oneshot;
 /// Rows added per turn, which takes some tens of microseconds.
 const ROWS_PER_TURN: usize = 64;
 
+/// The most inspections that wait for a stalled loop.
+const INSPECTIONS_MAX: usize = 10_000;
+/// How long a thread waits for an inspection.
+const INSPECTION_TIMEOUT: Duration = Duration::from_secs(10);
+
 /// A broker's state.
 #[derive(Debug, Default)]
 pub struct Report {
@@ -83,11 +88,17 @@ struct ReportRequest {
     reply: oneshot::Sender<Report>,
 }
 
+/// A quick look at the broker's state, between two turns.
+type Inspection = Box<dyn FnOnce(&Shard, Now) + Send>;
+
 /// Requests reports from a broker's event loop.
 pub struct ReportChannel {
     /// Whether a request is pending; the only thing that a turn checks otherwise.
     is_pending: AtomicBool,
     pending: Mutex<Option<ReportRequest>>,
+    /// Whether inspections are waiting.
+    has_inspections: AtomicBool,
+    inspections: Mutex<VecDeque<Inspection>>,
     /// Serializes requests, to bound their cost to the loop.
     turn: tokio::sync::Mutex<()>,
     waker: LoopWaker,
@@ -99,6 +110,8 @@ impl ReportChannel {
         ReportChannel {
             is_pending: AtomicBool::new(false),
             pending: Mutex::default(),
+            has_inspections: AtomicBool::new(false),
+            inspections: Mutex::default(),
             turn: tokio::sync::Mutex::default(),
             waker,
         }
@@ -113,6 +126,44 @@ impl ReportChannel {
         self.is_pending.store(true, Ordering::Release);
         self.waker.ring();
         report.await.ok()
+    }
+
+    /// Waits for a turn of the loop, but not for pending reports. False if the loop has ended.
+    pub async fn ping(&self) -> bool {
+        let (reply, replied) = oneshot::channel();
+        self.enqueue(Box::new(move |_, _| _ = reply.send(())));
+        replied.await.is_ok()
+    }
+
+    /// Runs `look` on the loop, whose clients wait meanwhile, and blocks until it is done.
+    pub(crate) fn inspect<T: Send + 'static>(
+        &self,
+        look: impl FnOnce(&Shard, Now) -> T + Send + 'static,
+    ) -> anyhow::Result<T> {
+        let (reply, replied) = std::sync::mpsc::channel();
+        self.enqueue(Box::new(move |shard, now| _ = reply.send(look(shard, now))));
+        let replied = replied.recv_timeout(INSPECTION_TIMEOUT);
+        replied.map_err(|_| anyhow::anyhow!("the broker's event loop does not respond"))
+    }
+
+    fn enqueue(&self, inspection: Inspection) {
+        let mut all = self.inspections.lock().unwrap_or_else(PoisonError::into_inner);
+        if all.len() < INSPECTIONS_MAX {
+            all.push_back(inspection);
+        }
+        self.has_inspections.store(true, Ordering::Release);
+        self.waker.ring();
+    }
+
+    fn next_inspection(&self) -> Option<Inspection> {
+        self.has_inspections.load(Ordering::Acquire).then_some(())?;
+        let mut all = self.inspections.lock().unwrap_or_else(PoisonError::into_inner);
+        self.has_inspections.store(all.len() > 1, Ordering::Release);
+        all.pop_front()
+    }
+
+    fn is_wanted(&self) -> bool {
+        self.is_pending.load(Ordering::Acquire) || self.has_inspections.load(Ordering::Acquire)
     }
 
     fn take(&self) -> Option<ReportRequest> {
@@ -150,8 +201,7 @@ pub(crate) struct Reporting<M> {
     /// Journal commits in flight, with their start times.
     groups: VecDeque<(GroupSeq, Mono)>,
     events: EventCounts,
-    gate: Gate,
-    log: ClusterLog,
+    observers: Option<(Gate, ClusterLog)>,
 }
 
 impl<M: HasShard> Reporting<M> {
@@ -159,8 +209,7 @@ impl<M: HasShard> Reporting<M> {
     pub fn new(
         machine: M,
         channel: Option<Arc<ReportChannel>>,
-        gate: Gate,
-        log: ClusterLog,
+        observers: Option<(Gate, ClusterLog)>,
     ) -> Reporting<M> {
         let (open, syncs, groups) = (None, Times::default(), VecDeque::new());
         Reporting {
@@ -170,8 +219,7 @@ impl<M: HasShard> Reporting<M> {
             syncs,
             groups,
             events: EventCounts::default(),
-            gate,
-            log,
+            observers,
         }
     }
 
@@ -183,15 +231,19 @@ impl<M: HasShard> Reporting<M> {
         }
         out.facts.iter().for_each(|fact| self.events.add(fact));
         let shard = self.machine.shard();
-        self.gate.update(shard.readiness());
-        if self.log.is_due(now.mono) {
-            self.log.write(now.mono, shard.cluster_row(), self.events);
+        let Some((gate, log)) = &mut self.observers else { return };
+        gate.update(shard.readiness());
+        if log.is_due(now.mono) {
+            log.write(now.mono, shard.cluster_row(), self.events);
         }
     }
 
     /// Adds a few rows to the pending report, if any.
     fn report(&mut self, now: Now) {
         let Some(channel) = &self.channel else { return };
+        if let Some(inspection) = channel.next_inspection() {
+            inspection(self.machine.shard(), now);
+        }
         if self.open.is_none() {
             self.open =
                 channel.take().map(|pending| (pending, Report::default(), Place::default()));
@@ -227,7 +279,7 @@ impl<M: HasShard> Reporting<M> {
 
 impl<M> Drop for Reporting<M> {
     fn drop(&mut self) {
-        self.gate.close();
+        self.observers.iter_mut().for_each(|(gate, _)| gate.close());
     }
 }
 
@@ -250,8 +302,7 @@ impl<M: HasShard> Machine for Reporting<M> {
     }
 
     fn deadline(&self) -> Option<Mono> {
-        let is_pending = |channel: &Arc<ReportChannel>| channel.is_pending.load(Ordering::Acquire);
-        match self.open.is_some() || self.channel.as_ref().is_some_and(is_pending) {
+        match self.open.is_some() || self.channel.as_deref().is_some_and(ReportChannel::is_wanted) {
             true => Some(Mono(0)),
             false => self.machine.deadline(),
         }

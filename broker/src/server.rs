@@ -10,6 +10,7 @@ use crate::config::{Membership, Port, Properties, Settings};
 use crate::discovery::{self, Roster};
 use crate::handle::{Ready, wait_until_ready};
 use crate::host::DiskHost;
+use crate::monitor::Monitor;
 use crate::readiness::{Gate, Status, StatusCell};
 use crate::recording::RecordingFile;
 use crate::report::{ReportChannel, Reporting};
@@ -61,8 +62,9 @@ pub(crate) struct Setup {
     data: PathBuf,
     /// The result of a discovery, to be stored in the data directory.
     roster: Option<Roster>,
-    is_secured: bool,
-    status: StatusCell,
+    pub is_secured: bool,
+    pub status: StatusCell,
+    pub reports: Arc<ReportChannel>,
 }
 
 impl Bound {
@@ -120,13 +122,15 @@ impl Bound {
             grace: builder.shutdown_timeout.unwrap_or(defaults.grace),
             ..defaults
         };
+        let waker = LoopWaker::new();
         let setup = Setup {
             is_secured: config.authorizer.is_some() || !is_open,
             roster: roster.filter(|_| !matches!(settings.membership, Membership::Named(_))),
             builder,
             config,
             options,
-            waker: LoopWaker::new(),
+            reports: Arc::new(ReportChannel::new(waker.clone())),
+            waker,
             addresses,
             certificates: Arc::new(certificates),
             started,
@@ -134,6 +138,11 @@ impl Bound {
             status: StatusCell::default(),
         };
         Ok(Bound { setup, listeners, temporary })
+    }
+
+    /// Whether a listener uses SASL, so that the broker has [users](crate::users).
+    pub fn has_users(&self) -> bool {
+        Monitor::new(&self.setup).users.exist()
     }
 
     /// Locks the data directory, creating it if it is missing.
@@ -236,21 +245,6 @@ pub struct Server {
     reports: Option<Arc<ReportChannel>>,
 }
 
-/// Access to a running broker for services in the same process, such as an HTTP server.
-#[derive(Clone)]
-pub struct Monitor {
-    /// Connects a client without authentication.
-    pub local: LocalBroker,
-    /// Reports of the broker's state.
-    pub reports: Arc<ReportChannel>,
-    /// Whether the broker is ready.
-    pub status: StatusCell,
-    /// Whether the broker authenticates or authorizes all its clients.
-    pub is_secured: bool,
-    /// The certificates of its listeners.
-    pub certificates: Arc<Certificates>,
-}
-
 impl Server {
     /// The bound address of each client listener.
     pub fn addresses(&self) -> &[SocketAddr] {
@@ -269,15 +263,8 @@ impl Server {
 
     /// Enables reports, which cost the event loop a little in every turn.
     pub fn monitor(&mut self) -> Monitor {
-        let setup = &self.bound.setup;
-        let channel = || Arc::new(ReportChannel::new(setup.waker.clone()));
-        Monitor {
-            local: setup.local(),
-            reports: self.reports.get_or_insert_with(channel).clone(),
-            status: setup.status.clone(),
-            is_secured: setup.is_secured,
-            certificates: setup.certificates.clone(),
-        }
+        self.reports = Some(self.bound.setup.reports.clone());
+        Monitor::new(&self.bound.setup)
     }
 
     /// Calls `listener` whenever the broker's status changes. It may run on the event loop, so it
@@ -302,13 +289,13 @@ impl Server {
         let (shard, waker, options) = (setup.shard(&machine), setup.waker, setup.options);
         let exit = match &setup.builder.recording {
             None => {
-                let mut machine = Reporting::new(shard, reports, gate, log);
+                let mut machine = Reporting::new(shard, reports, Some((gate, log)));
                 sordini_net::run(&mut machine, &mut host, listeners, waker, options)
             }
             Some(recording) => {
                 let file = RecordingFile::create(&recording.path)?;
                 let recorder = Recorder::new(shard, &machine, file, recording.max_bytes);
-                let mut machine = Reporting::new(recorder, reports, gate, log);
+                let mut machine = Reporting::new(recorder, reports, Some((gate, log)));
                 sordini_net::run(&mut machine, &mut host, listeners, waker, options)
             }
         };
@@ -328,7 +315,8 @@ impl Server {
     }
 
     /// Runs the broker on its own thread.
-    pub(crate) fn spawn(self) -> Result<(Broker, Ready)> {
+    pub(crate) fn spawn(mut self) -> Result<(Broker, Ready)> {
+        self.reports = Some(self.bound.setup.reports.clone());
         let broker = Broker::new(&self.bound.setup);
         broker.spawn(move |ready| self.run(move |result| drop(ready.send(result))))
     }

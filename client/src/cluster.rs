@@ -85,6 +85,7 @@ pub struct Cluster {
     brokers: BTreeMap<i32, Address>,
     controller: i32,
     open: BTreeMap<i32, Connection>,
+    response_timeout: Duration,
 }
 
 /// The metadata of a topic.
@@ -172,7 +173,25 @@ impl Cluster {
 
     fn with_connection(bootstrap: Bootstrap, config: ClientConfig, entry: Connection) -> Cluster {
         let (brokers, open) = (BTreeMap::new(), BTreeMap::new());
-        Cluster { bootstrap, config, entry, brokers, controller: -1, open }
+        let response_timeout = RESPONSE_TIMEOUT;
+        Cluster { bootstrap, config, entry, brokers, controller: -1, open, response_timeout }
+    }
+
+    /// Sets how long to wait for a connection or a response. The default is 60 seconds.
+    pub fn set_response_timeout(&mut self, timeout: Duration) -> Result<()> {
+        if std::mem::replace(&mut self.response_timeout, timeout) != timeout {
+            for connection in self.open.values_mut().chain([&mut self.entry]) {
+                connection.set_read_timeout(timeout)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Drops the connections that brokers have closed while this client was idle. Returns false
+    /// if the bootstrap connection is one of them.
+    pub fn drop_closed(&mut self) -> bool {
+        self.open.retain(|_, connection| connection.is_quiet());
+        self.entry.is_quiet()
     }
 
     /// The security settings of its connections.
@@ -231,17 +250,18 @@ impl Cluster {
             })?;
             let opened = match &self.bootstrap {
                 Bootstrap::Local(local) if local.node == node => {
-                    Connection::local(&*local.connector, RESPONSE_TIMEOUT)
+                    Connection::local(&*local.connector, self.response_timeout)
                 }
-                _ => Connection::open(address, &self.config.security, RESPONSE_TIMEOUT),
+                _ => Connection::open(address, &self.config.security, self.response_timeout),
             };
-            let opened = opened.with_context(|| {
+            let mut opened = opened.with_context(|| {
                 format!(
                     "{} advertises node {node} at {address}; if that is wrong, correct the node's \
                      --advertise (advertised.listeners)",
                     self.entry.address()
                 )
             })?;
+            opened.set_read_timeout(self.response_timeout)?;
             self.open.insert(node, opened);
         }
         Ok(self.open.get_mut(&node).expect("it was just opened"))
@@ -262,7 +282,7 @@ impl Cluster {
                 open_any(known, &self.config.security, CONNECT_TIMEOUT)?
             }
         };
-        Ok(())
+        Ok(self.entry.set_read_timeout(self.response_timeout)?)
     }
 
     /// Fetches the metadata of `topics`, or of all topics. `create` allows auto-creation.

@@ -37,8 +37,13 @@ const FRAME_RESERVE_MAX: usize = 8 << 20;
 
 /// Opens connections to a broker that runs in this process, bypassing its listeners.
 pub trait Connector: Send + Sync {
-    /// Opens a connection that needs neither TLS nor authentication.
+    /// Opens a connection without TLS.
     fn connect(&self) -> io::Result<TcpStream>;
+
+    /// The login that such a connection needs, if any.
+    fn login(&self) -> Option<&Security> {
+        None
+    }
 }
 
 impl<F: Fn() -> io::Result<TcpStream> + Send + Sync> Connector for F {
@@ -77,12 +82,16 @@ impl Connection {
         Ok(connection)
     }
 
-    /// Connects to a broker in this process, without TLS or authentication.
+    /// Connects to a broker in this process, without TLS.
     pub fn local(broker: &dyn Connector, wait: Duration) -> Result<Connection> {
         let stream =
             broker.connect().context("cannot open an in-process connection to the broker")?;
         let port = stream.peer_addr()?.port();
-        Connection::over(stream.into(), &Address { host: "127.0.0.1".into(), port }, wait)
+        stream.set_nodelay(true)?;
+        let address = Address { host: "127.0.0.1".into(), port };
+        let mut connection = Connection::over(stream.into(), &address, wait)?;
+        broker.login().map_or(Ok(()), |login| login.authenticate(&mut connection))?;
+        Ok(connection)
     }
 
     fn over(link: Transport, address: &Address, wait: Duration) -> Result<Connection> {
@@ -114,9 +123,18 @@ impl Connection {
         Ok(connection)
     }
 
-    fn set_read_timeout(&mut self, wait: Duration) -> io::Result<()> {
+    /// Sets how long to wait for each response.
+    pub fn set_read_timeout(&mut self, wait: Duration) -> io::Result<()> {
         self.read_timeout = wait;
         self.link.socket().set_read_timeout(Some(wait))
+    }
+
+    /// Whether the broker has neither closed the connection nor sent anything that is unread.
+    pub fn is_quiet(&self) -> bool {
+        let socket = self.link.socket();
+        let peeked = socket.set_nonblocking(true).and_then(|()| socket.peek(&mut [0]));
+        let is_empty = peeked.is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock);
+        socket.set_nonblocking(false).is_ok() && is_empty
     }
 
     /// Returns the underlying socket.

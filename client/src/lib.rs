@@ -48,7 +48,7 @@ pub use error::{BrokerError, check_code, combine_errors, error_chain, error_code
 pub use offsets::Start;
 pub use producer::{Producer, ProducerConfig, Record};
 pub use request::Request;
-pub use security::Security;
+pub use security::{AuthenticationFailed, Credentials, Security, bearer_message};
 pub use sordini_wire::codec::Codec;
 pub use sordini_wire::error::ErrorCode;
 pub use sordini_wire::primitive::Str;

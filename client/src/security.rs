@@ -28,9 +28,40 @@ use std::sync::Arc;
 #[derive(Clone, Default)]
 pub struct Security {
     tls: Option<Arc<ClientConfig>>,
-    login: Option<(Mechanism, Login)>,
+    login: Option<(Mechanism, Credentials)>,
     /// The value of `bootstrap.servers`, if the properties had one.
     pub brokers: Option<String>,
+}
+
+/// What a client proves its identity with.
+#[derive(Clone, PartialEq, Eq)]
+pub enum Credentials {
+    /// For PLAIN and SCRAM.
+    Password {
+        /// The user name.
+        user: String,
+        /// The password.
+        password: String,
+    },
+    /// For OAUTHBEARER.
+    Token(String),
+}
+
+/// The cause of an error if the broker rejected the credentials.
+#[derive(Debug)]
+pub struct AuthenticationFailed(String);
+
+impl std::fmt::Display for AuthenticationFailed {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+impl std::error::Error for AuthenticationFailed {}
+
+/// The first OAUTHBEARER message (RFC 7628).
+pub fn bearer_message(token: &str) -> String {
+    format!("n,,\x01auth=Bearer {token}\x01\x01")
 }
 
 /// Omits the password.
@@ -42,6 +73,25 @@ impl std::fmt::Debug for Security {
 }
 
 impl Security {
+    /// SASL with these credentials, over TLS if `tls` is given.
+    pub fn sasl(
+        tls: Option<Arc<ClientConfig>>,
+        mechanism: Mechanism,
+        credentials: Credentials,
+    ) -> Security {
+        Security { tls, login: Some((mechanism, credentials)), brokers: None }
+    }
+
+    /// The TLS settings, if any.
+    pub fn tls(&self) -> Option<&Arc<ClientConfig>> {
+        self.tls.as_ref()
+    }
+
+    /// Whether it has neither TLS nor SASL.
+    pub fn is_plaintext(&self) -> bool {
+        self.tls.is_none() && self.login.is_none()
+    }
+
     /// Reads a client properties file. Keys unrelated to security are ignored.
     pub fn read(path: &Path) -> Result<Security> {
         let keys =
@@ -74,10 +124,12 @@ impl Security {
             })?;
             let line = keys("sasl.jaas.config").context("sasl.jaas.config is missing")?;
             let login = Login::read(line).context("sasl.jaas.config")?;
-            for name in ["username", "password"] {
-                ensure!(login.options.contains_key(name), "sasl.jaas.config has no {name}");
-            }
-            Some((mechanism, login))
+            let option = |name: &str| {
+                let value = login.options.get(name).map(|value| value.to_string());
+                value.with_context(|| format!("sasl.jaas.config has no {name}"))
+            };
+            let (user, password) = (option("username")?, option("password")?);
+            Some((mechanism, Credentials::Password { user, password }))
         } else {
             None
         };
@@ -94,8 +146,7 @@ impl Security {
 
     /// Authenticates with SASL, if configured.
     pub(super) fn authenticate(&self, connection: &mut Connection) -> Result<()> {
-        let Some((mechanism, login)) = &self.login else { return Ok(()) };
-        let (user, password) = (&*login.options["username"], &*login.options["password"]);
+        let Some((mechanism, credentials)) = &self.login else { return Ok(()) };
         let request =
             SaslHandshakeRequest { mechanism: mechanism.name().into(), ..Default::default() };
         let response = connection.call(&request)?;
@@ -107,6 +158,10 @@ impl Security {
                 mechanism.name()
             );
         }
+        let (user, password) = match credentials {
+            Credentials::Password { user, password } => (user, password),
+            Credentials::Token(token) => return present_token(connection, token),
+        };
         let hash = match mechanism {
             Mechanism::Plain => {
                 exchange_token(connection, user, &format!("\0{user}\0{password}"))?;
@@ -133,6 +188,16 @@ impl Security {
     }
 }
 
+/// Authenticates with OAUTHBEARER. The broker responds to a valid token with an empty message.
+fn present_token(connection: &mut Connection, token: &str) -> Result<()> {
+    if exchange_token(connection, "", &bearer_message(token))?.is_empty() {
+        return Ok(());
+    }
+    let _ = exchange_token(connection, "", "\x01"); // acknowledges the refusal, which always fails
+    let address = connection.address();
+    bail!(AuthenticationFailed(format!("authentication failed at {address}: invalid token")))
+}
+
 /// Exchanges one SASL token.
 fn exchange_token(connection: &mut Connection, user: &str, token: &str) -> Result<String> {
     let auth_bytes = Bytes::copy_from_slice(token.as_bytes());
@@ -140,7 +205,9 @@ fn exchange_token(connection: &mut Connection, user: &str, token: &str) -> Resul
     let response = connection.call(&request)?;
     if response.error_code == ErrorCode::SASL_AUTHENTICATION_FAILED.0 {
         let address = connection.address();
-        bail!("authentication failed at {address}: invalid username or password for user {user}");
+        bail!(AuthenticationFailed(format!(
+            "authentication failed at {address}: invalid username or password for user {user}"
+        )));
     }
     super::check_code(response.error_code, response.error_message.as_deref(), || {
         "authenticate".into()

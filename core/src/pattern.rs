@@ -7,6 +7,7 @@ use regex_automata::hybrid::dfa::{Cache, DFA};
 use regex_automata::nfa::thompson::{self, NFA, WhichCaptures};
 use regex_automata::util::{start, syntax};
 use regex_automata::{Anchored, MatchKind};
+use regex_syntax::ast::{self, Ast, ClassSetItem, Flag, Flags, FlagsItemKind};
 
 /// Most memory that a search keeps, in bytes.
 const CACHE_BYTES_MAX: usize = 1 << 20;
@@ -38,12 +39,18 @@ pub struct Pattern {
 }
 
 impl Pattern {
-    /// Compiles `text` to at most `bytes_max` bytes. Without `unicode`, classes are ASCII.
+    /// Compiles `text` to at most `bytes_max` bytes. With `unicode`, `.` and `[...]` match
+    /// characters instead of bytes, unless `text` has a class such as `\w` or ignores case.
     ///
     /// # Errors
     /// What is wrong with it.
     pub fn new(text: &str, unicode: bool, bytes_max: usize) -> Result<Pattern, String> {
-        let syntax = syntax::Config::new().unicode(unicode).utf8(false);
+        // Unicode's tables would cost milliseconds for each use, and RE2's classes are ASCII too.
+        let uses = Uses::of(text);
+        if uses.tables && uses.unicode_flag {
+            return Err("the flag u cannot be combined with classes or the flag i".into());
+        }
+        let syntax = syntax::Config::new().unicode(unicode && !uses.tables).utf8(false);
         let parse = |text: &str| {
             syntax::parse_with(text, &syntax).map_err(|e| {
                 // The last line says what is wrong, those before it show where.
@@ -101,9 +108,69 @@ impl Pattern {
     }
 }
 
+/// What an expression uses.
+#[derive(Default)]
+struct Uses {
+    /// Named classes, word boundaries or case folding.
+    tables: bool,
+    unicode_flag: bool,
+}
+
+impl Uses {
+    fn of(text: &str) -> Uses {
+        // An invalid expression is reported when it is compiled.
+        let parsed = ast::parse::Parser::new().parse(text).ok();
+        parsed.and_then(|ast| ast::visit(&ast, Uses::default()).ok()).unwrap_or_default()
+    }
+
+    fn add(&mut self, flags: &Flags) {
+        let has = |flag| flags.items.iter().any(|item| item.kind == FlagsItemKind::Flag(flag));
+        self.tables |= has(Flag::CaseInsensitive);
+        self.unicode_flag |= flags.flag_state(Flag::Unicode) == Some(true);
+    }
+}
+
+impl ast::Visitor for Uses {
+    type Output = Uses;
+    type Err = ();
+
+    fn finish(self) -> Result<Uses, ()> {
+        Ok(self)
+    }
+
+    fn visit_pre(&mut self, ast: &Ast) -> Result<(), ()> {
+        use ast::AssertionKind::{EndLine, EndText, StartLine, StartText};
+        match ast {
+            Ast::ClassPerl(_) | Ast::ClassUnicode(_) => self.tables = true,
+            Ast::Assertion(one) => {
+                self.tables |= !matches!(one.kind, StartLine | EndLine | StartText | EndText);
+            }
+            Ast::Flags(set) => self.add(&set.flags),
+            Ast::Group(group) => group.flags().into_iter().for_each(|flags| self.add(flags)),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn visit_class_set_item_pre(&mut self, item: &ClassSetItem) -> Result<(), ()> {
+        self.tables |= matches!(item, ClassSetItem::Perl(_) | ClassSetItem::Unicode(_));
+        Ok(())
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn unicode_tables_are_never_used() {
+        for text in [r"\pL", r"[\pL]", r"(?u)\w", r"(?iu:a)", r"(?u)[a\d]"] {
+            assert!(Pattern::new(text, true, 1 << 18).is_err(), "{text}");
+        }
+        let mut pattern = Pattern::new(r"(?i)tx-\w+", true, 1 << 18).expect("valid");
+        let mut matches = |name| pattern.matches(name, &mut Work::of_a_request());
+        assert_eq!((matches("TX-7"), matches("tx-é")), (Some(true), Some(false)));
+    }
 
     #[test]
     fn it_agrees_with_the_regex_crate() {

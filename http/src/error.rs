@@ -1,7 +1,8 @@
 //! Error responses in Confluent's format: a code whose first three digits are the HTTP status, and
 //! a message.
 
-use axum::http::{StatusCode, header};
+use crate::caller::TooManyClients;
+use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use serde_json::json;
 use sordini_client::error_chain;
@@ -26,6 +27,11 @@ impl ApiError {
         ApiError { code, message: shorten(message.into(), MESSAGE_BYTES_MAX) }
     }
 
+    /// The error of a request that the broker's shutdown has overtaken.
+    pub fn stopped() -> ApiError {
+        ApiError::new(503, "the broker has stopped")
+    }
+
     /// The HTTP status.
     pub fn status(&self) -> StatusCode {
         let status = if self.code >= 1000 { self.code / 100 } else { self.code };
@@ -46,7 +52,8 @@ pub fn shorten(text: String, max: usize) -> String {
 
 impl From<anyhow::Error> for ApiError {
     fn from(error: anyhow::Error) -> ApiError {
-        ApiError::new(STORE_FAILED, error_chain(&error))
+        let code = if error.is::<TooManyClients>() { 503 } else { STORE_FAILED };
+        ApiError::new(code, error_chain(&error))
     }
 }
 
@@ -54,7 +61,16 @@ impl IntoResponse for ApiError {
     fn into_response(self) -> Response {
         let status = self.status();
         let body = json!({ "error_code": self.code, "message": self.message });
-        (status, [(header::CONTENT_TYPE, "application/json")], body.to_string()).into_response()
+        let headers = [
+            (header::CONTENT_TYPE, "application/json"),
+            (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+        ];
+        let mut response = (status, headers, body.to_string()).into_response();
+        if status == StatusCode::UNAUTHORIZED {
+            let scheme = HeaderValue::from_static("Basic realm=\"sordini\", charset=\"UTF-8\"");
+            response.headers_mut().insert(header::WWW_AUTHENTICATE, scheme);
+        }
+        response
     }
 }
 

@@ -12,7 +12,6 @@ use sordini_wire::message::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
 };
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, PoisonError};
 use std::thread;
 use std::time::Duration;
 
@@ -25,18 +24,17 @@ type Ends = BTreeMap<TopicPartition, i64>;
 
 /// Sets the lag from each leader's end offset. Where no leader responds, the lag stays that of
 /// this node's replica, or unknown.
-pub fn complete(report: &mut Report, broker: &Mutex<LocalBroker>) {
-    let lock = || broker.lock().unwrap_or_else(PoisonError::into_inner);
+pub fn complete(report: &mut Report, broker: &LocalBroker) {
     // Neither a slow leader nor another scrape may add to the wait.
     let of_leader = |(leader, partitions): (i32, BTreeSet<TopicPartition>)| {
-        let connection = Connection::local(&*lock().connector, TIMEOUT);
+        let connection = Connection::local(&*broker.connector, TIMEOUT);
         let (partitions, mut ends) = (Vec::from_iter(partitions), Ends::new());
         if let Err(error) = connection.and_then(|link| ask(link, &partitions, &mut ends)) {
             tracing::debug!("no end offsets from node {leader}: {}", error_chain(&error));
         }
         ends
     };
-    let me = lock().node;
+    let me = broker.node;
     let ends: Ends = thread::scope(|scope| {
         let leaders = by_remote_leader(report, me).into_iter();
         let asking: Vec<_> = leaders.map(|one| scope.spawn(|| of_leader(one))).collect();

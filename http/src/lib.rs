@@ -1,9 +1,9 @@
-//! The HTTP services of a Sordini broker: status page, health checks, Prometheus metrics, and a
+//! The HTTP services of a Sordini broker: web console, health checks, Prometheus metrics, and a
 //! schema registry and REST proxy with Confluent's APIs.
 //!
 //! ```no_run
 //! use sordini_broker::Builder;
-//! use sordini_http::{DESCRIPTORS, HttpConfig, HttpServer, run_schema_worker};
+//! use sordini_http::{HttpConfig, HttpServer, run_schema_worker};
 //! use std::process::ExitCode;
 //!
 //! fn main() -> sordini_broker::client::Result<ExitCode> {
@@ -11,7 +11,7 @@
 //!         return Ok(code);
 //!     }
 //!     let http = HttpServer::bind("127.0.0.1:9080".parse()?, HttpConfig::default())?;
-//!     let mut server = Builder::new().handle_signals().bind()?.open_reserving(DESCRIPTORS)?;
+//!     let mut server = Builder::new().handle_signals().bind()?.open_reserving(http.descriptors())?;
 //!     let _serving = http.serve(server.monitor(), Default::default())?;
 //!     server.run(|ready| println!("ready: {ready:?}"))?;
 //!     Ok(ExitCode::SUCCESS)
@@ -19,19 +19,20 @@
 //! ```
 
 mod auth;
+mod caller;
+mod console;
+mod context;
 mod error;
 mod lag;
-mod limited_listener;
-mod messages;
+mod lane;
 mod metrics;
 pub mod process;
 mod registry;
 mod request;
 mod rest;
 mod server;
-mod status;
 #[cfg(feature = "testing")]
 pub mod testing;
 
 pub use registry::worker::child::run_schema_worker;
-pub use server::{DESCRIPTORS, HttpConfig, HttpServer, Serving};
+pub use server::{HttpConfig, HttpServer, Serving};

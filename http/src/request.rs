@@ -1,28 +1,39 @@
-//! Requests and responses of the schema registry and the REST proxy.
+//! Requests and responses of the console, the schema registry and the REST proxy.
 //!
 //! Path segments are user-chosen names that may contain anything, so the path is split and decoded
 //! here, and each service matches on the segments.
 
+use crate::caller::Caller;
 use crate::error::ApiError;
+use crate::lane::Unsent;
 use axum::extract::Query;
+use axum::http::request::Parts;
 use axum::http::{HeaderMap, Method, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// Keeps user-supplied text from running as script, and other sites from framing the console.
+const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; \
+                      img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
 /// A request.
-#[derive(Debug)]
 pub struct ApiRequest {
+    /// Who sent it.
+    pub caller: Caller,
     /// The method.
     pub method: Method,
     /// The decoded path segments.
     pub path: Vec<String>,
     /// The query parameters.
     pub query: BTreeMap<String, String>,
+    uri: Uri,
     headers: HeaderMap,
     body: Bytes,
+    is_tls: bool,
 }
 
 /// A successful response.
@@ -36,6 +47,11 @@ pub enum ApiResponse {
     Text(String),
     /// 204 No Content.
     NoContent,
+    /// Another response with this status instead of 200.
+    #[allow(dead_code)] // TEMPORARY
+    Status(StatusCode, Box<ApiResponse>),
+    /// A file of the console: its content type and its text.
+    File(&'static str, &'static str),
 }
 
 impl From<Value> for ApiResponse {
@@ -45,20 +61,48 @@ impl From<Value> for ApiResponse {
 }
 
 impl ApiRequest {
-    /// Parses the path and the query.
-    pub fn new(
-        method: Method,
-        uri: &Uri,
-        headers: HeaderMap,
-        body: Bytes,
-    ) -> Result<ApiRequest, ApiError> {
-        let refuse = |what: &str| ApiError::new(400, format!("the {what} is malformed"));
+    /// The decoded segments of a path; at least one.
+    pub fn segments(uri: &Uri) -> Result<Vec<String>, ApiError> {
         let parts = uri.path().trim_matches('/').split('/');
         let part = |part| percent_encoding::percent_decode_str(part).decode_utf8();
         let path = parts.map(|one| part(one).map(String::from)).collect::<Result<_, _>>();
-        let path = path.map_err(|_| refuse("path"))?;
-        let Query(query) = Query::try_from_uri(uri).map_err(|_| refuse("query"))?;
-        Ok(ApiRequest { method, path, query, headers, body })
+        path.map_err(|_| ApiError::new(400, "the path is malformed"))
+    }
+
+    /// Parses the query.
+    pub fn new(
+        head: Parts,
+        path: Vec<String>,
+        body: Bytes,
+        caller: Caller,
+        is_tls: bool,
+    ) -> Result<ApiRequest, ApiError> {
+        let Parts { method, uri, headers, .. } = head;
+        // The server drops the body of the response.
+        let method =
+            if method == Method::HEAD && path[0] != "consumers" { Method::GET } else { method };
+        let Query(query) =
+            Query::try_from_uri(&uri).map_err(|_| ApiError::new(400, "the query is malformed"))?;
+        Ok(ApiRequest { caller, method, path, query, uri, headers, body, is_tls })
+    }
+
+    /// The path, to match on.
+    pub fn segments_as_str(&self) -> Vec<&str> {
+        self.path.iter().map(String::as_str).collect()
+    }
+
+    /// The query as a struct, or as a `Vec` of pairs if a name may repeat.
+    pub fn parameters<T: DeserializeOwned>(&self) -> Result<T, ApiError> {
+        let query = Query::try_from_uri(&self.uri);
+        query.map(|Query(query)| query).map_err(|error| ApiError::new(400, error.body_text()))
+    }
+
+    /// Scheme and host as the client has used them, also through a proxy; for links.
+    pub fn base_url(&self) -> String {
+        let forwarded = |name| self.header(name).split(',').next().unwrap_or_default().trim();
+        let is_tls = self.is_tls || forwarded("x-forwarded-proto").eq_ignore_ascii_case("https");
+        let host = Some(forwarded("x-forwarded-host")).filter(|host| !host.is_empty());
+        format!("http{}://{}", if is_tls { "s" } else { "" }, host.unwrap_or(self.header("host")))
     }
 
     /// Whether a query parameter is `true`.
@@ -98,7 +142,7 @@ impl ApiRequest {
     }
 
     /// The body as one JSON value.
-    pub fn body<T: DeserializeOwned>(&self) -> Result<T, ApiError> {
+    pub fn body<'a, T: serde::Deserialize<'a>>(&'a self) -> Result<T, ApiError> {
         serde_json::from_slice(&self.body).map_err(|error| unreadable(&error))
     }
 
@@ -123,15 +167,27 @@ fn unreadable(error: &serde_json::Error) -> ApiError {
 
 impl ApiResponse {
     /// The HTTP response, with `kind` as the default content type.
-    pub fn into_http(self, kind: &'static str) -> Response {
-        let kept = (header::CACHE_CONTROL, "no-store");
-        match self {
-            ApiResponse::NoContent => StatusCode::NO_CONTENT.into_response(),
-            ApiResponse::Kind(kind, text) => ApiResponse::Text(text).into_http(kind),
-            ApiResponse::Json(value) => {
-                ([(header::CONTENT_TYPE, kind), kept], value.to_string()).into_response()
+    pub fn into_http(self, kind: &str, unsent: &Arc<Unsent>) -> Response {
+        let (kind, cache, body) = match self {
+            ApiResponse::NoContent => return StatusCode::NO_CONTENT.into_response(),
+            ApiResponse::Status(status, inner) => {
+                return (status, inner.into_http(kind, unsent)).into_response();
             }
-            ApiResponse::Text(text) => ([(header::CONTENT_TYPE, kind), kept], text).into_response(),
-        }
+            ApiResponse::File(kind, text) => {
+                (format!("{kind}; charset=utf-8"), "no-cache", Bytes::from(text))
+            }
+            ApiResponse::Json(value) => {
+                (kind.into(), "no-store", unsent.track(value.to_string().into()))
+            }
+            ApiResponse::Kind(kind, text) => (kind.into(), "no-store", unsent.track(text.into())),
+            ApiResponse::Text(text) => (kind.into(), "no-store", unsent.track(text.into())),
+        };
+        let headers = [
+            (header::CONTENT_TYPE, &*kind),
+            (header::CACHE_CONTROL, cache),
+            (header::CONTENT_SECURITY_POLICY, POLICY),
+            (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+        ];
+        (headers, body).into_response()
     }
 }

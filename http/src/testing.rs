@@ -3,7 +3,7 @@
 //! It serves programs, not web pages: a request with an `Origin`, a foreign `Host` or a body that
 //! is not JSON is rejected. A non-loopback address requires a token.
 
-use crate::auth;
+use crate::{HttpConfig, HttpServer, Serving, auth};
 use anyhow::Context;
 use axum::Router;
 use axum::body::Bytes;
@@ -40,6 +40,8 @@ pub struct BrokerSpec {
     pub ttl: Option<String>,
     /// Broker properties.
     pub config: BTreeMap<String, String>,
+    /// Whether it gets an HTTP port with the console, the schema registry and the REST proxy.
+    pub console: bool,
 }
 
 impl BrokerSpec {
@@ -75,9 +77,18 @@ impl TestServer {
         self.brokers.0.address
     }
 
-    /// Manages a running broker under `name`. A reset starts it again from `spec`.
-    pub fn add(&self, name: &str, spec: BrokerSpec, broker: TestBroker) {
-        self.brokers.add(Some(name), spec, broker);
+    /// Manages a running broker under `name`, and returns the URL of its `console`, if any. A
+    /// reset starts it again from `spec`.
+    pub fn add(
+        &self,
+        name: &str,
+        (spec, broker): (BrokerSpec, TestBroker),
+        console: Option<SocketAddr>,
+    ) -> anyhow::Result<Option<String>> {
+        let entry = Entry::new(spec, broker, console, &self.brokers.0.token)?;
+        let url = entry.console_url();
+        self.brokers.add(Some(name), entry);
+        Ok(url)
     }
 
     /// Serves requests on the current tokio runtime, until the future is dropped.
@@ -107,6 +118,29 @@ struct Inner {
 struct Entry {
     spec: BrokerSpec,
     broker: Arc<TestBroker>,
+    console: Option<(SocketAddr, Arc<Serving>)>,
+}
+
+impl Entry {
+    /// Serves the broker's console on `console`, with the token of the test API.
+    fn new(
+        spec: BrokerSpec,
+        broker: TestBroker,
+        console: Option<SocketAddr>,
+        token: &Option<String>,
+    ) -> anyhow::Result<Entry> {
+        let serve = |address| {
+            let server = HttpServer::bind(address, HttpConfig::everything(token.clone()))?;
+            let address = server.address();
+            anyhow::Ok((address, Arc::new(server.serve(broker.monitor(), Default::default())?)))
+        };
+        let console = console.map(serve).transpose()?;
+        Ok(Entry { spec, broker: Arc::new(broker), console })
+    }
+
+    fn console_url(&self) -> Option<String> {
+        self.console.as_ref().map(|(address, _)| format!("http://{address}"))
+    }
 }
 
 /// An error response.
@@ -144,11 +178,11 @@ impl Brokers {
     }
 
     /// Adds a broker under `name`, or under the next number, and returns the name.
-    fn add(&self, name: Option<&str>, spec: BrokerSpec, broker: TestBroker) -> String {
+    fn add(&self, name: Option<&str>, entry: Entry) -> String {
         let mut inner = self.inner();
         inner.created += 1;
         let name = name.map_or_else(|| inner.created.to_string(), str::to_owned);
-        inner.brokers.insert(name.clone(), Entry { spec, broker: Arc::new(broker) });
+        inner.brokers.insert(name.clone(), entry);
         name
     }
 
@@ -179,7 +213,12 @@ impl Brokers {
     }
 
     fn show(&self, name: &str, entry: &Entry) -> Value {
-        json!({ "url": self.url(name), "bootstrap": entry.broker.bootstrap_servers() })
+        let mut shown =
+            json!({ "bootstrap": entry.broker.bootstrap_servers(), "url": self.url(name) });
+        if let Some(url) = entry.console_url() {
+            shown["console"] = url.into();
+        }
+        shown
     }
 
     /// The API.
@@ -203,7 +242,7 @@ impl Brokers {
 /// Rejects requests that are not authorized or not JSON.
 async fn authorize(State(brokers): State<Brokers>, request: Request, next: Next) -> Response {
     let headers = request.headers();
-    if let Some((status, why)) = auth::reject(headers, brokers.0.token.as_deref()) {
+    if let Some((status, why)) = auth::reject(headers, &brokers.0.token) {
         return TestApiError(status, why.into()).into_response();
     }
     let kind = headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok());
@@ -241,9 +280,12 @@ async fn create(State(brokers): State<Brokers>, body: Bytes) -> HandlerResult {
         let why = format!("there are {BROKERS_MAX} brokers already; delete some");
         return Err(TestApiError(StatusCode::TOO_MANY_REQUESTS, why));
     }
-    let spec_copy = spec.clone();
-    let broker = blocking(move || spec_copy.start(SocketAddr::from(([127, 0, 0, 1], 0)))).await?;
-    let name = brokers.add(None, spec, broker);
+    let (free_port, token) = (SocketAddr::from(([127, 0, 0, 1], 0)), brokers.0.token.clone());
+    let start = move || {
+        let (broker, console) = (spec.start(free_port)?, spec.console.then_some(free_port));
+        Entry::new(spec, broker, console, &token)
+    };
+    let name = brokers.add(None, blocking(start).await?);
     let entry = brokers.find(&name)?;
     if let Some(ttl) = ttl {
         tokio::spawn(brokers.clone().expire(name.clone(), entry.broker.clone(), ttl));
@@ -266,16 +308,16 @@ async fn delete(State(brokers): State<Brokers>, Path(name): Path<String>) -> Han
 
 /// Replaces a broker with a fresh one on the same port.
 async fn reset(State(brokers): State<Brokers>, Path(name): Path<String>) -> HandlerResult {
-    let Entry { spec, broker } = brokers.find(&name)?;
-    let address = broker.address();
+    let Entry { spec, broker, console } = brokers.find(&name)?;
+    let (address, token) = (broker.address(), brokers.0.token.clone());
     brokers.remove(&name);
-    let spec_copy = spec.clone();
     let again = move || {
+        let console = console.map(|(address, _closed_here)| address);
         let _ = broker.stop(); // a failed broker is replaced too
-        spec_copy.start(address)
+        let broker = spec.start(address)?;
+        Entry::new(spec, broker, console, &token)
     };
-    let broker = blocking(again).await?;
-    brokers.add(Some(&name), spec, broker);
+    brokers.add(Some(&name), blocking(again).await?);
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 

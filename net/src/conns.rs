@@ -337,9 +337,9 @@ impl Conns {
             }
         }
         if self.acceptor.admits_everybody() {
-            for (stream, peer) in self.waker.take_visitors() {
+            for (stream, listener, peer) in self.waker.take_visitors() {
                 let conn = self.add(Pipe::Plain(stream), peer, None);
-                batch.push(Event::Opened { conn, listener: ListenerId::OWN, peer });
+                batch.push(Event::Opened { conn, listener, peer });
             }
         }
         for Dialled { node, lane, stream } in self.dialler.done() {

@@ -6,7 +6,7 @@
 
 use crate::system::{Stream, Visitors};
 use bytes::Bytes;
-use sordini_core::seam::{ConnId, DiskError, DiskErrorKind, Event};
+use sordini_core::seam::{ConnId, DiskError, DiskErrorKind, Event, ListenerId};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -96,7 +96,18 @@ impl LoopWaker {
     /// can have one, and needs neither TLS nor a password.
     #[cfg(not(madsim))]
     pub fn visit(&self) -> std::io::Result<std::net::TcpStream> {
-        let stream = lock(&self.shared.visitors).add()?;
+        self.visit_as(ListenerId::OWN, std::net::Ipv4Addr::LOCALHOST.into())
+    }
+
+    /// A connection that the machine takes for one from `host` to `listener`. It has no TLS, and
+    /// must authenticate if the listener uses SASL.
+    #[cfg(not(madsim))]
+    pub fn visit_as(
+        &self,
+        listener: ListenerId,
+        host: std::net::IpAddr,
+    ) -> std::io::Result<std::net::TcpStream> {
+        let stream = lock(&self.shared.visitors).add(listener, host)?;
         self.ring();
         Ok(stream)
     }
@@ -107,7 +118,7 @@ impl LoopWaker {
     }
 
     /// Takes the machine's ends of those connections.
-    pub(crate) fn take_visitors(&self) -> Vec<(Stream, SocketAddr)> {
+    pub(crate) fn take_visitors(&self) -> Vec<(Stream, ListenerId, SocketAddr)> {
         let taken = lock(&self.shared.visitors).take();
         taken.unwrap_or_else(|error| {
             tracing::error!(%error, "cannot open the internal connection");

@@ -1,7 +1,7 @@
 //! `sordini serve`: one broker, run until a signal ends it.
 
 pub mod check;
-mod http;
+pub mod http;
 pub mod logs;
 mod overrides;
 mod ready;
@@ -14,9 +14,11 @@ use http::HttpArgs;
 use overrides::OverrideArgs;
 use ready::Announcement;
 pub use ready::notify_systemd;
+use sordini_broker::config::Overrides;
 use sordini_broker::{Builder, parse_topic};
 use sordini_client::Security;
 use sordini_client::admin::NewTopic;
+use sordini_http::HttpServer;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
@@ -58,8 +60,9 @@ pub struct ServeArgs {
 /// Runs the broker until it is told to end.
 pub fn run(args: &ServeArgs) -> Result<()> {
     logs::start(args.log_format, args.log.as_deref())?;
+    let overrides = Overrides { https: args.http.is_tls(), ..args.overrides.get() };
     let mut builder =
-        Builder::new().overrides(args.overrides.get()).topics(args.topics.clone()).handle_signals();
+        Builder::new().overrides(overrides).topics(args.topics.clone()).handle_signals();
     if let Some(path) = &args.config {
         builder = builder.config_file(path);
     }
@@ -67,10 +70,11 @@ pub fn run(args: &ServeArgs) -> Result<()> {
         builder = builder.record(path, args.record_bytes, build::name()?);
     }
     // All ports are bound before the data directory is touched.
-    let (bound, http) = (builder.bind()?, args.http.bind()?);
-    let mut server =
-        bound.open_reserving(if http.is_some() { sordini_http::DESCRIPTORS } else { 0 })?;
-    let url = http.as_ref().map(|http| format!("http://{}/", http.address()));
+    let bound = builder.bind()?;
+    let http = args.http.bind(bound.has_users())?;
+    let mut server = bound.open_reserving(http.as_ref().map_or(0, HttpServer::descriptors))?;
+    let scheme = if args.http.is_tls() { "https" } else { "http" };
+    let url = http.as_ref().map(|http| format!("{scheme}://{}/", http.address()));
     let page = url.as_ref().map(|url| format!(", {url}")).unwrap_or_default();
     let (addresses, data) = (server.addresses(), server.data_dir().display());
     let line = format!("sordini is listening on {} (data in {data}){page}", list(addresses));

@@ -45,6 +45,6 @@ impl OverrideArgs {
     pub fn get(&self) -> Overrides {
         let OverrideArgs { listen, advertise, node, peers, join, data, set, skip_unknown } =
             self.clone();
-        Overrides { listen, advertise, node, peers, join, data, set, skip_unknown }
+        Overrides { listen, advertise, node, peers, join, data, set, skip_unknown, https: false }
     }
 }

@@ -9,6 +9,7 @@
 
 mod backup;
 mod clients;
+mod console;
 mod groups;
 mod monitoring;
 mod record;

@@ -5,7 +5,7 @@
 
 use super::membership::list;
 use super::properties::{Blame, ConfigError};
-use crate::certificates::PEERS;
+use crate::certificates::{HTTP, PEERS};
 use anyhow::{Result, anyhow, bail, ensure};
 use sordini_client::Address;
 use sordini_core::config::listener::Protocol;
@@ -154,7 +154,7 @@ pub fn reject_unknown_listeners(
     let all = given.get("listeners").map_or("", String::as_str).split(',');
     let mut known: BTreeSet<String> =
         all.filter_map(|part| Some(part.split_once("://")?.0.trim().to_lowercase())).collect();
-    known.insert(PEERS.to_lowercase());
+    known.extend([PEERS, HTTP].map(str::to_lowercase));
     known.extend(list(given, "controller.listener.names").into_iter().map(str::to_lowercase));
     known.extend(listeners.iter().map(|listener| listener.name.to_lowercase()));
     for key in given.keys() {

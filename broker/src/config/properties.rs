@@ -40,6 +40,8 @@ pub struct Overrides {
     pub set: Vec<(String, String)>,
     /// Whether unknown keys are skipped, unless they look critical.
     pub skip_unknown: bool,
+    /// Whether to load a certificate for an HTTP port.
+    pub https: bool,
 }
 
 /// An invalid configuration, and the key at fault.

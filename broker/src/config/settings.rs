@@ -4,7 +4,7 @@ use super::listeners::{self, Listener};
 use super::membership::{self, Join, Membership, SERVERS, VOTERS, list};
 use super::ports::{self, Port};
 use super::properties::{Blame, ConfigError, Keys, Overrides};
-use crate::certificates::{Certificates, PEERS, PeerTls};
+use crate::certificates::{Certificates, HTTP, PEERS, PeerTls};
 use crate::resolve;
 use anyhow::{Context, Result, anyhow, ensure};
 use rustls::pki_types::ServerName;
@@ -35,6 +35,7 @@ pub struct Settings {
     advertised: Vec<Listener>,
     /// The listener whose TLS keys secure the peer port.
     peer_tls: Option<String>,
+    https: bool,
     /// The client listeners; port 0 selects a free port.
     pub listen: Vec<Listener>,
     /// The data directory.
@@ -99,9 +100,18 @@ impl Settings {
             membership = Membership::Joining(Join::read(given, node, overrides, client).blame("")?);
         }
         let peer_tls = if membership == Membership::Alone { None } else { ports::peer_tls(given)? };
-        let given = given.clone();
-        let mut settings =
-            Settings { given, advertised, peer_tls, listen, data, node, membership, warnings };
+        let (given, https) = (given.clone(), overrides.https);
+        let mut settings = Settings {
+            given,
+            advertised,
+            peer_tls,
+            https,
+            listen,
+            data,
+            node,
+            membership,
+            warnings,
+        };
         let overridden = settings.overridden(overrides);
         let more = [
             overridden,
@@ -144,6 +154,11 @@ impl Settings {
                 || row.name.starts_with("sasl.") && !protocol.sasl;
             let why = match listener {
                 Some(_) if lacks_protocol => format!("that listener uses {protocol}"),
+                None if of.eq_ignore_ascii_case(HTTP) => match row.name.starts_with("ssl.") {
+                    true if self.https => continue,
+                    true => "the HTTP port uses TLS only with --http-tls".into(),
+                    false => "the HTTP port takes only ssl.* keys".into(),
+                },
                 None if is_cluster && lacks_protocol => format!("the peer port uses {protocol}"),
                 None if row.name.starts_with("ssl.") && !is_source(of) => {
                     "the peer port takes its TLS settings from another listener".into()
@@ -259,7 +274,7 @@ impl Settings {
         }
         let hosts = Arc::new(RwLock::new(hosts));
         let peers = self.peer_tls.clone().map(|listener| PeerTls { listener, hosts });
-        Ok((config, Certificates::read(&self.given, &self.listen, peers).blame("")?))
+        Ok((config, Certificates::read(&self.given, &self.listen, peers, self.https).blame("")?))
     }
 
     /// The core's configuration, given the bound address of each listener.

@@ -7,6 +7,8 @@
 use super::fault::{Effect, When};
 use super::registry::{FaultRegistry, IncomingRequest};
 use super::responses;
+use crate::monitor::SERVICE_HOST;
+use crate::report::HasShard;
 use bytes::{BufMut, Bytes, BytesMut};
 use sordini_core::Shard;
 use sordini_core::metadata::TopicId;
@@ -28,6 +30,14 @@ pub struct FaultyMachine {
     registry: Arc<FaultRegistry>,
     request_bytes_max: u32,
     conns: BTreeMap<ConnId, Conn>,
+    /// The connections of the console and the schema registry, which faults and the log ignore.
+    services: BTreeSet<ConnId>,
+}
+
+impl HasShard for FaultyMachine {
+    fn shard(&self) -> &Shard {
+        &self.shard
+    }
 }
 
 /// A client's connection.
@@ -103,12 +113,22 @@ impl Machine for FaultyMachine {
             let _ = done.send(()); // the requester may be gone
         }
         match event {
+            Event::Opened { conn, peer, .. } if peer.ip() == SERVICE_HOST => {
+                self.services.insert(conn);
+                self.forward(now, event, out);
+            }
+            Event::Bytes { conn, .. } | Event::Sent { conn, .. }
+                if self.services.contains(&conn) =>
+            {
+                self.forward(now, event, out);
+            }
             Event::Opened { conn, .. } => {
                 self.conns.insert(conn, Conn::new(self.request_bytes_max));
                 self.forward(now, event, out);
             }
             Event::Closed { conn, .. } => {
                 self.conns.remove(&conn);
+                self.services.remove(&conn);
                 self.forward(now, event, out);
             }
             Event::Bytes { conn, bytes } => self.take(now, conn, bytes, out),
@@ -152,7 +172,8 @@ impl FaultyMachine {
         registry: Arc<FaultRegistry>,
         request_bytes_max: u32,
     ) -> FaultyMachine {
-        FaultyMachine { shard, registry, request_bytes_max, conns: BTreeMap::new() }
+        let (conns, services) = Default::default();
+        FaultyMachine { shard, registry, request_bytes_max, conns, services }
     }
 
     /// Applies an injected full disk.
@@ -175,7 +196,9 @@ impl FaultyMachine {
         let new: Vec<NetOp> = out.net.drain(before..).collect();
         for op in new {
             match op {
-                NetOp::Send { conn, body } => self.on_response(now, conn, body, out),
+                NetOp::Send { conn, body } if !self.services.contains(&conn) => {
+                    self.on_response(now, conn, body, out);
+                }
                 other => out.net.push(other),
             }
         }

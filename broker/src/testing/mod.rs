@@ -31,6 +31,7 @@ pub use registry::{DiskBehavior, FaultRegistry, LogEntry};
 
 use crate::builder::Layout;
 use crate::handle::wait_until_ready;
+use crate::report::Reporting;
 use crate::server::{BACKLOG, Setup};
 use crate::{Bound, Broker, Builder, jwks};
 use anyhow::{Context, Result, ensure};
@@ -96,8 +97,8 @@ fn run(
     let (machine_setup, addresses) = (setup.machine_setup(bytes), listeners.addrs()?);
     loop {
         let shard = setup.shard(&machine_setup);
-        let mut machine =
-            FaultyMachine::new(shard, registry.clone(), setup.config.request_bytes_max);
+        let machine = FaultyMachine::new(shard, registry.clone(), setup.config.request_bytes_max);
+        let mut machine = Reporting::new(machine, Some(setup.reports.clone()), None);
         let (waker, options) = (setup.waker.clone(), setup.options.clone());
         match sordini_net::run(&mut machine, &mut host, listeners, waker, options) {
             Ok(_) => return Ok(()),

@@ -132,6 +132,33 @@ impl Accounts {
         self.keys.insert(listener, keys);
     }
 
+    /// Whether a user has a password for this mechanism on a listener.
+    pub fn has_password(
+        &self,
+        (listener, mechanism): (ListenerId, Mechanism),
+        user: &str,
+        metadata: &Metadata,
+    ) -> bool {
+        match mechanism {
+            Mechanism::Plain => self.passwords.contains_key(&(listener, user.to_owned())),
+            Mechanism::Scram(hash) => {
+                self.credentials.contains_key(&(listener, hash, user.to_owned()))
+                    || metadata.credential(user, hash).is_some()
+            }
+            Mechanism::Bearer => false,
+        }
+    }
+
+    /// The subject of an OAUTHBEARER message that a listener accepts.
+    pub fn bearer(
+        &self,
+        now: Wall,
+        (listener, sasl): (ListenerId, &SaslConfig),
+        message: &[u8],
+    ) -> Option<Bearer> {
+        self.keys.get(&listener)?.judge(message, &sasl.tokens, now).ok()
+    }
+
     /// Judges what a client has said on a listener.
     pub fn judge(
         &mut self,

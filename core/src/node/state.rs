@@ -1,6 +1,7 @@
 //! Read access to the node, for handlers, reports and the simulator.
 
 use super::Node;
+use crate::auth::accounts::Accounts;
 use crate::base::{ListenerId, Need, RequestId};
 use crate::config::broker::{BrokerConfig, Endpoint};
 use crate::coordinator::groups::GroupCoordinators;
@@ -19,6 +20,11 @@ use sordini_wire::primitive::Str;
 use std::collections::{BTreeMap, BTreeSet};
 
 impl Node {
+    /// The users of the configuration, and the keys that sign tokens.
+    pub fn accounts(&self) -> &Accounts {
+        &self.accounts
+    }
+
     /// This node's id.
     pub fn me(&self) -> NodeId {
         self.env.me()

@@ -10,7 +10,10 @@ use super::state::{DEFAULT_LEVEL, DEFAULT_MODE, LEVEL, State};
 use super::{
     INVALID_LEVEL, LEVEL_UNSET, MODE_UNSET, SCHEMA_UNKNOWN, SUBJECT_UNKNOWN, Session, Store,
 };
+use crate::caller::{CLUSTER, Kind, Operation};
+use crate::context::Context;
 use crate::error::ApiError;
+use crate::lane::Lane;
 use crate::request::{ApiRequest, ApiResponse};
 use axum::http::Method;
 use serde_json::{Value, json};
@@ -25,8 +28,32 @@ pub const KIND: &str = "application/vnd.schemaregistry.v1+json";
 /// hundreds of bytes of the broker's memory.
 const VALUES_MAX: usize = 20_000;
 
-/// Handles a request.
-pub fn handle(store: &Store, request: &ApiRequest) -> Result<ApiResponse, ApiError> {
+/// The registry's HTTP API.
+pub struct Registry {
+    store: Arc<Store>,
+    lane: Lane,
+}
+
+impl Registry {
+    /// A registry that has read nothing yet.
+    pub fn new(context: &Context) -> Arc<Registry> {
+        let store = Arc::new(Store::new(context.operator.clone()));
+        Arc::new(Registry { store, lane: context.lane("registry requests", 8) })
+    }
+
+    /// Its state, for the REST proxy and the console.
+    pub fn store(&self) -> &Arc<Store> {
+        &self.store
+    }
+
+    /// Handles a request.
+    pub async fn handle(&self, request: ApiRequest) -> Result<ApiResponse, ApiError> {
+        let store = self.store.clone();
+        self.lane.run(move || handle(&store, &request)).await
+    }
+}
+
+fn handle(store: &Store, request: &ApiRequest) -> Result<ApiResponse, ApiError> {
     let path: Vec<&str> = request.path.iter().map(String::as_str).collect();
     let session = &Session::new(store);
     if request.method == Method::GET {
@@ -38,7 +65,7 @@ pub fn handle(store: &Store, request: &ApiRequest) -> Result<ApiResponse, ApiErr
     }
     // A POST may be a mere query, so it is authorized with its route.
     if [Method::PUT, Method::DELETE].contains(&request.method) {
-        store.authorize()?;
+        request.caller.require(Operation::AlterConfigs, Kind::Cluster, CLUSTER)?;
     }
     request.limit_values(VALUES_MAX)?;
     let is_permanent = request.has("permanent");
@@ -48,13 +75,16 @@ pub fn handle(store: &Store, request: &ApiRequest) -> Result<ApiResponse, ApiErr
             whole(&*look_up(session, &*store.current()?, subject, &submitted, deleted)?).into()
         }
         ("POST", ["subjects", subject, "versions"]) => {
-            let entry = match store.authorize() {
-                Ok(()) => {
-                    let submitted = request.body::<SchemaRequest>()?;
-                    store.change(|state| register(session, state, subject, &submitted))?
-                }
-                Err(forbidden) => registered(store, session, subject, request)?.ok_or(forbidden)?,
-            };
+            let entry =
+                match request.caller.require(Operation::AlterConfigs, Kind::Cluster, CLUSTER) {
+                    Ok(()) => {
+                        let submitted = request.body::<SchemaRequest>()?;
+                        store.change(|state| register(session, state, subject, &submitted))?
+                    }
+                    Err(forbidden) => {
+                        registered(store, session, subject, request)?.ok_or(forbidden)?
+                    }
+                };
             // Old Java clients fail on unknown fields.
             match request.header("confluent-accept-unknown-properties") {
                 "true" => whole(&entry).into(),

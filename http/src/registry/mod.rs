@@ -13,7 +13,7 @@
 //! | [`record`], [`state`] | the records of `_schemas`, and the state they produce |
 //! | [`store`] | reading and writing that topic |
 
-pub mod api;
+mod api;
 mod assumed;
 mod avro;
 mod cache;
@@ -29,11 +29,11 @@ mod state;
 mod store;
 pub mod worker;
 
+pub use api::{KIND, ROOTS, Registry};
 pub use session::Session;
 pub use store::Store;
 
 /// Confluent's error codes.
-const FORBIDDEN: u32 = 40301;
 const SUBJECT_UNKNOWN: u32 = 40401;
 const VERSION_UNKNOWN: u32 = 40402;
 const SCHEMA_UNKNOWN: u32 = 40403;

@@ -244,15 +244,13 @@ impl From<Failure> for ApiError {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sordini_client::{LocalBroker, Security};
+    use crate::caller::{Caller, Clients};
 
     #[test]
     fn a_request_that_has_used_its_time_starts_no_further_job() {
-        let local = LocalBroker {
-            connector: Arc::new(|| Err(std::io::ErrorKind::NotConnected.into())),
-            node: 1,
-        };
-        let store = Store::new(local, Security::default(), true);
+        let broker = sordini_broker::Builder::ephemeral().start().expect("it starts");
+        let clients = Clients::new(&broker.monitor(), Default::default(), 4);
+        let store = Store::new(Caller::operator(&Arc::new(clients)));
         let session = Session { store: &store, time_left: Cell::new(Duration::ZERO) };
         assert!(matches!(session.run(&[]), Err(Failure::Time)));
         let content = Content { schema: "\"int\"".into(), ..Content::default() };

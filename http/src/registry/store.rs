@@ -7,10 +7,11 @@
 //! transactional ID: beginning a transaction fences the previous writer, and whatever was read
 //! within a transaction still holds when it commits.
 
+use super::TOO_LARGE;
 use super::record::Record;
 use super::session::Shared;
 use super::state::State;
-use super::{FORBIDDEN, TOO_LARGE};
+use crate::caller::{Caller, Client};
 use crate::error::ApiError;
 use anyhow::{Context, Result, ensure};
 use sordini_client::RETRY_BACKOFF;
@@ -20,7 +21,7 @@ use sordini_client::error_chain;
 use sordini_client::is_disconnected;
 use sordini_client::is_retriable;
 use sordini_client::producer::Transaction;
-use sordini_client::{BrokerError, Cluster, LocalBroker, Security};
+use sordini_client::{BrokerError, Cluster};
 use sordini_client::{Consumer, ConsumerConfig, Producer, ProducerConfig};
 use sordini_wire::error::ErrorCode;
 use sordini_wire::primitive::Str;
@@ -49,9 +50,7 @@ const BYTES: i32 = 4 << 20;
 
 /// The registry's state and its backing topic.
 pub struct Store {
-    local: LocalBroker,
-    security: Security,
-    may_write: bool,
+    operator: Caller,
     reader: Mutex<Reader>,
     /// Workers and caches for the schema work of requests.
     pub(super) shared: Shared,
@@ -61,7 +60,7 @@ pub struct Store {
 
 #[derive(Default)]
 struct Reader {
-    cluster: Option<Cluster>,
+    cluster: Option<Client>,
     /// The node that leads the topic, if it is known.
     leader: Option<i32>,
     /// The next offset to read.
@@ -72,17 +71,10 @@ struct Reader {
 }
 
 impl Store {
-    /// A store that has read nothing yet. `may_write` allows changes.
-    pub fn new(local: LocalBroker, security: Security, may_write: bool) -> Store {
+    /// A store that has read nothing yet.
+    pub fn new(operator: Caller) -> Store {
         let (reader, write_lock) = (Mutex::default(), Mutex::default());
-        Store { local, security, may_write, reader, shared: Shared::new(), write_lock }
-    }
-
-    /// Refuses unless callers may change the registry.
-    pub fn authorize(&self) -> Result<(), ApiError> {
-        let why = "the registry is read-only, because this broker authenticates or authorizes its \
-             clients and the HTTP server has no token; start it with --http-token";
-        if self.may_write { Ok(()) } else { Err(ApiError::new(FORBIDDEN, why)) }
+        Store { operator, reader, shared: Shared::new(), write_lock }
     }
 
     /// The state with everything that is committed.
@@ -98,7 +90,6 @@ impl Store {
         &self,
         decide: impl Fn(&State) -> Result<(Vec<Record>, T), ApiError>,
     ) -> Result<T, ApiError> {
-        self.authorize()?;
         // Most registrations are of an existing schema.
         let (records, done) = decide(&*self.current()?)?;
         if records.is_empty() {
@@ -178,7 +169,7 @@ impl Store {
                 None => {
                     // A new connection has no metadata.
                     reader.leader = None;
-                    Cluster::local(&self.local, self.security.clone())?
+                    self.operator.client()?
                 }
             };
             match work(reader, &mut cluster) {

@@ -53,8 +53,14 @@ const JSON_BYTES_MAX: usize = 16 << 20;
 const RETRY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// All consumers.
-#[derive(Default)]
 pub struct Consumers(Mutex<Instances>);
+
+impl Consumers {
+    /// None yet.
+    pub fn new(_: &crate::context::Context) -> Consumers {
+        Consumers(Mutex::default())
+    }
+}
 
 #[derive(Default)]
 struct Instances {
@@ -130,11 +136,15 @@ struct FetchedRecord {
 }
 
 /// Handles a request.
-pub fn handle(
-    proxy: &Arc<Proxy>,
-    request: &ApiRequest,
-    path: &[&str],
-) -> Result<ApiResponse, ApiError> {
+pub async fn handle(proxy: &Arc<Proxy>, request: ApiRequest) -> Result<ApiResponse, ApiError> {
+    if request.caller.name().is_some() {
+        return Err(ApiError::new(403, "consumer instances need --http-token"));
+    }
+    let shared = proxy.clone();
+    proxy.lane.run(move || route(&shared, &request, &request.segments_as_str()[1..])).await
+}
+
+fn route(proxy: &Arc<Proxy>, request: &ApiRequest, path: &[&str]) -> Result<ApiResponse, ApiError> {
     let (group, name, rest) = match path {
         [group] if request.method == Method::POST => return create(proxy, request, group),
         [group, "instances", name, rest @ ..] => (*group, *name, rest),
@@ -149,7 +159,7 @@ pub fn handle(
     };
     if rest.is_empty() && request.method == Method::DELETE {
         let consumer = lock(&proxy.consumers.0).all.remove(&id).ok_or_else(unknown)?;
-        proxy.with_cluster(|cluster| lock(&consumer).leave(cluster))?;
+        super::with_cluster(&proxy.context.operator, |cluster| lock(&consumer).leave(cluster))?;
         return Ok(ApiResponse::NoContent);
     }
     let consumer = lock(&proxy.consumers.0).all.get(&id).cloned().ok_or_else(unknown)?;
@@ -171,7 +181,7 @@ pub fn handle(
             return Ok(json!({ "topics": topics }).into());
         }
         (&Method::DELETE, ["subscription"]) => {
-            proxy.with_cluster(|cluster| consumer.leave(cluster))?;
+            super::with_cluster(&proxy.context.operator, |cluster| consumer.leave(cluster))?;
             (consumer.reader, consumer.topics) = Default::default();
         }
         (&Method::POST, ["assignments"]) => {
@@ -180,7 +190,9 @@ pub fn handle(
                 return Err(ApiError::new(ILLEGAL_STATE, why));
             }
             let wanted = places()?.partitions.iter().map(Position::place).collect();
-            proxy.with_cluster(|cluster| consumer.begin(cluster, wanted))?;
+            super::with_cluster(&proxy.context.operator, |cluster| {
+                consumer.begin(cluster, wanted)
+            })?;
         }
         (&Method::GET, ["assignments"]) => {
             let all = consumer.reader.positions().into_keys();
@@ -207,7 +219,9 @@ pub fn handle(
                         _ => offsets::EARLIEST,
                     };
                     let places = wanted.iter().map(Position::place).collect();
-                    proxy.with_cluster(|cluster| list(cluster, places, time))?
+                    super::with_cluster(&proxy.context.operator, |cluster| {
+                        list(cluster, places, time)
+                    })?
                 }
                 _ => return Err(request.unknown()),
             };
@@ -220,7 +234,9 @@ pub fn handle(
             let given = places()?.partitions.into_iter().map(|one| (one.place(), one.offset + 1));
             let given: BTreeMap<TopicPartition, i64> = given.collect();
             let offsets = if given.is_empty() { consumer.reader.positions() } else { given };
-            proxy.with_cluster(|cluster| consumer.commit(cluster, &offsets))?;
+            super::with_cluster(&proxy.context.operator, |cluster| {
+                consumer.commit(cluster, &offsets)
+            })?;
         }
         (&Method::GET, ["offsets"]) => {
             let wanted = places()?.partitions;
@@ -228,8 +244,9 @@ pub fn handle(
                 true => consumer.reader.positions().into_keys().collect(),
                 false => wanted.iter().map(Position::place).collect(),
             };
-            let known =
-                proxy.with_cluster(|cluster| committed_offsets(cluster, &consumer.group))?;
+            let known = super::with_cluster(&proxy.context.operator, |cluster| {
+                committed_offsets(cluster, &consumer.group)
+            })?;
             let known = known.into_iter().filter(|(place, _)| wanted.contains(place));
             let known = known.map(|((topic, partition), offset)| {
                 json!({ "topic": &*topic, "partition": partition, "offset": offset,
@@ -281,7 +298,7 @@ fn create(proxy: &Arc<Proxy>, request: &ApiRequest, group: &str) -> Result<ApiRe
     };
     let Instances { all, has_heartbeat_thread } = &mut *lock(&proxy.consumers.0);
     let name = config.name.unwrap_or_else(|| {
-        let new = (0..).map(|n: u32| format!("rest-{}-{n}", proxy.local.node));
+        let new = (0..).map(|n: u32| format!("rest-{}-{n}", proxy.context.monitor.local.node));
         let is_free = |name: &String| !all.contains_key(&(group.to_owned(), name.clone()));
         new.into_iter().find(is_free).expect("some number is free")
     });
@@ -330,7 +347,7 @@ fn heartbeat_loop(proxy: &Proxy) {
         for (consumer, is_idle) in all {
             // Skip an instance that is serving a request.
             let Ok(mut consumer) = consumer.try_lock() else { continue };
-            let done = proxy.with_cluster(|cluster| match is_idle {
+            let done = super::with_cluster(&proxy.context.operator, |cluster| match is_idle {
                 true => consumer.leave(cluster),
                 false => consumer.heartbeat(cluster),
             });
@@ -352,13 +369,16 @@ impl Consumer {
             (None, Some(pattern)) => {
                 let pattern = regex::Regex::new(&format!("^(?:{pattern})$"));
                 let pattern = pattern.map_err(|error| ApiError::new(422, error.to_string()))?;
-                let found = proxy.with_cluster(|cluster| cluster.metadata(None, false))?.topics;
+                let found = super::with_cluster(&proxy.context.operator, |cluster| {
+                    cluster.metadata(None, false)
+                })?
+                .topics;
                 let names = found.into_iter().filter_map(|topic| topic.name);
                 names.filter(|name| pattern.is_match(name)).map(|name| name.detached()).collect()
             }
             _ => return Err(ApiError::new(422, "expected topics or a topic_pattern")),
         };
-        proxy.with_cluster(|cluster| self.leave(cluster))?;
+        super::with_cluster(&proxy.context.operator, |cluster| self.leave(cluster))?;
         let member = GroupMember::new(self.group.clone(), topics.clone(), RETRY_TIMEOUT);
         self.member = Some(member.with_rebalance_timeout_ms(REJOIN_MS_MAX));
         (self.topics, self.reader) = (topics, Default::default());
@@ -426,8 +446,9 @@ impl Consumer {
         let number = |name: &str| request.query.get(name)?.parse::<u64>().ok();
         let wait = number("timeout").map_or(self.wait, Duration::from_millis).min(WAIT_MAX);
         let bytes = number("max_bytes").map_or(BYTES, |bytes| bytes as usize).clamp(1, BYTES_MAX);
-        let found =
-            proxy.with_cluster(|cluster| self.read(cluster, Instant::now() + wait, bytes))?;
+        let found = super::with_cluster(&proxy.context.operator, |cluster| {
+            self.read(cluster, Instant::now() + wait, bytes)
+        })?;
         let _one = lock(&proxy.converting);
         let (session, mut shown) = (Session::new(&proxy.schemas), String::from("["));
         let mut unread = &found[..];

@@ -14,27 +14,24 @@ mod records;
 mod v2;
 mod v3;
 
+use crate::caller::{Caller, FORBIDDEN, TooManyClients};
+use crate::context::Context;
 use crate::error::ApiError;
+use crate::lane::Lane;
 use crate::registry::Store;
 use crate::request::{ApiRequest, ApiResponse};
 use anyhow::Result;
 use consumer::Consumers;
 use sordini_client::error_chain;
-use sordini_client::is_disconnected;
-use sordini_client::{BrokerError, Cluster, LocalBroker, Security};
+use sordini_client::{BrokerError, Cluster};
 use sordini_wire::error::ErrorCode;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
 
 /// The first segments of its paths.
 pub const ROOTS: [&str; 4] = ["topics", "brokers", "consumers", "v3"];
 
 /// The content type of responses without records.
 pub const KIND: &str = "application/vnd.kafka.v2+json";
-
-/// The size of the connection pool and its idle time; the broker closes idle connections.
-const POOL_SIZE: usize = 4;
-const POOL_IDLE_MAX: Duration = Duration::from_secs(30);
 
 /// Confluent's error codes.
 const TOPIC_UNKNOWN: u32 = 40401;
@@ -52,51 +49,46 @@ const KAFKA_FAILED: u32 = 50002;
 
 /// The state of the REST proxy.
 pub struct Proxy {
-    local: LocalBroker,
-    security: Security,
+    context: Context,
     schemas: Arc<Store>,
-    pool: Mutex<Vec<(Instant, Cluster)>>,
     consumers: Consumers,
+    lane: Lane,
     /// Serializes conversions of keys and values, which can take many times their size in memory.
     converting: Mutex<()>,
 }
 
 impl Proxy {
-    /// A proxy without connections or consumers.
-    pub fn new(local: LocalBroker, security: Security, schemas: Arc<Store>) -> Arc<Proxy> {
-        let (pool, consumers, converting) = Default::default();
-        Arc::new(Proxy { local, security, schemas, pool, consumers, converting })
+    /// A proxy without consumers. Must be called on the server's runtime.
+    pub fn new(context: &Context, schemas: &Arc<Store>) -> Arc<Proxy> {
+        Arc::new(Proxy {
+            context: context.clone(),
+            schemas: schemas.clone(),
+            consumers: Consumers::new(context),
+            lane: context.lane("REST requests", 24),
+            converting: Mutex::default(),
+        })
     }
 
     /// Handles a request.
-    pub fn handle(self: &Arc<Proxy>, request: &ApiRequest) -> Result<ApiResponse, ApiError> {
-        let path: Vec<&str> = request.path.iter().map(String::as_str).collect();
-        match *path {
-            ["v3", ref path @ ..] => v3::handle(self, request, path),
-            ["consumers", ref path @ ..] => consumer::handle(self, request, path),
-            _ => v2::handle(self, request, &path),
+    pub async fn handle(self: &Arc<Proxy>, request: ApiRequest) -> Result<ApiResponse, ApiError> {
+        if request.path[0] == "consumers" {
+            return consumer::handle(self, request).await;
         }
+        let proxy = self.clone();
+        let response = self.lane.run(move || match &*request.segments_as_str() {
+            ["v3", path @ ..] => v3::handle(&proxy, &request, path),
+            path => v2::handle(&proxy, &request, path),
+        });
+        response.await
     }
+}
 
-    /// Runs `work` with a pooled client.
-    fn with_cluster<T>(&self, work: impl FnOnce(&mut Cluster) -> Result<T>) -> Result<T, ApiError> {
-        let pool = {
-            let mut pool = lock(&self.pool);
-            pool.retain(|(since, _)| since.elapsed() < POOL_IDLE_MAX);
-            pool.pop()
-        };
-        let mut cluster = match pool {
-            Some((_, cluster)) => cluster,
-            None => Cluster::local(&self.local, self.security.clone())?,
-        };
-        let done = work(&mut cluster);
-        let is_reusable = done.as_ref().err().is_none_or(|error| !is_disconnected(error));
-        let mut pool = lock(&self.pool);
-        if is_reusable && pool.len() < POOL_SIZE {
-            pool.push((Instant::now(), cluster));
-        }
-        done.map_err(|error| to_api_error(&error))
-    }
+/// Runs `work` once with a Kafka client of the caller.
+fn with_cluster<T>(
+    caller: &Caller,
+    work: impl FnOnce(&mut Cluster) -> Result<T>,
+) -> Result<T, ApiError> {
+    caller.with_cluster(work).map_err(|error| to_api_error(&error))
 }
 
 /// Maps a client error to Confluent's codes.
@@ -105,6 +97,12 @@ fn to_api_error(error: &anyhow::Error) -> ApiError {
         Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION | ErrorCode::INVALID_TOPIC_EXCEPTION) => {
             TOPIC_UNKNOWN
         }
+        Some(
+            ErrorCode::TOPIC_AUTHORIZATION_FAILED
+            | ErrorCode::GROUP_AUTHORIZATION_FAILED
+            | ErrorCode::CLUSTER_AUTHORIZATION_FAILED,
+        ) => FORBIDDEN,
+        None if error.is::<TooManyClients>() => 503,
         Some(ErrorCode::TOPIC_ALREADY_EXISTS | ErrorCode::INVALID_CONFIG) => 40002,
         Some(code) if !code.is_retriable() => 40002,
         _ => KAFKA_FAILED,

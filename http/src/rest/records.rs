@@ -1,6 +1,7 @@
 //! Partitions the records of a request and writes them.
 
-use super::{PARTITION_UNKNOWN, Proxy};
+use super::{PARTITION_UNKNOWN, with_cluster};
+use crate::caller::Caller;
 use crate::error::ApiError;
 use sordini_client::producer::Partitioner;
 use sordini_client::time::now_ms;
@@ -48,57 +49,55 @@ pub struct Written {
     pub time: i64,
 }
 
-impl Proxy {
-    /// Writes one batch per partition, and returns the result of each record.
-    pub fn write(
-        &self,
-        topic: &str,
-        records: &[NewRecord],
-    ) -> Result<Vec<Result<Written, ApiError>>, ApiError> {
-        let known = self.with_cluster(|cluster| cluster.topic(topic, true, RETRY_TIMEOUT))?;
-        let count = known.partitions.len();
-        let now = now_ms();
-        let mut partitioner = Partitioner::new(count);
-        // Records without a key share one partition, which varies between requests.
-        (0..now as usize % count).for_each(|_| partitioner.advance());
-        let mut parts: BTreeMap<i32, Vec<usize>> = BTreeMap::new();
-        for (n, record) in records.iter().enumerate() {
-            let chosen = || partitioner.partition(record.key.as_deref()) as i32;
-            let partition = record.partition.unwrap_or_else(chosen);
-            if !(0..count as i32).contains(&partition) {
-                let why = format!("{topic} has no partition {partition}");
-                return Err(ApiError::new(PARTITION_UNKNOWN, why));
-            }
-            parts.entry(partition).or_default().push(n);
+/// Writes one batch per partition, and returns the result of each record.
+pub fn write(
+    caller: &Caller,
+    topic: &str,
+    records: &[NewRecord],
+) -> Result<Vec<Result<Written, ApiError>>, ApiError> {
+    let known = with_cluster(caller, |cluster| cluster.topic(topic, true, RETRY_TIMEOUT))?;
+    let count = known.partitions.len();
+    let now = now_ms();
+    let mut partitioner = Partitioner::new(count);
+    // Records without a key share one partition, which varies between requests.
+    (0..now as usize % count).for_each(|_| partitioner.advance());
+    let mut parts: BTreeMap<i32, Vec<usize>> = BTreeMap::new();
+    for (n, record) in records.iter().enumerate() {
+        let chosen = || partitioner.partition(record.key.as_deref()) as i32;
+        let partition = record.partition.unwrap_or_else(chosen);
+        if !(0..count as i32).contains(&partition) {
+            let why = format!("{topic} has no partition {partition}");
+            return Err(ApiError::new(PARTITION_UNKNOWN, why));
         }
-        let mut done: Vec<Option<Result<Written, ApiError>>> = vec![None; records.len()];
-        for (partition, numbers) in parts {
-            let group = || numbers.iter().map(|n| &records[*n]);
-            let headers: Vec<Vec<_>> = group()
-                .map(|r| r.headers.iter().map(|(k, v)| (k.as_bytes(), v.as_deref())).collect())
-                .collect();
-            let batch = group().zip(&headers).map(|(record, headers)| Record {
-                key: record.key.as_deref(),
-                value: record.value.as_deref(),
-                headers,
-                partition: Some(partition),
-                timestamp: Some(record.time.unwrap_or(now)),
-            });
-            let config = ProducerConfig {
-                create_topic: false,
-                timeout: RETRY_TIMEOUT,
-                request_timeout: RETRY_TIMEOUT,
-                ..ProducerConfig::default()
-            };
-            let first = self.with_cluster(|cluster| {
-                Producer::new(cluster, topic, config)?.send_batch(partition, batch)
-            });
-            for (n, at) in numbers.into_iter().zip(0..) {
-                let time = records[n].time.unwrap_or(now);
-                let written = |first| Written { partition, offset: first + at, time };
-                done[n] = Some(first.clone().map(written));
-            }
-        }
-        Ok(done.into_iter().map(|one| one.expect("each went somewhere")).collect())
+        parts.entry(partition).or_default().push(n);
     }
+    let mut done: Vec<Option<Result<Written, ApiError>>> = vec![None; records.len()];
+    for (partition, numbers) in parts {
+        let group = || numbers.iter().map(|n| &records[*n]);
+        let headers: Vec<Vec<_>> = group()
+            .map(|r| r.headers.iter().map(|(k, v)| (k.as_bytes(), v.as_deref())).collect())
+            .collect();
+        let batch = group().zip(&headers).map(|(record, headers)| Record {
+            key: record.key.as_deref(),
+            value: record.value.as_deref(),
+            headers,
+            partition: Some(partition),
+            timestamp: Some(record.time.unwrap_or(now)),
+        });
+        let config = ProducerConfig {
+            create_topic: false,
+            timeout: RETRY_TIMEOUT,
+            request_timeout: RETRY_TIMEOUT,
+            ..ProducerConfig::default()
+        };
+        let first = with_cluster(caller, |cluster| {
+            Producer::new(cluster, topic, config)?.send_batch(partition, batch)
+        });
+        for (n, at) in numbers.into_iter().zip(0..) {
+            let time = records[n].time.unwrap_or(now);
+            let written = |first| Written { partition, offset: first + at, time };
+            done[n] = Some(first.clone().map(written));
+        }
+    }
+    Ok(done.into_iter().map(|one| one.expect("each went somewhere")).collect())
 }

@@ -44,8 +44,9 @@ struct RecordBody {
 
 /// Handles a request.
 pub fn handle(proxy: &Proxy, request: &ApiRequest, path: &[&str]) -> Result<ApiResponse, ApiError> {
-    let find =
-        |name: &str| proxy.with_cluster(|cluster| cluster.topic(name, false, Duration::ZERO));
+    let find = |name: &str| {
+        super::with_cluster(&request.caller, |cluster| cluster.topic(name, false, Duration::ZERO))
+    };
     let partition = |topic: &Topic, index: &str| {
         let found = topic.partitions.iter().find(|p| p.index.to_string() == index).cloned();
         let why = || format!("{} has no partition {index}", topic.name);
@@ -53,12 +54,14 @@ pub fn handle(proxy: &Proxy, request: &ApiRequest, path: &[&str]) -> Result<ApiR
     };
     Ok(match (&request.method, path) {
         (&Method::GET, ["brokers"]) => {
-            let nodes = proxy
-                .with_cluster(|cluster| Ok(cluster.nodes()?.keys().copied().collect::<Vec<_>>()));
+            let nodes = super::with_cluster(&request.caller, |cluster| {
+                Ok(cluster.nodes()?.keys().copied().collect::<Vec<_>>())
+            });
             json!({ "brokers": nodes? }).into()
         }
         (&Method::GET, ["topics"]) => {
-            let found = proxy.with_cluster(|cluster| cluster.metadata(None, false))?;
+            let found =
+                super::with_cluster(&request.caller, |cluster| cluster.metadata(None, false))?;
             let mut names: Vec<String> = found
                 .topics
                 .iter()
@@ -70,7 +73,9 @@ pub fn handle(proxy: &Proxy, request: &ApiRequest, path: &[&str]) -> Result<ApiR
         }
         (&Method::GET, ["topics", name]) => {
             let topic = find(name)?;
-            let all = proxy.with_cluster(|cluster| describe_configs(cluster, name, None))?;
+            let all = super::with_cluster(&request.caller, |cluster| {
+                describe_configs(cluster, name, None)
+            })?;
             let configs = all.into_iter().map(|c| {
                 let value = c.value.filter(|_| !c.is_sensitive);
                 (c.name.to_string(), json!(value.as_deref()))
@@ -88,7 +93,7 @@ pub fn handle(proxy: &Proxy, request: &ApiRequest, path: &[&str]) -> Result<ApiR
         (&Method::GET, ["topics", name, "partitions", index, "offsets"]) => {
             let topic = find(name)?;
             let index = partition(&topic, index)?.index;
-            let places = proxy.with_cluster(|cluster| {
+            let places = super::with_cluster(&request.caller, |cluster| {
                 offsets::resolve(cluster, &topic, &[index], Start::Beginning)
             })?;
             let place = places[&index];
@@ -158,7 +163,7 @@ fn produce(
         });
     }
     drop((records, one));
-    let offsets = proxy.write(topic, &new)?.into_iter().map(|written| match written {
+    let offsets = super::records::write(&request.caller, topic, &new)?.into_iter().map(|written| match written {
         Ok(Written { partition, offset, .. }) => {
             json!({ "partition": partition, "offset": offset, "error_code": null, "error": null })
         }

@@ -80,8 +80,7 @@ struct Links<'a> {
 
 impl Links<'_> {
     fn at(&self, path: &str) -> String {
-        let host = self.request.header("host");
-        format!("http://{host}/v3/clusters/{}{path}", self.cluster)
+        format!("{}/v3/clusters/{}{path}", self.request.base_url(), self.cluster)
     }
 
     /// Adds the fields that every resource has.
@@ -162,7 +161,9 @@ impl Links<'_> {
 
 /// Handles a request.
 pub fn handle(proxy: &Proxy, request: &ApiRequest, path: &[&str]) -> Result<ApiResponse, ApiError> {
-    let known = proxy.with_cluster(|cluster| cluster.call(&DescribeClusterRequest::default()))?;
+    let known = super::with_cluster(&request.caller, |cluster| {
+        cluster.call(&DescribeClusterRequest::default())
+    })?;
     let links = Links { request, cluster: known.cluster_id.to_string() };
     let path = match path {
         ["clusters"] if request.method == Method::GET => {
@@ -177,8 +178,9 @@ pub fn handle(proxy: &Proxy, request: &ApiRequest, path: &[&str]) -> Result<ApiR
         }
         _ => return Err(request.unknown()),
     };
-    let find =
-        |name: &str| proxy.with_cluster(|cluster| cluster.topic(name, false, Duration::ZERO));
+    let find = |name: &str| {
+        super::with_cluster(&request.caller, |cluster| cluster.topic(name, false, Duration::ZERO))
+    };
     let is_get = request.method == Method::GET;
     Ok(match path {
         [] if is_get => links.cluster(&known).into(),
@@ -191,13 +193,13 @@ pub fn handle(proxy: &Proxy, request: &ApiRequest, path: &[&str]) -> Result<ApiR
             links.list("KafkaBrokerList", "/brokers", brokers)
         }
         ["topics"] if is_get => {
-            let topics = proxy.with_cluster(|cluster| cluster.topics())?;
+            let topics = super::with_cluster(&request.caller, |cluster| cluster.topics())?;
             links.list("KafkaTopicList", "/topics", topics.iter().map(|topic| links.topic(topic)))
         }
-        ["topics"] if request.method == Method::POST => create(proxy, request, &links)?,
+        ["topics"] if request.method == Method::POST => create(request, &links)?,
         ["topics", name] if is_get => links.topic(&find(name)?).into(),
         ["topics", name] if request.method == Method::DELETE => {
-            proxy.with_cluster(|cluster| {
+            super::with_cluster(&request.caller, |cluster| {
                 admin::delete_topics(cluster, &[name])?.into_iter().try_for_each(|(_, done)| done)
             })?;
             ApiResponse::NoContent
@@ -227,12 +229,16 @@ pub fn handle(proxy: &Proxy, request: &ApiRequest, path: &[&str]) -> Result<ApiR
             links.list("KafkaReplicaList", &path, all)
         }
         ["topics", name, "configs"] if is_get => {
-            let all = proxy.with_cluster(|cluster| describe_configs(cluster, name, None))?;
+            let all = super::with_cluster(&request.caller, |cluster| {
+                describe_configs(cluster, name, None)
+            })?;
             let path = format!("/topics/{name}/configs");
             links.list("KafkaTopicConfigList", &path, all.iter().map(|one| links.config(name, one)))
         }
         ["topics", name, "configs", key] if is_get => {
-            let all = proxy.with_cluster(|cluster| describe_configs(cluster, name, None))?;
+            let all = super::with_cluster(&request.caller, |cluster| {
+                describe_configs(cluster, name, None)
+            })?;
             let found = all.iter().find(|one| *one.name == **key);
             let why = || ApiError::new(404, format!("{name} has no config {key}"));
             links.config(name, found.ok_or_else(why)?).into()
@@ -241,17 +247,17 @@ pub fn handle(proxy: &Proxy, request: &ApiRequest, path: &[&str]) -> Result<ApiR
             let value = request.body::<Value>()?["value"].as_str().map(str::to_owned);
             let value =
                 value.ok_or_else(|| ApiError::new(400, "expected a string in the field value"))?;
-            set(proxy, name, &[((*key).to_owned(), Some(value))])?
+            set(request, name, &[((*key).to_owned(), Some(value))])?
         }
         ["topics", name, "configs", key] if request.method == Method::DELETE => {
-            set(proxy, name, &[((*key).to_owned(), None)])?
+            set(request, name, &[((*key).to_owned(), None)])?
         }
         ["topics", name, "configs:alter"] if request.method == Method::POST => {
             let all = request.body::<Settings>()?.data.into_iter().map(|one| {
                 let is_gone = one.operation.as_deref() == Some("DELETE");
                 (one.name, one.value.filter(|_| !is_gone))
             });
-            set(proxy, name, &all.collect::<Vec<_>>())?
+            set(request, name, &all.collect::<Vec<_>>())?
         }
         ["topics", name, "records"] if request.method == Method::POST => {
             produce(proxy, request, &links, name)?
@@ -261,16 +267,16 @@ pub fn handle(proxy: &Proxy, request: &ApiRequest, path: &[&str]) -> Result<ApiR
 }
 
 fn set(
-    proxy: &Proxy,
+    request: &ApiRequest,
     topic: &str,
     all: &[(String, Option<String>)],
 ) -> Result<ApiResponse, ApiError> {
     let all = all.iter().map(|(name, value)| (name.as_str(), value.as_deref()));
-    proxy.with_cluster(|cluster| alter_configs(cluster, topic, all))?;
+    super::with_cluster(&request.caller, |cluster| alter_configs(cluster, topic, all))?;
     Ok(ApiResponse::NoContent)
 }
 
-fn create(proxy: &Proxy, request: &ApiRequest, links: &Links<'_>) -> Result<ApiResponse, ApiError> {
+fn create(request: &ApiRequest, links: &Links<'_>) -> Result<ApiResponse, ApiError> {
     let wanted: NewTopic = request.body()?;
     let name = &wanted.topic_name;
     let topic = admin::NewTopic {
@@ -279,7 +285,7 @@ fn create(proxy: &Proxy, request: &ApiRequest, links: &Links<'_>) -> Result<ApiR
         replication_factor: wanted.replication_factor,
         configs: wanted.configs.into_iter().map(|one| (one.name, one.value)).collect(),
     };
-    let topic = proxy.with_cluster(|cluster| {
+    let topic = super::with_cluster(&request.caller, |cluster| {
         for created in admin::create_topics(cluster, &[topic], wanted.validate_only)? {
             created?;
         }
@@ -324,14 +330,16 @@ fn produce(
         check_count(new.len())?;
     }
     drop(one);
-    let responses = proxy.write(topic, &new)?.into_iter().map(|written| match written {
-        Ok(written) => json!({
-            "error_code": 200, "cluster_id": links.cluster, "topic_name": topic,
-            "partition_id": written.partition, "offset": written.offset,
-            "timestamp": sordini_client::time::rfc3339(written.time),
-        }),
-        Err(error) => json!({ "error_code": error.code, "message": error.message }),
-    });
+    let responses = super::records::write(&request.caller, topic, &new)?.into_iter().map(
+        |written| match written {
+            Ok(written) => json!({
+                "error_code": 200, "cluster_id": links.cluster, "topic_name": topic,
+                "partition_id": written.partition, "offset": written.offset,
+                "timestamp": sordini_client::time::rfc3339(written.time),
+            }),
+            Err(error) => json!({ "error_code": error.code, "message": error.message }),
+        },
+    );
     let responses: Vec<Value> = responses.collect();
     match responses.len() {
         1 => Ok(responses.into_iter().next().expect("just counted").into()),

@@ -5,7 +5,7 @@ use crate::NetError;
 use socket2::{Domain, Protocol, SockRef, Socket, TcpKeepalive, Type};
 use sordini_core::seam::ListenerId;
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -31,7 +31,7 @@ pub(crate) struct Signals(Vec<Signal>);
 
 /// Connections of this process to itself: the ends that are not looked at yet.
 #[derive(Default)]
-pub(crate) struct Visitors(Vec<(TcpStream, SocketAddr)>);
+pub(crate) struct Visitors(Vec<(TcpStream, ListenerId, SocketAddr)>);
 
 impl Listeners {
     /// Takes the addresses; port 0 takes any free one. `backlog` is the number of connections that
@@ -64,8 +64,8 @@ impl Listener {
 }
 
 impl Visitors {
-    /// Makes one and gives the other end.
-    pub fn add(&mut self) -> io::Result<TcpStream> {
+    /// Opens one that appears to come through `through` from `host`, and returns the other end.
+    pub fn add(&mut self, through: ListenerId, host: IpAddr) -> io::Result<TcpStream> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
         let visitor = TcpStream::connect(listener.local_addr()?)?;
         let itself = visitor.local_addr()?;
@@ -74,7 +74,7 @@ impl Visitors {
             let (stream, peer) = listener.accept()?;
             if peer == itself {
                 stream.set_nonblocking(true)?;
-                self.0.push((stream, peer));
+                self.0.push((stream, through, SocketAddr::new(host, peer.port())));
                 return Ok(visitor);
             }
         }
@@ -85,8 +85,9 @@ impl Visitors {
     }
 
     /// Hands them to the current runtime.
-    pub fn take(&mut self) -> io::Result<Vec<(Stream, SocketAddr)>> {
-        self.0.drain(..).map(|(stream, peer)| Ok((Stream::from_std(stream)?, peer))).collect()
+    pub fn take(&mut self) -> io::Result<Vec<(Stream, ListenerId, SocketAddr)>> {
+        let adopt = |(stream, listener, peer)| Ok((Stream::from_std(stream)?, listener, peer));
+        self.0.drain(..).map(adopt).collect()
     }
 }
 

@@ -220,7 +220,7 @@ impl Visitors {
         true
     }
 
-    pub fn take(&mut self) -> io::Result<Vec<(Stream, SocketAddr)>> {
+    pub fn take(&mut self) -> io::Result<Vec<(Stream, ListenerId, SocketAddr)>> {
         Ok(Vec::new())
     }
 }

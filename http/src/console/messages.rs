@@ -3,7 +3,7 @@
 use anyhow::{Context, Result};
 use serde::Deserialize;
 use serde_json::Value;
-use sordini_client::{Cluster, Consumer, ConsumerConfig, LocalBroker, Security, Str};
+use sordini_client::{Cluster, Consumer, ConsumerConfig, Str};
 use std::ops::ControlFlow;
 
 /// The most records in a response.
@@ -19,15 +19,14 @@ pub struct MessageQuery {
     from: i64,
 }
 
-/// One page of records, read from the leader. `security` applies if that is another node.
-pub fn read(broker: &LocalBroker, security: Security, query: &MessageQuery) -> Result<Vec<Value>> {
+/// One page of records, read from the leader. `node` is the ID of this node.
+pub fn read(cluster: &mut Cluster, node: i32, query: &MessageQuery) -> Result<Vec<Value>> {
     let MessageQuery { topic, partition, from } = query;
-    let mut cluster = Cluster::local(broker, security)?;
     let metadata = cluster.metadata(Some(vec![Str::from(topic.as_str())]), false)?;
     let mut partitions = metadata.topics.iter().flat_map(|topic| &topic.partitions);
     // This node's response says what is wrong with a partition that has no leader.
     let leader = partitions.find(|p| p.partition_index == *partition && p.leader_id >= 0);
-    let leader = leader.map_or(broker.node, |p| p.leader_id);
+    let leader = leader.map_or(node, |p| p.leader_id);
     let connection = cluster.broker(leader).with_context(|| format!("node {leader} leads it"))?;
     let mut records = Vec::new();
     let partition = (Str::from(topic.as_str()), *partition);

@@ -1,0 +1,54 @@
+//! What services in the broker's process, such as an HTTP server, get of a running broker.
+
+use crate::certificates::Certificates;
+use crate::readiness::StatusCell;
+use crate::report::ReportChannel;
+use crate::server::Setup;
+use crate::users::Users;
+use sordini_client::LocalBroker;
+use sordini_core::config::listener::Protocol;
+use sordini_core::seam::ListenerId;
+use std::net::{IpAddr, Ipv4Addr};
+use std::sync::Arc;
+
+/// The address that the connections of services appear to come from. No client can have it.
+pub(crate) const SERVICE_HOST: IpAddr = IpAddr::V4(Ipv4Addr::UNSPECIFIED);
+
+/// Access to a running broker for services in the same process.
+#[derive(Clone)]
+pub struct Monitor {
+    /// Connects a client without authentication.
+    pub local: LocalBroker,
+    /// Whether that client needs TLS or SASL to connect to other nodes.
+    pub needs_security: bool,
+    /// Connects clients in the name of the broker's users.
+    pub users: Users,
+    /// Reports of the broker's state.
+    pub reports: Arc<ReportChannel>,
+    /// Whether the broker is ready.
+    pub status: StatusCell,
+    /// Whether the broker authenticates or authorizes all its clients.
+    pub is_secured: bool,
+    /// The certificates of its listeners.
+    pub certificates: Arc<Certificates>,
+}
+
+impl Monitor {
+    pub(crate) fn new(setup: &Setup) -> Monitor {
+        let (config, waker) = (&setup.config, setup.waker.clone());
+        let connector = Arc::new(move || waker.visit_as(ListenerId::OWN, SERVICE_HOST));
+        // In-process clients are told the addresses of the first listener.
+        let first = config.listeners.first();
+        let protocol = first.and_then(|first| Protocol::of_listener(&first.name, &config.given));
+        Monitor {
+            local: LocalBroker { connector, node: config.node_id.0 },
+            needs_security: !setup.options.peers.is_empty()
+                && protocol.is_some_and(|protocol| protocol != Protocol::default()),
+            users: Users::new(setup),
+            reports: setup.reports.clone(),
+            status: setup.status.clone(),
+            is_secured: setup.is_secured,
+            certificates: setup.certificates.clone(),
+        }
+    }
+}

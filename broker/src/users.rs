@@ -1,0 +1,206 @@
+//! The broker's users, for services that act in their name.
+//!
+//! A service logs in with its caller's credentials, as a Kafka client would: inside the process on
+//! this node, and through the same listener on the others. So the brokers enforce ACLs and quotas
+//! themselves, and the service cannot do more than its caller.
+
+use crate::certificates::{Certificates, HTTP};
+use crate::report::ReportChannel;
+use crate::server::Setup;
+use anyhow::{Context, Result};
+use sordini_client::connection::Connector;
+use sordini_client::{AuthenticationFailed, Cluster, Connection, LocalBroker};
+use sordini_client::{Credentials, Security, bearer_message};
+use sordini_core::acl::Asker;
+pub use sordini_core::acl::{CLUSTER, Kind, Operation};
+use sordini_core::auth::Principal;
+use sordini_core::auth::accounts::Mechanism;
+use sordini_core::config::listener::own_key;
+use sordini_core::seam::ListenerId;
+use sordini_net::LoopWaker;
+use std::net::{IpAddr, TcpStream};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// How long this node may take to accept a login.
+const LOGIN_TIMEOUT: Duration = Duration::from_secs(10);
+/// ACL checks per turn of the event loop.
+const CHECKS_PER_TURN: usize = 256;
+
+/// The SASL listeners of a broker.
+#[derive(Clone)]
+pub struct Users {
+    /// Each listener with each of its mechanisms, in the order of the configuration.
+    methods: Vec<(ListenerId, Mechanism)>,
+    node: i32,
+    is_clustered: bool,
+    waker: LoopWaker,
+    reports: Arc<ReportChannel>,
+    certificates: Arc<Certificates>,
+}
+
+/// A user whose credentials the broker has accepted.
+pub struct User {
+    principal: Principal,
+    /// When the credentials expire, in milliseconds since the Unix epoch.
+    until: Option<i64>,
+    login: Arc<Login>,
+    node: i32,
+    reports: Arc<ReportChannel>,
+}
+
+/// Opens in-process connections to a SASL listener.
+struct Login {
+    waker: LoopWaker,
+    listener: ListenerId,
+    host: IpAddr,
+    security: Security,
+}
+
+impl Connector for Login {
+    fn connect(&self) -> std::io::Result<TcpStream> {
+        self.waker.visit_as(self.listener, self.host)
+    }
+
+    fn login(&self) -> Option<&Security> {
+        Some(&self.security)
+    }
+}
+
+impl Users {
+    pub(crate) fn new(setup: &Setup) -> Users {
+        // A password alone must not do where the listener also demands a certificate.
+        let demands = |listener: &str| {
+            let key = own_key(listener, "ssl.client.auth");
+            setup.config.given.get(&key).is_some_and(|value| value == "required")
+        };
+        let has_certificates = setup.certificates.http().is_some() && demands(HTTP);
+        let listeners = setup.config.listeners.iter().zip(0..);
+        let listeners = listeners.filter(|(one, _)| has_certificates || !demands(&one.name));
+        let methods = listeners.flat_map(|(listener, n)| {
+            let mechanisms = listener.sasl.iter().flat_map(|sasl| &sasl.mechanisms);
+            mechanisms.map(move |mechanism| (ListenerId(n), *mechanism))
+        });
+        Users {
+            methods: methods.collect(),
+            node: setup.config.node_id.0,
+            is_clustered: !setup.options.peers.is_empty(),
+            waker: setup.waker.clone(),
+            reports: setup.reports.clone(),
+            certificates: setup.certificates.clone(),
+        }
+    }
+
+    /// Whether any listener uses SASL.
+    pub fn exist(&self) -> bool {
+        !self.methods.is_empty()
+    }
+
+    /// Verifies the credentials of a caller at `host`; `None` if the broker rejects them. Blocks.
+    ///
+    /// Connections to other nodes use the TLS settings of `trust`, or else the listener's own.
+    pub fn log_in(
+        &self,
+        credentials: &Credentials,
+        host: IpAddr,
+        trust: &Security,
+    ) -> Result<Option<User>> {
+        for (listener, mechanism) in self.methods_for(credentials)? {
+            let tls = match trust.tls() {
+                _ if !self.is_clustered || !self.certificates.has(listener) => None,
+                Some(tls) => Some(tls.clone()),
+                None => self.certificates.client(listener)?,
+            };
+            let security = Security::sasl(tls, mechanism, credentials.clone());
+            let login = Arc::new(Login { waker: self.waker.clone(), listener, host, security });
+            match Connection::local(&*login, LOGIN_TIMEOUT) {
+                Err(error) if error.is::<AuthenticationFailed>() => continue,
+                connected => connected.context("the broker does not accept logins yet")?,
+            };
+            let identity = match credentials {
+                Credentials::Password { user, .. } => Some((user.clone(), None)),
+                Credentials::Token(token) => self.subject(listener, token)?,
+            };
+            let (node, reports) = (self.node, self.reports.clone());
+            return Ok(identity.map(|(name, until)| User {
+                principal: Principal::user(name),
+                until,
+                login,
+                node,
+                reports,
+            }));
+        }
+        Ok(None)
+    }
+
+    /// Where the credentials may be valid. Trying every mechanism would log failed logins.
+    fn methods_for(&self, credentials: &Credentials) -> Result<Vec<(ListenerId, Mechanism)>> {
+        let (bearer, password): (Vec<_>, Vec<_>) =
+            self.methods.iter().partition(|(_, mechanism)| *mechanism == Mechanism::Bearer);
+        let user = match credentials {
+            Credentials::Token(_) => return Ok(bearer),
+            // PLAIN separates its fields with NUL, so such a name could stand for another user.
+            Credentials::Password { user, password }
+                if user.is_empty() || user.contains('\0') || password.contains('\0') =>
+            {
+                return Ok(Vec::new());
+            }
+            Credentials::Password { user, .. } => user.clone(),
+        };
+        self.reports.inspect(move |shard, _| {
+            let (accounts, metadata) = (shard.node().accounts(), shard.node().metadata());
+            let known = password.iter().filter(|one| accounts.has_password(**one, &user, metadata));
+            let known: Vec<_> = known.copied().collect();
+            // An unknown user fails like a wrong password, with the same delay and log line.
+            if known.is_empty() { password.into_iter().take(1).collect() } else { known }
+        })
+    }
+
+    /// The user that a token names, and its expiry.
+    fn subject(&self, listener: ListenerId, token: &str) -> Result<Option<(String, Option<i64>)>> {
+        let message = bearer_message(token);
+        self.reports.inspect(move |shard, now| {
+            let sasl = shard.node().config().sasl(listener)?;
+            let accounts = shard.node().accounts();
+            let bearer = accounts.bearer(now.wall, (listener, sasl), message.as_bytes())?;
+            Some((bearer.user, Some(bearer.until.0)))
+        })
+    }
+}
+
+impl User {
+    /// The name, as ACLs have it after `User:`.
+    pub fn name(&self) -> &str {
+        &self.principal.name
+    }
+
+    /// Whether the credentials were a token that has expired since.
+    pub fn is_expired(&self) -> bool {
+        self.until.is_some_and(|until| until <= sordini_client::time::now_ms())
+    }
+
+    /// A client that acts as this user on every node.
+    pub fn connect(&self) -> Result<Cluster> {
+        let local = LocalBroker { connector: self.login.clone(), node: self.node };
+        Cluster::local(&local, self.login.security.clone())
+    }
+
+    /// For each name, whether this node's ACLs allow the operation. It needs no quorum. Blocks.
+    pub fn may(&self, operation: Operation, kind: Kind, names: &[&str]) -> Result<Vec<bool>> {
+        let mut all = Vec::with_capacity(names.len());
+        for chunk in names.chunks(CHECKS_PER_TURN) {
+            let chunk: Vec<String> = chunk.iter().map(|name| (*name).to_owned()).collect();
+            let (principal, host) = (self.principal.clone(), Some(self.login.host));
+            all.extend(self.reports.inspect(move |shard, _| {
+                let asker = Asker { principal: &principal, host, asks: &[], denials: None };
+                let (config, acls) = (shard.node().config(), shard.node().metadata().acls());
+                let allows = |name: &String| {
+                    let authorizer = config.authorizer.as_ref();
+                    authorizer.is_none_or(|one| one.allows(acls, asker, operation, kind, name))
+                };
+                chunk.iter().map(allows).collect::<Vec<bool>>()
+            })?);
+        }
+        Ok(all)
+    }
+}

@@ -1,0 +1,243 @@
+//! Who sent a request, and Kafka clients that act in that name.
+//!
+//! Whatever a service does through [`Caller::with_cluster`], the brokers authorize. Only data that
+//! it serves from its own memory needs [`Caller::require`] or [`Caller::may`].
+
+use crate::error::ApiError;
+use anyhow::Result;
+use sordini_broker::Monitor;
+use sordini_broker::users::User;
+pub use sordini_broker::users::{CLUSTER, Kind, Operation};
+use sordini_client::{Cluster, LocalBroker, Security, is_disconnected};
+use std::ops::{Deref, DerefMut};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+/// How long a client waits for a broker, unless its user sets another time.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
+/// How long a client is reused. A new one logs in again, so revoked credentials stop working.
+const CLIENT_AGE_MAX: Duration = Duration::from_secs(60);
+/// Idle clients of one identity.
+const IDLE_MAX: usize = 16;
+/// Confluent's code for a denied operation.
+pub const FORBIDDEN: u32 = 40301;
+
+/// A hash of the credentials and the address that a user's clients have.
+pub type LoginKey = [u8; 32];
+
+/// The sender of a request.
+#[derive(Clone)]
+pub struct Caller {
+    role: Role,
+    clients: Arc<Clients>,
+}
+
+#[derive(Clone)]
+enum Role {
+    /// Has `--http-token`, or is on this machine while the broker is not secured.
+    Operator,
+    /// Is on this machine, without credentials, while the broker is secured.
+    Guest,
+    /// Has a user's credentials.
+    User(LoginKey, Arc<User>),
+}
+
+impl Caller {
+    /// A caller to whom no ACL applies.
+    pub fn operator(clients: &Arc<Clients>) -> Caller {
+        Caller { role: Role::Operator, clients: clients.clone() }
+    }
+
+    /// A [guest](Caller::is_guest).
+    pub fn guest(clients: &Arc<Clients>) -> Caller {
+        Caller { role: Role::Guest, clients: clients.clone() }
+    }
+
+    /// One of the broker's users.
+    pub fn user(clients: &Arc<Clients>, key: LoginKey, user: Arc<User>) -> Caller {
+        Caller { role: Role::User(key, user), clients: clients.clone() }
+    }
+
+    /// The user's name; `None` for the operator and for guests.
+    pub fn name(&self) -> Option<&str> {
+        match &self.role {
+            Role::User(_, user) => Some(user.name()),
+            Role::Operator | Role::Guest => None,
+        }
+    }
+
+    /// Whether it is an anonymous local caller of a secured broker. A guest may only describe
+    /// things, but **its clients are the operator's**: check with [`Caller::require_login`].
+    pub fn is_guest(&self) -> bool {
+        matches!(self.role, Role::Guest)
+    }
+
+    /// Refuses a guest. `what` completes "credentials are needed to".
+    pub fn require_login(&self, what: &str) -> Result<(), ApiError> {
+        if !self.is_guest() {
+            return Ok(());
+        }
+        let why = format!(
+            "this broker authenticates or authorizes its clients, so credentials are needed to \
+             {what}; send those of a SASL user, or start the broker with --http-token"
+        );
+        Err(ApiError::new(FORBIDDEN, why))
+    }
+
+    /// For each name, whether this node's ACLs allow the operation. It needs no quorum. Blocks.
+    pub fn may(&self, operation: Operation, kind: Kind, names: &[&str]) -> Result<Vec<bool>> {
+        match &self.role {
+            Role::Operator => Ok(vec![true; names.len()]),
+            Role::Guest => Ok(vec![operation == Operation::Describe; names.len()]),
+            Role::User(_, user) => user.may(operation, kind, names),
+        }
+    }
+
+    /// Refuses unless the ACLs allow the operation. Blocks.
+    pub fn require(&self, operation: Operation, kind: Kind, name: &str) -> Result<(), ApiError> {
+        if self.may(operation, kind, &[name])? == [true] {
+            return Ok(());
+        }
+        let (operation, kind) = (operation.word(), kind.word());
+        self.require_login(&format!("{operation} the {kind} {name:?}"))?;
+        let user = self.name().unwrap_or_default();
+        let why = format!(
+            "no ACL allows User:{user} the operation {operation} on the {kind} {name:?}; grant it \
+             with `sordini acl`"
+        );
+        Err(ApiError::new(FORBIDDEN, why))
+    }
+
+    /// A Kafka client, from the pool if possible. Blocks.
+    pub fn client(&self) -> Result<Client> {
+        let key = match &self.role {
+            Role::User(key, _) => Some(*key),
+            Role::Operator | Role::Guest => None,
+        };
+        while let Some(mut client) = self.clients.take(key) {
+            if client.drop_closed() {
+                client.set_response_timeout(RESPONSE_TIMEOUT)?;
+                return Ok(client);
+            }
+        }
+        let permit = self.clients.make_room()?;
+        let mut cluster = match &self.role {
+            Role::User(_, user) => user.connect()?,
+            Role::Operator | Role::Guest => {
+                Cluster::local(&self.clients.local, self.clients.security.clone())?
+            }
+        };
+        cluster.set_response_timeout(RESPONSE_TIMEOUT)?;
+        Ok(Client { cluster, key, opened: Instant::now(), _permit: permit })
+    }
+
+    /// Returns a client that has no request in flight to the pool.
+    pub fn release(&self, client: Client) {
+        let mut idle = self.clients.idle();
+        if idle.iter().filter(|other| other.key == client.key).count() < IDLE_MAX {
+            idle.push(client);
+        }
+    }
+
+    /// Runs `work` once with a pooled client. Blocks.
+    pub fn with_cluster<T>(&self, work: impl FnOnce(&mut Cluster) -> Result<T>) -> Result<T> {
+        let mut client = self.client()?;
+        match work(&mut client) {
+            Err(error) if is_disconnected(&error) => {
+                let lacks_login = client.key.is_none() && self.clients.lacks_security;
+                Err(if lacks_login { error.context(LACKS_SECURITY) } else { error })
+            }
+            done => {
+                self.release(client);
+                done
+            }
+        }
+    }
+}
+
+const LACKS_SECURITY: &str = "the other nodes require TLS or SASL, which the schema registry and \
+    callers without a user cannot do; set this node's SORDINI_COMMAND_CONFIG to a client \
+    properties file";
+
+/// A Kafka client that counts against the server's file descriptors. Dropping it closes it.
+pub struct Client {
+    cluster: Cluster,
+    /// `None` for the operator's.
+    key: Option<LoginKey>,
+    opened: Instant,
+    _permit: OwnedSemaphorePermit,
+}
+
+impl Deref for Client {
+    type Target = Cluster;
+
+    fn deref(&self) -> &Cluster {
+        &self.cluster
+    }
+}
+
+impl DerefMut for Client {
+    fn deref_mut(&mut self) -> &mut Cluster {
+        &mut self.cluster
+    }
+}
+
+/// The cause of an error if the server has as many Kafka clients as it may.
+#[derive(Debug)]
+pub struct TooManyClients;
+
+impl std::fmt::Display for TooManyClients {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("too many requests are using Kafka connections; retry, or raise ulimit -Hn")
+    }
+}
+
+impl std::error::Error for TooManyClients {}
+
+/// The Kafka clients of a server.
+pub struct Clients {
+    local: LocalBroker,
+    /// The operator's, for other nodes.
+    pub security: Security,
+    lacks_security: bool,
+    permits: Arc<Semaphore>,
+    /// The least recently used first.
+    idle: Mutex<Vec<Client>>,
+}
+
+impl Clients {
+    /// At most `max` clients, idle or in use.
+    pub fn new(monitor: &Monitor, security: Security, max: usize) -> Clients {
+        let lacks_security = monitor.needs_security && security.is_plaintext();
+        if lacks_security {
+            tracing::warn!("{LACKS_SECURITY}");
+        }
+        let (local, permits) = (monitor.local.clone(), Arc::new(Semaphore::new(max)));
+        Clients { local, security, lacks_security, permits, idle: Mutex::default() }
+    }
+
+    /// Closes the idle clients that are too old.
+    pub fn sweep(&self) {
+        self.idle().retain(|client| client.opened.elapsed() < CLIENT_AGE_MAX);
+    }
+
+    fn take(&self, key: Option<LoginKey>) -> Option<Client> {
+        let mut idle = self.idle();
+        let fits = |client: &Client| client.key == key && client.opened.elapsed() < CLIENT_AGE_MAX;
+        let at = idle.iter().rposition(fits)?;
+        Some(idle.remove(at))
+    }
+
+    fn make_room(&self) -> Result<OwnedSemaphorePermit, TooManyClients> {
+        let mut idle = self.idle();
+        if self.permits.available_permits() == 0 && !idle.is_empty() {
+            idle.remove(0);
+        }
+        self.permits.clone().try_acquire_owned().map_err(|_| TooManyClients)
+    }
+
+    fn idle(&self) -> MutexGuard<'_, Vec<Client>> {
+        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

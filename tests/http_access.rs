@@ -1,0 +1,1 @@
+//! HTTPS, users, tokens and limits of the HTTP port.
