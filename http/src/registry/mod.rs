@@ -30,6 +30,8 @@ mod store;
 pub mod worker;
 
 pub use api::{KIND, ROOTS, Registry};
+#[allow(unused_imports)] // TEMPORARY
+pub use content::{Content, Format};
 pub use session::Session;
 pub use store::Store;
 

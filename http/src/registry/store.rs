@@ -7,6 +7,8 @@
 //! transactional ID: beginning a transaction fences the previous writer, and whatever was read
 //! within a transaction still holds when it commits.
 
+mod services;
+
 use super::TOO_LARGE;
 use super::record::Record;
 use super::session::Shared;
