@@ -218,6 +218,7 @@ fn source(found: Found, is_clustered: bool) -> Result<Source> {
             partitions: topic.partitions.len() as u32,
             settings: metadata.configs(&Resource::topic(&topic.name)).clone(),
             replicas: BTreeMap::new(),
+            sorts_json_keys: metadata.sorts_json_keys(topic.id),
         };
         for (index, partition) in (0..).zip(&topic.partitions) {
             let is_moving = !partition.target.is_empty();

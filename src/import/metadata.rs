@@ -45,6 +45,8 @@ pub struct KafkaTopic {
     pub settings: BTreeMap<String, String>,
     /// Where its partitions were, by index.
     pub replicas: BTreeMap<u32, Replicas>,
+    /// Whether `rest.json.keys` defaults to `sorted`; only a topic from a backup can have that.
+    pub sorts_json_keys: bool,
 }
 
 impl KafkaTopic {

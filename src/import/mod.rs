@@ -289,6 +289,9 @@ fn enter_topics(
     let mut logs = moved.iter().map(|moved| moved.log.dir.log);
     for (name, topic) in &source.topics {
         apply(metadata, MetadataRecord::TopicCreated { topic: topic.id, name: name.clone() })?;
+        if !topic.sorts_json_keys && metadata.sorts_json_keys(topic.id) {
+            apply(metadata, MetadataRecord::topic_imported(topic.id))?;
+        }
         settings::enter_topic(metadata, name, topic, notes)?;
         for (partition, log) in (0..topic.partitions as i32).zip(logs.by_ref()) {
             let (topic, replicas) = (topic.id, vec![node]);

@@ -15,7 +15,7 @@ use crate::config::table::{self, Mode, Row, Type};
 use crate::metadata::draft::Admin;
 use crate::metadata::settings::node_of;
 use crate::metadata::topics::check_name;
-use crate::metadata::{Resource, ResourceKind};
+use crate::metadata::{Resource, ResourceKind, json_keys};
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,
@@ -148,8 +148,15 @@ fn of_topic(admin: &Admin<'_>, asked: &DescribeConfigsResource) -> Vec<Entry> {
     let named = asked.configuration_keys.as_ref().is_some_and(|keys| !keys.is_empty());
     let shown =
         table::TOPIC.iter().filter(|row| !row.ours() || named || set.contains_key(row.name));
+    let sorts_json_keys = || {
+        let topic = admin.metadata().topic(&asked.resource_name);
+        topic.is_some_and(|topic| admin.metadata().sorts_json_keys(topic.id))
+    };
     let entry = |row: &'static Row| {
-        let (said, layer) = admin.lookup().topic(row, set);
+        let (mut said, layer) = admin.lookup().topic(row, set);
+        if row.name == json_keys::KEY && layer == Layer::Default && sorts_json_keys() {
+            said = json_keys::SORTED.to_owned();
+        }
         // Said before this program's rules: shown as it was said.
         let value = row.parse(&said).map_or(said, |value| value.to_string());
         let mut synonyms = Vec::new();

@@ -101,7 +101,7 @@ impl<'a> Draft<'a> {
         loop {
             let mut bytes = [0; 16];
             self.chance.fill_bytes(&mut bytes);
-            match TopicId::from_random(bytes) {
+            match TopicId::from_random(bytes).map(TopicId::preserving_json_keys) {
                 Some(id) if self.metadata.topic_by_id(id).is_none() => return id,
                 _ => {}
             }

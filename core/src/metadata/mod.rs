@@ -9,6 +9,7 @@ mod committed;
 pub mod draft;
 pub mod effects;
 mod features;
+pub mod json_keys;
 pub mod members;
 pub mod placement;
 mod quotas;

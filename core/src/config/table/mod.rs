@@ -226,6 +226,7 @@ impl Row {
             "batch.check" | "flush" | "log.batch.check" | "log.flush" | "log.scrub.interval.ms"
         ) || RESIZING_KEYS.contains(&self.name)
             || self.name.starts_with("journal.")
+            || self.name.starts_with("rest.")
     }
 
     /// Reads and checks a value as Kafka does: spaces around it do not count.

@@ -82,6 +82,8 @@ pub const TOPIC: &[Row] = &[
         "Tiered storage is not supported, so only false is accepted."),
     row("replication.factor", Int, "1", Range(1, 32_767), &[], "",
         "The controller adds replicas to partitions that have fewer, as nodes become available. It removes none. A reassignment to fewer replicas deletes the key."),
+    row("rest.json.keys", String, "preserved", OneOf(&["preserved", "sorted"]), &[], "",
+        "How the REST proxy stores JSON keys. `preserved` keeps the order of members and the digits of numbers. `sorted` sorts members and rounds numbers, and is the default for topics created with storage format 2 or earlier."),
     row("retention.bytes", Long, "-1", Any, &[("log.retention.bytes", 1)], "1",
         "With cleanup.policy=delete, the partition size in bytes above which the oldest segments are deleted; -1 means no limit."),
     row("retention.ms", Long, "604800000", Min(-1), &[("log.retention.ms", 1), ("log.retention.minutes", MINUTE_MS), ("log.retention.hours", HOUR_MS)], "1",
