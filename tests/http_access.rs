@@ -1,1 +1,207 @@
 //! HTTPS, users, tokens and limits of the HTTP port.
+
+use crate::broker::Broker;
+use crate::certificates::{AUTHORIZER, make_certificates, path};
+use crate::cluster::PROGRAM;
+use crate::http;
+use crate::metrics::{HTTP, shown};
+use crate::ports::reserve;
+use crate::process::{DEADLINE, serve, until};
+use crate::secured_cluster::SecuredCluster;
+use crate::shell::{scratch, text};
+use crate::tester::Tester;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use serde_json::{Value, json};
+use sordini_client::transport::Transport;
+use std::io::{Read, Write};
+use std::net::{SocketAddr, TcpStream};
+use std::path::Path;
+use std::process::Command;
+use std::sync::Arc;
+
+const JSON: &str = "Content-Type: application/vnd.kafka.json.v2+json\r\n";
+const INT: &str = r#"{"schema": "\"int\""}"#;
+
+fn basic(user: &str, password: &str) -> String {
+    format!("Authorization: Basic {}\r\n", STANDARD.encode(format!("{user}:{password}")))
+}
+
+fn bearer(token: &str) -> String {
+    format!("Authorization: Bearer {token}\r\n")
+}
+
+/// Status and body of a response over TLS; `None` unless the CA in `dir` signed the certificate.
+fn ask_tls(
+    (dir, addr): (&Path, SocketAddr),
+    line: &str,
+    headers: &str,
+    body: &str,
+) -> Option<(u16, String)> {
+    let authority = path(dir, "authority.pem");
+    let keys = |key: &str| (key == "ssl.truststore.location").then_some(authority.as_str());
+    let tls = Arc::new(sordini_client::tls::client(&keys).expect("a truststore"));
+    let socket = TcpStream::connect(addr).expect("it listens");
+    socket.set_read_timeout(Some(DEADLINE)).expect("a time");
+    let mut stream = Transport::encrypted(socket, tls, "localhost").expect("a name");
+    let head = format!("{line} HTTP/1.1\r\nHost: {addr}\r\nConnection: close\r\n{headers}");
+    write!(stream, "{head}Content-Length: {}\r\n\r\n{body}", body.len()).ok()?;
+    let mut response = String::new();
+    stream.read_to_string(&mut response).ok()?;
+    let status = response.split(' ').nth(1)?.parse().ok()?;
+    Some((status, response.split_once("\r\n\r\n")?.1.to_owned()))
+}
+
+#[test]
+fn acls_apply_over_https_on_a_cluster_with_one_node_down() {
+    let ports = [(); 3].map(|()| reserve());
+    let mut cluster = SecuredCluster::found(|_, id| {
+        let port = ports[id - 1].to_string();
+        let flags = ["--http", &port, "--http-tls", "--http-rest", "--http-messages"];
+        flags.into_iter().chain(["--http-metrics-token", "m"]).map(String::from).collect()
+    });
+    for topic in ["orders", "salaries"] {
+        cluster.ok(1, &format!("topic create {topic} --partitions 3 --replicas 3"), "");
+    }
+    cluster.ok(1, "user add alice", "wonder:land\n");
+    cluster.ok(1, "acl add alice read,write --topic orders", "");
+    cluster.stop(3);
+    let (alice, port) = (basic("alice", "wonder:land"), (cluster.dir(), ports[1]));
+    let ask = |line: &str, login: &str, body: &str| {
+        ask_tls(port, line, &format!("{login}{JSON}"), body).expect("a response")
+    };
+    until("alice's ACL", || ask("GET /topics", &alice, "") == (200, r#"["orders"]"#.into()));
+
+    // The leaders are on both nodes, and neither has a login of its own.
+    for partition in 0..3 {
+        let records = json!({"records": [{"value": "pizza", "partition": partition}]}).to_string();
+        until("a write", || {
+            ask("POST /topics/orders", &alice, &records).1.contains("\"offset\":0")
+        });
+        let line = format!("GET /messages?topic=orders&partition={partition}&from=0");
+        until("a read", || ask(&line, &alice, "").1.contains("pizza"));
+        assert_eq!(ask("POST /topics/salaries", &alice, &records).0, 403);
+    }
+    let (status, body) = ask("GET /messages?topic=salaries&partition=0&from=0", &alice, "");
+    assert!(status >= 400 && body.contains("AUTHORIZATION"), "{body}");
+
+    let (admin, scraper) = (basic("admin", "CHANGE-ME"), bearer("m"));
+    let logins = [&admin, &alice, &scraper, &basic("alice", "wrong"), &bearer("x"), &String::new()];
+    let statuses = |line| logins.map(|login| ask(line, login, "").0);
+    assert_eq!(statuses("GET /metrics"), [200, 403, 200, 401, 401, 401]);
+    assert_eq!(statuses("GET /state"), [200, 403, 403, 401, 401, 200]);
+    assert_eq!(statuses("GET /topics"), [200, 200, 403, 401, 401, 401]);
+    assert_eq!(statuses("GET /login"), [303, 303, 403, 401, 401, 401]);
+    assert_eq!(statuses("GET /health"), [200; 6]);
+    assert!(ask("GET /v3/clusters", &admin, "").1.contains(&format!("https://{}/", ports[1])));
+    let (status, hint) = http::ask(ports[1], "GET /health", "", "");
+    assert!(status == 400 && hint.contains("https://"), "{hint}");
+
+    cluster.ok(1, "user delete alice", "");
+    until("the login's end", || ask("GET /topics", &alice, "").0 == 401);
+}
+
+#[test]
+fn the_certificate_is_reloaded() {
+    let (dir, renewed, port) = (scratch(), scratch(), reserve());
+    [&dir, &renewed].into_iter().for_each(|dir| make_certificates(dir.path()));
+    let keystore = path(dir.path(), "broker.pem");
+    let setting = format!("listener.name.http.ssl.keystore.location={keystore}");
+    let args = ["--http", &port.to_string(), "--http-tls", "--set", &setting];
+    let _broker = Broker::start(&dir.path().join("data"), &args);
+    let trusts = |dir: &Path| ask_tls((dir, port), "GET /health", "", "").is_some();
+    assert!(trusts(dir.path()) && !trusts(renewed.path()));
+    std::fs::rename(renewed.path().join("broker.pem"), keystore).expect("replaced");
+    until("the new certificate", || trusts(renewed.path()));
+}
+
+#[test]
+fn options_that_would_expose_the_port_are_refused() {
+    let dir = scratch();
+    for (args, remedy) in [
+        (&["--http", "127.0.0.1:0", "--http-tls"][..], "ssl.keystore.location"),
+        (&["--http", "127.0.0.1:0", "--http-token", "t", "--http-metrics-token", "t"], "differ"),
+        (&["--http", "127.0.0.1:0", "--http-writes", "--set", AUTHORIZER], "--http-token"),
+        (&["--http", "0.0.0.0:0"], "--http-token"),
+    ] {
+        let mut command = Command::new(PROGRAM);
+        command.args(["serve", "--listen", "127.0.0.1:0", "--data"]).arg(dir.path()).args(args);
+        let out = command.output().expect("it runs");
+        let said = text(&out.stderr);
+        assert!(!out.status.success() && said.contains(remedy), "{args:?}: {said}");
+    }
+}
+
+#[test]
+fn each_token_grants_what_it_is_for() {
+    let dir = scratch();
+    let tokens = ["--http-rest", "--http-token", "all", "--http-metrics-token", "m"];
+    let broker = Broker::start(dir.path(), &[&HTTP[..], &tokens].concat());
+    let logins = [bearer("all"), basic("me", "all"), bearer("m"), basic("me", "m"), String::new()];
+    let statuses =
+        |line, body| logins.clone().map(|one| http::ask(shown(&broker), line, &one, body).0);
+    assert_eq!(statuses("GET /metrics", ""), [200, 200, 200, 200, 401]);
+    assert_eq!(statuses("GET /topics", ""), [200, 200, 403, 403, 401]);
+    assert_eq!(statuses("POST /subjects/s/versions", INT), [200, 200, 403, 403, 401]);
+    let large = " ".repeat(5 << 20);
+    let (status, body) = http::ask(shown(&broker), "POST /subjects/s", &logins[0], &large);
+    let body: Value = serde_json::from_str(&body).expect("JSON");
+    assert_eq!((status, &body["error_code"]), (413, &json!(413)));
+}
+
+#[test]
+fn probes_are_answered_beside_idle_connections_and_slow_bodies() {
+    let dir = scratch();
+    // This limit allows 64 connections.
+    let broker = Broker::start_with_descriptors(1024, dir.path(), &HTTP);
+    let connect = |start: &str| {
+        let mut stream = TcpStream::connect(shown(&broker)).expect("it listens");
+        stream.write_all(start.as_bytes()).expect("sent");
+        stream
+    };
+    let slow = "POST /subjects/s HTTP/1.1\r\nHost: localhost\r\nContent-Length: 9\r\n\r\n{";
+    let starts = [slow, "", "GET /health HTTP/1.1\r\nHo"];
+    let held: Vec<TcpStream> =
+        starts.iter().flat_map(|start| [start; 70].map(|s| connect(s))).collect();
+    let status = |line| http::ask(shown(&broker), line, "", "").0;
+    assert_eq!(["GET /health", "GET /ready", "GET /metrics"].map(status), [200; 3]);
+    // The oldest idle connection has made room.
+    let mut oldest = &held[70];
+    oldest.set_read_timeout(Some(DEADLINE)).expect("a time");
+    assert_eq!(oldest.read(&mut [0]).expect("closed"), 0);
+    drop(held);
+    until("room for requests", || status("GET /subjects") == 200);
+}
+
+#[test]
+fn a_development_cluster_serves_console_and_registry() {
+    let port = reserve();
+    let mut command = Command::new(PROGRAM);
+    command.args(["dev", "--listen", "127.0.0.1:0", "--http", &port.to_string()]);
+    let dir = scratch();
+    let (mut child, line) = serve(command.arg("--data").arg(dir.path()));
+    let registered = http::ask(port, "POST /subjects/s/versions", "", INT).0;
+    let statuses =
+        ["GET /", "GET /topics", "GET /ready"].map(|line| http::ask(port, line, "", "").0);
+    child.kill().and_then(|()| child.wait()).expect("it ends");
+    assert!(line.contains(&format!("http://{port}/")), "{line}");
+    assert_eq!((registered, statuses), (200, [200; 3]));
+}
+
+#[test]
+fn the_registry_of_a_test_broker_is_spared_by_faults_and_emptied_by_a_reset() {
+    let port = reserve();
+    let tester = Tester::start(&["--console", &port.to_string()]);
+    let fault =
+        tester.order(&json!({"match": {"api": "Produce"}, "do": {"error": "CORRUPT_MESSAGE"}}));
+    assert_eq!(http::ask(port, "POST /subjects/s/versions", "", INT).0, 200);
+    assert_eq!(tester.ask("GET", &fault, &Value::Null)["hits"], 0);
+    assert_eq!(http::ask(port, "GET /state", "", "").0, 200);
+    tester.ask("POST", "/v1/brokers/main/reset", &Value::Null);
+    assert_eq!(http::ask(port, "GET /subjects", "", ""), (200, "[]".into()));
+
+    let created = tester.ask("POST", "/v1/brokers", &json!({"console": true}));
+    let url = created["console"].as_str().and_then(|url| url.strip_prefix("http://"));
+    let own = url.expect("a URL").parse().expect("an address");
+    assert_eq!(http::ask(own, "GET /ready", "", "").0, 200);
+}

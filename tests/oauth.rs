@@ -112,16 +112,21 @@ fn key_set(id: u8) -> String {
     json!({"keys": [{"kty": "OKP", "crv": "Ed25519", "kid": id.to_string(), "x": x}]}).to_string()
 }
 
-/// A connection that has logged in with a token signed by this key.
-fn login(broker: &Broker, id: u8) -> Option<Wire> {
+/// A token of `user` that is signed by this key.
+fn token(user: &str, id: u8) -> String {
     let part = |json: Value| URL_SAFE_NO_PAD.encode(json.to_string());
     let header = part(json!({"alg": "EdDSA", "kid": id.to_string()}));
-    let signed = header + "." + &part(json!({"sub": "alice", "aud": "kafka", "exp": 1_u64 << 33}));
+    let signed = header + "." + &part(json!({"sub": user, "aud": "kafka", "exp": 1_u64 << 33}));
     let signature = URL_SAFE_NO_PAD.encode(key(id).sign(signed.as_bytes()));
+    format!("{signed}.{signature}")
+}
+
+/// A connection that has logged in with a token signed by this key.
+fn login(broker: &Broker, id: u8) -> Option<Wire> {
     let mut wire = Wire::connect(broker.addr, DEADLINE).expect("it listens");
     let handshake = SaslHandshakeRequest { mechanism: "OAUTHBEARER".into(), ..Default::default() };
     let _: SaslHandshakeResponse = wire.ask(&handshake, 1).expect("a response");
-    let auth_bytes = format!("n,,\x01auth=Bearer {signed}.{signature}\x01\x01").into();
+    let auth_bytes = format!("n,,\x01auth=Bearer {}\x01\x01", token("alice", id)).into();
     let request = SaslAuthenticateRequest { auth_bytes, ..Default::default() };
     let response: SaslAuthenticateResponse = wire.ask(&request, 1).expect("a response");
     (response.error_code == 0 && response.auth_bytes.is_empty()).then_some(wire)
@@ -143,6 +148,22 @@ fn start(data: &Path, url: &str, more: &[&str], variables: &[(&str, &str)]) -> B
     let mut command = Command::new(PROGRAM);
     command.env_clear().envs(variables.iter().copied());
     Broker::start_by(command, &reserve().to_string(), data, &args)
+}
+
+#[test]
+fn an_http_request_with_a_token_has_the_acls_of_its_subject() {
+    let (dir, provider) = (scratch(), Provider::start(ok(&key_set(1)), None));
+    let broker = start(dir.path(), &provider.url(), &["--http", "127.0.0.1:0", "--http-rest"], &[]);
+    let status = |line: &str, user: &str, key: u8| {
+        let login = format!("Authorization: Bearer {}\r\n", token(user, key));
+        crate::http::ask(broker.http.expect("a port"), line, &login, "").0
+    };
+    until("the key", || status("GET /state", "alice", 1) == 200);
+    assert_eq!((status("GET /state", "bob", 1), status("GET /state", "alice", 2)), (403, 401));
+    assert_eq!(
+        (status("GET /topics/t", "alice", 1), status("GET /topics/t", "bob", 1)),
+        (404, 403)
+    );
 }
 
 #[test]
