@@ -68,7 +68,9 @@ class Release:
                     value = re.sub(r"\$\((\w+)\)", lambda found: env[found[1]], value)
                 case {"valueFrom": {"fieldRef": {"fieldPath": path}}}:
                     value = fields[path]
-                case {"valueFrom": {"secretKeyRef": {"name": name, "key": key}}}:
+                case {"valueFrom": {"secretKeyRef": {"name": name, "key": key} as reference}}:
+                    if reference.get("optional") and key not in self.secrets[name]:
+                        continue
                     value = self.secrets[name][key]
                 case _:
                     raise AssertionError(f"Kubernetes would reject {variable}")

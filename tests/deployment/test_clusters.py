@@ -97,6 +97,9 @@ class Clusters(unittest.TestCase):
         self.assertIn("86400000000", pods[0].sordini("topic describe orders --all"))
         http, token = release.port("http"), pods[0].env["SORDINI_HTTP_TOKEN"]
         self.assertEqual([pods[0].status(http, "/metrics", one) for one in ("", token)], [401, 200])
+        token = pods[0].env["SORDINI_HTTP_METRICS_TOKEN"]
+        statuses = [pods[0].status(http, path, token) for path in ("/metrics", "/subjects")]
+        self.assertEqual(statuses, [200, 403])
 
     def test_chart_holds_back_a_pod_while_another_is_down(self) -> None:
         release = Release({"safeStopSeconds": 2, "tls": {"secret": "certificate"}})

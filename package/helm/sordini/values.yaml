@@ -34,7 +34,8 @@ sasl:
 clientSecret: ""
 
 http:
-  # A Secret with a `token` for the status page, metrics and schema registry. Generated if empty.
+  # A Secret with a `token` for the whole HTTP port, and optionally a `metrics-token` for
+  # Prometheus. Generated if empty.
   tokenSecret: ""
 
 # NetworkPolicy peers that may reach the client and HTTP ports. Empty admits everybody.

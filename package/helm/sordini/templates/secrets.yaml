@@ -8,8 +8,9 @@ metadata:
   name: {{ $name }}-http
   labels: {{- include "sordini.labels" . | nindent 4 }}
 data:
-  # An upgrade keeps the token.
+  # An upgrade keeps the tokens.
   token: {{ dig "data" "token" (randAlphaNum 32 | b64enc) $existing | quote }}
+  metrics-token: {{ dig "data" "metrics-token" (randAlphaNum 32 | b64enc) $existing | quote }}
 {{- end }}
 {{- if and .Values.tls.secret (not .Values.clientSecret) }}
 ---

@@ -82,6 +82,12 @@ spec:
                 secretKeyRef:
                   name: {{ .Values.http.tokenSecret | default (print $name "-http") }}
                   key: token
+            - name: SORDINI_HTTP_METRICS_TOKEN
+              valueFrom:
+                secretKeyRef:
+                  name: {{ .Values.http.tokenSecret | default (print $name "-http") }}
+                  key: metrics-token
+                  optional: true
             - name: SORDINI_BROKER
               value: $(POD_NAME).{{ include "sordini.domain" . }}:9092
             {{- if $clientSecret }}
