@@ -69,7 +69,7 @@ fn validate(
     if submitted.content.schema.trim().is_empty() {
         return Err(ApiError::new(INVALID_SCHEMA, "the schema is empty"));
     }
-    session.check(state, &submitted.content)
+    session.check(state, &submitted.content, Default::default())
 }
 
 /// The newest version of a subject that has exactly this content. Needs no worker.

@@ -6,11 +6,11 @@ use super::operations::{self, SchemaRequest};
 use super::resolved::Source;
 use super::state::State;
 use super::worker::pool::{Pool, WAIT_MAX};
-use super::worker::protocol::{Digest, Direction, Exact, Job, OUTPUT_BYTES_MAX, Reply, frame};
+use super::worker::protocol::{Digest, Direction, Job, OUTPUT_BYTES_MAX, Reply, frame};
 use super::worker::{Failure, JOB_TIME_MAX, MEMORY_BYTES_MAX, STACK_BYTES};
-use super::{BUSY, INVALID_SCHEMA, SCHEMA_UNKNOWN, Store, TOO_LARGE, WORKER_FAILED};
+use super::{BUSY, INVALID_SCHEMA, Store, TOO_LARGE, WORKER_FAILED};
+use crate::caller::Caller;
 use crate::error::ApiError;
-use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 use std::borrow::Cow::Borrowed;
 use std::cell::Cell;
@@ -26,15 +26,22 @@ pub struct Shared {
     /// Replies by the hash of their job. A registration is decided again inside its transaction,
     /// which must not wait for the same work twice.
     replies: Cache<Digest, (Reply, Vec<u8>)>,
-    /// Avro schemas by id, with their hash. What an id stands for never changes.
-    sources: Cache<i32, (Digest, Source)>,
 }
 
 impl Shared {
     /// Starts nothing yet.
     pub fn new() -> Shared {
-        Shared { pool: Pool::new(), replies: Cache::new(), sources: Cache::new() }
+        Shared { pool: Pool::new(), replies: Cache::new() }
     }
+}
+
+/// How a schema is checked.
+#[derive(Clone, Copy, Debug, Default, serde::Deserialize, serde::Serialize)]
+pub struct CheckOptions {
+    /// Return the normalized text.
+    pub normalize: bool,
+    /// Skip the checks that only new schemas must pass, such as that of Avro's defaults.
+    pub lenient: bool,
 }
 
 /// A valid schema.
@@ -53,18 +60,26 @@ pub type Converted<T> = Result<Result<T, String>, ApiError>;
 pub struct Session<'a> {
     store: &'a Store,
     time_left: Cell<Duration>,
+    /// Schemas by id, with the hash under which workers keep them. This does not outlive the
+    /// request, because an import or a new `_schemas` can give an id another meaning.
+    sources: Cache<i32, (Digest, Source)>,
 }
 
 impl Session<'_> {
     /// For one request.
     pub fn new(store: &Store) -> Session<'_> {
-        Session { store, time_left: Cell::new(REQUEST_TIME_MAX) }
+        Session { store, time_left: Cell::new(REQUEST_TIME_MAX), sources: Cache::new() }
     }
 
     /// Validates a schema.
-    pub(super) fn check(&self, state: &State, content: &Content) -> Result<Checked, ApiError> {
+    pub(super) fn check(
+        &self,
+        state: &State,
+        content: &Content,
+        options: CheckOptions,
+    ) -> Result<Checked, ApiError> {
         let source = Source::gather(state, content)?;
-        match &*self.cached(&Job::Parse(Borrowed(&source)))? {
+        match &*self.cached(&Job::Parse(Borrowed(&source), options))? {
             (Reply::Parsed { identity }, text) => {
                 let schema = String::from_utf8_lossy(text).into_owned();
                 Ok(Checked {
@@ -122,9 +137,36 @@ impl Session<'_> {
         Ok(self.store.change(|state| operations::register(self, state, subject, &submitted))?.id)
     }
 
-    /// Encodes a value with the Avro schema of this id.
-    pub fn encode(&self, id: i32, value: &Value) -> Converted<Vec<u8>> {
-        self.convert(id, Direction::Encode, &serde_json::to_vec(&Exact(value)).expect("JSON"))
+    /// Registers a schema, unless the subject has it already, and returns its id.
+    pub fn register(
+        &self,
+        caller: &Caller,
+        subject: &str,
+        format: Format,
+        text: &str,
+    ) -> Result<i32, ApiError> {
+        self.store.register(self, caller, subject, format, text)
+    }
+
+    /// The id, number and type of a version of a subject, by default the latest.
+    pub fn version(
+        &self,
+        caller: &Caller,
+        subject: &str,
+        version: Option<i32>,
+    ) -> Result<(i32, i32, Format), ApiError> {
+        self.store.version(caller, subject, version)
+    }
+
+    /// The type of the schema with this id.
+    pub fn format(&self, id: i32) -> Result<Format, ApiError> {
+        Ok(self.source(id)?.1.format)
+    }
+
+    /// Encodes JSON text with the schema of this id. The result follows the 5-byte header of a
+    /// record, and includes Protobuf's message indexes.
+    pub fn encode(&self, id: i32, json: &str) -> Converted<Vec<u8>> {
+        self.convert(id, Direction::Encode, json.as_bytes())
     }
 
     /// Decodes a value to JSON text, which takes far less memory than a tree would.
@@ -134,7 +176,7 @@ impl Session<'_> {
     }
 
     fn convert(&self, id: i32, direction: Direction, input: &[u8]) -> Converted<Vec<u8>> {
-        let (key, source) = &*self.avro(id)?;
+        let (key, source) = &*self.source(id)?;
         let run = |source| self.run(&frame(&Job::Convert { direction, key: *key, source }, input));
         let reply = match run(None)? {
             (Reply::NotLoaded, _) => run(Some(Borrowed(source)))?,
@@ -150,24 +192,14 @@ impl Session<'_> {
         }
     }
 
-    fn avro(&self, id: i32) -> Result<Arc<(Digest, Source)>, ApiError> {
-        let sources = &self.store.shared.sources;
-        if let Some(known) = sources.get(&id) {
+    fn source(&self, id: i32) -> Result<Arc<(Digest, Source)>, ApiError> {
+        if let Some(known) = self.sources.get(&id) {
             return Ok(known);
         }
-        let state = self.store.current()?;
-        let entry = state.versions_of_id(id).next();
-        let entry =
-            entry.ok_or_else(|| ApiError::new(SCHEMA_UNKNOWN, format!("schema {id} not found")))?;
-        if entry.content.schema_type != Format::Avro {
-            return Err(ApiError::new(
-                INVALID_SCHEMA,
-                format!("schema {id} is not an Avro schema"),
-            ));
-        }
-        let source = Source::gather(&state, &entry.content)?;
+        let (state, content) = self.store.schema(id)?;
+        let source = Source::gather(&state, &content)?;
         let bytes = frame(&source, &[]);
-        Ok(sources.insert(id, (Sha256::digest(&bytes).into(), source), bytes.len()))
+        Ok(self.sources.insert(id, (Sha256::digest(&bytes).into(), source), bytes.len()))
     }
 
     fn cached(&self, job: &Job<'_>) -> Result<Arc<(Reply, Vec<u8>)>, Failure> {
@@ -244,14 +276,14 @@ impl From<Failure> for ApiError {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::caller::{Caller, Clients};
+    use crate::caller::Clients;
 
     #[test]
     fn a_request_that_has_used_its_time_starts_no_further_job() {
         let broker = sordini_broker::Builder::ephemeral().start().expect("it starts");
         let clients = Clients::new(&broker.monitor(), Default::default(), 4);
         let store = Store::new(Caller::operator(&Arc::new(clients)));
-        let session = Session { store: &store, time_left: Cell::new(Duration::ZERO) };
+        let session = Session { time_left: Cell::new(Duration::ZERO), ..Session::new(&store) };
         assert!(matches!(session.run(&[]), Err(Failure::Time)));
         let content = Content { schema: "\"int\"".into(), ..Content::default() };
         let error = session.identity(&State::default(), &content).unwrap_err();

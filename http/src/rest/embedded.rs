@@ -68,7 +68,7 @@ impl Embedded {
             }
             Embedded::Avro => {
                 let id = schema.ok_or_else(|| reject("an Avro value needs a schema".to_owned()))?;
-                let data = schemas.encode(id, value)?.map_err(reject)?;
+                let data = schemas.encode(id, &value.to_string())?.map_err(reject)?;
                 [&[MAGIC][..], &id.to_be_bytes(), &data].concat()
             }
         }))

@@ -1,7 +1,7 @@
 //! What a worker does with a job. This is the only caller of the schema parsers.
 
 use super::protocol::{
-    Digest, Direction, Job, OUTPUT_BYTES_MAX, REASONS_MAX, Reply, TEXT_BYTES_MAX, restore,
+    Digest, Direction, Job, OUTPUT_BYTES_MAX, REASONS_MAX, Reply, TEXT_BYTES_MAX,
 };
 use crate::error::shorten;
 use crate::registry::avro::Avro;
@@ -34,7 +34,7 @@ impl Jobs {
     /// The error says why a schema is invalid.
     fn attempt(&mut self, job: Job<'_>, payload: &[u8]) -> Result<(Reply, Vec<u8>), String> {
         Ok(match job {
-            Job::Parse(source) => {
+            Job::Parse(source, _) => {
                 let parsed = Parsed::read(&source)?;
                 (Reply::Parsed { identity: parsed.identity() }, parsed.text().into())
             }
@@ -70,8 +70,7 @@ impl Jobs {
 fn convert(schema: &Avro, direction: Direction, input: &[u8]) -> Result<Vec<u8>, String> {
     match direction {
         Direction::Encode => {
-            let mut value = serde_json::from_slice(input).map_err(|error| error.to_string())?;
-            restore(&mut value);
+            let value = serde_json::from_slice(input).map_err(|error| error.to_string())?;
             schema.encode(&value)
         }
         Direction::Decode => Ok(schema.decode(input)?.to_string().into()),

@@ -3,8 +3,8 @@
 //! A frame is two big-endian 32-bit lengths, a JSON header and a raw payload.
 
 use crate::registry::resolved::Source;
-use serde::{Deserialize, Serialize, Serializer};
-use serde_json::Value;
+use crate::registry::session::CheckOptions;
+use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::io::{self, Read};
 
@@ -22,7 +22,7 @@ pub const TEXT_BYTES_MAX: usize = 1024;
 #[derive(Deserialize, Serialize)]
 pub enum Job<'a> {
     /// Replies `Parsed`, with the text to store as payload.
-    Parse(Cow<'a, Source>),
+    Parse(Cow<'a, Source>, CheckOptions),
     /// Replies `Parsed` without a payload.
     Identify(Cow<'a, Source>),
     /// Replies `Done`, with a Protobuf schema's descriptor in base64 as payload.
@@ -37,7 +37,7 @@ pub enum Job<'a> {
 /// Which way a value is converted.
 #[derive(Clone, Copy, Deserialize, Serialize)]
 pub enum Direction {
-    /// From [`Exact`] JSON to Avro.
+    /// From JSON to Avro.
     Encode,
     /// From Avro to JSON.
     Decode,
@@ -94,53 +94,9 @@ where
     Ok((parsed, bytes))
 }
 
-/// JSON that [`restore`] turns back into the identical value.
-///
-/// Parsing a printed float can change its last digit, so floats travel as strings of their bits.
-/// A prefix tells them from real strings.
-pub struct Exact<'a>(pub &'a Value);
-
-impl Serialize for Exact<'_> {
-    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        match self.0 {
-            Value::Number(number) if number.is_f64() => {
-                to.collect_str(&format_args!("f{}", number.as_f64().map_or(0, f64::to_bits)))
-            }
-            Value::String(text) => to.collect_str(&format_args!("s{text}")),
-            Value::Array(all) => to.collect_seq(all.iter().map(Exact)),
-            Value::Object(all) => to.collect_map(all.iter().map(|(key, one)| (key, Exact(one)))),
-            other => other.serialize(to),
-        }
-    }
-}
-
-/// Undoes what [`Exact`] did to a value.
-pub fn restore(value: &mut Value) {
-    match value {
-        Value::String(text) => match text.strip_prefix('f').and_then(|bits| bits.parse().ok()) {
-            Some(bits) => *value = f64::from_bits(bits).into(),
-            None => _ = text.remove(0),
-        },
-        Value::Array(all) => all.iter_mut().for_each(restore),
-        Value::Object(all) => all.values_mut().for_each(restore),
-        _ => {}
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde_json::json;
-
-    #[test]
-    fn values_reach_a_worker_unchanged() {
-        let floats: Vec<f64> = (1..1000).map(|n| f64::from(n).sqrt() * 1e-30).collect();
-        let value = json!({ "f1": ["", "f1", "s", null, true, -1, u64::MAX, -0.0], "x": floats });
-        let sent = serde_json::to_vec(&Exact(&value)).unwrap();
-        let mut received = serde_json::from_slice(&sent).unwrap();
-        restore(&mut received);
-        assert_eq!(received, value);
-    }
 
     #[test]
     fn a_frame_is_read_only_if_it_is_whole_and_small_enough() {
