@@ -1,30 +1,28 @@
-//! Topic administration: create, delete, add partitions, describe and alter configs.
+//! Administration: topics, configs and groups.
+
+mod configs;
+pub mod groups;
+mod topics;
+
+pub use configs::{ConfigResource, alter_configs, describe_configs};
+pub use topics::{describe_topic, describe_topics};
 
 use crate::{Cluster, Connection, Topic, check_code};
 use anyhow::{Context, Result, bail};
 use sordini_wire::message::create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic};
 use sordini_wire::message::create_topics::{
-    CreatableTopic, CreatableTopicConfig, CreateTopicsRequest, CreateTopicsResponse,
+    CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
+    CreateTopicsResponse,
 };
 use sordini_wire::message::delete_records::{
     DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic,
 };
 use sordini_wire::message::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
-use sordini_wire::message::describe_configs::{
-    DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,
-};
-use sordini_wire::message::incremental_alter_configs::{
-    AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
-};
 use sordini_wire::primitive::Str;
+use std::collections::BTreeMap;
 
 /// How long the controller may take for a change.
 const CHANGE_MS_MAX: i32 = 30_000;
-/// The resource type of a topic in the config APIs.
-const RESOURCE_TOPIC: i8 = 2;
-/// Operations of IncrementalAlterConfigs.
-const OPERATION_SET: i8 = 0;
-const OPERATION_DELETE: i8 = 1;
 
 /// A topic to create.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -122,6 +120,29 @@ pub fn create_topic(cluster: &mut Cluster, topic: &NewTopic) -> Result<Option<i3
     result.with_context(|| format!("the CreateTopics response omits {}", topic.name))?
 }
 
+/// Creates a topic with the nodes of each partition, unless `assigned` is empty. Returns the
+/// partition count and the replication factor, which are -1 unless the broker reports them.
+pub fn create_assigned_topic(
+    cluster: &mut Cluster,
+    topic: &NewTopic,
+    assigned: &BTreeMap<i32, Vec<i32>>,
+    validate_only: bool,
+) -> Result<(i32, i16)> {
+    let assignment = |(index, nodes): (&i32, &Vec<i32>)| CreatableReplicaAssignment {
+        partition_index: *index,
+        broker_ids: nodes.clone(),
+        ..Default::default()
+    };
+    let mut request = create_request(std::slice::from_ref(topic), validate_only);
+    request.topics[0].assignments = assigned.iter().map(assignment).collect();
+    let result = cluster.call_controller(&request)?.topics.pop();
+    let result =
+        result.with_context(|| format!("the CreateTopics response omits {}", topic.name))?;
+    let operation = || format!("create the topic {}", topic.name);
+    check_code(result.error_code, result.error_message.as_deref(), operation)?;
+    Ok((result.num_partitions, result.replication_factor))
+}
+
 /// Deletes topics in one request, and returns the result for each name.
 pub fn delete_topics(
     cluster: &mut Cluster,
@@ -143,58 +164,6 @@ pub fn delete_topics(
         (name, deleted)
     });
     Ok(results.collect())
-}
-
-/// Describes the given configs of a topic, or all of them.
-pub fn describe_configs(
-    cluster: &mut Cluster,
-    name: &str,
-    keys: Option<Vec<Str>>,
-) -> Result<Vec<DescribeConfigsResourceResult>> {
-    let resource = DescribeConfigsResource {
-        resource_type: RESOURCE_TOPIC,
-        resource_name: Str::from(name),
-        configuration_keys: keys,
-        ..Default::default()
-    };
-    let request = DescribeConfigsRequest { resources: vec![resource], ..Default::default() };
-    let mut response = cluster.call(&request)?;
-    let Some(result) = response.results.pop() else {
-        bail!("the DescribeConfigs response omits {name}");
-    };
-    check_code(result.error_code, result.error_message.as_deref(), || {
-        format!("read the configs of {name}")
-    })?;
-    Ok(result.configs)
-}
-
-/// Sets configs of a topic. A value of `None` restores the default.
-pub fn alter_configs<'a>(
-    cluster: &mut Cluster,
-    topic: &str,
-    configs: impl Iterator<Item = (&'a str, Option<&'a str>)>,
-) -> Result<()> {
-    let config = |(name, value): (&str, Option<&str>)| AlterableConfig {
-        name: Str::from(name),
-        config_operation: if value.is_some() { OPERATION_SET } else { OPERATION_DELETE },
-        value: value.map(Str::from),
-        ..Default::default()
-    };
-    let resource = AlterConfigsResource {
-        resource_type: RESOURCE_TOPIC,
-        resource_name: Str::from(topic),
-        configs: configs.map(config).collect(),
-        ..Default::default()
-    };
-    let request =
-        IncrementalAlterConfigsRequest { resources: vec![resource], ..Default::default() };
-    let response = cluster.call_controller(&request)?;
-    for result in &response.responses {
-        check_code(result.error_code, result.error_message.as_deref(), || {
-            format!("alter the configs of {topic}")
-        })?;
-    }
-    Ok(())
 }
 
 /// Increases the partition count of a topic to `partitions`.

@@ -1,6 +1,5 @@
 //! `sordini group describe`: how far groups have read, and who reads what.
 
-use super::members::{self, Group, Member};
 use super::{all, named, word};
 use crate::cli::BrokerArg;
 use crate::output::{count, print, table};
@@ -8,9 +7,9 @@ use anyhow::Result;
 use clap::Args;
 use serde_json::{Map, Value, json};
 use sordini_client::Cluster;
+use sordini_client::admin::groups::{self, Group, Member};
 use sordini_client::combine_errors;
 use sordini_client::group_offsets::{self, Offsets};
-use sordini_client::offsets::{LATEST, list_all};
 use sordini_wire::primitive::Str;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -70,7 +69,7 @@ pub fn run(args: DescribeArgs) -> Result<()> {
     }
     let (mut groups, mut refused) = (Vec::new(), Vec::new());
     let mut committed = group_offsets::committed(&mut cluster, names.clone(), wait)?;
-    for (name, group) in members::describe(&mut cluster, names, wait)? {
+    for (name, group) in groups::describe(&mut cluster, names, wait)? {
         let committed = committed.remove(&name).expect("both were asked for the same groups");
         match group.and_then(|group| Ok((group, committed?))) {
             Ok((group, committed)) => groups.push((name, group, committed)),
@@ -105,19 +104,7 @@ fn ends(cluster: &mut Cluster, groups: &[(Str, Group, Offsets)]) -> Result<Ends>
             wanted.extend(partitions.iter().map(|partition| (topic.clone(), *partition)));
         }
     }
-    let topics: BTreeSet<Str> = wanted.iter().map(|(topic, _)| topic.clone()).collect();
-    if topics.is_empty() {
-        return Ok(Ends::new());
-    }
-    let topics = cluster.metadata(Some(topics.into_iter().collect()), false)?.topics;
-    let known = topics.into_iter().flat_map(|topic| {
-        let name = topic.name.unwrap_or_default();
-        let led = topic.partitions.into_iter().filter(|partition| partition.leader_id >= 0);
-        led.map(move |partition| (partition.leader_id, name.clone(), partition.partition_index))
-    });
-    let known = known.filter(|(_, topic, index)| wanted.contains(&(topic.clone(), *index)));
-    let found = list_all(cluster, known.collect::<Vec<_>>(), LATEST)?.into_iter();
-    Ok(found.filter(|(_, p)| p.error_code == 0).map(|(place, p)| (place, p.offset)).collect())
+    groups::end_offsets(cluster, &wanted)
 }
 
 /// All partitions of a group, sorted.

@@ -1,12 +1,6 @@
 //! `sordini group`: list, describe, reset and delete consumer groups.
-//!
-//! | module | what |
-//! |---|---|
-//! | [`members`] | state and members of groups, in whichever protocol they speak |
-//! | [`describe`], [`reset`] | those commands |
 
 mod describe;
-mod members;
 mod reset;
 
 use crate::cli::BrokerArg;
@@ -17,7 +11,7 @@ use serde_json::json;
 use sordini_client::{BrokerError, Cluster, check_code, combine_errors};
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::delete_groups::{DeletableGroupResult, DeleteGroupsRequest};
-use sordini_wire::message::list_groups::{ListGroupsRequest, ListedGroup};
+use sordini_wire::message::list_groups::ListedGroup;
 use sordini_wire::primitive::Str;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -112,18 +106,8 @@ fn list(args: ListArgs) -> Result<()> {
 /// All groups of the cluster, sorted by name.
 pub fn all(cluster: &mut Cluster, wait: Duration) -> Result<Vec<ListedGroup>> {
     // A node that has just died stays in Metadata for some seconds.
-    let mut groups = cluster.with_retries(wait, |cluster| {
-        let nodes: Vec<i32> = cluster.nodes()?.keys().copied().collect();
-        let mut groups = Vec::new();
-        for node in nodes {
-            let answer = cluster.broker(node)?.call(&ListGroupsRequest::default())?;
-            check_code(answer.error_code, None, || format!("list the groups of node {node}"))?;
-            groups.extend(answer.groups);
-        }
-        Ok(groups)
-    })?;
-    groups.sort_by(|a, b| a.group_id.cmp(&b.group_id));
-    Ok(groups)
+    let groups = cluster.with_retries(wait, sordini_client::admin::groups::list)?;
+    Ok(groups.into_iter().map(|(_, group)| group).collect())
 }
 
 fn delete(args: DeleteArgs) -> Result<()> {

@@ -3,12 +3,12 @@
 //! Nothing is set without --execute: the plan is shown, with the old and the new offset of each
 //! partition. An offset that the partition does not have becomes the nearest one that it has.
 
-use super::members::{self, Group};
 use crate::cli::BrokerArg;
 use crate::output::{count, print, table};
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
 use serde_json::json;
+use sordini_client::admin::groups::{self, Group};
 use sordini_client::group_offsets::{self, Offsets};
 use sordini_client::offsets::Start;
 use sordini_client::offsets::{OffsetRange, resolve};
@@ -113,7 +113,7 @@ pub fn run(args: ResetArgs) -> Result<()> {
 
 /// Why the offsets cannot be set now: whoever is a member goes on where it is.
 fn in_use(cluster: &mut Cluster, name: &Str, wait: Duration) -> Result<Option<String>> {
-    let group = members::describe(cluster, [name.clone()].into(), wait)?.remove(name);
+    let group = groups::describe(cluster, [name.clone()].into(), wait)?.remove(name);
     match group.expect("it was asked for") {
         Ok(group) if group.members.is_empty() => Ok(None),
         Ok(group) => Ok(Some(busy(name, &group))),

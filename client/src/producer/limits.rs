@@ -19,6 +19,12 @@ pub struct TopicLimits {
     pub needs_keys: bool,
 }
 
+impl Default for TopicLimits {
+    fn default() -> TopicLimits {
+        TopicLimits { batch_bytes_max: BATCH_BYTES_MAX, needs_keys: false }
+    }
+}
+
 impl TopicLimits {
     /// Fetches the limits. Kafka's defaults apply if the broker rejects DescribeConfigs.
     pub fn fetch(cluster: &mut Cluster, topic: &str) -> Result<TopicLimits> {

@@ -1,11 +1,13 @@
 //! The producer: partitioning, batching, pipelining, retries, idempotence and transactions.
 
 mod batch;
+mod delivery;
 mod limits;
 mod partitioner;
 mod sender;
 mod transaction;
 
+pub use delivery::{Courier, Stored, Undelivered};
 pub use partitioner::Partitioner;
 pub use sender::{Acks, Summary};
 pub use transaction::Transaction;

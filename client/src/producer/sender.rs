@@ -27,7 +27,7 @@ const IN_FLIGHT_MAX: usize = 5;
 /// Records up to this size are batched without a trial, unless the topic's limit is lower.
 const UNTRIED_BYTES_MAX: usize = 256 << 10;
 /// The last Produce version that uses topic names instead of IDs.
-const PRODUCE_BY_NAME: i16 = 12;
+pub const PRODUCE_BY_NAME: i16 = 12;
 
 /// Kafka's `acks`: who must have a record before it is acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -405,7 +405,7 @@ impl<C: BorrowMut<Cluster>> Sender<C> {
 }
 
 /// Obtains a producer ID and epoch, retrying after disconnects and retriable errors.
-fn identity(cluster: &mut Cluster, timeout: Duration) -> Result<(i64, i16)> {
+pub fn identity(cluster: &mut Cluster, timeout: Duration) -> Result<(i64, i16)> {
     let request = InitProducerIdRequest {
         transactional_id: None,
         transaction_timeout_ms: i32::MAX,

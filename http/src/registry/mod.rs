@@ -23,6 +23,7 @@ mod json_schema;
 mod operations;
 mod protobuf;
 mod record;
+mod record_name;
 mod resolved;
 mod session;
 mod state;

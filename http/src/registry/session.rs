@@ -2,7 +2,6 @@
 
 use super::cache::Cache;
 use super::content::{Content, Format};
-use super::operations::{self, SchemaRequest};
 use super::resolved::Source;
 use super::state::State;
 use super::worker::pool::{Pool, WAIT_MAX};
@@ -130,11 +129,18 @@ impl Session<'_> {
         }
     }
 
-    /// Registers an Avro schema and returns its id.
-    pub fn register_avro(&self, subject: &str, text: &str) -> Result<i32, ApiError> {
-        let submitted =
-            SchemaRequest::new(Content { schema: text.to_owned(), ..Content::default() });
-        Ok(self.store.change(|state| operations::register(self, state, subject, &submitted))?.id)
+    /// The name of a schema's record, for subject name strategies.
+    pub fn record_name(&self, format: Format, text: &str) -> Result<String, ApiError> {
+        match &*self.cached(&Job::Name(format, Borrowed(text)))? {
+            (Reply::Done, name) => Ok(String::from_utf8_lossy(name).into_owned()),
+            (other, _) => Err(to_api_error(other)),
+        }
+    }
+
+    /// The same for the schema with this id.
+    pub fn record_name_of(&self, id: i32) -> Result<String, ApiError> {
+        let (_, source) = &*self.source(id)?;
+        self.record_name(source.format, &source.text)
     }
 
     /// Registers a schema, unless the subject has it already, and returns its id.

@@ -52,6 +52,7 @@ pub struct Proxy {
     context: Context,
     schemas: Arc<Store>,
     consumers: Consumers,
+    producers: records::Producers,
     lane: Lane,
     /// Serializes conversions of keys and values, which can take many times their size in memory.
     converting: Mutex<()>,
@@ -64,6 +65,7 @@ impl Proxy {
             context: context.clone(),
             schemas: schemas.clone(),
             consumers: Consumers::new(context),
+            producers: records::Producers::default(),
             lane: context.lane("REST requests", 24),
             converting: Mutex::default(),
         })

@@ -8,6 +8,7 @@ use crate::registry::avro::Avro;
 use crate::registry::content::Format;
 use crate::registry::json_schema::JsonSchema;
 use crate::registry::protobuf::Protobuf;
+use crate::registry::record_name::record_name;
 use crate::registry::resolved::Source;
 use sha2::{Digest as _, Sha256};
 use std::collections::BTreeMap;
@@ -44,6 +45,7 @@ impl Jobs {
             Job::Compile(source) => {
                 (Reply::Done, Protobuf::read(&source.text, &source.references)?.compiled().into())
             }
+            Job::Name(format, text) => (Reply::Done, record_name(format, &text)?.into()),
             Job::Compare { new, old, backward, forward } => {
                 let (new, old) = (Parsed::read(&new)?, Parsed::read(&old)?);
                 let backward = if backward { new.reads(&old) } else { Vec::new() };

@@ -27,6 +27,8 @@ pub enum Job<'a> {
     Identify(Cow<'a, Source>),
     /// Replies `Done`, with a Protobuf schema's descriptor in base64 as payload.
     Compile(Cow<'a, Source>),
+    /// Replies `Done`, with the name of the schema's record as payload.
+    Name(crate::registry::Format, Cow<'a, str>),
     /// Replies `Compared`.
     Compare { new: Cow<'a, Source>, old: Cow<'a, Source>, backward: bool, forward: bool },
     /// Converts the payload with an Avro schema and replies `Done`. The source is sent only

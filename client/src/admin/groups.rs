@@ -1,13 +1,15 @@
-//! State and members of groups, in whichever protocol they speak.
+//! Groups: their list, their state and members in either protocol, and where their partitions end.
 //!
 //! Groups of the new protocol (KIP-848) are described by ConsumerGroupDescribe. A broker that does
 //! not have it, or whose group is another, is asked with DescribeGroups.
 
+use crate::offsets::{LATEST, list_all};
+use crate::{Cluster, Connection, TopicPartition, check_code};
 use anyhow::Result;
-use sordini_client::{Cluster, Connection, check_code};
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::consumer_group_describe as new;
 use sordini_wire::message::describe_groups as classic;
+use sordini_wire::message::list_groups::{ListGroupsRequest, ListedGroup};
 use sordini_wire::primitive::Str;
 use sordini_wire::record::group::subscription::{
     ConsumerProtocolAssignment, ConsumerProtocolSubscription, read,
@@ -19,6 +21,8 @@ use std::time::Duration;
 const CONSUMERS: &str = "consumer";
 /// What older brokers call a group that does not exist.
 const DEAD: &str = "Dead";
+/// The type of a member that uses the classic protocol (KIP-1099).
+const CLASSIC_MEMBER: i8 = 0;
 
 /// A group as its coordinator describes it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -48,6 +52,41 @@ pub struct Member {
     pub wants: Vec<Str>,
     /// The partitions that it reads, by topic.
     pub owns: BTreeMap<Str, Vec<i32>>,
+    /// Whether it uses the classic protocol in a group of the consumer protocol.
+    pub is_classic: bool,
+}
+
+/// All groups with the node IDs of their coordinators, sorted by name.
+pub fn list(cluster: &mut Cluster) -> Result<Vec<(i32, ListedGroup)>> {
+    let nodes: Vec<i32> = cluster.nodes()?.keys().copied().collect();
+    let mut groups = Vec::new();
+    for node in nodes {
+        let response = cluster.broker(node)?.call(&ListGroupsRequest::default())?;
+        check_code(response.error_code, None, || format!("list the groups of node {node}"))?;
+        groups.extend(response.groups.into_iter().map(|group| (node, group)));
+    }
+    groups.sort_by(|(_, a), (_, b)| a.group_id.cmp(&b.group_id));
+    Ok(groups)
+}
+
+/// The high watermarks of those of the partitions that exist and have a leader.
+pub fn end_offsets(
+    cluster: &mut Cluster,
+    wanted: &BTreeSet<TopicPartition>,
+) -> Result<BTreeMap<TopicPartition, i64>> {
+    let topics: BTreeSet<Str> = wanted.iter().map(|(topic, _)| topic.clone()).collect();
+    if topics.is_empty() {
+        return Ok(BTreeMap::new());
+    }
+    let topics = cluster.metadata(Some(topics.into_iter().collect()), false)?.topics;
+    let known = topics.into_iter().flat_map(|topic| {
+        let name = topic.name.unwrap_or_default();
+        let led = topic.partitions.into_iter().filter(|partition| partition.leader_id >= 0);
+        led.map(move |partition| (partition.leader_id, name.clone(), partition.partition_index))
+    });
+    let known = known.filter(|(_, topic, index)| wanted.contains(&(topic.clone(), *index)));
+    let found = list_all(cluster, known.collect::<Vec<_>>(), LATEST)?.into_iter();
+    Ok(found.filter(|(_, p)| p.error_code == 0).map(|(place, p)| (place, p.offset)).collect())
 }
 
 /// Describes groups, or says why that cannot be.
@@ -100,6 +139,7 @@ fn of_new(group: new::DescribedGroup) -> Result<Group> {
                 .chain(member.subscribed_topic_regex.filter(|regex| !regex.is_empty()))
                 .collect(),
             owns: partitions.map(|topic| (topic.topic_name, topic.partitions)).collect(),
+            is_classic: member.member_type == CLASSIC_MEMBER,
         };
         (member.member_id, shown)
     };
@@ -130,6 +170,7 @@ fn of_classic(group: classic::DescribedGroup) -> Result<Group> {
             host: host(&member.client_host),
             wants: wants.ok().filter(|_| reads).unwrap_or_default().topics,
             owns: owns.map(|topic| (topic.topic, topic.partitions)).collect(),
+            is_classic: false,
         };
         (member.member_id, shown)
     };

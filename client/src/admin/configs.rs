@@ -1,0 +1,128 @@
+//! Configs of topics and brokers.
+
+use crate::{Cluster, check_code};
+use anyhow::{Context, Result};
+use sordini_wire::message::describe_configs::{
+    DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,
+};
+use sordini_wire::message::incremental_alter_configs::{
+    AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
+};
+use sordini_wire::primitive::Str;
+use std::fmt;
+
+/// Resource types of the config APIs.
+const RESOURCE_TOPIC: i8 = 2;
+const RESOURCE_BROKER: i8 = 4;
+/// Operations of IncrementalAlterConfigs.
+const OPERATION_SET: i8 = 0;
+const OPERATION_DELETE: i8 = 1;
+
+/// Something that has configs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ConfigResource<'a> {
+    /// A topic.
+    Topic(&'a str),
+    /// A broker.
+    Broker(i32),
+    /// The dynamic defaults of all brokers.
+    Cluster,
+}
+
+impl ConfigResource<'_> {
+    fn type_and_name(self) -> (i8, Str) {
+        match self {
+            ConfigResource::Topic(name) => (RESOURCE_TOPIC, name.into()),
+            ConfigResource::Broker(node) => (RESOURCE_BROKER, node.to_string().into()),
+            ConfigResource::Cluster => (RESOURCE_BROKER, Str::EMPTY),
+        }
+    }
+
+    /// Describes the given configs, or all of them, with their synonyms.
+    pub fn describe(
+        self,
+        cluster: &mut Cluster,
+        keys: Option<Vec<Str>>,
+    ) -> Result<Vec<DescribeConfigsResourceResult>> {
+        let (resource_type, resource_name) = self.type_and_name();
+        let resource = DescribeConfigsResource {
+            resource_type,
+            resource_name,
+            configuration_keys: keys,
+            ..Default::default()
+        };
+        let resources = vec![resource];
+        let request =
+            DescribeConfigsRequest { resources, include_synonyms: true, ..Default::default() };
+        let mut response = match self {
+            ConfigResource::Broker(node) => cluster.broker(node)?.call(&request)?,
+            ConfigResource::Topic(_) | ConfigResource::Cluster => cluster.call(&request)?,
+        };
+        let result = response.results.pop();
+        let result =
+            result.with_context(|| format!("the DescribeConfigs response omits {self}"))?;
+        check_code(result.error_code, result.error_message.as_deref(), || {
+            format!("read the configs of {self}")
+        })?;
+        Ok(result.configs)
+    }
+
+    /// Sets all of these configs or none. A value of `None` restores the default.
+    pub fn alter<'a>(
+        self,
+        cluster: &mut Cluster,
+        configs: impl Iterator<Item = (&'a str, Option<&'a str>)>,
+        validate_only: bool,
+    ) -> Result<()> {
+        let config = |(name, value): (&str, Option<&str>)| AlterableConfig {
+            name: Str::from(name),
+            config_operation: if value.is_some() { OPERATION_SET } else { OPERATION_DELETE },
+            value: value.map(Str::from),
+            ..Default::default()
+        };
+        let (resource_type, resource_name) = self.type_and_name();
+        let configs = configs.map(config).collect();
+        let resources = vec![AlterConfigsResource {
+            resource_type,
+            resource_name,
+            configs,
+            ..Default::default()
+        }];
+        let request =
+            IncrementalAlterConfigsRequest { resources, validate_only, ..Default::default() };
+        for result in cluster.call_controller(&request)?.responses {
+            check_code(result.error_code, result.error_message.as_deref(), || {
+                format!("alter the configs of {self}")
+            })?;
+        }
+        Ok(())
+    }
+}
+
+impl fmt::Display for ConfigResource<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            ConfigResource::Topic(name) => f.write_str(name),
+            ConfigResource::Broker(node) => write!(f, "broker {node}"),
+            ConfigResource::Cluster => f.write_str("the cluster"),
+        }
+    }
+}
+
+/// Describes the given configs of a topic, or all of them.
+pub fn describe_configs(
+    cluster: &mut Cluster,
+    name: &str,
+    keys: Option<Vec<Str>>,
+) -> Result<Vec<DescribeConfigsResourceResult>> {
+    ConfigResource::Topic(name).describe(cluster, keys)
+}
+
+/// Sets configs of a topic. A value of `None` restores the default.
+pub fn alter_configs<'a>(
+    cluster: &mut Cluster,
+    topic: &str,
+    configs: impl Iterator<Item = (&'a str, Option<&'a str>)>,
+) -> Result<()> {
+    ConfigResource::Topic(topic).alter(cluster, configs, false)
+}
