@@ -67,7 +67,7 @@ fn archives(format: u32) -> PathBuf {
 }
 
 /// A copy of a directory that a released program left: `stopped` or `killed`.
-fn unpacked(format: u32, name: &str) -> (TempDir, PathBuf) {
+pub fn unpacked(format: u32, name: &str) -> (TempDir, PathBuf) {
     let scratch = tempfile::tempdir().expect("a scratch directory");
     let archive = archives(format).join(format!("{name}.tar.gz"));
     let mut tar = Command::new("tar");

@@ -1,13 +1,64 @@
 //! Records over HTTP, as `sordini serve --http-rest` has them.
 
+mod cluster;
+mod keys;
+mod produce;
+mod resources;
+
 use crate::broker::Broker;
 use crate::http;
 use crate::shell::{Shell, scratch};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
+use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 const REST: [&str; 5] =
     ["--http", "127.0.0.1:0", "--http-rest", "--set", "group.initial.rebalance.delay.ms=0"];
+
+const JSON_V2: &str = "application/vnd.kafka.json.v2+json";
+
+/// One caller of a proxy.
+struct Api {
+    addr: SocketAddr,
+    login: String,
+    /// The cluster's path in version 3.
+    cluster: String,
+}
+
+impl Api {
+    fn of(broker: &Broker) -> Api {
+        Api::new(broker.http.expect("it was told to"), "")
+    }
+
+    /// `login` is `NAME:PASSWORD`, or empty.
+    fn new(addr: SocketAddr, login: &str) -> Api {
+        let basic = format!("Authorization: Basic {}\r\n", STANDARD.encode(login));
+        let login = if login.is_empty() { String::new() } else { basic };
+        let mut api = Api { addr, login, cluster: String::new() };
+        let mut id = Value::Null;
+        crate::process::until("the login", || {
+            id = api.send("GET /v3/clusters", JSON_V2, &Value::Null).1;
+            id["data"].is_array()
+        });
+        api.cluster = format!("/v3/clusters/{}", id["data"][0]["cluster_id"].as_str().unwrap());
+        api
+    }
+
+    /// The status and the body of a response; null stands for no body.
+    fn send(&self, line: &str, kind: &str, body: &Value) -> (u16, Value) {
+        let headers = format!("{}Content-Type: {kind}\r\n", self.login);
+        let body = if body.is_null() { String::new() } else { body.to_string() };
+        let (status, body) = http::ask_as(self.addr, line, &headers, &body);
+        (status, if body.is_empty() { Value::Null } else { serde_json::from_str(&body).unwrap() })
+    }
+
+    /// The same for a path below the cluster.
+    fn v3(&self, line: &str, body: &Value) -> (u16, Value) {
+        self.send(&line.replacen(' ', &format!(" {}", self.cluster), 1), "application/json", body)
+    }
+}
 
 /// Status and value of an answer; `kind` is how records are embedded.
 fn ask(broker: &Broker, kind: &str, line: &str, body: &Value) -> (u16, Value) {
@@ -43,17 +94,22 @@ fn records_come_back_in_the_format_in_which_they_went() {
     let dir = scratch();
     let shell = Shell { broker: Broker::start(dir.path(), &REST) };
     let broker = &shell.broker;
-    let schema = r#"{"type":"record","name":"R","fields":[{"name":"n","type":["null","int"]}]}"#;
-    for (kind, value) in [
-        ("binary", json!("AAEC")),
-        ("json", json!({ "a": [1, null] })),
-        ("avro", json!({ "n": { "int": 7 } })),
+    let avro = r#"{"type":"record","name":"R","fields":[{"name":"n","type":["null","int"]}]}"#;
+    let protobuf = "syntax = \"proto3\"; message R { int32 n = 1; }";
+    let exact = json!({ "z": 0.1, "a": [1, null] });
+    for (kind, value, schema) in [
+        ("binary", json!("AAEC"), None),
+        ("json", exact.clone(), None),
+        ("avro", json!({ "n": { "int": 7 } }), Some(avro)),
+        ("jsonschema", exact, Some(r#"{"type":"object"}"#)),
+        ("protobuf", json!({ "n": 7 }), Some(protobuf)),
     ] {
         shell.ok(&format!("topic create {kind} --partitions 1"));
         let records = json!([{ "value": value }, { "value": value, "partition": 0 }]);
         let mut body = json!({ "records": records });
-        if kind == "avro" {
-            assert_eq!(ask(broker, kind, "POST /topics/avro", &body).1["error_code"], 42202);
+        if let Some(schema) = schema {
+            let refused = ask(broker, kind, &format!("POST /topics/{kind}"), &body);
+            assert_eq!(refused.1["error_code"], 42202);
             body["value_schema"] = schema.into();
         }
         let (status, written) = ask(broker, kind, &format!("POST /topics/{kind}"), &body);
@@ -75,6 +131,7 @@ fn records_come_back_in_the_format_in_which_they_went() {
                                               "key": null, "value": value })
         };
         assert_eq!(found, [expected(0), expected(1)]);
+        assert_eq!(found[0]["value"].to_string(), value.to_string(), "the order of members");
         let commit = json!({ "offsets": [{ "topic": kind, "partition": 0, "offset": 0 }] });
         assert_eq!(ask(broker, kind, &format!("POST {consumer}/offsets"), &commit).0, 204);
         let known = ask(broker, kind, &format!("GET {consumer}/offsets"), &Value::Null).1;
@@ -116,36 +173,6 @@ fn a_consumer_may_choose_its_partitions_and_where_to_begin() {
     assert_eq!(values(read(broker, "json", consumer, 1)), json!([2]));
     let other = json!({ "offsets": [{ "topic": "t", "partition": 0, "offset": 1 }] });
     assert_eq!(ask(&format!("POST {consumer}/positions"), other).1["error_code"], 40903);
-    shell.broker.stop();
-}
-
-#[test]
-fn the_cluster_is_made_of_resources() {
-    let dir = scratch();
-    let shell = Shell { broker: Broker::start(dir.path(), &REST) };
-    let ask = |line: &str, body: Value| ask(&shell.broker, "json", line, &body);
-    let clusters = ask("GET /v3/clusters", Value::Null).1;
-    let id = clusters["data"][0]["cluster_id"].as_str().expect("an id").to_owned();
-    let at = |method: &str, path: &str| format!("{method} /v3/clusters/{id}/topics{path}");
-    let new = json!({ "topic_name": "t", "partitions_count": 2,
-                      "configs": [{ "name": "retention.ms", "value": "5000" }] });
-    let (status, made) = ask(&at("POST", ""), new);
-    assert_eq!((status, &made["partitions_count"]), (200, &json!(2)), "{made}");
-    assert_eq!(ask(&at("GET", "/t/configs/retention.ms"), Value::Null).1["value"], "5000");
-    assert_eq!(ask(&at("PUT", "/t/configs/retention.ms"), json!({ "value": "6000" })).0, 204);
-    assert_eq!(ask(&at("GET", "/t/configs/retention.ms"), Value::Null).1["value"], "6000");
-    assert_eq!(ask(&at("GET", "/t/partitions"), Value::Null).1["data"][1]["partition_id"], 1);
-    let record = json!({
-        "partition_id": 1, "timestamp": "2026-01-02T03:04:05.006Z",
-        "headers": [{ "name": "h", "value": "dg==" }],
-        "key": { "type": "STRING", "data": "k" }, "value": { "type": "BINARY", "data": "dg==" },
-    });
-    let (status, written) = ask(&at("POST", "/t/records"), record);
-    assert_eq!((status, &written["offset"]), (200, &json!(0)), "{written}");
-    assert_eq!(shell.ok("consume t --format %p,%k,%v,%h,%T"), "1,k,v,h=v,1767323045006");
-    assert_eq!(ask(&at("DELETE", "/t"), Value::Null).0, 204);
-    assert_eq!(ask(&at("GET", "/t"), Value::Null).0, 404);
-    assert_eq!(ask("GET /v3/clusters/other/topics", Value::Null).0, 404);
     shell.broker.stop();
 }
 

@@ -2,10 +2,11 @@
 
 mod json;
 mod media;
+mod shapes;
 mod sorted;
 
-pub use json::Object;
 pub use media::{check_accept, content_format};
+pub use shapes::{Bounded, Object, check_count};
 
 use super::CONVERSION_FAILED;
 use crate::error::ApiError;

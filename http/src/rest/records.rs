@@ -1,7 +1,7 @@
 //! Converts the records of a request, partitions them and writes them.
 
 use super::embedded::Embedded;
-use super::{PARTITION_UNKNOWN, Proxy, to_api_error, with_cluster};
+use super::{PARTITION_UNKNOWN, Proxy, lock, to_api_error, with_cluster};
 use crate::caller::{Caller, FORBIDDEN};
 use crate::error::ApiError;
 use crate::registry::Session;
@@ -12,17 +12,19 @@ use sordini_client::producer::{Courier, Partitioner, Stored, Undelivered};
 use sordini_client::{Cluster, ErrorCode, RETRY_BACKOFF, Record, Topic};
 use sordini_client::{error_code, is_disconnected, is_retriable};
 use sordini_core::metadata::json_keys;
+use sordini_wire::primitive::Uuid;
 use std::cell::{Cell, OnceCell};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 /// How long to wait for a new topic, and for a partition without a leader.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a partition is remembered as offline after its last record.
+const OFFLINE_MEMORY: Duration = Duration::from_secs(60);
 /// How long to wait for a topic that another node may know already.
 const METADATA_LAG: Duration = Duration::from_millis(500);
-/// The most records in a request; each takes memory, however small it is.
-const RECORDS_MAX: usize = 10_000;
 /// The most bytes of a request's keys and values, which a schema's defaults can multiply.
 const BYTES_MAX: usize = 32 << 20;
 /// The longest error of a record; there can be one for each.
@@ -30,14 +32,6 @@ const MESSAGE_BYTES_MAX: usize = 600;
 
 /// Confluent's code for a failure that a retry may overcome.
 pub const RETRIABLE: u32 = 50003;
-
-/// Refuses a request with too many records.
-pub fn check_count(records: usize) -> Result<(), ApiError> {
-    match records {
-        0..=RECORDS_MAX => Ok(()),
-        _ => Err(ApiError::new(413, format!("send at most {RECORDS_MAX} records at once"))),
-    }
-}
 
 /// An error as the result of one record among many.
 pub fn brief(error: ApiError) -> ApiError {
@@ -85,11 +79,21 @@ pub struct Producers {
     idle: Mutex<Vec<Courier>>,
     /// Rotates the partition of records without a key.
     requests: AtomicUsize,
+    /// Partitions that a request has waited for in vain. If every request waited, they would
+    /// occupy all threads.
+    offline: Mutex<BTreeMap<(Uuid, i32), Instant>>,
 }
 
 impl Producers {
-    fn idle(&self) -> MutexGuard<'_, Vec<Courier>> {
-        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
+    /// Those of the topic's partitions that are still offline.
+    fn still_offline(&self, topic: &Topic) -> BTreeSet<i32> {
+        let mut offline = lock(&self.offline);
+        let is_back =
+            |index: i32| topic.partitions.get(index as usize).is_none_or(|p| p.leader >= 0);
+        offline.retain(|(id, index), seen| {
+            seen.elapsed() < OFFLINE_MEMORY && !(*id == topic.id && is_back(*index))
+        });
+        offline.keys().filter(|(id, _)| *id == topic.id).map(|(_, index)| *index).collect()
     }
 }
 
@@ -199,14 +203,34 @@ impl<'a> Writer<'a> {
             Record { key, value, headers, partition, timestamp }
         });
         let records: Vec<Record<'_>> = records.collect();
-        let mut courier = producers.idle().pop().unwrap_or_default();
+        let offline = producers.still_offline(topic);
+        let partition = |record: &Record<'_>| record.partition.expect("it was just chosen");
+        let is_sent = |record: &&Record<'_>| !offline.contains(&partition(record));
+        let sent: Vec<Record<'_>> = records.iter().filter(is_sent).copied().collect();
+        let mut courier = lock(&producers.idle).pop().unwrap_or_default();
         let results = with_cluster(self.caller, |cluster| {
             // The client may be another than the one that found the leaders.
             cluster.nodes()?;
-            courier.deliver(cluster, topic, &records, RETRY_TIMEOUT)
+            courier.deliver(cluster, topic, &sent, RETRY_TIMEOUT)
         });
-        producers.idle().push(courier);
-        Ok(results?.into_iter().map(|result| result.map_err(|why| explain(&why))).collect())
+        lock(&producers.idle).push(courier);
+        let mut results = results?.into_iter();
+        let result = |record: &Record<'_>| {
+            let index = partition(record);
+            let result = match is_sent(&record) {
+                true => results.next().expect("each has a result").map_err(|why| explain(&why)),
+                false => {
+                    let name = self.topic;
+                    let why = format!("partition {index} of {name} is offline");
+                    Err(ApiError::new(RETRIABLE, format!("the record was not written: {why}")))
+                }
+            };
+            if result.as_ref().is_err_and(|error| error.code == RETRIABLE) {
+                lock(&producers.offline).insert((topic.id, index), Instant::now());
+            }
+            result
+        };
+        Ok(records.iter().map(result).collect())
     }
 }
 

@@ -1,9 +1,6 @@
 //! JSON as text, so that members keep their order and numbers their digits.
 
-use serde::de::value::MapAccessDeserializer;
-use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
 use serde_json::value::RawValue;
-use std::marker::PhantomData;
 
 /// Removes whitespace and needless escapes, so that equal keys have equal bytes.
 pub fn compact(json: &RawValue) -> String {
@@ -46,28 +43,6 @@ fn string_len(json: &str) -> usize {
             b'\\' => at += 2,
             _ => at += 1,
         }
-    }
-}
-
-/// A struct that must be a JSON object. Serde would also take an array, whose missing elements
-/// would become null keys and values.
-pub struct Object<T>(pub T);
-
-impl<'de, T: Deserialize<'de>> Deserialize<'de> for Object<T> {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct Members<T>(PhantomData<T>);
-        impl<'de, T: Deserialize<'de>> Visitor<'de> for Members<T> {
-            type Value = T;
-
-            fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-                f.write_str("an object")
-            }
-
-            fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<T, A::Error> {
-                T::deserialize(MapAccessDeserializer::new(map))
-            }
-        }
-        deserializer.deserialize_map(Members(PhantomData)).map(Object)
     }
 }
 

@@ -2,8 +2,8 @@
 
 use crate::error::ApiError;
 use crate::request::{ApiRequest, ApiResponse};
-use crate::rest::embedded::{Embedded, Object, content_format};
-use crate::rest::records::{NewRecord, Part, Writer, check_count, check_partition, is_forbidden};
+use crate::rest::embedded::{Bounded, Embedded, Object, content_format};
+use crate::rest::records::{NewRecord, Part, Writer, check_partition, is_forbidden};
 use crate::rest::{KEY_SCHEMA_MISSING, Proxy, VALUE_SCHEMA_MISSING};
 use axum::http::StatusCode;
 use serde::Deserialize;
@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 #[serde(deny_unknown_fields)]
 struct Batch<'a> {
     #[serde(borrow)]
-    records: Vec<Object<RecordBody<'a>>>,
+    records: Bounded<Object<RecordBody<'a>>>,
     key_schema: Option<String>,
     key_schema_id: Option<i32>,
     value_schema: Option<String>,
@@ -42,10 +42,10 @@ pub fn produce(
 ) -> Result<ApiResponse, ApiError> {
     let format = content_format(request)?;
     let Object::<Batch<'_>>(batch) = request.body()?;
-    if batch.records.is_empty() {
+    let records = batch.records.get("records")?;
+    if records.is_empty() {
         return Err(ApiError::new(422, "records must not be empty"));
     }
-    check_count(batch.records.len())?;
     let writer = Writer::new(proxy, &request.caller, topic);
     let key_id = schema_id(&writer, format, &batch, Part::Key)?;
     let value_id = schema_id(&writer, format, &batch, Part::Value)?;
@@ -69,7 +69,7 @@ pub fn produce(
             ..NewRecord::default()
         })
     };
-    let records = batch.records.iter().enumerate().map(convert);
+    let records = records.iter().enumerate().map(convert);
     let records = records.collect::<Result<Vec<_>, ApiError>>()?;
     let topic = writer.find_topic()?;
     records.iter().try_for_each(|record| check_partition(&topic, record))?;
@@ -114,7 +114,7 @@ fn schema_id(
             Err(ApiError::new(422, why))
         };
     };
-    let mut all = batch.records.iter();
+    let mut all = batch.records.get("records")?.iter();
     if all.all(|Object(record)| if part == Part::Key { record.key } else { record.value }.is_none())
     {
         return Ok(None);

@@ -5,7 +5,7 @@ use super::links::{self, Place, escape};
 use super::{Call, Response, with_status};
 use crate::error::ApiError;
 use crate::request::ApiResponse;
-use crate::rest::embedded::Object;
+use crate::rest::embedded::{Bounded, Object};
 use anyhow::Result;
 use axum::http::StatusCode;
 use serde::Deserialize;
@@ -49,11 +49,8 @@ const PERMISSIONS: &[&str] = &["UNKNOWN", "ANY", "DENY", "ALLOW"];
 const ANY: i8 = 1;
 const MATCH: i8 = 2;
 
-/// The most ACLs in one batch.
-const BATCH_MAX: usize = 10_000;
-
 /// An ACL or a filter, in a body or a query. A misspelt field must not widen a deletion.
-#[derive(Deserialize)]
+#[derive(Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Fields {
     resource_type: Option<String>,
@@ -68,7 +65,7 @@ struct Fields {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Batch {
-    data: Vec<Object<Fields>>,
+    data: Bounded<Object<Fields>>,
 }
 
 /// An ACL, or a filter in which empty texts match everything.
@@ -205,10 +202,7 @@ pub(super) fn create(call: &Call<'_>) -> Response {
 /// Creates several ACLs.
 pub(super) fn create_batch(call: &Call<'_>) -> Response {
     let Batch { data } = call.body()?;
-    if data.len() > BATCH_MAX {
-        return Err(ApiError::new(413, format!("create at most {BATCH_MAX} ACLs at once")));
-    }
-    let all = data.into_iter().map(|Object(fields)| fields.parse(None));
+    let all = data.get("ACLs")?.iter().map(|Object(fields)| fields.clone().parse(None));
     create_all(call, &all.collect::<Result<Vec<_>, _>>()?)?;
     Ok(ApiResponse::NoContent)
 }

@@ -5,10 +5,8 @@ use super::{Call, Response, bad_request, with_status};
 use crate::error::ApiError;
 use crate::request::ApiResponse;
 use crate::rest::Proxy;
-use crate::rest::embedded::Object;
-use crate::rest::records::{
-    NewRecord, Part, Writer, brief, check_count, check_partition, is_forbidden,
-};
+use crate::rest::embedded::{Bounded, Object, check_count};
+use crate::rest::records::{NewRecord, Part, Writer, brief, check_partition, is_forbidden};
 use axum::http::StatusCode;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -50,7 +48,7 @@ struct Header {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Batch {
-    entries: Vec<Box<RawValue>>,
+    entries: Bounded<Box<RawValue>>,
 }
 
 #[derive(Deserialize)]
@@ -66,7 +64,7 @@ pub(super) fn stream(proxy: &Proxy, call: &Call<'_>, topic: &str) -> Response {
     let mut bodies = Vec::new();
     for body in call.request.bodies::<Box<RawValue>>() {
         bodies.push(body.map_err(bad_request)?);
-        check_count(bodies.len())?;
+        check_count(bodies.len(), "records")?;
     }
     if bodies.is_empty() {
         return Err(ApiError::new(400, "the request has no records"));
@@ -86,7 +84,7 @@ pub(super) fn stream(proxy: &Proxy, call: &Call<'_>, topic: &str) -> Response {
 /// Writes records that have IDs, and reports successes and failures separately.
 pub(super) fn batch(proxy: &Proxy, call: &Call<'_>, topic: &str) -> Response {
     let Batch { entries } = call.body()?;
-    check_count(entries.len())?;
+    let entries = entries.get("records")?;
     let id = |entry: &RawValue| {
         let Object(Entry { id }) = serde_json::from_str(entry.get()).ok()?;
         (1..=80).contains(&id.len()).then_some(id)
@@ -96,7 +94,7 @@ pub(super) fn batch(proxy: &Proxy, call: &Call<'_>, topic: &str) -> Response {
         let why = "a batch needs entries, each with a distinct id of 1 to 80 characters";
         return Err(ApiError::new(INVALID_BATCH, why));
     }
-    let results = write(proxy, call, topic, &entries, true)?;
+    let results = write(proxy, call, topic, entries, true)?;
     let status = status(&results, StatusCode::MULTI_STATUS);
     let (mut successes, mut failures) = (Vec::new(), Vec::new());
     for (id, result) in ids.into_iter().zip(results) {
