@@ -1,5 +1,10 @@
 //! The schema registry of `sordini serve --http`, as its clients see it.
 
+mod access;
+mod api;
+mod round_trip;
+mod topic;
+
 use crate::broker::Broker;
 use crate::cluster::{client, free_ports};
 use crate::http;
@@ -8,6 +13,7 @@ use crate::shell::{Shell, scratch};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
+use std::path::Path;
 use std::thread;
 
 const HTTP: [&str; 2] = ["--http", "127.0.0.1:0"];
@@ -24,6 +30,33 @@ fn ask_at(addr: SocketAddr, line: &str, body: &Value) -> (u16, Value) {
     (status, serde_json::from_str(&said).unwrap_or(Value::String(said)))
 }
 
+fn get(broker: &Broker, path: &str) -> (u16, Value) {
+    ask(broker, &format!("GET {path}"), &Value::Null)
+}
+
+fn register(broker: &Broker, subject: &str, body: &Value) -> (u16, Value) {
+    ask(broker, &format!("POST /subjects/{subject}/versions"), body)
+}
+
+/// A request with an Avro schema of a primitive type.
+fn primitive(name: &str) -> Value {
+    json!({ "schema": json!(name).to_string() })
+}
+
+/// Three nodes with a registry each.
+fn start_cluster(dir: &Path, args: &[&str]) -> Vec<Broker> {
+    let peers = (1..).zip(free_ports::<3>()).map(|(node, port)| format!("{node}@127.0.0.1:{port}"));
+    let peers = peers.collect::<Vec<_>>().join(",");
+    let start = |node: usize| {
+        let (number, data) = (node.to_string(), dir.join(node.to_string()));
+        Broker::start(&data, &[&HTTP[..], &["--node", &number, "--peers", &peers], args].concat())
+    };
+    thread::scope(|scope| {
+        let all: Vec<_> = (1..=3).map(|node| scope.spawn(move || start(node))).collect();
+        all.into_iter().map(|one| one.join().expect("it starts")).collect()
+    })
+}
+
 fn record(fields: &str) -> Value {
     let schema = format!(r#"{{"type":"record","name":"User","fields":[{fields}]}}"#);
     json!({ "schema": schema })
@@ -33,7 +66,6 @@ fn record(fields: &str) -> Value {
 fn schemas_get_ids_and_outlive_the_broker() {
     let dir = scratch();
     let shell = Shell { broker: Broker::start(dir.path(), &HTTP) };
-    let get = |broker: &Broker, path: &str| ask(broker, &format!("GET {path}"), &Value::Null);
     assert_eq!(get(&shell.broker, "/subjects"), (200, json!([])));
     assert_eq!(get(&shell.broker, "/schemas/ids/1").1["error_code"], 40403);
     let topics = shell.ok("topic list --all");
@@ -143,17 +175,7 @@ fn whoever_writes_schemas_must_be_known_where_clients_are() {
 fn nodes_that_write_at_once_never_give_an_id_twice() {
     const SCHEMAS: usize = 4;
     let scratch = scratch();
-    let ports: [u16; 3] = free_ports();
-    let peers = (1..).zip(ports).map(|(node, port)| format!("{node}@127.0.0.1:{port}"));
-    let peers = peers.collect::<Vec<_>>().join(",");
-    let start = |node: usize| {
-        let (number, data) = (node.to_string(), scratch.path().join(node.to_string()));
-        Broker::start(&data, &[&HTTP[..], &["--node", &number, "--peers", &peers]].concat())
-    };
-    let nodes: Vec<Broker> = thread::scope(|scope| {
-        let all: Vec<_> = (1..=3).map(|node| scope.spawn(move || start(node))).collect();
-        all.into_iter().map(|one| one.join().expect("it starts")).collect()
-    });
+    let nodes = start_cluster(scratch.path(), &[]);
     let register = |node: usize, addr: SocketAddr| {
         let mut ids = Vec::new();
         for n in 0..SCHEMAS {
@@ -190,17 +212,7 @@ fn nodes_that_write_at_once_never_give_an_id_twice() {
 #[test]
 fn the_topic_gets_three_replicas_while_a_node_is_down() {
     let scratch = scratch();
-    let peers = (1..).zip(free_ports::<3>()).map(|(node, port)| format!("{node}@127.0.0.1:{port}"));
-    let peers = peers.collect::<Vec<_>>().join(",");
-    let start = |node: usize| {
-        let (number, data) = (node.to_string(), scratch.path().join(node.to_string()));
-        let args = ["--node", &number, "--peers", &peers, "--set", "broker.session.timeout.ms=500"];
-        Broker::start(&data, &[&HTTP[..], &args].concat())
-    };
-    let mut nodes: Vec<Broker> = thread::scope(|scope| {
-        let all: Vec<_> = (1..=3).map(|node| scope.spawn(move || start(node))).collect();
-        all.into_iter().map(|one| one.join().expect("it starts")).collect()
-    });
+    let mut nodes = start_cluster(scratch.path(), &["--set", "broker.session.timeout.ms=500"]);
     let broker = nodes[0].addr.to_string();
     let run = |args: &[&str]| client(&[args, &["--broker", &broker]].concat(), "");
     // Once this is committed, all three nodes are registered.
@@ -241,8 +253,12 @@ fn a_registry_moves_in_by_its_topic() {
     ];
     shell.fed("produce _schemas --key-separator |", &records.concat());
     assert_eq!(ask("GET /schemas/ids/41", Value::Null), (200, json!({ "schema": "\"string\"" })));
-    assert_eq!(ask("GET /subjects", Value::Null), (200, json!(["old"])));
-    assert_eq!(ask("GET /subjects?deleted=true", Value::Null).1, json!(["gone", "old"]));
+    assert_eq!(ask("GET /subjects", Value::Null), (200, json!([":.other:old", "old"])));
+    assert_eq!(
+        ask("GET /subjects?deleted=true", Value::Null).1,
+        json!([":.other:old", "gone", "old"])
+    );
+    assert_eq!(ask("GET /contexts/other/schemas/ids/41", Value::Null).1["schema"], "\"long\"");
     let next = ask("POST /subjects/old/versions", json!({ "schema": "\"bytes\"" })).1;
     assert_eq!((&next["id"], &next["version"]), (&json!(43), &json!(3)));
 

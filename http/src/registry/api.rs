@@ -1,44 +1,59 @@
-//! The routes of the registry.
+//! The registry's HTTP API.
+//!
+//! A request is first tried from memory. Only if it needs a worker, and then only if it must write,
+//! does it move on to the next lane. So no read waits behind schema work, and no lookup behind a
+//! write.
 
-use super::content::{Content, FORMATS, Format};
-use super::operations::{
-    SchemaRequest, compare, delete_subject, delete_version, look_up, register, set_level, set_mode,
-    subject_of, version_of,
-};
-use super::record::Entry;
-use super::state::{DEFAULT_LEVEL, DEFAULT_MODE, LEVEL, State};
-use super::{
-    INVALID_LEVEL, LEVEL_UNSET, MODE_UNSET, SCHEMA_UNKNOWN, SUBJECT_UNKNOWN, Session, Store,
-};
-use crate::caller::{CLUSTER, Kind, Operation};
+mod accept;
+mod read;
+mod route;
+mod submit;
+mod write;
+
+use super::operations::{DEFERRED, Languages, NoWorkers};
+use super::state::State;
+use super::store::{Patience, Snapshot};
+use super::{INVALID_SCHEMA, Session, Store};
 use crate::context::Context;
 use crate::error::ApiError;
 use crate::lane::Lane;
 use crate::request::{ApiRequest, ApiResponse};
-use axum::http::Method;
-use serde_json::{Value, json};
-use std::collections::BTreeSet;
+use route::{Call, Route};
 use std::sync::Arc;
 
 /// The first segments of its paths.
 pub const ROOTS: [&str; 6] = ["subjects", "schemas", "config", "mode", "compatibility", "contexts"];
-/// The content type of its responses.
+/// The default content type of its responses.
 pub const KIND: &str = "application/vnd.schemaregistry.v1+json";
-/// JSON values in a request's body, in which the schema counts as one. Parsed, each can take
-/// hundreds of bytes of the broker's memory.
-const VALUES_MAX: usize = 20_000;
 
 /// The registry's HTTP API.
 pub struct Registry {
     store: Arc<Store>,
-    lane: Lane,
+    reads: Lane,
+    schema_work: Lane,
+    writes: Lane,
 }
 
+/// What a request is answered from.
+struct Scene<'a> {
+    call: &'a Call,
+    languages: &'a dyn Languages,
+    state: &'a State,
+    is_current: bool,
+}
+
+/// A response, or `None` if the request must write.
+type Answer = Result<Option<ApiResponse>, ApiError>;
+
 impl Registry {
-    /// A registry that has read nothing yet.
+    /// A registry that starts to read its topic.
     pub fn new(context: &Context) -> Arc<Registry> {
-        let store = Arc::new(Store::new(context.operator.clone()));
-        Arc::new(Registry { store, lane: context.lane("registry requests", 8) })
+        Arc::new(Registry {
+            store: Arc::new(Store::new(context.operator.clone())),
+            reads: context.lane("registry reads", 4),
+            schema_work: context.lane("schema checks", 8),
+            writes: context.lane("registry changes", 4),
+        })
     }
 
     /// Its state, for the REST proxy and the console.
@@ -48,248 +63,66 @@ impl Registry {
 
     /// Handles a request.
     pub async fn handle(&self, request: ApiRequest) -> Result<ApiResponse, ApiError> {
-        let store = self.store.clone();
-        self.lane.run(move || handle(&store, &request)).await
+        let kind = accept::negotiate(request.header("accept"))?;
+        let call = self.reads.run(move || Call::authorize(request).map(Arc::new)).await?;
+        Ok(match self.serve(call).await.map_err(with_phrase)? {
+            ApiResponse::Json(value) => ApiResponse::Kind(kind, value.to_string()),
+            ApiResponse::Text(text) => ApiResponse::Kind(kind, text),
+            other => other,
+        })
     }
-}
 
-fn handle(store: &Store, request: &ApiRequest) -> Result<ApiResponse, ApiError> {
-    let path: Vec<&str> = request.path.iter().map(String::as_str).collect();
-    let session = &Session::new(store);
-    if request.method == Method::GET {
-        return match *path {
-            ["schemas", "types"] => Ok(json!(FORMATS.map(|format| format.name())).into()),
-            ["contexts"] => Ok(json!(["."]).into()),
-            _ => read(session, &*store.current()?, request, &path),
-        };
-    }
-    // A POST may be a mere query, so it is authorized with its route.
-    if [Method::PUT, Method::DELETE].contains(&request.method) {
-        request.caller.require(Operation::AlterConfigs, Kind::Cluster, CLUSTER)?;
-    }
-    request.limit_values(VALUES_MAX)?;
-    let is_permanent = request.has("permanent");
-    Ok(match (request.method.as_str(), &*path) {
-        ("POST", ["subjects", subject]) => {
-            let (submitted, deleted) = (request.body::<SchemaRequest>()?, request.has("deleted"));
-            whole(&*look_up(session, &*store.current()?, subject, &submitted, deleted)?).into()
-        }
-        ("POST", ["subjects", subject, "versions"]) => {
-            let entry =
-                match request.caller.require(Operation::AlterConfigs, Kind::Cluster, CLUSTER) {
-                    Ok(()) => {
-                        let submitted = request.body::<SchemaRequest>()?;
-                        store.change(|state| register(session, state, subject, &submitted))?
-                    }
-                    Err(forbidden) => {
-                        registered(store, session, subject, request)?.ok_or(forbidden)?
-                    }
-                };
-            // Old Java clients fail on unknown fields.
-            match request.header("confluent-accept-unknown-properties") {
-                "true" => whole(&entry).into(),
-                _ => json!({ "id": entry.id }).into(),
-            }
-        }
-        ("POST", ["compatibility", "subjects", subject, "versions", version @ ..])
-            if version.len() <= 1 =>
+    async fn serve(&self, call: Arc<Call>) -> Result<ApiResponse, ApiError> {
+        if !matches!(call.route, Route::Change(_))
+            && let Some(response) = self.query(&call).await?
         {
-            let submitted = request.body::<SchemaRequest>()?;
-            let why = compare(
-                session,
-                &*store.current()?,
-                subject,
-                &submitted,
-                version.first().copied(),
-            )?;
-            let mut response = json!({ "is_compatible": why.is_empty() });
-            if request.has("verbose") {
-                response["messages"] = json!(why);
-            }
-            response.into()
+            return Ok(response);
         }
-        ("DELETE", ["subjects", subject]) => {
-            json!(store.change(|state| delete_subject(state, subject, is_permanent))?).into()
-        }
-        ("DELETE", ["subjects", subject, "versions", version]) => {
-            let delete = |state: &State| delete_version(state, subject, version, is_permanent);
-            json!(store.change(delete)?).into()
-        }
-        ("PUT", ["config", of @ ..]) if of.len() <= 1 => {
-            let mut body = request.body::<serde_json::Map<String, Value>>()?;
-            let level = body.remove("compatibility").filter(|level| !level.is_null());
-            if let Some((other, _)) = body.iter().find(|(_, value)| !value.is_null()) {
-                let why = format!("only compatibility can be set here, not {other:?}");
-                return Err(ApiError::new(INVALID_LEVEL, why));
-            }
-            let level = level.as_ref().and_then(Value::as_str).unwrap_or_default();
-            let level = level.to_ascii_uppercase();
-            store.change(|state| set_level(state, of.first().copied(), Some(&level)))?;
-            json!({ "compatibility": level }).into()
-        }
-        ("DELETE", ["config", of @ ..]) if of.len() <= 1 => {
-            let of = of.first().copied();
-            let set =
-                |state: &State| state.config(of).map(|config| json!({ LEVEL: config[LEVEL] }));
-            let was = store.change(|state| match (set(state), of) {
-                (None, Some(of)) => Err(unset(SUBJECT_UNKNOWN, of, "compatibility")),
-                (was, _) => set_level(state, of, None).map(|(records, ())| (records, was)),
-            })?;
-            was.unwrap_or_else(|| json!({ LEVEL: DEFAULT_LEVEL })).into()
-        }
-        ("PUT", ["mode", of @ ..]) if of.len() <= 1 => {
-            let mode =
-                request.body::<Value>()?["mode"].as_str().unwrap_or_default().to_ascii_uppercase();
-            let force = request.has("force");
-            store.change(|state| set_mode(state, of.first().copied(), Some(&mode), force))?;
-            json!({ "mode": mode }).into()
-        }
-        ("DELETE", ["mode", of @ ..]) if of.len() <= 1 => {
-            let of = of.first().copied();
-            let was = store.change(|state| match (state.mode(of).map(str::to_owned), of) {
-                (None, Some(of)) => Err(unset(SUBJECT_UNKNOWN, of, "mode")),
-                (was, _) => set_mode(state, of, None, true).map(|(records, ())| (records, was)),
-            })?;
-            json!({ "mode": was.as_deref().unwrap_or(DEFAULT_MODE) }).into()
-        }
-        _ => return Err(request.unknown()),
-    })
-}
+        let store = self.store.clone();
+        self.writes.run(move || write::serve(&store, &call)).await
+    }
 
-/// Serializers also register schemas that exist. For a caller who may only read, a registration
-/// is therefore a lookup, and nothing more.
-fn registered(
-    store: &Store,
-    session: &Session<'_>,
-    subject: &str,
-    request: &ApiRequest,
-) -> Result<Option<Arc<Entry>>, ApiError> {
-    let Ok(submitted) = request.body::<SchemaRequest>() else { return Ok(None) };
-    match look_up(session, &*store.current()?, subject, &submitted, false) {
-        Err(error) if error.status().is_server_error() => Err(error),
-        found => Ok(found.ok().filter(|entry| submitted.accepts(entry))),
+    /// Like [`Store::read`], without holding a thread while it waits.
+    async fn query(&self, call: &Arc<Call>) -> Answer {
+        let snapshot = self.store.snapshot(Patience::Known).await;
+        if snapshot.state().is_some() {
+            match self.attempt(call, &snapshot).await {
+                Err(error) if !snapshot.is_current() && error.status().is_client_error() => {}
+                answer => return answer,
+            }
+        }
+        let snapshot = self.store.snapshot(Patience::Unknown).await;
+        snapshot.clone().current()?;
+        self.attempt(call, &snapshot).await
+    }
+
+    async fn attempt(&self, call: &Arc<Call>, snapshot: &Snapshot) -> Answer {
+        let (state, is_current) =
+            (snapshot.state().cloned().unwrap_or_default(), snapshot.is_current());
+        let call = call.clone();
+        let answer = move |languages: &dyn Languages| {
+            let scene = Scene { call: &call, languages, state: &state, is_current };
+            match &call.route {
+                Route::Read(read) => scene.read(read).map(Some),
+                Route::Submit(subject, purpose) => scene.submit(subject, purpose),
+                Route::Change(_) => Ok(None),
+            }
+        };
+        let (from_memory, store) = (answer.clone(), self.store.clone());
+        match self.reads.run(move || from_memory(&NoWorkers)).await {
+            Err(error) if error.code == DEFERRED => {
+                self.schema_work.run(move || answer(&Session::new(&store))).await
+            }
+            answer => answer,
+        }
     }
 }
 
-fn unset(code: u32, subject: &str, what: &str) -> ApiError {
-    ApiError::new(code, format!("subject {subject:?} has no subject-level {what}"))
-}
-
-/// The read-only routes.
-fn read(
-    session: &Session<'_>,
-    state: &State,
-    request: &ApiRequest,
-    path: &[&str],
-) -> Result<ApiResponse, ApiError> {
-    let deleted = request.has("deleted");
-    let of_id = |id: &str| {
-        let found = id.parse().ok().map(|id| state.versions_of_id(id).collect::<Vec<_>>());
-        let found = found.filter(|found| !found.is_empty());
-        found.ok_or_else(|| ApiError::new(SCHEMA_UNKNOWN, format!("schema {id} not found")))
-    };
-    Ok(match path {
-        ["subjects"] => {
-            let prefix = request.query.get("subjectPrefix").map(String::as_str);
-            // Confluent's wildcard for all contexts.
-            let prefix = prefix.filter(|prefix| *prefix != ":*:").unwrap_or_default();
-            let is_gone = |name: &&String| {
-                !request.has("deletedOnly") || state.versions(name, false).next().is_none()
-            };
-            let all = state.subjects(deleted || request.has("deletedOnly")).filter(is_gone);
-            request.page(all.filter(|name| name.starts_with(prefix)).map(|name| json!(name)))
-        }
-        ["subjects", subject, "versions"] => {
-            let only = request.has("deletedOnly");
-            subject_of(state, subject, deleted || only)?;
-            let all = state.versions(subject, deleted || only);
-            let all = all.filter(|entry| !only || entry.deleted);
-            request.page(all.map(|entry| json!(entry.version)))
-        }
-        ["subjects", subject, "versions", version] => {
-            let entry = version_of(state, subject, version, deleted)?;
-            let content = in_format(session, state, &entry.content, request)?;
-            whole(&Entry { content, ..(*entry).clone() }).into()
-        }
-        ["subjects", subject, "versions", version, "schema"] => {
-            ApiResponse::Text(version_of(state, subject, version, deleted)?.content.schema.clone())
-        }
-        ["subjects", subject, "versions", version, "referencedby"] => {
-            let entry = version_of(state, subject, version, deleted)?;
-            let referrers = state.referrers(subject, entry.version, deleted).into_iter();
-            request.page(referrers.map(|id| json!(id)))
-        }
-        ["schemas"] => {
-            let prefix = request.query.get("subjectPrefix").map_or("", String::as_str);
-            let prefix = if prefix == ":*:" { "" } else { prefix };
-            let latest = request.has("latestOnly");
-            let subjects = state.subjects(deleted).filter(|name| name.starts_with(prefix));
-            let all = subjects.flat_map(|name| {
-                let all = state.versions(name, deleted);
-                let count = all.count();
-                let skipped = if latest { count - 1 } else { 0 };
-                state.versions(name, deleted).skip(skipped)
-            });
-            request.page(all.map(|entry| whole(entry)))
-        }
-        ["schemas", "ids", id] => {
-            let mut response = json!(in_format(session, state, &of_id(id)?[0].content, request)?);
-            if request.has("fetchMaxId") {
-                response["maxId"] = state.id_max().into();
-            }
-            response.into()
-        }
-        ["schemas", "ids", id, "schema"] => ApiResponse::Text(of_id(id)?[0].content.schema.clone()),
-        ["schemas", "ids", id, what @ ("subjects" | "versions")] => {
-            let all = of_id(id)?.into_iter().filter(|entry| deleted || !entry.deleted);
-            let all: BTreeSet<(&str, i32)> = match *what {
-                "subjects" => all.map(|entry| (entry.subject.as_str(), 0)).collect(),
-                _ => all.map(|entry| (entry.subject.as_str(), entry.version)).collect(),
-            };
-            request.page(all.into_iter().map(|(subject, version)| match version {
-                0 => json!(subject),
-                _ => json!({ "subject": subject, "version": version }),
-            }))
-        }
-        ["config"] => json!({ LEVEL: state.level("") }).into(),
-        ["config", subject] => match state.config(Some(subject)) {
-            None if !request.has("defaultToGlobal") => {
-                return Err(unset(LEVEL_UNSET, subject, "compatibility"));
-            }
-            _ => json!({ LEVEL: state.level(subject) }).into(),
-        },
-        ["mode"] => json!({ "mode": state.mode_of(None) }).into(),
-        ["mode", subject] => match state.mode(Some(subject)) {
-            None if !request.has("defaultToGlobal") => {
-                return Err(unset(MODE_UNSET, subject, "mode"));
-            }
-            _ => json!({ "mode": state.mode_of(Some(subject)) }).into(),
-        },
-        _ => return Err(request.unknown()),
-    })
-}
-
-/// A schema in the requested format; `serialized` is a Protobuf descriptor.
-fn in_format(
-    session: &Session<'_>,
-    state: &State,
-    content: &Content,
-    request: &ApiRequest,
-) -> Result<Content, ApiError> {
-    let mut content = content.clone();
-    if request.query.get("format").is_some_and(|format| format == "serialized")
-        && content.schema_type == Format::Protobuf
-    {
-        content.schema = session.compile(state, &content)?;
+/// Begins the message for an invalid schema with the phrase that clients look for.
+fn with_phrase(error: ApiError) -> ApiError {
+    if error.code != INVALID_SCHEMA || error.message.starts_with("Invalid schema") {
+        return error;
     }
-    Ok(content)
-}
-
-/// A version with all its fields.
-fn whole(entry: &Entry) -> Value {
-    let mut response = json!(entry);
-    if !entry.deleted {
-        response.as_object_mut().expect("made so").remove("deleted");
-    }
-    response
+    let why = error.message.strip_prefix("invalid schema: ").unwrap_or(&error.message);
+    ApiError::new(INVALID_SCHEMA, format!("Invalid schema: {why}"))
 }

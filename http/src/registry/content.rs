@@ -1,10 +1,14 @@
 //! A registered schema: its text, references and metadata.
 
+pub mod annotations;
+
+use annotations::Opaque;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
 /// A schema type.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Deserialize, Serialize,
+)]
 pub enum Format {
     /// Apache Avro.
     #[default]
@@ -37,8 +41,11 @@ impl Format {
     }
 }
 
+/// The version of a reference that stands for the latest one.
+pub const LATEST: i32 = -1;
+
 /// A reference to another schema.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Deserialize, Serialize)]
 pub struct Reference {
     /// The name under which it is imported.
     pub name: String,
@@ -49,7 +56,7 @@ pub struct Reference {
 }
 
 /// A schema. Equal contents share one ID.
-#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Content {
     /// The schema type.
@@ -59,41 +66,18 @@ pub struct Content {
     /// Its references.
     #[serde(default, deserialize_with = "or_default", skip_serializing_if = "Vec::is_empty")]
     pub references: Vec<Reference>,
-    /// Client metadata, stored but not interpreted.
+    /// Tags and properties.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub metadata: Option<Opaque>,
-    /// Client rules, stored but not interpreted.
+    /// Rules, which only clients apply.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rule_set: Option<Opaque>,
     /// Its text.
+    #[serde(default, deserialize_with = "or_default")]
     pub schema: String,
-}
-
-impl Content {
-    /// Whether type, references, metadata and rules are equal.
-    pub fn is_same_but_for_text(&self, other: &Content) -> bool {
-        let Content { schema_type, references, metadata, rule_set, schema: _ } = self;
-        (schema_type, references, metadata, rule_set)
-            == (&other.schema_type, &other.references, &other.metadata, &other.rule_set)
-    }
-}
-
-/// JSON that is only stored and returned. It is kept as text with sorted keys, because a tree can
-/// take a hundred times the memory, for as long as the version exists.
-#[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]
-#[serde(from = "Value", into = "Value")]
-pub struct Opaque(String);
-
-impl From<Value> for Opaque {
-    fn from(value: Value) -> Opaque {
-        Opaque(value.to_string())
-    }
-}
-
-impl From<Opaque> for Value {
-    fn from(opaque: Opaque) -> Value {
-        serde_json::from_str(&opaque.0).expect("printed from a value that was parsed")
-    }
+    /// The [context](super::subject) of its ID and of its unqualified references.
+    #[serde(skip)]
+    pub context: String,
 }
 
 /// Treats `null` like a missing field.

@@ -3,6 +3,7 @@
 //! | module | contents |
 //! |---|---|
 //! | [`api`] | routes, parameters and responses |
+//! | [`subject`], [`access`] | subject names with their contexts, and the ACLs that apply to them |
 //! | [`operations`] | lookups and changes, as functions of the state |
 //! | [`resolved`] | a schema with its references, and their limits |
 //! | [`session`], [`cache`] | the schema work of one request, and cached results |
@@ -13,6 +14,7 @@
 //! | [`record`], [`state`] | the records of `_schemas`, and the state they produce |
 //! | [`store`] | reading and writing that topic |
 
+mod access;
 mod api;
 mod assumed;
 mod avro;
@@ -28,11 +30,11 @@ mod resolved;
 mod session;
 mod state;
 mod store;
+mod subject;
 pub mod worker;
 
 pub use api::{KIND, ROOTS, Registry};
-#[allow(unused_imports)] // TEMPORARY
-pub use content::{Content, Format};
+pub use content::Format;
 pub use session::Session;
 pub use store::Store;
 
@@ -55,6 +57,7 @@ const NOT_PERMITTED: u32 = 42205;
 const IN_USE: u32 = 42206;
 const INVALID_SUBJECT: u32 = 42208;
 const TOO_LARGE: u32 = 42209;
+const INVALID_RULES: u32 = 42210;
 const WORKER_FAILED: u32 = 50001;
 /// Confluent has no code for this.
 const BUSY: u32 = 503;

@@ -3,17 +3,23 @@
 //! | keytype | magic | value |
 //! |---|---|---|
 //! | SCHEMA | 1 | a version of a subject, and whether it is soft-deleted |
-//! | CONFIG | 0 | the compatibility level of a subject, or the global one |
+//! | CONFIG | 0 | the config of a subject or a context, or the global one |
 //! | MODE | 0 | the mode of a subject, or the global one |
 //! | DELETE_SUBJECT | 0 | all versions up to this one are soft-deleted |
 //! | CLEAR_SUBJECT | 0 | soft-deleted versions are removed |
+//! | CONTEXT | 0 | a context has subjects; only written, because Confluent's registry needs it |
+//! | NOOP | 0 | with the subject `__maxId`, the largest ID of a context; others ignore it |
 //!
-//! A tombstone removes its key. Other types (NOOP, CONTEXT) are ignored.
+//! A tombstone removes its key. Other types are ignored.
 
 use super::content::Content;
+use super::subject::{context_of, split};
 use anyhow::{Context, Result};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
+
+/// The unqualified subject of a [`Record::MaxId`].
+const MAX_ID: &str = "__maxId";
 
 /// A record of `_schemas`. A subject of `None` means global.
 #[derive(Clone, Debug, PartialEq)]
@@ -53,7 +59,19 @@ pub enum Record {
         /// Of this subject.
         subject: Option<String>,
     },
+    /// Announces a context, given by its prefix.
+    Context(String),
+    /// Keeps an ID from being reused after compaction has removed its versions.
+    MaxId {
+        /// The prefix of the context.
+        context: String,
+        /// The largest ID that it has had.
+        id: i32,
+    },
 }
+
+/// The key and the value of a record.
+pub type Encoded = (Vec<u8>, Option<Vec<u8>>);
 
 /// A version of a subject.
 #[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]
@@ -72,10 +90,26 @@ pub struct Entry {
     pub deleted: bool,
 }
 
+impl Entry {
+    /// The record that stores it.
+    pub fn into_record(self) -> Record {
+        Record::Schema { subject: self.subject.clone(), version: self.version, entry: Some(self) }
+    }
+
+    /// The record that removes it.
+    pub fn tombstone(&self) -> Record {
+        Record::Schema { subject: self.subject.clone(), version: self.version, entry: None }
+    }
+}
+
 /// Members are written in this order: compaction compares bytes.
-#[derive(Deserialize, Serialize)]
+#[derive(Default, Deserialize, Serialize)]
 struct Key {
     keytype: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    tenant: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    context: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     subject: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -85,43 +119,51 @@ struct Key {
 }
 
 impl Record {
-    /// Key and value.
-    pub fn write(&self) -> (Vec<u8>, Option<Vec<u8>>) {
+    /// Its key.
+    pub fn key(&self) -> Vec<u8> {
         let key = |keytype: &str, subject: Option<&String>| Key {
             keytype: keytype.to_owned(),
             subject: subject.cloned(),
-            version: None,
-            magic: 0,
+            ..Key::default()
         };
-        let (key, value) = match self {
-            Record::Schema { subject, version, entry } => {
-                let key = Key { version: Some(*version), magic: 1, ..key("SCHEMA", Some(subject)) };
-                (key, entry.as_ref().map(|entry| json!(entry)))
+        let key = match self {
+            Record::Schema { subject, version, .. } => {
+                Key { version: Some(*version), magic: 1, ..key("SCHEMA", Some(subject)) }
             }
-            Record::Config { subject, config } => {
-                (key("CONFIG", subject.as_ref()), config.clone().map(Value::from))
-            }
-            Record::Mode { subject, mode } => {
-                let value = mode.as_ref().map(|mode| match subject {
-                    Some(subject) => json!({ "subject": subject, "mode": mode }),
-                    None => json!({ "mode": mode }),
-                });
-                (key("MODE", subject.as_ref()), value)
-            }
+            Record::Config { subject, .. } => key("CONFIG", subject.as_ref()),
+            Record::Mode { subject, .. } => key("MODE", subject.as_ref()),
+            Record::DeleteSubject { subject, .. } => key("DELETE_SUBJECT", Some(subject)),
+            Record::ClearSubject { subject } => key("CLEAR_SUBJECT", subject.as_ref()),
+            Record::Context(context) => Key {
+                tenant: Some("default".to_owned()),
+                context: Some(context.trim_matches(':').to_owned()),
+                ..key("CONTEXT", None)
+            },
+            Record::MaxId { context, .. } => key("NOOP", Some(&format!("{context}{MAX_ID}"))),
+        };
+        serde_json::to_vec(&key).expect("texts and numbers")
+    }
+
+    /// Key and value.
+    pub fn write(&self) -> Encoded {
+        let value = match self {
+            Record::Schema { entry, .. } => entry.as_ref().map(|entry| json!(entry)),
+            Record::Config { config, .. } => config.clone().map(Value::from),
+            Record::Mode { subject, mode } => mode.as_ref().map(|mode| match subject {
+                Some(subject) => json!({ "subject": subject, "mode": mode }),
+                None => json!({ "mode": mode }),
+            }),
             Record::DeleteSubject { subject, version } => {
-                let value = json!({ "subject": subject, "version": version });
-                (key("DELETE_SUBJECT", Some(subject)), Some(value))
+                Some(json!({ "subject": subject, "version": version }))
             }
-            Record::ClearSubject { subject } => {
-                let value = match subject {
-                    Some(subject) => json!({ "subject": subject }),
-                    None => json!({}),
-                };
-                (key("CLEAR_SUBJECT", subject.as_ref()), Some(value))
+            Record::ClearSubject { subject: Some(subject) } => Some(json!({ "subject": subject })),
+            Record::ClearSubject { subject: None } => Some(json!({})),
+            Record::Context(context) => {
+                Some(json!({ "tenant": "default", "context": context.trim_matches(':') }))
             }
+            Record::MaxId { id, .. } => Some(json!({ "maxId": id })),
         };
-        let key = serde_json::to_vec(&key).expect("texts and numbers");
-        (key, value.map(|value| value.to_string().into_bytes()))
+        (self.key(), value.map(|value| value.to_string().into_bytes()))
     }
 
     /// Decodes a record; `None` for an ignored type.
@@ -134,10 +176,15 @@ impl Record {
         Ok(Some(match key.keytype.as_str() {
             "SCHEMA" => {
                 let entry = value.map(serde_json::from_value::<Entry>).transpose();
-                let entry =
+                let mut entry =
                     entry.with_context(|| format!("invalid schema of {:?}", key.subject))?;
                 let version = key.version.context("the record key has no version")?;
-                Record::Schema { subject: subject()?, version, entry }
+                let subject = subject()?;
+                if let Some(entry) = &mut entry {
+                    (entry.subject, entry.version) = (subject.clone(), version);
+                    entry.content.context = context_of(&subject).to_owned();
+                }
+                Record::Schema { subject, version, entry }
             }
             "CONFIG" => {
                 let config = value.and_then(|value| value.as_object().cloned());
@@ -154,6 +201,14 @@ impl Record {
                 Record::DeleteSubject { subject: subject()?, version: i32::try_from(version)? }
             }
             "CLEAR_SUBJECT" if value.is_some() => Record::ClearSubject { subject: key.subject },
+            "NOOP" => {
+                let id = value.and_then(|value| value["maxId"].as_i64());
+                let (Some((context, MAX_ID)), Some(id)) = (key.subject.as_deref().map(split), id)
+                else {
+                    return Ok(None);
+                };
+                Record::MaxId { context: context.to_owned(), id: i32::try_from(id)? }
+            }
             _ => return Ok(None),
         }))
     }
@@ -181,6 +236,7 @@ mod tests {
             Record::Mode { subject: Some("a".into()), mode: Some("READONLY".into()) },
             Record::DeleteSubject { subject: "a".into(), version: 1 },
             Record::ClearSubject { subject: None },
+            Record::MaxId { context: ":.x:".into(), id: 7 },
         ];
         let keys = [
             r#"{"keytype":"SCHEMA","subject":"a","version":1,"magic":1}"#,
@@ -189,6 +245,7 @@ mod tests {
             r#"{"keytype":"MODE","subject":"a","magic":0}"#,
             r#"{"keytype":"DELETE_SUBJECT","subject":"a","magic":0}"#,
             r#"{"keytype":"CLEAR_SUBJECT","magic":0}"#,
+            r#"{"keytype":"NOOP","subject":":.x:__maxId","magic":0}"#,
         ];
         for (record, expected) in records.iter().zip(keys) {
             let (key, value) = record.write();

@@ -4,11 +4,13 @@
 //! of the [worker](super::worker) cover the rest.
 
 use super::INVALID_SCHEMA;
-use super::content::{Content, Format, Reference};
+use super::content::{Content, Format, LATEST, Reference};
+use super::record::Entry;
 use super::state::State;
 use crate::error::ApiError;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 /// The largest schema.
 const BYTES_MAX: usize = 1 << 20;
@@ -43,7 +45,7 @@ impl Source {
     /// Collects the references of a schema and checks the bounds.
     pub fn gather(state: &State, content: &Content) -> Result<Source, ApiError> {
         let reject = |why: String| ApiError::new(INVALID_SCHEMA, format!("invalid schema: {why}"));
-        let references = resolve(state, &content.references)?;
+        let references = resolve(state, content)?;
         let texts = references.iter().map(|one| &one.text).chain([&content.schema]);
         let depths: Vec<usize> = texts.map(|text| depth(text)).collect();
         if content.schema.len() > BYTES_MAX {
@@ -62,34 +64,46 @@ impl Source {
     }
 }
 
+/// The version that one of the references of `content` names.
+pub fn target<'a>(
+    state: &'a State,
+    content: &Content,
+    reference: &Reference,
+) -> Result<&'a Arc<Entry>, ApiError> {
+    let (subject, Reference { name, version, .. }) =
+        (state.referenced(content, reference), reference);
+    let entry = match *version {
+        LATEST => state.versions(&subject, false).next_back(),
+        version => state.version(&subject, version),
+    };
+    entry.ok_or_else(|| {
+        let why = format!(
+            "No schema reference found for subject {subject:?} and version {version}, which is \
+             imported as {name:?}; register it first"
+        );
+        ApiError::new(INVALID_SCHEMA, why)
+    })
+}
+
 /// All direct and indirect references, dependencies first.
-fn resolve(state: &State, references: &[Reference]) -> Result<Vec<Referenced>, ApiError> {
+fn resolve(state: &State, content: &Content) -> Result<Vec<Referenced>, ApiError> {
     let mut found = Vec::new();
     let mut bytes = 0;
-    add(state, references, &mut BTreeSet::new(), &mut bytes, &mut found)?;
+    add(state, content, &mut BTreeSet::new(), &mut bytes, &mut found)?;
     Ok(found)
 }
 
 fn add(
     state: &State,
-    references: &[Reference],
+    content: &Content,
     seen: &mut BTreeSet<(String, i32)>,
     bytes: &mut usize,
     found: &mut Vec<Referenced>,
 ) -> Result<(), ApiError> {
     let reject = |why: String| ApiError::new(INVALID_SCHEMA, why);
-    for Reference { name, subject, version } in references {
-        let entry = match version {
-            -1 => state.versions(subject, false).next_back(),
-            _ => state.version(subject, *version),
-        };
-        let Some(entry) = entry else {
-            let why = format!(
-                "the reference {name:?} is version {version} of {subject:?}, which does not exist"
-            );
-            return Err(reject(why));
-        };
-        if !seen.insert((subject.clone(), entry.version)) {
+    for reference @ Reference { name, .. } in &content.references {
+        let entry = target(state, content, reference)?;
+        if !seen.insert((entry.subject.clone(), entry.version)) {
             continue;
         }
         *bytes += name.len() + entry.content.schema.len();
@@ -99,7 +113,7 @@ fn add(
             );
             return Err(reject(why));
         }
-        add(state, &entry.content.references, seen, bytes, found)?;
+        add(state, &entry.content, seen, bytes, found)?;
         found.push(Referenced { name: name.clone(), text: entry.content.schema.clone() });
     }
     Ok(())
@@ -122,7 +136,7 @@ fn depth(text: &str) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::registry::record::{Entry, Record};
+    use crate::registry::record::Record;
 
     fn state(schemas: &[(&str, &str, &[&str])]) -> State {
         let mut state = State::default();
@@ -144,9 +158,11 @@ mod tests {
     #[test]
     fn what_others_need_comes_first_and_once() {
         let state = state(&[("a", "1", &[]), ("b", "2", &["a"]), ("c", "3", &["a", "b"])]);
-        let found = resolve(&state, &[reference("c"), reference("a")]).expect("all are there");
+        let using = |references| Content { references, ..Content::default() };
+        let found =
+            resolve(&state, &using(vec![reference("c"), reference("a")])).expect("all are there");
         assert_eq!(found.iter().map(|one| &*one.text).collect::<Vec<_>>(), ["1", "2", "3"]);
-        let error = resolve(&state, &[reference("d")]).expect_err("there is no d");
+        let error = resolve(&state, &using(vec![reference("d")])).expect_err("there is no d");
         assert_eq!(error.code, INVALID_SCHEMA);
     }
 

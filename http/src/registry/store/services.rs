@@ -1,13 +1,13 @@
 //! What the REST proxy and the console need from the registry. All of it blocks.
-#![allow(dead_code)] // TEMPORARY
 
 use super::Store;
-use crate::caller::{Caller, Kind, Operation};
+use crate::caller::{Caller, Operation};
 use crate::error::ApiError;
-use crate::registry::content::{Content, Format};
-use crate::registry::operations::{self, SchemaRequest};
+use crate::registry::content::{Content, Format, LATEST};
+use crate::registry::operations::{self, SchemaRequest, id_unknown};
 use crate::registry::state::State;
-use crate::registry::{SCHEMA_UNKNOWN, Session};
+use crate::registry::subject::{context_of, normalize};
+use crate::registry::{INVALID_SUBJECT, Session, access};
 use std::sync::Arc;
 
 impl Store {
@@ -20,14 +20,23 @@ impl Store {
         format: Format,
         text: &str,
     ) -> Result<i32, ApiError> {
+        check_context(subject)?;
         let content = Content { schema_type: format, schema: text.into(), ..Content::default() };
-        let submitted = SchemaRequest::new(content);
-        if let Err(forbidden) = caller.require(Operation::Write, Kind::Topic, topic(subject)) {
-            caller.require(Operation::Describe, Kind::Topic, topic(subject))?;
-            let found = operations::look_up(session, &*self.current()?, subject, &submitted, false);
-            return found.map(|entry| entry.id).map_err(|_| forbidden);
+        let request = SchemaRequest::new(content);
+        if let Some(forbidden) = access::require_registration(caller, subject)? {
+            return self.read(|state| {
+                let subject = state.canonical(subject);
+                let found = operations::look_up(session, state, &subject, &request, false);
+                found.map(|entry| entry.id).map_err(|error| access::or_forbidden(error, &forbidden))
+            });
         }
-        Ok(self.change(|state| operations::register(session, state, subject, &submitted))?.id)
+        let register = |state: &State| {
+            operations::register(session, state, &state.canonical(subject), &request)
+        };
+        match self.read(|state| register(state))? {
+            (records, known) if records.is_empty() => Ok(known.id),
+            _ => Ok(self.change(register)?.id),
+        }
     }
 
     /// The ID, the number and the format of a version of a subject; `None` means the latest.
@@ -37,21 +46,34 @@ impl Store {
         subject: &str,
         version: Option<i32>,
     ) -> Result<(i32, i32, Format), ApiError> {
-        caller.require(Operation::Describe, Kind::Topic, topic(subject))?;
-        let version = version.unwrap_or(-1).to_string();
-        let entry = operations::version_of(&*self.current()?, subject, &version, false)?;
+        check_context(subject)?;
+        access::require(caller, Operation::Describe, subject)?;
+        let version = version.unwrap_or(LATEST).to_string();
+        let entry = self.read(|state| {
+            operations::version_of(state, &state.canonical(subject), &version, false)
+        })?;
         Ok((entry.id, entry.version, entry.content.schema_type))
     }
 
-    /// The schema with this ID, and a state that has its references. No ACL is checked.
+    /// The schema with this ID in the default context, and a state that has its references. No ACL
+    /// is checked.
     pub fn schema(&self, id: i32) -> Result<(Arc<State>, Content), ApiError> {
-        let state = self.current()?;
-        let content = state.versions_of_id(id).next().map(|entry| entry.content.clone());
-        let unknown = || ApiError::new(SCHEMA_UNKNOWN, format!("Schema {id} not found"));
-        Ok((state, content.ok_or_else(unknown)?))
+        let find = |state: &Arc<State>| {
+            let entry = state.versions_of_id("", id).next().ok_or_else(|| id_unknown(id))?;
+            Ok((state.clone(), entry.content.clone()))
+        };
+        match self.progress.known().map(|state| find(&state)) {
+            Some(Ok(known)) => Ok(known),
+            _ => self.read(find),
+        }
     }
 }
 
-fn topic(subject: &str) -> &str {
-    subject.strip_suffix("-key").or_else(|| subject.strip_suffix("-value")).unwrap_or(subject)
+/// An ID of another context would be mistaken for one of the default context.
+fn check_context(subject: &str) -> Result<(), ApiError> {
+    if context_of(&normalize(subject)).is_empty() {
+        return Ok(());
+    }
+    let why = format!("records can use only subjects of the default context, not {subject:?}");
+    Err(ApiError::new(INVALID_SUBJECT, why))
 }

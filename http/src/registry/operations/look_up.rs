@@ -1,0 +1,208 @@
+//! Finds the version of a subject that has a submitted schema.
+
+use super::{Languages, at_version, subject_of};
+use crate::error::ApiError;
+use crate::registry::content::annotations::{Opaque, is_equivalent, merge};
+use crate::registry::content::{Content, Format, LATEST, Reference};
+use crate::registry::record::Entry;
+use crate::registry::resolved::target;
+use crate::registry::session::CheckOptions;
+use crate::registry::state::State;
+use crate::registry::state::settings::{METADATA, NORMALIZE, RULES};
+use crate::registry::subject::context_of;
+use crate::registry::{INVALID_SCHEMA, SCHEMA_UNKNOWN};
+use serde::Deserialize;
+use serde_json::Value;
+use std::sync::Arc;
+
+/// The body of a request that submits a schema.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct SchemaRequest {
+    /// The schema.
+    #[serde(flatten)]
+    pub content: Content,
+    /// The ID to assign; only in IMPORT mode.
+    pub id: Option<i32>,
+    /// The version to assign. With -1, only the latest version counts as having the schema.
+    pub version: Option<i32>,
+    /// The parameter `normalize`.
+    #[serde(skip)]
+    pub normalize: bool,
+    schema_tags_to_add: Option<Vec<Value>>,
+    schema_tags_to_remove: Option<Vec<Value>>,
+    propagate_schema_tags: Option<bool>,
+}
+
+impl SchemaRequest {
+    /// A request for the next version, with any ID.
+    pub fn new(content: Content) -> SchemaRequest {
+        SchemaRequest { content, ..SchemaRequest::default() }
+    }
+
+    /// Whether an entry has the ID and the version that were asked for, if any were.
+    pub fn accepts(&self, entry: &Entry) -> bool {
+        self.version.is_none_or(|version| version <= 0 || version == entry.version)
+            && self.id.is_none_or(|id| id < 0 || id == entry.id)
+    }
+}
+
+/// A schema that is submitted to a subject, with its references pinned.
+pub(super) struct Submission<'a> {
+    pub languages: &'a dyn Languages,
+    pub state: &'a State,
+    pub subject: &'a str,
+    pub content: Content,
+    normalize: bool,
+}
+
+impl<'a> Submission<'a> {
+    pub fn new(
+        languages: &'a dyn Languages,
+        state: &'a State,
+        subject: &'a str,
+        request: &SchemaRequest,
+    ) -> Result<Submission<'a>, ApiError> {
+        let tags = [&request.schema_tags_to_add, &request.schema_tags_to_remove];
+        if tags.into_iter().flatten().any(|tags| !tags.is_empty())
+            || request.propagate_schema_tags == Some(true)
+        {
+            let why = "schemaTagsToAdd, schemaTagsToRemove and propagateSchemaTags are not \
+                       supported; write the tags into the schema";
+            return Err(ApiError::new(422, why));
+        }
+        let mut content =
+            Content { context: context_of(subject).to_owned(), ..request.content.clone() };
+        if content.schema.trim().is_empty() {
+            // Changes only the metadata or the rules of the latest version.
+            let is_annotated = content.metadata.is_some() || content.rule_set.is_some();
+            let latest = state.versions(subject, false).next_back().filter(|_| is_annotated);
+            let latest = latest.ok_or_else(|| ApiError::new(INVALID_SCHEMA, "Empty schema"))?;
+            let Content { metadata, rule_set, .. } = content;
+            content = Content { metadata, rule_set, ..latest.content.clone() };
+        }
+        let mut references = std::mem::take(&mut content.references);
+        for reference in references.iter_mut().filter(|reference| reference.version == LATEST) {
+            reference.version = target(state, &content, reference)?.version;
+        }
+        content.references = references;
+        let normalize =
+            request.normalize || state.setting(subject, NORMALIZE) == Some(&Value::Bool(true));
+        Ok(Submission { languages, state, subject, content, normalize })
+    }
+
+    pub fn options(&self, lenient: bool) -> CheckOptions {
+        CheckOptions { normalize: self.normalize, lenient }
+    }
+
+    /// The schema with the metadata and the rules that a new version gets: its own or else those
+    /// of the latest version, between the config's defaults and overrides.
+    pub fn inheriting(&self) -> Content {
+        let latest = self.state.versions(self.subject, false).next_back();
+        let merged = |of: fn(&Content) -> Option<&Opaque>, fields: [&str; 2]| {
+            let own = of(&self.content).or_else(|| of(&latest?.content));
+            let [under, over] = fields.map(|field| self.state.setting(self.subject, field));
+            merge([under.cloned(), own.map(Opaque::value), over.cloned()])
+        };
+        Content {
+            metadata: merged(|content| content.metadata.as_ref(), METADATA),
+            rule_set: merged(|content| content.rule_set.as_ref(), RULES),
+            ..self.content.clone()
+        }
+    }
+
+    /// The version that a registration returns instead of adding one.
+    pub fn registered(&self, among: &[&Arc<Entry>]) -> Result<Option<Arc<Entry>>, ApiError> {
+        let is_set = |field: &&str| self.state.setting(self.subject, field).is_some();
+        // The config's defaults and overrides also apply to a schema that is there without them.
+        if !METADATA.iter().chain(&RULES).any(is_set) {
+            let found = self.find(among, |old| is_annotated_alike(&self.content, old))?;
+            if found.is_some() {
+                return Ok(found);
+            }
+        }
+        let inheriting = self.inheriting();
+        self.find(among, |old| is_annotated_alike(&inheriting, old))
+    }
+
+    /// The last of these versions that has the schema, in any spelling, and that `fits`.
+    pub fn find(
+        &self,
+        among: &[&Arc<Entry>],
+        fits: impl Fn(&Content) -> bool,
+    ) -> Result<Option<Arc<Entry>>, ApiError> {
+        let new = &self.content;
+        let is_inlined = new.schema_type == Format::Avro && new.references.is_empty();
+        let is_candidate = |old: &Content| {
+            old.schema_type == new.schema_type
+                && (is_inlined || self.has_references(&old.references))
+                && fits(old)
+        };
+        let all = among.iter().rev().copied();
+        let candidates: Vec<_> = all.filter(|old| is_candidate(&old.content)).collect();
+        let with_text = |text: &str| {
+            let is_same =
+                |old: &Content| old.schema == text && self.has_references(&old.references);
+            candidates.iter().copied().find(|old| is_same(&old.content)).cloned()
+        };
+        let found = with_text(&new.schema);
+        if found.is_some() || candidates.is_empty() {
+            return Ok(found);
+        }
+        // A stored schema need not pass the checks of a new one.
+        let (checked, identity) = self.languages.check(self.state, new, self.options(true))?;
+        if let Some(found) = with_text(&checked.schema) {
+            return Ok(Some(found));
+        }
+        for old in candidates {
+            let other = self.languages.identity(self.state, &old.content);
+            if other.map_err(|why| at_version(old, why))? == Some(identity) {
+                return Ok(Some(old.clone()));
+            }
+        }
+        Ok(None)
+    }
+
+    fn has_references(&self, others: &[Reference]) -> bool {
+        let own = &self.content.references;
+        let is_permuted = || {
+            own.len() == others.len()
+                && others.iter().all(|one| own.contains(one))
+                && own.iter().all(|one| others.contains(one))
+        };
+        own == others || (self.normalize && is_permuted())
+    }
+}
+
+/// Whether two schemas have the same metadata and rules.
+pub(super) fn is_annotated_alike(a: &Content, b: &Content) -> bool {
+    is_equivalent(a.metadata.as_ref(), b.metadata.as_ref())
+        && is_equivalent(a.rule_set.as_ref(), b.rule_set.as_ref())
+}
+
+/// The version under which a subject has a schema.
+pub fn look_up(
+    languages: &dyn Languages,
+    state: &State,
+    subject: &str,
+    request: &SchemaRequest,
+    deleted: bool,
+) -> Result<Arc<Entry>, ApiError> {
+    subject_of(state, subject, deleted)?;
+    let submission = Submission::new(languages, state, subject, request)?;
+    let (new, all) = (&submission.content, state.versions(subject, deleted).collect::<Vec<_>>());
+    if let Some(found) = submission.registered(&all)? {
+        return Ok(found);
+    }
+    // What the request omits, the version may have inherited from an earlier one.
+    let found = submission.find(&all, |old| {
+        let (metadata, rules) = (old.metadata.as_ref(), old.rule_set.as_ref());
+        (new.metadata.is_none() || is_equivalent(new.metadata.as_ref(), metadata))
+            && (new.rule_set.is_none() || is_equivalent(new.rule_set.as_ref(), rules))
+    })?;
+    if let Some(found) = found {
+        return Ok(found);
+    }
+    languages.check(state, new, submission.options(true))?;
+    Err(ApiError::new(SCHEMA_UNKNOWN, "Schema not found"))
+}
