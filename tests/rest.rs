@@ -164,10 +164,11 @@ fn a_consumer_may_choose_its_partitions_and_where_to_begin() {
     let seek =
         |offset: i32| json!({ "offsets": [{ "topic": "t", "partition": 1, "offset": offset }] });
     let values = |found: Vec<Value>| found.iter().map(|r| r["value"].clone()).collect::<Value>();
-    // What is no JSON is told by itself, and passed over.
+    // What is no JSON is an error until a seek passes it.
     assert_eq!(values(read(broker, "json", consumer, 2)), json!([1, 2]));
     let (status, said) = ask(&format!("GET {consumer}/records"), Value::Null);
     assert_eq!((status, &said["error_code"]), (422, &json!(42203)), "{said}");
+    assert_eq!(ask(&format!("POST {consumer}/positions"), seek(3)).0, 204);
     assert_eq!(values(read(broker, "json", consumer, 1)), json!([4]));
     assert_eq!(ask(&format!("POST {consumer}/positions"), seek(1)).0, 204);
     assert_eq!(values(read(broker, "json", consumer, 1)), json!([2]));

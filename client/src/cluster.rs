@@ -240,7 +240,7 @@ impl Cluster {
     /// The connection to a broker, opened on first use.
     pub fn broker(&mut self, node: i32) -> Result<&mut Connection> {
         if !self.open.contains_key(&node) {
-            if self.brokers.is_empty() {
+            if !self.brokers.contains_key(&node) {
                 self.nodes()?;
             }
             // Reported as a disconnect, so that the caller refreshes its leaders.

@@ -18,6 +18,7 @@ use sordini_wire::primitive::{Part, Parts, Reader, Str, Writer};
 use std::collections::BTreeMap;
 use std::io::{self, IoSlice, Read, Write};
 use std::net::TcpStream;
+use std::os::fd::{AsFd, BorrowedFd};
 use std::time::Duration;
 
 /// The `client.id` of every request.
@@ -246,6 +247,13 @@ impl Connection {
             }
         }
         bail!("the broker rejected every version of ApiVersions")
+    }
+}
+
+/// For waiting until a response arrives without blocking a thread.
+impl AsFd for Connection {
+    fn as_fd(&self) -> BorrowedFd<'_> {
+        self.link.as_fd()
     }
 }
 

@@ -1,14 +1,14 @@
 //! Committed offsets of consumer groups.
 
-use crate::{Cluster, Connection, check_code};
+use crate::{Cluster, Connection, TopicPartition, check_code};
 use anyhow::Result;
 use sordini_wire::message::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
 use sordini_wire::message::offset_fetch::{
-    OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchResponse, OffsetFetchResponseGroup,
-    OffsetFetchResponsePartition, OffsetFetchResponsePartitions, OffsetFetchResponseTopic,
-    OffsetFetchResponseTopics,
+    OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchResponse,
+    OffsetFetchResponseGroup, OffsetFetchResponsePartition, OffsetFetchResponsePartitions,
+    OffsetFetchResponseTopic, OffsetFetchResponseTopics,
 };
 use sordini_wire::primitive::Str;
 use std::collections::{BTreeMap, BTreeSet};
@@ -41,6 +41,56 @@ pub fn committed(
         let found = fetch(link, groups)?.into_iter();
         Ok(found.map(|group| (group.group_id.clone(), read(group))).collect())
     })
+}
+
+/// Asks a group's coordinator, once, for the committed offsets of some partitions. An offset that
+/// an open transaction may change is a retriable error.
+pub fn committed_at(
+    coordinator: &mut Connection,
+    group: &Str,
+    partitions: &[TopicPartition],
+) -> Result<Offsets> {
+    let topic = |same: &[TopicPartition]| OffsetFetchRequestTopic {
+        name: same[0].0.clone(),
+        partition_indexes: same.iter().map(|(_, index)| *index).collect(),
+        ..Default::default()
+    };
+    let request = OffsetFetchRequest {
+        group_id: group.clone(),
+        topics: Some(partitions.chunk_by(|a, b| a.0 == b.0).map(topic).collect()),
+        require_stable: true,
+        ..Default::default()
+    };
+    let version = coordinator.version::<OffsetFetchRequest>(SEVERAL_GROUPS - 1)?;
+    read(as_newer(group.clone(), coordinator.call_at(&request, version)?))
+}
+
+/// Sends one commit to a group's coordinator. `member` is the sender's member ID and generation.
+pub fn commit_at(
+    coordinator: &mut Connection,
+    group: &Str,
+    member: Option<(Str, i32)>,
+    offsets: &Offsets,
+) -> Result<()> {
+    let plain = offsets.iter().map(|(partition, one)| (partition.clone(), one.offset));
+    let mut request = commit_request(group, &plain.collect());
+    let partitions = request.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
+    for (partition, one) in partitions.zip(offsets.values()) {
+        partition.committed_metadata = Some(one.metadata.clone());
+    }
+    if let Some(member) = member {
+        (request.member_id, request.generation_id_or_member_epoch) = member;
+    }
+    let version = coordinator.version::<OffsetCommitRequest>(BY_NAME)?;
+    for topic in coordinator.call_at(&request, version)?.topics {
+        for p in topic.partitions {
+            check_code(p.error_code, None, || {
+                let (index, topic) = (p.partition_index, &topic.name);
+                format!("commit the offset of the group {group} in partition {index} of {topic}")
+            })?;
+        }
+    }
+    Ok(())
 }
 
 fn fetch(link: &mut Connection, groups: Vec<Str>) -> Result<Vec<OffsetFetchResponseGroup>> {

@@ -3,31 +3,25 @@
 //! The protocol type and assignors are those of Kafka's clients, so they can share a group. A
 //! rebalance or an expired session is not an error: it yields [`MemberState::MustRejoin`].
 
-use super::assignor::{ASSIGNORS, Assignment, Assignor, Subscription};
+mod steps;
+
+use super::assignor::{ASSIGNORS, Assignment, Assignor};
 use crate::RETRY_BACKOFF;
 use crate::Request;
 use crate::group_offsets::commit_request;
 use crate::is_retriable;
 use crate::{BrokerError, Cluster, check_code};
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Result, ensure};
 use sordini_wire::error::ErrorCode;
-use sordini_wire::message::heartbeat::HeartbeatRequest;
-use sordini_wire::message::join_group::{
-    JoinGroupRequest, JoinGroupRequestProtocol, JoinGroupResponse,
-};
-use sordini_wire::message::leave_group::{LeaveGroupRequest, LeaveGroupResponse, MemberIdentity};
+use sordini_wire::message::leave_group::LeaveGroupResponse;
 use sordini_wire::message::offset_commit::{OffsetCommitRequest, OffsetCommitResponse};
-use sordini_wire::message::sync_group::{SyncGroupRequest, SyncGroupRequestAssignment};
-use sordini_wire::primitive::{Bytes, Str};
-use sordini_wire::record::group::subscription::{
-    ConsumerProtocolAssignment, ConsumerProtocolSubscription, TopicPartition, read,
-};
-use sordini_wire::record::write_versioned;
+use sordini_wire::primitive::Str;
 use std::collections::{BTreeMap, BTreeSet};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
+use steps::counts;
 
-/// `session.timeout.ms`.
+/// The default `session.timeout.ms`.
 const SESSION_MS: i32 = 45_000;
 /// The default rebalance timeout.
 const REBALANCE_MS: i32 = 60_000;
@@ -35,10 +29,6 @@ const REBALANCE_MS: i32 = 60_000;
 const JOIN_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 /// How often a pending join checks for cancellation.
 const CANCEL_POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// The protocol type.
-const CONSUMER: Str = Str::of("consumer");
-/// Every client can read version 0 of subscriptions and assignments.
-const VERSION: i16 = 0;
 /// The last OffsetCommit version that uses topic names instead of IDs.
 const BY_NAME: i16 = 9;
 
@@ -53,7 +43,7 @@ pub enum MemberState {
 
 /// A member of a consumer group. Pass its assignment to a [`Consumer`](super::Consumer), and call
 /// [`GroupMember::heartbeat`] every few seconds.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct GroupMember {
     group: Str,
     topics: BTreeSet<Str>,
@@ -66,6 +56,8 @@ pub struct GroupMember {
     counts: BTreeMap<Str, i32>,
     /// How long retriable errors are retried.
     wait: Duration,
+    /// The session timeout.
+    session_ms: i32,
     /// The rebalance timeout.
     rebalance_ms: i32,
     /// When [`GroupMember::join`] stops waiting for the other members.
@@ -83,6 +75,7 @@ impl GroupMember {
             node: None,
             counts: BTreeMap::new(),
             wait,
+            session_ms: SESSION_MS,
             rebalance_ms: REBALANCE_MS,
             until: None,
         }
@@ -91,6 +84,21 @@ impl GroupMember {
     /// Sets how long the group waits for this member to rejoin during a rebalance.
     pub fn with_rebalance_timeout_ms(self, rebalance_ms: i32) -> GroupMember {
         GroupMember { rebalance_ms, ..self }
+    }
+
+    /// Sets how long the group keeps this member without a heartbeat.
+    pub fn with_session_timeout_ms(self, session_ms: i32) -> GroupMember {
+        GroupMember { session_ms, ..self }
+    }
+
+    /// Changes the subscription, from the next join on.
+    pub fn set_topics(&mut self, topics: BTreeSet<Str>) {
+        self.topics = topics;
+    }
+
+    /// The member ID, which is empty before the first join, and the generation that it joined last.
+    pub fn identity(&self) -> (Str, i32) {
+        (self.id.clone(), self.generation)
     }
 
     /// Makes [`GroupMember::join`] return at `until`; it can then be called again.
@@ -122,101 +130,19 @@ impl GroupMember {
     /// One attempt to join.
     fn join_once(&mut self, cluster: &mut Cluster) -> Result<Option<Assignment>> {
         self.counts.clear();
-        let topics = self.topics.iter().cloned().collect();
-        let subscription = ConsumerProtocolSubscription { topics, ..Default::default() };
-        let metadata = write_versioned(&subscription, VERSION);
-        let protocol = |assignor: Assignor| JoinGroupRequestProtocol {
-            name: Str::of(assignor.name()),
-            metadata: metadata.clone(),
-            ..Default::default()
-        };
-        let request = JoinGroupRequest {
-            group_id: self.group.clone(),
-            session_timeout_ms: SESSION_MS,
-            rebalance_timeout_ms: self.rebalance_ms,
-            member_id: self.id.clone(),
-            protocol_type: CONSUMER,
-            protocols: ASSIGNORS.into_iter().map(protocol).collect(),
-            ..Default::default()
-        };
-        let result =
-            self.call_during_rebalance(cluster, &request, |response| response.error_code)?;
-        let Some(mut joined) = result else { return Ok(None) };
-        if joined.error_code == ErrorCode::MEMBER_ID_REQUIRED.0 {
-            let member_id = joined.member_id.detached();
-            // The coordinator now knows this ID, so it must be used to leave.
-            self.id = member_id.clone();
-            let request = JoinGroupRequest { member_id, ..request };
+        let joined = loop {
+            let request = self.join_request();
             let result =
                 self.call_during_rebalance(cluster, &request, |response| response.error_code)?;
             let Some(response) = result else { return Ok(None) };
-            joined = response;
-        }
-        check_code(joined.error_code, None, || format!("join the group {}", self.group))?;
-        (self.id, self.generation) = (joined.member_id.detached(), joined.generation_id);
-        let leads = joined.leader == joined.member_id && !joined.skip_assignment;
-        let assignments = if leads { self.assign(cluster, &joined)? } else { Vec::new() };
-        let request = SyncGroupRequest {
-            group_id: self.group.clone(),
-            generation_id: self.generation,
-            member_id: self.id.clone(),
-            protocol_type: Some(CONSUMER),
-            protocol_name: joined.protocol_name,
-            assignments,
-            ..Default::default()
+            if !self.accept_id(&response) {
+                break response;
+            }
         };
+        let request = self.accept_join(cluster, joined)?;
         let result =
             self.call_during_rebalance(cluster, &request, |response| response.error_code)?;
-        let Some(synced) = result else { return Ok(None) };
-        check_code(synced.error_code, None, || format!("join the group {}", self.group))?;
-        if synced.assignment.is_empty() {
-            return Ok(Some(Assignment::new()));
-        }
-        let part: ConsumerProtocolAssignment = read(synced.assignment).with_context(|| {
-            format!("cannot decode the assignment from the leader of {}", self.group)
-        })?;
-        let local = part.assigned_partitions.into_iter();
-        let local = local.filter(|part| self.topics.contains(&part.topic));
-        Ok(Some(local.map(|part| (part.topic.detached(), part.partitions)).collect()))
-    }
-
-    /// Computes the assignment as the group's leader.
-    fn assign(
-        &mut self,
-        cluster: &mut Cluster,
-        joined: &JoinGroupResponse,
-    ) -> Result<Vec<SyncGroupRequestAssignment>> {
-        let name = joined.protocol_name.as_deref().unwrap_or_default();
-        let Some(assignor) = ASSIGNORS.into_iter().find(|assignor| assignor.name() == name) else {
-            bail!(
-                "the group {} selected the assignor {name:?}, which this member did not offer",
-                self.group
-            );
-        };
-        let mut members = Vec::with_capacity(joined.members.len());
-        for member in &joined.members {
-            let wanted = read::<ConsumerProtocolSubscription>(member.metadata.clone());
-            let wanted = wanted.with_context(|| {
-                format!(
-                    "cannot decode the subscription of member {} of {}",
-                    member.member_id, self.group
-                )
-            })?;
-            members.push(Subscription {
-                id: member.member_id.clone(),
-                instance: member.group_instance_id.clone(),
-                topics: wanted.topics.into_iter().collect(),
-            });
-        }
-        let topics = members.iter().flat_map(|member| member.topics.iter().cloned()).collect();
-        self.counts = counts(cluster, topics)?;
-        let parts = assignor.assign(members, &self.counts);
-        let part = |(member_id, part): (Str, Assignment)| SyncGroupRequestAssignment {
-            member_id,
-            assignment: encode_assignment(part),
-            ..Default::default()
-        };
-        Ok(parts.into_iter().map(part).collect())
+        result.map(|synced| self.accept_sync(synced)).transpose()
     }
 
     /// Whether partition counts have changed since this member, as leader, assigned them.
@@ -227,12 +153,7 @@ impl GroupMember {
 
     /// Sends a heartbeat.
     pub fn heartbeat(&mut self, cluster: &mut Cluster) -> Result<MemberState> {
-        let request = HeartbeatRequest {
-            group_id: self.group.clone(),
-            generation_id: self.generation,
-            member_id: self.id.clone(),
-            ..Default::default()
-        };
+        let request = self.heartbeat_request();
         let ask = |cluster: &mut Cluster, node| cluster.broker(node)?.call(&request);
         let code = self.call_coordinator(cluster, ask, |response| response.error_code)?.error_code;
         self.state(check_code(code, None, || {
@@ -271,14 +192,8 @@ impl GroupMember {
         if self.id.is_empty() {
             return Ok(());
         }
-        let member_id = std::mem::take(&mut self.id);
-        let identity = MemberIdentity { member_id: member_id.clone(), ..Default::default() };
-        let request = LeaveGroupRequest {
-            group_id: self.group.clone(),
-            members: vec![identity],
-            member_id,
-            ..Default::default()
-        };
+        let request = self.leave_request();
+        self.id = Str::EMPTY;
         let ask = |cluster: &mut Cluster, node| cluster.broker(node)?.call(&request);
         // An unknown member has already left.
         let first = |response: &LeaveGroupResponse| {
@@ -348,8 +263,8 @@ impl GroupMember {
         }
     }
 
-    /// Maps rebalance errors to a state.
-    fn state(&mut self, done: Result<()>) -> Result<MemberState> {
+    /// Maps the errors that call for a new join to a state, and returns the others.
+    pub fn state(&mut self, done: Result<()>) -> Result<MemberState> {
         let Err(error) = done else { return Ok(MemberState::Stable) };
         match error.downcast_ref::<BrokerError>().map(|error| error.code) {
             Some(ErrorCode::REBALANCE_IN_PROGRESS | ErrorCode::ILLEGAL_GENERATION) => {}
@@ -371,18 +286,4 @@ impl GroupMember {
 /// Whether to stop waiting for a rebalance.
 fn should_stop(cluster: &Cluster, until: Option<Instant>) -> bool {
     cluster.is_cancelled() || until.is_some_and(|until| until <= Instant::now())
-}
-
-/// The partition count of each topic; zero for an unknown topic.
-fn counts(cluster: &mut Cluster, topics: BTreeSet<Str>) -> Result<BTreeMap<Str, i32>> {
-    let found = cluster.metadata(Some(topics.into_iter().collect()), false)?.topics.into_iter();
-    let count = |topic: &[_]| topic.len() as i32;
-    Ok(found.map(|t| (t.name.unwrap_or_default().detached(), count(&t.partitions))).collect())
-}
-
-fn encode_assignment(part: Assignment) -> Bytes {
-    let topic = |(topic, partitions)| TopicPartition { topic, partitions, ..Default::default() };
-    let assigned_partitions = part.into_iter().map(topic).collect();
-    let assignment = ConsumerProtocolAssignment { assigned_partitions, ..Default::default() };
-    write_versioned(&assignment, VERSION)
 }

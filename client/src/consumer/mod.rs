@@ -31,7 +31,7 @@ const FETCH_BY_NAME: i16 = 12;
 type Handler<'a> = dyn FnMut(ConsumerRecord<'_>) -> ControlFlow<()> + 'a;
 
 /// Kafka's `isolation.level`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Isolation {
     /// All records, including those of open and aborted transactions.
     #[default]
@@ -253,10 +253,24 @@ impl Consumer {
     pub fn fetch_from(
         &mut self,
         broker: &mut Connection,
-        mut handler: impl FnMut(ConsumerRecord<'_>) -> ControlFlow<()>,
+        handler: impl FnMut(ConsumerRecord<'_>) -> ControlFlow<()>,
     ) -> Result<PartitionErrors> {
         let active = self.cursors.iter().filter(|(_, cursor)| cursor.is_active());
-        let request = self.request(&active.map(|(p, _)| p.clone()).collect::<Vec<_>>());
+        let active: Vec<_> = active.map(|(partition, _)| partition.clone()).collect();
+        self.fetch_in_order(broker, &active, handler)
+    }
+
+    /// Like [`Consumer::fetch_from`], for these partitions. The first ones fill the response.
+    ///
+    /// # Panics
+    /// If one of them is not assigned.
+    pub fn fetch_in_order(
+        &mut self,
+        broker: &mut Connection,
+        partitions: &[TopicPartition],
+        mut handler: impl FnMut(ConsumerRecord<'_>) -> ControlFlow<()>,
+    ) -> Result<PartitionErrors> {
+        let request = self.request(partitions);
         let response = broker.call_at(&request, broker.version::<FetchRequest>(FETCH_BY_NAME)?)?;
         let mut errors = Vec::new();
         let _ = self.deliver(response, &mut errors, &mut handler)?;
