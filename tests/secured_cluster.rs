@@ -63,6 +63,16 @@ impl SecuredCluster {
         self.nodes[id - 1].take().into_iter().for_each(Broker::stop);
     }
 
+    /// Kills a node, if it runs.
+    pub fn kill(&mut self, id: usize) {
+        self.nodes[id - 1].take().into_iter().for_each(Broker::kill);
+    }
+
+    /// Sends a signal such as `-STOP` to a node, if it runs.
+    pub fn signal(&self, id: usize, which: &str) {
+        self.nodes[id - 1].iter().for_each(|node| node.signal(which));
+    }
+
     /// Starts a node again, and waits until it serves.
     pub fn restart(&mut self, id: usize, more: &[String]) {
         self.stop(id);
