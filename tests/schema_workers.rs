@@ -204,7 +204,7 @@ fn consumer(broker: &Broker, topic: &str) -> String {
 }
 
 #[test]
-fn records_that_a_schema_inflates_are_bounded_and_the_consumer_goes_on() {
+fn records_that_a_schema_inflates_are_bounded() {
     let dir = scratch();
     let shell = Shell { broker: Broker::start(dir.path(), &HTTP) };
     let broker = &shell.broker;
@@ -220,7 +220,12 @@ fn records_that_a_schema_inflates_are_bounded_and_the_consumer_goes_on() {
     shell.ok("topic create t --partitions 1");
     shell.fed("produce t", &[line(100, 60), line(1, 20).repeat(3)].concat());
     let records = consumer(broker, "t");
-    assert_exceeds(get(broker, &records), "offset 0 in partition 0 of t");
+    let (status, said) = get(broker, &records);
+    let names = |part: &str| said.to_string().contains(part);
+    assert!(status == 422 && names("offset 0 in partition 0 of t") && names("exceeds"), "{said}");
+    let next = json!({ "offsets": [{ "topic": "t", "partition": 0, "offset": 1 }] }).to_string();
+    let seek = "POST /consumers/g/instances/c/positions";
+    assert_eq!(http::ask(broker.http.unwrap(), seek, "", &next).0, 204);
     let offsets = || {
         let (status, found) = get(broker, &records);
         assert_eq!(status, 200, "{found}");
@@ -303,6 +308,30 @@ fn a_worker_is_reused_and_replaced_when_it_dies_or_hangs() {
     assert!((1..=2).contains(&all.len()), "{all:?}");
     broker.stop();
     until("idle workers to end with the broker", || all.iter().all(|pid| stat(*pid).is_none()));
+}
+
+#[test]
+fn conversions_have_their_own_workers_and_a_slow_one_moves_to_the_others() {
+    let dir = scratch();
+    let broker = Broker::start(dir.path(), &HTTP);
+    register_new(&broker, "A");
+    register_new(&broker, "B");
+    let parser = the_worker(&broker);
+    let produce = |id: i32| {
+        let body = json!({ "value_schema_id": id, "records": [{ "value": {} }] });
+        let (status, said) = ask(&broker, "POST /topics/t", &body);
+        assert_eq!(status, 200, "{said}");
+    };
+    let converters = || Vec::from_iter(workers(&broker).into_iter().filter(|pid| *pid != parser));
+    // A conversion that needed this worker would exceed its time limit.
+    signal(parser, Signal::STOP);
+    produce(1);
+    signal(parser, Signal::CONT);
+    signal(converters()[0], Signal::STOP);
+    produce(2);
+    assert_eq!(converters(), [0; 0], "the stopped one was ended, and the parser took over");
+    signal(parser, Signal::STOP);
+    produce(1);
 }
 
 #[test]

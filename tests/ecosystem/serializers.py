@@ -2,6 +2,7 @@
 
 import sys
 
+import order_pb2
 import person_pb2
 import place_pb2
 from confluent_kafka import Consumer, Producer
@@ -46,6 +47,16 @@ def main():
             protobuf,
             person,
         ),
+        "builtin": (
+            ProtobufSerializer(order_pb2.Order, registry(), settings),
+            lambda registry: ProtobufDeserializer(order_pb2.Order, settings, registry),
+            order_pb2.Order(
+                id="a",
+                price={"currency_code": "EUR", "units": 3},
+                due={"year": 2030},
+                rate={"value": b"\x01", "scale": 2},
+            ),
+        ),
     }
     producer = Producer({"bootstrap.servers": KAFKA})
     for topic, (write, _, value) in cases.items():
@@ -63,7 +74,8 @@ def main():
         consumer.close()
         print(f"Python, {topic}: written and read")
     client = registry()
-    assert client.get_subjects() == ["avro-value", "json-value", "place.proto", "protobuf-value"]
+    imports = ["google/api/field_behavior.proto", "place.proto"]
+    assert client.get_subjects() == sorted([f"{topic}-value" for topic in cases] + imports)
     assert not client.test_compatibility("avro-value", Schema('"int"', "AVRO"))
     try:
         client.register_schema("avro-value", Schema('"int"', "AVRO"))

@@ -10,7 +10,7 @@
 //! | [`worker`] | the child processes that do that work |
 //! | [`avro`], [`json_schema`], [`protobuf`] | compatibility checks; run only in workers |
 //! | [`assumed`] | comparison of recursive types |
-//! | [`content`], [`json`] | a schema as it was registered |
+//! | [`content`] | a schema as it was registered |
 //! | [`record`], [`state`] | the records of `_schemas`, and the state they produce |
 //! | [`store`] | reading and writing that topic |
 
@@ -20,7 +20,6 @@ mod assumed;
 mod avro;
 mod cache;
 mod content;
-mod json;
 mod json_schema;
 mod operations;
 mod protobuf;

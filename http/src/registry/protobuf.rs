@@ -1,249 +1,51 @@
-//! Protobuf: compilation and compatibility of .proto files and serialized descriptors.
-//!
-//! `protox` compiles a file with its references and has no file system access. Messages are
-//! compared by field number, as on the wire. The changes that protobuf.dev calls safe are allowed,
-//! and so are those that Confluent's registry adds: fields may be added and removed, and enums may
-//! change.
+//! Protobuf: .proto files and serialized descriptors.
 
+mod builtin;
+mod check;
+mod compile;
+mod data;
+mod options;
 mod print;
+mod repair;
 #[cfg(test)]
 mod tests;
 
-use super::assumed::{Assumed, EXHAUSTED};
 use super::resolved::Referenced;
+use super::session::CheckOptions;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use protox::file::{ChainFileResolver, File, FileResolver, GoogleFileResolver};
-use protox::prost_reflect::{
-    Cardinality, FieldDescriptor, FileDescriptor, Kind, MessageDescriptor, OneofDescriptor,
-};
-use protox::{Compiler, Error};
-use std::collections::BTreeSet;
-use std::fmt;
-
-/// What the file is called while it is compiled.
-const NAME: &str = "schema.proto";
+use compile::{Compiled, compile};
+use print::{Form, print};
+use prost_reflect::FileDescriptor;
 
 /// A schema.
-#[derive(Clone)]
+#[derive(Clone, Debug)]
 pub struct Protobuf {
-    /// The text as submitted, or printed from a submitted descriptor.
+    /// The text as submitted, or printed if it is normalized or came as a descriptor.
     pub text: String,
     /// Equal for all equivalent schemas.
     pub identity: String,
     file: FileDescriptor,
 }
 
-impl fmt::Debug for Protobuf {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.text)
-    }
-}
-
-/// The files that the compiler can see.
-struct Files {
-    local: File,
-    others: Vec<Referenced>,
-}
-
-impl FileResolver for Files {
-    fn open_file(&self, name: &str) -> Result<File, Error> {
-        if name == NAME {
-            return Ok(self.local.clone());
-        }
-        let found = self.others.iter().find(|other| other.name == name);
-        let found = found.ok_or_else(|| Error::file_not_found(name))?;
-        open(name, &found.text).map(|(file, _)| file)
-    }
-}
-
-/// A file, and whether it came as text.
-fn open(name: &str, text: &str) -> Result<(File, bool), Error> {
-    // No .proto source is valid base64.
-    if let Ok(mut bytes) = STANDARD.decode(text.trim()) {
-        // The last name counts.
-        bytes.extend([0x0A, name.len() as u8]);
-        bytes.extend(name.as_bytes());
-        let file = File::decode_file_descriptor_proto(&bytes[..]);
-        return file.map(|file| (file, false)).map_err(Error::new);
-    }
-    File::from_source(name, text).map(|file| (file, true))
-}
-
 impl Protobuf {
     /// Compiles a schema with its references.
-    pub fn read(text: &str, references: &[Referenced]) -> Result<Protobuf, String> {
-        if references.iter().any(|one| one.name.len() > 127) {
-            return Err("the names of its references have more than 127 bytes".to_owned());
-        }
-        let (local, is_text) = open(NAME, text).map_err(|error| format!("{error:?}"))?;
-        let mut resolver = ChainFileResolver::new();
-        resolver.add(Files { local, others: references.to_vec() });
-        resolver.add(GoogleFileResolver::new());
-        let mut compiler = Compiler::with_file_resolver(resolver);
-        compiler.open_file(NAME).map_err(|error| format!("{error:?}"))?;
-        let file =
-            compiler.descriptor_pool().get_file_by_name(NAME).ok_or("it is not a .proto file")?;
-        let identity = print::print(&file);
-        let text = if is_text { text.to_owned() } else { identity.clone() };
-        Ok(Protobuf { text, identity, file })
+    pub fn read(
+        text: &str,
+        references: &[Referenced],
+        options: CheckOptions,
+    ) -> Result<Protobuf, String> {
+        let Compiled { file, undeclared, is_text } = compile(text, references)?;
+        let text = match (options.normalize, is_text) {
+            (true, _) => print(&file, &undeclared, Form::Normalized),
+            (false, true) => text.to_owned(),
+            (false, false) => print(&file, &undeclared, Form::Stored),
+        };
+        Ok(Protobuf { text, identity: print(&file, &undeclared, Form::Identity), file })
     }
 
     /// The serialized descriptor in base64, which Python clients request.
     pub fn compiled(&self) -> String {
         STANDARD.encode(self.file.encode_to_vec())
     }
-
-    /// Why this schema cannot read messages of `writer`; empty if it can.
-    pub fn reads(&self, writer: &Protobuf) -> Vec<String> {
-        let mut check = Check { assumed: Assumed::new(), why: Vec::new() };
-        let (package, before) = (self.file.package_name(), writer.file.package_name());
-        if package != before {
-            check.why.push(format!("the package changed from {before:?} to {package:?}"));
-        }
-        let messages: Vec<MessageDescriptor> = self.file.messages().collect();
-        for written in writer.file.messages() {
-            check.kept(&messages, &written);
-        }
-        match check.assumed.is_exhausted() {
-            true => vec![EXHAUSTED.to_owned()],
-            false => check.why,
-        }
-    }
-}
-
-/// A type's wire-compatibility class.
-fn group(kind: &Kind) -> &'static str {
-    match kind {
-        Kind::Int32 | Kind::Int64 | Kind::Uint32 | Kind::Uint64 | Kind::Bool | Kind::Enum(_) => {
-            "an integer"
-        }
-        Kind::Sint32 | Kind::Sint64 => "a signed integer",
-        Kind::Fixed32 | Kind::Sfixed32 => "a fixed integer of 4 bytes",
-        Kind::Fixed64 | Kind::Sfixed64 => "a fixed integer of 8 bytes",
-        Kind::Float => "a float",
-        Kind::Double => "a double",
-        Kind::String | Kind::Bytes => "a string or bytes",
-        Kind::Message(_) => "a message",
-    }
-}
-
-/// The name of a type within its package.
-fn local(message: &MessageDescriptor) -> &str {
-    let package = message.package_name();
-    let name = message.full_name().strip_prefix(package).unwrap_or(message.full_name());
-    name.trim_start_matches('.')
-}
-
-/// The oneof that a field belongs to.
-fn choice(field: &FieldDescriptor) -> Option<OneofDescriptor> {
-    field.containing_oneof().filter(|choice| !choice.is_synthetic())
-}
-
-struct Check {
-    /// Pairs of types, by their full names.
-    assumed: Assumed<(String, String)>,
-    why: Vec<String>,
-}
-
-impl Check {
-    /// A message must still exist and be compatible.
-    fn kept(&mut self, now: &[MessageDescriptor], written: &MessageDescriptor) {
-        if written.is_map_entry() {
-            return; // checked with its field
-        }
-        match now.iter().find(|message| message.name() == written.name()) {
-            Some(message) => self.reads(message, written),
-            None => self.why.push(format!("{}: the message was removed", written.full_name())),
-        }
-    }
-
-    fn reads(&mut self, reader: &MessageDescriptor, writer: &MessageDescriptor) {
-        let pair = (reader.full_name().to_owned(), writer.full_name().to_owned());
-        let Some(begun) = self.assumed.begin(pair) else { return };
-        let said = self.why.len();
-        if self.assumed.enter() {
-            self.reads_fields(reader, writer);
-            let messages: Vec<MessageDescriptor> = reader.child_messages().collect();
-            writer.child_messages().for_each(|written| self.kept(&messages, &written));
-        }
-        self.assumed.leave();
-        if self.why.len() > said {
-            self.assumed.refute(begun);
-        }
-    }
-
-    fn reads_fields(&mut self, reader: &MessageDescriptor, writer: &MessageDescriptor) {
-        for written in writer.fields() {
-            let at = format!("{}.{}", writer.full_name(), written.name());
-            match reader.get_field(written.number()) {
-                Some(field) => self.reads_field(&field, &written, &at),
-                None if written.is_required() => {
-                    self.why.push(format!("{at}: a required field was removed"))
-                }
-                None => {
-                    // The reader could no longer tell which case of the oneof was set.
-                    let names = |of: &MessageDescriptor| {
-                        of.oneofs().map(|one| one.name().to_owned()).collect::<BTreeSet<_>>()
-                    };
-                    if choice(&written).is_some_and(|one| names(reader).contains(one.name())) {
-                        self.why.push(format!(
-                            "{at}: a field was removed from a oneof that still exists"
-                        ));
-                    }
-                }
-            }
-        }
-        let new = reader.fields().filter(|field| writer.get_field(field.number()).is_none());
-        for field in new.filter(FieldDescriptor::is_required) {
-            self.why.push(format!("{}: a required field was added", field.full_name()));
-        }
-        for one in reader.oneofs().filter(|one| !one.is_synthetic()) {
-            let before: Vec<FieldDescriptor> =
-                one.fields().filter_map(|field| writer.get_field(field.number())).collect();
-            // Several could have been set at once.
-            let from = |field: &FieldDescriptor| match choice(field) {
-                Some(choice) => choice.name().to_owned(),
-                None => field.number().to_string(),
-            };
-            if before.iter().map(from).collect::<BTreeSet<_>>().len() > 1 {
-                let name = one.full_name();
-                self.why.push(format!("{name}: independent fields were moved into one oneof"));
-            }
-        }
-    }
-
-    fn reads_field(&mut self, reader: &FieldDescriptor, writer: &FieldDescriptor, at: &str) {
-        let (kind, before) = (reader.kind(), writer.kind());
-        if group(&kind) != group(&before) || reader.is_map() != writer.is_map() {
-            let (kind, before) = (shown(reader), shown(writer));
-            return self.why.push(format!("{at}: the type changed from {before} to {kind}"));
-        }
-        match (&kind, &before) {
-            (Kind::Message(kind), Kind::Message(before)) => {
-                // A map's entry type is named after its field.
-                if !reader.is_map() && local(kind) != local(before) {
-                    let (kind, before) = (kind.full_name(), before.full_name());
-                    return self
-                        .why
-                        .push(format!("{at}: the message type changed from {before} to {kind}"));
-                }
-                self.reads(kind, before);
-            }
-            (Kind::String | Kind::Bytes, _) => {}
-            _ => {
-                let is_list =
-                    |field: &FieldDescriptor| field.cardinality() == Cardinality::Repeated;
-                if is_list(reader) != is_list(writer) {
-                    self.why.push(format!(
-                        "{at}: a numeric field changed between singular and repeated"
-                    ));
-                }
-            }
-        }
-    }
-}
-
-fn shown(field: &FieldDescriptor) -> &'static str {
-    if field.is_map() { "a map" } else { group(&field.kind()) }
 }

@@ -4,7 +4,7 @@ use super::cache::Cache;
 use super::content::{Content, Format};
 use super::resolved::Source;
 use super::state::State;
-use super::worker::pool::{Pool, WAIT_MAX};
+use super::worker::pool::{Lease, Pool, WAIT_MAX};
 use super::worker::protocol::{Digest, Direction, Job, OUTPUT_BYTES_MAX, Reply, frame};
 use super::worker::{Failure, JOB_TIME_MAX, MEMORY_BYTES_MAX, STACK_BYTES};
 use super::{BUSY, INVALID_SCHEMA, Store, TOO_LARGE, WORKER_FAILED};
@@ -19,9 +19,18 @@ use std::time::{Duration, Instant};
 /// Time for all jobs of a request, which may involve every version of a subject.
 const REQUEST_TIME_MAX: Duration = Duration::from_secs(30);
 
+/// A conversion that takes longer is started again among the other slow jobs.
+const QUICK_TIME_MAX: Duration = Duration::from_secs(2);
+/// For how long the conversions of that schema then go there directly.
+const SLOW_PERIOD: Duration = Duration::from_secs(300);
+
 /// What all sessions share.
 pub struct Shared {
     pool: Pool,
+    /// Only for quick conversions, so that records never wait long behind a slow schema.
+    converters: Pool,
+    /// When a conversion with a schema was last too slow for them.
+    slow: Cache<Digest, Instant>,
     /// Replies by the hash of their job. A registration is decided again inside its transaction,
     /// which must not wait for the same work twice.
     replies: Cache<Digest, (Reply, Vec<u8>)>,
@@ -30,7 +39,12 @@ pub struct Shared {
 impl Shared {
     /// Starts nothing yet.
     pub fn new() -> Shared {
-        Shared { pool: Pool::new(), replies: Cache::new() }
+        Shared {
+            pool: Pool::new(),
+            converters: Pool::new(),
+            slow: Cache::new(),
+            replies: Cache::new(),
+        }
     }
 }
 
@@ -183,7 +197,10 @@ impl Session<'_> {
 
     fn convert(&self, id: i32, direction: Direction, input: &[u8]) -> Converted<Vec<u8>> {
         let (key, source) = &*self.source(id)?;
-        let run = |source| self.run(&frame(&Job::Convert { direction, key: *key, source }, input));
+        let run = |source| {
+            let job = frame(&Job::Convert { direction, key: *key, source }, input);
+            self.run_quickly(key, &job)?.map_or_else(|| self.run(&job), Ok)
+        };
         let reply = match run(None)? {
             (Reply::NotLoaded, _) => run(Some(Borrowed(source)))?,
             reply => reply,
@@ -225,15 +242,42 @@ impl Session<'_> {
     }
 
     fn run(&self, job: &[u8]) -> Result<(Reply, Vec<u8>), Failure> {
-        let time = self.time_left.get().min(JOB_TIME_MAX);
-        if time.is_zero() {
-            return Err(Failure::Time);
+        let time = self.time(JOB_TIME_MAX)?;
+        self.run_on(self.store.shared.pool.lease()?, job, time)
+    }
+
+    /// Runs a conversion with the schema `key`, unless that is or turns out to be slow.
+    fn run_quickly(&self, key: &Digest, job: &[u8]) -> Result<Option<(Reply, Vec<u8>)>, Failure> {
+        let Shared { converters, slow, .. } = &self.store.shared;
+        let (time, lease) = (self.time(QUICK_TIME_MAX)?, converters.lease()?);
+        // Checked after the wait, during which another request may have found out.
+        if slow.get(key).is_some_and(|since| since.elapsed() < SLOW_PERIOD) {
+            return Ok(None);
         }
-        let lease = self.store.shared.pool.lease()?;
+        match self.run_on(lease, job, time) {
+            Err(Failure::Time | Failure::Memory) if time == QUICK_TIME_MAX => {
+                slow.insert(*key, Instant::now(), 0);
+                Ok(None)
+            }
+            reply => reply.map(Some),
+        }
+    }
+
+    fn run_on(
+        &self,
+        lease: Lease<'_>,
+        job: &[u8],
+        time: Duration,
+    ) -> Result<(Reply, Vec<u8>), Failure> {
         let began = Instant::now();
         let reply = lease.run(job, time);
         self.charge(began);
         reply
+    }
+
+    /// The time for the next job.
+    fn time(&self, max: Duration) -> Result<Duration, Failure> {
+        Some(self.time_left.get().min(max)).filter(|time| !time.is_zero()).ok_or(Failure::Time)
     }
 
     fn charge(&self, since: Instant) {

@@ -1,34 +1,36 @@
 //! Values of Avro as JSON and back, in the encoding of Avro's specification ("JSON Encoding").
 //!
-//! Lengths in a record are not trusted, so a damaged one is refused quickly. Long names in the
-//! schema can still multiply a record's size, which is why this runs in a worker.
+//! Lengths in a record are not trusted. Few bytes can stand for many values or long names, so
+//! decoding writes text directly and stops at the size limit.
 
 use super::{Avro, Kind, Type, shown};
-use serde_json::{Map, Number, Value};
+use crate::registry::worker::protocol::OUTPUT_BYTES_MAX;
+use serde::Serialize;
+use serde_json::Value;
+use std::str::FromStr;
 
-/// Values that a record may have beyond one per byte, since `null` takes no bytes.
-const EXTRA_MAX: usize = 1000;
-/// The deepest nesting of values.
+/// The deepest nesting of values. It is more than JSON can have when it is encoded.
 const DEPTH_MAX: u32 = 200;
 
 /// What is wrong with a value.
 type Wrong = String;
 
 impl Avro {
-    /// Decodes a value.
-    pub fn decode(&self, bytes: &[u8]) -> Result<Value, Wrong> {
-        let mut reader = Reader { bytes, left: bytes.len() + EXTRA_MAX, depth: 0, schema: self };
-        let value = reader.value(&self.root)?;
+    /// Decodes a value to JSON text.
+    pub fn decode(&self, bytes: &[u8]) -> Result<Vec<u8>, Wrong> {
+        let mut reader = Reader { bytes, json: Vec::new(), depth: 0, schema: self };
+        reader.value(&self.root)?;
         match reader.bytes.len() {
-            0 => Ok(value),
+            0 => Ok(reader.json),
             rest => Err(format!("{rest} trailing bytes after the value")),
         }
     }
 
-    /// Encodes a value.
-    pub fn encode(&self, value: &Value) -> Result<Vec<u8>, Wrong> {
+    /// Encodes JSON text.
+    pub fn encode(&self, json: &[u8]) -> Result<Vec<u8>, Wrong> {
+        let value = serde_json::from_slice(json).map_err(|error| error.to_string())?;
         let mut bytes = Vec::new();
-        self.write(&self.root, value, &mut bytes)?;
+        self.write(&self.root, &value, &mut bytes)?;
         Ok(bytes)
     }
 
@@ -43,10 +45,8 @@ impl Avro {
                     long(value.ok_or_else(wrong)?.into(), out);
                 }
                 ("long", _) => long(value.as_i64().ok_or_else(wrong)?, out),
-                ("float", _) => {
-                    out.extend((value.as_f64().ok_or_else(wrong)? as f32).to_le_bytes());
-                }
-                ("double", _) => out.extend(value.as_f64().ok_or_else(wrong)?.to_le_bytes()),
+                ("float", _) => out.extend(float::<f32>(value).ok_or_else(wrong)?.to_le_bytes()),
+                ("double", _) => out.extend(float::<f64>(value).ok_or_else(wrong)?.to_le_bytes()),
                 ("string", Value::String(text)) => sized(text.as_bytes(), out),
                 ("bytes", Value::String(text)) => sized(&raw(text).ok_or_else(wrong)?, out),
                 _ => return Err(wrong()),
@@ -95,10 +95,16 @@ impl Avro {
                         let value = all.get(&field.name);
                         let value = value
                             .ok_or_else(|| format!("{name} lacks the field {}", field.name))?;
-                        self.write(&field.kind, value, out)?;
+                        let written = self.write(&field.kind, value, out);
+                        written.map_err(|why| format!("{}: {why}", field.name))?;
                     }
-                    if all.len() != fields.len() {
-                        return Err(format!("{name} has unknown fields"));
+                    if all.len() > fields.len() {
+                        let is_known = |key: &&String| fields.iter().any(|one| one.name == **key);
+                        let unknown = all.keys().find(|key| !is_known(key));
+                        return Err(format!(
+                            "{name} has no field {}",
+                            unknown.expect("it has more")
+                        ));
                     }
                 }
                 Kind::Enum { symbols, .. } => {
@@ -118,6 +124,20 @@ impl Avro {
     fn kind(&self, name: &str) -> Result<&Kind, Wrong> {
         let known = self.named.get(name).ok_or_else(|| format!("the type {name} is undefined"))?;
         Ok(&known.kind)
+    }
+}
+
+/// A number within the range of `T`, or Java's name of one that JSON lacks.
+fn float<T: FromStr + Into<f64> + Copy>(value: &Value) -> Option<T> {
+    match value {
+        // Parsing the digits avoids rounding twice on the way to `f32`.
+        Value::Number(number) => {
+            number.to_string().parse().ok().filter(|parsed: &T| (*parsed).into().is_finite())
+        }
+        Value::String(name) if ["NaN", "Infinity", "-Infinity"].contains(&name.as_str()) => {
+            name.parse().ok()
+        }
+        _ => None,
     }
 }
 
@@ -142,8 +162,7 @@ fn sized(bytes: &[u8], out: &mut Vec<u8>) {
 
 struct Reader<'a> {
     bytes: &'a [u8],
-    /// The remaining budget of values.
-    left: usize,
+    json: Vec<u8>,
     depth: u32,
     schema: &'a Avro,
 }
@@ -176,16 +195,48 @@ impl<'a> Reader<'a> {
         self.take(len)
     }
 
-    fn text(&mut self) -> Result<String, Wrong> {
-        let text = std::str::from_utf8(self.sized()?).map_err(|_| "a string is not valid UTF-8")?;
-        Ok(text.to_owned())
+    fn text(&mut self) -> Result<&'a str, Wrong> {
+        Ok(std::str::from_utf8(self.sized()?).map_err(|_| "a string is not valid UTF-8")?)
+    }
+
+    fn print(&mut self, value: impl Serialize) {
+        serde_json::to_writer(&mut self.json, &value).expect("a scalar");
+    }
+
+    fn print_float(&mut self, value: impl Serialize + Into<f64> + Copy) {
+        match value.into() {
+            f64::INFINITY => self.print("Infinity"),
+            f64::NEG_INFINITY => self.print("-Infinity"),
+            wide if wide.is_nan() => self.print("NaN"),
+            _ => self.print(value),
+        }
+    }
+
+    fn print_bytes(&mut self, bytes: &[u8]) {
+        self.print(bytes.iter().copied().map(char::from).collect::<String>());
+    }
+
+    /// Reads a value and prints it as the member of an object.
+    fn member(&mut self, name: &str, kind: &Type) -> Result<(), Wrong> {
+        self.print(name);
+        self.json.push(b':');
+        self.value(kind)
+    }
+
+    /// Prints a comma, except before the first item or member.
+    fn separate(&mut self) {
+        if !matches!(self.json.last(), Some(b'[' | b'{')) {
+            self.json.push(b',');
+        }
     }
 
     /// The items of an array or a map, which come in blocks.
     fn blocks(
         &mut self,
+        [open, close]: [u8; 2],
         mut item: impl FnMut(&mut Self) -> Result<(), Wrong>,
     ) -> Result<(), Wrong> {
+        self.json.push(open);
         loop {
             let mut count = self.long()?;
             if count < 0 {
@@ -193,85 +244,86 @@ impl<'a> Reader<'a> {
                 count = count.checked_neg().ok_or("a block is too long")?;
             }
             if count == 0 {
+                self.json.push(close);
                 return Ok(());
             }
+            if count > OUTPUT_BYTES_MAX as i64 {
+                return Err(format!("a block claims to have {count} items"));
+            }
             for _ in 0..count {
+                self.separate();
                 item(self)?;
             }
         }
     }
 
-    fn value(&mut self, kind: &Type) -> Result<Value, Wrong> {
-        self.left = self.left.checked_sub(1).ok_or("it has too many values")?;
+    fn value(&mut self, kind: &Type) -> Result<(), Wrong> {
+        if self.json.len() > OUTPUT_BYTES_MAX {
+            return Err(format!("the converted value exceeds {OUTPUT_BYTES_MAX} bytes"));
+        }
         if self.depth > DEPTH_MAX {
             return Err("its values are nested too deeply".to_owned());
         }
         self.depth += 1;
-        let value = self.inner(kind)?;
-        self.depth -= 1;
-        Ok(value)
-    }
-
-    fn inner(&mut self, kind: &Type) -> Result<Value, Wrong> {
-        let number = |value: f64| {
-            // JSON has no such numbers.
-            Number::from_f64(value).map_or_else(|| value.to_string().into(), Value::Number)
-        };
-        Ok(match kind {
-            Type::Primitive(name) => match name.as_str() {
-                "null" => Value::Null,
-                "boolean" => Value::Bool(self.array::<1>()? != [0]),
-                "int" | "long" => self.long()?.into(),
-                "float" => number(f32::from_le_bytes(self.array()?).into()),
-                "double" => number(f64::from_le_bytes(self.array()?)),
-                "bytes" => {
-                    self.sized()?.iter().map(|byte| char::from(*byte)).collect::<String>().into()
-                }
-                _ => self.text()?.into(),
-            },
-            Type::Array(of) => {
-                let mut all = Vec::new();
-                self.blocks(|reader| {
-                    all.push(reader.value(of)?);
-                    Ok(())
-                })?;
-                all.into()
-            }
-            Type::Map(of) => {
-                let mut all = Map::new();
-                self.blocks(|reader| {
-                    let name = reader.text()?;
-                    all.insert(name, reader.value(of)?);
-                    Ok(())
-                })?;
-                all.into()
-            }
+        match kind {
+            Type::Primitive(name) => self.primitive(name)?,
+            Type::Array(of) => self.blocks(*b"[]", |reader| reader.value(of))?,
+            Type::Map(of) => self.blocks(*b"{}", |reader| {
+                let name = reader.text()?;
+                reader.member(name, of)
+            })?,
             Type::Union(all) => {
                 let branch = usize::try_from(self.long()?).ok().and_then(|n| all.get(n));
-                let branch = branch.ok_or("a union index is out of range")?;
-                match (branch.branch(), self.value(branch)?) {
-                    (_, Value::Null) => Value::Null,
-                    (name, value) => Map::from_iter([(name.to_owned(), value)]).into(),
+                match branch.ok_or("a union index is out of range")? {
+                    Type::Primitive(name) if name == "null" => self.print(()),
+                    branch => {
+                        self.json.push(b'{');
+                        self.member(branch.branch(), branch)?;
+                        self.json.push(b'}');
+                    }
                 }
             }
-            Type::Named(name) => match self.schema.kind(name)? {
-                Kind::Record(fields) => {
-                    let mut all = Map::new();
-                    for field in fields {
-                        all.insert(field.name.clone(), self.value(&field.kind)?);
-                    }
-                    all.into()
+            Type::Named(name) => self.named(self.schema.kind(name)?)?,
+        }
+        self.depth -= 1;
+        Ok(())
+    }
+
+    fn primitive(&mut self, name: &str) -> Result<(), Wrong> {
+        match name {
+            "null" => {
+                self.print(());
+                Ok(())
+            }
+            "boolean" => self.array().map(|[byte]| self.print(byte != 0)),
+            "int" | "long" => self.long().map(|value| self.print(value)),
+            "float" => self.array().map(|bytes| self.print_float(f32::from_le_bytes(bytes))),
+            "double" => self.array().map(|bytes| self.print_float(f64::from_le_bytes(bytes))),
+            "bytes" => self.sized().map(|bytes| self.print_bytes(bytes)),
+            _ => self.text().map(|text| self.print(text)),
+        }
+    }
+
+    fn named(&mut self, kind: &Kind) -> Result<(), Wrong> {
+        match kind {
+            Kind::Record(fields) => {
+                self.json.push(b'{');
+                for field in fields {
+                    self.separate();
+                    self.member(&field.name, &field.kind)?;
                 }
-                Kind::Enum { symbols, .. } => {
-                    let symbol = usize::try_from(self.long()?).ok().and_then(|n| symbols.get(n));
-                    symbol.ok_or("an enum index is out of range")?.clone().into()
-                }
-                Kind::Fixed(size) => {
-                    let bytes = self.take(usize::try_from(*size).unwrap_or(usize::MAX))?;
-                    bytes.iter().map(|byte| char::from(*byte)).collect::<String>().into()
-                }
-            },
-        })
+                self.json.push(b'}');
+            }
+            Kind::Enum { symbols, .. } => {
+                let symbol = usize::try_from(self.long()?).ok().and_then(|n| symbols.get(n));
+                self.print(symbol.ok_or("an enum index is out of range")?);
+            }
+            Kind::Fixed(size) => {
+                let bytes = self.take(usize::try_from(*size).unwrap_or(usize::MAX))?;
+                self.print_bytes(bytes);
+            }
+        }
+        Ok(())
     }
 }
 
@@ -281,7 +333,7 @@ mod tests {
     use serde_json::json;
 
     fn schema(text: &str) -> Avro {
-        Avro::read(text, &[]).unwrap_or_else(|why| panic!("{text}: {why}"))
+        Avro::read(text, &[], Default::default()).unwrap_or_else(|why| panic!("{text}: {why}"))
     }
 
     #[test]
@@ -292,6 +344,11 @@ mod tests {
             ("\"string\"", json!("foo"), vec![6, b'f', b'o', b'o']),
             ("\"bytes\"", json!("\u{ff}"), vec![2, 0xff]),
             ("\"double\"", json!(1.0), vec![0, 0, 0, 0, 0, 0, 0xf0, 0x3f]),
+            ("\"float\"", json!(0.1), 0.1_f32.to_le_bytes().into()),
+            ("\"float\"", json!(7.038531e-26), 7.038531e-26_f32.to_le_bytes().into()),
+            ("\"double\"", json!("-Infinity"), f64::NEG_INFINITY.to_le_bytes().into()),
+            ("\"double\"", json!("NaN"), f64::NAN.to_le_bytes().into()),
+            (r#"{"type":"array","items":"null"}"#, json!(vec![(); 8192]), vec![0x80, 0x80, 1, 0]),
             ("[\"null\",\"string\"]", json!(null), vec![0]),
             ("[\"null\",\"string\"]", json!({ "string": "a" }), vec![2, 2, b'a']),
             (r#"{"type":"array","items":"long"}"#, json!([3, 27]), vec![4, 6, 54, 0]),
@@ -304,14 +361,15 @@ mod tests {
                 vec![2, 0],
             ),
         ] {
-            let schema = schema(text);
+            let (schema, value) = (schema(text), value.to_string().into_bytes());
             assert_eq!(schema.encode(&value).as_ref(), Ok(&bytes), "{text}");
             assert_eq!(schema.decode(&bytes).as_ref(), Ok(&value), "{text}");
             let (rest, cut) = ([&bytes[..], &[0]].concat(), &bytes[..bytes.len() - 1]);
             assert!(schema.decode(&rest).is_err() && schema.decode(cut).is_err(), "{text}");
         }
-        assert!(schema("\"int\"").encode(&json!(1_i64 << 40)).is_err());
-        assert!(schema("[\"null\",\"int\"]").encode(&json!(7)).is_err(), "which of them?");
+        assert!(schema("\"float\"").encode(b"1e39").is_err());
+        assert!(schema("\"int\"").encode(b"2147483648").is_err());
+        assert!(schema("[\"null\",\"int\"]").encode(b"7").is_err(), "which of them?");
     }
 
     #[test]

@@ -1,7 +1,11 @@
 //! Decides whether one schema accepts every document that another accepts.
+//!
+//! This is decided keyword by keyword: the writer must guarantee each constraint of the reader.
+//! The writer's alternatives are checked separately. As in Confluent's registry, a required
+//! property may be added if it has a default.
 
 use super::super::assumed::{Assumed, EXHAUSTED};
-use super::{ANY, ARRAY, Guarantee, KINDS, NUMBER, OBJECT, Part, STRING};
+use super::part::{ANY, ARRAY, Guarantee, KINDS, NUMBER, OBJECT, Part, STRING};
 use serde_json::Value;
 use std::collections::BTreeSet;
 
@@ -83,11 +87,13 @@ impl Check {
         if let Some(alternatives) = reader.alternatives() {
             self.allows_some(&alternatives, &guarantee, at);
         }
+        self.allows_one_of(reader, &guarantee, at);
         self.allows_kinds(reader, &guarantee, at);
         self.allows_bounds(reader, &guarantee, at);
         self.allows_others(reader, &guarantee, at);
         if guarantee.kinds & OBJECT != 0 {
             self.allows_object(reader, &guarantee, at);
+            self.allows_dependencies(reader, &guarantee, at);
         }
         if guarantee.kinds & ARRAY != 0 {
             self.allows_array(reader, &guarantee, at);
@@ -114,6 +120,64 @@ impl Check {
         }
     }
 
+    /// `oneOf` rejects a value that matches two alternatives, which `anyOf` accepted.
+    fn allows_one_of(&mut self, reader: Part<'_>, guarantee: &Guarantee<'_>, at: &str) {
+        let Some(all) = reader.schema.get("oneOf") else { return };
+        let mut promised = guarantee.parts.iter().filter_map(|part| part.schema.get("oneOf"));
+        if reader.schema.get("anyOf").is_some() {
+            // Only the alternatives of `anyOf` were compared.
+            if !promised.any(|before| before == all) {
+                self.why.push(format!("{at}/oneOf: it was added or changed"));
+            }
+            return;
+        }
+        let was_any_of = guarantee.parts.iter().any(|part| part.list("anyOf").len() > 1);
+        if !was_any_of || promised.next().is_some() {
+            return;
+        }
+        let mut taken = 0;
+        for alternative in reader.list("oneOf") {
+            let mut own = Guarantee::of(vec![alternative]);
+            own.complete();
+            if taken & own.kinds & guarantee.kinds != 0 {
+                let why = "it was anyOf, and a value may match more than one alternative";
+                return self.why.push(format!("{at}/oneOf: {why}"));
+            }
+            taken |= own.kinds;
+        }
+    }
+
+    /// What a property's presence demands now, it must have demanded before.
+    fn allows_dependencies(&mut self, reader: Part<'_>, guarantee: &Guarantee<'_>, at: &str) {
+        const KEYWORDS: [&str; 3] = ["dependencies", "dependentRequired", "dependentSchemas"];
+        for keyword in KEYWORDS {
+            for name in reader.keys(keyword) {
+                let Some(demand) = reader.get(keyword).and_then(|all| all.get(name)) else {
+                    continue;
+                };
+                let before = guarantee.parts.iter().flat_map(|part| {
+                    KEYWORDS.into_iter().filter_map(move |keyword| part.get(keyword)?.get(name))
+                });
+                let (lists, mut parts): (Vec<_>, Vec<_>) =
+                    before.partition(|part| part.schema.is_array());
+                let is_promised = |other: &Value| {
+                    let required = guarantee.parts.iter().filter_map(|part| part.get("required"));
+                    let all = lists.iter().copied().chain(required);
+                    all.filter_map(|list| list.schema.as_array()).any(|list| list.contains(other))
+                };
+                let at = format!("{at}/{keyword}/{name}");
+                match demand.schema.as_array() {
+                    Some(others) if others.iter().all(is_promised) => {}
+                    Some(_) => self.why.push(format!("{at}: it requires more properties")),
+                    None => {
+                        parts.extend(&guarantee.parts);
+                        self.allows(demand, Guarantee { parts, kinds: OBJECT }, &at);
+                    }
+                }
+            }
+        }
+    }
+
     fn allows_kinds(&mut self, reader: Part<'_>, guarantee: &Guarantee<'_>, at: &str) {
         let missing = guarantee.kinds & !reader.kinds();
         if missing != 0 {
@@ -135,28 +199,37 @@ impl Check {
                 continue;
             };
             let mut promised = guarantee.parts.iter().filter_map(|part| number(part, name));
-            if !promised.any(|promised| sign * promised <= sign * bound) {
+            let other = match name {
+                "maximum" => "exclusiveMaximum",
+                "minimum" => "exclusiveMinimum",
+                "exclusiveMaximum" => "maximum",
+                "exclusiveMinimum" => "minimum",
+                _ => name,
+            };
+            let implies = |other: f64| {
+                sign * other < sign * bound || other == bound && !name.starts_with("exclusive")
+            };
+            if !promised.any(|promised| sign * promised <= sign * bound)
+                && !guarantee.parts.iter().filter_map(|part| number(part, other)).any(implies)
+            {
                 self.why.push(format!("{at}/{name}: it is new or narrower"));
             }
         }
         let step = number(&reader, "multipleOf").filter(|_| guarantee.kinds & NUMBER != 0);
         let mut steps = guarantee.parts.iter().filter_map(|part| number(part, "multipleOf"));
-        if step.is_some_and(|step| !steps.any(|promised| (promised / step).fract() == 0.0)) {
+        if step.is_some_and(|step| !steps.any(|promised| is_multiple(promised, step))) {
             self.why.push(format!("{at}/multipleOf: it was added or changed"));
         }
     }
 
     /// Keywords that the writer must also have, at least as strictly.
     fn allows_others(&mut self, reader: Part<'_>, guarantee: &Guarantee<'_>, at: &str) {
-        const SAME: [(&str, u8); 9] = [
+        const SAME: [(&str, u8); 6] = [
             ("pattern", STRING),
             ("uniqueItems", ARRAY),
             ("if", ANY),
             ("then", ANY),
             ("else", ANY),
-            ("dependencies", OBJECT),
-            ("dependentRequired", OBJECT),
-            ("dependentSchemas", OBJECT),
             ("unevaluatedItems", ARRAY),
         ];
         for (name, kinds) in SAME {
@@ -212,7 +285,18 @@ impl Check {
             self.allows(inner.expect("as listed"), guarantee, &format!("{at}/{pattern}"));
         }
         if let Some(inner) = reader.others() {
-            self.allows(inner, Guarantee::of(others), &format!("{at}/additionalProperties"));
+            let at = format!("{at}/additionalProperties");
+            self.allows(inner, Guarantee::of(others), &at);
+            // What only the writer's patterns cover is now additional, unless a part of the
+            // writer without such patterns restricts it too.
+            let lost = guarantee.parts.iter().filter(|part| part.others().is_some()).map(|part| {
+                let is_lost = |key: &&str| !reader.keys("patternProperties").any(|own| own == *key);
+                let keys = part.keys("patternProperties").filter(is_lost);
+                Vec::from_iter(keys.filter_map(|key| part.get("patternProperties")?.get(key)))
+            });
+            for before in lost.min_by_key(Vec::len).unwrap_or_default() {
+                self.allows(inner, Guarantee::of(vec![before]), &at);
+            }
         }
     }
 
@@ -228,4 +312,10 @@ impl Check {
             self.allows(inner, guarantee, &format!("{at}/items/{n}"));
         }
     }
+}
+
+/// Allows for the error of decimal fractions in binary: 0.3 / 0.1 is not quite 3.
+fn is_multiple(value: f64, step: f64) -> bool {
+    let ratio = value / step;
+    (ratio - ratio.round()).abs() <= 4.0 * f64::EPSILON * ratio
 }

@@ -2,8 +2,10 @@
 
 use super::*;
 
+const STRICT: CheckOptions = CheckOptions { normalize: false, lenient: false };
+
 fn read(text: &str) -> JsonSchema {
-    JsonSchema::read(text, &[]).unwrap_or_else(|why| panic!("{text}: {why}"))
+    JsonSchema::read(text, &[], STRICT).unwrap_or_else(|why| panic!("{text}: {why}"))
 }
 
 /// Whether what was written with the first is read with the second, and the other way round.
@@ -22,7 +24,7 @@ fn what_is_no_schema_is_refused_and_nothing_is_fetched() {
         r#"{"properties":{"a":{"$ref":"http://127.0.0.1:1/a.json"}}}"#,
         "7",
     ] {
-        assert!(JsonSchema::read(wrong, &[]).is_err(), "{wrong}");
+        assert!(JsonSchema::read(wrong, &[], STRICT).is_err(), "{wrong}");
     }
     assert_eq!(read(r#"{ "type" : "string" }"#).text, r#"{"type":"string"}"#);
 }
@@ -78,7 +80,94 @@ fn a_schema_may_contain_itself_and_others() {
     assert_eq!(both(&tree("integer"), &tree("number")), (true, false));
     let other = |text: &str| Referenced { name: "other.json".into(), text: text.into() };
     let user = r#"{"properties":{"o":{"$ref":"other.json"}}}"#;
-    let with = |text: &str| JsonSchema::read(user, &[other(text)]).expect("a schema");
+    let with = |text: &str| JsonSchema::read(user, &[other(text)], STRICT).expect("a schema");
     let (a, b) = (with(r#"{"type":"integer"}"#), with(r#"{"type":"number"}"#));
     assert!(b.reads(&a).is_empty() && !a.reads(&b).is_empty());
+}
+
+#[test]
+fn overlaps_dependencies_and_decimal_steps_are_understood() {
+    let numbers = r#"[{"type":"integer"},{"type":"number"}]"#;
+    let closed = r#""additionalProperties":false"#;
+    for (narrow, wide) in [
+        (&*format!(r#"{{"oneOf":{numbers}}}"#), &*format!(r#"{{"anyOf":{numbers}}}"#)),
+        (
+            &format!(r#"{{{closed},"properties":{{"a1":{{}}}}}}"#),
+            &format!(r#"{{{closed},"patternProperties":{{"^(?!b)a\\d$":{{}}}}}}"#),
+        ),
+        (r#"{"dependencies":{"a":["b"],"c":["d"]}}"#, r#"{"dependencies":{"a":["b"]}}"#),
+        (r#"{"dependencies":{"a":{"required":["b"]}}}"#, r#"{"dependencies":{"a":{}}}"#),
+        (r#"{"multipleOf":0.3}"#, r#"{"multipleOf":0.1}"#),
+        (r#"{"minimum":0,"exclusiveMinimum":true}"#, r#"{"minimum":0}"#),
+    ] {
+        assert_eq!(both(narrow, wide), (true, false), "{narrow} and {wide}");
+    }
+    let disjoint = |keyword| format!(r#"{{"{keyword}":[{{"type":"null"}},{{"type":"string"}}]}}"#);
+    assert_eq!(both(&disjoint("anyOf"), &disjoint("oneOf")), (true, true));
+}
+
+#[test]
+fn refs_resolve_by_id_and_by_the_name_of_a_reference() {
+    let references = [
+        ("x", r#"{"$id":"http://example.com/a/int.json","type":"integer"}"#),
+        (
+            "dir/my int.json",
+            r##"{"$ref":"#/definitions/i","definitions":{"i":{"type":"integer"}}}"##,
+        ),
+    ];
+    let references =
+        references.map(|(name, text)| Referenced { name: name.into(), text: text.into() });
+    for text in [
+        r#"{"$id":"http://example.com/b/root.json","items":{"$ref":"../a/int.json"}}"#,
+        r#"{"$id":"urn:example:root","items":{"$ref":"dir/my int.json"}}"#,
+        r#"{"items":{"$ref":"my int.json#/definitions/i"}}"#,
+        r#"{"$id":"http://example.com/r","items":{"$ref":"in"},
+            "definitions":{"i":{"$id":"in","type":"integer"}}}"#,
+        r##"{"items":{"$ref":"#i"},"$defs":{"i":{"$anchor":"i","type":"integer"}}}"##,
+        r##"{"items":{"$id":"http://example.com/i","allOf":[{"$ref":"#/own/List<é>"}]},
+            "own":{"List<é>":{"$ref":"x"}}}"##,
+        r#"{"$schema":"http://example.com/own","items":{"type":"integer","required":true}}"#,
+        r#"{"$schema":"http://json-schema.org/draft-04/schema#","required":[],"items":{"$ref":"x"}}"#,
+    ] {
+        let schema = JsonSchema::read(text, &references, STRICT);
+        let schema = schema.unwrap_or_else(|why| panic!("{text}: {why}"));
+        assert!(schema.encode(b"[1]").is_ok() && schema.encode(b"[0.5]").is_err(), "{text}");
+        assert_eq!(read(r#"{"items":{"type":"integer"}}"#).reads(&schema), [""; 0], "{text}");
+    }
+}
+
+#[test]
+fn a_stored_schema_needs_only_to_be_json() {
+    let lenient = CheckOptions { lenient: true, ..STRICT };
+    for text in [r#"{"pattern":"("}"#, r##"{"$ref":"#/none"}"##] {
+        assert!(JsonSchema::read(text, &[], STRICT).is_err());
+        let schema = JsonSchema::read(text, &[], lenient).expect("it can be looked up");
+        assert!(schema.encode(b"1").is_err_and(|why| why.contains("schema is invalid")));
+    }
+}
+
+#[test]
+fn records_lose_only_their_whitespace() {
+    let schema = read(r#"{"properties":{"a":{"type":"string"}}}"#);
+    let record = br#"{ "z" : [1.10, 1E2, 123456789012345678901234567890],
+        "a": "\\", "b": " \" \u00e9 " }"#;
+    let compact = br#"{"z":[1.10,1E2,123456789012345678901234567890],"a":"\\","b":" \" \u00e9 "}"#;
+    assert_eq!(schema.encode(record).as_deref(), Ok(&compact[..]));
+    assert_eq!(JsonSchema::decode(record).as_deref(), Ok(&compact[..]));
+    assert!(schema.encode(br#"{"a":1}"#).is_err_and(|why| why.starts_with("#/a: ")));
+    assert!(JsonSchema::decode(b"1,2").is_err() && JsonSchema::decode(b"\"\xff\"").is_err());
+}
+
+#[test]
+fn patterns_may_use_the_syntax_of_java() {
+    for (pattern, good, bad) in [
+        (r"^[\w-.]+$", "a-.", "a b"),
+        (r"^\Qa.(\E$", "a.(", "ab("),
+        ("(?i)^a$", "A", "b"),
+        (r"^\d$", "1", "١"),
+    ] {
+        let schema = read(&serde_json::json!({ "pattern": pattern }).to_string());
+        let matches = |text| schema.encode(format!("\"{text}\"").as_bytes()).is_ok();
+        assert!(matches(good) && !matches(bad), "{pattern}");
+    }
 }

@@ -1,45 +1,64 @@
 //! Prints a compiled .proto file, because Python clients submit descriptors and other clients
-//! expect text. Equal output means equivalent files.
+//! expect text.
 
-use protox::prost_reflect::{
+use super::options::{self, Undeclared, quoted};
+use prost_reflect::{
     Cardinality, DynamicMessage, EnumDescriptor, ExtensionDescriptor, FieldDescriptor,
-    FileDescriptor, Kind, MapKey, MessageDescriptor, ServiceDescriptor, Syntax, Value,
+    FileDescriptor, Kind, MessageDescriptor, ServiceDescriptor, Syntax, Value,
 };
 use std::fmt::Write;
 
+/// The largest field number.
+const NUMBER_MAX: i32 = 0x1FFF_FFFF;
+
+/// What a file is printed for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Form {
+    /// Equal output means equivalent files. A descriptor must match the text that any release
+    /// stored for it, so this omits what early releases dropped: the positions of map entries,
+    /// the defaults and groups of extensions, and extensions within the values of options.
+    Identity,
+    /// The text to store for a descriptor.
+    Stored,
+    /// Everything whose order has no meaning is sorted.
+    Normalized,
+}
+
 /// The text of a file.
-pub fn print(file: &FileDescriptor) -> String {
+pub fn print(file: &FileDescriptor, undeclared: &Undeclared, form: Form) -> String {
     let syntax = if file.syntax() == Syntax::Proto3 { "proto3" } else { "proto2" };
-    let mut page = Page { text: String::new(), depth: 0 };
+    let mut page = Page { text: String::new(), depth: 0, undeclared, form };
     page.line(&format!("syntax = \"{syntax}\";"));
     if !file.package_name().is_empty() {
         page.line(&format!("package {};", file.package_name()));
     }
     let proto = file.file_descriptor_proto();
-    for (import, n) in proto.dependency.iter().zip(0..) {
-        let is_public = proto.public_dependency.contains(&n);
+    let imports = proto.dependency.iter().zip(0..);
+    let imports = imports.map(|(name, n)| (proto.public_dependency.contains(&n), name));
+    for (is_public, name) in page.sorted(imports, |import| *import) {
         let how = if is_public { "public " } else { "" };
-        page.line(&format!("import {how}{};", quoted(import.as_bytes())));
+        page.line(&format!("import {how}{};", quoted(name.as_bytes())));
     }
-    page.options(&file.options());
+    page.options(&[], &file.options());
     file.enums().for_each(|one| page.enumeration(&one));
-    file.messages().for_each(|one| page.message(&one));
-    file.extensions().for_each(|one| page.extension(&one));
+    page.declarations(file.messages(), file.extensions());
     file.services().for_each(|one| page.service(&one));
     page.text
 }
 
-struct Page {
+struct Page<'a> {
     text: String,
     depth: usize,
+    undeclared: &'a Undeclared,
+    form: Form,
 }
 
-impl Page {
+impl Page<'_> {
     fn line(&mut self, text: &str) {
         writeln!(self.text, "{:1$}{text}", "", 2 * self.depth).expect("a string takes everything");
     }
 
-    fn block(&mut self, head: &str, fill: impl FnOnce(&mut Page)) {
+    fn block(&mut self, head: &str, fill: impl FnOnce(&mut Self)) {
         self.line(&format!("{head} {{"));
         self.depth += 1;
         fill(self);
@@ -47,10 +66,44 @@ impl Page {
         self.line("}");
     }
 
+    /// Sorts only for the normalized form.
+    fn sorted<T, K: Ord>(&self, all: impl Iterator<Item = T>, key: impl Fn(&T) -> K) -> Vec<T> {
+        let mut all: Vec<T> = all.collect();
+        if self.form == Form::Normalized {
+            all.sort_by_key(key);
+        }
+        all
+    }
+
+    /// The options of the element at `path`, each as `NAME = VALUE`.
+    fn set(&self, path: &[i32], declared: &DynamicMessage) -> Vec<String> {
+        let undeclared = self.undeclared.get(path).into_iter().flatten().cloned();
+        let all =
+            options::print(declared, self.form != Form::Identity).into_iter().chain(undeclared);
+        let all = self.sorted(all, |(name, _)| name.clone());
+        all.into_iter().map(|(name, value)| format!("{name} = {value}")).collect()
+    }
+
     /// Each on a line of its own.
-    fn options(&mut self, options: &DynamicMessage) {
-        for option in set(options) {
+    fn options(&mut self, path: &[i32], declared: &DynamicMessage) {
+        for option in self.set(path, declared) {
             self.line(&format!("option {option};"));
+        }
+    }
+
+    fn ranges(&mut self, keyword: &str, all: impl Iterator<Item = (i32, i32)>, max: i32) {
+        for (first, last) in self.sorted(all, |range| *range) {
+            self.line(&match last {
+                _ if first == last => format!("{keyword} {first};"),
+                _ if last >= max => format!("{keyword} {first} to max;"),
+                _ => format!("{keyword} {first} to {last};"),
+            });
+        }
+    }
+
+    fn reserved_names<'n>(&mut self, all: impl Iterator<Item = &'n str>) {
+        for name in self.sorted(all, |name| *name) {
+            self.line(&format!("reserved {};", quoted(name.as_bytes())));
         }
     }
 
@@ -60,25 +113,25 @@ impl Page {
 
     fn members(&mut self, message: &MessageDescriptor) {
         let proto = message.descriptor_proto();
-        self.options(&message.options());
-        for range in &proto.reserved_range {
-            self.line(&format!("reserved {};", shown(range.start(), range.end() - 1)));
+        if message.is_map_entry() {
+            self.line("option map_entry = true;");
         }
-        for name in &proto.reserved_name {
-            self.line(&format!("reserved {};", quoted(name.as_bytes())));
-        }
-        for range in &proto.extension_range {
-            self.line(&format!("extensions {};", shown(range.start(), range.end() - 1)));
-        }
+        self.options(message.path(), &message.options());
+        let reserved = proto.reserved_range.iter().map(|one| (one.start(), one.end() - 1));
+        self.ranges("reserved", reserved, NUMBER_MAX);
+        self.reserved_names(message.reserved_names());
+        let extensible = proto.extension_range.iter().map(|one| (one.start(), one.end() - 1));
+        self.ranges("extensions", extensible, NUMBER_MAX);
         let of_choice = |field: &FieldDescriptor| {
             field.containing_oneof().filter(|choice| !choice.is_synthetic())
         };
         let mut fields: Vec<FieldDescriptor> = message.fields().collect();
         fields.sort_by_key(FieldDescriptor::number);
         fields.iter().filter(|f| of_choice(f).is_none()).for_each(|field| self.field(field));
-        for choice in message.oneofs().filter(|choice| !choice.is_synthetic()) {
+        let choices = message.oneofs().filter(|choice| !choice.is_synthetic());
+        for choice in self.sorted(choices, |choice| choice.fields().map(|one| one.number()).min()) {
             self.block(&format!("oneof {}", choice.name()), |page| {
-                page.options(&choice.options());
+                page.options(choice.path(), &choice.options());
                 let fields =
                     fields.iter().filter(|field| of_choice(field).as_ref() == Some(&choice));
                 fields.for_each(|field| page.field(field));
@@ -87,18 +140,26 @@ impl Page {
         let groups: Vec<Kind> =
             fields.iter().filter(|field| field.is_group()).map(FieldDescriptor::kind).collect();
         message.child_enums().for_each(|one| self.enumeration(&one));
+        let has_entries = self.declares_entries(message);
         let is_own = |one: &MessageDescriptor| {
-            !one.is_map_entry() && !groups.iter().any(|group| group.as_message() == Some(one))
+            (has_entries || !one.is_map_entry())
+                && !groups.iter().any(|group| group.as_message() == Some(one))
         };
-        message.child_messages().filter(is_own).for_each(|one| self.message(&one));
-        message.child_extensions().for_each(|one| self.extension(&one));
+        self.declarations(message.child_messages().filter(is_own), message.child_extensions());
+    }
+
+    /// Whether map entries are printed as messages, as Confluent prints them. Records name nested
+    /// messages by their index, and the producer of a descriptor counts the entries.
+    fn declares_entries(&self, message: &MessageDescriptor) -> bool {
+        self.form == Form::Stored && message.child_messages().any(|one| !one.is_map_entry())
     }
 
     fn field(&mut self, field: &FieldDescriptor) {
         let is_free = field.parent_file().syntax() == Syntax::Proto3;
+        let is_map = field.is_map() && !self.declares_entries(field.parent_message());
         let choice = field.containing_oneof();
         let label = match field.cardinality() {
-            _ if field.is_map() => "",
+            _ if is_map => "",
             Cardinality::Repeated => "repeated ",
             Cardinality::Required => "required ",
             Cardinality::Optional
@@ -109,15 +170,14 @@ impl Page {
             Cardinality::Optional if is_free || choice.is_some() => "",
             Cardinality::Optional => "optional ",
         };
-        let proto = field.field_descriptor_proto();
         let mut options = Vec::new();
-        if proto.default_value.is_some() {
-            options.push(format!("default = {}", default(&field.kind(), proto.default_value())));
+        if let Some(text) = &field.field_descriptor_proto().default_value {
+            options.push(default(text, &Value::default_value_for_field(field)));
         }
         if !field.json_name().is_empty() && field.json_name() != json_name(field.name()) {
             options.push(format!("json_name = {}", quoted(field.json_name().as_bytes())));
         }
-        options.extend(set(&field.options()));
+        options.extend(self.set(field.path(), &field.options()));
         let (name, number) = (field.name(), field.number());
         let options = in_brackets(&options);
         match field.kind() {
@@ -125,7 +185,7 @@ impl Page {
                 let head = format!("{label}group {} = {number}{options}", group.name());
                 self.block(&head, |page| page.members(&group));
             }
-            Kind::Message(entry) if field.is_map() => {
+            Kind::Message(entry) if is_map => {
                 let key = kind(&entry.map_entry_key_field().kind());
                 let value = kind(&entry.map_entry_value_field().kind());
                 self.line(&format!("map<{key}, {value}> {name} = {number}{options};"));
@@ -134,30 +194,65 @@ impl Page {
         }
     }
 
+    /// The messages of a scope, then its extensions. An extension that is a group declares a
+    /// message, so it is printed in that message's place.
+    fn declarations(
+        &mut self,
+        messages: impl Iterator<Item = MessageDescriptor>,
+        extensions: impl Iterator<Item = ExtensionDescriptor>,
+    ) {
+        let of = |field: &ExtensionDescriptor| field.containing_message().full_name().to_owned();
+        let extend = |page: &mut Self, field: ExtensionDescriptor| {
+            page.block(&format!("extend .{}", of(&field)), |page| page.extension(&field));
+        };
+        let mut extensions = Vec::from_iter(extensions);
+        let has_groups = self.form != Form::Identity && extensions.iter().any(|one| one.is_group());
+        for message in messages {
+            let declares = |field: &ExtensionDescriptor| {
+                field.is_group() && field.kind().as_message() == Some(&message)
+            };
+            match has_groups.then(|| extensions.iter().position(declares)).flatten() {
+                Some(n) => extensions.drain(..=n).for_each(|field| extend(self, field)),
+                None => self.message(&message),
+            }
+        }
+        for field in self.sorted(extensions.into_iter(), |field| (of(field), field.number())) {
+            extend(self, field);
+        }
+    }
+
     fn extension(&mut self, field: &ExtensionDescriptor) {
         let repeated = field.cardinality() == Cardinality::Repeated;
         let label = if repeated { "repeated" } else { "optional" };
-        let of = field.containing_message();
-        self.block(&format!("extend .{}", of.full_name()), |page| {
-            let options = in_brackets(&set(&field.options()));
-            let (kind, name, number) = (kind(&field.kind()), field.name(), field.number());
-            page.line(&format!("{label} {kind} {name} = {number}{options};"));
-        });
+        let is_exact = self.form != Form::Identity;
+        let mut options = Vec::new();
+        if let Some(text) =
+            field.field_descriptor_proto().default_value.as_ref().filter(|_| is_exact)
+        {
+            options.push(default(text, &Value::default_value_for_extension(field)));
+        }
+        options.extend(self.set(field.path(), &field.options()));
+        let (name, number, options) = (field.name(), field.number(), in_brackets(&options));
+        match field.kind() {
+            Kind::Message(group) if field.is_group() && is_exact => {
+                let head = format!("{label} group {} = {number}{options}", group.name());
+                self.block(&head, |page| page.members(&group));
+            }
+            other => self.line(&format!("{label} {} {name} = {number}{options};", kind(&other))),
+        }
     }
 
     fn enumeration(&mut self, one: &EnumDescriptor) {
         self.block(&format!("enum {}", one.name()), |page| {
-            page.options(&one.options());
-            for range in one.reserved_ranges() {
-                page.line(&format!("reserved {};", shown(*range.start(), *range.end())));
-            }
-            for name in one.reserved_names() {
-                page.line(&format!("reserved {};", quoted(name.as_bytes())));
-            }
-            for value in &one.enum_descriptor_proto().value {
+            page.options(one.path(), &one.options());
+            page.ranges("reserved", one.reserved_ranges().map(|all| all.into_inner()), i32::MAX);
+            page.reserved_names(one.reserved_names());
+            // The first value is the default, so it stays first.
+            let values = one.enum_descriptor_proto().value.iter().enumerate();
+            for (_, value) in page.sorted(values, |(n, value)| (*n > 0, value.number())) {
                 let known = one.get_value_by_name(value.name());
-                let options = known.map(|known| set(&known.options())).unwrap_or_default();
-                let options = in_brackets(&options);
+                let options = known.map(|known| page.set(known.path(), &known.options()));
+                let options = in_brackets(&options.unwrap_or_default());
                 page.line(&format!("{} = {}{options};", value.name(), value.number()));
             }
         });
@@ -165,7 +260,7 @@ impl Page {
 
     fn service(&mut self, service: &ServiceDescriptor) {
         self.block(&format!("service {}", service.name()), |page| {
-            page.options(&service.options());
+            page.options(service.path(), &service.options());
             for method in service.methods() {
                 let stream = |is_stream: bool| if is_stream { "stream " } else { "" };
                 let head = format!(
@@ -177,9 +272,9 @@ impl Page {
                     method.output().full_name()
                 );
                 let options = method.options();
-                match set(&options).is_empty() {
+                match page.set(method.path(), &options).is_empty() {
                     true => page.line(&format!("{head};")),
-                    false => page.block(&head, |page| page.options(&options)),
+                    false => page.block(&head, |page| page.options(method.path(), &options)),
                 }
             }
         });
@@ -193,63 +288,16 @@ fn in_brackets(options: &[String]) -> String {
     }
 }
 
-fn shown(first: i32, last: i32) -> String {
-    match last {
-        _ if first == last => first.to_string(),
-        // The largest number that a field or a value can have.
-        0x1FFF_FFFF | i32::MAX => format!("{first} to max"),
-        _ => format!("{first} to {last}"),
-    }
-}
-
-/// The options that are set, custom ones included.
-fn set(options: &DynamicMessage) -> Vec<String> {
-    let local = options.fields().filter(|(field, _)| !["map_entry"].contains(&field.name()));
-    let local =
-        local.map(|(field, set)| format!("{} = {}", field.name(), value(&field.kind(), set)));
-    let of_users = options.extensions();
-    let of_users = of_users
-        .map(|(field, set)| format!("(.{}) = {}", field.full_name(), value(&field.kind(), set)));
-    local.chain(of_users).collect()
-}
-
-fn value(of: &Kind, set: &Value) -> String {
-    match set {
-        Value::Bool(value) => value.to_string(),
-        Value::I32(value) => value.to_string(),
-        Value::I64(value) => value.to_string(),
-        Value::U32(value) => value.to_string(),
-        Value::U64(value) => value.to_string(),
-        Value::F32(value) => value.to_string(),
-        Value::F64(value) => value.to_string(),
+/// A default. Compilers spell floats and bytes differently in `text`.
+fn default(text: &str, value: &Value) -> String {
+    let text = match value {
         Value::String(value) => quoted(value.as_bytes()),
         Value::Bytes(value) => quoted(value),
-        Value::EnumNumber(number) => {
-            let named = of.as_enum().and_then(|of| of.get_value(*number));
-            named.map_or_else(|| number.to_string(), |named| named.name().to_owned())
-        }
-        Value::Message(message) => {
-            let local = message
-                .fields()
-                .map(|(field, set)| format!("{}: {}", field.name(), value(&field.kind(), set)));
-            format!("{{ {} }}", local.collect::<Vec<_>>().join(", "))
-        }
-        Value::List(all) => {
-            let all: Vec<String> = all.iter().map(|one| value(of, one)).collect();
-            format!("[{}]", all.join(", "))
-        }
-        Value::Map(all) => {
-            let entry = |(key, set): (&MapKey, &Value)| {
-                let kinds = of.as_message().expect("a map is made of entries");
-                let key = value(&kinds.map_entry_key_field().kind(), &Value::from(key.clone()));
-                let set = value(&kinds.map_entry_value_field().kind(), set);
-                format!("{{ key: {key}, value: {set} }}")
-            };
-            let mut all: Vec<String> = all.iter().map(entry).collect();
-            all.sort_unstable();
-            format!("[{}]", all.join(", "))
-        }
-    }
+        Value::F32(value) => options::float(*value),
+        Value::F64(value) => options::float(*value),
+        _ => text.to_owned(),
+    };
+    format!("default = {text}")
 }
 
 /// A type's name. User types are fully qualified with a leading dot.
@@ -273,38 +321,6 @@ fn kind(kind: &Kind) -> String {
         Kind::String => "string".into(),
         Kind::Bytes => "bytes".into(),
     }
-}
-
-/// A default as it is written; those of bytes have their escapes already.
-fn default(kind: &Kind, value: &str) -> String {
-    match kind {
-        Kind::String => quoted(value.as_bytes()),
-        Kind::Bytes => format!("\"{value}\""),
-        _ => value.to_owned(),
-    }
-}
-
-fn quoted(bytes: &[u8]) -> String {
-    let mut text = String::from("\"");
-    match std::str::from_utf8(bytes) {
-        Ok(plain) => {
-            for c in plain.chars() {
-                match c {
-                    '"' | '\\' => text.extend(['\\', c]),
-                    '\n' => text.push_str("\\n"),
-                    c if c.is_control() => text.extend(escaped(c.to_string().as_bytes())),
-                    c => text.push(c),
-                }
-            }
-        }
-        Err(_) => text.extend(escaped(bytes)),
-    }
-    text + "\""
-}
-
-fn escaped(bytes: &[u8]) -> impl Iterator<Item = char> {
-    let octal = |byte: &u8| format!("\\{byte:03o}");
-    bytes.iter().map(octal).collect::<String>().chars().collect::<Vec<_>>().into_iter()
 }
 
 /// What `protoc` calls a field in JSON.

@@ -1,5 +1,8 @@
 //! What a worker does with a job. This is the only caller of the schema parsers.
 
+#[cfg(test)]
+mod tests;
+
 use super::protocol::{
     Digest, Direction, Job, OUTPUT_BYTES_MAX, REASONS_MAX, Reply, TEXT_BYTES_MAX,
 };
@@ -10,16 +13,21 @@ use crate::registry::json_schema::JsonSchema;
 use crate::registry::protobuf::Protobuf;
 use crate::registry::record_name::record_name;
 use crate::registry::resolved::Source;
+use crate::registry::session::CheckOptions;
+use serde_json::Value;
 use sha2::{Digest as _, Sha256};
-use std::collections::BTreeMap;
+use std::collections::VecDeque;
 
-/// Avro schemas that are kept for further conversions.
-const LOADED_MAX: usize = 100;
+/// Compiled schemas that are kept for further conversions.
+const LOADED_MAX: usize = 200;
+/// For schemas that were checked before, or came from another registry.
+const STORED: CheckOptions = CheckOptions { normalize: false, lenient: true };
 
 /// The state that a worker keeps between jobs.
 #[derive(Default)]
 pub struct Jobs {
-    loaded: BTreeMap<Digest, Avro>,
+    /// The most recently used one is first.
+    loaded: VecDeque<(Digest, Parsed)>,
 }
 
 impl Jobs {
@@ -35,62 +43,100 @@ impl Jobs {
     /// The error says why a schema is invalid.
     fn attempt(&mut self, job: Job<'_>, payload: &[u8]) -> Result<(Reply, Vec<u8>), String> {
         Ok(match job {
-            Job::Parse(source, _) => {
-                let parsed = Parsed::read(&source)?;
-                (Reply::Parsed { identity: parsed.identity() }, parsed.text().into())
+            Job::Parse(source, options) => {
+                let (identity, text) = printed(source.into_owned(), options)?;
+                (Reply::Parsed { identity }, text.into())
             }
             Job::Identify(source) => {
-                (Reply::Parsed { identity: Parsed::read(&source)?.identity() }, Vec::new())
-            }
-            Job::Compile(source) => {
-                (Reply::Done, Protobuf::read(&source.text, &source.references)?.compiled().into())
+                (Reply::Parsed { identity: Parsed::read(&source, STORED)?.identity() }, Vec::new())
             }
             Job::Name(format, text) => (Reply::Done, record_name(format, &text)?.into()),
+            Job::Compile(source) => (
+                Reply::Done,
+                Protobuf::read(&source.text, &source.references, STORED)?.compiled().into(),
+            ),
             Job::Compare { new, old, backward, forward } => {
-                let (new, old) = (Parsed::read(&new)?, Parsed::read(&old)?);
+                let (new, old) = (Parsed::read(&new, STORED)?, Parsed::read(&old, STORED)?);
                 let backward = if backward { new.reads(&old) } else { Vec::new() };
                 let forward = if forward { old.reads(&new) } else { Vec::new() };
                 (Reply::Compared { backward, forward }, Vec::new())
             }
             Job::Convert { direction, key, source } => {
-                if let Some(source) = source {
-                    if self.loaded.len() >= LOADED_MAX {
-                        self.loaded.clear();
-                    }
-                    self.loaded.insert(key, Avro::read(&source.text, &source.references)?);
-                }
-                match self.loaded.get(&key).map(|schema| convert(schema, direction, payload)) {
-                    None => (Reply::NotLoaded, Vec::new()),
-                    Some(Ok(output)) => (Reply::Done, output),
-                    Some(Err(why)) => (Reply::Mismatch(shorten(why, TEXT_BYTES_MAX)), Vec::new()),
+                let known = self.loaded.iter().position(|(known, _)| *known == key);
+                let schema = match (known.and_then(|n| self.loaded.remove(n)), source) {
+                    (Some((_, schema)), _) => schema,
+                    (None, Some(source)) => Parsed::read(&source, STORED)?,
+                    (None, None) => return Ok((Reply::NotLoaded, Vec::new())),
+                };
+                let converted = schema.convert(direction, payload);
+                self.loaded.push_front((key, schema));
+                self.loaded.truncate(LOADED_MAX);
+                match converted {
+                    Ok(output) => (Reply::Done, output),
+                    Err(why) => (Reply::Mismatch(shorten(why, TEXT_BYTES_MAX)), Vec::new()),
                 }
             }
         })
     }
 }
 
-fn convert(schema: &Avro, direction: Direction, input: &[u8]) -> Result<Vec<u8>, String> {
-    match direction {
-        Direction::Encode => {
-            let value = serde_json::from_slice(input).map_err(|error| error.to_string())?;
-            schema.encode(&value)
-        }
-        Direction::Decode => Ok(schema.decode(input)?.to_string().into()),
+/// The identity of a valid schema and the text to store, which is known to parse to it again.
+fn printed(source: Source, options: CheckOptions) -> Result<(Digest, String), String> {
+    let read = |source: &Source, options| {
+        Parsed::read(source, options).map(|parsed| (parsed.identity(), parsed.text().to_owned()))
+    };
+    let (identity, text) = read(&source, options)?;
+    if text == source.text || text.len() > OUTPUT_BYTES_MAX {
+        return Ok((identity, text));
     }
+    let refuse = |why: &str| format!("the registry could not read its own form of it: {why}");
+    let source = Source { text, ..source };
+    let again = read(&source, CheckOptions { lenient: true, ..options }).map_err(|e| refuse(&e))?;
+    // Normalizing may change the identity, but only once.
+    match again.1 == source.text && (options.normalize || again.0 == identity) {
+        true => Ok(again),
+        false => Err(refuse("the meaning would change")),
+    }
+}
+
+/// Hashes a schema with its floats rounded to 15 digits. Early releases stored some floats with
+/// another last digit, and their clients must still find those schemas.
+fn digest(schema: &Value) -> Digest {
+    fn round(value: &mut Value) {
+        match value {
+            Value::Number(number) if number.is_f64() => {
+                let digits = format!("{:.14e}", number.as_f64().unwrap_or_default());
+                // The largest floats round up to infinity.
+                let rounded = digits.parse().map(|wide: f64| wide.clamp(f64::MIN, f64::MAX));
+                *value = rounded.unwrap_or_default().into();
+            }
+            Value::Array(all) => all.iter_mut().for_each(round),
+            Value::Object(all) => all.values_mut().for_each(round),
+            _ => {}
+        }
+    }
+    let mut schema = schema.clone();
+    round(&mut schema);
+    Sha256::digest(schema.to_string()).into()
 }
 
 enum Parsed {
     Avro(Avro),
-    Json(JsonSchema),
+    Json(Box<JsonSchema>),
     Protobuf(Protobuf),
 }
 
 impl Parsed {
-    fn read(Source { format, text, references }: &Source) -> Result<Parsed, String> {
+    fn read(
+        Source { format, text, references }: &Source,
+        options: CheckOptions,
+    ) -> Result<Parsed, String> {
         match format {
-            Format::Avro => Avro::read(text, references).map(Parsed::Avro),
-            Format::Json => JsonSchema::read(text, references).map(Parsed::Json),
-            Format::Protobuf => Protobuf::read(text, references).map(Parsed::Protobuf),
+            Format::Avro => Avro::read(text, references, options).map(Parsed::Avro),
+            Format::Json => {
+                JsonSchema::read(text, references, options).map(Box::new).map(Parsed::Json)
+            }
+            Format::Protobuf => Protobuf::read(text, references, options).map(Parsed::Protobuf),
         }
     }
 
@@ -106,7 +152,19 @@ impl Parsed {
     fn identity(&self) -> Digest {
         match self {
             Parsed::Protobuf(schema) => Sha256::digest(&schema.identity).into(),
-            _ => Sha256::digest(self.text()).into(),
+            Parsed::Avro(schema) => digest(&schema.identity),
+            Parsed::Json(schema) => digest(&schema.identity),
+        }
+    }
+
+    fn convert(&self, direction: Direction, input: &[u8]) -> Result<Vec<u8>, String> {
+        match (self, direction) {
+            (Parsed::Avro(schema), Direction::Encode) => schema.encode(input),
+            (Parsed::Avro(schema), Direction::Decode) => schema.decode(input),
+            (Parsed::Json(schema), Direction::Encode) => schema.encode(input),
+            (Parsed::Json(_), Direction::Decode) => JsonSchema::decode(input),
+            (Parsed::Protobuf(schema), Direction::Encode) => schema.encode(input),
+            (Parsed::Protobuf(schema), Direction::Decode) => schema.decode(input),
         }
     }
 

@@ -20,8 +20,10 @@ pub mod protocol;
 
 use std::time::Duration;
 
-/// Workers that run at once.
-pub const WORKERS_MAX: usize = 2;
+/// Workers in one pool.
+const POOL_WORKERS: usize = 2;
+/// Workers that run at once: one pool does quick conversions, and another everything else.
+pub const WORKERS_MAX: usize = 2 * POOL_WORKERS;
 /// Address space that a worker may add after its start.
 pub const MEMORY_BYTES_MAX: u64 = 512 << 20;
 /// Stack of a worker, as part of that memory.

@@ -2,7 +2,7 @@
 
 use super::process::Worker;
 use super::protocol::Reply;
-use super::{Failure, WORKERS_MAX};
+use super::{Failure, POOL_WORKERS};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, Once, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -11,7 +11,7 @@ pub const WAIT_MAX: Duration = Duration::from_secs(30);
 /// A worker that has been idle for this long is ended, which returns its memory.
 const IDLE_MAX: Duration = Duration::from_secs(60);
 
-/// The workers of one registry.
+/// Workers for one kind of job.
 pub struct Pool {
     workers: Arc<Mutex<Workers>>,
     freed: Condvar,
@@ -40,7 +40,7 @@ impl Pool {
     /// Waits for a turn.
     pub fn lease(&self) -> Result<Lease<'_>, Failure> {
         self.reaper.call_once(|| self.start_reaper());
-        let is_full = |workers: &mut Workers| workers.leased >= WORKERS_MAX;
+        let is_full = |workers: &mut Workers| workers.leased >= POOL_WORKERS;
         let waited = self.freed.wait_timeout_while(lock(&self.workers), WAIT_MAX, is_full);
         let (mut workers, _) = waited.unwrap_or_else(PoisonError::into_inner);
         if is_full(&mut workers) {

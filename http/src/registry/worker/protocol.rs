@@ -31,7 +31,7 @@ pub enum Job<'a> {
     Name(crate::registry::Format, Cow<'a, str>),
     /// Replies `Compared`.
     Compare { new: Cow<'a, Source>, old: Cow<'a, Source>, backward: bool, forward: bool },
-    /// Converts the payload with an Avro schema and replies `Done`. The source is sent only
+    /// Converts the payload with a schema and replies `Done`. The source is sent only
     /// after a `NotLoaded`.
     Convert { direction: Direction, key: Digest, source: Option<Cow<'a, Source>> },
 }
@@ -39,9 +39,9 @@ pub enum Job<'a> {
 /// Which way a value is converted.
 #[derive(Clone, Copy, Deserialize, Serialize)]
 pub enum Direction {
-    /// From JSON to Avro.
+    /// From JSON to the bytes of a record.
     Encode,
-    /// From Avro to JSON.
+    /// From the bytes of a record to JSON.
     Decode,
 }
 
