@@ -60,12 +60,6 @@ impl Embedded {
         }
     }
 
-    /// The format in a header such as `application/vnd.kafka.json.v2+json`.
-    pub fn of(header: &str) -> Option<Embedded> {
-        let name = header.split("vnd.kafka.").nth(1)?.split('.').next()?;
-        Embedded::named(name)
-    }
-
     /// The type of its schemas, if it has any.
     pub fn schema_type(self) -> Option<Format> {
         match self {
