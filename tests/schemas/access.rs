@@ -62,7 +62,10 @@ fn acls_of_topics_apply_to_subjects() {
     }
     assert_eq!(ask("admin", "DELETE /subjects/kept", none).0, 200);
 
-    let uses = |subject| json!({ "schema": "\"int\"", "references": [{ "name": "n", "subject": subject, "version": 1 }] });
+    let uses = |subject| {
+        let reference = json!({ "name": "n", "subject": subject, "version": 1 });
+        json!({ "schema": int["schema"], "references": [reference] })
+    };
     let (level, broken) = (&json!({ "compatibility": "NONE" }), &json!({ "schema": "{" }));
     for (line, body, status) in [
         ("GET /subjects/read/versions/1", none, 200),

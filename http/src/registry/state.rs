@@ -268,6 +268,15 @@ mod tests {
     }
 
     #[test]
+    fn ids_of_lost_records_are_not_assigned_again() {
+        let mut state = State::after_losing(8);
+        state.apply(schema("a", 1, 3));
+        assert_eq!([state.id_max(""), state.id_max(":.x:")], [8, 8]);
+        state.apply(schema("a", 2, 9));
+        assert_eq!(state.id_max(""), 9);
+    }
+
+    #[test]
     fn a_subject_stored_with_the_default_prefix_keeps_its_name() {
         let mut state = State::default();
         state.apply(schema(":.:a", 1, 1));

@@ -87,21 +87,19 @@ impl Store {
     /// Writes the records that `decide` derives from the committed state, and returns its result.
     /// It may be called several times. Blocks.
     pub fn change<T>(&self, decide: impl Fn(&State) -> Change<T>) -> Result<T, ApiError> {
-        let deadline = Instant::now() + RETRY_TIMEOUT;
-        let current = || self.progress.block(Patience::Until(deadline)).current();
+        let current = |deadline| self.progress.block(Patience::Until(deadline)).current();
         // Schema work is cached, so this keeps it out of the transaction.
-        let (records, done) = decide(&*current()?)?;
+        let (records, done) = decide(&*current(Instant::now() + RETRY_TIMEOUT)?)?;
         if records.is_empty() {
             return Ok(done);
         }
         let _writing = self.write_lock.lock().unwrap_or_else(PoisonError::into_inner);
         let deadline = Instant::now() + RETRY_TIMEOUT;
-        let current = || self.progress.block(Patience::Until(deadline)).current();
         let (mut in_doubt, mut pause) = (None, Duration::ZERO);
         loop {
             let attempt = Instant::now();
             let transaction = self.begin(deadline)?;
-            let state = current()?;
+            let state = current(deadline)?;
             if let Some(done) = in_doubt.take()
                 && self.progress.is_committed()
             {

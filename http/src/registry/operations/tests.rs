@@ -194,7 +194,10 @@ proptest! {
     })]
 
     #[test]
-    fn what_is_accepted_is_given_back(steps in prop::collection::vec(steps(), 1..60), cut in 0..30_usize) {
+    fn what_is_accepted_is_given_back(
+        steps in prop::collection::vec(steps(), 1..60),
+        cut in 0..30_usize,
+    ) {
         let (mut log, mut assigned) = (Log::default(), Assigned::new());
         for step in steps {
             // A change may be refused; the properties hold either way.

@@ -21,7 +21,7 @@ const IDLE: Duration = Duration::from_millis(500);
 const BACKOFF_MIN: Duration = Duration::from_millis(50);
 const BACKOFF_MAX: Duration = Duration::from_secs(10);
 /// After this, a silent leader is looked up again.
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
 /// After a longer outage the topic is read anew, since compaction may have removed tombstones.
 const GAP_MAX: Duration = Duration::from_secs(60);
 /// The fetch size.

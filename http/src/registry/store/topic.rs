@@ -19,7 +19,7 @@ const REPLICAS: i16 = 3;
 const POLICY: &str = "cleanup.policy";
 const COMPACT: &str = "compact";
 /// The timeout of requests that the reader sends.
-const TIMEOUT_MS: i32 = 3000;
+const TIMEOUT_MS: i32 = 2000;
 
 /// The topic, if this node knows it.
 pub fn find(cluster: &mut Cluster) -> Result<Option<Topic>> {
@@ -114,11 +114,7 @@ pub fn adopt(cluster: &mut Cluster) -> Result<()> {
     let replicas = REPLICAS.to_string();
     let set =
         admin::alter_configs(cluster, TOPIC, [(WANTED_REPLICAS, Some(&*replicas))].into_iter());
-    match set {
-        // The cluster's feature level lacks the key.
-        Err(error) if error_code(&error) == Some(ErrorCode::INVALID_CONFIG) => Ok(()),
-        set => set.with_context(|| format!("{TOPIC} will not get more replicas as nodes join")),
-    }
+    set.with_context(|| format!("{TOPIC} will not get more replicas as nodes join"))
 }
 
 fn stop_retention(cluster: &mut Cluster) -> Result<()> {
