@@ -1,4 +1,4 @@
-//! The record browser of the status page.
+//! `/messages`: the records of one partition, from an offset on.
 
 use anyhow::{Context, Result};
 use serde::Deserialize;

@@ -1,4 +1,4 @@
-//! The JSON behind the status page: topics with their partitions, and groups with their lag.
+//! `/state`: this node's topics with their partitions, and its groups with their lag.
 
 use serde_json::{Map, Value, json};
 use sordini_broker::readiness::Status;

@@ -1,0 +1,51 @@
+//! The cluster's ACLs.
+
+use super::listing::ListQuery;
+use super::survey::{Survey, refusal};
+use crate::caller::{Kind, Operation};
+use crate::error::ApiError;
+use serde_json::{Value, json};
+use sordini_client::{ErrorCode, check_code};
+use sordini_wire::message::describe_acls::DescribeAclsRequest;
+
+/// Kafka's numbers for a filter that matches everything, a prefixed pattern and a permission.
+const ANY: i8 = 1;
+const PREFIXED: i8 = 4;
+const ALLOW: i8 = 3;
+
+/// A page of the ACLs whose principal or resource passes the filter.
+pub fn list(survey: &Survey, query: &ListQuery) -> Result<Value, ApiError> {
+    survey.caller.require_login("list ACLs")?;
+    let request = DescribeAclsRequest {
+        resource_type_filter: ANY,
+        resource_name_filter: None,
+        pattern_type_filter: ANY,
+        principal_filter: None,
+        host_filter: None,
+        operation: ANY,
+        permission_type: ANY,
+        ..Default::default()
+    };
+    let response = survey.local(|cluster| cluster.call(&request)).map_err(refusal)?;
+    let is_enforced = response.error_code != ErrorCode::SECURITY_DISABLED.0;
+    if is_enforced {
+        let message = response.error_message.as_deref();
+        check_code(response.error_code, message, || "list ACLs".into()).map_err(refusal)?;
+    }
+    let all = response.resources.iter().flat_map(|on| on.acls.iter().map(move |acl| (acl, on)));
+    let mut all: Vec<_> = all
+        .filter(|(acl, on)| query.matches(&acl.principal) || query.matches(&on.resource_name))
+        .collect();
+    all.sort_by_key(|(acl, on)| (&acl.principal, on.resource_type, &on.resource_name));
+    let (page, paging) = query.cut(&all);
+    let rows = page.iter().map(|(acl, on)| {
+        json!({
+            "principal": &*acl.principal, "host": &*acl.host,
+            "allows": acl.permission_type == ALLOW,
+            "operation": Operation::from_code(acl.operation).map(Operation::word),
+            "kind": Kind::from_code(on.resource_type).map(Kind::word),
+            "name": &*on.resource_name, "prefixed": on.pattern_type == PREFIXED,
+        })
+    });
+    Ok(json!({ "enforced": is_enforced, "acls": rows.collect::<Value>(), "paging": paging }))
+}

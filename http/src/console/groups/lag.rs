@@ -1,0 +1,146 @@
+//! Finds the groups of all coordinators, their committed offsets and their lag.
+
+use super::members::{self, Member};
+use crate::console::listing::Total;
+use crate::console::partitions::{self, Lookup, Numbers};
+use crate::console::survey::Survey;
+use anyhow::Result;
+use sordini_client::{Connection, Str, TopicPartition, check_code};
+use sordini_wire::message::list_groups::{ListGroupsRequest, ListedGroup};
+use sordini_wire::message::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The last OffsetFetch version with topic names.
+const BY_NAME: i16 = 9;
+/// Groups per OffsetFetch request.
+const REQUEST_GROUPS_MAX: usize = 50;
+
+/// A group, and what has been found out about it.
+pub struct Group {
+    /// Its name, state and protocol.
+    pub listed: ListedGroup,
+    /// The node that coordinates it.
+    pub coordinator: i32,
+    /// Its committed offsets, if they are known.
+    pub committed: Option<Numbers>,
+    /// Its members, if they are known.
+    pub members: Option<Vec<Member>>,
+}
+
+impl Group {
+    /// Its ID.
+    pub fn name(&self) -> &Str {
+        &self.listed.group_id
+    }
+
+    /// The lag in the partitions with a committed offset, of all topics or of one.
+    pub fn lag(&self, ends: &Numbers, topic: Option<&str>) -> Total {
+        let Some(committed) = &self.committed else { return Total::from_iter([None]) };
+        let wanted = committed.iter().filter(|(id, _)| topic.is_none_or(|name| *id.0 == *name));
+        wanted.map(|(id, offset)| lag(ends, id, *offset)).collect()
+    }
+}
+
+/// The lag in one partition. An offset beyond the end counts as none.
+pub fn lag(ends: &Numbers, id: &TopicPartition, committed: i64) -> Option<i64> {
+    ends.get(id).map(|end| end.saturating_sub(committed).max(0))
+}
+
+/// The groups that the caller may list, sorted. Unlike FindCoordinator, this creates no topic.
+pub fn list(survey: &Survey) -> Result<Vec<Group>> {
+    let offsets_topic = || Some(vec![Str::from("__consumer_offsets")]);
+    let metadata = survey.privileged(|cluster| cluster.metadata(offsets_topic(), false))?;
+    let shards = metadata.topics.iter().flat_map(|topic| &topic.partitions);
+    let offline = shards.clone().filter(|one| one.leader_id < 0).count();
+    if offline > 0 {
+        survey.note(format!(
+            "Groups may be missing: {offline} of {} partitions of __consumer_offsets have no \
+             leader.",
+            shards.clone().count()
+        ));
+    }
+    let leaders = shards.filter(|one| one.leader_id >= 0).map(|one| (one.leader_id, ()));
+    let found = survey.each("Groups", leaders.collect(), |link, ()| {
+        let response = link.call(&ListGroupsRequest::default())?;
+        let checked = check_code(response.error_code, None, || "list all groups".into());
+        survey.or_note("Some groups", checked);
+        Ok(response.groups)
+    });
+    let mut all = BTreeMap::new();
+    for (coordinator, groups) in found {
+        for listed in groups {
+            let group = Group { listed, coordinator, committed: None, members: None };
+            all.insert(group.name().clone(), group);
+        }
+    }
+    Ok(all.into_values().collect())
+}
+
+/// Asks the coordinators for the committed offsets of groups.
+pub fn add_offsets(survey: &Survey, groups: &mut [Group]) {
+    let found = survey.each("Committed offsets", by_coordinator(groups), fetch_offsets);
+    let mut found: BTreeMap<_, _> = found.into_values().flatten().collect();
+    for group in groups {
+        let offsets = found.remove(group.name());
+        group.committed = offsets.and_then(|one| survey.or_note("Committed offsets", one));
+    }
+}
+
+/// Asks the coordinators for the members of groups.
+pub fn add_members(survey: &Survey, groups: &mut [Group]) {
+    let work = by_coordinator(groups);
+    let found = survey.each("Members", work, |link, groups| members::describe(link, &groups));
+    let mut found: BTreeMap<_, _> = found.into_values().flatten().collect();
+    for group in groups {
+        group.members = found.remove(group.name()).and_then(|one| survey.or_note("Members", one));
+    }
+}
+
+fn by_coordinator(groups: &[Group]) -> BTreeMap<i32, Vec<&ListedGroup>> {
+    let mut work = BTreeMap::<i32, Vec<_>>::new();
+    groups.iter().for_each(|one| work.entry(one.coordinator).or_default().push(&one.listed));
+    work
+}
+
+fn fetch_offsets(
+    link: &mut Connection,
+    groups: Vec<&ListedGroup>,
+) -> Result<Vec<(Str, Result<Numbers>)>> {
+    let mut found = Vec::new();
+    for chunk in groups.chunks(REQUEST_GROUPS_MAX) {
+        let groups = chunk.iter().map(|one| OffsetFetchRequestGroup {
+            group_id: one.group_id.clone(),
+            topics: None,
+            ..Default::default()
+        });
+        let request = OffsetFetchRequest { groups: groups.collect(), ..Default::default() };
+        for group in link.call_at(&request, BY_NAME)?.groups {
+            let (mut offsets, mut code) = (Numbers::new(), group.error_code);
+            for topic in &group.topics {
+                for one in &topic.partitions {
+                    code = if code == 0 { one.error_code } else { code };
+                    if one.committed_offset >= 0 {
+                        let id = (topic.name.clone(), one.partition_index);
+                        offsets.insert(id, one.committed_offset);
+                    }
+                }
+            }
+            let checked = check_code(code, None, || "fetch the offsets of a group".into());
+            found.push((group.group_id, checked.map(|()| offsets)));
+        }
+    }
+    Ok(found)
+}
+
+/// The end offsets of the partitions that groups have committed or been assigned.
+pub fn ends(survey: &Survey, groups: &[Group]) -> Numbers {
+    let committed = groups.iter().flat_map(|group| &group.committed).flat_map(Numbers::keys);
+    let members = groups.iter().flat_map(|group| &group.members).flatten();
+    let wanted: BTreeSet<_> = committed.chain(members.flat_map(|one| &one.partitions)).collect();
+    let names = wanted.iter().map(|(name, _)| name.clone()).collect();
+    let topics = survey.or_note("End offsets", partitions::topics(survey, Some(names)));
+    let all = topics.iter().flatten().flat_map(|topic| &topic.partitions);
+    let all = all.filter(|one| wanted.contains(&one.id));
+    let [ends] = partitions::offsets(survey, all, [Lookup::End]);
+    ends
+}

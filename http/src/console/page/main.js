@@ -1,0 +1,64 @@
+// Shows the view that the URL names.
+
+import { aclsView } from "./acls.js";
+import { get } from "./api.js";
+import { clusterView, reassignmentsView } from "./cluster.js";
+import { el, fill, refill } from "./dom.js";
+import { groupsView } from "./groups.js";
+import { current } from "./route.js";
+import { schemasView } from "./schemas.js";
+import { topicsView } from "./topics.js";
+import { failure, heading, note } from "./widgets.js";
+
+/** @type {Map<string, (route: import("./route.js").Route) => import("./dom.js").Child[]>} */
+const VIEWS = new Map([
+  ["", clusterView],
+  ["topics", topicsView],
+  ["groups", groupsView],
+  ["reassignments", reassignmentsView],
+  ["schemas", schemasView],
+  ["acls", aclsView],
+]);
+
+const main = /** @type {HTMLElement} */ (document.querySelector("main"));
+let leaving = new AbortController();
+
+/**
+ * @param {import("./api.js").Session} session
+ * @param {boolean} takesFocus
+ */
+function show(session, takesFocus) {
+  leaving.abort();
+  leaving = new AbortController();
+  document.querySelector("dialog")?.close();
+  let content;
+  try {
+    const { path, query } = current();
+    for (const link of document.querySelectorAll("header nav a")) {
+      link.setAttribute("aria-current", String(link.getAttribute("href") === `#/${path[0]}`));
+    }
+    const view = VIEWS.get(path[0] ?? "");
+    content = view?.({ path, query, session, signal: leaving.signal });
+  } catch (error) {
+    content = [heading("Error"), failure(error)];
+  }
+  content ??= [heading("Not found"), note("No view has this URL.")];
+  if (!refill(main, ...content) && takesFocus) {
+    main.querySelector("h1")?.focus();
+  }
+}
+
+try {
+  /** @type {import("./api.js").Session} */
+  const session = await get("console/session");
+  fill(
+    /** @type {HTMLElement} */ (document.getElementById("session")),
+    `Node ${session.node} · ${session.version}`,
+    session.user !== null && [" · ", el("bdi", {}, session.user)],
+    session.guest && [" · Guest · ", el("a", { href: "login" }, "Sign in")],
+  );
+  addEventListener("hashchange", () => show(session, true));
+  show(session, false);
+} catch (error) {
+  fill(main, failure(error));
+}

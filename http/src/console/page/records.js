@@ -1,0 +1,214 @@
+// Browses, searches and tails a topic. Each request does bounded work and returns a cursor.
+
+import { get, pause } from "./api.js";
+import { button, el, fill, refill } from "./dom.js";
+import { count, plural } from "./format.js";
+import { recordItem } from "./record.js";
+import {
+  failure, field, input, link, missing, note, queryForm, quiet, select,
+} from "./widgets.js";
+
+/** @import { Long } from "./api.js" */
+/** @import { Query, Route } from "./route.js" */
+/**
+ * @typedef {object} Page
+ * @property {import("./record.js").KafkaRecord[]} records
+ * @property {string} cursor
+ * @property {Long} scanned
+ * @property {Long} remaining
+ * @property {Long} unstable
+ * @property {number} undecoded
+ * @property {string[]} missing
+ */
+
+const PAGE_RECORDS = 50;
+/** Requests after which a search waits for the user. Each takes about a second. */
+const SEARCH_REQUESTS_MAX = 15;
+const TAIL_RECORDS_MAX = 200;
+const TAIL_INTERVAL_MS = 1000;
+
+/**
+ * @param {Route} route
+ * @param {string} topic
+ */
+export function recordsView(route, topic) {
+  if (!route.session.messages) {
+    return [note("Records are shown only if the broker is started with --http-messages.")];
+  }
+  const [, , , partition, offset] = route.path;
+  if (partition !== undefined && offset !== undefined) {
+    return [single(route, topic, partition, offset)];
+  }
+  const { order, partitions, from, search } = route.query;
+  /** @type {[string, string][]} */
+  const orders = [["", "Newest first"], ["oldest", "Oldest first"], ["live", "Live tail"]];
+  const hints = {
+    partitions: { placeholder: "all, or 0,2-4", size: 11 },
+    from: { placeholder: "offset, -1h, 2026-01-31T12:00:00Z", size: 30 },
+    search: { placeholder: "key, value or header", type: "search" },
+  };
+  const form = queryForm(
+    route,
+    "Show",
+    field("Order", select("order", orders, order)),
+    field("Partitions", input("partitions", partitions, hints.partitions)),
+    field("From", input("from", from, hints.from)),
+    field("Search", input("search", search, hints.search)),
+  );
+  return [form, order === "live" ? tail(route, topic) : browse(route, topic)];
+}
+
+/**
+ * @param {Route} route
+ * @param {string} topic
+ * @param {Query} more
+ * @returns {Promise<Page>}
+ */
+function fetchPage({ query: { order, partitions, from, search }, signal }, topic, more) {
+  return get("console/records", { topic, order, partitions, from, search, ...more }, signal);
+}
+
+/**
+ * @param {Page} page
+ * @param {number} undecoded
+ */
+function warnings(page, undecoded) {
+  const notes = [...page.missing];
+  if (page.unstable !== "0") {
+    notes.push(`An open transaction holds back ${plural(page.unstable, "offset")}.`);
+  }
+  if (undecoded > 0) {
+    notes.push(`${plural(undecoded, "record")} could not be decoded, and were searched raw.`);
+  }
+  return missing(notes);
+}
+
+/**
+ * @param {Route} route
+ * @param {string} topic
+ * @param {string} partitions
+ * @param {string} from
+ */
+function single(route, topic, partitions, from) {
+  const region = el("div", { "aria-busy": "true" }, note("Loading…"));
+  /** @param {Page} page */
+  const show = (page) => {
+    const record = page.records.find(({ offset }) => offset === from);
+    const item = record && el("ol", { class: "records" }, recordItem(topic, record, true));
+    fill(region, missing(page.missing), item ?? note(`No committed record was found at ${from}.`));
+  };
+  fetchPage(route, topic, { partitions, from, order: "oldest", limit: 1 })
+    .then(show, (error) => fill(region, failure(error, route.session)))
+    .finally(() => region.removeAttribute("aria-busy"));
+  return region;
+}
+
+/**
+ * One page. A search fills it in several requests.
+ * @param {Route} route
+ * @param {string} topic
+ */
+function browse(route, topic) {
+  const [problems, list] = [el("div"), el("ol", { class: "records" })];
+  const [status, links] = [el("span", { role: "status" }), el("nav", { class: "row" })];
+  const bar = el("progress", { "aria-label": "Offsets searched", hidden: !route.query.search });
+  const action = button("Stop", () => (isRunning ? (requestsLeft = 0) : run()), { hidden: true });
+  const progress = el("div", { class: "row" }, bar, status, action);
+  const region = el("div", {}, problems, progress, list, links);
+  let { cursor } = route.query;
+  let [isRunning, requestsLeft, scanned, undecoded] = [false, 0, 0n, 0];
+
+  /** @param {Page} page */
+  function add(page) {
+    [cursor, scanned] = [page.cursor, scanned + BigInt(page.scanned)];
+    undecoded += page.undecoded;
+    list.append(...page.records.map((record) => recordItem(topic, record)));
+    const [found, all] = [list.childElementCount, scanned + BigInt(page.remaining)];
+    const hasMore = page.remaining !== "0";
+    bar.value = all > 0n ? Number(scanned) / Number(all) : 1;
+    const searched = `Searched ${count(scanned)} of ${plural(all, "offset")}: ${found} found`;
+    const rest = hasMore ? `${plural(page.remaining, "offset")} left` : "no more";
+    fill(status, quiet(route.query.search ? searched : `${plural(found, "record")}, ${rest}`));
+    fill(problems, warnings(page, undecoded));
+    refill(
+      links,
+      route.query.cursor && link(route.path, "First page", { ...route.query, cursor: null }),
+      hasMore && link(route.path, "Next page", { ...route.query, cursor }),
+    );
+    return hasMore && found < PAGE_RECORDS;
+  }
+
+  async function run() {
+    [isRunning, requestsLeft] = [true, SEARCH_REQUESTS_MAX];
+    region.setAttribute("aria-busy", "true");
+    fill(action, "Stop").hidden = !route.query.search;
+    let wantsMore = true;
+    try {
+      for (; wantsMore && requestsLeft > 0; requestsLeft -= 1) {
+        const limit = PAGE_RECORDS - list.childElementCount;
+        wantsMore = add(await fetchPage(route, topic, { cursor, limit }));
+      }
+      fill(action, "Continue").hidden = !wantsMore;
+    } catch (error) {
+      fill(problems, failure(error, route.session));
+      fill(action, "Retry").hidden = false;
+      bar.hidden ||= scanned === 0n;
+    }
+    isRunning = false;
+    region.removeAttribute("aria-busy");
+  }
+  run();
+  return region;
+}
+
+/**
+ * Polls for new records, so that no request waits in the broker.
+ * @param {Route} route
+ * @param {string} topic
+ */
+function tail(route, topic) {
+  const [problems, list, status] = [el("div"), el("ol", { class: "records" }), quiet("Starting…")];
+  let [isPaused, received, undecoded] = [false, 0, 0];
+  /** @type {string | undefined} */
+  let cursor;
+  const toggle = button("Pause", () => {
+    isPaused = !isPaused;
+    fill(toggle, isPaused ? "Resume" : "Pause");
+    fill(status, isPaused ? "Paused" : "Resuming…");
+  });
+  /** @param {HTMLElement | false} notice */
+  const report = (notice) => {
+    if ((notice ? notice.textContent : "") !== problems.textContent) {
+      fill(problems, notice);
+    }
+  };
+  /** Returns whether more records are waiting. */
+  async function poll() {
+    const from = route.query.from ?? "end";
+    const query = { order: "oldest", from, cursor, limit: TAIL_RECORDS_MAX };
+    const page = await fetchPage(route, topic, query);
+    if (isPaused) {
+      return false;
+    }
+    [cursor, received] = [page.cursor, received + page.records.length];
+    undecoded += page.undecoded;
+    list.prepend(...page.records.map((record) => recordItem(topic, record)).reverse());
+    [...list.children].slice(TAIL_RECORDS_MAX).forEach((old) => old.remove());
+    const isBehind = page.remaining !== "0";
+    fill(
+      status,
+      `Live: ${plural(received, "record")} received`,
+      received > TAIL_RECORDS_MAX && `, the last ${TAIL_RECORDS_MAX} shown`,
+      isBehind && `, ${plural(page.remaining, "offset")} behind`,
+    );
+    report(warnings(page, undecoded));
+    return isBehind;
+  }
+  (async () => {
+    while (!route.signal.aborted) {
+      const isBehind = !isPaused && (await poll().catch((e) => report(failure(e, route.session))));
+      await pause(isBehind ? TAIL_INTERVAL_MS / 10 : TAIL_INTERVAL_MS, route.signal);
+    }
+  })();
+  return el("div", {}, problems, el("div", { class: "row" }, toggle, status), list);
+}
