@@ -1,1 +1,43 @@
-//! The console in Chromium.
+//! The console in Chromium, on three secured nodes of which one is down.
+
+#[path = "../console/nodes.rs"]
+mod nodes;
+
+use crate::clients::installed;
+use crate::metrics::shown;
+use crate::shell::{root, text};
+use nodes::{EVERYTHING, Nodes};
+use serde_json::json;
+use std::process::Command;
+
+#[test]
+fn each_view_and_action_works_and_text_of_users_stays_text() {
+    let mut nodes = Nodes::start([&EVERYTHING, &[], &[]]);
+    nodes.fill("orders", "--replicas 3 --config retention.ms=86400000");
+    nodes.fill("clicks", "--replicas 1");
+    for (topic, partitions) in [("events", 2), ("payments", 3), ("wide", 51)] {
+        nodes.ok(&format!("topic create {topic} --partitions {partitions} --replicas 3"), "");
+    }
+    nodes.ok("group reset billing --to 4 --topic orders --execute", "");
+    nodes.ok("acl add alice read --topic orders", "");
+    let admin = nodes.user(1, "admin");
+    admin.register("prices-value", "\"double\"");
+    nodes.brokers.pop();
+    admin.when("cluster", |body| body["health"]["under_replicated"] == 63);
+    admin.get("group?name=billing");
+
+    // UPDATE_EXPECT=1 renews the pictures of the manual.
+    let manual = std::env::var_os("UPDATE_EXPECT").map(|_| root().join("docs"));
+    let setup = json!({
+        "console": format!("http://{}/", shown(&nodes.brokers[0])),
+        "plain": format!("http://{}/", shown(&nodes.brokers[1])),
+        "broker": nodes.brokers[0].addr.to_string(),
+        "shots": std::env::var("CONSOLE_SHOTS").ok(),
+        "manual": manual,
+    });
+    let mut node = Command::new("node");
+    node.env("NODE_PATH", installed("node/node_modules"));
+    node.arg(root().join("tests/clients/console.js")).arg(setup.to_string());
+    let out = node.output().expect("node runs");
+    assert!(out.status.success(), "{}{}", text(&out.stdout), text(&out.stderr));
+}

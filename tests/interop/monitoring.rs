@@ -1,13 +1,12 @@
-//! `sordini serve --http` as Prometheus' parser and a browser see it.
+//! `sordini serve --http` as Prometheus' parser sees it.
 
 use crate::broker::Broker;
-use crate::clients::{installed, python};
-use crate::metrics::{HTTP, page, shown};
-use crate::shell::{Shell, root, scratch, sordini, text};
+use crate::clients::python;
+use crate::metrics::{HTTP, page};
+use crate::shell::{Shell, root, scratch};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::io::Write;
-use std::path::Path;
 use std::process::{Command, Stdio};
 
 /// Prometheus' own parser: each sample as its name, its labels sorted, and its value.
@@ -89,51 +88,5 @@ fn the_lag_is_that_of_the_command_line() {
         }
     }
     assert!(asked > 10, "the dashboard asks for {asked} metrics only");
-    shell.broker.stop();
-}
-
-/// Runs the browser; with a directory it only takes pictures there.
-fn browse(broker: &Broker, pictures: Option<&Path>) {
-    let mut node = Command::new("node");
-    node.env("NODE_PATH", installed("node/node_modules"));
-    node.arg(root().join("tests/clients/page.js")).arg(format!("http://{}/", shown(broker)));
-    let out = node.args(pictures).output().expect("node runs");
-    assert!(out.status.success(), "{}", text(&out.stderr));
-}
-
-#[test]
-fn the_page_shows_everything_and_text_of_users_stays_text() {
-    const HOSTILE: &str = "<img src=x onerror=alert(1)>";
-    let dir = scratch();
-    let data = dir.path().join("data");
-    let shell = Shell { broker: Broker::start(&data, &[&HTTP[..], &["--http-messages"]].concat()) };
-    let lines = |range: std::ops::Range<u32>| -> String {
-        range.map(|n| format!("{n}:{{\"order\": {n}}}\n")).collect()
-    };
-    for (topic, partitions, records) in
-        [("clicks", 12, 2000), ("orders", 3, 100), ("payments", 3, 64), ("prices", 1, 10)]
-    {
-        shell.ok(&format!("topic create {topic} --partitions {partitions}"));
-        shell.fed(&format!("produce {topic} --key-separator :"), &lines(0..records));
-    }
-    for (group, topic, count) in
-        [("audit", "payments", 64), ("billing", "orders", 30), ("search", "clicks", 1912)]
-    {
-        shell.ok(&format!("consume {topic} --group {group} --count {count}"));
-    }
-    // UPDATE_EXPECT=1 renews the pictures of the manual.
-    let manual = std::env::var_os("UPDATE_EXPECT").map(|_| root().join("docs"));
-    browse(&shell.broker, Some(manual.as_deref().unwrap_or(dir.path())));
-    for colour in ["light", "dark"] {
-        let name = format!("page-{colour}.png");
-        assert!(manual.is_some() || dir.path().join(&name).exists(), "there is no {name}");
-        assert!(root().join("docs").join(&name).exists(), "the manual has no {name}");
-    }
-
-    shell.fed("produce orders --partition 0", HOSTILE);
-    let broker = shell.broker.addr.to_string();
-    let group = ["consume", "prices", "--group", HOSTILE, "--broker", &broker];
-    assert!(sordini(group, "").status.success());
-    browse(&shell.broker, None);
     shell.broker.stop();
 }

@@ -85,9 +85,7 @@ impl Data {
                 from_hex(&text).ok_or_else(|| invalid("is not pairs of hex digits".into()))
             }
             Data::Schema { text, schema } => {
-                let value: Value = serde_json::from_str(&text)
-                    .map_err(|error| invalid(format!("is not JSON: {error}")))?;
-                let data = Session::new(store).encode(schema, &value)?;
+                let data = Session::new(store).encode(schema, &text)?;
                 let data =
                     data.map_err(|why| invalid(format!("does not fit its schema: {why}")))?;
                 Ok([&[0][..], &schema.to_be_bytes(), &data].concat())

@@ -1,0 +1,344 @@
+// Drives each view and action of the console. tests/interop/console.rs starts the cluster.
+//
+// Usage: node console.js JSON, with the URLs `console` (everything enabled) and `plain`, the address
+// `broker`, and optionally the directories `shots` and `manual` for screenshots.
+"use strict";
+
+const assert = require("node:assert/strict");
+const path = require("node:path");
+const { setTimeout: sleep } = require("node:timers/promises");
+const { EXACT, HOSTILE, LOGIN, SHOWN, prepare } = require("./console_data.js");
+const { DEADLINE_MS, launch, open } = require("./page.js");
+
+const setup = JSON.parse(process.argv[2]);
+const WIDE = { width: 1280, height: 800 };
+const NARROW = { width: 390, height: 844 };
+let page;
+
+const link = (name) => page.getByRole("link", { name, exact: true }).first();
+const click = (name) => page.getByRole("button", { name, exact: true }).last().click();
+const field = (name) => page.getByLabel(name, { exact: true });
+const sees = (text) => page.getByText(text).first().waitFor();
+const visit = (hash, url = setup.console) => page.goto(`${url}#/${hash}`);
+const texts = (selector) => page.locator(selector).allTextContents();
+const values = () => texts(".record dd:nth-of-type(2) pre");
+
+/** Waits until `read` returns what is expected. */
+async function until(read, expected) {
+  for (const end = Date.now() + DEADLINE_MS; ; await sleep(50)) {
+    try {
+      return assert.deepEqual(await read(), expected);
+    } catch (error) {
+      if (Date.now() > end) {
+        throw error;
+      }
+    }
+  }
+}
+
+/** Some columns of a table. */
+function cells(name, ...columns) {
+  const read = (rows, wanted) => rows.map((row) => wanted.map((n) => row.cells[n].textContent));
+  return () => page.locator(`table[aria-label="${name}"] tbody tr`).evaluateAll(read, columns);
+}
+
+/** Runs in the browser: what is wrong with the page as it is shown. */
+function faults() {
+  const { document } = globalThis;
+  const found = [];
+  for (const box of [document.documentElement, ...document.querySelectorAll("dialog")]) {
+    found.push(box.scrollWidth > box.clientWidth && `${box.tagName} scrolls sideways`);
+  }
+  for (const cell of document.querySelectorAll("td.number")) {
+    const range = document.createRange();
+    range.selectNodeContents(cell);
+    found.push(range.getClientRects().length > 1 && `${cell.textContent} is broken`);
+  }
+  found.push(document.querySelector("img") && "text has become markup");
+  found.push((document.title + document.body.innerText).includes("\u202e") && "a bidi control");
+  return found.filter(Boolean);
+}
+
+/** Checks the current view on a wide and a narrow screen. */
+async function inspect(name) {
+  const looks = [["narrow", NARROW, "light"], ["dark", WIDE, "dark"], ["light", WIDE, "light"]];
+  for (const [look, size, colorScheme] of looks) {
+    await page.setViewportSize(size);
+    assert.deepEqual(await page.evaluate(faults), [], `${name}, ${look}`);
+    const file = setup.shots && path.join(setup.shots, `${name}-${look}.png`);
+    const isInManual = setup.manual && name === "cluster" && size === WIDE;
+    for (const target of [file, isInManual && path.join(setup.manual, `page-${look}.png`)]) {
+      if (target) {
+        await page.emulateMedia({ colorScheme });
+        await page.screenshot({ path: target });
+      }
+    }
+  }
+}
+
+async function cluster() {
+  for (const url of [setup.plain, setup.console]) {
+    await visit("", url);
+    await until(() => texts(".facts dd").then((all) => [all[0], all[4]]), ["2 of 3", "1"]);
+    assert.deepEqual((await cells("Brokers", 0, 1)())[2], ["Node 3", "down"]);
+    assert.deepEqual((await cells("Partitions with problems", 0, 5)())[0], ["clicks", "offline"]);
+  }
+  await inspect("cluster");
+  await link("Reassignments").click();
+  await until(cells("Reassignments", 0, 2, 3), [["moving", "1", "1, 2, 3"]]);
+  await page.locator("progress[value='1']").waitFor();
+  await sees("to copy");
+  await inspect("reassignments");
+}
+
+async function topics() {
+  await link("Topics").click();
+  await until(async () => (await cells("Topics", 0, 3)()).slice(0, 2), [
+    ["clicks", "≥\u00a020"],
+    ["events", "120"],
+  ]);
+  await sees("there is no leader");
+  await inspect("topics");
+  await field("Name").fill("ORD");
+  await page.keyboard.press("Enter");
+  await until(cells("Topics", 0), [["orders"]]);
+  await page.reload();
+  await until(cells("Topics", 0), [["orders"]]);
+  await field("Name").fill("_");
+  await page.getByLabel("Internal topics").check();
+  await until(cells("Topics", 0), [["__consumer_offsets internal"], ["_schemas internal"]]);
+  await page.goBack();
+  await until(cells("Topics", 0), [["orders"]]);
+
+  await field("Name").focus();
+  for (const key of ["Tab", "Tab", "Tab", "Enter"]) {
+    await page.keyboard.press(key);
+  }
+  await until(cells("Partitions", 0, 2), [["0", "10"], ["1", "10"], ["2", "10"]]);
+  assert.deepEqual(await texts(":focus"), ["orders"]);
+  await inspect("topic");
+  await link("Configs").click();
+  const first = async () => (await cells("Configs", 0, 1, 2)())[0];
+  await until(first, ["retention.ms", "86400000", "topic"]);
+  await inspect("configs");
+  await visit("topics/wide");
+  await link("Next").click();
+  await until(cells("Partitions", 0), [["50"]]);
+  await visit(`topics/${encodeURIComponent(HOSTILE)}`);
+  await sees(`Cannot describe the topic ${SHOWN}`);
+  await inspect("error");
+}
+
+async function records({ producer, schema, start }) {
+  const events = async () => (await values()).map((text) => JSON.parse(text).event);
+  const range = (from, count, step) => Array.from({ length: count }, (_, n) => from + n * step);
+  const show = async (fields) => {
+    for (const [name, value] of Object.entries(fields)) {
+      await (name === "Order" ? field(name).selectOption(value) : field(name).fill(value));
+    }
+    await click("Show");
+  };
+  await visit("topics/events/records");
+  await until(events, range(119, 50, -1));
+  await link("Next page").click();
+  await until(events, range(69, 50, -1));
+  await page.reload();
+  await until(events, range(69, 50, -1));
+  await page.goBack();
+  await until(events, range(119, 50, -1));
+  await show({ Order: "oldest", From: new Date(start + 110).toISOString() });
+  await until(events, range(110, 10, 1));
+  await show({ From: "57", Partitions: "1" });
+  await until(events, [115, 117, 119]);
+  await show({ From: "", Partitions: "", Search: 'EVENT":11' });
+  await until(events, [11, ...range(110, 10, 1)]);
+  await sees("Searched 120 of 120 offsets: 11 found");
+  await inspect("search");
+
+  // With small steps, the search reaches its bound and waits for the user.
+  await page.route("**/console/records?*", (route) =>
+    route.continue({ url: route.request().url().replace(/limit=\d+/, "limit=1") }),
+  );
+  await show({ Search: "user-3" });
+  await page.getByRole("button", { name: "Continue" }).waitFor();
+  assert.deepEqual(await events(), range(3, 15, 7));
+  await click("Continue");
+  await until(events, range(3, 17, 7));
+  await page.unrouteAll();
+
+  await show({ Order: "live", Search: "" });
+  await sees("Live: 0 records");
+  const send = (n) => producer.send({ topic: "events", messages: [{ value: `{"event":${n}}` }] });
+  const tailed = () => texts(".record pre");
+  await send(1);
+  await until(tailed, ['{"event":1}']);
+  await click("Pause");
+  await send(2);
+  await click("Resume");
+  await until(tailed, ['{"event":2}', '{"event":1}']);
+  await inspect("tail");
+
+  await visit("topics/payments/records");
+  await sees("6 records, no more");
+  assert.deepEqual((await texts(".record pre")).slice(0, 4), [SHOWN, SHOWN, SHOWN, SHOWN]);
+  for (const text of [`{"cents":${EXACT}}`, "tombstone", "ff 00", "schema 999", "beginning of"]) {
+    await sees(text);
+  }
+  await inspect("records");
+  await link("Partition 0, offset 3").click();
+  await page.locator(".whole").waitFor();
+  assert.ok((await values())[0].startsWith(`{\n  "id": ${EXACT},\n  "ratio": 1.10,\n  "tags": []`));
+  await inspect("record");
+  await page.goBack();
+  await link(`schema ${schema}`).click();
+  await until(cells("Subjects", 0, 1), [[SHOWN, "1"]]);
+}
+
+async function groups() {
+  await visit("topics/orders/groups");
+  await until(cells("Groups", 0, 2, 3), [[SHOWN, "1", "0"], ["billing", "0", "18"]]);
+  await page.locator("header").getByRole("link", { name: "Groups" }).click();
+  await page.getByRole("heading", { name: "Groups" }).waitFor();
+  await link(SHOWN).waitFor();
+  await inspect("groups");
+  await link(SHOWN).click();
+  await until(cells("Members", 0, 3), [[SHOWN, "3"]]);
+  assert.deepEqual((await cells("Partitions", 2, 5)())[0], [EXACT, SHOWN]);
+  await inspect("member");
+  await click("Reset offsets");
+  await field("New position").fill("beginning");
+  await click("Review");
+  await sees("The group has active members");
+  await page.keyboard.press("Escape");
+
+  await visit("groups/billing");
+  await page.getByRole("img", { name: "latest lag 18" }).waitFor();
+  await click("Reset offsets");
+  await field("Topic").selectOption("orders");
+  await field("Partitions").last().fill("0-1");
+  await field("New position").fill("-1");
+  await click("Review");
+  await until(cells("Preview", 1, 2, 3, 4), [["0", "4", "9", "1"], ["1", "4", "9", "1"]]);
+  await inspect("reset");
+  assert.deepEqual(await cells("Partitions", 2)(), [["4"], ["4"], ["4"]]);
+  await click("Reset offsets");
+  await sees("Committed 2 offsets");
+  await click("Close");
+  await until(cells("Partitions", 2), [["9"], ["9"], ["4"]]);
+}
+
+async function schemasAndAcls() {
+  await link("Schemas").click();
+  await until(cells("Subjects", 0), [[SHOWN], ["payments-value"], ["prices-value"]]);
+  await inspect("schemas");
+  await link("payments-value").click();
+  await sees('"name": "note"');
+  await sees("BACKWARD");
+  await inspect("schema");
+  await link("Version 1").click();
+  await until(async () => (await texts("pre")).map((text) => text.includes("note")), [false]);
+  await link(SHOWN).click();
+  await sees("Referenced by");
+  await inspect("referenced");
+  await link("ACLs").click();
+  await until(cells("ACLs", 0, 1, 4), [
+    [`User:${SHOWN}`, "deny", `${SHOWN} (prefix)`],
+    ["User:alice", "allow", "orders"],
+  ]);
+  await inspect("acls");
+}
+
+async function writes({ admin, schema }) {
+  await link("Topics").click();
+  await click("Create topic");
+  const name = page.getByRole("dialog").getByLabel("Name");
+  await name.fill(HOSTILE);
+  await click("Review");
+  await sees("INVALID_TOPIC");
+  await name.fill("refunds");
+  await field("Partitions").fill("2");
+  await field("Replication factor").fill("2");
+  await field("Configs").fill("cleanup.policy=compact");
+  await inspect("create");
+  await click("Review");
+  await page.getByRole("button", { name: "Back" }).waitFor();
+  assert.ok(!(await admin.listTopics()).includes("refunds"), "not without the confirmation");
+  await click("Create topic");
+  await link("refunds").click();
+  await until(cells("Partitions", 2), [["0"], ["0"]]);
+
+  await click("Produce record");
+  await field("Key format").selectOption("text");
+  await field("Key").fill(HOSTILE);
+  await field("Value format").selectOption("schema");
+  await field("Value schema ID").fill(String(schema));
+  await field("Value").fill(`{"cents": ${EXACT}}`);
+  await field("Headers").fill("source=console");
+  await field("Partition").fill("1");
+  await inspect("produce");
+  await click("Review");
+  await inspect("confirm");
+  await click("Produce record");
+  await link("partition 1, offset 0").click();
+  await until(() => texts(".record pre"), [SHOWN, `{\n  "cents": ${EXACT}\n}`, "source", "console"]);
+}
+
+async function withoutOptions() {
+  await visit("topics/orders/records", setup.plain);
+  await sees("--http-messages");
+  await visit("groups/billing", setup.plain);
+  await sees("Lag over time");
+  assert.deepEqual(await texts("button"), []);
+}
+
+/** A guest, who then signs in as a user with one ACL. */
+async function guest() {
+  await visit("topics");
+  await link("payments").waitFor();
+  assert.deepEqual(await texts("button"), ["Filter"]);
+  for (const hash of ["acls", "topics/orders/configs", "topics/orders/records"]) {
+    await visit(hash);
+    await page.reload();
+    await sees("Guests may not see this");
+  }
+  await inspect("guest");
+  await link("Sign in").click();
+  await until(() => texts("#session bdi"), ["alice"]);
+  await link("Topics").click();
+  await until(cells("Topics", 0, 4), [["orders", "unknown"]]);
+  await link("orders").click();
+  await link("Records").click();
+  await sees("30 records, no more");
+  assert.deepEqual(await texts("button:visible"), ["Show"]);
+}
+
+async function main() {
+  const [browser, data, trouble] = [await launch(), await prepare(setup), []];
+  const extraHTTPHeaders = { Authorization: `Basic ${btoa(Object.values(LOGIN).join(":"))}` };
+  try {
+    page = await open(browser, trouble, { extraHTTPHeaders });
+    for (const step of [cluster, topics, records, groups, schemasAndAcls, writes]) {
+      await step(data);
+    }
+    await visit("groups/billing");
+    await sees("Lag over time");
+    await inspect("group");
+    await withoutOptions();
+    page = await open(browser, trouble, { httpCredentials: { ...LOGIN, username: "alice" } });
+    await guest();
+  } catch (error) {
+    console.error(page.url(), trouble, await page.locator("body").innerText());
+    throw error;
+  } finally {
+    await browser.close();
+  }
+  assert.deepEqual(trouble, []);
+}
+
+main().then(
+  () => process.exit(0),
+  (error) => {
+    console.error(error);
+    process.exit(1);
+  },
+);
