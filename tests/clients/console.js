@@ -1,7 +1,7 @@
 // Drives each view and action of the console. tests/interop/console.rs starts the cluster.
 //
-// Usage: node console.js JSON, with the URLs `console` (everything enabled) and `plain`, the address
-// `broker`, and optionally the directories `shots` and `manual` for screenshots.
+// Usage: node console.js JSON, with the URLs `console` (everything enabled) and `plain`, the
+// address `broker`, and optionally the directories `shots` and `manual` for screenshots.
 "use strict";
 
 const assert = require("node:assert/strict");
@@ -280,7 +280,8 @@ async function writes({ admin, schema }) {
   await inspect("confirm");
   await click("Produce record");
   await link("partition 1, offset 0").click();
-  await until(() => texts(".record pre"), [SHOWN, `{\n  "cents": ${EXACT}\n}`, "source", "console"]);
+  const decoded = `{\n  "cents": ${EXACT}\n}`;
+  await until(() => texts(".record pre"), [SHOWN, decoded, "source", "console"]);
 }
 
 async function withoutOptions() {

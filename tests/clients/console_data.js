@@ -54,7 +54,8 @@ async function addRecords(producer, schema) {
     { key: "avro", value: framed(schema) },
     { key: HOSTILE, value: HOSTILE, headers: { [HOSTILE]: HOSTILE, trace: "4bf92f35" } },
   ];
-  await producer.send({ topic: "payments", messages: odd.map((one) => ({ ...one, partition: 0 })) });
+  const together = odd.map((one) => ({ ...one, partition: 0 }));
+  await producer.send({ topic: "payments", messages: together });
   return start;
 }
 

@@ -5,13 +5,14 @@ use crate::certificates::{AUTHORIZER, path};
 use crate::http;
 use crate::metrics::{HTTP, shown};
 use crate::ports::reserve;
-use crate::process::until;
+use crate::process::{DEADLINE, until};
 use crate::shell::{scratch, sordini, text};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
 use std::net::SocketAddr;
 use std::path::Path;
+use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
 /// The options that enable all of the console.
@@ -46,17 +47,16 @@ impl Visitor {
     /// Repeats a GET until it succeeds and its body passes a test.
     #[track_caller]
     pub fn when(&self, route: &str, test: impl Fn(&Value) -> bool) -> Value {
-        let mut last = Value::Null;
-        until(route, || {
+        // Unlike `until`, this shows the last response.
+        let since = Instant::now();
+        loop {
             let (status, body) = self.ask(&format!("GET /console/{route}"), "", "");
-            let passes = status == 200 && test(&body);
-            if !passes && body != last {
-                eprintln!("{route}: {status} {body}");
+            if status == 200 && test(&body) {
+                return body;
             }
-            last = body;
-            passes
-        });
-        last
+            assert!(since.elapsed() < DEADLINE, "timed out on {route}: {status} {body}");
+            std::thread::sleep(Duration::from_millis(50));
+        }
     }
 
     /// A response that lacks nothing.
@@ -108,7 +108,7 @@ impl Nodes {
                  listener.name.sasl_plaintext.plain.sasl.jaas.config=P required \
                  user_admin=\"pw\" user_alice=\"pw\" user_bob=\"pw\";\n\
                  {AUTHORIZER}\nsuper.users=User:admin\noffsets.topic.num.partitions=3\n\
-                 group.initial.rebalance.delay.ms=0\n"
+                 transaction.state.log.num.partitions=1\ngroup.initial.rebalance.delay.ms=0\n"
             );
             std::fs::write(&config, properties).expect("written");
             let args = ["--config", &config, "--node", &node, "--peers", &peers];

@@ -23,7 +23,10 @@ fn each_view_and_action_works_and_text_of_users_stays_text() {
     let admin = nodes.user(1, "admin");
     admin.register("prices-value", "\"double\"");
     nodes.brokers.pop();
-    admin.when("cluster", |body| body["health"]["under_replicated"] == 63);
+    admin.when("cluster", |body| {
+        let count = |name: &str| body["health"][name].as_i64().unwrap_or_default();
+        count("offline") == 1 && count("under_replicated") == count("partitions") - 3
+    });
     admin.get("group?name=billing");
 
     // UPDATE_EXPECT=1 renews the pictures of the manual.

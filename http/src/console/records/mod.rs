@@ -26,7 +26,7 @@ const PARTITIONS_MAX: usize = 200;
 /// Records per response, by default and at most.
 const LIMIT_DEFAULT: usize = 50;
 const LIMIT_MAX: usize = 200;
-/// After this time a request returns as soon as it has made progress.
+/// After this time a request that has made progress fetches no more.
 const SCAN_TIME: Duration = Duration::from_secs(1);
 /// The memory for the records that wait to be merged.
 const BUFFERS_BYTES: usize = 32 << 20;
@@ -85,7 +85,8 @@ pub fn read(survey: &Survey, store: &Store, query: &RecordsQuery) -> Result<Valu
         sieve: Sieve::new(&query.search, shown_bytes, share / 2),
         records_max: if is_search { SEARCH_BUFFER_RECORDS / count } else { limit },
         bytes_max: share,
-        fetch_bytes: if is_search { 1 << 20 } else { 256 << 10 },
+        fetch_bytes: share.min(if is_search { 1 << 20 } else { 256 << 10 }) as i32,
+        window: (4 * LIMIT_DEFAULT).div_ceil(count).min(LIMIT_DEFAULT) as i64,
     };
     let before: Vec<i64> = streams.iter().map(|stream| stream.position).collect();
     let mut decoder = Decoder::new(store, &plan.sieve);
@@ -158,9 +159,15 @@ fn merge(
     limit: usize,
 ) -> Vec<Value> {
     let (started, mut records, mut has_moved) = (Instant::now(), Vec::new(), false);
-    while records.len() < limit && !(has_moved && started.elapsed() > SCAN_TIME) {
+    // What a slow fetch has brought gets its own time, or the next request would fetch it again.
+    let mut filled = started;
+    while records.len() < limit && !(has_moved && filled.elapsed() > SCAN_TIME) {
         if streams.iter().any(|stream| stream.needs_records(plan)) {
+            if has_moved && started.elapsed() > SCAN_TIME {
+                break;
+            }
             has_moved |= scan::fill(survey, plan, streams);
+            filled = Instant::now();
             continue;
         }
         let heads = streams.iter_mut().filter_map(|one| Some((one.next_timestamp()?, one)));

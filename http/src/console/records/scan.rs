@@ -10,9 +10,10 @@ use std::ops::{ControlFlow, Range};
 
 /// The size of one node's Fetch response.
 const RESPONSE_BYTES: i32 = 4 << 20;
-/// The offsets of a first backward read, and the factor by which further ones grow.
-const WINDOW_FIRST: i64 = 64;
-const WINDOW_GROWTH: i64 = 8;
+/// The factor by which backward reads grow while they take one fetch.
+const WINDOW_GROWTH: i64 = 4;
+/// The fetches after which a backward read is too large.
+const WINDOW_FETCHES_MAX: u32 = 4;
 
 /// How a request reads.
 pub struct Plan {
@@ -26,6 +27,8 @@ pub struct Plan {
     pub bytes_max: usize,
     /// `max.partition.fetch.bytes`.
     pub fetch_bytes: i32,
+    /// The offsets of a first backward read.
+    pub window: i64,
 }
 
 /// The records of a partition, in the order of the plan.
@@ -41,15 +44,15 @@ pub struct Stream {
     buffer: VecDeque<Entry>,
     /// The position after the buffer.
     frontier: i64,
-    /// The offsets of the next backward read.
-    window: i64,
+    /// The offsets of the next backward read, after the first.
+    window: Option<i64>,
 }
 
 impl Stream {
     /// A stream at the nearest position within `bounds`.
     pub fn new(id: TopicPartition, leader: i32, bounds: Range<i64>, position: i64) -> Stream {
         let position = position.min(bounds.end).max(bounds.start);
-        let (buffer, frontier, window) = (VecDeque::new(), position, WINDOW_FIRST);
+        let (buffer, frontier, window) = (VecDeque::new(), position, None);
         Stream { id, position, has_failed: false, leader, bounds, buffer, frontier, window }
     }
 
@@ -88,6 +91,8 @@ struct Read {
     end: i64,
     entries: VecDeque<Entry>,
     bytes: usize,
+    /// The fetches that have added to `covered`.
+    fetches: u32,
     /// Whether records were dropped for lack of room.
     has_overflowed: bool,
     has_failed: bool,
@@ -95,8 +100,9 @@ struct Read {
 
 impl Read {
     fn new(stream: &Stream, plan: &Plan) -> Read {
+        let window = stream.window.unwrap_or(plan.window);
         let (from, end) = match plan.is_backward {
-            true => ((stream.position - stream.window).max(stream.bounds.start), stream.position),
+            true => ((stream.position - window).max(stream.bounds.start), stream.position),
             false => (stream.position, stream.bounds.end),
         };
         Read {
@@ -105,6 +111,7 @@ impl Read {
             end,
             entries: VecDeque::new(),
             bytes: 0,
+            fetches: 0,
             has_overflowed: false,
             has_failed: false,
         }
@@ -129,10 +136,13 @@ impl Read {
 
     /// Notes that a fetch has got as far as `position`.
     fn advance(&mut self, plan: &Plan, position: i64) {
-        if plan.is_backward && self.has_overflowed && position < self.end {
+        self.fetches += 1;
+        let is_too_large = self.has_overflowed || self.fetches >= WINDOW_FETCHES_MAX;
+        if plan.is_backward && is_too_large && position < self.end {
             // The window is too large, and only its end is wanted: skip half of the rest.
             let from = position + (self.end - position) / 2;
             self.entries.clear();
+            self.fetches = 0;
             (self.covered, self.bytes, self.has_overflowed) = (from..from, 0, false);
         } else if plan.is_backward || !self.has_overflowed {
             self.covered.end = position;
@@ -162,8 +172,8 @@ pub fn fill(survey: &Survey, plan: &Plan, streams: &mut [Stream]) -> bool {
         };
         stream.frontier = if plan.is_backward { read.covered.start } else { read.covered.end };
         if plan.is_backward {
-            let growth = if read.is_full(plan) { 1 } else { WINDOW_GROWTH };
-            stream.window = (read.end - read.covered.start).saturating_mul(growth);
+            let growth = if read.is_full(plan) || read.fetches > 1 { 1 } else { WINDOW_GROWTH };
+            stream.window = Some((read.end - read.covered.start).saturating_mul(growth));
             read.entries.make_contiguous().reverse();
         }
         stream.buffer = read.entries;
@@ -200,7 +210,9 @@ fn fetch(
         let after = consumer.positions();
         ensure!(after != before || !errors.is_empty(), "it sends none, perhaps because of a quota");
         for read in open {
-            read.advance(plan, after[&read.id]);
+            if after[&read.id] != before[&read.id] {
+                read.advance(plan, after[&read.id]);
+            }
             if let Some((_, error)) = errors.iter().find(|(id, _)| *id == read.id) {
                 survey.note(format!("Records are missing: {}.", reason(error)));
                 read.has_failed = true;
