@@ -52,7 +52,8 @@ function faults() {
   for (const cell of document.querySelectorAll("td.number")) {
     const range = document.createRange();
     range.selectNodeContents(cell);
-    found.push(range.getClientRects().length > 1 && `${cell.textContent} is broken`);
+    const lines = new Set([...range.getClientRects()].map(({ top }) => top));
+    found.push(lines.size > 1 && `${cell.textContent} is broken`);
   }
   found.push(document.querySelector("img") && "text has become markup");
   found.push((document.title + document.body.innerText).includes("\u202e") && "a bidi control");
@@ -85,9 +86,10 @@ async function cluster() {
   }
   await inspect("cluster");
   await link("Reassignments").click();
-  await until(cells("Reassignments", 0, 2, 3), [["moving", "1", "1, 2, 3"]]);
-  await page.locator("progress[value='1']").waitFor();
-  await sees("to copy");
+  await until(cells("Reassignments", 0, 2, 3), [["moving", "1", "2"], ["moving", "1", "1, 3"]]);
+  const isPartial = ({ value }) => value > 0 && value < 1;
+  await until(() => field("Copied to node 2").evaluate(isPartial), true);
+  await sees("Waiting for node 3");
   await inspect("reassignments");
 }
 
@@ -104,9 +106,9 @@ async function topics() {
   await until(cells("Topics", 0), [["orders"]]);
   await page.reload();
   await until(cells("Topics", 0), [["orders"]]);
-  await field("Name").fill("_");
+  await field("Name").fill("_schemas");
   await page.getByLabel("Internal topics").check();
-  await until(cells("Topics", 0), [["__consumer_offsets internal"], ["_schemas internal"]]);
+  await until(cells("Topics", 0), [["_schemas internal"]]);
   await page.goBack();
   await until(cells("Topics", 0), [["orders"]]);
 
@@ -248,7 +250,7 @@ async function schemasAndAcls() {
   await inspect("acls");
 }
 
-async function writes({ admin, schema }) {
+async function writes({ schema }) {
   await link("Topics").click();
   await click("Create topic");
   const name = page.getByRole("dialog").getByLabel("Name");
@@ -262,7 +264,8 @@ async function writes({ admin, schema }) {
   await inspect("create");
   await click("Review");
   await page.getByRole("button", { name: "Back" }).waitFor();
-  assert.ok(!(await admin.listTopics()).includes("refunds"), "not without the confirmation");
+  const early = await page.request.get(`${setup.console}console/topic?name=refunds`);
+  assert.equal(early.status(), 404, "not without the confirmation");
   await click("Create topic");
   await link("refunds").click();
   await until(cells("Partitions", 2), [["0"], ["0"]]);

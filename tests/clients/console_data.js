@@ -59,7 +59,22 @@ async function addRecords(producer, schema) {
   return start;
 }
 
-/** Adds schemas, records, an ACL, a group with a member, and a reassignment that cannot end. */
+/** One is throttled to take many minutes, and one waits for node 3. */
+async function addReassignments(admin, producer) {
+  const replicaAssignment = [0, 1].map((partition) => ({ partition, replicas: [1] }));
+  await admin.createTopics({ topics: [{ topic: "moving", replicaAssignment }] });
+  const messages = [{ partition: 0, value: "x".repeat(100_000) }];
+  for (let n = 0; n < 40; n++) {
+    await producer.send({ topic: "moving", messages });
+  }
+  const configEntries = [{ name: "reassignment.throttled.rate", value: "5000" }];
+  const broker = { type: kafkajs.ConfigResourceTypes.BROKER, name: "1", configEntries };
+  await admin.alterConfigs({ resources: [broker] });
+  const partitionAssignment = [{ partition: 0, replicas: [2] }, { partition: 1, replicas: [1, 3] }];
+  await admin.alterPartitionReassignments({ topics: [{ topic: "moving", partitionAssignment }] });
+}
+
+/** Adds schemas, records, an ACL, a group with a member, and reassignments. */
 async function prepare({ broker, console: url }) {
   const kafka = new kafkajs.Kafka({
     brokers: [broker],
@@ -74,6 +89,8 @@ async function prepare({ broker, console: url }) {
   const start = await addRecords(producer, schema);
   await consumer.subscribe({ topic: "orders" });
   await consumer.run({ autoCommit: false, eachMessage: async () => {} });
+  // A fetch from beyond the end would make it reset the offset.
+  consumer.pause([{ topic: "orders" }]);
   await consumer.commitOffsets([{ topic: "orders", partition: 0, offset: EXACT }]);
   const acl = {
     resourceType: kafkajs.AclResourceTypes.GROUP,
@@ -84,13 +101,11 @@ async function prepare({ broker, console: url }) {
     operation: kafkajs.AclOperationTypes.READ,
     permissionType: kafkajs.AclPermissionTypes.DENY,
   };
+  // Or kafkajs asks for all topics, and fails on the offline partition.
+  await admin.fetchTopicOffsets("orders");
   await admin.createAcls({ acl: [acl] });
-  const replicaAssignment = [{ partition: 0, replicas: [1] }];
-  await admin.createTopics({ topics: [{ topic: "moving", replicaAssignment }] });
-  await producer.send({ topic: "moving", messages: [{ value: "x".repeat(5000) }] });
-  const partitionAssignment = [{ partition: 0, replicas: [1, 2, 3] }];
-  await admin.alterPartitionReassignments({ topics: [{ topic: "moving", partitionAssignment }] });
-  return { admin, producer, schema, start };
+  await addReassignments(admin, producer);
+  return { producer, schema, start };
 }
 
 module.exports = { EXACT, HOSTILE, LOGIN, SHOWN, prepare };

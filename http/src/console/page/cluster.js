@@ -170,6 +170,10 @@ function progress({ copies, bytes: whole }) {
   if (copies.length === 0) {
     return "Removing replicas";
   }
+  const down = copies.filter(({ up }) => !up);
+  if (down.length > 0) {
+    return down.map(({ node }) => badge(`Waiting for node ${node}, which is down`, "bad"));
+  }
   return copies.map((copy) => {
     const share = Math.min(Number(copy.bytes) / Math.max(Number(whole), 1), 1);
     const label = `Copied to node ${copy.node}`;
@@ -180,8 +184,7 @@ function progress({ copies, bytes: whole }) {
       { class: "row" },
       el("span", {}, `Node ${copy.node}`),
       isKnown && bar,
-      copy.up ? quiet(`${bytes(copy.bytes)} of ${bytes(whole)}`) : badge("down", "bad"),
-      !copy.up && quiet(`${bytes(whole)} to copy`),
+      quiet(`${bytes(copy.bytes)} of ${bytes(whole)}`),
       copy.in_sync && badge("in sync", "good"),
     );
   });

@@ -61,7 +61,7 @@ const POSITION_COLUMNS = [
   ["Partition", (one) => one.partition, "number"],
   ["Committed offset", (one) => one.committed ?? quiet("none"), "number"],
   ["End offset", (one) => one.end ?? UNKNOWN, "number"],
-  ["Lag", (one) => count(one.lag), "number"],
+  ["Lag", (one) => (one.committed === null ? quiet("n/a") : count(one.lag)), "number"],
   ["Client", (one) => one.client ?? quiet("none")],
 ];
 
