@@ -132,4 +132,15 @@ fn values_are_decoded_through_the_registry_or_say_why_not() {
     let found = visitor.get("records?topic=t&search=740993");
     assert_eq!((texts(&found["records"]), &found["undecoded"]), (json!([exact]), &json!(1)));
     assert_eq!(column(&all(&visitor, "search=ABC"), "offset"), json!(["4", "3", "2", "1", "0"]));
+
+    let protobuf = "syntax = \"proto3\"; message M { string s = 1; }";
+    for (kind, schema) in [("PROTOBUF", protobuf), ("JSON", r#"{"type":"object"}"#)] {
+        let body = json!({ "schemaType": kind, "schema": schema }).to_string();
+        let (_, registered) = visitor.ask(&format!("POST /subjects/{kind}/versions"), "", &body);
+        let key = json!({ "format": "schema", "schema": registered["id"], "text": r#"{"s":"x"}"# });
+        let record = json!({ "topic": "t", "key": key, "value": null });
+        assert_eq!(visitor.post("records", &record).0, 200, "{kind}");
+        let shown = &visitor.get("records?topic=t")["records"][0]["key"];
+        assert_eq!((&shown["text"], &shown["schema"]), (&key["text"], &key["schema"]));
+    }
 }

@@ -16,7 +16,7 @@ use sordini_wire::message::metadata::MetadataResponseTopic;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The resource type of a topic in DescribeConfigs.
-pub const RESOURCE_TOPIC: i8 = 2;
+const RESOURCE_TOPIC: i8 = 2;
 /// Partitions or topics per request, which a node serves in one turn of its event loop.
 const REQUEST_ITEMS_MAX: usize = 500;
 

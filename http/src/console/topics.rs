@@ -1,15 +1,14 @@
 //! Topics with their partitions and configs.
 
 use super::listing::{ListQuery, Total, check_name, long};
-use super::partitions::{self, Lookup, Numbers, Partition, RESOURCE_TOPIC, Topic};
+use super::partitions::{self, Lookup, Numbers, Partition, Topic};
 use super::survey::{Survey, refusal};
 use crate::caller::{Kind, Operation};
 use crate::error::ApiError;
-use anyhow::{Context, Result};
+use anyhow::Result;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use sordini_client::check_code;
-use sordini_wire::message::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
+use sordini_client::admin::describe_configs;
 
 /// The query of the list.
 #[derive(Debug, Default, Deserialize)]
@@ -113,19 +112,7 @@ pub fn rights(survey: &Survey, NameQuery { name }: &NameQuery) -> Result<Value, 
 pub fn configs(survey: &Survey, NameQuery { name }: &NameQuery) -> Result<Value, ApiError> {
     check_name(name)?;
     survey.caller.require(Operation::DescribeConfigs, Kind::Topic, name)?;
-    let resource = DescribeConfigsResource {
-        resource_type: RESOURCE_TOPIC,
-        resource_name: name.as_str().into(),
-        configuration_keys: None,
-        ..Default::default()
-    };
-    let request = DescribeConfigsRequest { resources: vec![resource], ..Default::default() };
-    let configs = survey.local(|cluster| {
-        let result = cluster.call(&request)?.results.pop().context("the response is empty")?;
-        let operation = || format!("read the configs of {name}");
-        check_code(result.error_code, result.error_message.as_deref(), operation)?;
-        Ok(result.configs)
-    });
+    let configs = survey.local(|cluster| describe_configs(cluster, name, None));
     let mut configs = configs.map_err(refusal)?;
     configs.sort_by(|a, b| (a.config_source, &a.name).cmp(&(b.config_source, &b.name)));
     let rows = configs.iter().map(|config| {

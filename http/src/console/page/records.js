@@ -1,6 +1,6 @@
 // Browses, searches and tails a topic. Each request does bounded work and returns a cursor.
 
-import { get, pause } from "./api.js";
+import { ApiError, get, pause } from "./api.js";
 import { button, el, fill, refill } from "./dom.js";
 import { count, plural } from "./format.js";
 import { recordItem } from "./record.js";
@@ -151,7 +151,8 @@ function browse(route, topic) {
       fill(action, "Continue").hidden = !wantsMore;
     } catch (error) {
       fill(problems, failure(error, route.session));
-      fill(action, "Retry").hidden = false;
+      const isRefused = error instanceof ApiError && error.status >= 400 && error.status < 500;
+      fill(action, "Retry").hidden = isRefused;
       bar.hidden ||= scanned === 0n;
     }
     isRunning = false;
