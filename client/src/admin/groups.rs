@@ -95,10 +95,11 @@ pub fn describe(
     groups: BTreeSet<Str>,
     wait: Duration,
 ) -> Result<BTreeMap<Str, Result<Group>>> {
-    cluster.call_coordinators(groups, wait, ask)
+    cluster.call_coordinators(groups, wait, describe_on)
 }
 
-fn ask(link: &mut Connection, groups: Vec<Str>) -> Result<Vec<(Str, Result<Group>)>> {
+/// Like [`describe`], for groups that one given broker coordinates.
+pub fn describe_on(link: &mut Connection, groups: Vec<Str>) -> Result<Vec<(Str, Result<Group>)>> {
     let mut found = Vec::with_capacity(groups.len());
     let mut others = groups;
     if link.version::<new::ConsumerGroupDescribeRequest>(i16::MAX).is_ok() {

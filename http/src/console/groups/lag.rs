@@ -1,10 +1,10 @@
 //! Finds the groups of all coordinators, their committed offsets and their lag.
 
-use super::members::{self, Member};
 use crate::console::listing::Total;
 use crate::console::partitions::{self, Lookup, Numbers};
 use crate::console::survey::Survey;
 use anyhow::Result;
+use sordini_client::admin::groups::{Member, describe_on};
 use sordini_client::{Connection, Str, TopicPartition, check_code};
 use sordini_wire::message::list_groups::{ListGroupsRequest, ListedGroup};
 use sordini_wire::message::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup};
@@ -23,8 +23,8 @@ pub struct Group {
     pub coordinator: i32,
     /// Its committed offsets, if they are known.
     pub committed: Option<Numbers>,
-    /// Its members, if they are known.
-    pub members: Option<Vec<Member>>,
+    /// Its members by ID, if they are known.
+    pub members: Option<BTreeMap<Str, Member>>,
 }
 
 impl Group {
@@ -39,6 +39,11 @@ impl Group {
         let wanted = committed.iter().filter(|(id, _)| topic.is_none_or(|name| *id.0 == *name));
         wanted.map(|(id, offset)| lag(ends, id, *offset)).collect()
     }
+}
+
+/// The partitions that are assigned to a member.
+pub fn assigned(member: &Member) -> impl Iterator<Item = TopicPartition> {
+    member.owns.iter().flat_map(|(name, all)| all.iter().map(|index| (name.clone(), *index)))
 }
 
 /// The lag in one partition. An offset beyond the end counts as none.
@@ -88,28 +93,25 @@ pub fn add_offsets(survey: &Survey, groups: &mut [Group]) {
 
 /// Asks the coordinators for the members of groups.
 pub fn add_members(survey: &Survey, groups: &mut [Group]) {
-    let work = by_coordinator(groups);
-    let found = survey.each("Members", work, |link, groups| members::describe(link, &groups));
+    let found = survey.each("Members", by_coordinator(groups), describe_on);
     let mut found: BTreeMap<_, _> = found.into_values().flatten().collect();
     for group in groups {
-        group.members = found.remove(group.name()).and_then(|one| survey.or_note("Members", one));
+        let described = found.remove(group.name()).and_then(|one| survey.or_note("Members", one));
+        group.members = described.map(|one| one.members);
     }
 }
 
-fn by_coordinator(groups: &[Group]) -> BTreeMap<i32, Vec<&ListedGroup>> {
+fn by_coordinator(groups: &[Group]) -> BTreeMap<i32, Vec<Str>> {
     let mut work = BTreeMap::<i32, Vec<_>>::new();
-    groups.iter().for_each(|one| work.entry(one.coordinator).or_default().push(&one.listed));
+    groups.iter().for_each(|one| work.entry(one.coordinator).or_default().push(one.name().clone()));
     work
 }
 
-fn fetch_offsets(
-    link: &mut Connection,
-    groups: Vec<&ListedGroup>,
-) -> Result<Vec<(Str, Result<Numbers>)>> {
+fn fetch_offsets(link: &mut Connection, groups: Vec<Str>) -> Result<Vec<(Str, Result<Numbers>)>> {
     let mut found = Vec::new();
     for chunk in groups.chunks(REQUEST_GROUPS_MAX) {
         let groups = chunk.iter().map(|one| OffsetFetchRequestGroup {
-            group_id: one.group_id.clone(),
+            group_id: one.clone(),
             topics: None,
             ..Default::default()
         });
@@ -135,8 +137,8 @@ fn fetch_offsets(
 /// The end offsets of the partitions that groups have committed or been assigned.
 pub fn ends(survey: &Survey, groups: &[Group]) -> Numbers {
     let committed = groups.iter().flat_map(|group| &group.committed).flat_map(Numbers::keys);
-    let members = groups.iter().flat_map(|group| &group.members).flatten();
-    let wanted: BTreeSet<_> = committed.chain(members.flat_map(|one| &one.partitions)).collect();
+    let members = groups.iter().flat_map(|group| &group.members).flat_map(BTreeMap::values);
+    let wanted: BTreeSet<_> = committed.cloned().chain(members.flat_map(assigned)).collect();
     let names = wanted.iter().map(|(name, _)| name.clone()).collect();
     let topics = survey.or_note("End offsets", partitions::topics(survey, Some(names)));
     let all = topics.iter().flatten().flat_map(|topic| &topic.partitions);

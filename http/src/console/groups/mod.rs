@@ -2,7 +2,6 @@
 
 pub mod history;
 mod lag;
-mod members;
 pub mod reset;
 
 use super::listing::{ListQuery, long};
@@ -12,9 +11,9 @@ use super::topics::DetailQuery;
 use crate::caller::{Kind, Operation};
 use crate::error::ApiError;
 use lag::Group;
-use members::Member;
 use serde::Deserialize;
 use serde_json::{Value, json};
+use sordini_client::admin::groups::Member;
 use std::collections::BTreeMap;
 
 /// The most groups whose offsets are fetched at once.
@@ -61,7 +60,7 @@ fn summary(group: &Group, ends: &Numbers, topic: Option<&str>) -> Value {
     json!({
         "name": &**group.name(), "state": &*group.listed.group_state,
         "type": &*group.listed.group_type, "coordinator": group.coordinator,
-        "member_count": group.members.as_ref().map(Vec::len),
+        "member_count": group.members.as_ref().map(BTreeMap::len),
         "lag": group.lag(ends, topic).to_json(),
     })
 }
@@ -86,17 +85,17 @@ fn find(survey: &Survey, name: &str) -> Result<[Group; 1], ApiError> {
 pub fn detail(survey: &Survey, query: &DetailQuery) -> Result<Value, ApiError> {
     let groups = find(survey, &query.name)?;
     let (ends, [group]) = (lag::ends(survey, &groups), &groups);
-    let members = group.members.as_deref().unwrap_or_default();
+    let members = Vec::from_iter(group.members.iter().flatten());
     let mut rows = BTreeMap::<_, (Option<i64>, Option<&Member>)>::new();
     for (id, offset) in group.committed.iter().flatten() {
-        rows.entry(id).or_default().0 = Some(*offset);
+        rows.entry(id.clone()).or_default().0 = Some(*offset);
     }
-    for member in members {
-        member.partitions.iter().for_each(|id| rows.entry(id).or_default().1 = Some(member));
+    for (_, member) in &members {
+        lag::assigned(member).for_each(|id| rows.entry(id).or_default().1 = Some(member));
     }
-    let mut topics: Vec<&str> = rows.keys().map(|id| &*id.0).collect();
-    topics.dedup();
     let rows = Vec::from_iter(rows);
+    let mut topics: Vec<&str> = rows.iter().map(|(id, _)| &*id.0).collect();
+    topics.dedup();
     let (page, paging) = ListQuery::new("", query.page).cut(&rows);
     let partitions = page.iter().map(|(id, (committed, member))| {
         json!({
@@ -109,10 +108,10 @@ pub fn detail(survey: &Survey, query: &DetailQuery) -> Result<Value, ApiError> {
     if members.len() > MEMBERS_MAX {
         survey.note(format!("Only the first {MEMBERS_MAX} members are listed."));
     }
-    let members = members.iter().take(MEMBERS_MAX).map(|member| {
+    let members = members.iter().take(MEMBERS_MAX).map(|(id, member)| {
         json!({
-            "id": &*member.id, "instance": member.instance.as_deref(), "client": &*member.client,
-            "host": member.host.trim_start_matches('/'), "partitions": member.partitions.len(),
+            "id": &***id, "instance": member.instance.as_deref(), "client": &*member.client,
+            "host": &*member.host, "partitions": lag::assigned(member).count(),
         })
     });
     let mut response = summary(group, &ends, None);

@@ -106,8 +106,8 @@ pub fn apply(survey: &Survey, reset: &Reset) -> Result<Value, ApiError> {
 fn inactive(survey: &Survey, name: &str) -> Result<Group, ApiError> {
     survey.caller.require(Operation::Read, Kind::Group, name)?;
     let [group] = super::find(survey, name)?;
-    match group.members.as_deref() {
-        Some([]) => Ok(group),
+    match group.members.as_ref().map(BTreeMap::len) {
+        Some(0) => Ok(group),
         Some(_) => Err(active()),
         None => Err(incomplete(survey)),
     }
