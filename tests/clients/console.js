@@ -7,7 +7,7 @@
 const assert = require("node:assert/strict");
 const path = require("node:path");
 const { setTimeout: sleep } = require("node:timers/promises");
-const { EXACT, HOSTILE, LOGIN, SHOWN, prepare } = require("./console_data.js");
+const { EXACT, HOSTILE, LOGIN, SHOWN, SHOWN_SUBJECT, prepare } = require("./console_data.js");
 const { DEADLINE_MS, launch, open } = require("./page.js");
 
 const setup = JSON.parse(process.argv[2]);
@@ -193,7 +193,7 @@ async function records({ producer, schema, start }) {
   await inspect("record");
   await page.goBack();
   await link(`schema ${schema}`).click();
-  await until(cells("Subjects", 0, 1), [[SHOWN, "1"]]);
+  await until(cells("Subjects", 0, 1), [[SHOWN_SUBJECT, "1"]]);
 }
 
 async function groups() {
@@ -231,7 +231,7 @@ async function groups() {
 
 async function schemasAndAcls() {
   await link("Schemas").click();
-  await until(cells("Subjects", 0), [[SHOWN], ["payments-value"], ["prices-value"]]);
+  await until(cells("Subjects", 0), [[SHOWN_SUBJECT], ["payments-value"], ["prices-value"]]);
   await inspect("schemas");
   await link("payments-value").click();
   await sees('"name": "note"');
@@ -239,7 +239,7 @@ async function schemasAndAcls() {
   await inspect("schema");
   await link("Version 1").click();
   await until(async () => (await texts("pre")).map((text) => text.includes("note")), [false]);
-  await link(SHOWN).click();
+  await link(SHOWN_SUBJECT).click();
   await sees("Referenced by");
   await inspect("referenced");
   await link("ACLs").click();

@@ -8,6 +8,9 @@ const kafkajs = require("kafkajs");
 const HOSTILE = "<img src=x onerror=alert(1)>/?#%&\u202e\u0007\"'";
 /** The same as the console must show it. */
 const SHOWN = "<img src=x onerror=alert(1)>/?#%&⟨U+202E⟩⟨U+0007⟩\"'";
+/** The registry refuses control characters in a subject. */
+const SUBJECT = HOSTILE.replace("\u0007", "");
+const SHOWN_SUBJECT = SHOWN.replace("⟨U+0007⟩", "");
 /** 2^53 + 1, which a JavaScript number cannot hold. */
 const EXACT = "9007199254740993";
 const LOGIN = { username: "admin", password: "pw" };
@@ -26,8 +29,8 @@ async function register(url, subject, schema, references = []) {
 async function addSchemas(url) {
   const fields = [{ name: "cents", type: "long" }];
   const money = { type: "record", name: "Money", doc: HOSTILE, fields };
-  const id = await register(url, HOSTILE, money);
-  const references = [{ name: "Money", subject: HOSTILE, version: 1 }];
+  const id = await register(url, SUBJECT, money);
+  const references = [{ name: "Money", subject: SUBJECT, version: 1 }];
   const payment = { type: "record", name: "Payment", fields: [{ name: "sum", type: "Money" }] };
   await register(url, "payments-value", payment, references);
   payment.fields.push({ name: "note", type: "string", default: "" });
@@ -108,4 +111,4 @@ async function prepare({ broker, console: url }) {
   return { producer, schema, start };
 }
 
-module.exports = { EXACT, HOSTILE, LOGIN, SHOWN, prepare };
+module.exports = { EXACT, HOSTILE, LOGIN, SHOWN, SHOWN_SUBJECT, prepare };
