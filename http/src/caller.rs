@@ -109,12 +109,17 @@ impl Caller {
         Err(ApiError::new(FORBIDDEN, why))
     }
 
-    /// A Kafka client, from the pool if possible. Blocks.
-    pub fn client(&self) -> Result<Client> {
-        let key = match &self.role {
+    /// The same for callers whose clients are interchangeable; `None` for the operator's.
+    pub fn login_key(&self) -> Option<LoginKey> {
+        match &self.role {
             Role::User(key, _) => Some(*key),
             Role::Operator | Role::Guest => None,
-        };
+        }
+    }
+
+    /// A Kafka client, from the pool if possible. Blocks.
+    pub fn client(&self) -> Result<Client> {
+        let key = self.login_key();
         while let Some(mut client) = self.clients.take(key) {
             if client.drop_closed() {
                 client.set_response_timeout(RESPONSE_TIMEOUT)?;

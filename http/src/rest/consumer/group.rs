@@ -1,15 +1,15 @@
 //! Keeps a subscribed instance in its group, whether or not it is polled.
 
-use super::commit;
 use super::instance::Instance;
 use super::join::join;
 use super::nodes::{RESPONSE_TIMEOUT, Work, may_pass, retry};
 use super::subscription::Wanted;
 use super::topology::USUAL_AGE;
 use super::troubles::Source;
+use super::{commit, heartbeats};
 use anyhow::Result;
 use sordini_client::consumer::{Assignment, GroupMember, MemberState};
-use sordini_client::{Cluster, Connection, Str, check_code, error_chain};
+use sordini_client::{Cluster, Str, check_code, error_chain};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -110,12 +110,7 @@ impl Membership<'_> {
         let mut confirmed = Instant::now();
         loop {
             sleep(HEARTBEAT_INTERVAL.min(session / 3).saturating_sub(confirmed.elapsed())).await;
-            let request = self.member.heartbeat_request();
-            let beat = move |link: &mut Connection| {
-                let operation = || format!("send a heartbeat to the group {}", request.group_id);
-                check_code(link.call(&request)?.error_code, None, operation)
-            };
-            match instance.call_coordinator(Work::Heartbeat, beat).await {
+            match heartbeats::send(instance, self.member.heartbeat_request()).await {
                 Ok(()) => {
                     confirmed = Instant::now();
                     instance.succeed(Source::Group);

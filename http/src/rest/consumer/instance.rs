@@ -59,7 +59,8 @@ pub struct State {
     pub troubles: Troubles,
     /// The background task, while there is a subscription or an assignment.
     pub task: Option<JoinHandle<()>>,
-    coordinator: Option<i32>,
+    /// The node ID of the coordinator, unless the last call to it has failed.
+    pub coordinator: Option<i32>,
 }
 
 impl Instance {

@@ -7,7 +7,7 @@
 //! | [`poll`], [`fetch`] | returning records |
 //! | [`operations`] | the other requests |
 //! | [`group`], [`join`], [`positions`], [`commit`] | the background task of an instance |
-//! | [`nodes`], [`topology`], [`watcher`] | what all instances share |
+//! | [`nodes`], [`topology`], [`watcher`], [`heartbeats`] | what all instances share |
 //!
 //! Instances are tasks of the server's one async thread, so nothing changes between two awaits.
 //! They borrow a thread and a Kafka client for each call to a node, and hold neither while they
@@ -18,6 +18,7 @@ mod commit;
 mod cursors;
 mod fetch;
 mod group;
+mod heartbeats;
 mod instance;
 mod join;
 mod nodes;
@@ -81,6 +82,7 @@ struct Shared {
     nodes: Nodes,
     topology: topology::Cache,
     watcher: watcher::Watcher,
+    heartbeats: heartbeats::Batches,
     slots: join::Slots,
     /// A permit for each of [`HELD_BYTES_MAX`].
     held: Semaphore,
@@ -100,6 +102,7 @@ impl Consumers {
             nodes: Nodes::new(context),
             topology: topology::Cache::default(),
             watcher: watcher::Watcher::default(),
+            heartbeats: heartbeats::Batches::default(),
             slots: join::Slots::new(context.connections_max),
             held: Semaphore::new(HELD_BYTES_MAX),
         };
