@@ -102,6 +102,30 @@ fn acls_apply_over_https_on_a_cluster_with_one_node_down() {
 }
 
 #[test]
+fn records_use_only_schemas_that_their_user_may_read() {
+    let dir = scratch();
+    let users = "listener.name.sasl_plaintext.plain.sasl.jaas.config=x required user_alice=\"a\";";
+    let sasl =
+        ["listeners=SASL_PLAINTEXT://:0", "sasl.enabled.mechanisms=PLAIN", users, AUTHORIZER];
+    let flags = ["--http-rest", "--http-token", "t"];
+    let args: Vec<&str> = sasl.into_iter().flat_map(|one| ["--set", one]).collect();
+    let broker = Broker::start(dir.path(), &[&args[..], &HTTP, &flags].concat());
+    let operator = |line: &str, body: &str| http::ask(shown(&broker), line, &bearer("t"), body);
+    let clusters: Value = serde_json::from_str(&operator("GET /v3/clusters", "").1).expect("JSON");
+    let acls =
+        format!("POST /v3/clusters/{}/acls", clusters["data"][0]["cluster_id"].as_str().unwrap());
+    let acl = json!({"resource_type": "TOPIC", "resource_name": "own", "pattern_type": "LITERAL",
+        "principal": "User:alice", "host": "*", "operation": "ALL", "permission": "ALLOW"});
+    assert_eq!(operator(&acls, &acl.to_string()).0, 201);
+    let login = basic("alice", "a") + "Content-Type: application/vnd.kafka.avro.v2+json\r\n";
+    let records = r#"{"value_schema_id": 1, "records": [{"value": 7}]}"#;
+    for (subject, status) in [("secret-value", 403), ("own-value", 200)] {
+        assert_eq!(operator(&format!("POST /subjects/{subject}/versions"), INT).0, 200);
+        assert_eq!(http::ask_as(shown(&broker), "POST /topics/own", &login, records).0, status);
+    }
+}
+
+#[test]
 fn the_certificate_is_reloaded() {
     let (dir, renewed, port) = (scratch(), scratch(), reserve());
     [&dir, &renewed].into_iter().for_each(|dir| make_certificates(dir.path()));

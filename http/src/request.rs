@@ -48,7 +48,6 @@ pub enum ApiResponse {
     /// 204 No Content.
     NoContent,
     /// Another response with this status instead of 200.
-    #[allow(dead_code)] // TEMPORARY
     Status(StatusCode, Box<ApiResponse>),
     /// A file of the console: its content type and its text.
     File(&'static str, &'static str),

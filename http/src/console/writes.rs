@@ -77,7 +77,7 @@ enum Data {
 }
 
 impl Data {
-    fn into_bytes(self, store: &Store, what: &str) -> Result<Vec<u8>, ApiError> {
+    fn into_bytes(self, schemas: &Session<'_>, what: &str) -> Result<Vec<u8>, ApiError> {
         let invalid = |why: String| ApiError::new(400, format!("the {what} {why}"));
         match self {
             Data::Text { text } => Ok(text.into_bytes()),
@@ -85,7 +85,7 @@ impl Data {
                 from_hex(&text).ok_or_else(|| invalid("is not pairs of hex digits".into()))
             }
             Data::Schema { text, schema } => {
-                let data = Session::new(store).encode(schema, &text)?;
+                let data = schemas.encode(schema, &text)?;
                 let data =
                     data.map_err(|why| invalid(format!("does not fit its schema: {why}")))?;
                 Ok([&[0][..], &schema.to_be_bytes(), &data].concat())
@@ -104,8 +104,9 @@ fn from_hex(text: &str) -> Option<Vec<u8>> {
 pub fn produce(survey: &Survey, store: &Store, record: NewRecord) -> Result<Value, ApiError> {
     survey.caller.require(Operation::Write, Kind::Topic, &record.topic)?;
     let topic = partitions::topic(survey, &record.topic)?;
-    let key = record.key.map(|data| data.into_bytes(store, "key")).transpose()?;
-    let value = record.value.map(|data| data.into_bytes(store, "value")).transpose()?;
+    let schemas = Session::new(store, &survey.caller);
+    let key = record.key.map(|data| data.into_bytes(&schemas, "key")).transpose()?;
+    let value = record.value.map(|data| data.into_bytes(&schemas, "value")).transpose()?;
     let (now, count) = (now_ms(), topic.partitions.len());
     let index = match (record.partition, &key) {
         (Some(index), _) => index,

@@ -99,7 +99,7 @@ impl Registry {
     async fn attempt(&self, call: &Arc<Call>, snapshot: &Snapshot) -> Answer {
         let (state, is_current) =
             (snapshot.state().cloned().unwrap_or_default(), snapshot.is_current());
-        let call = call.clone();
+        let (call, caller) = (call.clone(), call.request.caller.clone());
         let answer = move |languages: &dyn Languages| {
             let scene = Scene { call: &call, languages, state: &state, is_current };
             match &call.route {
@@ -111,7 +111,7 @@ impl Registry {
         let (from_memory, store) = (answer.clone(), self.store.clone());
         match self.reads.run(move || from_memory(&NoWorkers)).await {
             Err(error) if error.code == DEFERRED => {
-                self.schema_work.run(move || answer(&Session::new(&store))).await
+                self.schema_work.run(move || answer(&Session::new(&store, &caller))).await
             }
             answer => answer,
         }

@@ -72,6 +72,8 @@ pub type Converted<T> = Result<Result<T, String>, ApiError>;
 /// The schema work of one request.
 pub struct Session<'a> {
     store: &'a Store,
+    /// Whose ACLs decide which schema IDs it may use.
+    caller: Caller,
     time_left: Cell<Duration>,
     /// Schemas by id, with the hash under which workers keep them. This does not outlive the
     /// request, because an import or a new `_schemas` can give an id another meaning.
@@ -80,8 +82,9 @@ pub struct Session<'a> {
 
 impl Session<'_> {
     /// For one request.
-    pub fn new(store: &Store) -> Session<'_> {
-        Session { store, time_left: Cell::new(REQUEST_TIME_MAX), sources: Cache::new() }
+    pub fn new<'a>(store: &'a Store, caller: &Caller) -> Session<'a> {
+        let (time_left, sources) = (Cell::new(REQUEST_TIME_MAX), Cache::new());
+        Session { store, caller: caller.clone(), time_left, sources }
     }
 
     /// Validates a schema.
@@ -158,24 +161,17 @@ impl Session<'_> {
     }
 
     /// Registers a schema, unless the subject has it already, and returns its id.
-    pub fn register(
-        &self,
-        caller: &Caller,
-        subject: &str,
-        format: Format,
-        text: &str,
-    ) -> Result<i32, ApiError> {
-        self.store.register(self, caller, subject, format, text)
+    pub fn register(&self, subject: &str, format: Format, text: &str) -> Result<i32, ApiError> {
+        self.store.register(self, &self.caller, subject, format, text)
     }
 
     /// The id, number and type of a version of a subject, by default the latest.
     pub fn version(
         &self,
-        caller: &Caller,
         subject: &str,
         version: Option<i32>,
     ) -> Result<(i32, i32, Format), ApiError> {
-        self.store.version(caller, subject, version)
+        self.store.version(&self.caller, subject, version)
     }
 
     /// The type of the schema with this id.
@@ -219,7 +215,7 @@ impl Session<'_> {
         if let Some(known) = self.sources.get(&id) {
             return Ok(known);
         }
-        let (state, content) = self.store.schema(id)?;
+        let (state, content) = self.store.schema(&self.caller, id)?;
         let source = Source::gather(&state, &content)?;
         let bytes = frame(&source, &[]);
         Ok(self.sources.insert(id, (Sha256::digest(&bytes).into(), source), bytes.len()))
@@ -332,8 +328,10 @@ mod tests {
     fn a_request_that_has_used_its_time_starts_no_further_job() {
         let broker = sordini_broker::Builder::ephemeral().start().expect("it starts");
         let clients = Clients::new(&broker.monitor(), Default::default(), 4);
-        let store = Store::new(Caller::operator(&Arc::new(clients)));
-        let session = Session { time_left: Cell::new(Duration::ZERO), ..Session::new(&store) };
+        let operator = Caller::operator(&Arc::new(clients));
+        let store = Store::new(operator.clone());
+        let session = Session::new(&store, &operator);
+        session.time_left.set(Duration::ZERO);
         assert!(matches!(session.run(&[]), Err(Failure::Time)));
         let content = Content { schema: "\"int\"".into(), ..Content::default() };
         let error = session.identity(&State::default(), &content).unwrap_err();

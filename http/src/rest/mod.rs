@@ -21,6 +21,7 @@ use crate::lane::Lane;
 use crate::registry::Store;
 use crate::request::{ApiRequest, ApiResponse};
 use anyhow::Result;
+use axum::http::Method;
 use consumer::Consumers;
 use sordini_client::error_chain;
 use sordini_client::{BrokerError, Cluster};
@@ -53,7 +54,9 @@ pub struct Proxy {
     schemas: Arc<Store>,
     consumers: Consumers,
     producers: records::Producers,
-    lane: Lane,
+    /// Producers may wait long for a leader, and must not delay the other requests.
+    produce_lane: Lane,
+    admin_lane: Lane,
     /// Serializes conversions of keys and values, which can take many times their size in memory.
     converting: Mutex<()>,
 }
@@ -66,7 +69,8 @@ impl Proxy {
             schemas: schemas.clone(),
             consumers: Consumers::new(context),
             producers: records::Producers::default(),
-            lane: context.lane("REST requests", 24),
+            produce_lane: context.lane("produce requests", 24),
+            admin_lane: context.lane("REST requests", 8),
             converting: Mutex::default(),
         })
     }
@@ -76,8 +80,14 @@ impl Proxy {
         if request.path[0] == "consumers" {
             return consumer::handle(self, request).await;
         }
+        let produces = match *request.segments_as_str() {
+            ["topics", ..] => request.method == Method::POST,
+            ["v3", .., "records" | "records:batch"] => true,
+            _ => false,
+        };
+        let lane = if produces { &self.produce_lane } else { &self.admin_lane };
         let proxy = self.clone();
-        let response = self.lane.run(move || match &*request.segments_as_str() {
+        let response = lane.run(move || match &*request.segments_as_str() {
             ["v3", path @ ..] => v3::handle(&proxy, &request, path),
             path => v2::handle(&proxy, &request, path),
         });

@@ -114,7 +114,7 @@ pub struct Writer<'a> {
 impl<'a> Writer<'a> {
     /// Does nothing yet.
     pub fn new(proxy: &'a Proxy, caller: &'a Caller, topic: &'a str) -> Writer<'a> {
-        let (schemas, sorts_keys) = (Session::new(&proxy.schemas), OnceCell::new());
+        let (schemas, sorts_keys) = (Session::new(&proxy.schemas, caller), OnceCell::new());
         Writer { proxy, caller, topic, schemas, sorts_keys, bytes: Cell::new(0) }
     }
 

@@ -2,7 +2,7 @@
 
 use crate::console::listing::long;
 use crate::error::ApiError;
-use crate::registry::{Session, Store};
+use crate::registry::Session;
 use regex::bytes::{Regex, RegexBuilder};
 use serde_json::{Value, json};
 use sordini_wire::batch::RecordView;
@@ -114,9 +114,8 @@ pub struct Decoder<'a> {
 }
 
 impl<'a> Decoder<'a> {
-    /// A decoder with the schemas of `store`.
-    pub fn new(store: &'a Store, sieve: &'a Sieve) -> Decoder<'a> {
-        let session = Session::new(store);
+    /// A decoder with the schemas that `session` may use.
+    pub fn new(session: Session<'a>, sieve: &'a Sieve) -> Decoder<'a> {
         Decoder { session, sieve, unusable: BTreeMap::new(), outage: None, unsearched: 0 }
     }
 

@@ -12,7 +12,7 @@ use super::position::Position;
 use super::survey::Survey;
 use crate::caller::{Kind, Operation};
 use crate::error::ApiError;
-use crate::registry::Store;
+use crate::registry::{Session, Store};
 use field::{Decoder, Sieve};
 use scan::{Plan, Stream};
 use serde::Deserialize;
@@ -89,7 +89,7 @@ pub fn read(survey: &Survey, store: &Store, query: &RecordsQuery) -> Result<Valu
         window: (4 * LIMIT_DEFAULT).div_ceil(count).min(LIMIT_DEFAULT) as i64,
     };
     let before: Vec<i64> = streams.iter().map(|stream| stream.position).collect();
-    let mut decoder = Decoder::new(store, &plan.sieve);
+    let mut decoder = Decoder::new(Session::new(store, &survey.caller), &plan.sieve);
     let records = merge(survey, &plan, &mut streams, &mut decoder, limit);
 
     let moved = streams.iter().zip(before).map(|(stream, was)| (stream.position - was).abs());

@@ -20,7 +20,8 @@ use serde_json::{Value, json};
 pub fn serve(store: &Store, call: &Call) -> Result<ApiResponse, ApiError> {
     match &call.route {
         Route::Submit(subject, Purpose::Register(None)) => {
-            let (languages, submitted) = (&Session::new(store), call.schema()?);
+            let (languages, submitted) =
+                (&Session::new(store, &call.request.caller), call.schema()?);
             store.change(|state| {
                 let subject = state.canonical(subject);
                 let (records, entry) = register(languages, state, &subject, &submitted)?;

@@ -1,7 +1,7 @@
 //! What the REST proxy and the console need from the registry. All of it blocks.
 
 use super::Store;
-use crate::caller::{Caller, Operation};
+use crate::caller::{Caller, FORBIDDEN, Operation};
 use crate::error::ApiError;
 use crate::registry::content::{Content, Format, LATEST};
 use crate::registry::operations::{self, SchemaRequest, id_unknown};
@@ -55,17 +55,26 @@ impl Store {
         Ok((entry.id, entry.version, entry.content.schema_type))
     }
 
-    /// The schema with this ID in the default context, and a state that has its references. No ACL
-    /// is checked.
-    pub fn schema(&self, id: i32) -> Result<(Arc<State>, Content), ApiError> {
+    /// The schema with this ID in the default context, and a state that has its references. The caller
+    /// must be allowed to read one of its subjects.
+    pub fn schema(&self, caller: &Caller, id: i32) -> Result<(Arc<State>, Content), ApiError> {
         let find = |state: &Arc<State>| {
             let entry = state.versions_of_id("", id).next().ok_or_else(|| id_unknown(id))?;
             Ok((state.clone(), entry.content.clone()))
         };
-        match self.progress.known().map(|state| find(&state)) {
-            Some(Ok(known)) => Ok(known),
-            _ => self.read(find),
+        let is_readable = |state: &State| {
+            let readable = access::readable(caller, state.versions_of_id("", id), |e| &e.subject);
+            readable.map(|entries| !entries.is_empty())
+        };
+        if let Some(Ok(known)) = self.progress.known().map(|state| find(&state))
+            && is_readable(&known.0)?
+        {
+            return Ok(known);
         }
+        // Another node may just have registered it, also under a further subject.
+        let current = self.read(find)?;
+        let why = format!("no ACL allows describe on any subject of the schema with the ID {id}");
+        if is_readable(&current.0)? { Ok(current) } else { Err(ApiError::new(FORBIDDEN, why)) }
     }
 }
 

@@ -99,7 +99,7 @@ pub async fn fetch(
         let raw = with_cluster(&caller, |cluster| read(cluster, leader, config, &starts))?;
         let needs_turn = work(format) == Work::Decode && raw.iter().any(|r| !r.records.is_empty());
         let _turn = needs_turn.then(|| lock(&proxy.converting));
-        let (session, mut json_left) = (Session::new(&proxy.schemas), room.json);
+        let (session, mut json_left) = (Session::new(&proxy.schemas, &caller), room.json);
         let converted = starts.into_iter().zip(raw).map(|(start, raw)| {
             let (part, error) = convert(format, &session, &start, raw, json_left);
             json_left = json_left.saturating_sub(part.json.len());

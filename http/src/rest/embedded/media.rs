@@ -8,8 +8,8 @@ use crate::request::ApiRequest;
 pub fn content_format(request: &ApiRequest) -> Result<Embedded, ApiError> {
     let header = request.header("content-type");
     let found = match &*media_type(header) {
-        // The last is curl's default.
-        "" | "application/octet-stream" | "application/x-www-form-urlencoded" => {
+        // The last two are the defaults of curl and of fetch().
+        "" | "application/octet-stream" | "application/x-www-form-urlencoded" | "text/plain" => {
             Some(Embedded::Binary)
         }
         other => json_format(other),

@@ -123,7 +123,7 @@ fn schema_id(
         (Some(id), _) => format.check_schema(&writer.schemas, id).map(|()| Some(id)),
         (None, Some(text)) => {
             let subject = format!("{}-{name}", writer.topic);
-            writer.schemas.register(writer.caller, &subject, schema_type, text).map(Some)
+            writer.schemas.register(&subject, schema_type, text).map(Some)
         }
         (None, None) => {
             let why = format!("the request needs {name}_schema or {name}_schema_id");

@@ -158,17 +158,15 @@ impl<'a> Converter<'a> {
     }
 
     fn resolve(&self, reference: &Reference) -> Result<Schema, ApiError> {
-        let Writer { caller, schemas, .. } = self.writer;
+        let schemas = &self.writer.schemas;
         let subject = self.subject(reference)?;
         let (id, schema_type) = match &reference.schema {
             Selector::Version(version) => {
-                let (id, version, schema_type) = schemas.version(caller, &subject, *version)?;
+                let (id, version, schema_type) = schemas.version(&subject, *version)?;
                 return Ok(Schema { id, schema_type, version: Some((subject, version)) });
             }
             Selector::Id(id) => (*id, schemas.format(*id)?),
-            Selector::Text(format, text) => {
-                (schemas.register(caller, &subject, *format, text)?, *format)
-            }
+            Selector::Text(format, text) => (schemas.register(&subject, *format, text)?, *format),
         };
         let is_named = reference.subject.is_some() || reference.strategy.is_some();
         let version =
@@ -202,7 +200,7 @@ impl<'a> Converter<'a> {
 
     /// The version with this schema among the subject's last `count`.
     fn version_of(&self, subject: &str, id: i32, count: usize) -> Result<Option<i32>, ApiError> {
-        let get = |version| self.writer.schemas.version(self.writer.caller, subject, version);
+        let get = |version| self.writer.schemas.version(subject, version);
         let (latest_id, latest, _) = get(None)?;
         if latest_id == id {
             return Ok(Some(latest));
