@@ -182,6 +182,42 @@ fn positions_follow_seeks_resets_and_recreated_topics() {
 }
 
 #[test]
+fn positions_in_a_deleted_topic_do_not_apply_to_its_successor() {
+    let (shell, rest, _dir) = start(1);
+    shell.fed("produce t", "1\n2\n");
+    let create = |group, settings| rest.instance(group, "c").create(settings).assign("t", &[0]);
+    let [reading, leaving] = ["reading", "leaving"].map(|group| create(group, json!({})));
+    let manual = create("manual", json!({ "auto.commit.enable": false }));
+    [&reading, &leaving, &manual].iter().for_each(|one| assert_eq!(one.read(2), [1, 2]));
+    shell.ok("topic delete t");
+    shell.ok("topic create t --partitions 1");
+    shell.fed("produce t", "3\n4\n5\n");
+    leaving.ok("DELETE", Null);
+    // It succeeds if the instance has noticed the new topic already.
+    let (status, body) = manual.ask("POST offsets", Null);
+    assert!(status == 204 || body["error_code"] == 40402, "{status} {body}");
+    assert_eq!(reading.read(3), [3, 4, 5]);
+    for group in ["leaving", "manual"] {
+        assert_eq!(rest.instance(group, "next").create(json!({})).committed("t", 1), 0);
+    }
+}
+
+#[test]
+fn a_subscription_reads_a_topic_that_returns_from_its_beginning() {
+    let (shell, rest, _dir) = start(1);
+    let one = rest.instance("g", "c").create(json!({ "auto.offset.reset": "latest" }));
+    let one = one.subscribe("t");
+    until("the assignment", || one.assigned() == 1);
+    shell.ok("topic delete t");
+    // A seek waits for the rebalance to end.
+    let partition = json!({ "partitions": [{ "topic": "t", "partition": 0, "offset": 0 }] });
+    until("the rebalance", || one.ask("POST positions", partition.clone()).0 == 409);
+    shell.ok("topic create t --partitions 1");
+    shell.fed("produce t", "1\n2\n");
+    assert_eq!(one.read(2), [1, 2]);
+}
+
+#[test]
 fn read_committed_waits_for_the_transaction() {
     let (shell, rest, _dir) = start(1);
     let broker = shell.broker.addr.to_string().parse().expect("an address");

@@ -10,7 +10,7 @@ use sordini_wire::message::offset_fetch::{
     OffsetFetchResponseGroup, OffsetFetchResponsePartition, OffsetFetchResponsePartitions,
     OffsetFetchResponseTopic, OffsetFetchResponseTopics,
 };
-use sordini_wire::primitive::Str;
+use sordini_wire::primitive::{Str, Uuid};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -66,11 +66,13 @@ pub fn committed_at(
 }
 
 /// Sends one commit to a group's coordinator. `member` is the sender's member ID and generation.
+/// If `ids` has all topics, a topic that was recreated since is refused with UNKNOWN_TOPIC_ID.
 pub fn commit_at(
     coordinator: &mut Connection,
     group: &Str,
     member: Option<(Str, i32)>,
     offsets: &Offsets,
+    ids: &BTreeMap<Str, Uuid>,
 ) -> Result<()> {
     let plain = offsets.iter().map(|(partition, one)| (partition.clone(), one.offset));
     let mut request = commit_request(group, &plain.collect());
@@ -81,11 +83,17 @@ pub fn commit_at(
     if let Some(member) = member {
         (request.member_id, request.generation_id_or_member_epoch) = member;
     }
-    let version = coordinator.version::<OffsetCommitRequest>(BY_NAME)?;
+    for topic in &mut request.topics {
+        topic.topic_id = ids.get(&topic.name).copied().unwrap_or_default();
+    }
+    let has_ids = request.topics.iter().all(|topic| !topic.topic_id.is_zero());
+    let newest = if has_ids { i16::MAX } else { BY_NAME };
+    let version = coordinator.version::<OffsetCommitRequest>(newest)?;
     for topic in coordinator.call_at(&request, version)?.topics {
         for p in topic.partitions {
             check_code(p.error_code, None, || {
-                let (index, topic) = (p.partition_index, &topic.name);
+                let by_id = ids.iter().find(|(_, id)| **id == topic.topic_id);
+                let (index, topic) = (p.partition_index, by_id.map_or(&topic.name, |one| one.0));
                 format!("commit the offset of the group {group} in partition {index} of {topic}")
             })?;
         }

@@ -164,6 +164,11 @@ impl Consumer {
         self.cursors.insert(partition, Cursor { position, end, leader, ..Cursor::default() });
     }
 
+    /// Names the topic that the positions belong to, so that a recreated one is not read at them.
+    pub fn set_topic_id(&mut self, topic: Str, id: Uuid) {
+        self.topic_ids.insert(topic, id);
+    }
+
     /// Removes all partitions.
     pub fn unassign(&mut self) {
         self.cursors.clear();
@@ -271,7 +276,7 @@ impl Consumer {
         mut handler: impl FnMut(ConsumerRecord<'_>) -> ControlFlow<()>,
     ) -> Result<PartitionErrors> {
         let request = self.request(partitions);
-        let response = broker.call_at(&request, broker.version::<FetchRequest>(FETCH_BY_NAME)?)?;
+        let response = broker.call_at(&request, version_for(broker, &request)?)?;
         let mut errors = Vec::new();
         let _ = self.deliver(response, &mut errors, &mut handler)?;
         Ok(errors)
@@ -347,10 +352,8 @@ impl Consumer {
         let mut in_flight = Vec::with_capacity(plan.len());
         for (leader, partitions) in plan {
             let request = self.request(partitions);
-            let has_ids = request.topics.iter().all(|topic| !topic.topic_id.is_zero());
             let broker = cluster.broker(*leader)?;
-            let version =
-                broker.version::<FetchRequest>(if has_ids { i16::MAX } else { FETCH_BY_NAME })?;
+            let version = version_for(broker, &request)?;
             in_flight.push((*leader, broker.send(&request, version)?));
         }
         let mut flow = ControlFlow::Continue(());
@@ -484,6 +487,12 @@ impl Consumer {
         }
         Err(error.context(format!("gave up after {} s", timeout.as_secs())))
     }
+}
+
+/// The newest version that can name the request's topics.
+fn version_for(broker: &Connection, request: &FetchRequest) -> Result<i16> {
+    let has_ids = request.topics.iter().all(|topic| !topic.topic_id.is_zero());
+    broker.version::<FetchRequest>(if has_ids { i16::MAX } else { FETCH_BY_NAME })
 }
 
 /// A topic was deleted and created again, so positions in it are meaningless. Reported once.

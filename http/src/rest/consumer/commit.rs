@@ -10,6 +10,8 @@ use anyhow::{Error, Result};
 use sordini_client::consumer::GroupMember;
 use sordini_client::group_offsets::{Committed, Offsets, commit_at};
 use sordini_client::{Connection, ErrorCode, Str, error_chain, error_code};
+use sordini_wire::primitive::Uuid;
+use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until, timeout};
 
@@ -22,9 +24,10 @@ pub async fn on_request(instance: &Instance, given: Option<Offsets>) -> Result<(
         let state = instance.state();
         state.cursors.offsets().map(|(one, _, offset)| (one.clone(), plain(offset))).collect()
     });
+    let ids = instance.state().cursors.topic_ids();
     let attempt = || async {
         let _turn = instance.committing.lock().await;
-        send(instance, offsets.clone()).await
+        send(instance, offsets.clone(), ids.clone()).await
     };
     let generation = |state: &State| state.member.as_ref().map(GroupMember::identity);
     let before = generation(&instance.state());
@@ -46,16 +49,29 @@ pub async fn automatically(instance: &Instance) -> Result<()> {
     if !instance.settings.auto_commit {
         return Ok(());
     }
-    let topology = instance.shared.topology(USUAL_AGE).await?;
+    match send_changed(instance, USUAL_AGE).await {
+        // A topic has just been deleted.
+        Err(error) if to_api_error(&error).code == PARTITION_UNKNOWN => {
+            send_changed(instance, Duration::ZERO).await
+        }
+        done => done,
+    }
+}
+
+/// Commits the changed positions in the topics that existed at most `age` ago.
+async fn send_changed(instance: &Instance, age: Duration) -> Result<()> {
+    let topology = instance.shared.topology(age).await?;
     let _turn = instance.committing.lock().await;
-    let offsets = {
+    let (offsets, ids) = {
         let state = instance.state();
         let changed = state.cursors.offsets().filter(|((topic, _), cursor, offset)| {
-            cursor.committed != Some(*offset) && topology.id(topic).is_some()
+            let is_same = |id| cursor.topic_id.is_none_or(|own| own == id);
+            cursor.committed != Some(*offset) && topology.id(topic).is_some_and(is_same)
         });
-        changed.map(|(partition, _, offset)| (partition.clone(), plain(offset))).collect()
+        let offsets = changed.map(|(partition, _, offset)| (partition.clone(), plain(offset)));
+        (offsets.collect(), state.cursors.topic_ids())
     };
-    send(instance, offsets).await.map_err(explain)
+    send(instance, offsets, ids).await.map_err(explain)
 }
 
 /// Commits at the auto-commit interval.
@@ -82,19 +98,24 @@ pub async fn periodically(instance: &Instance) {
 }
 
 /// Sends one commit. The caller holds `committing`.
-async fn send(instance: &Instance, offsets: Offsets) -> Result<()> {
+async fn send(instance: &Instance, offsets: Offsets, ids: BTreeMap<Str, Uuid>) -> Result<()> {
     if offsets.is_empty() {
         return Ok(());
     }
     let member = instance.state().member.as_ref().map(GroupMember::identity);
     let group = instance.group.clone();
-    let commit =
-        move |link: &mut Connection| commit_at(link, &group, member, &offsets).map(|()| offsets);
+    let commit = move |link: &mut Connection| {
+        commit_at(link, &group, member, &offsets, &ids).map(|()| offsets)
+    };
     let offsets = instance.call_coordinator(Work::Commit, commit).await.map_err(|error| {
-        // Kafka counts this as retriable.
+        // Kafka counts these as retriable.
         match error_code(&error) {
             Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => {
                 Refusal::error(PARTITION_UNKNOWN, error_chain(&error))
+            }
+            Some(ErrorCode::UNKNOWN_TOPIC_ID) => {
+                let why = "the topic that the records came from has been deleted";
+                Refusal::error(PARTITION_UNKNOWN, format!("{}; {why}", error_chain(&error)))
             }
             _ => error,
         }

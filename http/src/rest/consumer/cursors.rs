@@ -5,8 +5,8 @@
 
 use super::settings::Reset;
 use super::topology::Topology;
-use sordini_client::TopicPartition;
 use sordini_client::time::now_ms;
+use sordini_client::{Str, TopicPartition};
 use sordini_wire::primitive::Uuid;
 use std::collections::BTreeMap;
 
@@ -44,7 +44,8 @@ pub struct Cursor {
     /// The offset that the group is known to have.
     pub committed: Option<i64>,
     pub version: u64,
-    topic_id: Option<Uuid>,
+    /// The topic that the position belongs to, which is not a later one of the same name.
+    pub topic_id: Option<Uuid>,
 }
 
 impl Cursor {
@@ -73,6 +74,12 @@ impl Cursors {
     /// The positions that are known.
     pub fn offsets(&self) -> impl Iterator<Item = (&TopicPartition, &Cursor, i64)> {
         self.all.iter().filter_map(|(partition, one)| Some((partition, one, one.offset()?)))
+    }
+
+    /// The topics that the positions belong to.
+    pub fn topic_ids(&self) -> BTreeMap<Str, Uuid> {
+        let all = self.all.iter();
+        all.filter_map(|((topic, _), cursor)| Some((topic.clone(), cursor.topic_id?))).collect()
     }
 
     /// Whether all positions are known.

@@ -8,6 +8,7 @@ use crate::rest::{Proxy, lock};
 use anyhow::{Error, Result};
 use serde_json::json;
 use sordini_client::{Cluster, Consumer, ConsumerConfig, TopicPartition, is_disconnected};
+use sordini_wire::primitive::Uuid;
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -19,6 +20,7 @@ const RECORD_OVERHEAD: usize = 100;
 #[derive(Clone)]
 pub struct Start {
     pub partition: TopicPartition,
+    pub topic_id: Option<Uuid>,
     /// The version of its cursor.
     pub version: u64,
     pub offset: i64,
@@ -118,7 +120,12 @@ fn read(
     starts: &[Start],
 ) -> Result<Vec<Raw>> {
     let mut consumer = Consumer::new(config);
-    starts.iter().for_each(|start| consumer.assign(start.partition.clone(), start.offset, None));
+    for start in starts {
+        consumer.assign(start.partition.clone(), start.offset, None);
+        if let Some(id) = start.topic_id {
+            consumer.set_topic_id(start.partition.0.clone(), id);
+        }
+    }
     let order: Vec<_> = starts.iter().map(|start| start.partition.clone()).collect();
     let places: BTreeMap<_, _> = order.iter().map(|(t, index)| (&**t, *index)).zip(0..).collect();
     let mut all: Vec<Raw> = starts.iter().map(|_| Raw::default()).collect();

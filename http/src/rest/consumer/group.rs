@@ -4,7 +4,7 @@ use super::instance::Instance;
 use super::join::join;
 use super::nodes::{RESPONSE_TIMEOUT, Work, may_pass, retry};
 use super::subscription::Wanted;
-use super::topology::USUAL_AGE;
+use super::topology::{Topology, USUAL_AGE};
 use super::troubles::Source;
 use super::{commit, heartbeats};
 use anyhow::Result;
@@ -66,13 +66,16 @@ impl Membership<'_> {
         let instance = self.instance;
         let topology = instance.shared.topology(Duration::ZERO).await?;
         let shape = topology.shape;
-        let topics = self.wanted.clone().topics(instance, topology).await?;
+        let topics = self.wanted.clone().topics(instance, topology.clone()).await?;
         self.member.set_topics(topics.clone());
         if let Some(subscription) = &mut instance.state().subscription {
             subscription.topics.clone_from(&topics);
         }
         let assignment = join(instance, &mut self.member).await?;
-        self.install(assignment);
+        // A topic may have been recreated during the join.
+        let topology = instance.shared.topology(Duration::ZERO).await.unwrap_or(topology);
+        self.install(assignment, &topology);
+        drop(topology); // or each member would keep a copy for its whole generation
         let ended = tokio::select! {
             ended = self.send_heartbeats() => ended,
             ended = self.await_other_topics(shape, &topics) => ended,
@@ -86,7 +89,7 @@ impl Membership<'_> {
         ended
     }
 
-    fn install(&mut self, assignment: Assignment) {
+    fn install(&mut self, assignment: Assignment, topology: &Topology) {
         let (id, generation) = self.member.identity();
         let before = self.assigned_as.replace((id.clone(), generation));
         let was_exclusive =
@@ -98,7 +101,8 @@ impl Membership<'_> {
             let partitions = assignment.into_iter().flat_map(|(topic, indexes)| {
                 indexes.into_iter().map(move |index| (topic.clone(), index))
             });
-            let starts = partitions.map(|one| (one.clone(), subscription.start(&one, reset)));
+            let starts =
+                partitions.map(|one| (one.clone(), subscription.start(&one, reset, topology)));
             state.cursors.assign(starts, was_exclusive);
             (state.member, state.is_rebalancing) = (Some(self.member.clone()), false);
         });

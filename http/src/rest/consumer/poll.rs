@@ -171,7 +171,8 @@ impl Poll<'_> {
         let readable = state.cursors.offsets().filter(|_| !state.is_rebalancing);
         let start = |(partition, cursor, offset): (&TopicPartition, &Cursor, _)| {
             let offset = self.parts.get(partition).map_or(offset, |part| part.next);
-            Start { partition: partition.clone(), version: cursor.version, offset }
+            let Cursor { topic_id, version, .. } = *cursor;
+            Start { partition: partition.clone(), topic_id, version, offset }
         };
         let (mut starts, mut plan): (Vec<_>, _) = (readable.map(start).collect(), Plan::new());
         let first = self.rotation.checked_rem(starts.len()).unwrap_or(0);
@@ -189,7 +190,7 @@ impl Poll<'_> {
     /// Adds what a leader has sent, and returns whether any partition got further.
     fn collect(&mut self, leader: i32, fetched: Vec<Fetched>) -> Result<bool, ApiError> {
         let (mut has_advanced, mut has_failed) = (false, false);
-        for (Start { partition, version, offset }, new, error) in fetched {
+        for (Start { partition, version, offset, .. }, new, error) in fetched {
             // An error at a position that a seek has left behind is none.
             if !self.instance.state().cursors.is_current(&partition, version) {
                 continue;

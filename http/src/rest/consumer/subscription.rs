@@ -9,6 +9,7 @@ use crate::caller::{Caller, Kind, Operation};
 use anyhow::Result;
 use regex::bytes::{Regex, RegexBuilder};
 use sordini_client::{Str, TopicPartition};
+use sordini_wire::primitive::Uuid;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -31,22 +32,28 @@ pub struct Subscription {
     pub wanted: Wanted,
     /// The topics that it stands for at present.
     pub topics: BTreeSet<Str>,
-    /// Their partition counts when it was made.
-    first_counts: BTreeMap<Str, usize>,
+    /// The IDs and partition counts of those that existed when it was made.
+    first: BTreeMap<Str, (Uuid, usize)>,
 }
 
 impl Subscription {
     /// A subscription that begins now.
     pub fn new(wanted: Wanted, topics: BTreeSet<Str>, topology: &Topology) -> Subscription {
-        let first_counts = topics.iter().map(|one| (one.clone(), topology.count(one))).collect();
-        Subscription { wanted, topics, first_counts }
+        let entry = |one: &Str| Some((one.clone(), (topology.id(one)?, topology.count(one))));
+        let first = topics.iter().filter_map(entry).collect();
+        Subscription { wanted, topics, first }
     }
 
     /// Where a partition without a committed offset begins. All records of one that is newer than
     /// the subscription are new, so `latest` must not skip those that precede the rebalance.
-    pub fn start(&self, (topic, index): &TopicPartition, reset: Reset) -> Position {
-        let is_new = *index as usize >= self.first_counts.get(topic).copied().unwrap_or(0);
-        if is_new && reset == Reset::Latest { Position::Earliest } else { reset.into() }
+    pub fn start(&self, (topic, index): &TopicPartition, reset: Reset, now: &Topology) -> Position {
+        match self.first.get(topic) {
+            // The topic was deleted and created again.
+            Some((id, _)) if now.id(topic) != Some(*id) => Position::Earliest,
+            Some((_, count)) if (*index as usize) < *count => reset.into(),
+            _ if reset == Reset::Latest => Position::Earliest,
+            _ => reset.into(),
+        }
     }
 }
 
