@@ -95,6 +95,12 @@ impl Avro {
     }
 }
 
+/// The full name of the outermost type, if it has one. This needs no references.
+pub fn root_name(text: &str) -> Result<Option<String>, String> {
+    let json = read_json(text)?;
+    Ok(json["name"].is_string().then(|| name_of(&json, "")))
+}
+
 /// The definitions of named types in a schema and its references, by full name.
 #[derive(Default)]
 struct Names<'a> {

@@ -14,7 +14,7 @@ use super::resolved::Referenced;
 use super::session::CheckOptions;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use compile::{Compiled, compile};
+use compile::{Compiled, compile, parse};
 use print::{Form, print};
 use prost_reflect::FileDescriptor;
 
@@ -48,4 +48,13 @@ impl Protobuf {
     pub fn compiled(&self) -> String {
         STANDARD.encode(self.file.encode_to_vec())
     }
+}
+
+/// The full name of a file's first message, if it has one. This needs no references.
+pub fn first_message(text: &str) -> Result<Option<String>, String> {
+    let file = parse(text)?;
+    Ok(file.message_type.first().map(|first| match file.package() {
+        "" => first.name().to_owned(),
+        package => format!("{package}.{}", first.name()),
+    }))
 }

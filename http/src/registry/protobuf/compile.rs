@@ -35,6 +35,26 @@ pub fn compile(text: &str, references: &[Referenced]) -> Result<Compiled, String
     Compiler { pool: DescriptorPool::new(), references, open: Vec::new() }.add(&name, text)
 }
 
+/// Parses either form without resolving its imports.
+pub fn parse(text: &str) -> Result<FileDescriptorProto, String> {
+    match descriptor(text) {
+        Some(bytes) => FileDescriptorProto::decode(&bytes[..]).map_err(|error| error.to_string()),
+        None => parse_text(NAME, text),
+    }
+}
+
+/// No .proto source is valid base64.
+fn descriptor(text: &str) -> Option<Vec<u8>> {
+    STANDARD.decode(text.trim()).ok()
+}
+
+fn parse_text(name: &str, text: &str) -> Result<FileDescriptorProto, String> {
+    let parsed = File::from_source(name, text).or_else(|error| {
+        File::from_source(name, &repair::repair(text)).map_err(|_| located(error))
+    });
+    parsed.map(FileDescriptorProto::from)
+}
+
 struct Compiler<'a> {
     pool: DescriptorPool,
     references: &'a [Referenced],
@@ -44,8 +64,7 @@ struct Compiler<'a> {
 
 impl Compiler<'_> {
     fn add(&mut self, name: &str, text: &str) -> Result<Compiled, String> {
-        // No .proto source is valid base64.
-        let descriptor = STANDARD.decode(text.trim()).ok();
+        let descriptor = descriptor(text);
         let is_text = descriptor.is_none();
         let undeclared = match descriptor {
             Some(mut bytes) => {
@@ -64,10 +83,7 @@ impl Compiler<'_> {
     }
 
     fn add_text(&mut self, name: &str, text: &str) -> Result<Undeclared, String> {
-        let parsed = File::from_source(name, text).or_else(|error| {
-            File::from_source(name, &repair::repair(text)).map_err(|_| located(error))
-        });
-        let mut file = FileDescriptorProto::from(parsed?);
+        let mut file = parse_text(name, text)?;
         self.import_all(&file)?;
         let mut undeclared = Undeclared::new();
         if self.pool.add_file_descriptor_proto(file.clone()).is_err() {
