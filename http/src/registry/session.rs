@@ -225,7 +225,7 @@ impl Session<'_> {
         let began = Instant::now();
         let (replies, job) = (&self.store.shared.replies, frame(job, &[]));
         let key = Sha256::digest(&job).into();
-        self.charge(began);
+        self.charge(began.elapsed());
         if self.time_left.get().is_zero() {
             return Err(Failure::Time);
         }
@@ -267,7 +267,8 @@ impl Session<'_> {
     ) -> Result<(Reply, Vec<u8>), Failure> {
         let began = Instant::now();
         let reply = lease.run(job, time);
-        self.charge(began);
+        // Anything beyond that time was a pause of the broker or the start of a worker.
+        self.charge(began.elapsed().min(time));
         reply
     }
 
@@ -276,8 +277,8 @@ impl Session<'_> {
         Some(self.time_left.get().min(max)).filter(|time| !time.is_zero()).ok_or(Failure::Time)
     }
 
-    fn charge(&self, since: Instant) {
-        self.time_left.set(self.time_left.get().saturating_sub(since.elapsed()));
+    fn charge(&self, time: Duration) {
+        self.time_left.set(self.time_left.get().saturating_sub(time));
     }
 }
 

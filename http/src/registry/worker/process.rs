@@ -15,6 +15,8 @@ use std::time::{Duration, Instant};
 /// The running binary, even after an upgrade has replaced or removed its file.
 const PROGRAM: &str = "/proc/self/exe";
 const START_TIME_MAX: Duration = Duration::from_secs(30);
+/// The longest single wait for a worker, and the most that one is charged.
+const SLICE: Duration = Duration::from_millis(200);
 
 /// A worker. Dropping it kills and reaps the process.
 pub struct Worker {
@@ -60,7 +62,7 @@ impl Worker {
             // A process that is already dying keeps its own exit status.
             let _ = self.child.kill();
             let status = self.child.wait();
-            if matches!(error.kind(), ErrorKind::TimedOut | ErrorKind::WouldBlock) {
+            if error.kind() == ErrorKind::TimedOut {
                 return Failure::Time;
             }
             let is_crash =
@@ -75,10 +77,13 @@ impl Worker {
     }
 
     fn exchange(&mut self, mut job: &[u8], time: Duration) -> io::Result<(Reply, Vec<u8>)> {
-        let mut timed = Timed { socket: &self.socket, deadline: Instant::now() + time };
+        let mut timed = Timed { socket: &self.socket, left: time };
         while !job.is_empty() {
-            timed.socket.set_write_timeout(Some(timed.left()?))?;
-            match timed.socket.write(job) {
+            let written = timed.wait(|mut socket, time| {
+                socket.set_write_timeout(Some(time))?;
+                socket.write(job)
+            });
+            match written {
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
                 written => job = &job[written?..],
             }
@@ -94,23 +99,38 @@ impl Drop for Worker {
     }
 }
 
-/// A socket with one deadline for all reads and writes.
+/// A socket with one time limit for all reads and writes. A pause of the broker or its machine
+/// does not count, because running out of time is blamed on the schema.
 struct Timed<'a> {
     socket: &'a UnixStream,
-    deadline: Instant,
+    left: Duration,
 }
 
 impl Timed<'_> {
-    fn left(&self) -> io::Result<Duration> {
-        let left = self.deadline.saturating_duration_since(Instant::now());
-        if left.is_zero() { Err(ErrorKind::TimedOut.into()) } else { Ok(left) }
+    /// Repeats a call, which gets its timeout, until it succeeds or the time is up.
+    fn wait(
+        &mut self,
+        mut call: impl FnMut(&UnixStream, Duration) -> io::Result<usize>,
+    ) -> io::Result<usize> {
+        while !self.left.is_zero() {
+            let (began, time) = (Instant::now(), self.left.min(SLICE));
+            let result = call(self.socket, time);
+            self.left -= began.elapsed().min(time);
+            match result {
+                Err(error) if error.kind() == ErrorKind::WouldBlock => {}
+                result => return result,
+            }
+        }
+        Err(ErrorKind::TimedOut.into())
     }
 }
 
 impl Read for Timed<'_> {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
-        self.socket.set_read_timeout(Some(self.left()?))?;
-        self.socket.read(into)
+        self.wait(|mut socket, time| {
+            socket.set_read_timeout(Some(time))?;
+            socket.read(into)
+        })
     }
 }
 
@@ -130,6 +150,18 @@ mod tests {
             let failure = failure("exec sleep 1000", &job, Duration::from_millis(50));
             assert!(matches!(failure, Failure::Time), "{failure:?}");
         }
+    }
+
+    #[test]
+    fn a_pause_of_the_broker_does_not_use_up_the_time() {
+        let (socket, mut theirs) = UnixStream::pair().unwrap();
+        theirs.write_all(b"reply").unwrap();
+        let mut timed = Timed { socket: &socket, left: 2 * SLICE };
+        let paused = timed.wait(|_, _| {
+            std::thread::sleep(3 * SLICE);
+            Ok(0)
+        });
+        assert_eq!((paused.unwrap(), timed.read(&mut [0; 8]).unwrap()), (0, 5));
     }
 
     #[test]
