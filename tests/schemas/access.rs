@@ -66,6 +66,7 @@ fn acls_of_topics_apply_to_subjects() {
         let reference = json!({ "name": "n", "subject": subject, "version": 1 });
         json!({ "schema": int["schema"], "references": [reference] })
     };
+    let import = &json!({ "mode": "IMPORT" });
     let (level, broken) = (&json!({ "compatibility": "NONE" }), &json!({ "schema": "{" }));
     for (line, body, status) in [
         ("GET /subjects/read/versions/1", none, 200),
@@ -80,7 +81,8 @@ fn acls_of_topics_apply_to_subjects() {
         ("POST /subjects/own-key/versions", &uses(":.:secret-key"), 403),
         ("PUT /config/own-value", level, 200),
         ("DELETE /subjects/own-value", none, 200),
-        ("PUT /mode/kept", &json!({ "mode": "IMPORT" }), 403),
+        ("PUT /mode/own-key", &json!({ "mode": "READONLY" }), 200),
+        ("PUT /mode/own-key", import, 403),
         ("PUT /config", level, 403),
         ("PUT /config/:.:", level, 403),
         ("PUT /contexts/own/config", level, 403),
@@ -104,6 +106,9 @@ fn acls_of_topics_apply_to_subjects() {
     ] {
         assert_eq!(ask("alice", line, none).1, expected, "{line}");
     }
+    client(&[&["acl", "add", "alice", "alter-configs", "--cluster"][..], &login].concat(), "");
+    assert_eq!(ask("alice", "PUT /mode/own-key", import).0, 200);
+    assert_eq!(ask("alice", "PUT /mode/kept", import).0, 403, "it would delete versions");
     assert_eq!(ask("", "GET /schemas/ids/2", none).0, 200, "a guest reads everything");
     assert_eq!(ask("", "DELETE /subjects/read", none).0, 403);
 }

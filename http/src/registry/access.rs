@@ -27,6 +27,12 @@ pub fn require_settings_change(caller: &Caller, scope: &str) -> Result<(), ApiEr
     }
 }
 
+/// Refuses unless the caller may enter IMPORT mode. An import chooses IDs, which subjects share: it
+/// could use them all up, or give the ID of a deleted schema another meaning.
+pub fn require_import(caller: &Caller) -> Result<(), ApiError> {
+    caller.require(Operation::AlterConfigs, Kind::Cluster, CLUSTER)
+}
+
 /// Serializers also register schemas that exist, so for a caller who may only read, a registration
 /// is a lookup. For such a caller, this returns the error to give if the lookup fails.
 pub fn require_registration(caller: &Caller, subject: &str) -> Result<Option<ApiError>, ApiError> {

@@ -66,6 +66,9 @@ fn apply(store: &Store, call: &Call, change: &Change) -> Result<Value, ApiError>
         Change::SetMode(scope) => {
             let body = request.body::<Value>()?;
             let mode = body["mode"].as_str().unwrap_or_default().to_ascii_uppercase();
+            if mode == "IMPORT" {
+                access::require_import(&request.caller)?;
+            }
             store.change(|state| {
                 let scope = state.canonical(scope);
                 let (records, ()) = set_mode(state, &scope, Some(&mode), request.has("force"))?;
