@@ -92,3 +92,44 @@ fn an_id_that_is_imported_again_converts_with_its_new_schema() {
     assert_eq!(ask(&broker, "POST /subjects/s/versions", &imported).1["id"], 1);
     assert!(produce(&broker, "avro", json!("a")) && !produce(&broker, "avro", json!(1)));
 }
+
+#[test]
+fn floats_are_compared_exactly_or_as_early_releases_stored_them() {
+    let dir = scratch();
+    let broker = Broker::start(dir.path(), &HTTP);
+    ask(&broker, "PUT /config", &json!({ "compatibility": "NONE" }));
+    let floats = ["0.3", "0.30000000000000004", "1.0", "0.9999999999999999"];
+    for (kind, expected) in [("JSON", [1, 2, 3, 3]), ("AVRO", [4, 5, 6, 6])] {
+        let ids = floats.map(|float| {
+            let text = format!(r#"{{"type":"string","const":{float}}}"#);
+            register(&broker, kind, kind, &text).1["id"].take()
+        });
+        assert_eq!(ids, expected, "{kind}");
+    }
+}
+
+#[test]
+fn a_subject_can_be_referenced_along_several_paths() {
+    let dir = scratch();
+    let broker = Broker::start(dir.path(), &HTTP);
+    let add = |subject: &str, kind: &str, schema: Value, references: &[(&str, &str, i32)]| {
+        let references = Value::from_iter(references.iter().map(|(name, subject, version)| {
+            json!({ "name": name, "subject": subject, "version": version })
+        }));
+        let body =
+            json!({ "schemaType": kind, "schema": schema.to_string(), "references": references });
+        let (status, said) = ask(&broker, &format!("POST /subjects/{subject}/versions"), &body);
+        assert_eq!(status, 200, "{subject}: {said}");
+    };
+    add("c", "JSON", json!({ "$id": "urn:c", "type": "string" }), &[]);
+    add("b", "JSON", json!({ "items": { "$ref": "c.json" } }), &[("c.json", "c", 1)]);
+    let both = json!({ "anyOf": [{ "$ref": "b.json" }, { "$ref": "lib/c.json" }] });
+    add("a", "JSON", both, &[("b.json", "b", 1), ("lib/c.json", "c", 1)]);
+
+    let record = |name, fields| json!({ "type": "record", "name": name, "fields": fields });
+    add("C", "AVRO", record("C", json!([{ "name": "x", "type": "int" }])), &[]);
+    add("C", "AVRO", record("C", json!([])), &[]);
+    add("B", "AVRO", record("B", json!([{ "name": "c", "type": "C" }])), &[("C", "C", 1)]);
+    add("A", "AVRO", json!(["B", "C"]), &[("B", "B", 1), ("C", "C", 2)]);
+    add("D", "AVRO", json!(["B", "C"]), &[("B", "B", 1), ("other", "C", 1)]);
+}

@@ -20,6 +20,7 @@ mod assumed;
 mod avro;
 mod cache;
 mod content;
+mod early_floats;
 mod json_schema;
 mod operations;
 mod protobuf;

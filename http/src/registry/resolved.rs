@@ -96,14 +96,17 @@ fn resolve(state: &State, content: &Content) -> Result<Vec<Referenced>, ApiError
 fn add(
     state: &State,
     content: &Content,
-    seen: &mut BTreeSet<(String, i32)>,
+    seen: &mut BTreeSet<(String, String, Option<i32>)>,
     bytes: &mut usize,
     found: &mut Vec<Referenced>,
 ) -> Result<(), ApiError> {
     let reject = |why: String| ApiError::new(INVALID_SCHEMA, why);
     for reference @ Reference { name, .. } in &content.references {
         let entry = target(state, content, reference)?;
-        if !seen.insert((entry.subject.clone(), entry.version)) {
+        // A version may be imported under several names. Avro can define a type only once, so as
+        // in Confluent's registry, the first version that is imported under a name counts.
+        let version = (content.schema_type != Format::Avro).then_some(entry.version);
+        if !seen.insert((name.clone(), entry.subject.clone(), version)) {
             continue;
         }
         *bytes += name.len() + entry.content.schema.len();
@@ -119,11 +122,17 @@ fn add(
     Ok(())
 }
 
-/// The deepest bracket nesting, counting brackets in strings and comments too.
+/// The deepest bracket nesting outside of strings. Brackets in comments count too.
 fn depth(text: &str) -> usize {
-    let (mut depth, mut max) = (0_usize, 0);
-    for byte in text.bytes() {
+    let (mut depth, mut max, mut is_quoted) = (0_usize, 0, false);
+    let mut bytes = text.bytes();
+    while let Some(byte) = bytes.next() {
         match byte {
+            b'"' => is_quoted = !is_quoted,
+            // No string spans lines, so a quote in a comment ends with its line.
+            b'\n' => is_quoted = false,
+            b'\\' if is_quoted => _ = bytes.next(),
+            _ if is_quoted => {}
             b'{' | b'[' | b'(' => depth += 1,
             b'}' | b']' | b')' => depth = depth.saturating_sub(1),
             _ => {}
@@ -174,6 +183,7 @@ mod tests {
         };
         let deep = |n: usize| r#"{"type":"array","items":"#.repeat(n) + "\"int\"" + &"}".repeat(n);
         assert!(read(deep(90)).is_ok());
+        assert!(read(format!(r#"{{"doc":"\"{}"}}"#, "[".repeat(101))).is_ok());
         assert!(read(deep(101)).is_err_and(|why| why.contains("deep")));
         assert!(read(" ".repeat(2 << 20)).is_err_and(|why| why.contains("bytes")));
     }

@@ -4,6 +4,7 @@ use super::{Languages, at_version, subject_of};
 use crate::error::ApiError;
 use crate::registry::content::annotations::{Opaque, is_equivalent, merge};
 use crate::registry::content::{Content, Format, LATEST, Reference};
+use crate::registry::early_floats::as_stored_early;
 use crate::registry::record::Entry;
 use crate::registry::resolved::target;
 use crate::registry::session::CheckOptions;
@@ -154,13 +155,22 @@ impl<'a> Submission<'a> {
         if let Some(found) = with_text(&checked.schema) {
             return Ok(Some(found));
         }
-        for old in candidates {
-            let other = self.languages.identity(self.state, &old.content);
-            if other.map_err(|why| at_version(old, why))? == Some(identity) {
-                return Ok(Some(old.clone()));
+        let with_identity = |identity| {
+            for old in &candidates {
+                let other = self.languages.identity(self.state, &old.content);
+                if other.map_err(|why| at_version(old, why))? == Some(identity) {
+                    return Ok(Some(Arc::clone(old)));
+                }
             }
+            Ok(None)
+        };
+        let found = with_identity(identity)?;
+        if found.is_some() || new.schema_type == Format::Protobuf {
+            return Ok(found);
         }
-        Ok(None)
+        let Some(schema) = as_stored_early(&new.schema) else { return Ok(None) };
+        let early = self.languages.identity(self.state, &Content { schema, ..new.clone() })?;
+        early.map_or(Ok(None), with_identity)
     }
 
     fn has_references(&self, others: &[Reference]) -> bool {

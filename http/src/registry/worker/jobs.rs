@@ -14,7 +14,6 @@ use crate::registry::protobuf::Protobuf;
 use crate::registry::record_name::record_name;
 use crate::registry::resolved::Source;
 use crate::registry::session::CheckOptions;
-use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 use std::collections::VecDeque;
 
@@ -99,27 +98,6 @@ fn printed(source: Source, options: CheckOptions) -> Result<(Digest, String), St
     }
 }
 
-/// Hashes a schema with its floats rounded to 15 digits. Early releases stored some floats with
-/// another last digit, and their clients must still find those schemas.
-fn digest(schema: &Value) -> Digest {
-    fn round(value: &mut Value) {
-        match value {
-            Value::Number(number) if number.is_f64() => {
-                let digits = format!("{:.14e}", number.as_f64().unwrap_or_default());
-                // The largest floats round up to infinity.
-                let rounded = digits.parse().map(|wide: f64| wide.clamp(f64::MIN, f64::MAX));
-                *value = rounded.unwrap_or_default().into();
-            }
-            Value::Array(all) => all.iter_mut().for_each(round),
-            Value::Object(all) => all.values_mut().for_each(round),
-            _ => {}
-        }
-    }
-    let mut schema = schema.clone();
-    round(&mut schema);
-    Sha256::digest(schema.to_string()).into()
-}
-
 enum Parsed {
     Avro(Avro),
     Json(Box<JsonSchema>),
@@ -152,8 +130,8 @@ impl Parsed {
     fn identity(&self) -> Digest {
         match self {
             Parsed::Protobuf(schema) => Sha256::digest(&schema.identity).into(),
-            Parsed::Avro(schema) => digest(&schema.identity),
-            Parsed::Json(schema) => digest(&schema.identity),
+            Parsed::Avro(schema) => Sha256::digest(schema.identity.to_string()).into(),
+            Parsed::Json(schema) => Sha256::digest(schema.identity.to_string()).into(),
         }
     }
 

@@ -5,7 +5,7 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::select;
 use proptest::test_runner::RngSeed;
-use serde_json::{Map, json};
+use serde_json::{Map, Value, json};
 
 const STRICT: CheckOptions = CheckOptions { normalize: false, lenient: false };
 const NORMALIZE: CheckOptions = CheckOptions { normalize: true, lenient: false };
@@ -221,14 +221,6 @@ proptest! {
         assert_eq!(bytes[2..10], double.to_le_bytes());
         assert_eq!(schema.decode(&bytes).unwrap(), json.as_bytes());
     }
-}
-
-#[test]
-fn a_float_that_was_stored_with_another_last_digit_is_found() {
-    let identity = |max: &str| check(Format::Json, &format!(r#"{{"maximum":{max}}}"#), STRICT).0;
-    assert_eq!(identity("3.4028235e38"), identity("3.4028235000000003e38"));
-    assert_ne!(identity("3.4028235e38"), identity("3.4028235000001e38"));
-    assert_ne!(identity("9223372036854775807"), identity("9223372036854775806"));
 }
 
 #[test]
