@@ -41,6 +41,11 @@ fn every_node_shows_the_whole_cluster_and_says_what_is_missing() {
     }
 
     nodes.brokers[2].signal("-STOP");
+    // 400 if the node is already known to be down.
+    let read = |n| format!("GET /messages?topic=single&partition={n}&from=0");
+    let mut statuses = [0, 1, 2].map(|n| visitors[0].ask(&read(n), "", "").0);
+    statuses.sort_unstable();
+    assert!(matches!(statuses, [200, 200, 400 | 503]), "{statuses:?}");
     let partial = |value| json!({ "value": value, "unknown": 1 });
     // Before or after the others notice it, no part passes for the whole.
     let single = visitors[0].when("topic?name=single", |body| body["records"] == partial("20"));
@@ -143,6 +148,27 @@ fn users_and_guests_see_and_do_only_what_they_may() {
 }
 
 #[test]
+fn assignments_name_only_topics_that_the_user_may_describe() {
+    let nodes = Nodes::start([&["--http-rest"], &[], &[]]);
+    for topic in ["orders", "salaries"] {
+        nodes.ok(&format!("topic create {topic} --partitions 1"), "");
+    }
+    nodes.ok("acl add alice describe --topic orders --group billing", "");
+    let [admin, alice] = ["admin", "alice"].map(|name| nodes.user(1, name));
+    let instance = "/consumers/billing/instances/one";
+    assert_eq!(admin.ask("POST /consumers/billing", "", r#"{"name": "one"}"#).0, 200);
+    let topics = r#"{"topics": ["orders", "salaries"]}"#;
+    assert_eq!(admin.ask(&format!("POST {instance}/subscription"), "", topics).0, 204);
+    until("the assignment", || {
+        admin.ask(&format!("GET {instance}/records?timeout=100"), "", "");
+        let (_, group) = admin.ask("GET /console/group?name=billing", "", "");
+        group["topics"] == json!(["orders", "salaries"])
+    });
+    let group = alice.when("group?name=billing", |body| body["members"][0]["partitions"] == 1);
+    assert!(!group.to_string().contains("salaries"), "{group}");
+}
+
+#[test]
 fn records_and_changes_need_their_options() {
     let dir = scratch();
     let shell = Shell { broker: Broker::start(dir.path(), &HTTP) };
@@ -160,9 +186,12 @@ fn records_and_changes_need_their_options() {
     assert_eq!(visitor.get("topic-rights?name=orders")["produce"], false);
     assert_eq!(visitor.get("acls")["enforced"], false);
 
+    let (_, index) = http::ask(shown(&shell.broker), "GET /", "", "");
     for entry in std::fs::read_dir(root().join("http/src/console/page")).expect("the page") {
         let file = entry.expect("an entry");
         let line = format!("GET /console/page/{}", file.file_name().display());
+        let name = format!("\"console/page/{}\"", file.file_name().display());
+        assert!(name.contains(".html") || index.contains(&name), "{name} is not preloaded");
         let text = std::fs::read_to_string(file.path()).expect("text");
         assert!(http::ask(shown(&shell.broker), &line, "", "") == (200, text), "{line}");
     }

@@ -6,9 +6,9 @@ use crate::cluster::PROGRAM;
 use crate::http;
 use crate::metrics::{HTTP, shown};
 use crate::ports::reserve;
-use crate::process::{DEADLINE, serve, until};
+use crate::process::{DEADLINE, serve, spawn, until};
 use crate::secured_cluster::SecuredCluster;
-use crate::shell::{scratch, text};
+use crate::shell::{Shell, scratch, text};
 use crate::tester::Tester;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -83,7 +83,7 @@ fn acls_apply_over_https_on_a_cluster_with_one_node_down() {
         assert_eq!(ask("POST /topics/salaries", &alice, &records).0, 403);
     }
     let (status, body) = ask("GET /messages?topic=salaries&partition=0&from=0", &alice, "");
-    assert!(status >= 400 && body.contains("AUTHORIZATION"), "{body}");
+    assert!(status == 403 && body.contains("AUTHORIZATION"), "{body}");
 
     let (admin, scraper) = (basic("admin", "CHANGE-ME"), bearer("m"));
     let logins = [&admin, &alice, &scraper, &basic("alice", "wrong"), &bearer("x"), &String::new()];
@@ -195,6 +195,76 @@ fn probes_are_answered_beside_idle_connections_and_slow_bodies() {
     assert_eq!(oldest.read(&mut [0]).expect("closed"), 0);
     drop(held);
     until("room for requests", || status("GET /subjects") == 200);
+}
+
+#[test]
+fn a_response_in_progress_is_not_evicted() {
+    let dir = scratch();
+    let args = [&HTTP[..], &["--http-messages"]].concat();
+    let shell = Shell { broker: Broker::start_with_descriptors(1024, dir.path(), &args) };
+    // JSON escapes each byte with six, which is more than the sockets' buffers hold.
+    shell.fed("produce large", &("\x01".repeat(900_000) + "\n").repeat(3));
+    let connect = || TcpStream::connect(shown(&shell.broker)).expect("it listens");
+    let mut reader = connect();
+    reader.set_read_timeout(Some(DEADLINE)).expect("a time");
+    let line = "GET /messages?topic=large&partition=0&from=0";
+    write!(reader, "{line} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")
+        .expect("sent");
+    reader.peek(&mut [0]).expect("the response begins");
+    let _idle = [(); 70].map(|()| connect());
+    assert_eq!(http::ask(shown(&shell.broker), "GET /health", "", "").0, 200);
+    let mut response = String::new();
+    reader.read_to_string(&mut response).expect("the rest");
+    assert_eq!(response.matches("\\u0001").count(), 3 * 900_000);
+}
+
+#[test]
+fn a_user_can_scrape_while_other_requests_are_refused() {
+    let dir = scratch();
+    let users = "listener.name.sasl_plaintext.plain.sasl.jaas.config=x required user_alice=\"a\";";
+    let sasl = ["listeners=SASL_PLAINTEXT://:0", "sasl.enabled.mechanisms=PLAIN", users];
+    let args: Vec<&str> = sasl.into_iter().flat_map(|one| ["--set", one]).collect();
+    let args = [&args[..], &HTTP, &["--http-token", "t"]].concat();
+    let broker = Broker::start_with_descriptors(1024, dir.path(), &args);
+    let slow = format!("POST /subjects/s HTTP/1.1\r\n{}Content-Length: 9\r\n\r\n", bearer("t"));
+    let _held = [(); 55].map(|()| {
+        let mut stream = TcpStream::connect(shown(&broker)).expect("it listens");
+        stream.write_all(slow.as_bytes()).expect("sent");
+        stream
+    });
+    let status = |line| http::ask(shown(&broker), line, &basic("alice", "a"), "").0;
+    until("the limit", || status("GET /") == 503);
+    assert_eq!(status("GET /metrics"), 200);
+}
+
+#[test]
+fn a_node_that_starts_without_a_quorum_says_so() {
+    let (dir, port) = (scratch(), reserve());
+    let peers = [1, 2, 3].map(|id| format!("{id}@{}", reserve())).join(",");
+    let users = "listener.name.sasl.plain.sasl.jaas.config=x required user_alice=\"a\";";
+    let listeners = format!("listeners=PLAINTEXT://{},SASL://{}", reserve(), reserve());
+    let protocols = "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SASL:SASL_PLAINTEXT";
+    let settings = [&listeners, protocols, "sasl.enabled.mechanisms=PLAIN", users];
+    let mut command = Command::new(PROGRAM);
+    command.args(["serve", "--node", "1", "--peers", &peers, "--data"]).arg(dir.path());
+    command.args(["--http", &port.to_string(), "--http-rest", "--http-token", "t"]);
+    let mut child = spawn(command.args(settings.into_iter().flat_map(|one| ["--set", one])));
+    until("the port", || TcpStream::connect(port).is_ok());
+    let (operator, alice) = (bearer("t"), basic("alice", "a"));
+    let requests = [
+        ("GET /console/cluster", &operator),
+        ("GET /console/topics", &operator),
+        ("GET /subjects", &operator),
+        ("GET /topics", &operator),
+        ("GET /metrics", &alice),
+    ];
+    let responses = std::thread::scope(|scope| {
+        let all = requests.map(|(line, who)| scope.spawn(move || http::ask(port, line, who, "")));
+        all.map(|one| one.join().unwrap_or_default())
+    });
+    child.kill().and_then(|()| child.wait()).expect("it ends");
+    assert_eq!(responses.each_ref().map(|(status, _)| *status), [200, 503, 503, 503, 503]);
+    assert!(responses.iter().all(|(_, body)| body.contains("no clients yet")), "{responses:?}");
 }
 
 #[test]

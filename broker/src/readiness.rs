@@ -59,6 +59,7 @@ pub struct StatusCell(Arc<Mutex<Shared>>);
 #[derive(Default)]
 struct Shared {
     status: Status,
+    has_started: bool,
     listeners: Vec<Listener>,
     on_ready: Option<OnReady>,
 }
@@ -67,6 +68,11 @@ impl StatusCell {
     /// The status now.
     pub fn get(&self) -> Status {
         self.lock().status.clone()
+    }
+
+    /// Whether the node has ever been ready. Until then, in-process connections wait unaccepted.
+    pub fn has_started(&self) -> bool {
+        self.lock().has_started
     }
 
     pub(crate) fn listen(&self, listener: Listener) {
@@ -79,8 +85,9 @@ impl StatusCell {
 
     /// Listeners run under the lock, so that they see changes in order, and before any reader.
     fn change(&self, change: impl FnOnce(&mut Status)) {
-        let Shared { status, listeners, on_ready } = &mut *self.lock();
+        let Shared { status, has_started, listeners, on_ready } = &mut *self.lock();
         change(status);
+        *has_started |= status.node == Readiness::Ready;
         listeners.iter_mut().for_each(|listener| listener(status));
         if let Some(on_ready) = on_ready.take_if(|_| status.is_ready()) {
             on_ready(Ok(()));

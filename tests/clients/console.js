@@ -308,6 +308,7 @@ async function guest() {
   await inspect("guest");
   await link("Sign in").click();
   await until(() => texts("#session bdi"), ["alice"]);
+  assert.equal(new URL(page.url()).hash, "#/topics/orders/records");
   await link("Topics").click();
   await until(cells("Topics", 0, 4), [["orders", "unknown"]]);
   await link("orders").click();

@@ -1,9 +1,12 @@
 //! `/messages`: the records of one partition, from an offset on.
 
-use anyhow::{Context, Result};
+use super::survey::{TIMEOUT, refusal};
+use crate::caller::FORBIDDEN;
+use crate::error::ApiError;
+use anyhow::{Context, Error, Result};
 use serde::Deserialize;
 use serde_json::Value;
-use sordini_client::{Cluster, Consumer, ConsumerConfig, Str};
+use sordini_client::{Cluster, Consumer, ConsumerConfig, Str, error_chain, is_disconnected};
 use std::ops::ControlFlow;
 
 /// The most records in a response.
@@ -19,9 +22,19 @@ pub struct MessageQuery {
     from: i64,
 }
 
+/// The response to a failed [`read`].
+pub fn failure(error: Error) -> ApiError {
+    let (why, is_silent) = (error_chain(&error), is_disconnected(&error));
+    match refusal(error) {
+        refused if is_silent || refused.code == FORBIDDEN => refused,
+        _ => ApiError::new(400, why),
+    }
+}
+
 /// One page of records, read from the leader. `node` is the ID of this node.
 pub fn read(cluster: &mut Cluster, node: i32, query: &MessageQuery) -> Result<Vec<Value>> {
     let MessageQuery { topic, partition, from } = query;
+    cluster.set_response_timeout(TIMEOUT)?;
     let metadata = cluster.metadata(Some(vec![Str::from(topic.as_str())]), false)?;
     let mut partitions = metadata.topics.iter().flat_map(|topic| &topic.partitions);
     // This node's response says what is wrong with a partition that has no leader.

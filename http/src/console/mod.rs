@@ -24,7 +24,7 @@ mod topics;
 mod writes;
 
 use crate::caller::{CLUSTER, Kind, Operation};
-use crate::context::Context;
+use crate::context::{Context, await_start};
 use crate::error::ApiError;
 use crate::lag;
 use crate::lane::Lane;
@@ -33,7 +33,6 @@ use crate::request::{ApiRequest, ApiResponse};
 use axum::http::Method;
 use groups::history::History;
 use serde_json::{Value, json};
-use sordini_client::error_chain;
 use sordini_core::report::Row;
 use std::sync::Arc;
 use survey::Survey;
@@ -88,6 +87,7 @@ impl Console {
             (&Method::GET, ["console", _]) => self.run(&self.lane, request, Console::view).await,
             (&Method::POST, ["console", _]) => {
                 self.require_writes(&request)?;
+                await_start(&self.context.monitor.status).await?;
                 self.run(&self.changes, request, Console::change).await
             }
             (&Method::GET, ["state"]) => self.state(&request).await,
@@ -192,11 +192,13 @@ impl Console {
     async fn messages(&self, request: &ApiRequest) -> Result<ApiResponse, ApiError> {
         self.require_messages(request)?;
         let (caller, query) = (request.caller.clone(), request.parameters()?);
+        await_start(&self.context.monitor.status).await?;
         let node = self.context.monitor.local.node;
-        let records = self.lane.run(move || {
+        let records = self.scans.run(move || {
             let records = caller.with_cluster(|cluster| messages::read(cluster, node, &query));
-            records.map_err(|error| ApiError::new(400, error_chain(&error)))
+            let records = Value::from(records.map_err(messages::failure)?);
+            Ok(ApiResponse::Text(records.to_string()))
         });
-        Ok(Value::from(records.await?).into())
+        records.await
     }
 }

@@ -1,7 +1,7 @@
 //! Asks the nodes of a cluster on behalf of one request, and notes what they could not tell.
 
 use crate::caller::{CLUSTER, Caller, FORBIDDEN, Kind, Operation};
-use crate::context::Context;
+use crate::context::{Context, require_start};
 use crate::error::ApiError;
 use anyhow::{Error, Result, ensure};
 use serde_json::{Value, json};
@@ -39,12 +39,18 @@ impl Survey {
 
     /// Reads from this node as the caller.
     pub fn local<T>(&self, read: impl Fn(&mut Cluster) -> Result<T>) -> Result<T> {
+        self.require_start()?;
         read_locally(&self.caller, read)
     }
 
     /// Reads from this node regardless of ACLs. The result must not reach the caller unfiltered.
     pub fn privileged<T>(&self, read: impl Fn(&mut Cluster) -> Result<T>) -> Result<T> {
+        self.require_start()?;
         read_locally(&self.context.operator, read)
+    }
+
+    fn require_start(&self) -> Result<()> {
+        require_start(&self.context.monitor.status).map_err(|error| Error::msg(error.message))
     }
 
     /// Whether the ACLs allow the caller an operation.
@@ -96,6 +102,7 @@ impl Survey {
             return Err(why.clone());
         }
         let monitor = &self.context.monitor;
+        require_start(&monitor.status).map_err(|error| error.message)?;
         let result = self.caller.with_cluster(|cluster| {
             let lacks_login = monitor.needs_security && cluster.security().is_plaintext();
             ensure!(

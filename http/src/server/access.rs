@@ -3,11 +3,13 @@
 use super::HttpConfig;
 use crate::auth::{self, Presented};
 use crate::caller::{Caller, Clients, FORBIDDEN, LoginKey};
+use crate::context::await_start;
 use crate::error::ApiError;
 use crate::lane::Lane;
 use axum::http::HeaderMap;
 use sha2::{Digest, Sha256};
 use sordini_broker::Monitor;
+use sordini_broker::readiness::StatusCell;
 use sordini_broker::users::{User, Users};
 use sordini_client::error_chain;
 use std::collections::BTreeMap;
@@ -35,6 +37,7 @@ pub struct Access {
     is_loopback: bool,
     is_secured: bool,
     users: Users,
+    status: StatusCell,
     clients: Arc<Clients>,
     /// Keeps the keys of `logins` from being usable hashes of passwords.
     salt: [u64; 2],
@@ -59,6 +62,7 @@ impl Access {
             is_loopback: address.ip().is_loopback(),
             is_secured: monitor.is_secured,
             users: monitor.users.clone(),
+            status: monitor.status.clone(),
             clients,
             salt: [0, 1].map(|n| RandomState::new().hash_one(n)),
             logins: Mutex::default(),
@@ -117,6 +121,7 @@ impl Access {
 
     async fn log_in(&self, presented: Presented, peer: IpAddr) -> Result<Caller, ApiError> {
         let credentials = presented.credentials().ok_or_else(|| self.challenge())?;
+        await_start(&self.status).await?;
         let salt = self.salt.map(u64::to_be_bytes);
         let hash = Sha256::new().chain_update(salt.as_flattened()).chain_update(format!("{peer} "));
         let key: LoginKey = hash.chain_update(presented.fingerprint()).finalize().into();

@@ -4,7 +4,10 @@
 //! the connection that has been idle longest makes room, so idle ones cannot lock anybody out.
 
 use axum::Router;
+use axum::body::{Body, to_bytes};
 use axum::extract::Request;
+use axum::response::Response;
+use bytes::Bytes;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::{Service, service_fn};
@@ -12,6 +15,7 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
 use sordini_broker::Certificates;
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::io;
 use std::net::IpAddr;
 use std::pin::Pin;
@@ -50,6 +54,21 @@ pub struct Peer {
     pub ip: IpAddr,
     /// Whether it uses TLS.
     pub is_tls: bool,
+}
+
+/// A request's place among those in progress. As an extension of the response, it lasts until the
+/// body is sent, and so long the connection is not idle. Other responses are small.
+#[derive(Clone)]
+pub struct Admission {
+    _permit: Arc<OwnedSemaphorePermit>,
+}
+
+impl Admission {
+    /// One of `places`, if any is free.
+    pub fn to(places: &Arc<Semaphore>) -> Option<Admission> {
+        let permit = places.clone().try_acquire_owned().ok()?;
+        Some(Admission { _permit: Arc::new(permit) })
+    }
 }
 
 /// The connections of a server.
@@ -168,16 +187,24 @@ impl Link {
             self.set_idle(false);
             request.extensions_mut().insert(peer);
             let (link, response) = (self.clone(), router.call(request));
-            async move {
-                let response = response.await;
-                link.set_idle(true);
-                response
-            }
+            async move { Ok::<_, Infallible>(link.finish(response.await?).await) }
         });
         let mut builder = http1::Builder::new();
         builder.timer(TokioTimer::new()).header_read_timeout(IDLE_TIMEOUT);
         builder.max_buf_size(BUFFER_BYTES_MAX);
         builder.serve_connection(TokioIo::new(stream), service).await.map_err(io::Error::other)
+    }
+
+    /// Makes the connection idle, at once or when the response is sent.
+    async fn finish(self: Arc<Link>, mut response: Response) -> Response {
+        let Some(admission) = response.extensions_mut().remove::<Admission>() else {
+            self.set_idle(true);
+            return response;
+        };
+        let (head, body) = response.into_parts();
+        let body = to_bytes(body, usize::MAX).await.expect("bodies are in memory");
+        let body = Bytes::from_owner(Sending { body, link: self, _admission: admission });
+        Response::from_parts(head, Body::from(body))
     }
 
     fn set_idle(&self, is_idle: bool) {
@@ -195,6 +222,25 @@ impl Link {
 impl Drop for Link {
     fn drop(&mut self) {
         self.set_idle(false);
+    }
+}
+
+/// A body that has not been written to the socket completely.
+struct Sending {
+    body: Bytes,
+    link: Arc<Link>,
+    _admission: Admission,
+}
+
+impl AsRef<[u8]> for Sending {
+    fn as_ref(&self) -> &[u8] {
+        &self.body
+    }
+}
+
+impl Drop for Sending {
+    fn drop(&mut self) {
+        self.link.set_idle(true);
     }
 }
 

@@ -1,12 +1,12 @@
 //! Admits requests, reads their bodies, and passes them to a service.
 
 use super::access::Access;
-use super::connections::Peer;
+use super::connections::{Admission, Peer};
 use super::probes::{self, SCRAPES_MAX, Scraper};
 use crate::auth;
 use crate::caller::{CLUSTER, Kind, Operation};
 use crate::console::{self, Console};
-use crate::context::Context;
+use crate::context::{Context, await_start};
 use crate::error::ApiError;
 use crate::lane::Lane;
 use crate::registry::{self, Registry};
@@ -32,13 +32,16 @@ const BODY_TIMEOUT: Duration = Duration::from_secs(120);
 const BODY_PAUSE_MAX: Duration = Duration::from_secs(20);
 /// Connections that requests in progress leave to probes and scrapes.
 const RESERVED_CONNECTIONS: usize = 2 * SCRAPES_MAX;
+/// Those of them in which a scraping user is checked. Wrong passwords cannot take the others.
+const SCRAPE_LOGINS_MAX: usize = SCRAPES_MAX / 2;
 
 /// What the handlers share.
 struct App {
     context: Context,
     access: Arc<Access>,
-    requests: Semaphore,
-    scrapes: Semaphore,
+    requests: Arc<Semaphore>,
+    scrapes: Arc<Semaphore>,
+    scrape_logins: Arc<Semaphore>,
     body_bytes: Arc<Semaphore>,
     scraper: Scraper,
     /// Checks the ACLs of users who scrape.
@@ -56,8 +59,9 @@ pub fn router(context: Context, access: Arc<Access>) -> Router {
     let registry = Registry::new(&context);
     let app = App {
         access,
-        requests: Semaphore::new(context.connections_max - RESERVED_CONNECTIONS),
-        scrapes: Semaphore::new(SCRAPES_MAX),
+        requests: Arc::new(Semaphore::new(context.connections_max - RESERVED_CONNECTIONS)),
+        scrapes: Arc::new(Semaphore::new(SCRAPES_MAX)),
+        scrape_logins: Arc::new(Semaphore::new(SCRAPE_LOGINS_MAX)),
         body_bytes: Arc::new(Semaphore::new(BODIES_BYTES_MAX)),
         scraper: Scraper::new(context.monitor.clone()),
         checks: Lane::new("scrapes", 1, Arc::default()),
@@ -90,18 +94,20 @@ async fn metrics(
 ) -> Result<Response, ApiError> {
     let (head, _) = request.into_parts();
     auth::check_site(&head, "metrics")?;
+    // Scrapes beyond the reserve count as other requests.
+    let admit = |reserve: &Arc<Semaphore>| {
+        Admission::to(reserve).or_else(|| Admission::to(&app.requests)).ok_or_else(overloaded)
+    };
     if !app.access.may_scrape(&head.headers) {
-        let _request = app.requests.try_acquire().map_err(|_| overloaded())?;
+        let _admission = admit(&app.scrape_logins)?;
         let caller = app.access.caller(&head.headers, peer.ip).await?;
         if caller.name().is_none() {
             return Err(app.access.challenge());
         }
         app.checks.run(move || caller.require(Operation::Describe, Kind::Cluster, CLUSTER)).await?;
     }
-    // Scrapes beyond the reserve wait like other requests.
-    let permit = app.scrapes.try_acquire().or_else(|_| app.requests.try_acquire());
-    let _permit = permit.map_err(|_| overloaded())?;
-    app.scraper.scrape().await
+    let admission = admit(&app.scrapes)?;
+    Ok((Extension(admission), app.scraper.scrape().await?).into_response())
 }
 
 async fn dispatch(
@@ -113,7 +119,7 @@ async fn dispatch(
     let path = ApiRequest::segments(&head.uri)?;
     let root = path[0].clone();
     auth::check_site(&head, &root)?;
-    let _request = app.requests.try_acquire().map_err(|_| overloaded())?;
+    let admission = Admission::to(&app.requests).ok_or_else(overloaded)?;
     let caller = app.access.caller(&head.headers, peer.ip).await?;
     if path == ["login"] && head.method == Method::GET {
         // Makes a browser ask for credentials where it could go on without.
@@ -123,18 +129,20 @@ async fn dispatch(
     let (body, _bytes) = read(body, &app.body_bytes).await?;
     let request = ApiRequest::new(head, path, body, caller, peer.is_tls)?;
     let (response, kind): (ApiResponse, _) = if registry::ROOTS.contains(&&*root) {
+        await_start(&app.context.monitor.status).await?;
         (app.registry.handle(request).await?, registry::KIND)
     } else if rest::ROOTS.contains(&&*root) {
         let disabled = || ApiError::new(403, "records are read and written only with --http-rest");
         let proxy = app.rest.as_ref().ok_or_else(disabled)?;
         request.caller.require_login("use the REST proxy").map_err(|_| app.access.challenge())?;
+        await_start(&app.context.monitor.status).await?;
         (proxy.handle(request).await?, rest::KIND)
     } else if console::ROOTS.contains(&&*root) {
         (app.console.handle(request).await?, console::KIND)
     } else {
         return Err(request.unknown());
     };
-    Ok(response.into_http(kind, &app.context.unsent))
+    Ok((Extension(admission), response.into_http(kind, &app.context.unsent)).into_response())
 }
 
 fn overloaded() -> ApiError {

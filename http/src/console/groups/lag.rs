@@ -1,5 +1,6 @@
 //! Finds the groups of all coordinators, their committed offsets and their lag.
 
+use crate::caller::{Kind, Operation};
 use crate::console::listing::Total;
 use crate::console::partitions::{self, Lookup, Numbers};
 use crate::console::survey::Survey;
@@ -95,9 +96,21 @@ pub fn add_offsets(survey: &Survey, groups: &mut [Group]) {
 pub fn add_members(survey: &Survey, groups: &mut [Group]) {
     let found = survey.each("Members", by_coordinator(groups), describe_on);
     let mut found: BTreeMap<_, _> = found.into_values().flatten().collect();
-    for group in groups {
+    for group in &mut *groups {
         let described = found.remove(group.name()).and_then(|one| survey.or_note("Members", one));
         group.members = described.map(|one| one.members);
+    }
+    // DescribeGroups passes on classic assignments unfiltered.
+    let members = groups.iter().flat_map(|group| &group.members).flat_map(BTreeMap::values);
+    let topics: BTreeSet<Str> = members.flat_map(assigned).map(|(topic, _)| topic).collect();
+    let names: Vec<&str> = topics.iter().map(|topic| &**topic).collect();
+    let allowed = survey.caller.may(Operation::Describe, Kind::Topic, &names);
+    let allowed = survey.or_note("Assignments", allowed).unwrap_or_default();
+    let visible: BTreeSet<&Str> =
+        topics.iter().zip(allowed).filter_map(|(topic, may)| may.then_some(topic)).collect();
+    let members = groups.iter_mut().flat_map(|group| &mut group.members);
+    for member in members.flat_map(BTreeMap::values_mut) {
+        member.owns.retain(|topic, _| visible.contains(topic));
     }
 }
 

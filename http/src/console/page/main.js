@@ -8,7 +8,7 @@ import { groupsView } from "./groups.js";
 import { current } from "./route.js";
 import { schemasView } from "./schemas.js";
 import { topicsView } from "./topics.js";
-import { failure, heading, note } from "./widgets.js";
+import { failure, heading, note, signIn } from "./widgets.js";
 
 /** @type {Map<string, (route: import("./route.js").Route) => import("./dom.js").Child[]>} */
 const VIEWS = new Map([
@@ -55,7 +55,7 @@ try {
     /** @type {HTMLElement} */ (document.getElementById("session")),
     `Node ${session.node} · ${session.version}`,
     session.user !== null && [" · ", el("bdi", {}, session.user)],
-    session.guest && [" · Guest · ", el("a", { href: "login" }, "Sign in")],
+    session.guest && [" · Guest · ", signIn()],
   );
   addEventListener("hashchange", () => show(session, true));
   show(session, false);

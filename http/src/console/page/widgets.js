@@ -2,7 +2,7 @@
 
 import { ApiError, pause } from "./api.js";
 import { el, fill, refill, visible } from "./dom.js";
-import { count, sentence } from "./format.js";
+import { count, sentence, time } from "./format.js";
 import { go, href } from "./route.js";
 
 /** @typedef {import("./dom.js").Child} Child */
@@ -164,14 +164,20 @@ export function missing(notes = []) {
   return notes.length > 0 && el("div", { class: "notice warning", role: "status" }, title, list);
 }
 
+/** A link that asks for credentials. Its redirect keeps the fragment, and so the view. */
+export function signIn() {
+  const login = el("a", { href: "login" }, "Sign in");
+  login.addEventListener("click", () => (login.href = `login${location.hash}`));
+  return login;
+}
+
 /**
  * @param {unknown} error
  * @param {import("./api.js").Session} [session] offers a guest to sign in
  */
 export function failure(error, session = undefined) {
   if (session?.guest && error instanceof ApiError && error.status === 403) {
-    const login = el("a", { href: "login" }, "Sign in");
-    return el("p", { class: "notice", role: "alert" }, "Guests may not see this. ", login);
+    return el("p", { class: "notice", role: "alert" }, "Guests may not see this. ", signIn());
   }
   const message = error instanceof Error ? error.message : String(error);
   return el("p", { class: "notice bad", role: "alert" }, sentence(message));
@@ -211,7 +217,7 @@ export function live({ signal, session }, load, render) {
       refill(content, missing(result.data.missing), ...render(result.data));
       shown = text;
     }
-    [content.hidden, loaded] = [false, new Date().toLocaleTimeString()];
+    [content.hidden, loaded] = [false, time(String(Date.now()))];
   };
   (async () => {
     while (!signal.aborted) {
