@@ -3,6 +3,8 @@
 //! As in Kafka, a broker answers from the metadata that it has applied. A response is therefore
 //! judged against every state since the oldest change that some serving node still lacked.
 
+use std::collections::BTreeMap;
+
 /// Metadata changes in log order. Times are wall clock, ms.
 #[derive(Clone, Debug, Default)]
 pub struct Propagation {
@@ -10,9 +12,26 @@ pub struct Propagation {
     committed: Vec<(u64, i64)>,
     /// When every serving node had applied it.
     applied: Vec<i64>,
+    /// For each node: its life, and how many changes were committed when that began.
+    starts: BTreeMap<usize, (u32, usize)>,
 }
 
 impl Propagation {
+    /// A node is running; `serves` is the offset that it has applied, once it serves clients.
+    ///
+    /// It may begin to serve without changes that all others have, but only if they were committed
+    /// after it started.
+    pub fn observe_node(&mut self, node: usize, life: u32, serves: Option<u64>) {
+        let start = self.starts.entry(node).or_insert((life, self.committed.len()));
+        if start.0 != life {
+            *start = (life, self.committed.len());
+        }
+        if let Some(offset) = serves {
+            let has = self.committed.partition_point(|(end, _)| *end <= offset);
+            self.applied.truncate(has.max(start.1));
+        }
+    }
+
     /// Nodes have applied the metadata log up to offsets between `oldest` and `newest`.
     pub fn observe(&mut self, oldest: u64, newest: u64, now: i64) {
         if self.committed.last().is_none_or(|(end, _)| *end < newest) {
@@ -42,6 +61,16 @@ impl Propagation {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_node_that_starts_may_lack_only_what_was_committed_since() {
+        let mut propagation = Propagation::default();
+        propagation.observe(5, 5, 100);
+        propagation.observe_node(2, 0, None);
+        propagation.observe(9, 9, 200);
+        propagation.observe_node(2, 0, Some(0));
+        assert_eq!(propagation.as_of(300), 200);
+    }
 
     #[test]
     fn metadata_may_be_stale_only_while_a_node_lags() {

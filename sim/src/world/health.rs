@@ -77,7 +77,11 @@ impl World {
         let serves = |node: &&Node| node.up && (node.listening || node.stopping);
         let oldest = self.nodes.iter().filter(serves).map(applied).min();
         let now = self.wall_ms();
-        self.ledger.configs.propagation.observe(oldest.unwrap_or(0), newest.unwrap_or(0), now);
+        let propagation = &mut self.ledger.configs.propagation;
+        for (index, node) in self.nodes.iter().enumerate().filter(|(_, node)| node.up) {
+            propagation.observe_node(index, node.life, serves(&node).then(|| applied(node)));
+        }
+        propagation.observe(oldest.unwrap_or(0), newest.unwrap_or(0), now);
     }
 
     /// A line for each replica that is damaged or has no leader.
