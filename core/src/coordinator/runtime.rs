@@ -316,7 +316,10 @@ impl<C: StateMachine> Runtime<C> {
                 Piece::Batches(batches) => {
                     for batch in batches {
                         folded += batch.size();
-                        if load.skips_to(batch.partition_leader_epoch() as u32) && is_clustered {
+                        // No CRC covers the batch's own epoch.
+                        let base = Offset(batch.base_offset() as u64);
+                        let epoch = replicas.partition(coordinator.log).epoch_of(base);
+                        if epoch.is_some_and(|epoch| load.skips_to(epoch)) && is_clustered {
                             coordinator.state.lost();
                         }
                         coordinator.state.replay(&batch);

@@ -1,7 +1,7 @@
 //! Whether a log is worth a cleaning, which of its segments may be cleaned, and what must stay.
 
 use super::Partition;
-use super::replica::suffix;
+use super::replica::{spans, suffix};
 use crate::config::topic::TopicConfig;
 use sordini_log::clean::{Preserved, RecentBatch, RecentBatches};
 use sordini_log::segment::{OPENED_BYTES_MAX, Segment};
@@ -144,7 +144,11 @@ impl Partition {
 
     /// What a cleaning must preserve, including all markers from `markers_from` on.
     pub fn preserved(&self, markers_from: Offset) -> Preserved {
+        let log = self.replicated.replica.log();
+        let epochs = spans(log, Offset(0), self.end()).into_iter();
+        let epochs = epochs.filter(|_| self.replicated.is_shared());
         Preserved {
+            epochs: epochs.map(|span| (Offset(span.from), span.epoch as i32)).collect(),
             producers: self.producers.list().map(|producer| producer.id).collect(),
             recent: self.recent_batches(Offset(0)..self.high_watermark()),
             markers_from,

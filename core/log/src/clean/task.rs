@@ -62,6 +62,9 @@ pub struct Preserved {
     pub recent: RecentBatches,
     /// All markers from this offset on.
     pub markers_from: Offset,
+    /// The leader epoch from each offset on, if it is known. No CRC covers a batch's own, and a
+    /// corrupt one would no longer be noticed in a compacted segment.
+    pub epochs: BTreeMap<Offset, i32>,
 }
 
 /// Which records stay.
@@ -247,7 +250,7 @@ impl Rules {
     /// A number that stands for them where runs are compared.
     pub fn digest(&self) -> u64 {
         let points = self.through.0.rotate_left(32) ^ self.horizon.0;
-        let Preserved { producers, recent, markers_from } = &self.preserved;
+        let Preserved { producers, recent, markers_from, .. } = &self.preserved;
         let mix = |sum: u64, number: &i64| sum.rotate_left(5) ^ *number as u64;
         let preserved = producers.iter().chain(recent.0.keys()).fold(markers_from.0, mix);
         points
@@ -259,6 +262,10 @@ impl Rules {
     /// What is left of a batch, if anything is. `writers`: see [`Carry`].
     fn apply(&self, batch: Batch, writers: &mut Vec<i64>) -> Option<Batch> {
         let base = base_of(&batch);
+        let batch = match self.preserved.epochs.range(..=base).next_back() {
+            Some((_, epoch)) => batch.with_leader_epoch(*epoch),
+            None => batch,
+        };
         if base >= self.through {
             return Some(batch);
         }

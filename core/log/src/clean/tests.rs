@@ -447,3 +447,14 @@ fn a_damaged_base_offset_is_not_taken_for_a_truncated_tail() {
         assert!(task.run().is_err_and(|error| error.kind == DiskErrorKind::Corrupt), "{base}");
     }
 }
+
+#[test]
+fn batches_get_their_leader_epochs_from_the_history() {
+    let mut rig = Rig::default();
+    (0..40).for_each(|key| rig.put(&update(0, key)));
+    let middle = rig.batches()[5].base_offset();
+    rig.preserved.epochs = BTreeMap::from([(Offset(0), 7), (Offset(middle as u64), 9)]);
+    rig.clean(Offset(0), 100, 1000);
+    let epochs = rig.batches().into_iter().map(|batch| batch.partition_leader_epoch());
+    assert_eq!(epochs.take(7).collect::<Vec<_>>(), [7, 7, 7, 7, 7, 9, 9]);
+}
