@@ -39,6 +39,9 @@ const LINK_GRACE_TICKS: u8 = 10;
 /// A link that was late for that long must work for so many ticks before it is up again. Each
 /// reconnect empties its queue, and leaderships would follow it back and forth.
 const PROBATION_TICKS: u8 = 60;
+/// The same holds if two connections for records work at first and time out within so many ticks.
+/// Such a link carries heartbeats, and may never deliver a large Append.
+const RELAPSE_TICKS: u8 = 100;
 
 /// What is known of one peer's health.
 #[derive(Clone, Debug, Default)]
@@ -59,6 +62,8 @@ pub(super) struct Liveness {
     late: u8,
     /// Ticks for which the link must still work before it counts as up.
     probation: u8,
+    /// Ticks for which another timeout of the connection for records is a relapse.
+    relapse: u8,
     /// Ticks for which it has been healthy and its link up.
     healthy: u32,
 }
@@ -140,7 +145,8 @@ impl Peer {
             if is_healthy { self.liveness.healthy.saturating_add(1) } else { 0 };
         let delay = self.lanes[Lane::Words as usize].delay;
         let is_backlogged = is_late && delay >= BACKLOG_TICKS + self.liveness.margin;
-        [0, 1].map(|lane| {
+        let has_worked = self.liveness.redials[Lane::Records as usize] == 0;
+        let timed_out = [0, 1].map(|lane| {
             let (way, redials) = (&mut self.lanes[lane], &mut self.liveness.redials[lane]);
             way.delay = way.delay.saturating_add(matches!(way.state, State::Open(_)).into());
             way.unconfirmed += u16::from(matches!(way.state, State::Open(_)));
@@ -148,7 +154,15 @@ impl Peer {
                 way.unconfirmed >= (REDIAL_TICKS[lane] << *redials) + self.liveness.margin;
             *redials = (*redials + u8::from(is_over)).min(REDIAL_DOUBLINGS_MAX);
             mutant!(A02, is_over || is_backlogged, false)
-        })
+        });
+        self.liveness.relapse = self.liveness.relapse.saturating_sub(1);
+        if timed_out[Lane::Records as usize] && has_worked && self.is_connected(SUSPECT_TICKS) {
+            if self.liveness.relapse > 0 {
+                self.liveness.probation = PROBATION_TICKS;
+            }
+            self.liveness.relapse = RELAPSE_TICKS;
+        }
+        timed_out
     }
 
     fn condition(&self) -> Condition {
