@@ -57,6 +57,8 @@ impl Stall {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Health {
     pub(super) condition: Condition,
+    /// Whether the disk or the workers hang. A full disk hides that in `condition`.
+    pub(super) is_stalled: bool,
     /// How long the last sync took, in ticks.
     pub(super) sync_ticks: u16,
     /// Counts the changes of [`Room`].
@@ -137,10 +139,10 @@ impl Replicas {
             Stage::Serving if health.metadata.ticks < CUT_OFF_TICKS => Condition::Healthy,
             _ => Condition::Lagging,
         };
-        let before = std::mem::replace(&mut health.condition, condition);
-        if let Some((_, what)) =
-            stall.filter(|_| condition == Condition::Stalled && before != condition)
-        {
+        health.condition = condition;
+        let stall = stall.filter(|_| matches!(condition, Condition::Stalled | Condition::DiskFull));
+        let was_stalled = std::mem::replace(&mut health.is_stalled, stall.is_some());
+        if let Some((_, what)) = stall.filter(|_| !was_stalled) {
             ctx.facts.push(Fact::Warning(format!(
                 "{what} has not completed in {} s: leaderships move to healthy replicas. Check this node's \
                  disk and CPU",

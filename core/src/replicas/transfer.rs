@@ -209,8 +209,7 @@ impl Replicas {
 
     /// Where this leader cannot replicate: the follower that the others can elect without it.
     fn forced_successor(&self, env: &Env, log: LogId) -> Option<ReplicaId> {
-        let is_stalled = self.health.condition == Condition::Stalled;
-        if !is_stalled && !self.lacks_links(env, log) {
+        if !self.health.is_stalled && !self.lacks_links(env, log) {
             return None;
         }
         let members = &self.partition(log).replicated.replica.hard().configuration;
