@@ -76,7 +76,10 @@ async fn send_changed(instance: &Instance, age: Duration) -> Result<()> {
 
 /// Commits at the auto-commit interval.
 pub async fn periodically(instance: &Instance) {
-    while instance.settings.auto_commit {
+    if !instance.settings.auto_commit {
+        return;
+    }
+    loop {
         let due = instance.state().last_commit + INTERVAL;
         if Instant::now() < due {
             sleep_until(due).await;
