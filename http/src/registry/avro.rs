@@ -6,8 +6,9 @@ mod print;
 #[cfg(test)]
 mod tests;
 
+use super::numbers::BigIntegers;
 use super::resolved::Referenced;
-use super::session::CheckOptions;
+use super::session::{CheckOptions, Detail};
 use print::{Form, print};
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -18,7 +19,7 @@ pub struct Avro {
     /// The text as Java's library prints it.
     pub text: String,
     /// The normalized schema with its references written out.
-    pub identity: Value,
+    pub identity: String,
     root: Type,
     named: BTreeMap<String, Named>,
 }
@@ -89,10 +90,30 @@ impl Avro {
             apache_avro::Schema::parse(&print(&names, &json, "", Form::Bare))
                 .map_err(|error| error.to_string())?;
         }
-        let form = if options.normalize { Form::Normalized } else { Form::Stored };
-        let text = print(&names, &json, "", form).to_string();
-        Ok(Avro { text, identity: print(&names, &json, "", Form::Identity), root, named })
+        let (text, identity) = spell(text, references, options)?;
+        Ok(Avro { text, identity, root, named })
     }
+}
+
+/// The text to store and the identity of a valid schema, with all digits of its integers.
+fn spell(
+    text: &str,
+    references: &[Referenced],
+    options: CheckOptions,
+) -> Result<(String, String), String> {
+    let texts = references.iter().map(|one| &*one.text).chain([text]);
+    let big = BigIntegers::new(texts.clone());
+    let all = texts.map(|text| big.parse(&without_comments(text)?));
+    let all = all.collect::<Result<Vec<_>, _>>()?;
+    let mut names = Names::default();
+    all.iter().for_each(|document| names.collect(document, ""));
+    let form = match options.detail {
+        Detail::Early => Form::Early,
+        _ if options.normalize => Form::Normalized,
+        _ => Form::Stored,
+    };
+    let spell = |form| big.print(&print(&names, &all[references.len()], "", form));
+    Ok((spell(form), spell(Form::Identity)))
 }
 
 /// The full name of the outermost type, if it has one. This needs no references.
@@ -202,6 +223,10 @@ impl<'a> Names<'a> {
 
 /// Parses JSON that may have comments, which Java's parser allows in schemas.
 fn read_json(text: &str) -> Result<Value, String> {
+    serde_json::from_str(&without_comments(text)?).map_err(|error| error.to_string())
+}
+
+fn without_comments(text: &str) -> Result<String, String> {
     let (mut bytes, mut at, mut is_quoted) = (text.as_bytes().to_vec(), 0, false);
     while at < bytes.len() {
         let comment = match bytes[at..] {
@@ -226,7 +251,7 @@ fn read_json(text: &str) -> Result<Value, String> {
         blanked.filter(|byte| **byte != b'\n').for_each(|byte| *byte = b' ');
         at += comment.unwrap_or(1);
     }
-    serde_json::from_slice(&bytes).map_err(|error| error.to_string())
+    String::from_utf8(bytes).map_err(|error| error.to_string())
 }
 
 fn list(json: &Value) -> &[Value] {

@@ -1,29 +1,18 @@
 //! Floats as early releases stored them. Their JSON parser could change the last digits, and the
 //! clients of such a schema must still find it.
 
+use super::numbers::{is_big, replace};
+
 /// The JSON text with the floats that those releases would have stored, if any of them differs.
-pub fn as_stored_early(mut text: &str) -> Option<String> {
-    let (mut out, mut differs, mut is_quoted) = (String::new(), false, false);
-    while let Some(first) = text.chars().next() {
-        let is_number = !is_quoted && first.is_ascii_digit();
-        let length = match first {
-            '\\' => 1 + text[1..].chars().next().map_or(0, char::len_utf8),
-            _ if is_number => text.find(|c| !"0123456789.eE+-".contains(c)).unwrap_or(text.len()),
-            _ => first.len_utf8(),
-        };
-        let token;
-        (token, text) = text.split_at(length);
-        is_quoted ^= first == '"';
-        let early = (is_number && token.parse::<u64>().is_err()).then(|| parse(token)).flatten();
-        match early.filter(|early| token.parse() != Ok(*early)) {
-            Some(early) => {
-                differs = true;
-                out.push_str(&format!("{early:e}"));
-            }
-            None => out.push_str(token),
-        }
-    }
-    differs.then_some(out)
+/// They also stored integers beyond 64 bits as floats.
+pub fn as_stored_early(text: &str) -> Option<String> {
+    replace(text, |number| {
+        let (sign, digits) = number.split_at(usize::from(number.starts_with('-')));
+        let early = parse(digits).filter(|early| {
+            is_big(number) || digits.parse::<u64>().is_err() && digits.parse() != Ok(*early)
+        });
+        early.map(|early| format!("{sign}{early:e}"))
+    })
 }
 
 /// Like `serde_json` without `float_roundtrip`: the digits that fit 64 bits, times a power of ten.
@@ -55,6 +44,8 @@ mod tests {
     fn only_floats_that_were_misread_change() {
         let changed = as_stored_early(r#"["é\"\\",-9.999999999999999E-1,0.9999999999999999,0.5]"#);
         assert_eq!(changed.as_deref(), Some(r#"["é\"\\",-1e0,1e0,0.5]"#));
+        let big = as_stored_early("[100000000000000000001,-10000000000000000000,-1]");
+        assert_eq!(big.as_deref(), Some("[1e20,-1e19,-1]"));
         for same in [r#""\" 0.9999999999999999""#, "[0.1,18446744073709551615,1e999]", "1.-e\\"] {
             assert_eq!(as_stored_early(same), None, "{same}");
         }

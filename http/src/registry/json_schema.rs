@@ -3,10 +3,12 @@
 mod adapt;
 mod check;
 mod part;
+mod record;
 mod resolve;
 #[cfg(test)]
 mod tests;
 
+use super::numbers::BigIntegers;
 use super::resolved::Referenced;
 use super::session::CheckOptions;
 use jsonschema::Validator;
@@ -21,8 +23,6 @@ use std::cell::OnceCell;
 pub struct JsonSchema {
     /// The text without whitespace.
     pub text: String,
-    /// The same as a tree.
-    pub identity: Value,
     /// A stored schema can be looked up even if its `$ref`s do not resolve.
     documents: Result<Documents, String>,
     validator: OnceCell<Result<Validator, String>>,
@@ -39,13 +39,16 @@ impl JsonSchema {
         if !json.is_object() && !json.is_boolean() {
             return Err("expected an object, true or false".to_owned());
         }
+        let big = BigIntegers::new([text]);
+        let mut exact = big.parse(text)?;
         if options.normalize {
+            exact.sort_all_objects();
             json.sort_all_objects();
         }
         let others = references.iter().map(|one| Ok((&*one.name, parse(one.text.as_bytes())?)));
         let documents = Documents::new(&json, &others.collect::<Result<Vec<_>, String>>()?);
-        let (text, validator) = (json.to_string(), OnceCell::new());
-        let schema = JsonSchema { text, identity: json, documents, validator };
+        let (text, validator) = (big.print(&exact), OnceCell::new());
+        let schema = JsonSchema { text, documents, validator };
         if !options.lenient {
             schema.validator()?;
         }
@@ -71,7 +74,7 @@ impl JsonSchema {
     /// Validates a record. Only its whitespace changes.
     pub fn encode(&self, json: &[u8]) -> Result<Vec<u8>, String> {
         let validator = self.validator().map_err(|why| format!("the schema is invalid: {why}"))?;
-        let value = parse(json)?;
+        let value = record::parse(json)?;
         validator.validate(&value).map_err(located)?;
         Ok(compact(json))
     }

@@ -22,6 +22,7 @@ mod cache;
 mod content;
 mod early_floats;
 mod json_schema;
+mod numbers;
 mod operations;
 mod protobuf;
 mod record;

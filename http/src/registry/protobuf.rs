@@ -4,6 +4,7 @@ mod builtin;
 mod check;
 mod compile;
 mod data;
+mod indexes;
 mod options;
 mod print;
 mod repair;
@@ -11,10 +12,11 @@ mod repair;
 mod tests;
 
 use super::resolved::Referenced;
-use super::session::CheckOptions;
+use super::session::{CheckOptions, Detail};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use compile::{Compiled, compile, parse};
+use indexes::Entries;
 use print::{Form, print};
 use prost_reflect::FileDescriptor;
 
@@ -26,6 +28,8 @@ pub struct Protobuf {
     /// Equal for all equivalent schemas.
     pub identity: String,
     file: FileDescriptor,
+    /// Those of the file whose messages records name.
+    entries: Entries,
 }
 
 impl Protobuf {
@@ -36,12 +40,25 @@ impl Protobuf {
         options: CheckOptions,
     ) -> Result<Protobuf, String> {
         let Compiled { file, undeclared, is_text } = compile(text, references)?;
-        let text = match (options.normalize, is_text) {
-            (true, _) => print(&file, &undeclared, Form::Normalized),
-            (false, true) => text.to_owned(),
-            (false, false) => print(&file, &undeclared, Form::Stored),
+        let entries = if is_text { Entries::declared(&file) } else { Entries::All };
+        let print = |form, entries| print(&file, &undeclared, form, entries);
+        let none = Entries::NONE;
+        let text = match (options.detail, options.normalize, is_text) {
+            (Detail::Early, ..) => print(Form::Early, &none),
+            (Detail::NoEntries, true, true) => print(Form::Normalized, &none),
+            (_, true, _) => print(Form::Normalized, &entries),
+            (_, false, true) => text.to_owned(),
+            (_, false, false) => print(Form::Stored, &entries),
         };
-        Ok(Protobuf { text, identity: print(&file, &undeclared, Form::Identity), file })
+        let mut identity = print(Form::Identity, &none);
+        if options.detail != Detail::Early {
+            identity += &entries.describe(&file);
+        }
+        let mut schema = Protobuf { text, identity, file, entries };
+        if schema.declaring() != schema.file {
+            schema.entries = Entries::declared(&schema.declaring());
+        }
+        Ok(schema)
     }
 
     /// The serialized descriptor in base64, which Python clients request.

@@ -55,6 +55,27 @@ pub struct CheckOptions {
     pub normalize: bool,
     /// Skip the checks that only new schemas must pass, such as that of Avro's defaults.
     pub lenient: bool,
+    /// What the text and the identity may omit.
+    pub detail: Detail,
+}
+
+impl CheckOptions {
+    /// For a new schema that is not normalized.
+    pub const STRICT: CheckOptions =
+        CheckOptions { normalize: false, lenient: false, detail: Detail::Exact };
+}
+
+/// What the result of a check may omit.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Deserialize, serde::Serialize)]
+pub enum Detail {
+    /// Nothing.
+    #[default]
+    Exact,
+    /// The map entries that a Protobuf text declares. Java's serializer does not count them if it
+    /// asks for normalization itself.
+    NoEntries,
+    /// The text omits what early releases did not store, and the identity omits message indexes.
+    Early,
 }
 
 /// A valid schema.

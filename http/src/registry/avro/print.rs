@@ -5,19 +5,8 @@ use serde_json::{Map, Value};
 use std::collections::BTreeSet;
 
 /// The attributes of a named type, and of a field, that are not custom properties.
-const OF_TYPE: [&str; 11] = [
-    "type",
-    "name",
-    "namespace",
-    "doc",
-    "fields",
-    "symbols",
-    "size",
-    "items",
-    "values",
-    "aliases",
-    "default",
-];
+const OF_TYPE: [&str; 9] =
+    ["type", "name", "namespace", "doc", "fields", "symbols", "size", "aliases", "default"];
 const OF_FIELD: [&str; 6] = ["name", "type", "doc", "default", "order", "aliases"];
 /// The properties that come first in the normalized form.
 const LOGICAL: [&str; 3] = ["logicalType", "precision", "scale"];
@@ -27,6 +16,9 @@ const LOGICAL: [&str; 3] = ["logicalType", "precision", "scale"];
 pub enum Form {
     /// The text to store. Equal texts share an id, so this form must not change.
     Stored,
+    /// As early releases stored it: without the properties beside a nested type, and without a
+    /// named type's `items` and `values`.
+    Early,
     /// With sorted properties and aliases.
     Normalized,
     /// Normalized, with each named type defined where it is first used.
@@ -71,9 +63,18 @@ impl Printer<'_> {
                 self.properties(json, &["type", inner], &mut out);
             }
             Some(_) if members.len() > 1 && self.form != Form::Bare => {
-                if self.form != Form::Stored {
+                if self.is_sorted() {
                     out.insert("type".into(), self.name_only(kind, space));
                 }
+                self.properties(json, &["type"], &mut out);
+            }
+            None if members.len() > 1 && !matches!(self.form, Form::Bare | Form::Early) => {
+                // Beside a plain name, the properties would apply to the inner type.
+                let inner = match self.kind(kind, space) {
+                    name @ Value::String(_) => Value::from_iter([("type", name)]),
+                    inner => inner,
+                };
+                out.insert("type".into(), inner);
                 self.properties(json, &["type"], &mut out);
             }
             _ => return self.kind(kind, space),
@@ -92,7 +93,7 @@ impl Printer<'_> {
     /// A named type, which the text defines here or only mentions.
     fn named(&mut self, name: &str, here: Option<&Value>, space: &str) -> Value {
         let definition = match self.form {
-            Form::Stored | Form::Normalized => here,
+            Form::Stored | Form::Early | Form::Normalized => here,
             Form::Definition => here.filter(|_| self.printed.is_empty()),
             Form::Identity | Form::Bare if self.printed.contains(name) => None,
             Form::Identity | Form::Bare => self.names.defined.get(name).copied(),
@@ -113,6 +114,9 @@ impl Printer<'_> {
         }
         self.copy(json, &["default"], &mut out);
         self.properties(json, &OF_TYPE, &mut out);
+        if self.form == Form::Early {
+            out.retain(|name, _| name != "items" && name != "values");
+        }
         self.aliases(json, space_of(name), &mut out);
         out.into()
     }
@@ -141,7 +145,7 @@ impl Printer<'_> {
     }
 
     fn is_sorted(&self) -> bool {
-        !matches!(self.form, Form::Stored | Form::Bare)
+        !matches!(self.form, Form::Stored | Form::Early | Form::Bare)
     }
 
     fn copy(&self, json: &Value, names: &[&str], out: &mut Map<String, Value>) {

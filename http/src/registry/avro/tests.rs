@@ -3,7 +3,7 @@
 use super::*;
 use serde_json::json;
 
-const STRICT: CheckOptions = CheckOptions { normalize: false, lenient: false };
+const STRICT: CheckOptions = CheckOptions::STRICT;
 
 fn read(text: &str) -> Avro {
     Avro::read(text, &[], STRICT).unwrap_or_else(|why| panic!("{text}: {why}"))
@@ -128,7 +128,7 @@ fn references_written_out_have_the_same_identity() {
     let user = format!(r#"{{"type":"record","name":"a.R","fields":[{}]}}"#, fields("\"b.I\""));
     let reference = Referenced { name: "b.I".into(), text: inner.into() };
     let user = Avro::read(&user, &[reference], STRICT).expect("a schema");
-    assert_eq!(user.identity.to_string(), record(&fields(inner)).identity.to_string());
+    assert_eq!(user.identity, record(&fields(inner)).identity);
     assert!(!user.text.contains("null"), "the stored text keeps the reference");
 }
 

@@ -2,7 +2,7 @@
 
 use super::*;
 
-const STRICT: CheckOptions = CheckOptions { normalize: false, lenient: false };
+const STRICT: CheckOptions = CheckOptions::STRICT;
 
 fn read(text: &str) -> JsonSchema {
     JsonSchema::read(text, &[], STRICT).unwrap_or_else(|why| panic!("{text}: {why}"))

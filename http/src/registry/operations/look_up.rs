@@ -7,7 +7,7 @@ use crate::registry::content::{Content, Format, LATEST, Reference};
 use crate::registry::early_floats::as_stored_early;
 use crate::registry::record::Entry;
 use crate::registry::resolved::target;
-use crate::registry::session::CheckOptions;
+use crate::registry::session::{CheckOptions, Detail};
 use crate::registry::state::State;
 use crate::registry::state::settings::{METADATA, NORMALIZE, RULES};
 use crate::registry::subject::context_of;
@@ -55,6 +55,7 @@ pub(super) struct Submission<'a> {
     pub subject: &'a str,
     pub content: Content,
     normalize: bool,
+    detail: Detail,
 }
 
 impl<'a> Submission<'a> {
@@ -89,11 +90,12 @@ impl<'a> Submission<'a> {
         content.references = references;
         let normalize =
             request.normalize || state.setting(subject, NORMALIZE) == Some(&Value::Bool(true));
-        Ok(Submission { languages, state, subject, content, normalize })
+        let detail = if request.normalize { Detail::NoEntries } else { Detail::Exact };
+        Ok(Submission { languages, state, subject, content, normalize, detail })
     }
 
     pub fn options(&self, lenient: bool) -> CheckOptions {
-        CheckOptions { normalize: self.normalize, lenient }
+        CheckOptions { normalize: self.normalize, lenient, detail: self.detail }
     }
 
     /// The schema with the metadata and the rules that a new version gets: its own or else those
@@ -133,20 +135,17 @@ impl<'a> Submission<'a> {
         fits: impl Fn(&Content) -> bool,
     ) -> Result<Option<Arc<Entry>>, ApiError> {
         let new = &self.content;
-        let is_inlined = new.schema_type == Format::Avro && new.references.is_empty();
-        let is_candidate = |old: &Content| {
-            old.schema_type == new.schema_type
-                && (is_inlined || self.has_references(&old.references))
-                && fits(old)
-        };
-        let all = among.iter().rev().copied();
-        let candidates: Vec<_> = all.filter(|old| is_candidate(&old.content)).collect();
+        let candidates = self.candidates(among, fits);
         let with_text = |text: &str| {
             let is_same =
                 |old: &Content| old.schema == text && self.has_references(&old.references);
             candidates.iter().copied().find(|old| is_same(&old.content)).cloned()
         };
-        let found = with_text(&new.schema);
+        // The same text has other message indexes once its map entries are omitted.
+        let may_shift = self.detail == Detail::NoEntries
+            && new.schema_type == Format::Protobuf
+            && new.schema.contains("map_entry");
+        let found = with_text(&new.schema).filter(|_| !may_shift);
         if found.is_some() || candidates.is_empty() {
             return Ok(found);
         }
@@ -171,6 +170,48 @@ impl<'a> Submission<'a> {
         let Some(schema) = as_stored_early(&new.schema) else { return Ok(None) };
         let early = self.languages.identity(self.state, &Content { schema, ..new.clone() })?;
         early.map_or(Ok(None), with_identity)
+    }
+
+    /// The last of these versions that early releases would have stored or found for the schema.
+    /// It may lack details or have other message indexes, so a registration does not settle for it.
+    fn find_early(
+        &self,
+        among: &[&Arc<Entry>],
+        fits: impl Fn(&Content) -> bool,
+    ) -> Result<Option<Arc<Entry>>, ApiError> {
+        let candidates = self.candidates(among, fits);
+        if candidates.is_empty() || self.content.schema_type == Format::Json {
+            return Ok(None);
+        }
+        let options = CheckOptions { normalize: false, lenient: true, detail: Detail::Early };
+        let early = |content: &Content| match self.languages.check(self.state, content, options) {
+            Err(error) if error.code == INVALID_SCHEMA => Ok(None),
+            checked => checked.map(Some),
+        };
+        let Some((stored, own)) = early(&self.content)? else { return Ok(None) };
+        let stored = early(&stored)?.map(|(_, identity)| identity);
+        for old in candidates {
+            if early(&old.content)?.is_some_and(|(_, it)| it == own || Some(it) == stored) {
+                return Ok(Some(Arc::clone(old)));
+            }
+        }
+        Ok(None)
+    }
+
+    /// The versions that `fits` accepts and that have the right type and references, last first.
+    fn candidates<'e>(
+        &self,
+        among: &[&'e Arc<Entry>],
+        fits: impl Fn(&Content) -> bool,
+    ) -> Vec<&'e Arc<Entry>> {
+        let new = &self.content;
+        let is_inlined = new.schema_type == Format::Avro && new.references.is_empty();
+        let is_candidate = |old: &Content| {
+            old.schema_type == new.schema_type
+                && (is_inlined || self.has_references(&old.references))
+                && fits(old)
+        };
+        among.iter().rev().copied().filter(|old| is_candidate(&old.content)).collect()
     }
 
     fn has_references(&self, others: &[Reference]) -> bool {
@@ -205,12 +246,15 @@ pub fn look_up(
         return Ok(found);
     }
     // What the request omits, the version may have inherited from an earlier one.
-    let found = submission.find(&all, |old| {
+    let fits = |old: &Content| {
         let (metadata, rules) = (old.metadata.as_ref(), old.rule_set.as_ref());
         (new.metadata.is_none() || is_equivalent(new.metadata.as_ref(), metadata))
             && (new.rule_set.is_none() || is_equivalent(new.rule_set.as_ref(), rules))
-    })?;
-    if let Some(found) = found {
+    };
+    if let Some(found) = submission.find(&all, fits)? {
+        return Ok(found);
+    }
+    if let Some(found) = submission.find_early(&all, fits)? {
         return Ok(found);
     }
     languages.check(state, new, submission.options(true))?;

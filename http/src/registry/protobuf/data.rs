@@ -2,6 +2,7 @@
 //! indexes that lead to its type: their count and each of them, as zigzag varints.
 
 use super::Protobuf;
+use crate::registry::numbers::{integer, replace};
 use prost::Message;
 use prost::encoding::{WireType, decode_varint, encode_key, encode_varint};
 use prost_reflect::{
@@ -17,9 +18,7 @@ impl Protobuf {
     /// Encodes JSON text as the first message of the file.
     pub fn encode(&self, json: &[u8]) -> Result<Vec<u8>, String> {
         let kind = self.declaring().messages().next().ok_or("the schema has no message")?;
-        let mut json = serde_json::Deserializer::from_slice(json);
-        let message = DynamicMessage::deserialize(kind, &mut json);
-        let message = message.and_then(|message| json.end().map(|()| message));
+        let message = parse(&kind, std::str::from_utf8(json).map_err(|error| error.to_string())?);
         let mut bytes = vec![FIRST];
         write(&message.map_err(|error| error.to_string())?, &mut bytes)?;
         // Decoders allow less nesting than the JSON parser does.
@@ -37,7 +36,7 @@ impl Protobuf {
     }
 
     /// The file whose messages the indexes count. An empty one stands for its public import.
-    fn declaring(&self) -> FileDescriptor {
+    pub(super) fn declaring(&self) -> FileDescriptor {
         let is_empty = self.file.messages().len() == 0 && self.file.dependencies().len() == 1;
         let import = self.file.public_dependencies().next().filter(|_| is_empty);
         import.unwrap_or_else(|| self.file.clone())
@@ -54,22 +53,40 @@ impl Protobuf {
         let mut message = self.declaring().messages().nth(index).ok_or_else(|| missing(index))?;
         for _ in 1..count {
             let index = next()?;
-            message = nested(&message, index).ok_or_else(|| missing(index))?;
+            message = self.entries.nested(&message, index).ok_or_else(|| missing(index))?;
         }
         Ok(message)
     }
 }
 
-/// As in Confluent's deserializers, a map's entry counts only if the text declares it as a message.
-/// If that leads nowhere, the producer has counted in its descriptor.
-fn nested(parent: &MessageDescriptor, index: usize) -> Option<MessageDescriptor> {
-    let source = &parent.parent_file_descriptor_proto().source_code_info;
-    let counts = |one: &MessageDescriptor| {
-        !one.is_map_entry()
-            || source.as_ref().is_none_or(|all| all.location.iter().any(|at| at.path == one.path()))
+/// The library reads a number that is not written as a 64-bit integer through a double, which can
+/// round it to another integer.
+fn parse(kind: &MessageDescriptor, json: &str) -> Result<DynamicMessage, serde_json::Error> {
+    let parse = |json: &str| {
+        let mut json = serde_json::Deserializer::from_str(json);
+        let message = DynamicMessage::deserialize(kind.clone(), &mut json)?;
+        json.end().map(|()| message)
     };
-    let found = parent.child_messages().filter(counts).nth(index);
-    found.or_else(|| parent.child_messages().nth(index)).filter(|one| !one.is_map_entry())
+    let exact = replace(json, |number| {
+        let is_float = number.contains(['.', 'e', 'E']) && double(number).is_some();
+        let value = is_float.then(|| integer(number)).flatten();
+        value
+            .filter(|value| value.abs() > 1_i128 << f64::MANTISSA_DIGITS)
+            .map(|one| one.to_string())
+    });
+    let json = exact.as_deref().unwrap_or(json);
+    let message = parse(json)?;
+    // Only floating-point fields accept a fraction in place of a number that would be rounded.
+    let fractions = replace(json, |number| {
+        let is_whole = double(number).is_some_and(|value| value.fract() == 0.0);
+        (is_whole && integer(number).is_none()).then(|| format!("{:1$}", 0.5, number.len()))
+    });
+    fractions.as_deref().map(parse).transpose()?;
+    Ok(message)
+}
+
+fn double(number: &str) -> Option<f64> {
+    serde_json::from_str(number).ok()
 }
 
 /// Encodes with sorted maps, because equal keys must have equal bytes to share a partition, and

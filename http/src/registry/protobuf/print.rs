@@ -1,11 +1,13 @@
 //! Prints a compiled .proto file, because Python clients submit descriptors and other clients
 //! expect text.
 
+use super::indexes::Entries;
 use super::options::{self, Undeclared, quoted};
 use prost_reflect::{
     Cardinality, DynamicMessage, EnumDescriptor, ExtensionDescriptor, FieldDescriptor,
-    FileDescriptor, Kind, MessageDescriptor, ServiceDescriptor, Syntax, Value,
+    FileDescriptor, Kind, MessageDescriptor, OneofDescriptor, ServiceDescriptor, Syntax, Value,
 };
+use std::collections::BTreeMap;
 use std::fmt::Write;
 
 /// The largest field number.
@@ -14,20 +16,26 @@ const NUMBER_MAX: i32 = 0x1FFF_FFFF;
 /// What a file is printed for.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Form {
-    /// Equal output means equivalent files. A descriptor must match the text that any release
-    /// stored for it, so this omits what early releases dropped: the positions of map entries,
-    /// the defaults and groups of extensions, and extensions within the values of options.
+    /// Equal output means equivalent files, apart from their message indexes.
     Identity,
+    /// As early releases stored a descriptor: without the positions of maps and groups, the
+    /// defaults and groups of extensions, and extensions within the values of options.
+    Early,
     /// The text to store for a descriptor.
     Stored,
     /// Everything whose order has no meaning is sorted.
     Normalized,
 }
 
-/// The text of a file.
-pub fn print(file: &FileDescriptor, undeclared: &Undeclared, form: Form) -> String {
+/// The text of a file, which declares these map entries as messages.
+pub fn print(
+    file: &FileDescriptor,
+    undeclared: &Undeclared,
+    form: Form,
+    entries: &Entries,
+) -> String {
     let syntax = if file.syntax() == Syntax::Proto3 { "proto3" } else { "proto2" };
-    let mut page = Page { text: String::new(), depth: 0, undeclared, form };
+    let mut page = Page { text: String::new(), depth: 0, undeclared, form, entries };
     page.line(&format!("syntax = \"{syntax}\";"));
     if !file.package_name().is_empty() {
         page.line(&format!("package {};", file.package_name()));
@@ -41,7 +49,7 @@ pub fn print(file: &FileDescriptor, undeclared: &Undeclared, form: Form) -> Stri
     }
     page.options(&[], &file.options());
     file.enums().for_each(|one| page.enumeration(&one));
-    page.declarations(file.messages(), file.extensions());
+    page.declarations(file.messages(), file.extensions(), Page::message);
     file.services().for_each(|one| page.service(&one));
     page.text
 }
@@ -51,6 +59,7 @@ struct Page<'a> {
     depth: usize,
     undeclared: &'a Undeclared,
     form: Form,
+    entries: &'a Entries,
 }
 
 impl Page<'_> {
@@ -78,8 +87,7 @@ impl Page<'_> {
     /// The options of the element at `path`, each as `NAME = VALUE`.
     fn set(&self, path: &[i32], declared: &DynamicMessage) -> Vec<String> {
         let undeclared = self.undeclared.get(path).into_iter().flatten().cloned();
-        let all =
-            options::print(declared, self.form != Form::Identity).into_iter().chain(undeclared);
+        let all = options::print(declared, self.form != Form::Early).into_iter().chain(undeclared);
         let all = self.sorted(all, |(name, _)| name.clone());
         all.into_iter().map(|(name, value)| format!("{name} = {value}")).collect()
     }
@@ -122,41 +130,60 @@ impl Page<'_> {
         self.reserved_names(message.reserved_names());
         let extensible = proto.extension_range.iter().map(|one| (one.start(), one.end() - 1));
         self.ranges("extensions", extensible, NUMBER_MAX);
+        // Maps and groups declare nested types, whose order decides the message indexes.
+        let keeps_order = matches!(self.form, Form::Stored | Form::Normalized)
+            && message.child_messages().any(|one| !one.is_map_entry());
+        let entries = self.entries;
+        let is_declared = |entry: &MessageDescriptor| keeps_order && entries.counts(entry);
+        let declares = |field: &FieldDescriptor| {
+            let kind = field.kind().as_message().cloned();
+            kind.filter(|kind| field.is_group() || field.is_map() && !is_declared(kind))
+        };
+        let place = |field: &FieldDescriptor| {
+            declares(field).filter(|_| keeps_order).map(|kind| kind.path().to_vec())
+        };
+        let field = |page: &mut Self, one: &FieldDescriptor| {
+            page.field(one, one.is_map() && declares(one).is_some());
+        };
+        let oneof = |page: &mut Self, choice: &OneofDescriptor| {
+            page.block(&format!("oneof {}", choice.name()), |page| {
+                page.options(choice.path(), &choice.options());
+                let mut fields = Vec::from_iter(choice.fields());
+                fields.sort_by_key(|one| (place(one), one.number()));
+                fields.iter().for_each(|one| field(page, one));
+            });
+        };
         let of_choice = |field: &FieldDescriptor| {
             field.containing_oneof().filter(|choice| !choice.is_synthetic())
         };
         let mut fields: Vec<FieldDescriptor> = message.fields().collect();
         fields.sort_by_key(FieldDescriptor::number);
-        fields.iter().filter(|f| of_choice(f).is_none()).for_each(|field| self.field(field));
-        let choices = message.oneofs().filter(|choice| !choice.is_synthetic());
-        for choice in self.sorted(choices, |choice| choice.fields().map(|one| one.number()).min()) {
-            self.block(&format!("oneof {}", choice.name()), |page| {
-                page.options(choice.path(), &choice.options());
-                let fields =
-                    fields.iter().filter(|field| of_choice(field).as_ref() == Some(&choice));
-                fields.for_each(|field| page.field(field));
-            });
+        let plain = fields.iter().filter(|one| of_choice(one).is_none() && place(one).is_none());
+        plain.for_each(|one| field(self, one));
+        let first_place = |of: &OneofDescriptor| of.fields().filter_map(|one| place(&one)).min();
+        let mut choices = Vec::from_iter(message.oneofs());
+        choices.retain(|choice| !choice.is_synthetic() && first_place(choice).is_none());
+        if self.form != Form::Stored {
+            choices.sort_by_key(|choice| choice.fields().map(|one| one.number()).min());
         }
-        let groups: Vec<Kind> =
-            fields.iter().filter(|field| field.is_group()).map(FieldDescriptor::kind).collect();
+        choices.iter().for_each(|choice| oneof(self, choice));
         message.child_enums().for_each(|one| self.enumeration(&one));
-        let has_entries = self.declares_entries(message);
-        let is_own = |one: &MessageDescriptor| {
-            (has_entries || !one.is_map_entry())
-                && !groups.iter().any(|group| group.as_message() == Some(one))
+        let owners = fields.iter().filter_map(|one| Some((declares(one)?.path().to_vec(), one)));
+        let owners = BTreeMap::from_iter(owners);
+        let nested = |page: &mut Self, one: &MessageDescriptor| match owners.get(one.path()) {
+            None => page.message(one),
+            Some(owner) if keeps_order => match of_choice(owner) {
+                None => field(page, owner),
+                Some(choice) if first_place(&choice) == place(owner) => oneof(page, &choice),
+                Some(_) => {}
+            },
+            Some(_) => {}
         };
-        self.declarations(message.child_messages().filter(is_own), message.child_extensions());
+        self.declarations(message.child_messages(), message.child_extensions(), nested);
     }
 
-    /// Whether map entries are printed as messages, as Confluent prints them. Records name nested
-    /// messages by their index, and the producer of a descriptor counts the entries.
-    fn declares_entries(&self, message: &MessageDescriptor) -> bool {
-        self.form == Form::Stored && message.child_messages().any(|one| !one.is_map_entry())
-    }
-
-    fn field(&mut self, field: &FieldDescriptor) {
+    fn field(&mut self, field: &FieldDescriptor, is_map: bool) {
         let is_free = field.parent_file().syntax() == Syntax::Proto3;
-        let is_map = field.is_map() && !self.declares_entries(field.parent_message());
         let choice = field.containing_oneof();
         let label = match field.cardinality() {
             _ if is_map => "",
@@ -200,20 +227,21 @@ impl Page<'_> {
         &mut self,
         messages: impl Iterator<Item = MessageDescriptor>,
         extensions: impl Iterator<Item = ExtensionDescriptor>,
+        print: impl Fn(&mut Self, &MessageDescriptor),
     ) {
         let of = |field: &ExtensionDescriptor| field.containing_message().full_name().to_owned();
         let extend = |page: &mut Self, field: ExtensionDescriptor| {
             page.block(&format!("extend .{}", of(&field)), |page| page.extension(&field));
         };
         let mut extensions = Vec::from_iter(extensions);
-        let has_groups = self.form != Form::Identity && extensions.iter().any(|one| one.is_group());
+        let has_groups = self.form != Form::Early && extensions.iter().any(|one| one.is_group());
         for message in messages {
             let declares = |field: &ExtensionDescriptor| {
                 field.is_group() && field.kind().as_message() == Some(&message)
             };
             match has_groups.then(|| extensions.iter().position(declares)).flatten() {
                 Some(n) => extensions.drain(..=n).for_each(|field| extend(self, field)),
-                None => self.message(&message),
+                None => print(self, &message),
             }
         }
         for field in self.sorted(extensions.into_iter(), |field| (of(field), field.number())) {
@@ -224,7 +252,7 @@ impl Page<'_> {
     fn extension(&mut self, field: &ExtensionDescriptor) {
         let repeated = field.cardinality() == Cardinality::Repeated;
         let label = if repeated { "repeated" } else { "optional" };
-        let is_exact = self.form != Form::Identity;
+        let is_exact = self.form != Form::Early;
         let mut options = Vec::new();
         if let Some(text) =
             field.field_descriptor_proto().default_value.as_ref().filter(|_| is_exact)

@@ -1,6 +1,8 @@
 //! What a worker does with a job. This is the only caller of the schema parsers.
 
 #[cfg(test)]
+mod exactness;
+#[cfg(test)]
 mod tests;
 
 use super::protocol::{
@@ -13,14 +15,14 @@ use crate::registry::json_schema::JsonSchema;
 use crate::registry::protobuf::Protobuf;
 use crate::registry::record_name::record_name;
 use crate::registry::resolved::Source;
-use crate::registry::session::CheckOptions;
+use crate::registry::session::{CheckOptions, Detail};
 use sha2::{Digest as _, Sha256};
 use std::collections::VecDeque;
 
 /// Compiled schemas that are kept for further conversions.
 const LOADED_MAX: usize = 200;
 /// For schemas that were checked before, or came from another registry.
-const STORED: CheckOptions = CheckOptions { normalize: false, lenient: true };
+const STORED: CheckOptions = CheckOptions { lenient: true, ..CheckOptions::STRICT };
 
 /// The state that a worker keeps between jobs.
 #[derive(Default)]
@@ -85,12 +87,13 @@ fn printed(source: Source, options: CheckOptions) -> Result<(Digest, String), St
         Parsed::read(source, options).map(|parsed| (parsed.identity(), parsed.text().to_owned()))
     };
     let (identity, text) = read(&source, options)?;
-    if text == source.text || text.len() > OUTPUT_BYTES_MAX {
+    if text == source.text || options.detail == Detail::Early || text.len() > OUTPUT_BYTES_MAX {
         return Ok((identity, text));
     }
     let refuse = |why: &str| format!("the registry could not read its own form of it: {why}");
     let source = Source { text, ..source };
-    let again = read(&source, CheckOptions { lenient: true, ..options }).map_err(|e| refuse(&e))?;
+    let options = CheckOptions { lenient: true, detail: Detail::Exact, ..options };
+    let again = read(&source, options).map_err(|e| refuse(&e))?;
     // Normalizing may change the identity, but only once.
     match again.1 == source.text && (options.normalize || again.0 == identity) {
         true => Ok(again),
@@ -130,8 +133,8 @@ impl Parsed {
     fn identity(&self) -> Digest {
         match self {
             Parsed::Protobuf(schema) => Sha256::digest(&schema.identity).into(),
-            Parsed::Avro(schema) => Sha256::digest(schema.identity.to_string()).into(),
-            Parsed::Json(schema) => Sha256::digest(schema.identity.to_string()).into(),
+            Parsed::Avro(schema) => Sha256::digest(&schema.identity).into(),
+            Parsed::Json(schema) => Sha256::digest(&schema.text).into(),
         }
     }
 

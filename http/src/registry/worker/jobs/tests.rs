@@ -7,8 +7,8 @@ use proptest::sample::select;
 use proptest::test_runner::RngSeed;
 use serde_json::{Map, Value, json};
 
-const STRICT: CheckOptions = CheckOptions { normalize: false, lenient: false };
-const NORMALIZE: CheckOptions = CheckOptions { normalize: true, lenient: false };
+const STRICT: CheckOptions = CheckOptions::STRICT;
+const NORMALIZE: CheckOptions = CheckOptions { normalize: true, ..CheckOptions::STRICT };
 
 fn check(format: Format, text: &str, options: CheckOptions) -> (Digest, String) {
     let source = Source { format, text: text.to_owned(), references: Vec::new() };
@@ -167,6 +167,7 @@ fn protobuf() -> impl Strategy<Value = String> {
         1 => select(vec![
             "option (tag) = 'a'; option (tag) = '#';",
             "oneof c# { int32 f# = #; O f# = #; }",
+            "oneof c# { group G# = # {} int32 f# = #; group G# = # {} }",
             "reserved #; reserved 'r#'; extensions #;",
         ])
         .prop_map(String::from),
@@ -207,8 +208,17 @@ proptest! {
     fn protobuf_is_printed_as_it_is_parsed(text in protobuf()) {
         let schema = Protobuf::read(&text, &[], STRICT).unwrap_or_else(|why| panic!("{why}"));
         let (identity, normalized) = assert_stable(Format::Protobuf, &schema.compiled());
-        assert_eq!(identity, Digest::from(Sha256::digest(&schema.identity)));
-        assert_eq!(check(Format::Protobuf, &text, NORMALIZE).1, normalized);
+        let compiled = Protobuf::read(&schema.compiled(), &[], STRICT).unwrap();
+        assert_eq!(identity, Digest::from(Sha256::digest(&compiled.identity)));
+        let indexes = |text: &str| {
+            let identity = Protobuf::read(text, &[], STRICT).unwrap().identity;
+            Vec::from_iter(identity.lines().filter(|one| one.starts_with("//")).map(String::from))
+        };
+        assert_eq!(indexes(&normalized), indexes(&schema.compiled()));
+        let (_, of_text) = assert_stable(Format::Protobuf, &text);
+        assert_eq!(indexes(&of_text), indexes(&text));
+        let java = CheckOptions { detail: Detail::NoEntries, ..NORMALIZE };
+        assert_eq!(check(Format::Protobuf, &normalized, java).1, of_text);
     }
 
     #[test]
