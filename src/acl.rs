@@ -1,7 +1,7 @@
 //! `sordini acl`: who may do what.
 
 use crate::cli::BrokerArg;
-use crate::output::{count, print, table};
+use crate::output::{count, json_text, print, table};
 use anyhow::{Result, anyhow, bail, ensure};
 use clap::{Args, Subcommand};
 use serde_json::json;
@@ -272,7 +272,7 @@ fn list(args: &ListArgs) -> Result<()> {
             })
         };
         let entries: Vec<_> = entries.iter().map(entry).collect();
-        return Ok(print(&format!("{}\n", serde_json::to_string_pretty(&entries)?))?);
+        return Ok(print(&json_text(entries)?));
     }
     let rows: Vec<Vec<String>> = entries.iter().map(Entry::row).collect();
     Ok(print(&table(&["user", "", "operation", "with", "from"], &rows))?)

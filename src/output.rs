@@ -8,6 +8,13 @@ use std::time::{Duration, Instant};
 /// Work that ends before this has no progress bar.
 const PROGRESS_AFTER: Duration = Duration::from_millis(500);
 
+/// The text of `--json`, indented. Members are sorted, as in every release.
+pub fn json_text(value: impl Into<serde_json::Value>) -> String {
+    let mut value = value.into();
+    value.sort_all_objects();
+    format!("{value:#}\n")
+}
+
 /// Whether an error says that nobody reads our output any more.
 pub fn reader_left(error: &anyhow::Error) -> bool {
     let broken = |e: &io::Error| e.kind() == io::ErrorKind::BrokenPipe;

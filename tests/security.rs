@@ -144,17 +144,23 @@ fn a_life_in_which_clients_log_in_is_lived_again_and_its_recording_lets_nobody_i
 }
 
 #[test]
-fn a_secured_broker_shows_records_over_http_only_with_a_token() {
+fn a_secured_broker_shows_records_over_http_only_with_credentials() {
     let dir = scratch();
     let sasl = ["listeners=SASL_PLAINTEXT://:0", "sasl.enabled.mechanisms=PLAIN"];
-    for settings in [&sasl[..], &[AUTHORIZER]] {
-        for option in ["--http-messages", "--http-rest"] {
-            let mut args = vec!["--http", "127.0.0.1:0", option, "--topic", "t"];
-            args.extend(settings.iter().flat_map(|setting| ["--set", setting]));
-            let serve = ["serve", "--listen", "127.0.0.1:0", "--data", &path(dir.path(), "data")];
-            let said = text(&sordini([&serve[..], &args].concat(), "").stderr);
-            assert!(said.contains(option) && said.contains("--http-token"), "{said}");
-        }
+    for (option, line, status) in [
+        ("--http-messages", "GET /messages?topic=t&partition=0&from=0", 403),
+        ("--http-rest", "GET /topics/t", 401),
+    ] {
+        let args = ["--http", "127.0.0.1:0", option, "--topic", "t", "--set"];
+        // Nobody could log in.
+        let serve = ["serve", "--listen", "127.0.0.1:0", "--data", &path(dir.path(), "data")];
+        let said = text(&sordini([&serve[..], &args, &[AUTHORIZER]].concat(), "").stderr);
+        assert!(said.contains(option) && said.contains("--http-token"), "{said}");
+
+        let args = [&args[..], &[sasl[0], "--set", sasl[1]]].concat();
+        let broker = Broker::start(&dir.path().join("data"), &args);
+        assert_eq!(http::ask(broker.http.expect("--http"), line, "", "").0, status);
+        broker.stop();
     }
     let args = ["--http", "127.0.0.1:0", "--http-messages", "--http-token", "secret"];
     let args = [&args[..], &["--set", AUTHORIZER, "--topic", "t"]].concat();

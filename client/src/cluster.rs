@@ -1,11 +1,11 @@
 //! Cluster metadata and one connection per broker.
 
 use super::connection::{
-    CONNECT_TIMEOUT, Connector, Disconnected, RESPONSE_TIMEOUT, is_disconnected,
+    CONNECT_TIMEOUT, Connector, Disconnected, RESPONSE_TIMEOUT, is_disconnected, is_untrusted,
 };
 use super::error::is_retriable;
 use super::request::Request;
-use super::{Address, Brokers, Connection, Security, check_code};
+use super::{Address, AuthenticationFailed, Brokers, Connection, Security, check_code};
 use anyhow::{Context, Result, anyhow, ensure};
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::metadata::{
@@ -254,12 +254,16 @@ impl Cluster {
                 }
                 _ => Connection::open(address, &self.config.security, self.response_timeout),
             };
-            let mut opened = opened.with_context(|| {
-                format!(
+            let mut opened = opened.map_err(|error| {
+                // Then the address was right.
+                if error.is::<AuthenticationFailed>() || is_untrusted(&error) {
+                    return error.context(format!("cannot connect to node {node}"));
+                }
+                error.context(format!(
                     "{} advertises node {node} at {address}; if that is wrong, correct the node's \
                      --advertise (advertised.listeners)",
                     self.entry.address()
-                )
+                ))
             })?;
             opened.set_read_timeout(self.response_timeout)?;
             self.open.insert(node, opened);

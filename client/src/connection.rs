@@ -106,7 +106,7 @@ impl Connection {
         };
         connection.set_read_timeout(wait.min(RESPONSE_TIMEOUT))?;
         let response = connection.negotiate().map_err(|error| {
-            if format!("{error:#}").contains("UnknownIssuer") {
+            if is_untrusted(&error) {
                 return error.context(format!(
                     "the certificate of {address} is not trusted; set ssl.truststore.location or \
                      ssl.ca.location"
@@ -340,6 +340,11 @@ impl std::error::Error for Disconnected {}
 /// Whether an error is a network failure, so that reconnecting may help.
 pub fn is_disconnected(error: &anyhow::Error) -> bool {
     error.chain().any(|e| e.is::<Disconnected>() || e.is::<io::Error>())
+}
+
+/// Whether no trusted CA has signed the broker's certificate.
+pub(crate) fn is_untrusted(error: &anyhow::Error) -> bool {
+    format!("{error:#}").contains("UnknownIssuer")
 }
 
 /// Explains a socket error. `wait` is the timeout that applied.

@@ -4,7 +4,7 @@ use super::course::Stretch;
 use super::engine::{Moment, Outcome};
 use super::{BenchArgs, Load, Row};
 use crate::cpu;
-use crate::output::{count, print, size, table};
+use crate::output::{count, json_text, print, size, table};
 use anyhow::Result;
 use clap::ValueEnum;
 use hdrhistogram::Histogram;
@@ -121,7 +121,7 @@ impl Report<'_> {
     /// Prints it.
     pub fn print(&self) -> Result<()> {
         let text = match self.args.json {
-            true => format!("{}\n", serde_json::to_string_pretty(&self.json())?),
+            true => json_text(self.json()),
             false => self.text(),
         };
         Ok(print(&text)?)

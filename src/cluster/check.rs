@@ -5,7 +5,7 @@ mod rules;
 use super::status::NAMED_MAX;
 use super::status::survey::{self, Configs};
 use crate::cli::BrokerArg;
-use crate::output::{count, print};
+use crate::output::{count, json_text, print};
 use anyhow::{Result, ensure};
 use clap::Args;
 use rules::Problem;
@@ -49,7 +49,7 @@ pub fn run(args: &CheckArgs) -> Result<()> {
         None => ("the cluster is healthy".into(), "the cluster is not healthy".into()),
     };
     let printed = print(&match (args.json, problems.is_empty()) {
-        (true, ok) => format!("{:#}\n", json!({ "ok": ok, "problems": problems })),
+        (true, ok) => json_text(json!({ "ok": ok, "problems": problems })),
         (false, true) => format!("{passed}\n"),
         (false, false) => text(&problems),
     });

@@ -1,7 +1,7 @@
 //! `sordini cluster features`: shows the feature level and each node's range, and raises the level.
 
 use crate::cli::BrokerArg;
-use crate::output::{print, table};
+use crate::output::{json_text, print, table};
 use anyhow::{Result, anyhow};
 use clap::Args;
 use serde_json::json;
@@ -75,7 +75,7 @@ fn attempt(args: &FeaturesArgs) -> Result<String> {
                 json!({ "id": id, "min_level": min, "max_level": max })
             });
             let nodes: Vec<_> = nodes.collect();
-            Ok(format!("{:#}\n", json!({ "level": levels.current, "nodes": nodes })))
+            Ok(json_text(json!({ "level": levels.current, "nodes": nodes })))
         }
         None => Ok(describe(&levels)),
     }

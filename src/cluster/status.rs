@@ -3,7 +3,7 @@
 pub mod survey;
 
 use crate::cli::BrokerArg;
-use crate::output::{count, print, table};
+use crate::output::{count, json_text, print, table};
 use anyhow::Result;
 use clap::Args;
 use serde_json::{Value, json};
@@ -34,7 +34,7 @@ pub struct StatusArgs {
 pub fn run(args: &StatusArgs) -> Result<()> {
     let survey = survey::take(&args.broker, Configs::Skip)?;
     Ok(print(&match args.json {
-        true => format!("{}\n", serde_json::to_string_pretty(&as_json(&survey))?),
+        true => json_text(as_json(&survey)),
         false => text(&survey),
     })?)
 }

@@ -2,7 +2,7 @@
 
 use super::{all, named, word};
 use crate::cli::BrokerArg;
-use crate::output::{count, print, table};
+use crate::output::{count, json_text, print, table};
 use anyhow::Result;
 use clap::Args;
 use serde_json::{Map, Value, json};
@@ -83,7 +83,7 @@ pub fn run(args: DescribeArgs) -> Result<()> {
                 in_json(name, group, &rows(group, committed, &ends))
             });
             let shown: Vec<Value> = shown.collect();
-            print(&format!("{}\n", serde_json::to_string_pretty(&shown)?))?;
+            print(&json_text(shown))?;
         }
         false => {
             let shown = groups.iter().map(|(name, group, committed)| {

@@ -4,7 +4,7 @@ mod describe;
 mod reset;
 
 use crate::cli::BrokerArg;
-use crate::output::{print, table};
+use crate::output::{json_text, print, table};
 use anyhow::Result;
 use clap::{Args, Subcommand};
 use serde_json::json;
@@ -85,7 +85,7 @@ fn list(args: ListArgs) -> Result<()> {
                     "protocol": &*g.protocol_type })
         };
         let groups: Vec<_> = groups.iter().map(group).collect();
-        return Ok(print(&format!("{}\n", serde_json::to_string_pretty(&groups)?))?);
+        return Ok(print(&json_text(groups)?));
     }
     if groups.is_empty() {
         eprintln!("there are no groups; `sordini consume TOPIC --group NAME` creates one");

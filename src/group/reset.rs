@@ -4,7 +4,7 @@
 //! partition. An offset that the partition does not have becomes the nearest one that it has.
 
 use crate::cli::BrokerArg;
-use crate::output::{count, print, table};
+use crate::output::{count, json_text, print, table};
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
 use serde_json::json;
@@ -198,7 +198,7 @@ fn show(plan: &Plan, as_json: bool) -> Result<()> {
                     "new": change.new })
         };
         let changes: Vec<_> = plan.iter().map(change).collect();
-        return Ok(print(&format!("{}\n", serde_json::to_string_pretty(&changes)?))?);
+        return Ok(print(&json_text(changes)?));
     }
     let row = |((topic, partition), change): (&(Str, i32), &Change)| {
         vec![

@@ -125,7 +125,7 @@ fn list(args: &ListArgs) -> Result<()> {
         (user.user.to_string(), mechanisms(&mut user.credential_infos.iter().map(|i| i.mechanism)))
     });
     if args.json {
-        let all = users.map(|(name, mechanisms)| json!({"name": name, "mechanisms": mechanisms}));
+        let all = users.map(|(name, mechanisms)| json!({"mechanisms": mechanisms, "name": name}));
         return Ok(print(&format!("{}\n", serde_json::Value::Array(all.collect())))?);
     }
     let rows: Vec<_> = users.map(|(name, mechanisms)| vec![name, mechanisms.join(", ")]).collect();

@@ -18,6 +18,7 @@ impl ConsumerRecord<'_> {
             let pair = |(key, value)| json!([bytes(Some(key)), bytes(value)]);
             object.insert("headers".into(), record.headers().map(pair).collect());
         }
+        object.sort_keys();
         Value::Object(object)
     }
 }
