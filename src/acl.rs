@@ -272,7 +272,7 @@ fn list(args: &ListArgs) -> Result<()> {
             })
         };
         let entries: Vec<_> = entries.iter().map(entry).collect();
-        return Ok(print(&json_text(entries)?));
+        return Ok(print(&json_text(entries))?);
     }
     let rows: Vec<Vec<String>> = entries.iter().map(Entry::row).collect();
     Ok(print(&table(&["user", "", "operation", "with", "from"], &rows))?)

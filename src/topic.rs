@@ -185,7 +185,7 @@ fn list(args: ListArgs) -> Result<()> {
                         "partitions": t.partitions.len(), "internal": t.is_internal })
             })
             .collect();
-        return Ok(print(&json_text(topics)?));
+        return Ok(print(&json_text(topics))?);
     }
     if topics.is_empty() {
         eprintln!("there are no topics; `sordini topic create NAME` creates one");
@@ -229,7 +229,7 @@ fn describe(args: DescribeArgs) -> Result<()> {
             configs.iter().map(|c| (c.name.to_string(), json!(value(c)))).collect();
         let all = json!({ "name": args.name, "id": topic.id.to_string(),
                           "flush": flush, "partitions": partitions, "configs": configs });
-        return Ok(print(&json_text(all)?));
+        return Ok(print(&json_text(all))?);
     }
     let nodes = |ids: &[i32]| ids.iter().map(i32::to_string).collect::<Vec<_>>().join(",");
     let rows: Vec<Vec<String>> = topic

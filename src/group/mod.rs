@@ -85,7 +85,7 @@ fn list(args: ListArgs) -> Result<()> {
                     "protocol": &*g.protocol_type })
         };
         let groups: Vec<_> = groups.iter().map(group).collect();
-        return Ok(print(&json_text(groups)?));
+        return Ok(print(&json_text(groups))?);
     }
     if groups.is_empty() {
         eprintln!("there are no groups; `sordini consume TOPIC --group NAME` creates one");

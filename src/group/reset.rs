@@ -198,7 +198,7 @@ fn show(plan: &Plan, as_json: bool) -> Result<()> {
                     "new": change.new })
         };
         let changes: Vec<_> = plan.iter().map(change).collect();
-        return Ok(print(&json_text(changes)?));
+        return Ok(print(&json_text(changes))?);
     }
     let row = |((topic, partition), change): (&(Str, i32), &Change)| {
         vec![
