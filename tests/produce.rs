@@ -245,6 +245,7 @@ fn what_consume_prints_as_json_is_produced_again() {
     let line = |(offset, mut record): (i64, Value)| {
         (record["topic"], record["partition"]) = (json!("t"), json!(2));
         (record["offset"], record["timestamp"]) = (json!(offset), json!(now - 1000 * offset));
+        record.sort_all_objects();
         format!("{record}\n")
     };
     let lines: String = (0..).zip(records).map(line).collect();
