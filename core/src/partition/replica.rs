@@ -89,7 +89,7 @@ impl Replicated {
         let mut replicated = Replicated::new(replica, start);
         for effect in effects {
             match effect {
-                Effect::Write(Write::Hard(_), _) => replicated.write_hard(log, storage),
+                Effect::Write(Write::Hard(hard), _) => replicated.write_hard(log, hard, storage),
                 other => unreachable!("a new log says {other:?}"),
             }
         }
@@ -133,6 +133,9 @@ impl Replicated {
         let history = std::mem::take(&mut saved.history);
         hard.epoch = hard.epoch.max(history.last().unwrap_or(0));
         let (start, end) = (storage.start(log), storage.end(log));
+        // Earlier releases could store a floor ahead of its records. It was never acknowledged.
+        debug_assert!(hard.floor <= end.0, "{log} ends at {end}, below the floor of {hard:?}");
+        hard.floor = hard.floor.min(end.0);
         let is_alone = hard.configuration.members() == [me];
         let committed = if is_alone { end } else { saved.kept.committed };
         let mut log_now = Log::recovered(start.0, end.0, history);
@@ -196,7 +199,7 @@ impl Replicated {
         self.replica.step(cause, &mut effects);
         for effect in effects.drain(..) {
             match effect {
-                Effect::Write(Write::Hard(_), _) => self.write_hard(log, storage),
+                Effect::Write(Write::Hard(hard), _) => self.write_hard(log, hard, storage),
                 Effect::Write(write, _) => unreachable!("{log} begins with {write:?}"),
                 other => self.said.push(other),
             }
@@ -204,15 +207,21 @@ impl Replicated {
         self.effects = effects;
     }
 
-    fn write_hard(&mut self, log: LogId, storage: &mut Storage) {
+    /// Stores the hard state of one write. The replica's own is that of the end of its step, and
+    /// may depend on records that a crash separates from this write.
+    fn write_hard(&mut self, log: LogId, hard: HardState, storage: &mut Storage) {
         self.is_hard_durable = false;
-        self.keep(log, storage);
+        self.store(log, hard, storage);
     }
 
     fn keep(&self, log: LogId, storage: &mut Storage) -> GroupSeq {
+        self.store(log, self.replica.hard().clone(), storage)
+    }
+
+    fn store(&self, log: LogId, hard: HardState, storage: &mut Storage) -> GroupSeq {
         let kept = Kept {
             life: self.replica.me().life,
-            hard: self.replica.hard().clone(),
+            hard,
             committed: self.acted,
             history: self.history.clone(),
         };
@@ -333,7 +342,7 @@ impl Partition {
                 continue;
             };
             match write {
-                Write::Hard(_) => self.replicated.write_hard(log, storage),
+                Write::Hard(hard) => self.replicated.write_hard(log, hard, storage),
                 Write::Trim { start } => drop(storage.set_start(log, Offset(start))),
                 // Who proposes records has appended them.
                 Write::Append { span } => {
