@@ -1,8 +1,8 @@
 //! Immediate actions on a test broker, as opposed to faults, which wait for a request.
 
 use super::TestBroker;
+use super::controls::DiskBehavior;
 use super::fault::parse_duration;
-use super::registry::DiskBehavior;
 use anyhow::{Result, anyhow, ensure};
 use serde::Deserialize;
 use serde_json::{Value, json};

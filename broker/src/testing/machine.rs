@@ -4,16 +4,17 @@
 //! error waits for earlier responses. The broker counts the bytes that clients have received, so
 //! they are reported as if each client had received the broker's own response.
 
+use super::controlled::ControlledMachine;
 use super::fault::{Effect, When};
-use super::registry::{FaultRegistry, IncomingRequest};
+use super::history::{Exchange, History, IncomingRequest};
+use super::registry::FaultRegistry;
 use super::responses;
-use crate::monitor::SERVICE_HOST;
 use crate::report::HasShard;
 use bytes::{BufMut, Bytes, BytesMut};
 use sordini_core::Shard;
 use sordini_core::metadata::TopicId;
 use sordini_core::seam::{
-    Body, CloseReason, ConnId, Event, Fact, Machine, Mono, NetOp, Now, Outbox, Part,
+    Body, CloseReason, ConnId, Event, ListenerId, Machine, Mono, NetOp, Now, Outbox, Part,
 };
 use sordini_wire::api::{ApiKey, request_header_version};
 use sordini_wire::frame::FrameSplitter;
@@ -25,18 +26,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// A shard with fault injection.
-pub struct FaultyMachine {
-    shard: Shard,
+pub(super) struct FaultyMachine {
+    inner: ControlledMachine,
+    node: u32,
     registry: Arc<FaultRegistry>,
+    history: Arc<History>,
     request_bytes_max: u32,
+    /// Clients' connections. Faults and the log ignore those of peers and of this process.
     conns: BTreeMap<ConnId, Conn>,
-    /// The connections of the console and the schema registry, which faults and the log ignore.
-    services: BTreeSet<ConnId>,
 }
 
 impl HasShard for FaultyMachine {
     fn shard(&self) -> &Shard {
-        &self.shard
+        self.inner.shard()
     }
 }
 
@@ -79,9 +81,9 @@ enum Interference {
 
 enum Expected {
     /// A response from the broker.
-    Broker(Option<Interference>),
+    Broker(Option<Exchange>, Option<Interference>),
     /// An injected error; the broker never sees the request.
-    Injected(Bytes),
+    Injected(Exchange, Bytes),
 }
 
 struct Response {
@@ -89,6 +91,7 @@ struct Response {
     body: Body,
     /// The size of the broker's own response.
     counts: u64,
+    exchange: Option<Exchange>,
 }
 
 /// A response being written.
@@ -100,41 +103,22 @@ struct Writing {
 
 impl Machine for FaultyMachine {
     fn step(&mut self, now: Now, event: Event, out: &mut Outbox) {
-        if self.registry.is_crash_pending() {
-            return out.facts.push(Fact::Fatal("injected crash".into()));
-        }
-        let now = self.observe(now);
-        if let Some((by, done)) = self.registry.take_age() {
-            // Let the broker see a changed disk first.
-            self.forward(now, Event::Tick, out);
-            let before = out.net.len();
-            self.shard.age(now, by, out);
-            self.intercept(now, before, out);
-            let _ = done.send(()); // the requester may be gone
-        }
         match event {
-            Event::Opened { conn, peer, .. } if peer.ip() == SERVICE_HOST => {
-                self.services.insert(conn);
-                self.forward(now, event, out);
-            }
-            Event::Bytes { conn, .. } | Event::Sent { conn, .. }
-                if self.services.contains(&conn) =>
+            Event::Opened { conn, listener, .. }
+                if ![ListenerId::OWN, ListenerId::PEERS].contains(&listener) =>
             {
-                self.forward(now, event, out);
-            }
-            Event::Opened { conn, .. } => {
                 self.conns.insert(conn, Conn::new(self.request_bytes_max));
                 self.forward(now, event, out);
             }
             Event::Closed { conn, .. } => {
                 self.conns.remove(&conn);
-                self.services.remove(&conn);
                 self.forward(now, event, out);
             }
-            Event::Bytes { conn, bytes } => self.take(now, conn, bytes, out),
+            Event::Bytes { conn, bytes } if self.conns.contains_key(&conn) => {
+                self.take(now, conn, bytes, out)
+            }
             Event::Sent { conn, bytes } => {
-                let Some(client) = self.conns.get_mut(&conn) else { return };
-                let bytes = client.sent(bytes);
+                let bytes = self.conns.get_mut(&conn).map_or(bytes, |client| client.sent(bytes));
                 if bytes > 0 {
                     self.forward(now, Event::Sent { conn, bytes }, out);
                 }
@@ -145,9 +129,8 @@ impl Machine for FaultyMachine {
     }
 
     fn flush(&mut self, now: Now, out: &mut Outbox) {
-        let now = self.observe(now);
         let before = out.net.len();
-        self.shard.flush(now, out);
+        self.inner.flush(now, out);
         self.intercept(now, before, out);
     }
 
@@ -156,38 +139,30 @@ impl Machine for FaultyMachine {
             let request = conn.requests.front().map(|request| request.due);
             request.into_iter().chain(conn.responses.front().map(|response| response.due))
         });
-        late.chain(self.shard.deadline()).chain(self.registry.deadline()).min()
+        late.chain(self.inner.deadline()).min()
     }
 
     fn owes(&self, conn: ConnId) -> bool {
         let is_late = |conn: &Conn| !conn.requests.is_empty() || !conn.responses.is_empty();
-        self.shard.owes(conn) || self.conns.get(&conn).is_some_and(is_late)
+        self.inner.owes(conn) || self.conns.get(&conn).is_some_and(is_late)
     }
 }
 
 impl FaultyMachine {
-    /// Wraps a shard that has not booted.
+    /// Wraps the machine of `node`, which has not booted.
     pub fn new(
-        shard: Shard,
-        registry: Arc<FaultRegistry>,
+        inner: ControlledMachine,
+        node: u32,
+        (registry, history): (Arc<FaultRegistry>, Arc<History>),
         request_bytes_max: u32,
     ) -> FaultyMachine {
-        let (conns, services) = Default::default();
-        FaultyMachine { shard, registry, request_bytes_max, conns, services }
-    }
-
-    /// Applies an injected full disk.
-    fn observe(&self, now: Now) -> Now {
-        match self.registry.disk_behavior().is_full {
-            true => Now { disk_free: 0, ..now },
-            false => now,
-        }
+        FaultyMachine { inner, node, registry, history, request_bytes_max, conns: BTreeMap::new() }
     }
 
     /// Passes an event to the broker and intercepts its responses.
     fn forward(&mut self, now: Now, event: Event, out: &mut Outbox) {
         let before = out.net.len();
-        self.shard.step(now, event, out);
+        self.inner.step(now, event, out);
         self.intercept(now, before, out);
     }
 
@@ -196,7 +171,7 @@ impl FaultyMachine {
         let new: Vec<NetOp> = out.net.drain(before..).collect();
         for op in new {
             match op {
-                NetOp::Send { conn, body } if !self.services.contains(&conn) => {
+                NetOp::Send { conn, body } if self.conns.contains_key(&conn) => {
                     self.on_response(now, conn, body, out);
                 }
                 other => out.net.push(other),
@@ -230,14 +205,15 @@ impl FaultyMachine {
     /// Applies the faults to a complete request.
     fn on_request(&mut self, now: Now, conn: ConnId, frame: BytesMut, out: &mut Outbox) {
         let client = self.conns.get_mut(&conn).expect("the caller has looked");
-        let mut request = Request { due: now.mono, frame, expected: Some(Expected::Broker(None)) };
+        let mut request =
+            Request { due: now.mono, frame, expected: Some(Expected::Broker(None, None)) };
         // The broker itself rejects a malformed request.
         if let Some((header, body)) = read(&request.frame) {
             let (key, version) = (ApiKey(header.request_api_key), header.request_api_version);
             let subject = responses::subject(key, version, &body);
             let is_read = subject.is_ok();
             let mut subject = subject.unwrap_or_default();
-            let topics = self.shard.node().metadata();
+            let topics = self.inner.shard().node().metadata();
             let ids = std::mem::take(&mut subject.ids).into_iter();
             let names = ids.filter_map(|id| topics.topic_by_id(TopicId::from(id)));
             subject.topics.extend(names.map(|topic| Str::from(&*topic.name)));
@@ -245,24 +221,32 @@ impl FaultyMachine {
                 client.fetched.extend(subject.topics.iter().map(Str::detached));
                 subject.topics = client.fetched.iter().cloned().collect();
             }
-            if subject.has_no_response {
-                request.expected = None;
-            }
             let client_id = header.client_id.unwrap_or_default();
-            let seen = IncomingRequest { client: &client_id, key, version, subject: &subject };
+            let seen = IncomingRequest {
+                node: self.node,
+                client: &client_id,
+                key,
+                version,
+                subject: &subject,
+            };
             let call = (key, version, header.correlation_id);
             let inject =
                 |code| responses::error_response(call, &body, code).expect("it was read before");
-            match self.registry.decide(now.mono, &seen).filter(|_| is_read) {
-                None => {}
-                Some((When::Before, Effect::Delay(late))) => request.due = now.mono + late,
+            let mut exchange = self.history.request(&seen, &body, self.inner.shard());
+            let hit = self.registry.decide(&seen).inspect(|(fault, _)| exchange.hit(*fault));
+            let expected = match hit.map(|(_, effect)| effect).filter(|_| is_read) {
+                None => Expected::Broker(Some(exchange), None),
+                Some((When::Before, Effect::Delay(late))) => {
+                    request.due = now.mono + late;
+                    Expected::Broker(Some(exchange), None)
+                }
                 Some((When::Before, Effect::Silence)) => return client.is_muted = true,
                 // With acks=0, a closed connection is the only error signal.
                 Some((When::Before, Effect::Error(_))) if subject.has_no_response => {
                     return client.end(conn, out);
                 }
                 Some((When::Before, Effect::Error(code))) => {
-                    request.expected = Some(Expected::Injected(inject(code)));
+                    Expected::Injected(exchange, inject(code))
                 }
                 Some((When::Before, Effect::Disconnect | Effect::Cut)) => {
                     return client.end(conn, out);
@@ -275,10 +259,10 @@ impl FaultyMachine {
                         Effect::Cut => Interference::End { cut: true },
                         Effect::Silence => Interference::Silence,
                     };
-                    request.expected =
-                        request.expected.map(|_| Expected::Broker(Some(interference)));
+                    Expected::Broker(Some(exchange), Some(interference))
                 }
-            }
+            };
+            request.expected = (!subject.has_no_response).then_some(expected);
         }
         client.requests.push_back(request);
     }
@@ -294,9 +278,7 @@ impl FaultyMachine {
                 && let Some(request) = client.requests.pop_front_if(|r| r.due <= now.mono)
             {
                 match request.expected {
-                    Some(Expected::Injected(frame)) => {
-                        client.expected.push_back(Expected::Injected(frame))
-                    }
+                    Some(injected @ Expected::Injected(..)) => client.expected.push_back(injected),
                     expected => {
                         client.expected.extend(expected);
                         let mut bytes = BytesMut::with_capacity(4 + request.frame.len());
@@ -317,12 +299,13 @@ impl FaultyMachine {
     fn on_response(&mut self, now: Now, conn: ConnId, body: Body, out: &mut Outbox) {
         let Some(client) = self.conns.get_mut(&conn) else { return };
         client.queue_injected(now.mono);
-        let interference = match client.expected.pop_front() {
-            Some(Expected::Broker(interference)) => interference,
-            Some(Expected::Injected(_)) => unreachable!("what was made up has left"),
-            None => None, // the broker is rejecting something that was not a request
+        let (mut exchange, interference) = match client.expected.pop_front() {
+            Some(Expected::Broker(exchange, interference)) => (exchange, interference),
+            Some(Expected::Injected(..)) => unreachable!("what was made up has left"),
+            None => (None, None), // the broker is rejecting something that was not a request
         };
-        let mut response = Response { due: now.mono, counts: body.len(), body };
+        exchange.iter_mut().for_each(|exchange| exchange.handled(&body, self.inner.shard()));
+        let mut response = Response { due: now.mono, counts: body.len(), body, exchange };
         match interference {
             None => {}
             Some(Interference::Replace(frame)) => response.body = frame.into(),
@@ -358,15 +341,20 @@ impl Conn {
     fn is_due(&self, now: Mono) -> bool {
         self.requests.front().is_some_and(|request| request.due <= now)
             || self.responses.front().is_some_and(|response| response.due <= now)
-            || matches!(self.expected.front(), Some(Expected::Injected(_)))
+            || matches!(self.expected.front(), Some(Expected::Injected(..)))
     }
 
     /// Queues the injected errors that no earlier response holds up.
     fn queue_injected(&mut self, now: Mono) {
-        while let Some(Expected::Injected(frame)) =
-            self.expected.pop_front_if(|expected| matches!(expected, Expected::Injected(_)))
+        while let Some(Expected::Injected(exchange, frame)) =
+            self.expected.pop_front_if(|expected| matches!(expected, Expected::Injected(..)))
         {
-            self.responses.push_back(Response { due: now, body: frame.into(), counts: 0 });
+            self.responses.push_back(Response {
+                due: now,
+                body: frame.into(),
+                counts: 0,
+                exchange: Some(exchange),
+            });
         }
     }
 
@@ -375,6 +363,7 @@ impl Conn {
         while !self.is_muted
             && let Some(response) = self.responses.pop_front_if(|response| response.due <= now)
         {
+            response.exchange.into_iter().for_each(|exchange| exchange.delivered(&response.body));
             let left = response.body.len();
             let counts = (response.counts != left).then_some(response.counts);
             self.writing.push_back(Writing { left, counts });

@@ -1,6 +1,6 @@
 //! The [`Host`] of a test broker, on the simulator's in-memory disk.
 
-use super::registry::FaultRegistry;
+use super::controls::Controls;
 use crate::jwks::Refetch;
 use sordini_core::seam::{Completion, DiskError, DiskErrorKind, Fact, FileSlice, Now};
 use sordini_log::disk::{Disk, DiskOk, DiskOp, Done, OpKind};
@@ -13,11 +13,11 @@ use std::sync::Arc;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 /// A disk whose operations complete at once, or after an injected delay.
-pub struct MemoryDisk {
+pub(super) struct MemoryDisk {
     platter: Platter,
     /// Completions and their due times, in order.
     done: VecDeque<(Mono, Completion)>,
-    registry: Arc<FaultRegistry>,
+    controls: Arc<Controls>,
     started: Instant,
     waker: LoopWaker,
 }
@@ -33,18 +33,18 @@ impl Disk for MemoryDisk {
         if ops.is_empty() {
             return;
         }
-        let due = self.now() + self.registry.disk_behavior().delay;
+        let due = self.now() + self.controls.disk_behavior().delay;
         self.platter.submit(ops, idle);
         while let Some(done) = self.platter.step(0) {
             self.done.push_back((due, done));
         }
-        self.registry.set_disk_due(self.done.front().map(|(due, _)| *due));
+        self.controls.set_disk_due(self.done.front().map(|(due, _)| *due));
         self.waker.ring();
     }
 }
 
 /// The environment of a test broker.
-pub struct MemoryHost {
+pub(super) struct MemoryHost {
     disk: MemoryDisk,
     /// Called after the first recovery.
     on_recovered: Option<Box<dyn FnOnce() + Send>>,
@@ -56,7 +56,7 @@ impl MemoryHost {
     /// A host with an empty disk of `capacity` bytes.
     pub fn new(
         capacity: u64,
-        registry: Arc<FaultRegistry>,
+        controls: Arc<Controls>,
         waker: LoopWaker,
         on_recovered: Box<dyn FnOnce() + Send>,
     ) -> MemoryHost {
@@ -64,7 +64,7 @@ impl MemoryHost {
         platter.capacity = capacity;
         let (done, started) = (VecDeque::new(), Instant::now());
         MemoryHost {
-            disk: MemoryDisk { platter, done, registry, started, waker },
+            disk: MemoryDisk { platter, done, controls, started, waker },
             on_recovered: Some(on_recovered),
             refetch: Refetch::default(),
         }
@@ -74,7 +74,7 @@ impl MemoryHost {
     pub fn crash(&mut self) {
         self.disk.done.clear();
         self.disk.platter.crash(&mut |_| Fate::Lost);
-        self.disk.registry.set_disk_due(None);
+        self.disk.controls.set_disk_due(None);
         self.disk.started = Instant::now();
     }
 
@@ -124,7 +124,7 @@ impl Host for MemoryHost {
         while let Some((_, done)) = disk.done.pop_front_if(|(due, _)| *due <= now) {
             into.push(done);
         }
-        disk.registry.set_disk_due(disk.done.front().map(|(due, _)| *due));
+        disk.controls.set_disk_due(disk.done.front().map(|(due, _)| *due));
     }
 
     fn read(&mut self, slice: &FileSlice, len: u32, reply: ReadReply) {

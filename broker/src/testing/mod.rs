@@ -19,15 +19,20 @@
 //! ```
 
 mod actions;
+mod controlled;
+mod controls;
 mod fault;
+mod history;
 mod machine;
 mod memory;
 mod registry;
 mod responses;
 
 pub use actions::Action;
+pub use controls::DiskBehavior;
 pub use fault::{Fault, FaultKind, Matches, When, parse_duration};
-pub use registry::{DiskBehavior, FaultRegistry, LogEntry};
+pub use history::{History, LogEntry};
+pub use registry::FaultRegistry;
 
 use crate::builder::Layout;
 use crate::handle::wait_until_ready;
@@ -35,6 +40,8 @@ use crate::report::Reporting;
 use crate::server::{BACKLOG, Setup};
 use crate::{Bound, Broker, Builder, jwks};
 use anyhow::{Context, Result, ensure};
+use controlled::ControlledMachine;
+use controls::Controls;
 use machine::FaultyMachine;
 use memory::MemoryHost;
 use sordini_net::{Listeners, NetError};
@@ -51,7 +58,9 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// A running in-memory broker. It dereferences to a [`Broker`], and stops when it is dropped.
 pub struct TestBroker {
     broker: Broker,
+    controls: Arc<Controls>,
     registry: Arc<FaultRegistry>,
+    history: Arc<History>,
 }
 
 impl Builder {
@@ -71,16 +80,17 @@ impl Builder {
         setup.options.linger = Duration::from_millis(200);
         setup.certificates.watch()?;
         let registry = Arc::new(FaultRegistry::new(seed));
-        let faults = registry.clone();
+        let (controls, history) = (Arc::<Controls>::default(), Arc::new(History::new()));
+        let (shared, node) = ((registry.clone(), history.clone()), controls.clone());
         let (broker, ready) = Broker::new(&setup).spawn(move |ready| {
             let on_recovered = setup.on_recovered(move |result| drop(ready.send(result)));
             let mut host =
-                MemoryHost::new(DISK_BYTES, faults.clone(), setup.waker.clone(), on_recovered);
+                MemoryHost::new(DISK_BYTES, node.clone(), setup.waker.clone(), on_recovered);
             host.refetch = jwks::follow(&setup.config, &setup.waker)?;
-            run(&setup, host, listeners, &faults, seed)
+            run(&setup, host, listeners, &node, &shared, seed)
         })?;
         wait_until_ready(&[(&broker, ready)], TIMEOUT)?;
-        Ok(TestBroker { broker, registry })
+        Ok(TestBroker { broker, controls, registry, history })
     }
 }
 
@@ -89,20 +99,22 @@ fn run(
     setup: &Setup,
     mut host: MemoryHost,
     mut listeners: Listeners,
-    registry: &Arc<FaultRegistry>,
+    controls: &Arc<Controls>,
+    shared: &(Arc<FaultRegistry>, Arc<History>),
     seed: u64,
 ) -> Result<()> {
     let mut bytes = [0; 32];
     bytes[..8].copy_from_slice(&seed.to_le_bytes());
     let (machine_setup, addresses) = (setup.machine_setup(bytes), listeners.addrs()?);
     loop {
-        let shard = setup.shard(&machine_setup);
-        let machine = FaultyMachine::new(shard, registry.clone(), setup.config.request_bytes_max);
+        let shard = ControlledMachine::new(setup.shard(&machine_setup), controls.clone());
+        let (node, bytes_max) = (setup.config.node_id.0, setup.config.request_bytes_max);
+        let machine = FaultyMachine::new(shard, node, shared.clone(), bytes_max);
         let mut machine = Reporting::new(machine, Some(setup.reports.clone()), None);
         let (waker, options) = (setup.waker.clone(), setup.options.clone());
         match sordini_net::run(&mut machine, &mut host, listeners, waker, options) {
             Ok(_) => return Ok(()),
-            Err(NetError::Fatal(_)) if registry.take_crash() => {
+            Err(NetError::Fatal(_)) if controls.take_crash() => {
                 tracing::info!("injected crash: restarting the broker at {}", setup.addresses[0]);
                 host.crash();
                 // The new core has lost the OAuth key sets.
@@ -118,28 +130,33 @@ fn run(
 }
 
 impl TestBroker {
-    /// Its injected faults and its request log.
+    /// Its request log.
+    pub fn history(&self) -> &Arc<History> {
+        &self.history
+    }
+
+    /// Its injected faults.
     pub fn faults(&self) -> &Arc<FaultRegistry> {
         &self.registry
     }
 
     /// Simulates a power loss: the broker restarts with only what was synced.
     pub fn crash(&self) {
-        self.registry.crash();
+        self.controls.crash();
         self.waker.ring();
     }
 
     /// Applies the effects of elapsed time, such as retention, without changing the clock.
     pub fn age(&self, by: Duration) -> Result<()> {
         let (done, is_done) = sync_channel(1);
-        self.registry.age(by, done);
+        self.controls.age(by, done);
         self.waker.ring();
         is_done.recv_timeout(TIMEOUT).context("the broker is not responding")
     }
 
     /// Makes the disk full or slow, or restores it. The change is in effect when this returns.
     pub fn set_disk(&self, behavior: DiskBehavior) -> Result<()> {
-        self.registry.set_disk_behavior(behavior);
+        self.controls.set_disk_behavior(behavior);
         self.age(Duration::ZERO)
     }
 }

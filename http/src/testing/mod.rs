@@ -3,18 +3,21 @@
 //! It serves programs, not web pages: a request with an `Origin`, a foreign `Host` or a body that
 //! is not JSON is rejected. A non-loopback address requires a token.
 
+mod faults;
+mod history;
+
 use crate::{HttpConfig, HttpServer, Serving, auth};
 use anyhow::Context;
 use axum::Router;
 use axum::body::Bytes;
-use axum::extract::{DefaultBodyLimit, Path, Query, Request, State};
+use axum::extract::{DefaultBodyLimit, Path, Request, State};
 use axum::http::{StatusCode, header};
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use sordini_broker::testing::{Action, Fault, TestBroker, parse_duration};
+use sordini_broker::testing::{Action, TestBroker, parse_duration};
 use sordini_broker::{Builder, parse_topic};
 use std::collections::BTreeMap;
 use std::net::{SocketAddr, TcpListener};
@@ -25,8 +28,6 @@ use std::time::Duration;
 const BODY_BYTES_MAX: usize = 1 << 20;
 /// The most brokers at a time; each has its own thread and memory.
 const BROKERS_MAX: usize = 200;
-/// How long a request may wait for a hit.
-const WAIT_MAX: Duration = Duration::from_secs(600);
 
 /// The body of a request to create a broker.
 #[derive(Clone, Debug, Default, serde::Deserialize)]
@@ -229,10 +230,9 @@ impl Brokers {
             .route("/v1/brokers", get(list).post(create))
             .route(broker, get(show).delete(delete))
             .route(&at("/reset"), post(reset))
-            .route(&at("/faults"), get(faults).post(fault).delete(delete_faults))
-            .route(&at("/faults/{number}"), get(hits).delete(delete_fault))
             .route(&at("/actions"), post(perform))
-            .route(&at("/log"), get(log))
+            .merge(faults::routes())
+            .merge(history::routes())
             .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
             .layer(middleware::from_fn_with_state(self.clone(), authorize))
             .with_state(self)
@@ -321,67 +321,6 @@ async fn reset(State(brokers): State<Brokers>, Path(name): Path<String>) -> Hand
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
-fn described(number: u64, fault: &Fault, hits: u64) -> Value {
-    json!({ "number": number, "fault": fault, "hits": hits })
-}
-
-async fn faults(State(brokers): State<Brokers>, Path(name): Path<String>) -> HandlerResult {
-    let all = brokers.find(&name)?.broker.faults().faults();
-    let all = all.iter().map(|(number, fault, hits)| described(*number, fault, *hits));
-    Ok(json_response(StatusCode::OK, &json!({ "faults": all.collect::<Vec<_>>() })))
-}
-
-async fn fault(
-    State(brokers): State<Brokers>,
-    Path(name): Path<String>,
-    body: Bytes,
-) -> HandlerResult {
-    let number = brokers.find(&name)?.broker.faults().inject(read(&body)?).map_err(bad_request)?;
-    let url = brokers.url(&format!("{name}/faults/{number}"));
-    Ok(json_response(StatusCode::CREATED, &json!({ "url": url })))
-}
-
-async fn delete_faults(State(brokers): State<Brokers>, Path(name): Path<String>) -> HandlerResult {
-    brokers.find(&name)?.broker.faults().cancel(None);
-    Ok(StatusCode::NO_CONTENT.into_response())
-}
-
-fn no_fault(number: u64) -> TestApiError {
-    TestApiError(StatusCode::NOT_FOUND, format!("unknown fault {number}"))
-}
-
-async fn delete_fault(
-    State(brokers): State<Brokers>,
-    Path((name, number)): Path<(String, u64)>,
-) -> HandlerResult {
-    match brokers.find(&name)?.broker.faults().cancel(Some(number)) {
-        true => Ok(StatusCode::NO_CONTENT.into_response()),
-        false => Err(no_fault(number)),
-    }
-}
-
-#[derive(serde::Deserialize)]
-struct Wait {
-    wait: Option<String>,
-}
-
-/// A fault and its hit count. With `?wait=10s`, waits that long for the first hit.
-async fn hits(
-    State(brokers): State<Brokers>,
-    Path((name, number)): Path<(String, u64)>,
-    Query(Wait { wait }): Query<Wait>,
-) -> HandlerResult {
-    let wait =
-        wait.as_deref().map(parse_duration).transpose().map_err(bad_request)?.unwrap_or_default();
-    // The broker may be deleted during the wait.
-    let registry = brokers.find(&name)?.broker.faults().clone();
-    let mut changes = registry.watch();
-    let hit = changes.wait_for(|_| registry.fault(number).is_none_or(|(_, hits)| hits > 0));
-    let _ = tokio::time::timeout(wait.min(WAIT_MAX), hit).await;
-    let (fault, hits) = registry.fault(number).ok_or_else(|| no_fault(number))?;
-    Ok(json_response(StatusCode::OK, &described(number, &fault, hits)))
-}
-
 async fn perform(
     State(brokers): State<Brokers>,
     Path(name): Path<String>,
@@ -391,20 +330,4 @@ async fn perform(
     let broker = brokers.find(&name)?.broker;
     let done = blocking(move || broker.perform(&action)).await?;
     Ok(json_response(StatusCode::OK, &done))
-}
-
-#[derive(serde::Deserialize)]
-struct After {
-    after: Option<u64>,
-}
-
-/// The request log, one JSON object per line.
-async fn log(
-    State(brokers): State<Brokers>,
-    Path(name): Path<String>,
-    Query(After { after }): Query<After>,
-) -> HandlerResult {
-    let lines = brokers.find(&name)?.broker.faults().log(after.unwrap_or(0));
-    let lines = lines.iter().map(|line| json!(line).to_string() + "\n").collect::<String>();
-    Ok(([(header::CONTENT_TYPE, "application/x-ndjson")], lines).into_response())
 }
