@@ -28,7 +28,7 @@ use std::time::Duration;
 /// A shard with fault injection.
 pub(super) struct FaultyMachine {
     inner: ControlledMachine,
-    node: u32,
+    node: i32,
     registry: Arc<FaultRegistry>,
     history: Arc<History>,
     request_bytes_max: u32,
@@ -152,7 +152,7 @@ impl FaultyMachine {
     /// Wraps the machine of `node`, which has not booted.
     pub fn new(
         inner: ControlledMachine,
-        node: u32,
+        node: i32,
         (registry, history): (Arc<FaultRegistry>, Arc<History>),
         request_bytes_max: u32,
     ) -> FaultyMachine {

@@ -16,7 +16,7 @@ const LINES_MAX: usize = 100_000;
 /// An incoming request.
 pub(super) struct IncomingRequest<'a> {
     /// The node that received it.
-    pub node: u32,
+    pub node: i32,
     /// The client ID.
     pub client: &'a str,
     /// The API.
@@ -35,7 +35,7 @@ pub struct LogEntry {
     /// Milliseconds since the broker started.
     pub ms: u64,
     /// The node that received the request.
-    pub node: u32,
+    pub node: i32,
     /// The client ID.
     pub client: String,
     /// The name of the API.
