@@ -6,6 +6,7 @@
 use super::Node;
 use crate::base::Condition;
 use crate::env::{Stage, TurnContext};
+use crate::partition::log_config;
 use crate::replicas::events::Restored;
 use crate::seam::Fact;
 use sordini_log::{LogId, Recovered, Wall};
@@ -25,6 +26,14 @@ impl Node {
         let logs: Vec<LogId> = self.replicas.partitions().keys().copied().collect();
         for log in logs.into_iter().filter(|log| *log != LogId::METADATA) {
             self.maintenance.apply_retention(&mut self.replicas, log, wall);
+            // As in Kafka, the next append rolls an old segment, and the cleaner can then take it.
+            let config = &self.replicas.partition(log).config;
+            let is_due =
+                config.cleanup_compact && by.as_millis() >= log_config(config).segment_ms.into();
+            let active = self.replicas.storage().segments(log).last();
+            if is_due && active.is_some_and(|segment| segment.bytes > 0) {
+                self.replicas.end_segment(log);
+            }
         }
         self.coordinators.age_coordinators(
             &mut self.controller,
