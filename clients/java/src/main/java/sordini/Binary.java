@@ -1,0 +1,42 @@
+package sordini;
+
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.nio.file.attribute.PosixFilePermissions;
+
+/**
+ * A copy of the jar's binary in a new private directory.
+ *
+ * <p>There is no shared cache, so parallel JVMs cannot race and no other user can replace the file.
+ * It is deleted as soon as it runs, so a killed JVM leaves nothing on disk either.
+ */
+record Binary(Path path) implements AutoCloseable {
+    static Binary extract() throws IOException {
+        var platform = System.getProperty("os.name") + "-" + System.getProperty("os.arch");
+        try (var content = Binary.class.getResourceAsStream("bin/" + platform + "/sordini")) {
+            if (content == null) {
+                throw new SordiniException("this jar has no sordini binary for " + platform
+                        + "; set SORDINI_BINARY to one, or SORDINI_TEST_API to the URL of a"
+                        + " running `sordini test`");
+            }
+            // On POSIX systems, a temporary directory has mode 0700.
+            var binary = new Binary(Files.createTempDirectory("sordini-").resolve("sordini"));
+            try {
+                Files.copy(content, binary.path);
+                var executable = PosixFilePermissions.fromString("r-x------");
+                Files.setPosixFilePermissions(binary.path, executable);
+                return binary;
+            } catch (IOException error) {
+                binary.close();
+                throw error;
+            }
+        }
+    }
+
+    @Override
+    public void close() throws IOException {
+        Files.deleteIfExists(path);
+        Files.delete(path.getParent());
+    }
+}
