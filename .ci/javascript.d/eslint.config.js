@@ -4,7 +4,7 @@
 const js = require("@eslint/js");
 const globals = require("globals");
 
-const PAGE = "http/src/console/page/*.js";
+const PAGES = ["http/src/console/page/*.js", "broker/src/testing/history/page/*.js"];
 const MARKUP = ["innerHTML", "outerHTML", "insertAdjacentHTML", "setHTMLUnsafe", "srcdoc"];
 
 module.exports = [
@@ -23,10 +23,10 @@ module.exports = [
       "prefer-const": ["error", { destructuring: "all" }],
     },
   },
-  { ignores: [PAGE], languageOptions: { globals: globals.node } },
-  { files: ["**/*.js"], ignores: [PAGE], languageOptions: { sourceType: "commonjs" } },
+  { ignores: PAGES, languageOptions: { globals: globals.node } },
+  { files: ["**/*.js"], ignores: PAGES, languageOptions: { sourceType: "commonjs" } },
   {
-    files: [PAGE],
+    files: PAGES,
     languageOptions: { globals: globals.browser },
     rules: {
       "no-restricted-properties": [

@@ -195,6 +195,8 @@ class _Application:
             self._running.release()
         else:
             self.failure = RestartFailed(f"the restart callback took over {_CALLBACK_SECONDS} s")
+        with contextlib.suppress(Refused, OSError):  # the broker may be gone
+            _ask("DELETE", self._url)
 
 
 class Broker:
@@ -327,16 +329,25 @@ class Broker:
         `topics` defaults to those that the group has subscribed to or committed.
         """
         deadline = time.monotonic() + timeout
+        url = f"{self.url}/groups/{_quote(group)}/lag"
         only = f"&topics={_quote(','.join(topics))}" if topics else ""
         while True:
             # Short waits, so that a failed restart does not cost the whole timeout.
-            wait = round(1000 * min(max(deadline - time.monotonic(), 0), 1))
-            lag = _ask("GET", f"{self.url}/groups/{_quote(group)}/lag?wait={wait}ms{only}")["lag"]
+            begin = time.monotonic()
+            wait = int(1000 * min(max(deadline - begin, 0), 1))
+            try:
+                lag = _ask("GET", f"{url}?wait={wait}ms{only}")["lag"]
+                problem = lag and f"group {group} still has a lag of {lag}"
+            except Refused as error:
+                # A group that has not subscribed yet is refused at the end of the wait.
+                if error.status != 400 or 1000 * (time.monotonic() - begin) < wait:
+                    raise
+                problem = str(error)
             _raise_failure(self._applications)
-            if lag == 0:
+            if not problem:
                 return
             if time.monotonic() >= deadline:
-                raise TimeoutError(f"group {group} still has a lag of {lag} after {timeout} s")
+                raise TimeoutError(f"after {timeout} s: {problem}")
 
     def on_restart(self, callback: Callable[[], object], client: str = "*") -> None:
         """Lets `restart` faults hit the client IDs that match `client`.
