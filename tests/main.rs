@@ -62,6 +62,7 @@ mod serve;
 mod shell;
 mod slow;
 mod stop;
+mod test_broker;
 mod tester;
 mod tidy;
 mod transaction_kill;

@@ -224,6 +224,7 @@ impl FaultyMachine {
             let client_id = header.client_id.unwrap_or_default();
             let seen = IncomingRequest {
                 node: self.node,
+                connection: conn.0,
                 client: &client_id,
                 key,
                 version,

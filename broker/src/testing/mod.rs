@@ -31,7 +31,7 @@ mod responses;
 pub use actions::Action;
 pub use controls::DiskBehavior;
 pub use fault::{Fault, FaultKind, Matches, When, parse_duration};
-pub use history::{History, LogEntry};
+pub use history::*;
 pub use registry::FaultRegistry;
 
 use crate::builder::Layout;

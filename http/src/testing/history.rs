@@ -1,15 +1,29 @@
 //! The routes that show what happened on a broker.
 
+mod records;
+
 use super::{Brokers, HandlerResult};
 use axum::Router;
-use axum::extract::{Path, Query, State};
-use axum::http::header;
-use axum::response::IntoResponse;
+use axum::extract::{Path, Query, Request, State};
+use axum::http::{HeaderValue, Method, StatusCode, header};
+use axum::middleware::Next;
+use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use serde_json::json;
 
 pub(super) fn routes() -> Router<Brokers> {
-    Router::new().route("/v1/brokers/{name}/log", get(log))
+    Router::new().route("/v1/brokers/{name}/log", get(log)).merge(records::routes())
+}
+
+/// Makes a browser ask for the token, as a password, when it opens a timeline without one.
+pub(super) async fn challenge(request: Request, next: Next) -> Response {
+    let is_page = request.method() == Method::GET && request.uri().path().ends_with("/timeline");
+    let mut response = next.run(request).await;
+    if is_page && response.status() == StatusCode::UNAUTHORIZED {
+        let basic = HeaderValue::from_static(r#"Basic realm="sordini test", charset="UTF-8""#);
+        response.headers_mut().insert(header::WWW_AUTHENTICATE, basic);
+    }
+    response
 }
 
 #[derive(serde::Deserialize)]

@@ -235,6 +235,7 @@ impl Brokers {
             .merge(history::routes())
             .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
             .layer(middleware::from_fn_with_state(self.clone(), authorize))
+            .layer(middleware::from_fn(history::challenge))
             .with_state(self)
     }
 }

@@ -1,8 +1,16 @@
 //! What happened on a test broker: the request log.
 
+mod lag;
+mod records;
+mod scan;
+
+pub use lag::{Lag, PartitionLag};
+pub use records::{NewRecord, RecordQuery, StoredRecord};
+
 use super::responses::Subject;
 use bytes::Bytes;
 use serde::Serialize;
+use serde_json::Value;
 use sordini_core::Shard;
 use sordini_core::seam::Body;
 use sordini_wire::api::ApiKey;
@@ -17,6 +25,8 @@ const LINES_MAX: usize = 100_000;
 pub(super) struct IncomingRequest<'a> {
     /// The node that received it.
     pub node: i32,
+    /// The connection, which is unique until the node restarts.
+    pub connection: u64,
     /// The client ID.
     pub client: &'a str,
     /// The API.
@@ -28,7 +38,7 @@ pub(super) struct IncomingRequest<'a> {
 }
 
 /// An entry of the request log.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Default, Serialize)]
 pub struct LogEntry {
     /// The entry's number, starting at 1.
     pub line: u64,
@@ -58,6 +68,14 @@ pub struct LogEntry {
     pub handled: bool,
     /// Whether the client was sent a response.
     pub delivered: bool,
+    /// The connection of the request.
+    pub connection: u64,
+    /// The kind of a line that is no request, such as `action` or `restart`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub event: Option<String>,
+    /// What happened in that event.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub details: Option<Value>,
 }
 
 /// The request log of all nodes of a test broker.
@@ -90,26 +108,40 @@ impl History {
     ) -> Exchange {
         let mut topics: Vec<String> = seen.subject.topics.iter().map(ToString::to_string).collect();
         topics.sort();
-        let mut log = self.lock();
-        let line = log.back().map_or(1, |last| last.line + 1);
-        log.push_back(LogEntry {
-            line,
-            ms: self.started.elapsed().as_millis() as u64,
+        let line = self.push(LogEntry {
             node: seen.node,
+            connection: seen.connection,
             client: seen.client.to_owned(),
             api: seen.key.to_string(),
             version: seen.version,
             topics,
             group: seen.subject.group.as_ref().map(ToString::to_string),
             transactional_id: seen.subject.transactional_id.as_ref().map(ToString::to_string),
-            fault: None,
-            handled: false,
-            delivered: false,
+            ..LogEntry::default()
         });
+        Exchange { history: self.clone(), line }
+    }
+
+    /// Logs something that is no request, such as an `action` or a `restart`.
+    pub fn event(&self, kind: &str, details: Value) {
+        let (event, details) = (Some(kind.to_owned()), Some(details));
+        self.push(LogEntry {
+            event,
+            details,
+            handled: true,
+            delivered: true,
+            ..Default::default()
+        });
+    }
+
+    fn push(&self, entry: LogEntry) -> u64 {
+        let mut log = self.lock();
+        let line = log.back().map_or(1, |last| last.line + 1);
+        log.push_back(LogEntry { line, ms: self.started.elapsed().as_millis() as u64, ..entry });
         if log.len() > LINES_MAX {
             log.pop_front();
         }
-        Exchange { history: self.clone(), line }
+        line
     }
 
     /// The log entries with a number above `after`.

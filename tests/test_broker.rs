@@ -1,0 +1,3 @@
+//! The test broker: clusters, faults, reports and exploration.
+
+mod records;
