@@ -5,13 +5,20 @@ use crate::topic::pair;
 use anyhow::{Context, Result, ensure};
 use clap::Args;
 use sordini_broker::resolve;
-use sordini_broker::testing::Fault;
+use sordini_broker::testing::{Fault, parse_faults};
 use sordini_client::Address;
 use sordini_http::testing::{BrokerSpec, TestServer};
-use std::path::PathBuf;
+use std::os::unix::process::parent_id;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use tokio::signal::unix::{SignalKind, signal};
 
 /// The environment's variable that holds the token, where a command line would show it to others.
 const TOKEN_VARIABLE: &str = "SORDINI_TEST_TOKEN";
+/// How often an attached server checks that its parent process exists.
+const PARENT_CHECK_INTERVAL: Duration = Duration::from_millis(200);
+/// The options of the broker `main`.
+const MAIN_OPTIONS: [&str; 6] = ["listen", "console", "topics", "seed", "faults", "set"];
 
 /// `sordini test`
 #[derive(Args, Clone, Debug)]
@@ -41,22 +48,33 @@ pub struct TestArgs {
     /// Set a broker configuration key; may be repeated
     #[arg(long = "set", short, value_name = "KEY=VALUE", value_parser = pair)]
     set: Vec<(String, String)>,
-    /// Log level: error, warn, info or debug [default: $RUST_LOG, info]
+    /// Serve one test runner: print the API's URL as JSON, start no broker, and exit when stdin
+    /// closes or the parent process ends
+    #[arg(long, conflicts_with_all = MAIN_OPTIONS, conflicts_with = "http")]
+    attached: bool,
+    /// Log level: error, warn, info or debug [default: $RUST_LOG, info; warn with --attached]
     #[arg(long = "log", value_name = "LEVEL")]
     log: Option<String>,
 }
 
-#[derive(serde::Deserialize)]
-#[serde(deny_unknown_fields)]
-struct FaultFile {
-    #[serde(default)]
-    fault: Vec<Fault>,
-}
-
 /// Serves brokers until it is told to end. Nothing is left then.
 pub fn run(args: &TestArgs) -> Result<()> {
-    logs::start(logs::LogFormat::default(), args.log.as_deref())?;
+    let level = args.log.as_deref().or(args.attached.then_some("warn"));
+    logs::start(logs::LogFormat::default(), level)?;
     let token = args.token.clone().or_else(|| std::env::var(TOKEN_VARIABLE).ok());
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    match args.attached {
+        true => {
+            let served = runtime.block_on(serve_attached(token));
+            // Nobody needs the results of actions that are still running.
+            runtime.shutdown_background();
+            served
+        }
+        false => runtime.block_on(serve_standalone(args, token)),
+    }
+}
+
+async fn serve_standalone(args: &TestArgs, token: Option<String>) -> Result<()> {
     let has_token = token.as_ref().is_some_and(|token| !token.is_empty());
     let server = TestServer::bind(resolve(&args.http)?, token)?;
     let config = args.set.iter().cloned().collect();
@@ -69,31 +87,56 @@ pub fn run(args: &TestArgs) -> Result<()> {
          records; set --token TEXT, or listen on 127.0.0.1"
     );
     let main = spec.start(resolve(&args.listen)?)?;
-    for fault in args.faults.as_ref().map(faults).transpose()?.unwrap_or_default() {
+    for fault in args.faults.as_deref().map(read_faults).transpose()?.unwrap_or_default() {
         main.faults().inject(fault).context("in the file of faults")?;
     }
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    runtime.block_on(async {
-        let (address, bootstrap) = (server.address(), main.bootstrap_servers());
-        let console = server.add("main", (spec, main), console)?;
-        let ready = format!(
-            "sordini is listening on {bootstrap} (in memory); tests order at http://{address}/v1/brokers\n"
-        );
-        let console = console.map(|url| format!("the console and the registry are at {url}\n"));
-        crate::output::print(&(ready + &console.unwrap_or_default()))?;
-        let mut term = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::terminate())?;
-        tokio::select! {
-            served = server.serve() => Ok(served?),
-            _ = tokio::signal::ctrl_c() => Ok(()),
-            _ = term.recv() => Ok(()),
-        }
-    })
+    let (address, bootstrap) = (server.address(), main.bootstrap_servers());
+    let console = server.add("main", (spec, main), console)?;
+    let ready = format!(
+        "sordini is listening on {bootstrap} (in memory); tests order at \
+         http://{address}/v1/brokers\n"
+    );
+    let console = console.map(|url| format!("the console and the registry are at {url}\n"));
+    serve(server, &(ready + &console.unwrap_or_default())).await
 }
 
-fn faults(path: &PathBuf) -> Result<Vec<Fault>> {
+/// Serves the process that started this one, and ends with it.
+async fn serve_attached(token: Option<String>) -> Result<()> {
+    let parent = parent_id();
+    let server = TestServer::bind(([127, 0, 0, 1], 0).into(), token)?;
+    let (close, stdin_closed) = tokio::sync::oneshot::channel();
+    std::thread::spawn(move || {
+        let _ = std::io::copy(&mut std::io::stdin(), &mut std::io::sink());
+        let _ = close.send(());
+    });
+    // The runner's forked children inherit the pipe, and can keep it open after its death.
+    let orphaned = async {
+        while parent_id() == parent {
+            tokio::time::sleep(PARENT_CHECK_INTERVAL).await;
+        }
+    };
+    let ready = format!("{{\"api\": \"http://{}\"}}\n", server.address());
+    tokio::select! {
+        served = serve(server, &ready) => served,
+        _ = stdin_closed => Ok(()),
+        () = orphaned => Ok(()),
+    }
+}
+
+/// Prints `ready`, and serves until SIGINT or SIGTERM.
+async fn serve(server: TestServer, ready: &str) -> Result<()> {
+    let mut interrupt = signal(SignalKind::interrupt())?;
+    let mut terminate = signal(SignalKind::terminate())?;
+    crate::output::print(ready)?;
+    tokio::select! {
+        served = server.serve() => Ok(served?),
+        _ = interrupt.recv() => Ok(()),
+        _ = terminate.recv() => Ok(()),
+    }
+}
+
+fn read_faults(path: &Path) -> Result<Vec<Fault>> {
     let text = std::fs::read_to_string(path)
         .with_context(|| format!("cannot read the faults in {}", path.display()))?;
-    let file: FaultFile =
-        toml::from_str(&text).with_context(|| format!("in {}", path.display()))?;
-    Ok(file.fault)
+    parse_faults(&text).with_context(|| format!("in {}", path.display()))
 }

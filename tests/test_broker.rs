@@ -1,3 +1,4 @@
 //! The test broker: clusters, faults, reports and exploration.
 
+mod exploration;
 mod records;

@@ -21,6 +21,7 @@
 mod actions;
 mod controlled;
 mod controls;
+mod exploration;
 mod fault;
 mod history;
 mod machine;
@@ -30,6 +31,7 @@ mod responses;
 
 pub use actions::Action;
 pub use controls::DiskBehavior;
+pub use exploration::{Exploration, Failure, Outcome, Verdict, explore, parse_faults, schedule};
 pub use fault::{Fault, FaultKind, Matches, When, parse_duration};
 pub use history::*;
 pub use registry::FaultRegistry;

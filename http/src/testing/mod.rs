@@ -3,6 +3,7 @@
 //! It serves programs, not web pages: a request with an `Origin`, a foreign `Host` or a body that
 //! is not JSON is rejected. A non-loopback address requires a token.
 
+mod exploration;
 mod faults;
 mod history;
 
@@ -43,6 +44,10 @@ pub struct BrokerSpec {
     pub config: BTreeMap<String, String>,
     /// Whether it gets an HTTP port with the console, the schema registry and the REST proxy.
     pub console: bool,
+    /// The text of a faults file, whose faults it has from the start.
+    pub faults: Option<String>,
+    /// The ID of an exploration, whose current faults it has from the start.
+    pub exploration: Option<String>,
 }
 
 impl BrokerSpec {
@@ -107,6 +112,7 @@ struct Shared {
     address: SocketAddr,
     token: Option<String>,
     inner: Mutex<Inner>,
+    explorations: exploration::Explorations,
 }
 
 #[derive(Default)]
@@ -171,7 +177,8 @@ fn read<T: DeserializeOwned>(body: &Bytes) -> Result<T, TestApiError> {
 impl Brokers {
     /// An empty set for the API at `address`.
     fn new(address: SocketAddr, token: Option<String>) -> Brokers {
-        Brokers(Arc::new(Shared { address, token, inner: Mutex::default() }))
+        let (inner, explorations) = Default::default();
+        Brokers(Arc::new(Shared { address, token, inner, explorations }))
     }
 
     fn inner(&self) -> MutexGuard<'_, Inner> {
@@ -204,6 +211,7 @@ impl Brokers {
     async fn expire(self, name: String, broker: Arc<TestBroker>, ttl: Duration) {
         tokio::time::sleep(ttl).await;
         if self.find(&name).is_ok_and(|entry| Arc::ptr_eq(&entry.broker, &broker)) {
+            self.keep_report(&name).await;
             self.remove(&name);
         }
         let _ = tokio::task::spawn_blocking(move || broker.stop()).await;
@@ -231,6 +239,7 @@ impl Brokers {
             .route(broker, get(show).delete(delete))
             .route(&at("/reset"), post(reset))
             .route(&at("/actions"), post(perform))
+            .merge(exploration::routes())
             .merge(faults::routes())
             .merge(history::routes())
             .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
@@ -286,7 +295,7 @@ async fn create(State(brokers): State<Brokers>, body: Bytes) -> HandlerResult {
         let (broker, console) = (spec.start(free_port)?, spec.console.then_some(free_port));
         Entry::new(spec, broker, console, &token)
     };
-    let name = brokers.add(None, blocking(start).await?);
+    let name = brokers.add(None, brokers.inject_faults(blocking(start).await?).await?);
     let entry = brokers.find(&name)?;
     if let Some(ttl) = ttl {
         tokio::spawn(brokers.clone().expire(name.clone(), entry.broker.clone(), ttl));
@@ -300,6 +309,7 @@ async fn show(State(brokers): State<Brokers>, Path(name): Path<String>) -> Handl
 }
 
 async fn delete(State(brokers): State<Brokers>, Path(name): Path<String>) -> HandlerResult {
+    brokers.keep_report(&name).await;
     let broker = brokers.find(&name)?.broker;
     brokers.remove(&name);
     // A broker that failed has logged why, and is deleted like any other.
@@ -309,6 +319,7 @@ async fn delete(State(brokers): State<Brokers>, Path(name): Path<String>) -> Han
 
 /// Replaces a broker with a fresh one on the same port.
 async fn reset(State(brokers): State<Brokers>, Path(name): Path<String>) -> HandlerResult {
+    brokers.keep_report(&name).await;
     let Entry { spec, broker, console } = brokers.find(&name)?;
     let (address, token) = (broker.address(), brokers.0.token.clone());
     brokers.remove(&name);
@@ -318,7 +329,7 @@ async fn reset(State(brokers): State<Brokers>, Path(name): Path<String>) -> Hand
         let broker = spec.start(address)?;
         Entry::new(spec, broker, console, &token)
     };
-    brokers.add(Some(&name), blocking(again).await?);
+    brokers.add(Some(&name), brokers.inject_faults(blocking(again).await?).await?);
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 

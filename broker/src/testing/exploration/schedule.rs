@@ -1,0 +1,185 @@
+//! Draws a seed's faults.
+//!
+//! Each seed enables only some kinds of fault (swarm testing), so that schedules differ in
+//! character. Every fault ends, and at most one takes a node away, so a majority remains.
+
+use super::moments::{About, MOMENTS, Moment};
+use crate::testing::{Fault, When};
+use serde_json::{Value, json};
+use sordini_sim::chance::Chance;
+
+/// How many clients a fault of a single request may hit. Without a limit it would never end for an
+/// application that takes a new client ID after each error.
+const CLIENTS_MAX: u64 = 4;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Kind {
+    Error,
+    Disconnect,
+    Delay,
+    Outage,
+    Rebalance,
+    Restart,
+    NodeFailure,
+    Move,
+}
+
+const KINDS: [Kind; 8] = [
+    Kind::Error,
+    Kind::Disconnect,
+    Kind::Delay,
+    Kind::Outage,
+    Kind::Rebalance,
+    Kind::Restart,
+    Kind::NodeFailure,
+    Kind::Move,
+];
+
+/// The faults of `seed` for a broker with `nodes` nodes. They name no topic, client or group.
+pub fn schedule(seed: u64, nodes: usize) -> Vec<Fault> {
+    draw(seed).into_iter().filter(|fault| fits(fault, nodes)).collect()
+}
+
+/// Whether a broker has enough nodes for a fault.
+pub(super) fn fits(fault: &Fault, nodes: usize) -> bool {
+    match json!(fault.kind)["action"]["do"].as_str() {
+        Some("move_leader" | "move_coordinator") => nodes >= 2,
+        Some("cut") => nodes >= 3,
+        _ => true,
+    }
+}
+
+/// The faults of `seed` for a broker with enough nodes for all of them.
+pub(super) fn draw(seed: u64) -> Vec<Fault> {
+    let chance = &mut Chance::new(seed, 0);
+    let mut kinds = KINDS.to_vec();
+    for _ in 0..chance.within(2..6) {
+        kinds.remove(chance.index(kinds.len()));
+    }
+    let (count, mut faults) = (chance.within(3..6) as usize, Vec::new());
+    // Faults that need a cluster come on top, so that a single node gets as many as it can have.
+    while faults.iter().filter(|fault| fits(fault, 1)).count() < count {
+        let kind = *chance.pick(&kinds);
+        if matches!(kind, Kind::NodeFailure | Kind::Move) {
+            kinds.retain(|other| *other != kind);
+        }
+        faults.push(fault(kind, chance));
+    }
+    faults
+}
+
+impl Kind {
+    fn can_strike(self, moment: &Moment) -> bool {
+        match self {
+            Kind::Error => !moment.errors.is_empty(),
+            // Requests that keep taking effect without a response are not an outage.
+            Kind::Outage => moment.when == When::Before,
+            // The client must be a member already. Its fetches are aimed at its group too.
+            Kind::Rebalance if moment.apis == ["Fetch"] => moment.has_records,
+            Kind::Rebalance => moment.about == About::Group && moment.apis != ["JoinGroup"],
+            Kind::Restart | Kind::Move => moment.about != About::Cluster,
+            Kind::Disconnect | Kind::Delay | Kind::NodeFailure => true,
+        }
+    }
+}
+
+fn fault(kind: Kind, chance: &mut Chance) -> Fault {
+    let moments = MOMENTS.iter().filter(|moment| kind.can_strike(moment));
+    let weighted: Vec<_> = moments.flat_map(|m| (0..m.weight).map(move |_| m)).collect();
+    let moment = *chance.pick(&weighted);
+    let nth = match (moment.recurs, chance.below(10)) {
+        (false, 0..8) => 1,
+        (false, _) => 2,
+        (true, 0..7) => chance.within(1..4),
+        (true, 7..9) => chance.within(4..11),
+        (true, _) => chance.within(11..101),
+    };
+    let (mut fault, effect) = effect(kind, moment, chance);
+    fault["match"]["api"] = match moment.apis {
+        [api] => json!(api),
+        apis => json!(apis),
+    };
+    if moment.has_records {
+        fault["match"]["records"] = json!(true);
+    }
+    if moment.is_transactional {
+        fault["match"]["transactional_id"] = json!("*");
+    }
+    fault["when"] = json!(moment.when);
+    fault["nth"] = json!(nth);
+    fault["note"] = json!(format!("{}, {effect}.", moment.words.replace("{}", &ordinal(nth))));
+    // Until faults have all these fields.
+    serde_json::from_value(fault.clone()).unwrap_or_else(|_| {
+        let kind = serde_json::from_value(fault["do"].clone());
+        let plain = Fault::new(kind.unwrap_or(crate::testing::FaultKind::Disconnect));
+        Fault { when: moment.when, nth, ..plain.api(moment.apis[0]) }
+    })
+}
+
+/// The fields that say what a fault does and when it ends, and the same in words.
+fn effect(kind: Kind, moment: &Moment, chance: &mut Chance) -> (Value, String) {
+    let per_client = |effect: Value| json!({ "do": effect, "total": CLIENTS_MAX });
+    let once = |effect: Value| json!({ "do": effect, "total": 1 });
+    let action = |action: Value| once(json!({ "action": action }));
+    match kind {
+        Kind::Error => {
+            let (error, times) = (chance.pick(moment.errors), *chance.pick(&[1, 1, 3]));
+            let total = times * CLIENTS_MAX;
+            let fault = json!({ "do": { "error": error }, "times": times, "total": total });
+            let repeated = if times > 1 { format!(", {times} times") } else { String::new() };
+            (fault, format!("the broker responds with {error}{repeated}"))
+        }
+        Kind::Disconnect if moment.when == When::After && chance.odds(1, 3) => {
+            (per_client(json!("cut")), "the connection breaks within the response".into())
+        }
+        Kind::Disconnect => (per_client(json!("disconnect")), "the connection closes".into()),
+        Kind::Delay => {
+            let time = chance.pick(&["100ms", "300ms", "1s", "3s"]);
+            (per_client(json!({ "delay": time })), format!("the connection stalls for {time}"))
+        }
+        Kind::Outage => {
+            let time = chance.pick(&["500ms", "2s", "3s", "5s"]);
+            let (effect, words) = match moment.errors.is_empty() || chance.odds(1, 3) {
+                true => (json!("disconnect"), "a closed connection"),
+                false => {
+                    let error = *chance.pick(moment.errors);
+                    (json!({ "error": error }), error)
+                }
+            };
+            let words = format!("an outage begins: for {time}, all such requests get {words}");
+            (json!({ "do": effect, "for": time }), words)
+        }
+        Kind::Rebalance => {
+            (action(json!({ "do": "rebalance" })), "the member is evicted from its group".into())
+        }
+        Kind::Restart => (once(json!("restart")), "the application is killed and restarted".into()),
+        Kind::NodeFailure => {
+            let time = chance.pick(&["300ms", "1s", "3s"]);
+            let (name, words) = chance.pick(&[
+                ("crash", "crashes and stays down"),
+                ("stop", "shuts down"),
+                ("cut", "is cut off from its peers"),
+            ]);
+            (action(json!({ "do": name, "for": time })), format!("the node {words} for {time}"))
+        }
+        Kind::Move => {
+            let (name, role) = match moment.about {
+                About::Partition => ("move_leader", "partition's leadership"),
+                About::Transaction => ("move_coordinator", "transaction coordinator"),
+                About::Group | About::Cluster => ("move_coordinator", "group coordinator"),
+            };
+            (action(json!({ "do": name })), format!("the {role} moves to another node"))
+        }
+    }
+}
+
+fn ordinal(number: u64) -> String {
+    let suffix = match (number % 100, number % 10) {
+        (11..=13, _) => "th",
+        (_, 1) => "st",
+        (_, 2) => "nd",
+        (_, 3) => "rd",
+        _ => "th",
+    };
+    format!("{number}{suffix}")
+}

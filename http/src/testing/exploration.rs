@@ -1,0 +1,210 @@
+//! The routes through which a test runner explores a test, and the faults that a new broker gets.
+
+use super::{
+    Brokers, Entry, HandlerResult, TestApiError, bad_request, blocking, json_response, read,
+};
+use anyhow::{Context, anyhow, bail};
+use axum::Router;
+use axum::body::Bytes;
+use axum::extract::{Path, State};
+use axum::http::StatusCode;
+use axum::response::IntoResponse;
+use axum::routing::{delete, post};
+use serde::Deserialize;
+use serde_json::{Value, json};
+use sordini_broker::testing::{Exploration, parse_faults};
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+/// The most explorations at a time.
+const EXPLORATIONS_MAX: usize = 200;
+/// An exploration that has not been used for this long is deleted, since its runner is gone.
+const IDLE_MAX: Duration = Duration::from_secs(3600);
+
+pub(super) fn routes() -> Router<Brokers> {
+    Router::new()
+        .route("/v1/explorations", post(create))
+        .route("/v1/explorations/{id}", delete(remove))
+        .route("/v1/explorations/{id}/results", post(result))
+}
+
+type Shared = Arc<Mutex<Exploration>>;
+
+/// The explorations of a process.
+#[derive(Default)]
+pub(super) struct Explorations(Mutex<Table>);
+
+#[derive(Default)]
+struct Table {
+    /// By ID, each with the time of its last use.
+    all: BTreeMap<String, (Shared, Instant)>,
+    created: u64,
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Explorations {
+    fn table(&self, now: Instant) -> MutexGuard<'_, Table> {
+        let mut table = lock(&self.0);
+        table.all.retain(|_, (_, used)| now.duration_since(*used) < IDLE_MAX);
+        table
+    }
+
+    fn add(&self, exploration: Exploration, now: Instant) -> Result<String, TestApiError> {
+        let mut table = self.table(now);
+        if table.all.len() >= EXPLORATIONS_MAX {
+            let why = format!("there are {EXPLORATIONS_MAX} explorations already; delete some");
+            return Err(TestApiError(StatusCode::TOO_MANY_REQUESTS, why));
+        }
+        table.created += 1;
+        let id = table.created.to_string();
+        table.all.insert(id.clone(), (Arc::new(Mutex::new(exploration)), now));
+        Ok(id)
+    }
+
+    fn find(&self, id: &str, now: Instant) -> Result<Shared, TestApiError> {
+        let mut table = self.table(now);
+        let (exploration, used) = table.all.get_mut(id).ok_or_else(|| unknown(id))?;
+        *used = now;
+        Ok(exploration.clone())
+    }
+}
+
+impl Brokers {
+    fn exploration_of(&self, entry: &Entry) -> Result<Option<Shared>, TestApiError> {
+        let id = entry.spec.exploration.as_ref();
+        id.map(|id| self.0.explorations.find(id, Instant::now())).transpose()
+    }
+
+    /// Gives a new broker the faults of its faults file, and of its exploration's current run.
+    pub(super) async fn inject_faults(&self, entry: Entry) -> Result<Entry, TestApiError> {
+        let exploration = self.exploration_of(&entry);
+        let inject = move || {
+            let faults = parse_faults(entry.spec.faults.as_deref().unwrap_or_default())?;
+            for (fault, number) in faults.into_iter().zip(1..) {
+                entry
+                    .broker
+                    .faults()
+                    .inject(fault)
+                    .with_context(|| format!("in fault {number}"))?;
+            }
+            if let Some(exploration) = exploration.map_err(|error| anyhow!(error.1))? {
+                lock(&exploration).attach(entry.broker.clone())?;
+            }
+            Ok(entry)
+        };
+        blocking(inject).await
+    }
+
+    /// Lets a broker's exploration take its report, before the broker stops.
+    pub(super) async fn keep_report(&self, name: &str) {
+        let Ok(entry) = self.find(name) else { return };
+        let Ok(Some(exploration)) = self.exploration_of(&entry) else { return };
+        let keep = move || lock(&exploration).keep_report(&entry.broker);
+        let _ = tokio::task::spawn_blocking(keep).await;
+    }
+}
+
+fn unknown(id: &str) -> TestApiError {
+    let why = format!("unknown exploration {id}; it was deleted, or unused for an hour");
+    TestApiError(StatusCode::NOT_FOUND, why)
+}
+
+/// The body of a request to create an exploration.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct ExplorationSpec {
+    seeds: Option<u64>,
+    first: Option<u64>,
+    seed: Option<u64>,
+    faults: Option<String>,
+    name: Option<String>,
+    shrink: Option<bool>,
+}
+
+impl ExplorationSpec {
+    fn build(self) -> anyhow::Result<Exploration> {
+        let mut exploration = match (self.seeds, self.first, self.seed, &self.faults) {
+            (Some(0), ..) => bail!("seeds must be at least 1"),
+            (Some(seeds), first, None, None) => {
+                let first = first.unwrap_or(1);
+                let last = first.checked_add(seeds - 1).context("first + seeds is too large")?;
+                Exploration::seeds(first..=last)?
+            }
+            (None, None, Some(seed), None) => Exploration::seeds(seed..=seed)?,
+            (None, None, None, Some(text)) => Exploration::replay(text)?,
+            _ => bail!("give exactly one of seeds (optionally with first), seed and faults"),
+        };
+        if let Some(shrinks) = self.shrink {
+            exploration = exploration.shrink(shrinks);
+        }
+        Ok(self.name.into_iter().fold(exploration, Exploration::name))
+    }
+}
+
+async fn create(State(brokers): State<Brokers>, body: Bytes) -> HandlerResult {
+    let spec: ExplorationSpec = read(&body)?;
+    let exploration = spec.build().map_err(|e| bad_request(sordini_client::error_chain(&e)))?;
+    let progress = exploration.progress();
+    let id = brokers.0.explorations.add(exploration, Instant::now())?;
+    let url = format!("http://{}/v1/explorations/{id}", brokers.0.address);
+    Ok(json_response(StatusCode::CREATED, &json!({ "id": id, "url": url, "progress": progress })))
+}
+
+async fn remove(State(brokers): State<Brokers>, Path(id): Path<String>) -> HandlerResult {
+    let removed = brokers.0.explorations.table(Instant::now()).all.remove(&id);
+    removed.map(|_| StatusCode::NO_CONTENT.into_response()).ok_or_else(|| unknown(&id))
+}
+
+/// The result of one run of a test.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct RunResult {
+    passed: bool,
+    message: Option<String>,
+}
+
+async fn result(
+    State(brokers): State<Brokers>,
+    Path(id): Path<String>,
+    body: Bytes,
+) -> HandlerResult {
+    let RunResult { passed, message } = read(&body)?;
+    let exploration = brokers.0.explorations.find(&id, Instant::now())?;
+    let result = if passed { Ok(()) } else { Err(message.unwrap_or_default()) };
+    let next = blocking(move || Ok(finish_run(&mut lock(&exploration), result))).await?;
+    Ok(json_response(StatusCode::OK, &next))
+}
+
+fn finish_run(exploration: &mut Exploration, result: Result<(), String>) -> Value {
+    let Some(outcome) = exploration.finish_run(result) else {
+        return json!({ "done": false, "progress": exploration.progress() });
+    };
+    let mut shown = json!(outcome);
+    shown["done"] = json!(true);
+    shown["passed"] = json!(outcome.passed());
+    shown["text"] = json!(outcome.to_string());
+    shown["faults_file"] = json!(outcome.faults_file());
+    shown
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn explorations_are_limited_in_number_and_expire_when_unused() {
+        let (explorations, start) = (Explorations::default(), Instant::now());
+        let add = |now| explorations.add(Exploration::seeds(1..=1).unwrap(), now).map_err(|e| e.0);
+        let ids: Vec<String> = (0..EXPLORATIONS_MAX).map(|_| add(start).unwrap()).collect();
+        assert_eq!(add(start), Err(StatusCode::TOO_MANY_REQUESTS));
+
+        assert!(explorations.find(&ids[0], start + IDLE_MAX / 2).is_ok());
+        assert!(add(start + IDLE_MAX).is_ok());
+        assert!(explorations.find(&ids[0], start + IDLE_MAX).is_ok());
+        assert!(explorations.find(&ids[1], start + IDLE_MAX).is_err());
+    }
+}
