@@ -18,14 +18,18 @@ const TOKEN_VARIABLE: &str = "SORDINI_TEST_TOKEN";
 /// How often an attached server checks that its parent process exists.
 const PARENT_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 /// The options of the broker `main`.
-const MAIN_OPTIONS: [&str; 6] = ["listen", "console", "topics", "seed", "faults", "set"];
+const MAIN_OPTIONS: [&str; 7] = ["listen", "nodes", "console", "topics", "seed", "faults", "set"];
 
 /// `sordini test`
 #[derive(Args, Clone, Debug)]
 pub struct TestArgs {
-    /// Listen address of the first broker, named main; port 0 picks a free port
-    #[arg(long, short, value_name = "HOST:PORT", default_value = "127.0.0.1:9092")]
-    listen: Address,
+    /// Listen address of the first broker, named main; port 0 picks a free port [default:
+    /// 127.0.0.1:9092, unless listeners is set]
+    #[arg(long, short, value_name = "HOST:PORT")]
+    listen: Option<Address>,
+    /// Number of nodes of the first broker, 1 to 9; they listen on consecutive ports
+    #[arg(long, value_name = "COUNT")]
+    nodes: Option<u16>,
     /// Address of the HTTP API that creates brokers and injects faults
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:9080")]
     http: Address,
@@ -78,15 +82,16 @@ async fn serve_standalone(args: &TestArgs, token: Option<String>) -> Result<()> 
     let has_token = token.as_ref().is_some_and(|token| !token.is_empty());
     let server = TestServer::bind(resolve(&args.http)?, token)?;
     let config = args.set.iter().cloned().collect();
-    let spec =
-        BrokerSpec { topics: args.topics.clone(), seed: args.seed, config, ..Default::default() };
+    let (nodes, topics) = (args.nodes, args.topics.clone());
+    let spec = BrokerSpec { nodes, topics, seed: args.seed, config, ..Default::default() };
     let console = args.console.as_ref().map(resolve).transpose()?;
     ensure!(
         has_token || console.is_none_or(|console| console.ip().is_loopback()),
         "--console can be reached from other machines, and anyone there could read and write all \
          records; set --token TEXT, or listen on 127.0.0.1"
     );
-    let main = spec.start(resolve(&args.listen)?)?;
+    let default = (!spec.config.contains_key("listeners")).then(|| ([127, 0, 0, 1], 9092).into());
+    let main = spec.start(args.listen.as_ref().map(resolve).transpose()?.or(default))?;
     for fault in args.faults.as_deref().map(read_faults).transpose()?.unwrap_or_default() {
         main.faults().inject(fault).context("in the file of faults")?;
     }

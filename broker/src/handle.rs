@@ -22,6 +22,8 @@ pub struct Broker {
     addresses: Vec<SocketAddr>,
     pub(crate) local: LocalBroker,
     pub(crate) waker: LoopWaker,
+    /// Ends a thread that may not be running the event loop.
+    pub(crate) on_stop: Option<Box<dyn Fn() + Send + Sync>>,
     monitor: Monitor,
     thread: Mutex<Option<JoinHandle<Result<()>>>>,
 }
@@ -29,8 +31,8 @@ pub struct Broker {
 impl Broker {
     pub(crate) fn new(setup: &Setup) -> Broker {
         let (addresses, waker) = (setup.addresses.clone(), setup.waker.clone());
-        let monitor = Monitor::new(setup);
-        Broker { addresses, local: setup.local(), waker, monitor, thread: Mutex::default() }
+        let (local, monitor) = (setup.local(), Monitor::new(setup));
+        Broker { addresses, local, waker, on_stop: None, monitor, thread: Mutex::default() }
     }
 
     /// Runs the event loop `run` on a new thread, within the current tracing span.
@@ -82,6 +84,7 @@ impl Broker {
     /// Shuts the broker down and waits until its ports and directory are free. The first call
     /// returns the error that ended the broker, if any.
     pub fn stop(&self) -> Result<()> {
+        self.on_stop.iter().for_each(|on_stop| on_stop());
         self.waker.shutdown();
         // The lock is held while joining, so that concurrent callers also wait.
         let mut thread = self.thread.lock().unwrap_or_else(PoisonError::into_inner);

@@ -24,6 +24,7 @@ mod descriptors;
 mod discovery;
 mod handle;
 mod host;
+mod in_process;
 mod jwks;
 mod local_cluster;
 mod monitor;

@@ -1,6 +1,7 @@
 //! What services in the broker's process, such as an HTTP server, get of a running broker.
 
 use crate::certificates::Certificates;
+use crate::in_process::InProcess;
 use crate::readiness::StatusCell;
 use crate::report::ReportChannel;
 use crate::server::Setup;
@@ -35,14 +36,15 @@ pub struct Monitor {
 
 impl Monitor {
     pub(crate) fn new(setup: &Setup) -> Monitor {
-        let (config, waker) = (&setup.config, setup.waker.clone());
-        let connector = Arc::new(move || waker.visit_as(ListenerId::OWN, SERVICE_HOST));
+        let config = &setup.config;
+        let connector = Arc::new(InProcess::new(setup).via(ListenerId::OWN, SERVICE_HOST));
         // In-process clients are told the addresses of the first listener.
         let first = config.listeners.first();
         let protocol = first.and_then(|first| Protocol::of_listener(&first.name, &config.given));
         Monitor {
             local: LocalBroker { connector, node: config.node_id.0 },
             needs_security: !setup.options.peers.is_empty()
+                && setup.router.is_none()
                 && protocol.is_some_and(|protocol| protocol != Protocol::default()),
             users: Users::new(setup),
             reports: setup.reports.clone(),

@@ -16,7 +16,7 @@ use sordini_log::GroupSeq;
 use sordini_net::LoopWaker;
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 
@@ -102,7 +102,11 @@ pub struct ReportChannel {
     /// Serializes requests, to bound their cost to the loop.
     turn: tokio::sync::Mutex<()>,
     waker: LoopWaker,
+    /// Finds the channel that takes this one's requests while a test has stopped its node.
+    pub(crate) stand_in: OnceLock<StandIn>,
 }
+
+type StandIn = Box<dyn Fn() -> Option<Arc<ReportChannel>> + Send + Sync>;
 
 impl ReportChannel {
     /// A channel to the loop that `waker` wakes.
@@ -114,17 +118,24 @@ impl ReportChannel {
             inspections: Mutex::default(),
             turn: tokio::sync::Mutex::default(),
             waker,
+            stand_in: OnceLock::new(),
         }
+    }
+
+    fn stand_in(&self) -> Option<Arc<ReportChannel>> {
+        self.stand_in.get().and_then(|find| find())
     }
 
     /// A whole report, or only its first row. `None` if the loop has ended.
     pub async fn request(&self, whole: bool) -> Option<Report> {
-        let _turn = self.turn.lock().await;
+        let stand_in = self.stand_in();
+        let channel = stand_in.as_deref().unwrap_or(self);
+        let _turn = channel.turn.lock().await;
         let (reply, report) = oneshot::channel();
-        *self.pending.lock().unwrap_or_else(PoisonError::into_inner) =
+        *channel.pending.lock().unwrap_or_else(PoisonError::into_inner) =
             Some(ReportRequest { whole, reply });
-        self.is_pending.store(true, Ordering::Release);
-        self.waker.ring();
+        channel.is_pending.store(true, Ordering::Release);
+        channel.waker.ring();
         report.await.ok()
     }
 
@@ -147,12 +158,14 @@ impl ReportChannel {
     }
 
     fn enqueue(&self, inspection: Inspection) {
-        let mut all = self.inspections.lock().unwrap_or_else(PoisonError::into_inner);
+        let stand_in = self.stand_in();
+        let channel = stand_in.as_deref().unwrap_or(self);
+        let mut all = channel.inspections.lock().unwrap_or_else(PoisonError::into_inner);
         if all.len() < INSPECTIONS_MAX {
             all.push_back(inspection);
         }
-        self.has_inspections.store(true, Ordering::Release);
-        self.waker.ring();
+        channel.has_inspections.store(true, Ordering::Release);
+        channel.waker.ring();
     }
 
     fn next_inspection(&self) -> Option<Inspection> {

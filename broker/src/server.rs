@@ -10,6 +10,7 @@ use crate::config::{Membership, Port, Properties, Settings};
 use crate::discovery::{self, Roster};
 use crate::handle::{Ready, wait_until_ready};
 use crate::host::DiskHost;
+use crate::in_process::{InProcess, Router};
 use crate::monitor::Monitor;
 use crate::readiness::{Gate, Status, StatusCell};
 use crate::recording::RecordingFile;
@@ -65,6 +66,8 @@ pub(crate) struct Setup {
     pub is_secured: bool,
     pub status: StatusCell,
     pub reports: Arc<ReportChannel>,
+    /// Set for the nodes of a test broker.
+    pub router: Option<Router>,
 }
 
 impl Bound {
@@ -136,6 +139,7 @@ impl Bound {
             started,
             data: settings.data,
             status: StatusCell::default(),
+            router: None,
         };
         Ok(Bound { setup, listeners, temporary })
     }
@@ -216,24 +220,13 @@ impl Setup {
 
     /// Connects clients in this process to the broker.
     pub fn local(&self) -> LocalBroker {
-        let waker = self.waker.clone();
-        LocalBroker { connector: Arc::new(move || waker.visit()), node: self.config.node_id.0 }
+        LocalBroker { connector: Arc::new(InProcess::new(self)), node: self.config.node_id.0 }
     }
 
     /// What reports the core's readiness. `on_ready` is called once: when the broker is first
     /// ready, or with the error of creating the initial topics.
     pub fn gate(&self, on_ready: impl FnOnce(Result<()>) + Send + 'static) -> Gate {
         Gate::new(self.status.clone(), self.builder.topics.clone(), self.local(), on_ready)
-    }
-
-    /// What the host of an in-memory broker calls after recovery.
-    #[cfg(feature = "testing")]
-    pub fn on_recovered(
-        &self,
-        on_ready: impl FnOnce(Result<()>) + Send + 'static,
-    ) -> Box<dyn FnOnce() + Send> {
-        let mut gate = self.gate(on_ready);
-        Box::new(move || gate.update(sordini_core::report::Readiness::Ready))
     }
 }
 

@@ -5,10 +5,10 @@
 //! themselves, and the service cannot do more than its caller.
 
 use crate::certificates::{Certificates, HTTP};
+use crate::in_process::InProcess;
 use crate::report::ReportChannel;
 use crate::server::Setup;
 use anyhow::{Context, Result};
-use sordini_client::connection::Connector;
 use sordini_client::{AuthenticationFailed, Cluster, Connection, LocalBroker};
 use sordini_client::{Credentials, Security, bearer_message};
 use sordini_core::acl::Asker;
@@ -17,8 +17,7 @@ use sordini_core::auth::Principal;
 use sordini_core::auth::accounts::Mechanism;
 use sordini_core::config::listener::own_key;
 use sordini_core::seam::ListenerId;
-use sordini_net::LoopWaker;
-use std::net::{IpAddr, TcpStream};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -33,8 +32,8 @@ pub struct Users {
     /// Each listener with each of its mechanisms, in the order of the configuration.
     methods: Vec<(ListenerId, Mechanism)>,
     node: i32,
-    is_clustered: bool,
-    waker: LoopWaker,
+    has_remote_nodes: bool,
+    connector: InProcess,
     reports: Arc<ReportChannel>,
     certificates: Arc<Certificates>,
 }
@@ -44,27 +43,11 @@ pub struct User {
     principal: Principal,
     /// When the credentials expire, in milliseconds since the Unix epoch.
     until: Option<i64>,
-    login: Arc<Login>,
-    node: i32,
-    reports: Arc<ReportChannel>,
-}
-
-/// Opens in-process connections to a SASL listener.
-struct Login {
-    waker: LoopWaker,
-    listener: ListenerId,
     host: IpAddr,
     security: Security,
-}
-
-impl Connector for Login {
-    fn connect(&self) -> std::io::Result<TcpStream> {
-        self.waker.visit_as(self.listener, self.host)
-    }
-
-    fn login(&self) -> Option<&Security> {
-        Some(&self.security)
-    }
+    connector: Arc<InProcess>,
+    node: i32,
+    reports: Arc<ReportChannel>,
 }
 
 impl Users {
@@ -84,8 +67,8 @@ impl Users {
         Users {
             methods: methods.collect(),
             node: setup.config.node_id.0,
-            is_clustered: !setup.options.peers.is_empty(),
-            waker: setup.waker.clone(),
+            has_remote_nodes: !setup.options.peers.is_empty() && setup.router.is_none(),
+            connector: InProcess::new(setup),
             reports: setup.reports.clone(),
             certificates: setup.certificates.clone(),
         }
@@ -107,13 +90,13 @@ impl Users {
     ) -> Result<Option<User>> {
         for (listener, mechanism) in self.methods_for(credentials)? {
             let tls = match trust.tls() {
-                _ if !self.is_clustered || !self.certificates.has(listener) => None,
+                _ if !self.has_remote_nodes || !self.certificates.has(listener) => None,
                 Some(tls) => Some(tls.clone()),
                 None => self.certificates.client(listener)?,
             };
             let security = Security::sasl(tls, mechanism, credentials.clone());
-            let login = Arc::new(Login { waker: self.waker.clone(), listener, host, security });
-            match Connection::local(&*login, LOGIN_TIMEOUT) {
+            let connector = self.connector.clone().via(listener, host).with_login(security.clone());
+            match Connection::local(&connector, LOGIN_TIMEOUT) {
                 Err(error) if error.is::<AuthenticationFailed>() => continue,
                 connected => connected.context("the broker does not accept logins yet")?,
             };
@@ -125,7 +108,9 @@ impl Users {
             return Ok(identity.map(|(name, until)| User {
                 principal: Principal::user(name),
                 until,
-                login,
+                host,
+                security,
+                connector: Arc::new(connector),
                 node,
                 reports,
             }));
@@ -181,8 +166,8 @@ impl User {
 
     /// A client that acts as this user on every node.
     pub fn connect(&self) -> Result<Cluster> {
-        let local = LocalBroker { connector: self.login.clone(), node: self.node };
-        Cluster::local(&local, self.login.security.clone())
+        let local = LocalBroker { connector: self.connector.clone(), node: self.node };
+        Cluster::local(&local, self.security.clone())
     }
 
     /// For each name, whether this node's ACLs allow the operation. It needs no quorum. Blocks.
@@ -190,7 +175,7 @@ impl User {
         let mut all = Vec::with_capacity(names.len());
         for chunk in names.chunks(CHECKS_PER_TURN) {
             let chunk: Vec<String> = chunk.iter().map(|name| (*name).to_owned()).collect();
-            let (principal, host) = (self.principal.clone(), Some(self.login.host));
+            let (principal, host) = (self.principal.clone(), Some(self.host));
             all.extend(self.reports.inspect(move |shard, _| {
                 let asker = Asker { principal: &principal, host, asks: &[], denials: None };
                 let (config, acls) = (shard.node().config(), shard.node().metadata().acls());

@@ -36,6 +36,15 @@ enum Bootstrap {
     Local(LocalBroker),
 }
 
+impl Bootstrap {
+    /// The connector of a node that runs in this process.
+    fn connector(&self, node: i32) -> Option<Arc<dyn Connector>> {
+        let Bootstrap::Local(local) = self else { return None };
+        let own = || (local.node == node).then(|| local.connector.clone());
+        local.connector.of_node(node).map(Arc::from).or_else(own)
+    }
+}
+
 /// A broker that runs in this process.
 #[derive(Clone)]
 pub struct LocalBroker {
@@ -248,15 +257,15 @@ impl Cluster {
                 anyhow!(Disconnected)
                     .context(format!("node {node} is no longer in the cluster's metadata"))
             })?;
-            let opened = match &self.bootstrap {
-                Bootstrap::Local(local) if local.node == node => {
-                    Connection::local(&*local.connector, self.response_timeout)
-                }
-                _ => Connection::open(address, &self.config.security, self.response_timeout),
+            let connector = self.bootstrap.connector(node);
+            let opened = match &connector {
+                Some(connector) => Connection::local(&**connector, self.response_timeout),
+                None => Connection::open(address, &self.config.security, self.response_timeout),
             };
             let mut opened = opened.map_err(|error| {
-                // Then the address was right.
-                if error.is::<AuthenticationFailed>() || is_untrusted(&error) {
+                // Then the address is not the cause.
+                if connector.is_some() || error.is::<AuthenticationFailed>() || is_untrusted(&error)
+                {
                     return error.context(format!("cannot connect to node {node}"));
                 }
                 error.context(format!(
@@ -308,8 +317,7 @@ impl Cluster {
         // Drop connections to brokers whose address has changed.
         let (brokers, bootstrap) = (&self.brokers, &self.bootstrap);
         self.open.retain(|node, link| {
-            let is_local = matches!(bootstrap, Bootstrap::Local(local) if local.node == *node);
-            is_local || brokers.get(node) == Some(link.address())
+            bootstrap.connector(*node).is_some() || brokers.get(node) == Some(link.address())
         });
         Ok(response)
     }

@@ -45,6 +45,11 @@ pub trait Connector: Send + Sync {
     fn login(&self) -> Option<&Security> {
         None
     }
+
+    /// The connector of one node, if the whole cluster runs in this process.
+    fn of_node(&self, _node: i32) -> Option<Box<dyn Connector>> {
+        None
+    }
 }
 
 impl<F: Fn() -> io::Result<TcpStream> + Send + Sync> Connector for F {

@@ -105,7 +105,11 @@ pub fn check_reachable(address: &Address) -> Result<()> {
 }
 
 /// The entries of a list, except controller listeners.
-fn for_clients(key: &str, value: &str, given: &BTreeMap<String, String>) -> Result<Vec<Listener>> {
+pub fn for_clients(
+    key: &str,
+    value: &str,
+    given: &BTreeMap<String, String>,
+) -> Result<Vec<Listener>> {
     let controllers = given.get("controller.listener.names").map_or("", String::as_str);
     let is_controller =
         |name: &str| controllers.split(',').any(|c| c.trim().eq_ignore_ascii_case(name));

@@ -5,7 +5,7 @@ use crate::jwks::Refetch;
 use sordini_core::seam::{Completion, DiskError, DiskErrorKind, Fact, FileSlice, Now};
 use sordini_log::disk::{Disk, DiskOk, DiskOp, Done, OpKind};
 use sordini_log::{Mono, Wall};
-use sordini_net::{Host, LoopWaker, ReadReply};
+use sordini_net::{Host, ReadReply};
 use sordini_sim::platter::{Fate, Platter};
 use sordini_wire::batch::{BatchError, BatchView};
 use std::collections::VecDeque;
@@ -19,7 +19,6 @@ pub(super) struct MemoryDisk {
     done: VecDeque<(Mono, Completion)>,
     controls: Arc<Controls>,
     started: Instant,
-    waker: LoopWaker,
 }
 
 impl MemoryDisk {
@@ -39,42 +38,41 @@ impl Disk for MemoryDisk {
             self.done.push_back((due, done));
         }
         self.controls.set_disk_due(self.done.front().map(|(due, _)| *due));
-        self.waker.ring();
+        self.controls.waker.ring();
     }
 }
 
 /// The environment of a test broker.
 pub(super) struct MemoryHost {
     disk: MemoryDisk,
-    /// Called after the first recovery.
-    on_recovered: Option<Box<dyn FnOnce() + Send>>,
     /// Requests a JWKS refresh when a token names an unknown key.
     pub refetch: Refetch,
 }
 
 impl MemoryHost {
     /// A host with an empty disk of `capacity` bytes.
-    pub fn new(
-        capacity: u64,
-        controls: Arc<Controls>,
-        waker: LoopWaker,
-        on_recovered: Box<dyn FnOnce() + Send>,
-    ) -> MemoryHost {
+    pub fn new(capacity: u64, controls: Arc<Controls>) -> MemoryHost {
         let mut platter = Platter::default();
         platter.capacity = capacity;
         let (done, started) = (VecDeque::new(), Instant::now());
         MemoryHost {
-            disk: MemoryDisk { platter, done, controls, started, waker },
-            on_recovered: Some(on_recovered),
+            disk: MemoryDisk { platter, done, controls, started },
             refetch: Refetch::default(),
         }
     }
 
-    /// Simulates a power loss: everything that was not synced is lost.
-    pub fn crash(&mut self) {
+    /// The event loop has ended. With `loses_power`, everything that was not synced is lost.
+    pub fn halt(&mut self, loses_power: bool) {
         self.disk.done.clear();
-        self.disk.platter.crash(&mut |_| Fate::Lost);
+        match loses_power {
+            true => self.disk.platter.crash(&mut |_| Fate::Lost),
+            false => self.disk.platter.kill(),
+        }
         self.disk.controls.set_disk_due(None);
+    }
+
+    /// Starts the monotonic clock from zero, as a new process does.
+    pub fn boot(&mut self) {
         self.disk.started = Instant::now();
     }
 
@@ -133,11 +131,6 @@ impl Host for MemoryHost {
 
     fn fact(&mut self, fact: Fact) {
         match fact {
-            Fact::Recovered { .. } => {
-                if let Some(on_recovered) = self.on_recovered.take() {
-                    on_recovered();
-                }
-            }
             Fact::UnknownKey { listener } => self.refetch.request(listener),
             Fact::Warning(what) => tracing::warn!("{what}"),
             // The loop returns it as an error.

@@ -19,116 +19,70 @@
 //! ```
 
 mod actions;
+mod clients;
 mod controlled;
 mod controls;
 mod exploration;
 mod fault;
 mod history;
+mod leaders;
+mod logins;
 mod machine;
 mod memory;
+mod node;
+mod nodes;
+mod operator;
+mod ports;
 mod registry;
 mod responses;
+mod start;
+mod timers;
 
-pub use actions::Action;
+pub use actions::{Action, Aim};
 pub use controls::DiskBehavior;
 pub use exploration::{Exploration, Failure, Outcome, Verdict, explore, parse_faults, schedule};
 pub use fault::{Fault, FaultKind, Matches, When, parse_duration};
 pub use history::*;
+pub use operator::Operator;
 pub use registry::FaultRegistry;
 
-use crate::builder::Layout;
-use crate::handle::wait_until_ready;
-use crate::report::Reporting;
-use crate::server::{BACKLOG, Setup};
-use crate::{Bound, Broker, Builder, jwks};
-use anyhow::{Context, Result, ensure};
-use controlled::ControlledMachine;
-use controls::Controls;
-use machine::FaultyMachine;
-use memory::MemoryHost;
-use sordini_net::{Listeners, NetError};
+use crate::Broker;
+use anyhow::Result;
+use operator::Shared;
+use ports::NodePorts;
+use serde::Serialize;
+use serde_json::Value;
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::ops::Deref;
 use std::sync::Arc;
-use std::sync::mpsc::sync_channel;
 use std::time::Duration;
 
-/// The capacity of the in-memory disk.
-const DISK_BYTES: u64 = 2 << 30;
-/// How long the broker may take to start, or to apply an action.
-const TIMEOUT: Duration = Duration::from_secs(10);
+/// How long the broker may take to start, or an action to take effect.
+const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A running in-memory broker. It dereferences to a [`Broker`], and stops when it is dropped.
+/// A running in-memory broker of one or more nodes. It stops when it is dropped.
+///
+/// It dereferences to the [`Broker`] of its first node, whose in-process clients reach all nodes.
 pub struct TestBroker {
-    broker: Broker,
-    controls: Arc<Controls>,
+    brokers: Vec<Broker>,
+    shared: Arc<Shared>,
+    ports: Vec<Arc<NodePorts>>,
     registry: Arc<FaultRegistry>,
     history: Arc<History>,
 }
 
-impl Builder {
-    /// Starts a single broker without files, and waits until it is ready. `seed` determines all
-    /// its random choices, and which requests a probabilistic fault hits.
-    pub fn start_in_memory(mut self, seed: u64) -> Result<TestBroker> {
-        ensure!(
-            self.overrides.peers.is_none()
-                && self.overrides.data.is_none()
-                && self.recording.is_none(),
-            "an in-memory broker has no peers, data directory or recording"
-        );
-        self.layout.fixed.extend(Layout::PLACEMENT);
-        self.shutdown_timeout = Some(Duration::from_secs(1));
-        let Bound { mut setup, listeners, .. } = self.data_dir("memory").bind()?;
-        setup.config.disk_bytes = Some(DISK_BYTES);
-        setup.options.linger = Duration::from_millis(200);
-        setup.certificates.watch()?;
-        let registry = Arc::new(FaultRegistry::new(seed));
-        let (controls, history) = (Arc::<Controls>::default(), Arc::new(History::new()));
-        let (shared, node) = ((registry.clone(), history.clone()), controls.clone());
-        let (broker, ready) = Broker::new(&setup).spawn(move |ready| {
-            let on_recovered = setup.on_recovered(move |result| drop(ready.send(result)));
-            let mut host =
-                MemoryHost::new(DISK_BYTES, node.clone(), setup.waker.clone(), on_recovered);
-            host.refetch = jwks::follow(&setup.config, &setup.waker)?;
-            run(&setup, host, listeners, &node, &shared, seed)
-        })?;
-        wait_until_ready(&[(&broker, ready)], TIMEOUT)?;
-        Ok(TestBroker { broker, controls, registry, history })
-    }
-}
-
-/// Runs the event loop, and restarts it after each injected crash.
-fn run(
-    setup: &Setup,
-    mut host: MemoryHost,
-    mut listeners: Listeners,
-    controls: &Arc<Controls>,
-    shared: &(Arc<FaultRegistry>, Arc<History>),
-    seed: u64,
-) -> Result<()> {
-    let mut bytes = [0; 32];
-    bytes[..8].copy_from_slice(&seed.to_le_bytes());
-    let (machine_setup, addresses) = (setup.machine_setup(bytes), listeners.addrs()?);
-    loop {
-        let shard = ControlledMachine::new(setup.shard(&machine_setup), controls.clone());
-        let (node, bytes_max) = (setup.config.node_id.0, setup.config.request_bytes_max);
-        let machine = FaultyMachine::new(shard, node, shared.clone(), bytes_max);
-        let mut machine = Reporting::new(machine, Some(setup.reports.clone()), None);
-        let (waker, options) = (setup.waker.clone(), setup.options.clone());
-        match sordini_net::run(&mut machine, &mut host, listeners, waker, options) {
-            Ok(_) => return Ok(()),
-            Err(NetError::Fatal(_)) if controls.take_crash() => {
-                tracing::info!("injected crash: restarting the broker at {}", setup.addresses[0]);
-                host.crash();
-                // The new core has lost the OAuth key sets.
-                host.refetch = jwks::follow(&setup.config, &setup.waker)?;
-                listeners = Listeners::bind(&addresses, BACKLOG)?;
-            }
-            Err(error) => {
-                tracing::error!("the broker at {} failed: {error}", setup.addresses[0]);
-                return Err(error.into());
-            }
-        }
-    }
+/// A node of a [`TestBroker`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct NodeInfo {
+    /// The node ID.
+    pub id: i32,
+    /// The bound address of its first listener.
+    pub bootstrap: SocketAddr,
+    /// The bound address of each listener, by name.
+    pub listeners: BTreeMap<String, SocketAddr>,
+    /// False while it is stopped.
+    pub running: bool,
 }
 
 impl TestBroker {
@@ -142,24 +96,67 @@ impl TestBroker {
         &self.registry
     }
 
-    /// Simulates a power loss: the broker restarts with only what was synced.
-    pub fn crash(&self) {
-        self.controls.crash();
-        self.waker.ring();
+    /// Its nodes, in the order of their IDs.
+    pub fn nodes(&self) -> Vec<NodeInfo> {
+        let all = self.shared.nodes.all().iter().zip(&self.ports);
+        all.map(|(node, ports)| NodeInfo {
+            id: node.id,
+            bootstrap: ports.clients[0].1,
+            listeners: ports.clients.iter().cloned().collect(),
+            running: node.is_running(),
+        })
+        .collect()
+    }
+
+    /// The value for a client's `bootstrap.servers`, with all nodes.
+    pub fn bootstrap_servers(&self) -> String {
+        self.shared.bootstrap.clone()
+    }
+
+    /// A handle that performs actions, and does not keep the broker alive.
+    pub fn operator(&self) -> Operator {
+        Operator(Arc::downgrade(&self.shared))
+    }
+
+    /// Performs an action, waits until it has taken effect, and describes the result as JSON.
+    pub fn perform(&self, action: &Action) -> Result<Value> {
+        self.shared.perform(action)
+    }
+
+    /// Simulates a power loss: all running nodes restart with only what was synced.
+    pub fn crash(&self) -> Result<()> {
+        self.perform(&Action::Crash { node: None, duration: None }).map(drop)
     }
 
     /// Applies the effects of elapsed time, such as retention, without changing the clock.
     pub fn age(&self, by: Duration) -> Result<()> {
-        let (done, is_done) = sync_channel(1);
-        self.controls.age(by, done);
-        self.waker.ring();
-        is_done.recv_timeout(TIMEOUT).context("the broker is not responding")
+        self.perform(&Action::Age { by: format!("{}ms", by.as_millis()) }).map(drop)
     }
 
-    /// Makes the disk full or slow, or restores it. The change is in effect when this returns.
-    pub fn set_disk(&self, behavior: DiskBehavior) -> Result<()> {
-        self.controls.set_disk_behavior(behavior);
-        self.age(Duration::ZERO)
+    /// Makes all disks full or slow, or restores them.
+    pub fn set_disk(&self, DiskBehavior { is_full, delay }: DiskBehavior) -> Result<()> {
+        let delay = (!delay.is_zero()).then(|| format!("{}ms", delay.as_micros().div_ceil(1000)));
+        self.perform(&Action::Disk { node: None, full: is_full, delay, duration: None }).map(drop)
+    }
+
+    /// Ends all nodes for good, and waits for their threads. The first call returns the error that
+    /// ended a node, if any.
+    pub fn stop(&self) -> Result<()> {
+        self.end();
+        let results: Vec<Result<()>> = self.brokers.iter().map(Broker::stop).collect();
+        results.into_iter().collect()
+    }
+
+    /// Ends all nodes at once; one by one, the rest would elect new leaders each time.
+    fn end(&self) {
+        self.shared.timers.clear();
+        self.shared.nodes.all().iter().for_each(|node| node.end());
+    }
+}
+
+impl Drop for TestBroker {
+    fn drop(&mut self) {
+        self.end();
     }
 }
 
@@ -167,6 +164,6 @@ impl Deref for TestBroker {
     type Target = Broker;
 
     fn deref(&self) -> &Broker {
-        &self.broker
+        &self.brokers[0]
     }
 }

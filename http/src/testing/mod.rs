@@ -6,6 +6,9 @@
 mod exploration;
 mod faults;
 mod history;
+mod spec;
+
+pub use spec::BrokerSpec;
 
 use crate::{HttpConfig, HttpServer, Serving, auth};
 use anyhow::Context;
@@ -16,10 +19,10 @@ use axum::http::{StatusCode, header};
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use sordini_broker::testing::{Action, TestBroker, parse_duration};
-use sordini_broker::{Builder, parse_topic};
 use std::collections::BTreeMap;
 use std::net::{SocketAddr, TcpListener};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -29,37 +32,6 @@ use std::time::Duration;
 const BODY_BYTES_MAX: usize = 1 << 20;
 /// The most brokers at a time; each has its own thread and memory.
 const BROKERS_MAX: usize = 200;
-
-/// The body of a request to create a broker.
-#[derive(Clone, Debug, Default, serde::Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct BrokerSpec {
-    /// Initial topics, each as `NAME[:PARTITIONS[:REPLICAS[:POLICY]]]`.
-    pub topics: Vec<String>,
-    /// The seed of all random choices.
-    pub seed: u64,
-    /// The broker is deleted after this time, such as `5m`.
-    pub ttl: Option<String>,
-    /// Broker properties.
-    pub config: BTreeMap<String, String>,
-    /// Whether it gets an HTTP port with the console, the schema registry and the REST proxy.
-    pub console: bool,
-    /// The text of a faults file, whose faults it has from the start.
-    pub faults: Option<String>,
-    /// The ID of an exploration, whose current faults it has from the start.
-    pub exploration: Option<String>,
-}
-
-impl BrokerSpec {
-    /// Starts such a broker.
-    pub fn start(&self, listen: SocketAddr) -> anyhow::Result<TestBroker> {
-        let topics = self.topics.iter().map(|topic| parse_topic(topic));
-        let builder = Builder::ephemeral().topics(topics.collect::<Result<Vec<_>, _>>()?);
-        let builder =
-            self.config.iter().fold(builder, |builder, (key, value)| builder.set(key, value));
-        builder.listen(listen.to_string().parse()?).start_in_memory(self.seed)
-    }
-}
 
 /// The server of the test API, with the brokers that it manages.
 pub struct TestServer {
@@ -75,6 +47,9 @@ impl TestServer {
         let listener =
             TcpListener::bind(address).with_context(|| format!("cannot listen on {address}"))?;
         listener.set_nonblocking(true)?;
+        // The usual soft limit of 1024 descriptors would do for about ten clusters.
+        let maximum = getrlimit(Resource::Nofile).maximum;
+        let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }); // best effort
         Ok(TestServer { brokers: Brokers::new(listener.local_addr()?, token), listener })
     }
 
@@ -126,6 +101,17 @@ struct Entry {
     spec: BrokerSpec,
     broker: Arc<TestBroker>,
     console: Option<(SocketAddr, Arc<Serving>)>,
+    /// Kept across resets.
+    expiry: Option<Arc<Expiry>>,
+}
+
+/// The timer of a broker's TTL. Dropping it cancels the timer.
+struct Expiry(tokio::task::AbortHandle);
+
+impl Drop for Expiry {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
 }
 
 impl Entry {
@@ -142,7 +128,7 @@ impl Entry {
             anyhow::Ok((address, Arc::new(server.serve(broker.monitor(), Default::default())?)))
         };
         let console = console.map(serve).transpose()?;
-        Ok(Entry { spec, broker: Arc::new(broker), console })
+        Ok(Entry { spec, broker: Arc::new(broker), console, expiry: None })
     }
 
     fn console_url(&self) -> Option<String> {
@@ -207,14 +193,11 @@ impl Brokers {
         drop(gone);
     }
 
-    /// Stops a broker after its TTL, and removes it unless the name now belongs to another.
-    async fn expire(self, name: String, broker: Arc<TestBroker>, ttl: Duration) {
+    /// Deletes a broker after its TTL.
+    async fn expire(self, name: String, ttl: Duration) {
         tokio::time::sleep(ttl).await;
-        if self.find(&name).is_ok_and(|entry| Arc::ptr_eq(&entry.broker, &broker)) {
-            self.keep_report(&name).await;
-            self.remove(&name);
-        }
-        let _ = tokio::task::spawn_blocking(move || broker.stop()).await;
+        // In a task of its own, since the deletion cancels this one.
+        tokio::spawn(delete(State(self), Path(name)));
     }
 
     fn url(&self, path: &str) -> String {
@@ -222,8 +205,8 @@ impl Brokers {
     }
 
     fn show(&self, name: &str, entry: &Entry) -> Value {
-        let mut shown =
-            json!({ "bootstrap": entry.broker.bootstrap_servers(), "url": self.url(name) });
+        let (bootstrap, nodes) = (entry.broker.bootstrap_servers(), entry.broker.nodes());
+        let mut shown = json!({ "bootstrap": bootstrap, "nodes": nodes, "url": self.url(name) });
         if let Some(url) = entry.console_url() {
             shown["console"] = url.into();
         }
@@ -292,13 +275,16 @@ async fn create(State(brokers): State<Brokers>, body: Bytes) -> HandlerResult {
     }
     let (free_port, token) = (SocketAddr::from(([127, 0, 0, 1], 0)), brokers.0.token.clone());
     let start = move || {
-        let (broker, console) = (spec.start(free_port)?, spec.console.then_some(free_port));
+        let (broker, console) = (spec.start(None)?, spec.console.then_some(free_port));
         Entry::new(spec, broker, console, &token)
     };
     let name = brokers.add(None, brokers.inject_faults(blocking(start).await?).await?);
     let entry = brokers.find(&name)?;
     if let Some(ttl) = ttl {
-        tokio::spawn(brokers.clone().expire(name.clone(), entry.broker.clone(), ttl));
+        let timer = tokio::spawn(brokers.clone().expire(name.clone(), ttl));
+        if let Some(entry) = brokers.inner().brokers.get_mut(&name) {
+            entry.expiry = Some(Arc::new(Expiry(timer.abort_handle())));
+        }
     }
     Ok(json_response(StatusCode::CREATED, &brokers.show(&name, &entry)))
 }
@@ -317,19 +303,23 @@ async fn delete(State(brokers): State<Brokers>, Path(name): Path<String>) -> Han
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
-/// Replaces a broker with a fresh one on the same port.
+/// Replaces a broker with a fresh one on the same ports.
 async fn reset(State(brokers): State<Brokers>, Path(name): Path<String>) -> HandlerResult {
     brokers.keep_report(&name).await;
-    let Entry { spec, broker, console } = brokers.find(&name)?;
-    let (address, token) = (broker.address(), brokers.0.token.clone());
+    let Entry { spec, broker, console, expiry } = brokers.find(&name)?;
+    let token = brokers.0.token.clone();
     brokers.remove(&name);
+    // If the TTL has ended meanwhile, its deletion has found no broker.
+    let is_expired = |entry: &Entry| entry.expiry.as_ref().is_some_and(|e| e.0.is_finished());
     let again = move || {
         let console = console.map(|(address, _closed_here)| address);
-        let _ = broker.stop(); // a failed broker is replaced too
-        let broker = spec.start(address)?;
-        Entry::new(spec, broker, console, &token)
+        let broker = spec.replace(&broker)?;
+        Ok(Entry { expiry, ..Entry::new(spec, broker, console, &token)? })
     };
-    brokers.add(Some(&name), brokers.inject_faults(blocking(again).await?).await?);
+    let entry = brokers.inject_faults(blocking(again).await?).await?;
+    if !is_expired(&entry) {
+        brokers.add(Some(&name), entry);
+    }
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 

@@ -1,0 +1,99 @@
+//! The actions that play another Kafka client: on groups and transactions.
+
+use super::TIMEOUT;
+use super::operator::Shared;
+use anyhow::{Context, Result, ensure};
+use serde_json::{Value, json};
+use sordini_client::admin::groups::describe_on;
+use sordini_client::producer::Transaction;
+use sordini_client::{Cluster, ErrorCode, Producer, ProducerConfig, Record, Security, Str};
+use sordini_client::{check_code, error_code};
+use sordini_wire::message::leave_group::{LeaveGroupRequest, MemberIdentity};
+use std::time::Duration;
+
+/// How long to wait for one response. A node that was just cut off may never send it.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
+
+impl Shared {
+    pub fn client(&self) -> Result<Cluster> {
+        let mut cluster = Cluster::local(&self.local, Security::default())?;
+        cluster.set_response_timeout(RESPONSE_TIMEOUT)?;
+        Ok(cluster)
+    }
+
+    /// Runs `work`, and again with a new client after a disconnect or a retriable error.
+    pub fn with_client<T>(&self, mut work: impl FnMut(&mut Cluster) -> Result<T>) -> Result<T> {
+        self.retry(|| work(&mut self.client()?))
+    }
+
+    /// Evicts a member of a group of either protocol.
+    pub fn rebalance(&self, group: &str, member: Option<&str>) -> Result<Value> {
+        let group_id = Str::from(group);
+        let whom = member.map_or_else(String::new, |member| format!(" {member}"));
+        let mut chosen = None;
+        self.with_client(|cluster| {
+            let coordinator = cluster.coordinator(&group_id)?;
+            let link = cluster.broker(coordinator)?;
+            // A retry must not evict a second member.
+            if chosen.is_none() {
+                let members = match describe_on(link, vec![group_id.clone()])?.pop() {
+                    Some((_, Err(e))) if error_code(&e) != Some(ErrorCode::GROUP_ID_NOT_FOUND) => {
+                        return Err(e);
+                    }
+                    Some((_, Ok(described))) => described.members,
+                    _ => Default::default(),
+                };
+                chosen = members.into_iter().find(|(id, found)| {
+                    member.is_none_or(|name| **id == *name || found.instance.as_deref() == member)
+                });
+            }
+            let (member_id, found) =
+                chosen.clone().with_context(|| format!("the group {group} has no member{whom}"))?;
+            let identity = MemberIdentity {
+                member_id: member_id.clone(),
+                group_instance_id: found.instance,
+                ..Default::default()
+            };
+            let (group_id, members) = (group_id.clone(), vec![identity]);
+            let left = link.call(&LeaveGroupRequest { group_id, members, ..Default::default() })?;
+            let code = left.members.first().map_or(left.error_code, |member| member.error_code);
+            if code != ErrorCode::UNKNOWN_MEMBER_ID.0 {
+                check_code(code, None, || format!("remove {member_id} from the group {group}"))?;
+            }
+            Ok(json!({ "group": group, "put_out": &*member_id }))
+        })
+    }
+
+    pub fn fence(&self, id: &str) -> Result<Value> {
+        let Transaction { producer_id, producer_epoch: epoch, .. } = self.begin(id)?;
+        ensure!(epoch > 0, "no producer has used the transactional ID {id}");
+        Ok(json!({ "fenced": id, "by": { "producer_id": producer_id, "epoch": epoch } }))
+    }
+
+    pub fn hang(&self, topic: &str, partition: i32) -> Result<Value> {
+        self.with_client(|cluster| self.describe(cluster, topic, partition))?;
+        let id = format!("hanging-{topic}-{partition}");
+        let config = ProducerConfig {
+            transaction: Some(self.begin(&id)?),
+            create_topic: false,
+            timeout: TIMEOUT,
+            ..ProducerConfig::default()
+        };
+        let record = Record::new(b"of a transaction that hangs");
+        let offset =
+            Producer::new(self.client()?, topic, config)?.send_batch(partition, [record])?;
+        Ok(json!({ "transactional_id": id, "offset": offset }))
+    }
+
+    /// Begins a transaction with the longest allowed timeout, which fences the previous producer
+    /// with this transactional ID.
+    fn begin(&self, id: &str) -> Result<Transaction> {
+        self.with_client(|cluster| {
+            let ms = self.nodes.best().run(|shard, _, _| {
+                shard.node().config().transactions.timeout_ms_max.unsigned_abs()
+            });
+            let ms = ms.ok_or(std::io::Error::from(std::io::ErrorKind::ConnectionRefused))?;
+            Transaction::begin(cluster, id, Duration::from_millis(ms.into()))
+        })
+    }
+}
