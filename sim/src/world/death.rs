@@ -26,6 +26,14 @@ pub enum Death<'a> {
     },
 }
 
+/// What the operator does about a fatal error.
+pub(super) enum Remedy {
+    /// Restarts the node, and replaces a damaged disk if the error persists.
+    Restart,
+    /// Starts a newer release; the disk is not at fault.
+    Upgrade,
+}
+
 impl World {
     /// The process ends. False if there was none.
     pub fn down(&mut self, id: u32, death: Death<'_>) -> bool {
@@ -70,11 +78,15 @@ impl World {
     }
 
     /// The process ended itself; whoever watches over it starts it again after a moment.
-    pub(super) fn ended(&mut self, id: u32) {
+    pub(super) fn ended(&mut self, id: u32, remedy: Remedy) {
         let listened = self.nodes[id as usize].listening;
         self.down(id, Death::Kill);
         let node = &mut self.nodes[id as usize];
-        node.refusals = if listened || !node.ruined { 0 } else { node.refusals + 1 };
+        node.refusals = match remedy {
+            _ if listened || !node.ruined => 0,
+            Remedy::Restart => node.refusals + 1,
+            Remedy::Upgrade => node.refusals,
+        };
         if node.is_lost() {
             self.marks.count(Mark::Refused, node.refusals == REFUSALS_MAX);
             if !self.scenario.cluster {

@@ -1,5 +1,6 @@
 //! A node: a real shard, its platter and its clock, and how a process is born (how it ends is in [`super::death`]).
 
+use super::death::Remedy;
 use super::recorded::{Net, Recorded, Workers};
 use super::scheduled_crashes::{CrashPlan, CrashPoint};
 use super::trace::{self, Actor, Kind, Line};
@@ -418,7 +419,7 @@ impl World {
                 && self.level_refused(id);
             let node = &mut self.nodes[id as usize];
             match &fact {
-                Fact::Fatal(_) if is_outdated => fatal = Some(()),
+                Fact::Fatal(_) if is_outdated => fatal = Some(Remedy::Upgrade),
                 Fact::Recovered { .. } => node.knows_the_time = true,
                 Fact::HighWatermark { log, offset } => {
                     self.watermarks.insert((id, *log), *offset);
@@ -428,7 +429,7 @@ impl World {
                     self.looks.entry("never_fatal").or_default().excuses(true);
                     // The operator replaces the disk, as the message says.
                     (node.ruined, node.refusals) = (true, REFUSALS_MAX - 1);
-                    fatal = Some(());
+                    fatal = Some(Remedy::Restart);
                 }
                 Fact::Fatal(why)
                     if !self.looks.entry("never_fatal").or_default().excuses(
@@ -446,7 +447,7 @@ impl World {
                     if why.contains(OLDER_COPY) {
                         self.count_refusal();
                     }
-                    fatal = Some(());
+                    fatal = Some(Remedy::Restart);
                 }
                 // No wrong disk is ever admitted here, so only a bug explains a conflict.
                 Fact::Warning(what) if what.contains(CONFLICT) => {
@@ -468,8 +469,8 @@ impl World {
             self.facts.push((self.now, id, fact));
         }
         self.nodes[id as usize].out.facts = facts;
-        if fatal.is_some() {
-            self.ended(id);
+        if let Some(remedy) = fatal {
+            self.ended(id, remedy);
         } else if drained {
             self.down(id, Death::Stop);
         }

@@ -1,5 +1,6 @@
 //! Nodes that start on the wrong disk: an old copy of their own, or that of another node.
 
+use super::death::Remedy;
 use super::node::shard;
 use super::{Death, Node, World};
 use crate::failure::Failure;
@@ -79,7 +80,7 @@ impl World {
             let what = format!("node {id} was accepted by a peer that knew its disk to be stale");
             return Err(Failure::new(CHECK, what));
         }
-        self.ended(id);
+        self.ended(id, Remedy::Restart);
         Ok(())
     }
 
