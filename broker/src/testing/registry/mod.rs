@@ -1,0 +1,237 @@
+//! The injected faults of a test broker, shared by all its nodes.
+
+mod applications;
+mod hold;
+
+pub use applications::{Applications, Restart};
+pub(super) use hold::Hold;
+
+use super::TestBroker;
+use super::fault::{ActiveFault, Effect, Fault, FaultKind, Hit, Probe, glob_matches};
+use super::history::History;
+use super::responses::Scope;
+use anyhow::{bail, ensure};
+use sordini_wire::error::ErrorCode;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+use tokio::sync::watch;
+
+/// The most faults at a time; every request is checked against each.
+const FAULTS_MAX: usize = 1000;
+/// The most removed faults that are remembered.
+const REMOVED_MAX: usize = 10_000;
+
+/// The injected faults of one test broker.
+pub struct FaultRegistry {
+    seed: u64,
+    inner: Mutex<Inner>,
+    /// Counts hits, so that callers can wait for one.
+    hits: watch::Sender<u64>,
+    applications: Arc<Applications>,
+}
+
+#[derive(Default)]
+struct Inner {
+    faults: BTreeMap<u64, ActiveFault>,
+    /// The definitions and hit counts of removed faults.
+    removed: BTreeMap<u64, (Fault, u64)>,
+    /// The number of the latest fault.
+    injected: u64,
+    /// The patterns of the client IDs that no fault hits.
+    spared: Vec<String>,
+    nodes: BTreeSet<i32>,
+}
+
+/// What a connection must do about a fault.
+pub(super) enum Strike {
+    Error(Scope, ErrorCode),
+    Delay(Duration),
+    Throttle { fault: u64, bytes_per_second: u64 },
+    Restart(Hold),
+    Disconnect,
+    Cut,
+    Silence,
+}
+
+impl FaultRegistry {
+    /// An empty registry. The seed determines which requests a probabilistic fault hits.
+    pub(super) fn new(seed: u64) -> FaultRegistry {
+        let (inner, hits, applications) = Default::default();
+        FaultRegistry { seed, inner, hits, applications }
+    }
+
+    fn inner(&self) -> MutexGuard<'_, Inner> {
+        // No update can leave the state inconsistent.
+        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Makes a node known, so that faults may name it.
+    pub(super) fn add_node(&self, node: i32) {
+        self.inner().nodes.insert(node);
+    }
+
+    /// Exempts the clients whose IDs match one of `patterns` from all faults.
+    pub fn spare(&self, patterns: Vec<String>) {
+        self.inner().spared.extend(patterns);
+    }
+
+    /// The applications that a `restart` fault can restart.
+    pub fn applications(&self) -> &Applications {
+        &self.applications
+    }
+
+    /// Whether any application has a restart callback.
+    pub fn has_applications(&self) -> bool {
+        !self.applications.is_empty()
+    }
+
+    /// Lets the first fault that hits a request strike. `on_hit` gets its number beforehand.
+    pub(super) fn strike(
+        &self,
+        probe: &Probe<'_>,
+        history: &Arc<History>,
+        on_hit: impl FnOnce(u64),
+    ) -> Option<Strike> {
+        let (Hit { fault, effect, scope }, reserved) = self.decide(probe)?;
+        on_hit(fault);
+        let strike = match effect {
+            Effect::Error(code) => Strike::Error(scope, code),
+            Effect::Delay(delay) => Strike::Delay(delay),
+            Effect::Throttle(bytes_per_second) => Strike::Throttle { fault, bytes_per_second },
+            Effect::Restart => {
+                let start = |(application, number)| {
+                    let restart = restart(number, fault, probe, &scope);
+                    self.applications.start(application, restart, history)
+                };
+                Strike::Restart(reserved.map_or_else(Hold::released, start))
+            }
+            Effect::Disconnect => Strike::Disconnect,
+            Effect::Cut => Strike::Cut,
+            Effect::Silence => Strike::Silence,
+        };
+        self.hits.send_modify(|hits| *hits += 1);
+        Some(strike)
+    }
+
+    /// The first fault that hits a request. A restart comes with the numbers of the application
+    /// and of the restart, which is reserved under the lock so that two nodes cannot both ask.
+    fn decide(&self, probe: &Probe<'_>) -> Option<(Hit, Option<(u64, u64)>)> {
+        let (mut inner, client) = (self.inner(), probe.request.client);
+        if inner.spared.iter().any(|pattern| glob_matches(pattern, client)) {
+            return None;
+        }
+        inner.faults.iter_mut().find_map(|(number, active)| {
+            let application = match active.fault.kind {
+                FaultKind::Restart => Some(self.applications.idle(client)?),
+                _ => None,
+            };
+            let hit = active.apply((self.seed, *number), probe)?;
+            Some((hit, application.and_then(|id| Some((id, self.applications.reserve(id)?)))))
+        })
+    }
+
+    /// Whether a fault has neither been removed nor expired.
+    pub(super) fn is_in_force(&self, number: u64) -> bool {
+        self.inner().faults.get(&number).is_some_and(|active| !active.has_expired(Instant::now()))
+    }
+
+    /// Injects a fault and returns its number.
+    pub fn inject(&self, fault: Fault) -> anyhow::Result<u64> {
+        let active = ActiveFault::new(fault).map_err(anyhow::Error::msg)?;
+        let mut inner = self.inner();
+        let (matches, nodes) = (&active.fault.matches, &inner.nodes);
+        // Before the nodes have started, they are not known.
+        if let Some(node) = matches.node.filter(|id| !nodes.is_empty() && !nodes.contains(id)) {
+            let nodes = nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
+            bail!("match.node is {node}, but the node IDs are {nodes}");
+        }
+        // A pattern that matches the text of another, stars included, covers all that one matches.
+        let client = matches.client.as_deref().unwrap_or("*");
+        if let Some(spared) = inner.spared.iter().find(|spared| glob_matches(spared, client)) {
+            bail!("the fault can never hit {client:?}, because the broker spares {spared:?}");
+        }
+        ensure!(
+            inner.faults.len() < FAULTS_MAX,
+            "there are {FAULTS_MAX} faults already; delete some"
+        );
+        inner.injected += 1;
+        let number = inner.injected;
+        inner.faults.insert(number, active);
+        Ok(number)
+    }
+
+    /// A fault and its hit count.
+    pub fn fault(&self, number: u64) -> Option<(Fault, u64)> {
+        self.inner().faults.get(&number).map(|active| (active.fault.clone(), active.hits))
+    }
+
+    /// The number, definition and hit count of every fault.
+    pub fn faults(&self) -> Vec<(u64, Fault, u64)> {
+        let inner = self.inner();
+        let faults = inner.faults.iter();
+        faults.map(|(number, active)| (*number, active.fault.clone(), active.hits)).collect()
+    }
+
+    /// Like [`FaultRegistry::faults`], including those that were removed.
+    pub fn ever(&self) -> Vec<(u64, Fault, u64)> {
+        let inner = self.inner();
+        let removed = inner.removed.iter().map(|(number, (fault, hits))| (*number, fault, *hits));
+        let active = inner.faults.iter().map(|(number, a)| (*number, &a.fault, a.hits));
+        let all = removed.chain(active).map(|(number, fault, hits)| (number, fault.clone(), hits));
+        let mut all: Vec<_> = all.collect();
+        all.sort_by_key(|(number, ..)| *number);
+        all
+    }
+
+    /// Removes a fault, or all with `None`. False if there is no such fault.
+    pub fn cancel(&self, number: Option<u64>) -> bool {
+        let mut inner = self.inner();
+        let gone = match number {
+            Some(number) => inner.faults.remove_entry(&number).into_iter().collect(),
+            None => std::mem::take(&mut inner.faults),
+        };
+        let is_found = number.is_none() || !gone.is_empty();
+        inner.removed.extend(gone.into_iter().map(|(number, a)| (number, (a.fault, a.hits))));
+        while inner.removed.len() > REMOVED_MAX {
+            inner.removed.pop_first();
+        }
+        // A waiter reads the faults while it holds the channel's lock.
+        drop(inner);
+        self.hits.send_modify(|_| {});
+        is_found
+    }
+
+    /// A receiver that changes on every hit and removal.
+    pub fn watch(&self) -> watch::Receiver<u64> {
+        self.hits.subscribe()
+    }
+}
+
+fn restart(number: u64, fault: u64, probe: &Probe<'_>, scope: &Scope) -> Restart {
+    let (request, item) = (probe.request, scope.first.as_ref());
+    Restart {
+        number,
+        fault,
+        node: request.node,
+        client: request.client.to_owned(),
+        api: request.key.to_string(),
+        when: probe.when,
+        topic: item.and_then(|item| item.topic.as_deref()).map(str::to_owned),
+        partition: item.and_then(|item| item.partition),
+    }
+}
+
+impl TestBroker {
+    /// Registers a callback that kills and restarts the application whose client IDs match
+    /// `pattern`. A `restart` fault calls it on another thread, and holds the request until it
+    /// returns, for at most a minute.
+    pub fn on_restart(
+        &self,
+        pattern: &str,
+        callback: impl FnMut() + Send + 'static,
+    ) -> anyhow::Result<()> {
+        let callback = Arc::new(Mutex::new(callback));
+        self.faults().applications.add(pattern, None, Some(callback)).map(drop)
+    }
+}
