@@ -1,5 +1,6 @@
 //! Faults, seen from a client that knows exactly what it sends.
 
+mod clusters;
 mod connections;
 mod errors;
 mod holds;
@@ -13,6 +14,7 @@ use sordini_broker::testing::TestBroker;
 use sordini_broker::{Builder, parse_topic};
 use sordini_wire::batch::BatchBuilder;
 use sordini_wire::codec::Codec;
+use sordini_wire::message::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
 use sordini_wire::message::metadata::{MetadataRequest, MetadataResponse};
 use sordini_wire::message::produce::{
     PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData,
@@ -86,6 +88,18 @@ fn produce(wire: &mut Wire, value: &str) -> io::Result<i16> {
 
 fn stored(wire: &mut Wire, topic: &str, partition: i32) -> Vec<Bytes> {
     wire.read_all(topic, partition).expect("records").into_iter().map(|(_, value)| value).collect()
+}
+
+fn log(broker: &TestBroker) -> String {
+    serde_json::to_string(&broker.history().log(0)).unwrap()
+}
+
+/// Waits until the coordinators of a key type answer.
+fn find_coordinator(wire: &mut Wire, key_type: i8) {
+    let request = FindCoordinatorRequest { key: "g".into(), key_type, ..Default::default() };
+    crate::process::until("a coordinator", || {
+        wire.ask::<_, FindCoordinatorResponse>(&request, 3).expect("a response").error_code == 0
+    });
 }
 
 /// Asserts that the broker has closed a connection, as opposed to keeping silent.

@@ -44,7 +44,7 @@ pub use exploration::{Exploration, Failure, Outcome, Verdict, explore, parse_fau
 pub use fault::{Fault, FaultKind, Matches, When, parse_duration};
 pub use history::*;
 pub use operator::Operator;
-pub use registry::FaultRegistry;
+pub use registry::{Applications, FaultRegistry, Restart};
 
 use crate::Broker;
 use anyhow::Result;

@@ -128,6 +128,7 @@ impl Shared {
             }
             Action::Calm {} => {
                 self.registry.cancel(None);
+                self.poll(|| Ok(self.registry.is_acting().then(|| "a fault is acting".into())))?;
                 self.set_links(&self.links(None, None)?, false, None)?;
                 self.set_disks(self.nodes.all(), DiskBehavior::default(), None)?;
                 self.start(self.nodes.all())?;

@@ -84,6 +84,7 @@ fn start(
         history.clone(),
     ));
     let mut broker = TestBroker { brokers: Vec::new(), shared, ports, registry, history };
+    broker.registry.set_operator(broker.operator());
     for (n, (setup, listeners)) in setups.into_iter().zip(listeners).enumerate() {
         let controls = broker.shared.nodes.all()[n].clone();
         let is_clustered = broker.ports.len() > 1;

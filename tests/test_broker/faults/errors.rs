@@ -146,14 +146,6 @@ fn an_error_stays_in_its_partition_in_the_apis_of_logs() {
     });
 }
 
-/// Waits until the coordinators of a key type answer.
-fn find_coordinator(wire: &mut Wire, key_type: i8) {
-    let request = new!(FindCoordinatorRequest { key: "g".into(), key_type });
-    crate::process::until("a coordinator", || {
-        wire.ask::<_, FindCoordinatorResponse>(&request, 3).expect("a response").error_code == 0
-    });
-}
-
 #[test]
 fn an_error_stays_in_its_partition_in_the_apis_of_coordinators() {
     let broker = start();

@@ -5,6 +5,7 @@ use crate::process::until;
 use crate::tester::Tester;
 use serde_json::json;
 use sordini_broker::testing::Fault;
+use sordini_wire::message::consumer_group_heartbeat::*;
 use std::sync::mpsc::channel;
 
 fn path(created: &Value) -> String {
@@ -91,8 +92,65 @@ fn a_callback_restarts_the_application_in_process() {
     until("the failure in the log", || log(&broker).contains("the callback failed"));
 }
 
-fn log(broker: &TestBroker) -> String {
-    serde_json::to_string(&broker.history().log(0)).unwrap()
+#[test]
+fn an_action_runs_before_or_after_the_request_that_it_holds() {
+    let broker = start();
+    let fault = |when, action| {
+        let matches = json!({ "api": "Produce", "topic": "other" });
+        inject(&broker, json!({ "match": matches, "when": when, "do": { "action": action } }))
+    };
+    let (wire, request) = (&mut connect(&broker), write(&[("orders", 1), ("other", 0)], "a"));
+    fault("before", json!({ "do": "hang" }));
+    let response: ProduceResponse = wire.ask(&request, 9).unwrap();
+    let offsets = response.responses.iter().map(|topic| topic.partition_responses[0].base_offset);
+    assert_eq!(offsets.collect::<Vec<_>>(), [0, 1]);
+
+    // A failed action is in the log, and the request goes on.
+    fault("after", json!({ "do": "fence" }));
+    wire.ask::<_, ProduceResponse>(&request, 9).unwrap();
+    assert!(log(&broker).contains("this action needs transactional_id"));
+
+    fault("after", json!({ "do": "crash" }));
+    assert_closed(wire.ask::<_, ProduceResponse>(&request, 9));
+    let count = || connect(&broker).read_all("orders", 1).map(|records| records.len());
+    until("the restart", || count().is_ok());
+    assert_eq!(count().unwrap(), 3);
+}
+
+#[test]
+fn a_rebalance_evicts_the_member_behind_a_request() {
+    const UNKNOWN_MEMBER_ID: i16 = 25;
+    let broker = start();
+    let wire = &mut connect(&broker);
+    find_coordinator(wire, 0);
+    let heartbeat = |wire: &mut Wire, member: &str, member_epoch| {
+        let mut request = ConsumerGroupHeartbeatRequest {
+            group_id: "g".into(),
+            member_id: member.into(),
+            member_epoch,
+            ..Default::default()
+        };
+        if member_epoch == 0 {
+            request.rebalance_timeout_ms = 60_000;
+            request.subscribed_topic_names = Some(vec!["orders".into()]);
+            request.topic_partitions = Some(Vec::new());
+        }
+        wire.ask::<_, ConsumerGroupHeartbeatResponse>(&request, 1).unwrap()
+    };
+    let [a, b, c] = ["a", "b", "c"].map(|member| heartbeat(wire, member, 0).member_epoch);
+    let fault = |api| {
+        inject(
+            &broker,
+            json!({ "match": { "api": api }, "do": { "action": { "do": "rebalance" } } }),
+        )
+    };
+    // A Produce names no member, but its client has.
+    fault("Produce");
+    produce(wire, "a").unwrap();
+    assert_eq!(heartbeat(wire, "c", c).error_code, UNKNOWN_MEMBER_ID);
+    fault("ConsumerGroupHeartbeat");
+    assert_eq!(heartbeat(wire, "b", b).error_code, UNKNOWN_MEMBER_ID);
+    assert_eq!(heartbeat(wire, "a", a).error_code, 0);
 }
 
 #[test]
@@ -107,7 +165,8 @@ fn faults_round_trip_through_toml() {
     let file = json!({ "fault": [
         { "match": matches, "when": "after", "do": "restart", "total": 2, "note": "a \"note\"" },
         { "match": { "api": "Fetch" }, "do": { "throttle": 100 }, "for": "2s", "chance": 0.5 },
-        { "do": { "delay": "1s" } },
+        { "do": { "action": { "do": "cut", "between": [1, 2], "for": "1s" } } },
+        { "do": { "action": { "do": "crash" } } },
     ]});
     let file: File = serde_json::from_value(file).unwrap();
     assert_eq!(toml::from_str::<File>(&toml::to_string(&file).unwrap()).unwrap(), file);

@@ -13,6 +13,7 @@ pub(super) use pattern::glob_matches;
 pub(super) use rule::Effect;
 pub use rule::parse_duration;
 
+use super::Action;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -178,6 +179,9 @@ pub enum FaultKind {
     Delay(String),
     /// Limits the connection to so many bytes per second, such as `64KiB`, until the fault ends.
     Throttle(#[serde(deserialize_with = "read_rate")] String),
+    /// Holds the request or its response while this action runs. Targets that it omits are taken
+    /// from the request.
+    Action(Action),
     /// Holds the request or its response until the client's application has been restarted, and
     /// then closes the connection.
     Restart,

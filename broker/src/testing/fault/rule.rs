@@ -1,6 +1,7 @@
 //! Validation: a [`Fault`] with its text parsed, or the reason why it could never work.
 
 use super::{Fault, FaultKind, Matches, When};
+use crate::testing::Action;
 use crate::testing::responses::{Field, apis_with};
 use sordini_wire::api::{APIS, ApiKey};
 use sordini_wire::error::{ERRORS, ErrorCode};
@@ -13,6 +14,7 @@ pub enum Effect {
     Delay(Duration),
     /// Bytes per second.
     Throttle(u64),
+    Action(Action),
     Restart,
     Disconnect,
     Cut,
@@ -75,6 +77,10 @@ fn parse_effect(fault: &Fault, apis: &[ApiKey]) -> Result<Effect, String> {
         }
         FaultKind::Delay(text) => Effect::Delay(parse_duration(text)?),
         FaultKind::Throttle(text) => Effect::Throttle(parse_rate(text)?),
+        FaultKind::Action(action) => {
+            check_action(action, apis)?;
+            Effect::Action(action.clone())
+        }
         FaultKind::Restart => Effect::Restart,
         FaultKind::Disconnect => Effect::Disconnect,
         FaultKind::Cut if fault.when == When::Before => {
@@ -85,6 +91,17 @@ fn parse_effect(fault: &Fault, apis: &[ApiKey]) -> Result<Effect, String> {
         FaultKind::Cut => Effect::Cut,
         FaultKind::Silence => Effect::Silence,
     })
+}
+
+fn check_action(action: &Action, apis: &[ApiKey]) -> Result<(), String> {
+    action.check().map_err(|error| format!("{error:#}"))?;
+    let needs_topic =
+        matches!(action, Action::MoveLeader { topic: None, .. } | Action::Hang { topic: None, .. });
+    let able = apis_with(Field::Topic);
+    match apis.iter().find(|api| needs_topic && !able.contains(api)) {
+        Some(api) => Err(format!("{api} names no topic, so the action needs its own")),
+        None => Ok(()),
+    }
 }
 
 /// Refuses a filter that one of its APIs can never satisfy, or, without a list, that none can.

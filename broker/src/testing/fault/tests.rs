@@ -154,6 +154,8 @@ fn a_fault_that_cannot_work_is_refused_with_the_cause() {
         (r#"{"do": {"delay": "2 weeks"}}"#, "write it as 500ms"),
         (r#"{"do": {"throttle": "1Mbit"}}"#, "64KiB"),
         (r#"{"do": {"throttle": 0}}"#, "at least 1"),
+        (r#"{"do": {"action": {"do": "stop", "for": "soon"}}}"#, "write it as 500ms"),
+        (r#"{"match": {"api": "EndTxn"}, "do": {"action": {"do": "hang"}}}"#, "names no topic"),
         (r#"{"do": "cut"}"#, "needs when=after"),
         (r#"{"do": "silence", "nth": 0}"#, "nth must be at least 1"),
         (r#"{"do": "silence", "total": 0}"#, "total must be at least 1"),

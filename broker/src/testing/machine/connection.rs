@@ -51,6 +51,7 @@ enum Stage {
 
 enum Pause {
     Until(Mono),
+    Action(Hold),
     /// The connection is closed when this ends.
     Restart(Hold),
 }
@@ -134,11 +135,11 @@ impl Connection {
     fn wait(&mut self, context: &mut Context<'_>) -> Option<Progress> {
         match self.pause.as_ref()? {
             Pause::Until(due) if context.now < *due => return Some(Progress::Until(*due)),
-            Pause::Restart(hold) if !hold.is_released() => {
+            Pause::Action(hold) | Pause::Restart(hold) if !hold.is_released() => {
                 return Some(Progress::Until(context.now + HOLD_INTERVAL));
             }
             Pause::Restart(_) => self.disconnect(context),
-            Pause::Until(_) => self.pause = None,
+            Pause::Until(_) | Pause::Action(_) => self.pause = None,
         }
         None
     }
@@ -237,6 +238,7 @@ impl Connection {
             Strike::Throttle { fault, bytes_per_second } => {
                 self.throttle = Some(Throttle { fault, bytes_per_second });
             }
+            Strike::Action(hold) => self.pause = Some(Pause::Action(hold)),
             Strike::Restart(hold) => self.pause = Some(Pause::Restart(hold)),
             Strike::Silence => {
                 self.mute();

@@ -1,6 +1,6 @@
 //! The applications that a `restart` fault can restart, and their restarts in progress.
 
-use super::hold::Hold;
+use super::hold::{Hold, Work};
 use crate::testing::fault::{When, glob_matches};
 use crate::testing::history::History;
 use anyhow::ensure;
@@ -162,7 +162,7 @@ impl Applications {
         let (number, mut details) = (restart.number, json!(restart));
         history.event("restart", details.clone());
         let Some((timeout, is_done)) = self.request(application, restart) else {
-            return Hold::released();
+            return Hold::default();
         };
         let (this, history) = (Arc::downgrade(self), history.clone());
         let supervise = move || {
@@ -183,10 +183,10 @@ impl Applications {
             }
             this.end(application, number);
         };
-        Hold::during(supervise).unwrap_or_else(|error| {
+        Work::default().spawn(supervise).unwrap_or_else(|error| {
             tracing::error!("cannot wait for a restart: {error}");
             self.end(application, number);
-            Hold::released()
+            Hold::default()
         })
     }
 
@@ -197,7 +197,7 @@ impl Applications {
         let (done, is_done) = channel();
         match application.callback.clone() {
             // If the thread panics or cannot start, `done` is dropped, which reports the failure.
-            Some(callback) => drop(Hold::during(move || {
+            Some(callback) => drop(Work::default().spawn(move || {
                 callback.lock().unwrap_or_else(PoisonError::into_inner)();
                 let _ = done.send(()); // it may have timed out
             })),

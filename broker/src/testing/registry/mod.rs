@@ -1,15 +1,17 @@
 //! The injected faults of a test broker, shared by all its nodes.
 
+mod aimed;
 mod applications;
 mod hold;
 
 pub use applications::{Applications, Restart};
 pub(super) use hold::Hold;
 
-use super::TestBroker;
-use super::fault::{ActiveFault, Effect, Fault, FaultKind, Hit, Probe, glob_matches};
+use super::fault::{ActiveFault, Effect, Fault, FaultKind, Hit, Probe, When, glob_matches};
 use super::history::History;
 use super::responses::Scope;
+use super::{Operator, TestBroker};
+use aimed::{AimedActions, Launch};
 use anyhow::{bail, ensure};
 use sordini_wire::error::ErrorCode;
 use std::collections::{BTreeMap, BTreeSet};
@@ -41,6 +43,15 @@ struct Inner {
     /// The patterns of the client IDs that no fault hits.
     spared: Vec<String>,
     nodes: BTreeSet<i32>,
+    actions: AimedActions,
+}
+
+/// The result of a hit. Actions and restarts are reserved under the lock, so that neither `calm`
+/// nor another node misses one, and are started outside of it.
+enum Decision {
+    Strike(Strike),
+    Action(Launch),
+    Restart { application: u64, restart: Restart },
 }
 
 /// What a connection must do about a fault.
@@ -48,6 +59,7 @@ pub(super) enum Strike {
     Error(Scope, ErrorCode),
     Delay(Duration),
     Throttle { fault: u64, bytes_per_second: u64 },
+    Action(Hold),
     Restart(Hold),
     Disconnect,
     Cut,
@@ -69,6 +81,11 @@ impl FaultRegistry {
     /// Makes a node known, so that faults may name it.
     pub(super) fn add_node(&self, node: i32) {
         self.inner().nodes.insert(node);
+    }
+
+    /// Sets who performs the actions of faults.
+    pub(super) fn set_operator(&self, operator: Operator) {
+        self.inner().actions.operator = Some(operator);
     }
 
     /// Exempts the clients whose IDs match one of `patterns` from all faults.
@@ -93,42 +110,63 @@ impl FaultRegistry {
         history: &Arc<History>,
         on_hit: impl FnOnce(u64),
     ) -> Option<Strike> {
-        let (Hit { fault, effect, scope }, reserved) = self.decide(probe)?;
+        let (fault, decision) = self.decide(probe)?;
         on_hit(fault);
-        let strike = match effect {
-            Effect::Error(code) => Strike::Error(scope, code),
-            Effect::Delay(delay) => Strike::Delay(delay),
-            Effect::Throttle(bytes_per_second) => Strike::Throttle { fault, bytes_per_second },
-            Effect::Restart => {
-                let start = |(application, number)| {
-                    let restart = restart(number, fault, probe, &scope);
-                    self.applications.start(application, restart, history)
-                };
-                Strike::Restart(reserved.map_or_else(Hold::released, start))
+        let strike = match decision {
+            Decision::Strike(strike) => strike,
+            Decision::Action(launch) => Strike::Action(launch.start(history)),
+            Decision::Restart { application, restart } => {
+                Strike::Restart(self.applications.start(application, restart, history))
             }
-            Effect::Disconnect => Strike::Disconnect,
-            Effect::Cut => Strike::Cut,
-            Effect::Silence => Strike::Silence,
         };
         self.hits.send_modify(|hits| *hits += 1);
         Some(strike)
     }
 
-    /// The first fault that hits a request. A restart comes with the numbers of the application
-    /// and of the restart, which is reserved under the lock so that two nodes cannot both ask.
-    fn decide(&self, probe: &Probe<'_>) -> Option<(Hit, Option<(u64, u64)>)> {
+    /// The number of the first fault that hits a request, and what it does.
+    fn decide(&self, probe: &Probe<'_>) -> Option<(u64, Decision)> {
         let (mut inner, client) = (self.inner(), probe.request.client);
         if inner.spared.iter().any(|pattern| glob_matches(pattern, client)) {
             return None;
         }
-        inner.faults.iter_mut().find_map(|(number, active)| {
+        if probe.when == When::Before {
+            inner.actions.observe(probe.request);
+        }
+        let (hit, application) = inner.faults.iter_mut().find_map(|(number, active)| {
             let application = match active.fault.kind {
                 FaultKind::Restart => Some(self.applications.idle(client)?),
                 _ => None,
             };
-            let hit = active.apply((self.seed, *number), probe)?;
-            Some((hit, application.and_then(|id| Some((id, self.applications.reserve(id)?)))))
-        })
+            Some((active.apply((self.seed, *number), probe)?, application))
+        })?;
+        let Hit { fault, effect, scope } = hit;
+        let strike = match effect {
+            Effect::Error(code) => Strike::Error(scope, code),
+            Effect::Delay(delay) => Strike::Delay(delay),
+            Effect::Throttle(bytes_per_second) => Strike::Throttle { fault, bytes_per_second },
+            Effect::Action(action) => {
+                let launch = inner.actions.aim(&action, probe.request, &scope);
+                return Some((fault, Decision::Action(launch)));
+            }
+            Effect::Restart => {
+                let reserve = |id| Some((id, self.applications.reserve(id)?));
+                if let Some((application, number)) = application.and_then(reserve) {
+                    let restart = restart(number, fault, probe, &scope);
+                    return Some((fault, Decision::Restart { application, restart }));
+                }
+                // Its registration was removed just now.
+                Strike::Disconnect
+            }
+            Effect::Disconnect => Strike::Disconnect,
+            Effect::Cut => Strike::Cut,
+            Effect::Silence => Strike::Silence,
+        };
+        Some((fault, Decision::Strike(strike)))
+    }
+
+    /// Whether an action that a fault has started is still running.
+    pub(super) fn is_acting(&self) -> bool {
+        self.inner().actions.is_busy()
     }
 
     /// Whether a fault has neither been removed nor expired.
