@@ -11,7 +11,26 @@ impl World {
         self.members().all(|node| node.listening || node.is_lost())
             && self.clients.iter().all(|client| client.is_finished() || is_lost(client.node()))
             && (!self.scenario.cluster
-                || self.is_led() && self.is_whole() && self.unfinished_resize().is_none())
+                || self.is_led()
+                    && self.is_whole()
+                    && self.unfinished_resize().is_none()
+                    && self.unshared_floor().is_none())
+    }
+
+    /// A log whose start offset will still rise: a deposed leader has carried out a DeleteRecords
+    /// that timed out, and the current leader adopts the offset when it hears of it.
+    fn unshared_floor(&self) -> Option<LogId> {
+        let mut replicas = self.members().flat_map(|node| node.shard.node().partitions().values());
+        let ahead = replicas.find(|partition| {
+            let replica = &partition.replicated.replica;
+            self.leader(partition.log).is_some_and(|leader| {
+                let hard =
+                    leader.shard.node().partitions()[&partition.log].replicated.replica.hard();
+                replica.hard().floor > hard.floor
+                    && hard.configuration.members().contains(&replica.me())
+            })
+        });
+        ahead.map(|partition| partition.log)
     }
 
     /// The nodes that the operator has in the cluster.
@@ -124,6 +143,10 @@ impl World {
             let leaderless = self.leaderless().into_iter().map(|log| self.partition_name(log));
             causes.extend(leaderless.map(|name| format!("{name} has no leader")));
             causes.extend(self.unfinished_resize());
+            let unshared = self.unshared_floor().map(|log| self.partition_name(log));
+            causes.extend(
+                unshared.map(|name| format!("a follower of {name} starts after its leader")),
+            );
             for node in self.members().filter(|n| n.listening && !n.shard.node().is_whole()) {
                 let changing = node.shard.node().metadata().changing();
                 let logs: Vec<_> =
