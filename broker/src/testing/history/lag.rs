@@ -1,5 +1,6 @@
 //! How many records a consumer group has yet to commit.
 
+use super::History;
 use super::scan::{self, LEADER_TIMEOUT, Leaders, POLL_INTERVAL, Unavailable};
 use crate::testing::TestBroker;
 use anyhow::{Context, Result, bail};
@@ -52,7 +53,8 @@ impl TestBroker {
     /// One step of [`TestBroker::lag`] with `left` to wait: its result, or after a pause `None`.
     pub fn poll_lag(&self, group: &str, topics: &[&str], left: Duration) -> Result<Option<Lag>> {
         let started = Instant::now();
-        let result = scan::with_cluster(self, LEADER_TIMEOUT, |c| measure(c, group, topics));
+        let result =
+            scan::with_cluster(self, LEADER_TIMEOUT, |c| measure(c, self.history(), group, topics));
         let is_over = started.elapsed() >= left;
         match result {
             Ok(Some(lag)) if lag.lag == 0 || is_over => return Ok(Some(lag)),
@@ -70,7 +72,12 @@ impl TestBroker {
 }
 
 /// The lag, or `None` if the group has no topics.
-fn measure(cluster: &mut Cluster, group: &str, named: &[&str]) -> Result<Option<Lag>> {
+fn measure(
+    cluster: &mut Cluster,
+    history: &History,
+    group: &str,
+    named: &[&str],
+) -> Result<Option<Lag>> {
     let only = || BTreeSet::from([Str::from(group)]);
     let offsets = group_offsets::committed(cluster, only(), Duration::ZERO)?.pop_first();
     let offsets = offsets.context("the response omits the group")?.1?;
@@ -97,7 +104,7 @@ fn measure(cluster: &mut Cluster, group: &str, named: &[&str]) -> Result<Option<
     for topic in &topics {
         for &place @ (partition, _) in &topic.partitions {
             let committed = offsets.get(&(topic.name.clone(), partition)).map(|one| one.offset);
-            let lag = count(cluster, topic, place, committed.unwrap_or(0))?;
+            let lag = count(cluster, history, topic, place, committed.unwrap_or(0))?;
             if lag > 0 {
                 let topic = topic.name.to_string();
                 all.partitions.push(PartitionLag { topic, partition, committed, lag });
@@ -109,16 +116,24 @@ fn measure(cluster: &mut Cluster, group: &str, named: &[&str]) -> Result<Option<
 }
 
 /// Counts committed records, also those behind an open transaction: the group has yet to read them.
-fn count(cluster: &mut Cluster, topic: &Leaders, place: (i32, i32), from: i64) -> Result<u64> {
-    let (mut committed, mut open) = (0, BTreeMap::<i64, u64>::new());
+fn count(
+    cluster: &mut Cluster,
+    history: &History,
+    topic: &Leaders,
+    place: (i32, i32),
+    from: i64,
+) -> Result<u64> {
+    let decided = history.decisions();
+    // The epoch and the number of records of each producer's open transaction.
+    let (mut committed, mut open) = (0, BTreeMap::<i64, (i16, u64)>::new());
     scan::scan(cluster, topic, place, from, |batch| {
         if batch.attributes().control() {
-            let ended = open.remove(&batch.producer_id());
+            let ended = open.remove(&batch.producer_id()).map(|(_, count)| count);
             committed += ended.filter(|_| scan::marker(batch) == Some(Marker::Commit)).unwrap_or(0);
             return Ok(ControlFlow::Continue(()));
         }
         let sum = match batch.attributes().transactional() {
-            true => open.entry(batch.producer_id()).or_default(),
+            true => &mut open.entry(batch.producer_id()).or_insert((batch.producer_epoch(), 0)).1,
             false => &mut committed,
         };
         match batch.base_offset() >= from {
@@ -127,5 +142,6 @@ fn count(cluster: &mut Cluster, topic: &Leaders, place: (i32, i32), from: i64) -
         }
         Ok(ControlFlow::Continue(()))
     })?;
-    Ok(committed)
+    let ending = open.into_iter().filter(|(id, (epoch, _))| decided((*id, *epoch)) == Some(true));
+    Ok(committed + ending.map(|(_, (_, count))| count).sum::<u64>())
 }

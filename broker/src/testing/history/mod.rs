@@ -1,25 +1,35 @@
-//! What happened on a test broker: the request log.
+//! What happened on a test broker: the request log, the report and the timeline.
+//!
+//! Each request is an [`Exchange`], which writes a line of the bounded [`log`] and tells the
+//! [`ledger`] what clients sent, received and committed. The [`report`] compares the ledger with
+//! what the partitions hold.
 
+mod decode;
+mod exchange;
 mod lag;
+mod ledger;
+mod log;
+mod readers;
 mod records;
+mod report;
 mod scan;
+mod timeline;
 
+pub(super) use exchange::Exchange;
 pub use lag::{Lag, PartitionLag};
+pub use log::{LogEntry, LogPartition};
 pub use records::{NewRecord, RecordQuery, StoredRecord};
+pub use report::{Cause, Finding, Report, ReportedFault};
 
+use super::TestBroker;
 use super::responses::Subject;
-use bytes::Bytes;
-use serde::Serialize;
-use serde_json::Value;
-use sordini_core::Shard;
-use sordini_core::seam::Body;
+use ledger::Ledger;
+use log::Log;
+use serde_json::{Value, json};
 use sordini_wire::api::ApiKey;
-use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
-
-/// The request log keeps this many of the latest entries.
-const LINES_MAX: usize = 100_000;
 
 /// An incoming request.
 pub(super) struct IncomingRequest<'a> {
@@ -37,139 +47,81 @@ pub(super) struct IncomingRequest<'a> {
     pub subject: &'a Subject,
 }
 
-/// An entry of the request log.
-#[derive(Clone, Debug, Default, Serialize)]
-pub struct LogEntry {
-    /// The entry's number, starting at 1.
-    pub line: u64,
-    /// Milliseconds since the broker started.
-    pub ms: u64,
-    /// The node that received the request.
-    pub node: i32,
-    /// The client ID.
-    pub client: String,
-    /// The name of the API.
-    pub api: String,
-    /// The API version.
-    pub version: i16,
-    /// The topics that the request names.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub topics: Vec<String>,
-    /// The group ID.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub group: Option<String>,
-    /// The transactional ID.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub transactional_id: Option<String>,
-    /// The fault that hit it.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub fault: Option<u64>,
-    /// Whether the broker responded.
-    pub handled: bool,
-    /// Whether the client was sent a response.
-    pub delivered: bool,
-    /// The connection of the request.
-    pub connection: u64,
-    /// The kind of a line that is no request, such as `action` or `restart`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub event: Option<String>,
-    /// What happened in that event.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub details: Option<Value>,
-}
-
-/// The request log of all nodes of a test broker.
+/// The history of all nodes of a test broker.
 pub struct History {
     started: Instant,
-    log: Mutex<VecDeque<LogEntry>>,
+    state: Mutex<State>,
 }
 
-/// A logged request. If it is dropped undelivered, the client got no response.
-pub(super) struct Exchange {
-    history: Arc<History>,
-    line: u64,
+#[derive(Default)]
+struct State {
+    log: Log,
+    ledger: Ledger,
 }
 
 impl History {
     pub(super) fn new() -> History {
-        History { started: Instant::now(), log: Mutex::default() }
+        History { started: Instant::now(), state: Mutex::default() }
     }
 
-    fn lock(&self) -> MutexGuard<'_, VecDeque<LogEntry>> {
-        self.log.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Logs a request, whose `body` follows its header.
-    pub(super) fn request(
-        self: &Arc<History>,
-        seen: &IncomingRequest<'_>,
-        _body: &Bytes,
-        _shard: &Shard,
-    ) -> Exchange {
-        let mut topics: Vec<String> = seen.subject.topics.iter().map(ToString::to_string).collect();
-        topics.sort();
-        let line = self.push(LogEntry {
-            node: seen.node,
-            connection: seen.connection,
-            client: seen.client.to_owned(),
-            api: seen.key.to_string(),
-            version: seen.version,
-            topics,
-            group: seen.subject.group.as_ref().map(ToString::to_string),
-            transactional_id: seen.subject.transactional_id.as_ref().map(ToString::to_string),
-            ..LogEntry::default()
-        });
-        Exchange { history: self.clone(), line }
+    fn now_ms(&self) -> u64 {
+        self.started.elapsed().as_millis() as u64
+    }
+
+    /// Tells whether a transaction without a marker in a later read was already committed or
+    /// aborted at the time of this call.
+    fn decisions(&self) -> impl Fn(decode::ProducerId) -> Option<bool> {
+        let now = self.lock().ledger.now();
+        move |producer| self.lock().ledger.decided(producer, now)
     }
 
     /// Logs something that is no request, such as an `action` or a `restart`.
     pub fn event(&self, kind: &str, details: Value) {
-        let (event, details) = (Some(kind.to_owned()), Some(details));
-        self.push(LogEntry {
-            event,
-            details,
+        let State { log, ledger } = &mut *self.lock();
+        let ms = self.now_ms();
+        // Programs that know only requests should not take it for one that failed.
+        let line = log.begin(LogEntry {
+            ms,
+            node: details["node"].as_i64().unwrap_or(0) as i32,
             handled: true,
             delivered: true,
-            ..Default::default()
+            event: Some(kind.to_owned()),
+            details: Some(details.clone()),
+            ..LogEntry::default()
         });
+        log.complete(line, ms);
+        ledger.event(line, ms, kind, &details);
     }
 
-    fn push(&self, entry: LogEntry) -> u64 {
-        let mut log = self.lock();
-        let line = log.back().map_or(1, |last| last.line + 1);
-        log.push_back(LogEntry { line, ms: self.started.elapsed().as_millis() as u64, ..entry });
-        if log.len() > LINES_MAX {
-            log.pop_front();
-        }
-        line
-    }
-
-    /// The log entries with a number above `after`.
+    /// The log entries with a number above `after`, without their `effect`.
     pub fn log(&self, after: u64) -> Vec<LogEntry> {
-        self.lock().iter().filter(|line| line.line > after).cloned().collect()
+        self.lock().log.after(after)
     }
 }
 
-impl Exchange {
-    fn update(&self, change: impl FnOnce(&mut LogEntry)) {
-        let mut log = self.history.lock();
-        if let Ok(at) = log.binary_search_by_key(&self.line, |entry| entry.line) {
-            change(&mut log[at]);
+impl TestBroker {
+    /// The log entries with a number above `after`. Those that are `pending` will still change.
+    pub fn log(&self, after: u64) -> Vec<LogEntry> {
+        self.with_effects(self.history().log(after))
+    }
+
+    /// The entries whose `completion` is above `after`, in that order. They no longer change.
+    pub fn completed_log(&self, after: u64) -> Vec<LogEntry> {
+        let entries = self.history().lock().log.completed_after(after);
+        self.with_effects(entries)
+    }
+
+    fn with_effects(&self, mut entries: Vec<LogEntry>) -> Vec<LogEntry> {
+        let faults = self.faults().ever().into_iter();
+        let effect = |fault: Value| json!({ "when": fault["when"], "do": fault["do"] });
+        let effects: BTreeMap<_, _> = faults.map(|(n, f, _)| (n, effect(json!(f)))).collect();
+        for entry in &mut entries {
+            entry.effect = entry.fault.and_then(|number| effects.get(&number).cloned());
         }
-    }
-
-    /// The fault with this number hit the request.
-    pub fn hit(&mut self, fault: u64) {
-        self.update(|entry| entry.fault = Some(fault));
-    }
-
-    /// The broker handled the request, and this frame is its own response.
-    pub fn handled(&mut self, _response: &Body, _shard: &Shard) {
-        self.update(|entry| entry.handled = true);
-    }
-
-    /// This frame was sent to the client: the broker's response, or one that a fault changed.
-    pub fn delivered(self, _response: &Body) {
-        self.update(|entry| entry.delivered = true);
+        entries
     }
 }

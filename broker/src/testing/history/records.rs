@@ -1,5 +1,6 @@
 //! Writes and reads records for a test, without a client of its own.
 
+use super::History;
 use super::scan::{self, LEADER_TIMEOUT, Leaders};
 use crate::testing::TestBroker;
 use anyhow::{Context, Result, ensure};
@@ -120,7 +121,8 @@ impl TestBroker {
         scan::with_cluster(self, LEADER_TIMEOUT, |cluster| {
             let topic = scan::existing(cluster, topic)?;
             query.partition.map(|partition| check_partition(&topic, partition)).transpose()?;
-            let mut reader = Reader { query, records: Vec::new(), bytes: 0 };
+            let mut reader =
+                Reader { history: self.history(), query, records: Vec::new(), bytes: 0 };
             for &place in &topic.partitions {
                 if query.partition.is_none_or(|wanted| wanted == place.0) {
                     reader.read(cluster, &topic, place)?;
@@ -140,17 +142,18 @@ fn check_partition(topic: &Leaders, partition: i32) -> Result<()> {
     Ok(())
 }
 
-struct Reader {
+struct Reader<'a> {
+    history: &'a History,
     query: RecordQuery,
     records: Vec<StoredRecord>,
     bytes: usize,
 }
 
-impl Reader {
+impl Reader<'_> {
     fn read(&mut self, cluster: &mut Cluster, topic: &Leaders, place: (i32, i32)) -> Result<()> {
         let hidden = match self.query.read_uncommitted {
             true => Hidden::default(),
-            false => Hidden::find(cluster, topic, place)?,
+            false => Hidden::find(cluster, self.history, topic, place)?,
         };
         let (from, limit) = (self.query.offset, self.query.limit.unwrap_or(usize::MAX));
         scan::scan(cluster, topic, place, from, |batch| {
@@ -198,19 +201,34 @@ struct Hidden {
 }
 
 impl Hidden {
-    fn find(cluster: &mut Cluster, topic: &Leaders, place: (i32, i32)) -> Result<Hidden> {
-        let (mut aborted, mut open) = (Vec::new(), BTreeMap::<i64, Vec<i64>>::new());
+    fn find(
+        cluster: &mut Cluster,
+        history: &History,
+        topic: &Leaders,
+        place: (i32, i32),
+    ) -> Result<Hidden> {
+        let decided = history.decisions();
+        // The epoch and the batches of each producer's open transaction.
+        let (mut aborted, mut open) = (Vec::new(), BTreeMap::<i64, (i16, Vec<i64>)>::new());
         let range = scan::scan(cluster, topic, place, 0, |batch| {
             if let Some(marker) = scan::marker(batch) {
-                let ended = open.remove(&batch.producer_id());
+                let ended = open.remove(&batch.producer_id()).map(|(_, batches)| batches);
                 aborted.extend(ended.filter(|_| marker == Marker::Abort).unwrap_or_default());
             } else if batch.attributes().transactional() {
-                open.entry(batch.producer_id()).or_default().push(batch.base_offset());
+                let new = (batch.producer_epoch(), Vec::new());
+                open.entry(batch.producer_id()).or_insert(new).1.push(batch.base_offset());
             }
             Ok(ControlFlow::Continue(()))
         })?;
+        let mut from = range.end;
+        for (id, (epoch, batches)) in open {
+            match decided((id, epoch)) {
+                Some(true) => {}
+                Some(false) => aborted.extend(batches),
+                None => from = from.min(batches[0]),
+            }
+        }
         aborted.sort_unstable();
-        let from = open.values().map(|batches| batches[0]).min().unwrap_or(range.end);
         Ok(Hidden { aborted, from: Some(from) })
     }
 }

@@ -6,6 +6,7 @@ use sordini_client::{Cluster, Str, check_code, is_disconnected, is_retriable};
 use sordini_wire::batch::{BatchView, Marker, RecordView, walk};
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData};
+use sordini_wire::message::metadata::MetadataResponseTopic;
 use sordini_wire::primitive::Uuid;
 use std::ops::{ControlFlow, Range};
 use std::thread::sleep;
@@ -28,6 +29,15 @@ pub(super) struct Leaders {
     pub partitions: Vec<(i32, i32)>,
 }
 
+impl Leaders {
+    pub fn of(topic: MetadataResponseTopic) -> Leaders {
+        let mut partitions: Vec<_> =
+            topic.partitions.iter().map(|p| (p.partition_index, p.leader_id)).collect();
+        partitions.sort_unstable();
+        Leaders { name: topic.name.unwrap_or_default(), id: topic.topic_id, partitions }
+    }
+}
+
 /// The context of errors that end when the cluster recovers.
 #[derive(Debug)]
 pub(super) struct Unavailable;
@@ -46,10 +56,12 @@ pub(super) fn with_cluster<T>(
 ) -> Result<T> {
     let deadline = Instant::now() + timeout;
     loop {
-        let mut cluster = broker.connect().context(Unavailable)?;
         let left = deadline.saturating_duration_since(Instant::now());
-        cluster.set_response_timeout(left.max(Duration::from_secs(1)))?;
-        match work(&mut cluster) {
+        let result = broker.connect().and_then(|mut cluster| {
+            cluster.set_response_timeout(left.max(Duration::from_secs(1)))?;
+            work(&mut cluster)
+        });
+        match result {
             Err(error) if is_disconnected(&error) || is_retriable(&error) => {
                 if Instant::now() >= deadline {
                     return Err(error.context(Unavailable));
@@ -69,10 +81,7 @@ pub(super) fn leaders(cluster: &mut Cluster, name: &str) -> Result<Option<Leader
         return Ok(None);
     }
     check_code(topic.error_code, None, || format!("use the topic {name}"))?;
-    let mut partitions: Vec<_> =
-        topic.partitions.iter().map(|p| (p.partition_index, p.leader_id)).collect();
-    partitions.sort_unstable();
-    Ok(Some(Leaders { name: Str::from(name), id: topic.topic_id, partitions }))
+    Ok(Some(Leaders::of(topic)))
 }
 
 /// Like [`leaders`], for a topic that must exist.
