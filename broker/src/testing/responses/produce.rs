@@ -22,5 +22,7 @@ pub fn has_errors(request: &Request, response: &Body) -> bool {
 /// A request with `acks=1` in place of `acks=0`, so that the broker says when it has handled it,
 /// and with what result.
 pub fn with_acks(request: &Request) -> Request {
-    request.with(&ProduceRequest { acks: 1, timeout_ms: i32::MAX, ..request.message() })
+    let mut message: ProduceRequest = request.message();
+    (message.acks, message.timeout_ms) = (1, i32::MAX);
+    request.with(&message)
 }
