@@ -124,7 +124,7 @@ fn the_same_seed_twice_gives_the_same_log() {
         let (_, log) = tester.http("GET", "/v1/brokers/main/log?after=0", "", "");
         let lines = log.lines().map(|line| {
             let mut line: Value = serde_json::from_str(line).expect("an object");
-            line.as_object_mut().expect("an object").remove("ms");
+            line.as_object_mut().expect("an object").retain(|key, _| !key.ends_with("ms"));
             line
         });
         (codes, lines.collect::<Vec<Value>>())
