@@ -38,6 +38,11 @@ impl Tester {
         Tester { main: behind("listening on "), http: behind("http://"), child }
     }
 
+    /// The process ID.
+    pub fn pid(&self) -> u32 {
+        self.child.id()
+    }
+
     /// Status and body of an answer.
     pub fn http(&self, method: &str, path: &str, headers: &str, body: &str) -> (u16, String) {
         http::ask(self.http, &format!("{method} {path}"), headers, body)
