@@ -159,3 +159,17 @@ fn a_deleted_or_expired_broker_leaves_no_thread_and_no_descriptor() {
     until("the brokers to be freed", || held() <= before && held().1 <= before.1);
     assert_eq!(tester.http("GET", &expiring, "", "").0, 404);
 }
+
+#[test]
+fn spared_clients_meet_no_fault_also_after_a_reset() {
+    let tester = Tester::start(&[]);
+    for (pattern, is_spared) in [("sordini*", true), ("other", false)] {
+        let (broker, created) = create(&tester, &json!({ "spare": [pattern] }));
+        for _ in 0..2 {
+            let fault = json!({ "do": "disconnect", "times": 0 });
+            tester.ask("POST", &format!("{broker}/faults"), &fault);
+            assert_eq!(connect(&created["bootstrap"], Security::default()).is_ok(), is_spared);
+            tester.ask("POST", &format!("{broker}/reset"), &Value::Null);
+        }
+    }
+}

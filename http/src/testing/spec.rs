@@ -26,6 +26,8 @@ pub struct BrokerSpec {
     pub config: BTreeMap<String, String>,
     /// The passwords of SASL users, by name.
     pub users: BTreeMap<String, String>,
+    /// Patterns of the client IDs that no fault hits.
+    pub spare: Vec<String>,
     /// Whether it gets an HTTP port with the console, the schema registry and the REST proxy.
     pub console: bool,
     /// The text of a faults file, whose faults it has from the start.
@@ -42,12 +44,16 @@ impl BrokerSpec {
         if let Some(address) = listen {
             builder = builder.listen(address.to_string().parse()?);
         }
-        builder.start_cluster_in_memory(self.nodes.unwrap_or(1), self.seed)
+        let broker = builder.start_cluster_in_memory(self.nodes.unwrap_or(1), self.seed)?;
+        broker.faults().spare(self.spare.clone());
+        Ok(broker)
     }
 
     /// Stops `old`, which was started from this spec, and starts a new one on its ports.
     pub(super) fn replace(&self, old: &TestBroker) -> Result<TestBroker> {
-        old.replace(self.builder()?, self.seed)
+        let broker = old.replace(self.builder()?, self.seed)?;
+        broker.faults().spare(self.spare.clone());
+        Ok(broker)
     }
 
     fn builder(&self) -> Result<Builder> {
