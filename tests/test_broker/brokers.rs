@@ -45,13 +45,13 @@ fn three_secured_nodes_with_one_down_take_actions_show_their_console_and_reset()
         },
     });
     let (broker, created) = create(&tester, &spec);
+    let module = "org.apache.kafka.common.security.plain.PlainLoginModule required";
     let log_in = |user: &str, password: &str| {
         let properties = [
             ("security.protocol", "SASL_SSL"),
             ("ssl.ca.location", &path(dir.path(), "authority.pem")),
             ("sasl.mechanism", "PLAIN"),
-            ("sasl.username", user),
-            ("sasl.password", password),
+            ("sasl.jaas.config", &format!("{module} username={user:?} password={password:?};")),
         ];
         let properties = BTreeMap::from(properties.map(|(k, v)| (k.to_owned(), v.to_owned())));
         connect(&created["bootstrap"], Security::from_properties(&properties).unwrap())
