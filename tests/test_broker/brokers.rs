@@ -49,7 +49,8 @@ fn three_secured_nodes_with_one_down_take_actions_show_their_console_and_reset()
     let log_in = |user: &str, password: &str| {
         let properties = [
             ("security.protocol", "SASL_SSL"),
-            ("ssl.ca.location", &path(dir.path(), "authority.pem")),
+            ("ssl.truststore.location", &path(dir.path(), "authority.pem")),
+            ("ssl.truststore.type", "PEM"),
             ("sasl.mechanism", "PLAIN"),
             ("sasl.jaas.config", &format!("{module} username={user:?} password={password:?};")),
         ];
@@ -156,7 +157,10 @@ fn a_deleted_or_expired_broker_leaves_no_thread_and_no_descriptor() {
     let (expiring, _) = create(&tester, &json!({ "ttl": "500ms" }));
     // A reset keeps the TTL. On a loaded machine it may come too late.
     tester.http("POST", &format!("{expiring}/reset"), "", "");
-    until("the brokers to be freed", || held() <= before && held().1 <= before.1);
+    until("the brokers to be freed", || {
+        let (threads, descriptors) = held();
+        threads <= before.0 && descriptors <= before.1
+    });
     assert_eq!(tester.http("GET", &expiring, "", "").0, 404);
 }
 
