@@ -6,9 +6,10 @@ use sordini_core::Shard;
 use sordini_core::node::Stage;
 use sordini_core::partition::replica::TICK_MS;
 use sordini_core::seam::{
-    CloseReason, ConnId, Event, Fact, LogId, Machine, Mono, NetOp, NodeId, Now, Outbox,
+    CloseReason, ConnId, Event, Fact, ListenerId, LogId, Machine, Mono, NetOp, NodeId, Now, Outbox,
 };
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -47,6 +48,12 @@ impl ControlledMachine {
             is_serving: false,
             skipped: Duration::ZERO,
         }
+    }
+
+    /// Whether a new connection is a client's, not a peer's or one from inside the process.
+    pub fn is_client(&self, listener: ListenerId, peer: SocketAddr) -> bool {
+        ![ListenerId::OWN, ListenerId::PEERS].contains(&listener)
+            && !self.controls.take_login(listener, peer)
     }
 
     /// The time and the free space as the shard sees them.

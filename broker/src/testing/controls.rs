@@ -6,7 +6,7 @@ use sordini_core::seam::{ListenerId, Mono, Now, Outbox};
 use sordini_net::LoopWaker;
 use std::collections::BTreeSet;
 use std::io;
-use std::net::{IpAddr, TcpStream};
+use std::net::{IpAddr, SocketAddr, TcpStream};
 use std::sync::mpsc::channel;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -66,6 +66,8 @@ struct State {
     /// Counts the runs that have ended.
     runs: u64,
     tasks: Vec<Task>,
+    /// In-process connections to client listeners that the node has not seen yet.
+    logins: BTreeSet<(ListenerId, SocketAddr)>,
     /// The peers to which its links are cut.
     cut: BTreeSet<i32>,
     disk: DiskBehavior,
@@ -164,12 +166,16 @@ impl Controls {
     /// Opens an in-process connection, unless the node is down.
     pub fn connect(&self, listener: ListenerId, host: IpAddr) -> io::Result<TcpStream> {
         // The lock is held, so that no connection arrives after the loop's last turn.
-        let state = self.state();
+        let mut state = self.state();
         if !state.is_up() {
             let why = format!("node {} is stopped", self.id);
             return Err(io::Error::new(io::ErrorKind::ConnectionRefused, why));
         }
-        self.waker.visit_as(listener, host)
+        let stream = self.waker.visit_as(listener, host)?;
+        if listener != ListenerId::OWN {
+            state.logins.insert((listener, SocketAddr::new(host, stream.local_addr()?.port())));
+        }
+        Ok(stream)
     }
 
     /// Runs `task` on the event loop and waits for it. `None` if the node is or goes down.
@@ -209,6 +215,11 @@ impl Controls {
     /// How the current run is to end, if it is.
     pub fn pending_halt(&self) -> Option<Halt> {
         self.state().halt
+    }
+
+    /// Whether a new connection is one through which a service logs in as a user.
+    pub fn take_login(&self, listener: ListenerId, peer: SocketAddr) -> bool {
+        self.state().logins.remove(&(listener, peer))
     }
 
     /// Takes the pending tasks.

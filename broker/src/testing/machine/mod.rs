@@ -15,7 +15,7 @@ use super::registry::FaultRegistry;
 use crate::report::HasShard;
 use connection::Connection;
 use sordini_core::Shard;
-use sordini_core::seam::{ConnId, Event, Fact, ListenerId, Machine, Mono, NetOp, Now, Outbox};
+use sordini_core::seam::{ConnId, Event, Fact, Machine, Mono, NetOp, Now, Outbox};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -66,9 +66,7 @@ impl HasShard for FaultyMachine {
 impl Machine for FaultyMachine {
     fn step(&mut self, now: Now, event: Event, out: &mut Outbox) {
         match event {
-            Event::Opened { conn, listener, .. }
-                if ![ListenerId::OWN, ListenerId::PEERS].contains(&listener) =>
-            {
+            Event::Opened { conn, listener, peer } if self.inner.is_client(listener, peer) => {
                 self.conns.insert(conn, Connection::new(self.request_bytes_max));
                 self.forward(now, event, out);
             }
