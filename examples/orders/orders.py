@@ -9,7 +9,7 @@ import logging
 import os
 import sys
 import time
-from contextlib import closing
+from contextlib import closing, suppress
 
 from confluent_kafka import (
     OFFSET_BEGINNING,
@@ -41,14 +41,19 @@ def client_config(bootstrap: str, client_id: str) -> Config:
 
 
 class Checkout:
-    """Takes orders from customers, who wait at most a second or two for the confirmation."""
+    """Takes orders from customers, who wait about two seconds at most for the confirmation."""
 
     def __init__(self, bootstrap: str) -> None:
         config = client_config(bootstrap, "checkout")
-        config |= {"enable.idempotence": True, "delivery.timeout.ms": 1000}
+        config |= {"enable.idempotence": True, "delivery.timeout.ms": 2000}
         if BUG == "no-idempotence":  # BUG: librdkafka's default. A retry stores the order again.
             config["enable.idempotence"] = False
         self.producer = Producer(config)
+        with suppress(KafkaException):  # connects before the first customer, if it can
+            self.producer.list_topics("orders", TIMEOUT_SECONDS)
+
+    def close(self) -> None:
+        self.producer.close()
 
     def place(self, order: str) -> bool:
         """Whether the order is confirmed. An unconfirmed one may still have been stored."""
@@ -59,7 +64,7 @@ class Checkout:
         self.producer.flush()
         if BUG == "ignore-errors":  # BUG: flush() also returns when the delivery has failed.
             return True
-        return errors == [None]
+        return errors[0] is None
 
 
 class Billing:

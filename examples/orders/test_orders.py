@@ -31,6 +31,7 @@ def test_each_order_is_billed_once(sordini: Factory, request: pytest.FixtureRequ
     broker.on_restart(billing.restart, client="billing")
 
     checkout = orders.Checkout(broker.bootstrap)
+    request.addfinalizer(checkout.close)
     confirmed = set()
     for number in range(20):
         if checkout.place(order := f"order-{number}"):

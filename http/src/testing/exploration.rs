@@ -83,13 +83,8 @@ impl Brokers {
     pub(super) async fn inject_faults(&self, entry: Entry) -> Result<Entry, TestApiError> {
         let exploration = self.exploration_of(&entry);
         let inject = move || {
-            let faults = parse_faults(entry.spec.faults.as_deref().unwrap_or_default())?;
-            for (fault, number) in faults.into_iter().zip(1..) {
-                entry
-                    .broker
-                    .faults()
-                    .inject(fault)
-                    .with_context(|| format!("in fault {number}"))?;
+            for fault in parse_faults(entry.spec.faults.as_deref().unwrap_or_default())? {
+                entry.broker.faults().inject(fault)?;
             }
             if let Some(exploration) = exploration.map_err(|error| anyhow!(error.1))? {
                 lock(&exploration).attach(entry.broker.clone())?;

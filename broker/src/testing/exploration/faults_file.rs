@@ -14,9 +14,13 @@ struct FaultsFile {
     fault: Vec<Fault>,
 }
 
-/// The faults in the text of a faults file.
+/// Reads and validates the text of a faults file.
 pub fn parse_faults(text: &str) -> Result<Vec<Fault>> {
-    Ok(toml::from_str::<FaultsFile>(text).context("invalid faults file")?.fault)
+    let faults = toml::from_str::<FaultsFile>(text).context("invalid faults file")?.fault;
+    for (fault, number) in faults.iter().zip(1..) {
+        fault.check().with_context(|| format!("in fault {number}"))?;
+    }
+    Ok(faults)
 }
 
 /// The text of a faults file, with one line for each field.
@@ -27,10 +31,7 @@ pub(super) fn format_faults(faults: &[Fault]) -> String {
 
 /// A fault in words: its note, or else its fields.
 pub(super) fn describe(fault: &Fault) -> String {
-    match table(fault).get("note").and_then(toml::Value::as_str) {
-        Some(note) => note.to_owned(),
-        None => fields(fault).trim_end().replace('\n', ", "),
-    }
+    fault.note.clone().unwrap_or_else(|| fields(fault).trim_end().replace('\n', ", "))
 }
 
 fn table(fault: &Fault) -> toml::Table {

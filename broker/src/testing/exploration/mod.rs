@@ -15,8 +15,8 @@ pub use in_process::explore;
 pub use outcome::{Failure, Outcome, Verdict};
 pub use schedule::schedule;
 
-use super::{Fault, TestBroker};
-use anyhow::{Context, Result, bail, ensure};
+use super::{Fault, Report, TestBroker};
+use anyhow::{Result, bail, ensure};
 use search::{End, Search, Subset};
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -47,13 +47,13 @@ struct Attached {
     /// For each injected fault, its number on the broker and its index in the schedule.
     faults: Vec<(u64, usize)>,
     /// Its report, if it had to be taken before the result was known.
-    report: Option<serde_json::Value>,
+    report: Option<Report>,
 }
 
 impl Attached {
     /// The indices of the faults that have fired.
     fn fired(&self) -> Subset {
-        let all = self.broker.faults().faults();
+        let all = self.broker.faults().ever();
         let has_fired = |number| all.iter().any(|(n, _, hits)| *n == number && *hits > 0);
         self.faults.iter().filter(|(n, _)| has_fired(*n)).map(|(_, index)| *index).collect()
     }
@@ -106,7 +106,7 @@ impl Exploration {
         self.given.clone().unwrap_or_else(|| schedule::draw(seed))
     }
 
-    /// Injects the current run's faults into a broker, except those that need more nodes.
+    /// Injects the current run's faults into a broker, except drawn ones that need more nodes.
     pub fn attach(&mut self, broker: Arc<TestBroker>) -> Result<()> {
         let (Ok(run), false) = (self.search.current(), self.is_done) else {
             bail!("the exploration is done; create a new one");
@@ -115,13 +115,12 @@ impl Exploration {
             self.brokers.len() < BROKERS_MAX,
             "this run has {BROKERS_MAX} brokers already; send its result first"
         );
-        let nodes = broker.bootstrap_servers().split(',').count();
+        let nodes = broker.nodes().len();
         let mut faults = Vec::new();
         for (index, fault) in self.schedule(run.seed).into_iter().enumerate() {
             let is_chosen = run.subset.as_ref().is_none_or(|subset| subset.contains(&index));
-            if is_chosen && schedule::fits(&fault, nodes) {
-                let number = broker.faults().inject(fault);
-                faults.push((number.with_context(|| format!("in fault {}", index + 1))?, index));
+            if is_chosen && (self.given.is_some() || schedule::fits(&fault, nodes)) {
+                faults.push((broker.faults().inject(fault)?, index));
             }
         }
         self.brokers.push(Attached { broker, faults, report: None });
@@ -132,7 +131,7 @@ impl Exploration {
     /// Takes the report of an attached broker that will stop before the run's result is known.
     pub fn keep_report(&mut self, broker: &Arc<TestBroker>) {
         for attached in self.brokers.iter_mut().filter(|a| Arc::ptr_eq(&a.broker, broker)) {
-            attached.report = Some(serde_json::json!({ "log": broker.history().log(0) }));
+            attached.report = Some(broker.report());
         }
     }
 
@@ -152,7 +151,7 @@ impl Exploration {
         self.outcome.fired += fired.len() as u64;
         self.search.record(result.is_ok(), fired.into_iter().collect());
         if let Err(message) = result {
-            self.outcome.failure = failure(message, &brokers);
+            self.outcome.failure = failure(message, brokers);
         }
         let has_faults = self.given.as_ref().is_none_or(|faults| !faults.is_empty());
         self.outcome.verdict = match self.search.current().map_err(End::clone) {
@@ -172,7 +171,17 @@ impl Exploration {
     }
 }
 
-fn failure(message: String, brokers: &[Attached]) -> Failure {
-    let report = brokers.iter().find_map(|attached| attached.report.clone()).unwrap_or_default();
-    Failure { message, report, ..Failure::default() }
+/// What the brokers of a failing run show.
+fn failure(message: String, brokers: Vec<Attached>) -> Failure {
+    let shown = brokers.iter().position(|attached| !attached.fired().is_empty()).unwrap_or(0);
+    let mut failure = Failure { message, ..Failure::default() };
+    for (index, Attached { broker, report, .. }) in brokers.into_iter().enumerate() {
+        let report = report.unwrap_or_else(|| broker.report());
+        failure.reports.push(report.to_string());
+        if index == shown {
+            failure.timeline = broker.timeline_of(&report);
+            failure.report = Some(report);
+        }
+    }
+    failure
 }

@@ -1,9 +1,8 @@
 //! What an exploration found, as data and in words.
 
 use super::faults_file::{describe, format_faults};
-use crate::testing::Fault;
+use crate::testing::{Fault, Report};
 use serde::Serialize;
-use serde_json::Value;
 use std::fmt;
 
 /// How much of a test's failure message the text repeats.
@@ -57,7 +56,7 @@ pub struct Failure {
     /// The test's own message.
     pub message: String,
     /// The report of the first broker on which a fault fired.
-    pub report: Value,
+    pub report: Option<Report>,
     /// The timeline of that broker, as an HTML page.
     pub timeline: String,
     /// The reports of all brokers, for people.

@@ -4,7 +4,7 @@
 //! character. Every fault ends, and at most one takes a node away, so a majority remains.
 
 use super::moments::{About, MOMENTS, Moment};
-use crate::testing::{Fault, When};
+use crate::testing::{Action, Fault, FaultKind, When};
 use serde_json::{Value, json};
 use sordini_sim::chance::Chance;
 
@@ -42,9 +42,9 @@ pub fn schedule(seed: u64, nodes: usize) -> Vec<Fault> {
 
 /// Whether a broker has enough nodes for a fault.
 pub(super) fn fits(fault: &Fault, nodes: usize) -> bool {
-    match json!(fault.kind)["action"]["do"].as_str() {
-        Some("move_leader" | "move_coordinator") => nodes >= 2,
-        Some("cut") => nodes >= 3,
+    match fault.kind {
+        FaultKind::Action(Action::MoveLeader { .. } | Action::MoveCoordinator { .. }) => nodes >= 2,
+        FaultKind::Action(Action::Cut { .. }) => nodes >= 3,
         _ => true,
     }
 }
@@ -108,12 +108,7 @@ fn fault(kind: Kind, chance: &mut Chance) -> Fault {
     fault["when"] = json!(moment.when);
     fault["nth"] = json!(nth);
     fault["note"] = json!(format!("{}, {effect}.", moment.words.replace("{}", &ordinal(nth))));
-    // Until faults have all these fields.
-    serde_json::from_value(fault.clone()).unwrap_or_else(|_| {
-        let kind = serde_json::from_value(fault["do"].clone());
-        let plain = Fault::new(kind.unwrap_or(crate::testing::FaultKind::Disconnect));
-        Fault { when: moment.when, nth, ..plain.api(moment.apis[0]) }
-    })
+    serde_json::from_value(fault).expect("a drawn fault is valid")
 }
 
 /// The fields that say what a fault does and when it ends, and the same in words.
