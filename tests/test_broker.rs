@@ -5,3 +5,4 @@ mod cluster;
 mod exploration;
 mod faults;
 mod records;
+mod report;

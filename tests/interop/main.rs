@@ -13,6 +13,7 @@ mod console;
 mod groups;
 mod monitoring;
 mod record;
+mod report;
 mod security;
 mod streams;
 

@@ -103,3 +103,34 @@ fn records_and_lag_count_neither_markers_nor_aborted_or_open_transactions() {
         assert_eq!(waiting.join().unwrap(), 0);
     });
 }
+
+#[test]
+fn records_lag_and_report_work_on_three_secured_nodes_with_one_down() {
+    let tester = Tester::start(&[]);
+    let config = json!({
+        "listeners": "SASL_PLAINTEXT://127.0.0.1:0",
+        "sasl.enabled.mechanisms": "PLAIN",
+        "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    });
+    let spec = json!({ "nodes": 3, "topics": ["orders:3:3", "single:3:1"], "config": config,
+                       "users": { "alice": "secret" } });
+    let created = tester.ask("POST", "/v1/brokers", &spec);
+    let url = created["url"].as_str().unwrap();
+    let at = |path: &str| format!("{}/{path}", &url[url.find("/v1").unwrap()..]);
+    let get = |path: &str| tester.ask("GET", &at(path), &Value::Null);
+    tester.ask("POST", &at("actions"), &json!({ "do": "stop", "node": 1 }));
+
+    let records = json!({ "records": [{ "value": "a" }, { "value": "b" }, { "value": "c" }] });
+    tester.ask("POST", &at("topics/orders/records"), &records);
+    let read = get("topics/orders/records")["records"].take();
+    let partitions: Value = (0..3).map(|index| read[index]["partition"].clone()).collect();
+    assert_eq!(partitions, json!([0, 1, 2]));
+    assert_eq!(get("groups/g/lag?topics=orders")["lag"], 3);
+
+    tester.ask("POST", &at("actions"), &json!({ "do": "hang", "topic": "orders", "partition": 2 }));
+    let report = get("report");
+    let open = &report["open_transactions"][0];
+    assert_eq!((&open["partition"], &open["offsets"]), (&json!(2), &json!([[1, 1]])), "{report}");
+    let gap = report["incomplete"][0].as_str().unwrap();
+    assert!(gap.starts_with("single-") && gap.contains("was not read"), "{report}");
+}

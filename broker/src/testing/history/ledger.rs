@@ -217,6 +217,10 @@ impl Ledger {
         self.bytes += group.len() + ticket.origin.client.len();
         for (partition, offset) in offsets {
             self.bytes += ENTRY_BYTES + partition.topic.len();
+            // In a transaction, the producer commits for the consumer.
+            for client in self.members.get(&group).into_iter().flatten() {
+                self.readers.committing(client, &group, &partition, offset);
+            }
             self.commits.push(Commit {
                 origin: ticket.origin.clone(),
                 tick: ticket.tick,

@@ -131,6 +131,14 @@ impl Readers {
         }
     }
 
+    /// A group tries to commit an offset, so its members will not simply continue below it.
+    pub fn committing(&mut self, client: &Arc<str>, group: &str, at: &Partition, offset: i64) {
+        let groups = self.expected.get_mut(&(client.clone(), at.clone()));
+        if let Some((_, from, _)) = groups.and_then(|all| all.get_mut(group)?.position.as_mut()) {
+            *from = offset.max(*from);
+        }
+    }
+
     /// A reader was sent a partition's records up to `end`.
     pub fn delivered(&mut self, at: usize, partition: &Partition, end: i64) {
         let Reader { client, group: Some(group), .. } = &self.all[at] else { return };
