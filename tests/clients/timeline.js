@@ -9,7 +9,8 @@ async function main(url, token, group) {
   const [browser, trouble, requests] = [await launch(), [], []];
   try {
     // Playwright, like a user, gives these only when the server asks for them.
-    const page = await open(browser, trouble, { httpCredentials: { username: "", password: token } });
+    const httpCredentials = { username: "", password: token };
+    const page = await open(browser, trouble, { httpCredentials });
     page.on("request", (request) => requests.push(request.url()));
     await page.goto(url);
     assert.ok((await page.textContent("#report")).includes(group));
@@ -19,6 +20,10 @@ async function main(url, token, group) {
     const selected = JSON.parse(await page.textContent("#details"));
     assert.deepEqual([selected.group, selected.injected_errors], [group, ["UNKNOWN_MEMBER_ID"]]);
     await page.getByText("Next problem").click();
+    assert.equal(JSON.parse(await page.textContent("#details")).event, "action");
+    await page.getByText("Previous problem").click();
+    const { width } = await page.locator("#chart").boundingBox();
+    await page.click("#chart", { position: { x: width - 14, y: 33 } });
     assert.equal(JSON.parse(await page.textContent("#details")).event, "action");
 
     await page.check("#idle");

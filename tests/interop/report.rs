@@ -12,6 +12,9 @@ use sordini_wire::message::fetch::{FetchRequest, FetchResponse};
 use sordini_wire::message::offset_commit::*;
 use std::process::Command;
 
+/// A JVM that starts quickly.
+const JAVA: [&str; 4] = ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp"];
+
 fn succeed(command: &mut Command) {
     let out = command.output().expect("it starts");
     assert!(out.status.success(), "{}{}", text(&out.stdout), text(&out.stderr));
@@ -27,7 +30,7 @@ fn report_on(client: &str, step: &str, faults: &[Value]) -> Report {
     let mut command = Command::new("timeout");
     command.arg("120").current_dir(root().join("tests/clients"));
     match client {
-        "java" => command.args(["java", "-cp"]).arg(installed("java").join("*")).arg("Report.java"),
+        "java" => command.args(JAVA).arg(installed("java").join("*")).arg("Report.java"),
         _ => command.arg(python()).arg("report.py"),
     };
     succeed(command.args([client, &broker.bootstrap_servers(), step]));

@@ -134,3 +134,13 @@ fn records_lag_and_report_work_on_three_secured_nodes_with_one_down() {
     let gap = report["incomplete"][0].as_str().unwrap();
     assert!(gap.starts_with("single-") && gap.contains("was not read"), "{report}");
 }
+
+#[test]
+fn a_topic_that_is_too_large_is_refused_and_can_be_read_in_parts() {
+    let broker = Builder::ephemeral().topic("orders").start_in_memory(0).unwrap();
+    broker.produce("orders", &vec![NewRecord::default(); 100_001]).unwrap();
+    let error = broker.records("orders").unwrap_err().to_string();
+    assert!(error.contains("more than 100000 records") && error.contains("in parts"), "{error}");
+    let query = RecordQuery { offset: 100_000, ..Default::default() };
+    assert_eq!(broker.query_records("orders", query).unwrap().len(), 1);
+}

@@ -32,8 +32,8 @@ fn a_retry_is_told_from_a_record_sent_again_and_from_routine_repetition() {
     assert_eq!(
         report.text,
         r#"Stored twice:
-  orders-0 offsets 5-6: client "test" retried 2 records already stored at offsets 3-4 [line 4], AFTER
-  orders-0 offset 7: client "test" sent the key and value of offset 4 again (1 record) [line 5], AFTER
+  orders-0 offsets 5-6: WHO retried 2 records already stored at offsets 3-4 [line 4], AFTER
+  orders-0 offset 7: WHO sent the key and value of offset 4 again (1 record) [line 5], AFTER
 Faults that fired:
   fault 1 (disconnect after api=Produce): 1 hit
 Faults that never fired:
@@ -41,6 +41,7 @@ Faults that never fired:
 Notes:
   3 records had the key and value of an earlier one, without a fault to explain it.
 "#
+        .replace("WHO", r#"client "test""#)
         .replace("AFTER", r#"after fault 1 (disconnect after Produce of "test") [line 3]"#)
     );
 }
@@ -85,6 +86,8 @@ fn a_rejected_record_is_missing_until_a_retry_stores_it() {
 #[test]
 fn discarded_prefetches_and_other_readers_with_the_same_client_id_are_no_findings() {
     let broker = broker(10);
+    inject(&broker, "Produce", "before", json!({ "delay": "1ms" }));
+    produce(&broker, batch(0, &["late"])).unwrap();
     let mut first = member(&broker, "g");
     fetch(&mut first, 0).unwrap();
     fetch(&mut first, 2).unwrap();

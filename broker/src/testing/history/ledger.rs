@@ -384,3 +384,16 @@ fn by_partition(response: &Response) -> HashMap<(&str, i32), (i16, i64)> {
     let results = response.partitions.iter();
     results.map(|r| ((&*r.partition.topic, r.partition.index), (r.error, r.offset))).collect()
 }
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_full_ledger_stops_recording_and_the_report_says_from_which_line() {
+        let broker = crate::Builder::ephemeral().start_in_memory(0).unwrap();
+        let history = broker.history();
+        history.lock().ledger.bytes = super::BYTES_MAX;
+        (0..3).for_each(|_| history.event("restart", serde_json::json!({})));
+        assert_eq!(history.lock().ledger.disturbances.len(), 1);
+        assert!(broker.report().text.contains("requests from line 2 on are ignored"));
+    }
+}

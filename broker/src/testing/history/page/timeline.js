@@ -281,7 +281,8 @@ function select(item) {
 
 /** @param {number} x @param {number} y */
 function selectAt(x, y) {
-  const [lane, ms, reach] = [Math.floor((y - AXIS_HEIGHT) / LANE_HEIGHT), msAt(x), msAt(8) - msAt(0)];
+  const lane = Math.floor((y - AXIS_HEIGHT) / LANE_HEIGHT);
+  const [ms, reach] = [msAt(x), msAt(8) - msAt(0)];
   /** A problem wins over its neighbours, as it does in the picture. @param {Item} item */
   const distance = (item) =>
     Math.max(item.line.ms - ms, ms - item.end, 0) + (PROBLEMS.includes(item.kind) ? 0 : reach / 2);
@@ -311,7 +312,7 @@ function turn(pages) {
 for (const text of report.text.trimEnd().split("\n")) {
   const element = document.createElement(text.startsWith(" ") ? "p" : "h2");
   const parts = text.split(/\[line (\d+)\]/);
-  element.append(...parts.map((part, at) => (at % 2 ? link(`line ${part}`, Number(part)) : part)));
+  element.append(...parts.map((part, at) => (at % 2 ? link(`[line ${part}]`, +part) : part)));
   byId("report").append(element);
 }
 for (const [id, action] of Object.entries({

@@ -4,7 +4,8 @@ use super::findings::{Context, Findings};
 use super::stored::Status;
 use super::{Finding, Report, text};
 use crate::testing::history::decode::Partition;
-use crate::testing::history::ledger::{Commit, Delivery};
+use crate::testing::history::ledger::{Commit, Delivery, What};
+use sordini_wire::api::ApiKey;
 use sordini_wire::error::ErrorCode;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -60,6 +61,13 @@ fn delivered_twice(context: &Context<'_>, commits: &Commits<'_>, report: &mut Re
             None => shared.extend(reader.is_ambiguous.then_some(&reader.client)),
         }
     }
+    // Trouble with a producer's request does not make a consumer fetch again.
+    let disturbances = context.ledger.disturbances.iter().enumerate();
+    let upsetting = disturbances.filter(|(_, one)| match one.what {
+        What::Fault { key, .. } => key != ApiKey::PRODUCE,
+        What::Event { .. } => true,
+    });
+    let upsetting: Vec<_> = upsetting.map(|(index, one)| (one.tick, index)).collect();
     let mut findings = Findings::new();
     for (key @ (group, partition), deliveries) in streams {
         let mut attempts = commits.get(&key).into_iter().flatten().peekable();
@@ -72,9 +80,12 @@ fn delivered_twice(context: &Context<'_>, commits: &Commits<'_>, report: &mut Re
                     processed = processed.max(commit.offset);
                 }
             }
-            let after = context.before(delivery.tick);
+            let earlier =
+                &upsetting[..upsetting.partition_point(|(tick, _)| *tick < delivery.tick)];
+            let upset = earlier.last().map(|(_, index)| *index);
+            let after = upset.or_else(|| context.before(delivery.tick));
             for again in delivered.insert(delivery.offsets.clone()) {
-                let end = if after.is_some() { again.end } else { again.end.min(processed) };
+                let end = if upset.is_some() { again.end } else { again.end.min(processed) };
                 for (offset, record) in context.stored.range(partition, again.start..end) {
                     if record.status != Status::Committed || record.is_compacted {
                         continue;

@@ -136,7 +136,7 @@ mod tests {
             assert!(extend(&mut ranges, offset));
         }
         assert_eq!(ranges, [[i64::MIN; 2], [0, 0], [3, 5], [8, 9], [i64::MAX; 2]]);
-        let added = (10..200).filter(|n| extend(&mut ranges, 2 * n)).count();
+        let added = (10..200).filter(|&n| extend(&mut ranges, 2 * n)).count();
         assert_eq!((added, ranges.len()), (95, RANGES_MAX));
         assert!(extend(&mut ranges, 6), "a range can still grow");
     }

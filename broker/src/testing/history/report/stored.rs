@@ -174,12 +174,12 @@ impl Stored {
                     false => "no leader responded".to_owned(),
                 };
                 match unread.len() - 1 {
-                    0 => format!("{topic}-{index} was not read, as {why}"),
-                    more => format!("{topic}-{index} and {more} more were not read, as {why}"),
+                    0 => format!("{topic}-{index} was not read: {why}"),
+                    more => format!("{topic}-{index} and {more} more were not read: {why}"),
                 }
             }
         };
-        vec![format!("{what}, so only writes that the broker confirmed are known there.")]
+        vec![format!("{what}. The findings there rest on responses alone.")]
     }
 
     /// Finds the request of each record, and adds the confirmed records that were not read.
