@@ -70,16 +70,6 @@ fn real_clients_produce_consume_share_groups_commit_transactions_and_administer(
     broker.stop();
 }
 
-/// A program of the manual's page about brokers for tests.
-fn first_test(language: &str) -> String {
-    let page = std::fs::read_to_string(root().join("docs/test-broker.md")).expect("the page");
-    let begin = format!("```{language}\n");
-    let program = page.split(&begin).nth(1).and_then(|rest| rest.split("```").next());
-    let program = program.expect("a program").to_owned();
-    assert!(program.lines().count() < 35, "a first test is short");
-    program
-}
-
 /// Runs a program that orders brokers; it must go well.
 fn order(tester: &Tester, program: &mut Command) -> String {
     let helper = root().join("clients/python");
@@ -90,14 +80,17 @@ fn order(tester: &Tester, program: &mut Command) -> String {
 }
 
 #[test]
-fn the_first_tests_of_the_manual_hold() {
-    let python = python();
+fn tests_that_use_a_copied_helper_keep_working() {
     let tester = Tester::start(&[]);
-    order(&tester, Command::new(&python).arg("-c").arg(first_test("python")));
-
     let dir = tempfile::tempdir().expect("a scratch directory");
-    let file = dir.path().join("FirstTest.java");
-    std::fs::write(&file, first_test("java")).expect("written");
+    // Away from the package, as a user has it.
+    for file in ["clients/python/sordini_test.py", "tests/clients/copied/first_test.py"] {
+        let file = root().join(file);
+        std::fs::copy(&file, dir.path().join(file.file_name().expect("a name"))).expect("copied");
+    }
+    order(&tester, Command::new(python()).arg("-E").arg(dir.path().join("first_test.py")));
+
+    let file = root().join("tests/clients/copied/FirstTest.java");
     let classes =
         format!("{}/*:{}", root().join("target/clients/java").display(), dir.path().display());
     let helper = root().join("clients/java/SordiniBroker.java");

@@ -16,6 +16,7 @@ mod record;
 mod report;
 mod security;
 mod streams;
+mod wrappers;
 
 #[path = "../broker.rs"]
 mod broker;

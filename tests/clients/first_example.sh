@@ -1,0 +1,46 @@
+#!/usr/bin/env bash
+# Runs the first example of docs/test-LANGUAGE.md in the current directory, which must have the
+# package and the Kafka client. It must pass, and fail without its safeguard, both with its own
+# fault and with drawn ones. The saved faults file must then be accepted for a replay.
+set -euo pipefail
+language=${1:?usage: first_example.sh python|node}
+case $language in
+    python)
+        fence=python example=test_orders.py unsafe='s/idempotence": True/idempotence": False/'
+        run() { pytest -p no:cacheprovider "$@"; }
+        explore() { run --sordini-seeds 50; }
+        replay() { run --sordini-faults "$1"; }
+        passed='= 1 passed' duplicate="assert \['order-1', 'order-1'"
+        ;;
+    node)
+        fence=js example=orders.test.mjs unsafe='s/idempotent: true/idempotent: false/'
+        run() { node --test --test-reporter spec; }
+        explore() { SORDINI_SEEDS=50 run; }
+        replay() { SORDINI_FAULTS=$1 run; }
+        passed='pass 1$' duplicate="\+ +'order-1'"
+        ;;
+    *) echo "usage: first_example.sh python|node" >&2; exit 2 ;;
+esac
+fail() { cat example.log >&2; echo "$language: $1" >&2; exit 1; }
+shows() { grep -qiE -- "$1" example.log || fail "$2"; }
+
+awk -v fence='```'"$fence" '$0 == fence { inside = 1; next } inside && /^```$/ { exit } inside' \
+    "$(dirname "$0")/../../docs/test-$language.md" > $example
+run > example.log 2>&1 || fail "the first example fails"
+shows "$passed" "no test ran"
+(($(wc -l < $example) < 30)) || fail "the first example must have under 30 lines"
+[[ ! -e sordini-failures ]] || fail "a passing test saved files"
+
+sed -i "$unsafe" $example
+! run > example.log 2>&1 || fail "the first example passes without idempotence"
+shows "$duplicate" "the duplicate is not the failure"
+shows "stored twice" "the failing test printed no report"
+grep -qi '<html' sordini-failures/*.html || fail "no timeline was saved"
+
+sed -i '/fault/d' $example
+! explore > example.log 2>&1 || fail "50 seeds miss the duplicate"
+shows "stored twice" "the exploration did not fail on the duplicate"
+shows "Replay: " "the exploration does not say how to replay"
+! replay sordini-failures/*.toml > example.log 2>&1 || fail "the replay passes"
+shows "stored twice" "the replay did not fail on the duplicate"
+echo "$language: the first example passes, and fails without its safeguard"
