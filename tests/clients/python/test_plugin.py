@@ -10,17 +10,11 @@ from sordini import Factory
 FAULTS = '[[fault]]\nmatch = { api = "ApiVersions" }\ndo = "disconnect"\n'
 HEAD = """
 import pytest, unittest
-from confluent_kafka import Producer
 from requests_by_hand import api_versions
 
 def note(text):
     with open("notes", "a") as file:
         file.write(text + " ")
-
-def produce(broker):
-    producer = Producer({"bootstrap.servers": broker.bootstrap, "log_level": 0})
-    producer.produce("orders", "order")
-    producer.flush(30)
 """
 
 
@@ -70,10 +64,12 @@ class TestIt:
         note("run")
 """
     # Since `calm` removes the faults, the runs are quick, and the verdict is that none fired.
-    result = run(pytester, source, "--sordini-seeds=3", "-v", "--junitxml=junit.xml")
+    result = run(
+        pytester, source, "--sordini-seeds=3", "--sordini-seed=4", "-v", "--junitxml=junit.xml"
+    )
     assert notes(pytester) == ["wide(", "plain", *["app(", "run", ")app"] * 3, ")wide"]
     result.assert_outcomes(passed=1, failed=1)
-    result.stdout.fnmatch_lines(["*test_explored: seed 2 of 3", "*: seed 3 of 3", "*o fault*"])
+    result.stdout.fnmatch_lines(["*test_explored: seed 5 of 4 to 6", "*: seed 6 of*", "*o fault*"])
     assert result.stdout.lines.count("output of a run") == 1
     plain, explored = ElementTree.parse(pytester.path / "junit.xml").iter("testcase")
     assert len(plain) == 0
@@ -81,12 +77,30 @@ class TestIt:
     assert "o fault" in explored.findtext("failure", "")
 
 
-def test_seeds_pass_and_are_summed_up(pytester: pytest.Pytester) -> None:
-    source = "def test_it(sordini):\n    produce(sordini('orders:1'))\n    note('run')"
-    result = run(pytester, source, "--sordini-seeds=2", "--sordini-seed=2", "-v")
-    result.assert_outcomes(passed=1)
-    result.stdout.fnmatch_lines(["*seed 3 of 2 to 3", "*= Sordini =*", "*test_it*2 *"])
-    assert notes(pytester) == ["run"] * 2
+def test_a_failure_is_shrunk_to_the_fault_that_causes_it(pytester: pytest.Pytester) -> None:
+    # What a seed draws may change, so the exploration starts from a file instead.
+    pytester.makeconftest(f"""
+        from sordini import pytest_plugin
+
+        def pytest_sessionstart(session):
+            harmless = {FAULTS!r}.replace('"disconnect"', '{{ delay = "1ms" }}\\nnth = 2')
+            spec = {{"faults": harmless + {FAULTS!r}, "shrink": True}}
+            session.config.stash[pytest_plugin._SPEC] = spec
+    """)
+    source = """
+def test_it(sordini):
+    broker = sordini()
+    answered = [api_versions(broker.bootstrap) for _ in range(2)]
+    assert answered == [True, True]
+"""
+    result = run(pytester, source, "--sordini-seed=1", "-v")
+    result.assert_outcomes(failed=1)
+    saved = "sordini-failures/test_it.py-test_it.toml"
+    replay = f"Replay: pytest test_it.py::test_it --sordini-faults={saved}"
+    result.stdout.fnmatch_lines(["*shrinking*", "*5 of 5*", replay])
+    assert (pytester.path / saved).read_text().count("[[fault]]") == 1
+    result = run(pytester, source, f"--sordini-faults={saved}")
+    result.stdout.fnmatch_lines(["E *assert ?False, True? == ?True, True?"])
 
 
 @pytest.mark.parametrize("options", [(), ("--sordini-faults=faults.toml",)])
