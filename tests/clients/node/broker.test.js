@@ -29,7 +29,7 @@ test("every field of a fault reaches the broker", async (t) => {
   assert.equal(await fault.hits("1s"), 1);
   assert.equal((await broker.log()).filter((line) => line.client === "a").length, 3);
   assert.deepEqual(await broker.log(1e9), []);
-  assert.match((await broker.report()).text, /the second/);
+  assert.equal((await broker.report()).faults[0].fault.note, "the second");
   assert.match(await broker.timeline(), /<html/);
   await fault.end();
 

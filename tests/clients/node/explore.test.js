@@ -58,12 +58,12 @@ for (const [place, fail] of Object.entries(failures)) {
       const exploring = explore({ faults, output }, async (sordini) => {
         const broker = await sordini();
         await apiVersions(broker);
-        await broker.fault("disconnect", { api: "ApiVersions", note: "its own fault" });
-        await apiVersions(broker);
+        await broker.fault("disconnect", { api: "ApiVersions", client: "own" });
+        await apiVersions(broker, "own");
         await fail(broker, sordini);
       });
       await assert.rejects(exploring, (error) => {
-        assert.match(error.message, /the cause[^]*its own fault[^]*Timeline: /);
+        assert.match(error.message, /the cause[^]*client=own[^]*Timeline: /);
         return (error.cause.cause ?? error.cause) === cause;
       });
       assert.match(fs.readdirSync(output).join(), /^explore\.test\.js-\d+\.html$/);

@@ -18,7 +18,7 @@ def test_nth_and_chance_reach_the_broker_and_the_log_shows_the_requests(sordini:
     lines = [line for line in broker.log() if line.get("client") == "app"]
     assert [line["api"] for line in lines] == ["ApiVersions"] * 3
     assert broker.log(after=10**9) == []
-    assert "the second" in broker.report()["text"]
+    assert broker.report()["faults"][0]["fault"]["note"] == "the second"
     assert "<html" in broker.timeline()
 
     fault = broker.fault("disconnect", api=["ApiVersions", "Metadata"], chance=0.5, times=0)

@@ -111,7 +111,7 @@ def test_failures_in_every_phase_show_the_report(
 @pytest.fixture
 def broker(sordini):
     broker = sordini()
-    broker.fault("disconnect", api="ApiVersions", client="own", note="its own fault")
+    broker.fault("disconnect", api="ApiVersions", client="own")
     api_versions(broker.bootstrap)
     api_versions(broker.bootstrap, "own")
     api_versions(broker.bootstrap, "own")
@@ -147,7 +147,7 @@ def test_callback(broker):
     texts = [problem.text for tag in ("error", "failure") for problem in junit.iter(tag)]
     causes = ["in setup", "in teardown", "in call", "in call", "in callback"]
     for text, cause in zip(texts, causes, strict=True):
-        assert cause in text and "its own fault" in text and "Timeline: out/test_it" in text
+        assert cause in text and "client=own" in text and "Timeline: out/test_it" in text
     assert len(list(pytester.path.glob("out/*.html"))) == 5
     assert brokers_beside(sordini) == 0
 
