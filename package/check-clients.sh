@@ -38,7 +38,7 @@ run_python() {
     ln -sf "$PWD/venv/bin/pytest" path/pytest
     mkdir project
     cd project
-    "$root/tests/clients/first_example.sh" python
+    "$root/tests/clients/first_example.sh" python "$@"
 }
 
 check_python() {
@@ -48,7 +48,7 @@ check_python() {
     sections=$(readelf --sections --wide venv/bin/sordini)
     [[ $sections == *.symtab* ]] || fail "the binary has lost its function names"
     [[ $sections != *.debug_info* ]] || fail "the binary still has its debug information"
-    run_python
+    run_python --explore
 }
 
 check_git() {
@@ -75,7 +75,7 @@ check_node() {
     node_modules/.bin/sordini --version
     [[ -s node_modules/sordini/index.d.ts ]] || fail "the npm package has no types"
     node -e 'require("sordini").Broker.start("orders").then((broker) => broker.end())'
-    "$root/tests/clients/first_example.sh" node
+    "$root/tests/clients/first_example.sh" node --explore
 }
 
 (($#)) || set -- python java node git

@@ -1,25 +1,25 @@
 #!/usr/bin/env bash
 # Runs the first example of docs/test-LANGUAGE.md in the current directory, which must have the
-# package and the Kafka client. It must pass, and fail without its safeguard, both with its own
-# fault and with drawn ones. The saved faults file must then be accepted for a replay.
+# package and the Kafka client. It must pass, and fail without its safeguard. With --explore, the
+# same must hold with drawn faults in place of its own, which takes a minute or two.
 set -euo pipefail
-language=${1:?usage: first_example.sh python|node}
+language=${1:-} mode=${2:-}
 case $language in
     python)
         fence=python example=test_orders.py unsafe='s/idempotence": True/idempotence": False/'
         run() { pytest -p no:cacheprovider "$@"; }
-        explore() { run --sordini-seeds 50; }
+        explore() { run --sordini-seeds "$1"; }
         replay() { run --sordini-faults "$1"; }
         passed='= 1 passed' duplicate="assert \['order-1', 'order-1'"
         ;;
     node)
         fence=js example=orders.test.mjs unsafe='s/idempotent: true/idempotent: false/'
         run() { node --test --test-reporter spec; }
-        explore() { SORDINI_SEEDS=50 run; }
+        explore() { SORDINI_SEEDS=$1 run; }
         replay() { SORDINI_FAULTS=$1 run; }
         passed='pass 1$' duplicate="\+ +'order-1'"
         ;;
-    *) echo "usage: first_example.sh python|node" >&2; exit 2 ;;
+    *) echo "usage: first_example.sh python|node [--explore]" >&2; exit 2 ;;
 esac
 fail() { cat example.log >&2; echo "$language: $1" >&2; exit 1; }
 shows() { grep -qiE -- "$1" example.log || fail "$2"; }
@@ -31,16 +31,26 @@ shows "$passed" "no test ran"
 (($(wc -l < $example) < 30)) || fail "the first example must have under 30 lines"
 [[ ! -e sordini-failures ]] || fail "a passing test saved files"
 
+sed '/fault/d' $example > safe.txt
 sed -i "$unsafe" $example
 ! run > example.log 2>&1 || fail "the first example passes without idempotence"
 shows "$duplicate" "the duplicate is not the failure"
 shows "stored twice" "the failing test printed no report"
 grep -qi '<html' sordini-failures/*.html || fail "no timeline was saved"
 
-sed -i '/fault/d' $example
-! explore > example.log 2>&1 || fail "50 seeds miss the duplicate"
+echo "$language: the first example passes, and fails without its safeguard"
+[[ $mode == --explore ]] || exit 0
+
+sed "$unsafe" safe.txt > $example
+! explore 50 > example.log 2>&1 || fail "50 seeds miss the duplicate"
 shows "stored twice" "the exploration did not fail on the duplicate"
 shows "Replay: " "the exploration does not say how to replay"
 ! replay sordini-failures/*.toml > example.log 2>&1 || fail "the replay passes"
 shows "stored twice" "the replay did not fail on the duplicate"
-echo "$language: the first example passes, and fails without its safeguard"
+
+cp safe.txt $example
+replay sordini-failures/*.toml > example.log 2>&1 || fail "the safeguard fails in the replay"
+if [[ $language == python ]]; then # KafkaJS's connect() fails in an outage; see the manual
+    explore 20 > example.log 2>&1 || fail "the safeguard fails with drawn faults"
+fi
+echo "$language: drawn faults find the duplicate, which the safeguard prevents"
