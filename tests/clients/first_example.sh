@@ -43,10 +43,10 @@ echo "$language: the first example passes, and fails without its safeguard"
 
 sed "$unsafe" safe.txt > $example
 ! explore 50 > example.log 2>&1 || fail "50 seeds miss the duplicate"
-shows "stored twice" "the exploration did not fail on the duplicate"
+shows "$duplicate" "the exploration did not fail on the duplicate"
 shows "Replay: " "the exploration does not say how to replay"
 ! replay sordini-failures/*.toml > example.log 2>&1 || fail "the replay passes"
-shows "stored twice" "the replay did not fail on the duplicate"
+shows "$duplicate" "the replay did not fail on the duplicate"
 
 cp safe.txt $example
 replay sordini-failures/*.toml > example.log 2>&1 || fail "the safeguard fails in the replay"
