@@ -46,9 +46,9 @@ check_python() {
     install_wheel "$(echo "$packages"/sordini-*.whl)"
     local sections
     sections=$(readelf --sections --wide venv/bin/sordini)
+    run_python --explore
     [[ $sections == *.symtab* ]] || fail "the binary has lost its function names"
     [[ $sections != *.debug_info* ]] || fail "the binary still has its debug information"
-    run_python --explore
 }
 
 check_git() {
