@@ -5,6 +5,9 @@ import java.net.http.HttpClient;
 import java.net.http.HttpRequest;
 import java.net.http.HttpRequest.BodyPublishers;
 import java.net.http.HttpResponse.BodyHandlers;
+import java.util.List;
+import java.util.Map;
+import java.util.StringJoiner;
 import java.util.regex.Pattern;
 
 /** A broker of `sordini test`, gone when it is closed. A copy of this file is all a test needs. */
@@ -17,9 +20,18 @@ public final class SordiniBroker implements AutoCloseable {
 
     /** A broker with these topics, each as `NAME[:PARTITIONS]`. */
     public SordiniBroker(String... topics) {
+        this(0, Map.of(), topics);
+    }
+
+    /** The same, with the seed for faults that have a `chance`, and with Kafka's broker keys. */
+    public SordiniBroker(long seed, Map<String, ?> config, String... topics) {
         var api = System.getenv().getOrDefault("SORDINI_TEST_API", "http://127.0.0.1:9080");
-        var names = topics.length == 0 ? "" : "\"" + String.join("\",\"", topics) + "\"";
-        var made = ask("POST", api + "/v1/brokers", "{\"topics\":[" + names + "],\"ttl\":\"10m\"}");
+        var names = new StringJoiner(",", "[", "]");
+        for (var topic : topics) names.add(quote(topic));
+        var keys = new StringJoiner(",", "{", "}");
+        config.forEach((key, value) -> keys.add(quote(key) + ":" + quote(value.toString())));
+        var spec = "{\"topics\":" + names + ",\"seed\":" + seed + ",\"config\":" + keys;
+        var made = topLevel(ask("POST", api + "/v1/brokers", spec + ",\"ttl\":\"10m\"}"));
         url = text(made, "url");
         bootstrap = text(made, "bootstrap");
     }
@@ -36,6 +48,16 @@ public final class SordiniBroker implements AutoCloseable {
         return hits.find() ? Integer.parseInt(hits.group(1)) : 0;
     }
 
+    /** Removes a fault, given the address that {@link #fault} returned. */
+    public void end(String fault) {
+        ask("DELETE", fault, "");
+    }
+
+    /** The request log, one JSON object per element. */
+    public List<String> log() {
+        return List.of(ask("GET", url + "/log", "").lines().toArray(String[]::new));
+    }
+
     /** Makes something happen at once, in the same way; returns what happened. */
     public String act(String action) {
         return ask("POST", url + "/actions", action.replace('\'', '"'));
@@ -49,6 +71,21 @@ public final class SordiniBroker implements AutoCloseable {
     @Override
     public void close() {
         ask("DELETE", url, "");
+    }
+
+    private static String quote(String text) {
+        var quoted = new StringBuilder("\"");
+        for (char c : text.toCharArray()) {
+            var isPlain = c >= ' ' && c != '"' && c != '\\';
+            quoted.append(isPlain ? String.valueOf(c) : String.format("\\u%04x", (int) c));
+        }
+        return quoted.append('"').toString();
+    }
+
+    /** Drops the objects within an object: each node has a `bootstrap` of its own. */
+    private static String topLevel(String json) {
+        var flatter = json.replaceAll("(?<!^)\\{[^{}]*}", "");
+        return flatter.equals(json) ? json : topLevel(flatter);
     }
 
     private static String text(String json, String name) {

@@ -11,6 +11,7 @@ mod backup;
 mod clients;
 mod console;
 mod groups;
+mod java;
 mod monitoring;
 mod record;
 mod report;
