@@ -89,6 +89,7 @@ public final class BrokerBuilder {
     }
 
     private BrokerBuilder adding(String name, String[] values) {
+        if (values.length == 0) return this;
         var all = json.has(name) ? json.getAsJsonArray(name).deepCopy() : new JsonArray();
         for (var value : values) all.add(value);
         return with(name, all);

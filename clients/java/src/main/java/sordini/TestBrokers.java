@@ -40,7 +40,12 @@ final class TestBrokers {
 
     /** A test that closes a broker itself may still fail, and then needs its report. */
     private void keepHistory(Broker broker) {
-        if (!isOver) closedEarly.put(broker, new History(broker));
+        if (isOver) return;
+        try {
+            closedEarly.put(broker, new History(broker));
+        } catch (SordiniException error) {
+            if (!error.isNotFound()) throw error; // its TTL may have passed
+        }
     }
 
     /** The broker that all of the test's {@link Broker} parameters share. */

@@ -18,14 +18,12 @@ public final class Accounts {
         // BUG: read_uncommitted, the client's default, shows aborted invoices too.
         var isolation = Bug.READ_UNCOMMITTED.isActive() ? "read_uncommitted" : "read_committed";
         var clients = new Clients(bootstrap, "accounts");
+        var ends = highWatermarks(clients);
         try (var consumer = clients.consumer(Map.of("isolation.level", isolation))) {
-            var partitions = consumer.partitionsFor("invoices").stream()
-                    .map(info -> new TopicPartition(info.topic(), info.partition()))
-                    .toList();
-            consumer.assign(partitions);
+            consumer.assign(ends.keySet());
             var invoices = new ArrayList<String>();
             var deadline = Instant.now().plus(TIMEOUT);
-            for (var end : consumer.endOffsets(partitions).entrySet()) {
+            for (var end : ends.entrySet()) {
                 while (consumer.position(end.getKey()) < end.getValue()) {
                     if (Instant.now().isAfter(deadline)) {
                         throw new IllegalStateException("cannot read " + end.getKey());
@@ -34,6 +32,15 @@ public final class Accounts {
                 }
             }
             return invoices;
+        }
+    }
+
+    /** Reading up to these waits for transactions whose markers are still being written. */
+    private static Map<TopicPartition, Long> highWatermarks(Clients clients) {
+        try (var consumer = clients.consumer(Map.of("isolation.level", "read_uncommitted"))) {
+            return consumer.endOffsets(consumer.partitionsFor("invoices").stream()
+                    .map(info -> new TopicPartition(info.topic(), info.partition()))
+                    .toList());
         }
     }
 }

@@ -3,9 +3,7 @@ package orders;
 import static java.util.Collections.frequency;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
-import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import java.time.Instant;
 import java.util.ArrayList;
 import java.util.List;
 import sordini.Broker;
@@ -28,7 +26,6 @@ class OrdersTest {
             }
             broker.waitForGroup("billing", "orders");
             broker.calm();
-            waitForTransactions(broker);
             invoices = Accounts.readInvoices(broker.bootstrap());
         }
 
@@ -37,14 +34,5 @@ class OrdersTest {
         assertEquals(List.of(), unbilled.toList(), "confirmed, but never billed");
         var repeated = invoices.stream().filter(order -> frequency(invoices, order) > 1);
         assertEquals(List.of(), repeated.distinct().toList(), "billed twice");
-    }
-
-    /** A transaction's records can become visible a moment after its offsets. */
-    private static void waitForTransactions(Broker broker) throws InterruptedException {
-        var deadline = Instant.now().plusSeconds(30);
-        while (!broker.report().openTransactions().isEmpty()) {
-            assertTrue(Instant.now().isBefore(deadline), "a transaction never ended");
-            Thread.sleep(50);
-        }
     }
 }
