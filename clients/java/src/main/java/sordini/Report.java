@@ -1,5 +1,6 @@
 package sordini;
 
+import com.google.gson.JsonElement;
 import com.google.gson.JsonObject;
 import java.util.List;
 import java.util.Map;
@@ -12,9 +13,19 @@ public final class Report {
         this.json = json;
     }
 
+    /** Whether there is no finding. Faults are not findings. */
+    public boolean isClean() {
+        return json.get("clean").getAsBoolean();
+    }
+
     /** Records that were stored more than once. */
     public List<Map<String, Object>> storedTwice() {
         return entries("stored_twice");
+    }
+
+    /** Records that a producer sent outside a transaction, and that the topic does not hold. */
+    public List<Map<String, Object>> neverStored() {
+        return entries("never_stored");
     }
 
     /** Offsets that a group received more than once. */
@@ -25,6 +36,11 @@ public final class Report {
     /** Offsets that a group committed without having received them. */
     public List<Map<String, Object>> committedUndelivered() {
         return entries("committed_undelivered");
+    }
+
+    /** Records of aborted transactions that {@code read_uncommitted} consumers received. */
+    public List<Map<String, Object>> abortedDelivered() {
+        return entries("aborted_delivered");
     }
 
     /** Offset commits that the coordinator rejected. */
@@ -45,6 +61,12 @@ public final class Report {
     /** Faults that never fired. */
     public List<Map<String, Object>> unfiredFaults() {
         return entries("unfired_faults");
+    }
+
+    /** Why findings may be missing, such as a partition that could not be read. */
+    public List<String> incomplete() {
+        var reasons = json.getAsJsonArray("incomplete").asList();
+        return reasons.stream().map(JsonElement::getAsString).toList();
     }
 
     /** The whole report, for people. */

@@ -68,7 +68,9 @@ class BrokerTest {
         var found = List.of(report.storedTwice(), report.faults(), report.unfiredFaults());
         assertEquals(List.of(1, 1, 1), found.stream().map(List::size).toList(), report.text());
         var empty = List.of(report.deliveredTwice(), report.committedUndelivered(),
-                report.rejectedCommits(), report.openTransactions());
+                report.rejectedCommits(), report.openTransactions(), report.neverStored(),
+                report.abortedDelivered(), report.incomplete());
+        assertFalse(report.isClean());
         assertTrue(empty.stream().allMatch(List::isEmpty), report.text());
         fault.end();
         assertEquals(1, fault.hits());
