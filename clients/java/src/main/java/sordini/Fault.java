@@ -132,7 +132,7 @@ public final class Fault {
         return with("for", duration);
     }
 
-    /** A sentence that describes the fault in reports. */
+    /** A sentence for people, which stays with the fault. */
     public Fault note(String text) {
         return with("note", text);
     }

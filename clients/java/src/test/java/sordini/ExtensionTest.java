@@ -92,21 +92,21 @@ class ExtensionTest {
     static class Failing {
         @Test
         void open(Broker broker) {
-            broker.fault(Fault.silence().note("first broker"));
+            broker.fault(Fault.silence().client("first-broker"));
             fail("as intended");
         }
 
         @Test
         void closed(BrokerBuilder builder) {
             try (var broker = builder.start()) {
-                broker.fault(Fault.silence().note("closed broker"));
+                broker.fault(Fault.silence().client("closed-broker"));
                 fail("as intended");
             }
         }
 
         @Test
         void passing(Broker broker) {
-            broker.fault(Fault.silence().note("quiet broker"));
+            broker.fault(Fault.silence().client("quiet-broker"));
         }
     }
 
@@ -114,9 +114,9 @@ class ExtensionTest {
     void onlyFailingTestsPrintTheirReports() throws Exception {
         var printed = stderrOf(() -> assertEquals(
                 2, Launch.of(Failing.class, parameters()).with(Status.FAILED).size()));
-        assertContains("first broker", printed);
-        assertContains("closed broker", printed);
-        assertTrue(!printed.contains("quiet broker"), printed);
+        assertContains("first-broker", printed);
+        assertContains("closed-broker", printed);
+        assertTrue(!printed.contains("quiet-broker"), printed);
         var timeline = output.resolve("sordini.ExtensionTest_Failing.open.html");
         assertContains(timeline.toString(), printed);
         assertContains("<html", Files.readString(timeline));
