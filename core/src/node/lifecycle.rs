@@ -25,7 +25,10 @@ impl Node {
         let until = ctx.now.mono + by;
         let logs: Vec<LogId> = self.replicas.partitions().keys().copied().collect();
         for log in logs.into_iter().filter(|log| *log != LogId::METADATA) {
-            self.maintenance.apply_retention(&mut self.replicas, log, wall);
+            // Followers learn the new log start offset from their leader.
+            if self.replicas.leads(log) {
+                self.maintenance.apply_retention(&mut self.replicas, log, wall);
+            }
             // As in Kafka, the next append rolls an old segment, and the cleaner can then take it.
             let config = &self.replicas.partition(log).config;
             let is_due =
