@@ -8,8 +8,10 @@ It is correct unless the variable ORDERS_BUG names one of BUGS. Each bug is mark
 import logging
 import os
 import sys
+import threading
 import time
-from contextlib import closing, suppress
+from collections.abc import Iterator
+from contextlib import closing, contextmanager, suppress
 
 from confluent_kafka import (
     OFFSET_BEGINNING,
@@ -28,8 +30,9 @@ if BUG not in (None, *BUGS):
 
 Config = dict[str, str | int | float | bool]
 
-BATCH_SECONDS = 0.25
+BATCH_SECONDS = 0.4
 TIMEOUT_SECONDS = 10
+WATCHDOG_SECONDS = 15
 
 
 def client_config(bootstrap: str, client_id: str) -> Config:
@@ -67,6 +70,20 @@ class Checkout:
         return errors[0] is None
 
 
+@contextmanager
+def watchdog() -> Iterator[None]:
+    """Restarts the process if it hangs, as a liveness probe would.
+
+    send_offsets_to_transaction() can outlast its timeout if coordinator lookups keep failing.
+    """
+    timer = threading.Timer(WATCHDOG_SECONDS, os.execv, (sys.executable, sys.orig_argv))
+    timer.start()
+    try:
+        yield
+    finally:
+        timer.cancel()
+
+
 class Billing:
     """Writes one invoice for each order, in batches. Each batch is one transaction."""
 
@@ -91,13 +108,23 @@ class Billing:
         self.producer.init_transactions(TIMEOUT_SECONDS)  # aborts what a predecessor left open
         self.consumer.subscribe(["orders"], on_revoke=self.on_revoke)
         while True:
+            while not self.batch:
+                self.collect(1)
             deadline = time.monotonic() + BATCH_SECONDS
             while (left := deadline - time.monotonic()) > 0:
-                order = self.consumer.poll(left)
-                if order is not None and not order.error():
-                    self.batch.append(order)
+                self.collect(left)
             if self.batch:
-                self.bill()
+                with watchdog():
+                    self.bill()
+
+    def collect(self, timeout: float) -> None:
+        order = self.consumer.poll(timeout)
+        if order is None:
+            return
+        # After some errors, such as a failed OffsetFetch, librdkafka does not fetch any more.
+        if error := order.error():
+            raise KafkaException(error)
+        self.batch.append(order)
 
     def on_revoke(self, _consumer: Consumer, _partitions: list[TopicPartition]) -> None:
         if BUG == "stale-batch":  # BUG: the next owner reads these orders again.

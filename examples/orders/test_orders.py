@@ -36,8 +36,10 @@ def test_each_order_is_billed_once(sordini: Factory, request: pytest.FixtureRequ
     for number in range(20):
         if checkout.place(order := f"order-{number}"):
             confirmed.add(order)
+        if number == 0:  # billing has started once it has billed the first order
+            broker.wait_for_group("billing", "orders", timeout=45)
         time.sleep(0.05)  # customers arrive while billing works
-    broker.wait_for_group("billing", "orders", timeout=60)
+    broker.wait_for_group("billing", "orders", timeout=45)
     broker.calm()
 
     # A transaction's records can become visible a moment after its offsets.
