@@ -13,6 +13,7 @@ mod console;
 mod groups;
 mod java;
 mod monitoring;
+mod orders;
 mod record;
 mod report;
 mod security;

@@ -36,8 +36,8 @@ fn produce(broker: &Value, idempotent: bool) -> Result<(), String> {
     let cluster = Cluster::connect(&servers, ClientConfig::default()).unwrap();
     let config = ProducerConfig { idempotent, ..ProducerConfig::default() };
     let mut producer = Producer::new(cluster, "orders", config).unwrap();
-    for _ in 0..3 {
-        producer.send(Record::new(b"pizza")).unwrap();
+    for order in ["pizza", "pasta", "salad"] {
+        producer.send(Record::new(order.as_bytes())).unwrap();
         producer.flush().unwrap();
     }
     let offsets = producer.summary().offsets[&0];
@@ -79,6 +79,10 @@ fn a_failure_on_the_second_broker_is_shrunk_and_its_faults_file_replays() {
     assert_eq!(found["message"], "stored at (1, 3)");
     assert_says(&found, "test_orders failed with the faults file, shrunk to 1 fault");
     assert_says(&found, "Reproduced in 5 of 5 reruns");
+    assert_says(&found, "Broker 2:");
+    assert_eq!(found["report"]["stored_twice"].as_array().unwrap().len(), 1, "{}", found["report"]);
+    assert_eq!(found["report"]["incomplete"], json!([]), "it was taken before the deletion");
+    assert!(found["timeline"].as_str().unwrap().contains("Produce"));
 
     let replay = json!({ "faults": found["faults_file"] });
     let again = explore(replay.clone(), 1, |brokers| produce(&brokers[0], false));
@@ -126,6 +130,7 @@ fn invalid_requests_are_rejected_with_the_reason() {
         ("explorations", json!({ "seeds": 0 }), "at least 1"),
         ("explorations", json!({ "seeds": 2, "first": u64::MAX }), "too large"),
         ("explorations", json!({ "faults": "[[faults]]" }), "invalid faults file"),
+        ("explorations", json!({ "faults": bad_api }), "in fault 1"),
         ("explorations/9/results", json!({ "passed": true }), "unknown exploration 9"),
         ("brokers", json!({ "exploration": "9" }), "unknown exploration 9"),
         ("brokers", json!({ "faults": bad_api }), "in fault 1"),

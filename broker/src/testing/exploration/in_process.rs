@@ -14,13 +14,14 @@ use std::sync::Arc;
 ///
 /// ```
 /// use sordini_broker::Builder;
-/// use sordini_broker::client::{Producer, ProducerConfig, Record};
+/// use sordini_broker::client::{Cluster, Producer, ProducerConfig, Record};
 /// use sordini_broker::testing::explore;
 ///
 /// # fn main() -> sordini_broker::client::Result<()> {
-/// let outcome = explore(1..=5, &Builder::ephemeral().topic("orders"), |broker| {
+/// let outcome = explore(1..=3, &Builder::ephemeral().topic("orders"), |broker| {
 ///     let config = ProducerConfig { idempotent: true, ..ProducerConfig::default() };
-///     let mut producer = Producer::new(broker.connect()?, "orders", config)?;
+///     let cluster = Cluster::connect(&broker.bootstrap_servers().parse()?, Default::default())?;
+///     let mut producer = Producer::new(cluster, "orders", config)?;
 ///     for order in 0..3 {
 ///         assert_eq!(producer.send_batch(0, [Record::new(b"pizza")])?, order);
 ///     }

@@ -178,3 +178,83 @@ fn ordinal(number: u64) -> String {
     };
     format!("{number}{suffix}")
 }
+
+#[cfg(test)]
+mod tests {
+    use super::super::faults_file::{format_faults, parse_faults};
+    use super::*;
+    use std::collections::BTreeSet;
+
+    const SEEDS: std::ops::Range<u64> = 0..1000;
+
+    #[test]
+    fn a_schedule_is_a_short_valid_faults_file_that_names_nothing() {
+        for seed in SEEDS {
+            let faults = schedule(seed, 3);
+            assert_eq!(faults, schedule(seed, 3));
+            assert_eq!(parse_faults(&format_faults(&faults)).unwrap(), faults);
+            assert!((3..=7).contains(&faults.len()), "seed {seed}");
+            assert!(schedule(seed, 1).len() >= 3, "seed {seed}");
+            for Fault { matches, note, .. } in faults {
+                assert_eq!((matches.topic, matches.client, matches.group), (None, None, None));
+                assert!(matches.transactional_id.is_none_or(|pattern| pattern == "*"));
+                assert!(note.is_some_and(|note| !note.contains('{')));
+            }
+        }
+    }
+
+    #[test]
+    fn every_fault_ends_and_a_majority_remains() {
+        for seed in SEEDS {
+            let mut nodes_lost = 0;
+            for fault in schedule(seed, 3) {
+                assert!(fault.total.is_some() || fault.duration.is_some(), "{fault:?}");
+                if let FaultKind::Action(
+                    Action::Crash { duration, .. }
+                    | Action::Stop { duration, .. }
+                    | Action::Cut { duration, .. },
+                ) = &fault.kind
+                {
+                    assert!(duration.is_some(), "{fault:?}");
+                    nodes_lost += fault.total.unwrap();
+                }
+            }
+            assert!(nodes_lost <= 1, "seed {seed}");
+        }
+    }
+
+    #[test]
+    fn fifty_seeds_draw_every_effect_that_the_nodes_allow() {
+        let effects = |nodes| {
+            let name = |fault: Fault| match json!(fault.kind) {
+                Value::String(name) => name,
+                Value::Object(fields) => match fields.get("action") {
+                    Some(action) => format!("action {}", action["do"].as_str().unwrap()),
+                    None => fields.keys().next().unwrap().clone(),
+                },
+                other => panic!("{other}"),
+            };
+            let names = (1..=50).flat_map(|seed| schedule(seed, nodes)).map(name);
+            Vec::from_iter(names.collect::<BTreeSet<_>>()).join(", ")
+        };
+        let others = "action rebalance, action stop, cut, delay, disconnect, error, restart";
+        let moves = "action move_coordinator, action move_leader";
+        assert_eq!(effects(1), format!("action crash, {others}"));
+        assert_eq!(effects(2), format!("action crash, {moves}, {others}"));
+        assert_eq!(effects(3), format!("action crash, action cut, {moves}, {others}"));
+    }
+
+    /// The manual and CI logs name seeds, so a change of their meaning must be deliberate.
+    #[test]
+    fn a_seed_keeps_its_meaning() {
+        let notes: Vec<_> = schedule(1, 3).into_iter().filter_map(|fault| fault.note).collect();
+        let expected = [
+            "Between a fetch and a client's 3rd offset commit, the node shuts down for 3s.",
+            "While a client's 2nd fetch with records is on its way, the member is evicted from its \
+             group.",
+            "Before a client's 2nd metadata request, an outage begins: for 5s, all such requests \
+             get a closed connection.",
+        ];
+        assert_eq!(notes, expected);
+    }
+}
