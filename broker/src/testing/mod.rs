@@ -2,7 +2,7 @@
 //!
 //! ```
 //! use sordini_broker::Builder;
-//! use sordini_broker::client::{Producer, Record};
+//! use sordini_broker::client::{Cluster, Producer, Record};
 //! use sordini_broker::testing::{Fault, FaultKind};
 //!
 //! # fn main() -> sordini_broker::client::Result<()> {
@@ -10,7 +10,9 @@
 //! let fault = Fault::new(FaultKind::Error("NOT_LEADER_OR_FOLLOWER".into())).api("Produce");
 //! let fault = broker.faults().inject(fault)?;
 //!
-//! let mut producer = Producer::new(broker.connect()?, "orders", Default::default())?;
+//! // Faults do not hit the in-process client of `Broker::connect`.
+//! let cluster = Cluster::connect(&broker.bootstrap_servers().parse()?, Default::default())?;
+//! let mut producer = Producer::new(cluster, "orders", Default::default())?;
 //! producer.send(Record::new(b"retried"))?;
 //! assert_eq!(producer.close()?.records, 1);
 //! assert_eq!(broker.faults().fault(fault).map(|(_, hits)| hits), Some(1));
