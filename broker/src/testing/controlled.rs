@@ -73,7 +73,8 @@ impl ControlledMachine {
         match halt {
             None => {}
             Some(Halt::Orderly) if self.is_serving && !is_late => {
-                if !std::mem::replace(&mut self.is_shutting_down, true) {
+                let was_shutting_down = std::mem::replace(&mut self.is_shutting_down, true);
+                if !was_shutting_down {
                     self.shard.step(self.observe(now), Event::Shutdown, out);
                 }
             }

@@ -91,7 +91,7 @@ fn a_throttle_slows_both_directions_until_it_is_removed() {
     assert_eq!(produce(wire, &value).unwrap(), 0);
     assert!(start.elapsed() >= Duration::from_millis(200));
     let start = Instant::now();
-    assert_eq!(stored(wire, "orders", 0), [value.clone()]);
+    assert_eq!(stored(wire, "orders", 0), std::slice::from_ref(&value));
     assert!(start.elapsed() >= Duration::from_millis(200));
     broker.faults().cancel(Some(fault));
 

@@ -240,7 +240,8 @@ mod tests {
     #[test]
     fn a_test_that_needs_no_fault_to_fail_is_told_apart() {
         let blameless = |fails| {
-            let ends = (0..200).map(|case| FakeTest::draw(case, 0, 100, fails).explore(true).0);
+            let ends =
+                (0..200).map(move |case| FakeTest::draw(case, 0, 100, fails).explore(true).0);
             ends.filter(|end| matches!(end, End::Failed { faults, .. } if faults.is_empty()))
         };
         assert_eq!(blameless(100).count(), 200);
