@@ -484,6 +484,7 @@ impl Log {
             last.next = start;
         }
         self.writer.closed = true;
+        self.writer.fall_back();
         self.cache.clear();
         self.marks.clear();
         self.faulty.remove(Offset(0), Offset(u64::MAX));
@@ -570,6 +571,12 @@ impl Log {
         assert!(last == self.end, "{log}: segments reach {last}, end {}", self.end);
         let cached = self.cache.front().map_or(self.end, |c| c.base);
         assert!(cached <= self.written, "{log}: cache starts at {cached} beyond written");
+        let ahead = self.writer.ahead();
+        let is_split = |batch: &Cached| ahead < batch.bytes.len() as u64;
+        assert!(
+            ahead == 0 || self.cache.from(self.written).next().is_some_and(is_split),
+            "{log}: {ahead} bytes are written of a batch that is gone"
+        );
         let news = self.pending.last().map_or(self.synced, |p| p.end);
         assert!(news == self.told, "{log}: nobody waits for {news}..{}", self.told);
         let grows = self.pending.windows(2).all(|next| next[0].end <= next[1].end);

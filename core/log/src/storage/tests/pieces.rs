@@ -164,3 +164,16 @@ fn who_was_written_meanwhile_lingers_anew() {
     rig.wait(2);
     assert_eq!(rig.storage.log(LogId(2)).written, Offset(3));
 }
+
+#[test]
+fn a_log_that_restarts_after_a_split_batch_writes_its_first_batch_whole() {
+    let (mut rig, log) = inside_a_batch();
+    rig.storage.set_start(log, rig.storage.end(log));
+    rig.storage.restart(log, Offset(20), Epoch(1), &Bytes::new());
+    (0..3).for_each(|_| _ = rig.append(log, 1, 1000));
+    rig.run();
+    rig.wait(50);
+    rig.checkpoint();
+    rig.run();
+    assert_eq!(Rig::booted(rig.disk.clone()).read_all(log), expected(20, 23, 1000));
+}
