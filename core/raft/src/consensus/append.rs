@@ -294,6 +294,7 @@ impl Replica {
     /// Installs a configuration; it counts once it is durable.
     pub(super) fn configure(&mut self, configuration: Configuration, out: &mut Vec<Effect>) {
         if configuration.version > self.image.hard.configuration.version {
+            self.resign_if_dropped(&configuration);
             let next = clause!(self, NewVotersAlone, configuration, configuration.hasty());
             // Alone, it gave up what it trimmed.
             let start = if self.serves() { self.image.log.start() } else { 0 };

@@ -45,6 +45,17 @@ impl Replica {
         );
     }
 
+    /// A leader that is removed in order leads on until it has handed over. One that has missed a
+    /// version may have been dropped uncleanly, and new replicas would accept its records.
+    pub(super) fn resign_if_dropped(&mut self, next: &Configuration) {
+        let before = &self.image.hard.configuration;
+        let is_orderly = next.version == before.version + 1 && !next.is_unclean_after(before);
+        if !is_orderly && !next.members().contains(&self.me) && matches!(self.role, Role::Leader(_))
+        {
+            self.role = Role::Follower { leader: None };
+        }
+    }
+
     /// Whether a message is from before an unclean election. A response would reveal the epoch.
     pub(super) fn is_fenced(&self, from: ReplicaId, message: &Message) -> bool {
         message.epoch.saturating_add(FENCED_EPOCHS) <= self.epoch()
@@ -75,6 +86,27 @@ mod tests {
         assert!(!set(4, &[1], &[]).is_unclean_after(&set(3, &[1], &[])));
         assert!(!set(4, &[1], &[1, 3]).is_unclean_after(&set(3, &[1, 2], &[])));
         assert!(!set(3, &[1], &[]).is_unclean_after(&set(3, &[1], &[])));
+    }
+
+    #[test]
+    fn a_dropped_leader_that_has_missed_the_election_sends_nothing_to_new_replicas() {
+        let hard = HardState { configuration: set(2, &[1], &[]), ..HardState::default() };
+        let image = Image { hard, log: Log::recovered(0, 0, crate::EpochHistory::default()) };
+        let (timing, out) = (Timing { election: 1, spread: 0 }, &mut Vec::new());
+        let mut replica = Replica::recover(ids(&[1])[0], timing, 1, image, 0);
+        for _ in 0..3 {
+            replica.step(Cause::Tick { chance: 0 }, out);
+            replica.step(Cause::Durable(replica.mark()), out);
+        }
+        assert_eq!(replica.standing().leader, Some(replica.me()));
+
+        let later = Configuration { learners: ids(&[3]), ..set(4, &[2], &[]) };
+        replica.step(Cause::Configure(later), out);
+        replica.step(Cause::Durable(replica.mark()), out);
+        replica.step(Cause::Tick { chance: 0 }, out);
+
+        assert_eq!(replica.standing().leader, None);
+        assert!(!out.iter().any(|effect| matches!(effect, Effect::Send(..))), "{out:?}");
     }
 
     #[test]
