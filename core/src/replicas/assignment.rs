@@ -17,7 +17,7 @@ use sordini_raft::consensus::{Configuration, ReplicaId};
 impl Replicas {
     /// Deletes a log, as the metadata below `committed` say.
     pub(crate) fn delete_log(&mut self, env: &mut Env, log: LogId, committed: Offset) {
-        self.remove_partition(env, log);
+        self.remove_partition(env, log, &PartDone::Deleted);
         self.leaders.forget(log);
         self.unclaimed.remove(&log);
         if env.is_clustered() {
@@ -31,9 +31,9 @@ impl Replicas {
         }
     }
 
-    /// Drops a partition, with all that is kept for it in memory.
-    fn remove_partition(&mut self, env: &mut Env, log: LogId) {
-        self.fail_queue(env, log, &PartDone::Deleted);
+    /// Drops a partition, with all that is kept for it in memory. Queued batches fail with `why`.
+    fn remove_partition(&mut self, env: &mut Env, log: LogId, why: &PartDone) {
+        self.fail_queue(env, log, why);
         self.leading.remove(&log);
         self.active.forget(log);
         self.confirming.remove(&log);
@@ -183,7 +183,7 @@ impl Replicas {
     /// Removes a replica with all its data. The empty log stays until its topic is deleted: it may
     /// be assigned here again, and the storage never reuses an id.
     fn remove_replica(&mut self, env: &mut Env, log: LogId) {
-        self.remove_partition(env, log);
+        self.remove_partition(env, log, &PartDone::NotLeader);
         self.leaving.remove(&log);
         self.end_leadership(env, log);
         self.report_resignation(env, log);
