@@ -1,8 +1,8 @@
 //! The in-sync replicas of one leadership.
 //!
 //! A follower leaves the ISR when its node is gone, or when it lacks committed records and has not
-//! caught up for `replica.lag.time.max.ms`. It joins when it reaches the high watermark. The ISR
-//! informs clients and operators; commits and elections need a majority whatever it says.
+//! caught up for `replica.lag.time.max.ms` or is stalled. It joins when it reaches the high
+//! watermark. The ISR informs clients and operators; commits and elections need a majority anyway.
 
 use sordini_log::Mono;
 use sordini_mutant::mutant;
@@ -26,6 +26,9 @@ pub struct Progress<'a> {
     pub follower: &'a Follower,
     /// Whether its node is alive, with the directory that holds it.
     pub is_alive: bool,
+    /// Whether its node reports a stall. Each new leader restarts the lag time, so that alone
+    /// might never remove it.
+    pub is_stalled: bool,
     /// Whether it was in the previous leader's ISR.
     pub was_in_sync: bool,
 }
@@ -98,6 +101,7 @@ impl Tracked {
             self.caught_up_at = now;
         }
         let is_in_sync = match self.in_sync_since {
+            _ if seen.is_stalled && !has(committed) => false,
             Some(_) => has(committed) || now.ms_since(self.caught_up_at) <= lag_ms,
             // What it acknowledged before a restart counts once it responds again.
             None if seen.follower.quiet > 1 => false,
@@ -135,7 +139,7 @@ mod tests {
             let ack = Ack { held: Some(held), ..Ack::default() };
             let follower =
                 &Follower { id, next: held, waiting: false, since: 0, patience: 1, ack, quiet: 0 };
-            let seen = Progress { follower, is_alive: true, was_in_sync: false };
+            let seen = Progress { follower, is_alive: true, is_stalled: false, was_in_sync: false };
             tracked.update(start.after_ms(ms), (end - 1, end), 1000, seen);
             tracked.in_sync_since.is_some()
         };

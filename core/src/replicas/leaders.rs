@@ -3,7 +3,7 @@
 
 use super::Replicas;
 use super::events::Step;
-use crate::base::ListenerId;
+use crate::base::{Condition, ListenerId};
 use crate::env::Env;
 use crate::metadata::draft::Broker;
 use crate::partition::Partition;
@@ -162,6 +162,7 @@ impl Replicas {
         let progress = voters.map(|follower| Progress {
             follower,
             is_alive: env.is_alive(follower.id),
+            is_stalled: env.peers.condition(follower.id.node) == Some(Condition::Stalled),
             was_in_sync: inherited.map_or(is_empty, |isr| isr.contains(&follower.id.node)),
         });
         let has_changed = isr.update(now, replica, env.config.replica_lag_ms, progress);
