@@ -159,7 +159,8 @@ impl Admin<'_> {
         let is_leaving = |id: &NodeId| nodes.iter().any(|n| n.id == *id && n.role == Role::Leaving);
         let shape = |topic: &Topic, factor: usize, partition: &Partition| {
             let replicas = partition.destination();
-            let wanted = replicas.len().max(factor);
+            // Growing beyond the nodes that stay would keep a replica on a leaving one for ever.
+            let wanted = replicas.len().max(factor.min(staying));
             // Without a leader nothing can be copied. An operator's reassignment is left alone
             // unless it leads to a node that is leaving.
             let is_pinned = match replicas.iter().any(is_leaving) {

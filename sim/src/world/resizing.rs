@@ -114,7 +114,13 @@ impl World {
             // A request that the operator had given up on may have cordoned the only other place.
             let is_crowded = open + 1 < metadata.nodes().len();
             if !is_crowded && own.all(|partition| self.leader(partition.log).is_some()) {
-                return Some(format!("node {} is still being decommissioned", node.0));
+                let left: Vec<_> = partitions().filter(|p| p.involves(node)).collect();
+                return Some(format!(
+                    "node {} is still being decommissioned; it is in {left:?}, and the metadata \
+                     log has {:?}",
+                    node.0,
+                    metadata.members()
+                ));
             }
         }
         let voters = match metadata.nodes().len() - fleet.leaving.len() {
