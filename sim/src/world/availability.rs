@@ -17,7 +17,7 @@ use sordini_core::metadata::Partition;
 use sordini_core::metadata::members::directory;
 use sordini_core::seam::Fact;
 use sordini_log::{LogId, Room};
-use sordini_raft::consensus::{Configuration, Replica, ReplicaId};
+use sordini_raft::consensus::{Configuration, FENCED_EPOCHS, Replica, ReplicaId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Leaders that one log may have during the check, beside those of returning preferred replicas.
@@ -170,11 +170,20 @@ impl World {
         since: Nanos,
         facts: usize,
     ) -> Result<(), Failure> {
+        let epochs = |from: usize| {
+            self.facts[from..].iter().filter_map(|(.., fact)| match fact {
+                Fact::Leads { log, epoch } => Some((*log, (*epoch)?)),
+                _ => None,
+            })
+        };
+        let mut newest: BTreeMap<LogId, u32> = BTreeMap::new();
+        for (log, epoch) in epochs(0) {
+            newest.entry(log).and_modify(|known| *known = epoch.max(*known)).or_insert(epoch);
+        }
+        // Replicas that an unclean election has dropped are fenced, and depose no one.
         let mut elections: BTreeMap<LogId, u64> = BTreeMap::new();
-        for (.., fact) in &self.facts[facts..] {
-            if let Fact::Leads { log, epoch: Some(_) } = fact {
-                *elections.entry(*log).or_default() += 1;
-            }
+        for (log, epoch) in epochs(facts) {
+            *elections.entry(log).or_default() += u64::from(newest[&log] - epoch < FENCED_EPOCHS);
         }
         // A single replica begins an epoch at each start of its node.
         let topics = self.informed(majority).into_iter().flat_map(|node| node.metadata().topics());
