@@ -31,9 +31,12 @@ _CALLBACK_SECONDS = 60
 
 
 class Refused(Exception):
-    """`sordini test` rejected a request; the text says why, and `status` is the HTTP status."""
+    """`sordini test` rejected a request. The text is the body of its response."""
 
     status = 0
+    """The HTTP status."""
+    message = ""
+    """The cause, without the JSON around it."""
 
 
 class RestartFailed(Exception):
@@ -62,10 +65,10 @@ def _text(method: str, url: str, fields: Mapping[str, Any] | None = None) -> str
     except urllib.error.HTTPError as error:
         with error:
             why = error.read().decode(errors="replace").strip()
-        with contextlib.suppress(ValueError, LookupError, TypeError):
-            why = json.loads(why)["error"]
         refused = Refused(why or f"{method} {url}: {error}")
-        refused.status = error.code
+        refused.status, refused.message = error.code, str(refused)
+        with contextlib.suppress(ValueError, LookupError, TypeError):
+            refused.message = json.loads(why)["error"]
         raise refused from None
     except urllib.error.URLError as error:
         why = f"{method} {url}: {error.reason}; is `sordini test` running there?"

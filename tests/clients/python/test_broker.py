@@ -1,5 +1,6 @@
 """Each method of Broker, against a real server."""
 
+import json
 import socket
 import threading
 from collections.abc import Iterator
@@ -35,9 +36,11 @@ def test_nth_and_chance_reach_the_broker_and_the_log_shows_the_requests(sordini:
 
 
 def test_a_rejected_request_says_why(sordini: Factory) -> None:
-    with pytest.raises(Refused, match=r"^unknown field `topik`") as refused:
+    with pytest.raises(Refused, match="unknown field `topik`") as refused:
         sordini().fault("disconnect", topik="orders")
     assert refused.value.status == 400
+    assert refused.value.message.startswith("unknown field `topik`")
+    assert json.loads(str(refused.value))["error"] == refused.value.message
 
 
 def test_records_keep_their_text_and_bytes(sordini: Factory) -> None:
