@@ -48,6 +48,8 @@ export interface FaultOptions {
   transactional_id?: string;
   /** Only a Produce that was stored or a Fetch that returns records; needs `when: "after"`. */
   records?: boolean;
+  /** Only a Produce with these acks. */
+  acks?: "all" | 0 | 1;
   /** Before (the default) or after the broker processes the request. */
   when?: "before" | "after";
   /** The first matching request to hit, counted per client. */

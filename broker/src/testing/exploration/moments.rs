@@ -38,6 +38,9 @@ pub struct Moment {
 const WRITE_REJECTED: &[&str] = &["NOT_LEADER_OR_FOLLOWER", "NOT_ENOUGH_REPLICAS"];
 /// The wait for replicas failed, but the batch stays in the log (`DelayedProduce`).
 const WRITE_UNCONFIRMED: &[&str] = &["REQUEST_TIMED_OUT", "NOT_ENOUGH_REPLICAS_AFTER_APPEND"];
+/// Kafka returns these only to a producer that waits for replicas.
+pub const NEED_ACKS_ALL: &[&str] =
+    &["NOT_ENOUGH_REPLICAS", "NOT_ENOUGH_REPLICAS_AFTER_APPEND", "REQUEST_TIMED_OUT"];
 const READ_REJECTED: &[&str] = &["NOT_LEADER_OR_FOLLOWER"];
 const COORDINATOR_REJECTED: &[&str] =
     &["NOT_COORDINATOR", "COORDINATOR_NOT_AVAILABLE", "COORDINATOR_LOAD_IN_PROGRESS"];

@@ -3,7 +3,7 @@
 //! Each seed enables only some kinds of fault (swarm testing), so that schedules differ in
 //! character. Every fault ends, and at most one takes a node away, so a majority remains.
 
-use super::moments::{About, MOMENTS, Moment};
+use super::moments::{About, MOMENTS, Moment, NEED_ACKS_ALL};
 use crate::testing::{Action, Fault, FaultKind, When};
 use serde_json::{Value, json};
 use sordini_sim::chance::Chance;
@@ -105,6 +105,9 @@ fn fault(kind: Kind, chance: &mut Chance) -> Fault {
     if moment.is_transactional {
         fault["match"]["transactional_id"] = json!("*");
     }
+    if fault["do"]["error"].as_str().is_some_and(|error| NEED_ACKS_ALL.contains(&error)) {
+        fault["match"]["acks"] = json!("all");
+    }
     fault["when"] = json!(moment.when);
     fault["nth"] = json!(nth);
     fault["note"] = json!(format!("{}, {effect}.", moment.words.replace("{}", &ordinal(nth))));
@@ -201,6 +204,22 @@ mod tests {
                 assert!(note.is_some_and(|note| !note.contains('{')));
             }
         }
+    }
+
+    #[test]
+    fn errors_about_replicas_hit_only_producers_that_wait_for_them() {
+        let mut seen = BTreeSet::new();
+        for fault in SEEDS.flat_map(|seed| schedule(seed, 3)) {
+            match fault.kind {
+                FaultKind::Error(name) if fault.matches.api == ["Produce"] => {
+                    let expected = (name != "NOT_LEADER_OR_FOLLOWER").then_some(-1);
+                    assert_eq!(fault.matches.acks, expected, "{name}");
+                    seen.insert(name);
+                }
+                _ => assert_eq!(fault.matches.acks, None),
+            }
+        }
+        assert_eq!(seen.len(), 4, "{seen:?}");
     }
 
     #[test]

@@ -115,6 +115,7 @@ impl ActiveFault {
                 if code != ErrorCode::REBOOTSTRAP_REQUIRED);
         if !(apis.is_empty() || apis.contains(&request.key))
             || matches.node.is_some_and(|node| node != request.node)
+            || matches.acks.is_some_and(|acks| subject.acks != Some(acks))
             || !fits(&matches.client, request.client)
             || is_futile
         {

@@ -118,6 +118,27 @@ pub struct Matches {
     /// Only a Produce that stored records, or a Fetch that returns some, in a matching partition.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub records: bool,
+    /// Only a Produce with these `acks`. In JSON and TOML, -1 is also written `"all"`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(deserialize_with = "read_acks", serialize_with = "write_acks")]
+    pub acks: Option<i16>,
+}
+
+fn read_acks<'de, D: Deserializer<'de>>(from: D) -> Result<Option<i16>, D::Error> {
+    let Some(value) = Option::<serde_json::Value>::deserialize(from)? else { return Ok(None) };
+    match value.as_str().map_or_else(|| value.to_string(), str::to_owned).as_str() {
+        "all" | "-1" => Ok(Some(-1)),
+        "0" => Ok(Some(0)),
+        "1" => Ok(Some(1)),
+        _ => Err(D::Error::custom("match.acks must be \"all\", 1 or 0")),
+    }
+}
+
+fn write_acks<S: Serializer>(acks: &Option<i16>, to: S) -> Result<S::Ok, S::Error> {
+    match acks {
+        Some(-1) => "all".serialize(to),
+        other => other.serialize(to),
+    }
 }
 
 fn read_apis<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<String>, D::Error> {

@@ -112,6 +112,7 @@ fn check_fields(matches: &Matches, apis: &[ApiKey]) -> Result<(), String> {
         ("group", Field::Group, matches.group.is_some()),
         ("transactional_id", Field::Transaction, matches.transactional_id.is_some()),
         ("records", Field::Records, matches.records),
+        ("acks", Field::Acks, matches.acks.is_some()),
     ];
     let used = || fields.iter().filter(|(.., is_used)| *is_used);
     let mut candidates: Vec<ApiKey> = APIS.iter().map(|api| api.key).collect();

@@ -10,7 +10,7 @@ fn active(json: &str) -> Result<ActiveFault, String> {
     ActiveFault::new(serde_json::from_str(json).map_err(|e| e.to_string())?)
 }
 
-/// A request to node 1 for partition 0 of a topic.
+/// A request to node 1 for partition 0 of a topic, with `acks=1`.
 #[derive(Clone, Copy)]
 struct Ask<'a> {
     seed: u64,
@@ -27,7 +27,7 @@ fn ask(client: &str) -> Ask<'_> {
 fn hits(fault: &mut ActiveFault, Ask { seed, key, client, topic, now }: Ask<'_>) -> bool {
     let topic = Str::of(topic);
     let item = Item { key: TopicKey::Name(topic.clone()), topic: Some(topic), partition: Some(0) };
-    let subject = &Subject { items: vec![item], ..Subject::default() };
+    let subject = &Subject { items: vec![item], acks: Some(1), ..Subject::default() };
     let request = &IncomingRequest { node: 1, connection: 1, client, key, version: 9, subject };
     let (when, with_records) = (When::Before, &Vec::new);
     fault
@@ -168,4 +168,16 @@ fn a_fault_that_cannot_work_is_refused_with_the_cause() {
         let said = active(&json).unwrap_err();
         assert!(said.contains(words), "{json}: {said}");
     }
+}
+
+#[test]
+fn acks_selects_producers() {
+    let with =
+        |acks: &str| active(&format!(r#"{{"do": "disconnect", "match": {{"acks": {acks}}}}}"#));
+    for (acks, is_hit) in [("1", true), ("\"1\"", true), ("0", false), ("\"all\"", false)] {
+        assert_eq!(hits(&mut with(acks).unwrap(), ask("a")), is_hit, "{acks}");
+    }
+    assert!(with("2").unwrap_err().contains("match.acks must be"));
+    let fetch = active(r#"{"do": "disconnect", "match": {"api": "Fetch", "acks": 1}}"#);
+    assert!(fetch.unwrap_err().contains("match.acks never matches Fetch"));
 }

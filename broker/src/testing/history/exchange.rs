@@ -77,7 +77,7 @@ impl History {
             history: self.clone(),
             line,
             call: (seen.key, seen.version),
-            expects_response: !seen.subject.has_no_response,
+            expects_response: !seen.subject.has_no_response(),
             ticket: ledger.request(origin, seen, request),
             is_hit: false,
             own: None,

@@ -198,7 +198,7 @@ impl Ledger {
                 records,
                 offset: None,
                 told: None,
-                expects_response: !seen.subject.has_no_response,
+                expects_response: !seen.subject.has_no_response(),
                 hit: None,
                 completed: None,
             });

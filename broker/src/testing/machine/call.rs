@@ -45,7 +45,7 @@ impl Call {
 
     /// Whether the client expects no response (a Produce with `acks=0`).
     pub fn is_one_way(&self) -> bool {
-        self.subject.has_no_response
+        self.subject.has_no_response()
     }
 
     /// Whether the broker may keep it for long, waiting for other clients.

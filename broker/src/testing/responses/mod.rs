@@ -31,15 +31,16 @@ pub enum Field {
     Group,
     Transaction,
     Records,
+    Acks,
     /// An error that can be injected.
     Error,
 }
 
 /// The APIs that faults can look into and answer with an error.
 const KNOWN: &[(ApiKey, &[Field])] = {
-    use Field::{Group, Partition, Records, Topic, Transaction};
+    use Field::{Acks, Group, Partition, Records, Topic, Transaction};
     &[
-        (ApiKey::PRODUCE, &[Topic, Partition, Transaction, Records]),
+        (ApiKey::PRODUCE, &[Topic, Partition, Transaction, Records, Acks]),
         (ApiKey::FETCH, &[Topic, Partition, Records]),
         (ApiKey::LIST_OFFSETS, &[Topic, Partition]),
         (ApiKey::METADATA, &[Topic, Partition]),

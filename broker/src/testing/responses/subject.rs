@@ -50,8 +50,8 @@ pub struct Subject {
     pub transactional_id: Option<Str>,
     /// The group member that sent it.
     pub member: Option<Str>,
-    /// Whether the request has no response (a Produce with `acks=0`).
-    pub has_no_response: bool,
+    /// The `acks` of a Produce.
+    pub acks: Option<i16>,
     /// Whether it is a Metadata request for no topic.
     pub wants_only_brokers: bool,
 }
@@ -81,6 +81,11 @@ impl Subject {
         Ok(subject)
     }
 
+    /// Whether the request has no response.
+    pub fn has_no_response(&self) -> bool {
+        self.acks == Some(0)
+    }
+
     fn add_topic(&mut self, name: Option<Str>, id: Uuid) {
         let key = TopicKey::new(&name.unwrap_or_default(), id);
         self.items.push(Item { key, topic: None, partition: None });
@@ -106,7 +111,7 @@ impl Subject {
         match request.key {
             ApiKey::PRODUCE => {
                 let r: ProduceRequest = request.decode()?;
-                self.has_no_response = r.acks == 0;
+                self.acks = Some(r.acks);
                 self.transactional_ids.extend(r.transactional_id);
                 self.add_partitions(r.topic_data);
             }

@@ -102,6 +102,11 @@ public final class Fault {
         return matching("records", true).after();
     }
 
+    /** Matches a Produce with these acks: "all", "1" or "0". */
+    public Fault acks(String acks) {
+        return matching("acks", acks);
+    }
+
     /** Strikes after the broker has handled the request, so only the response is affected. */
     public Fault after() {
         return with("when", "after");
