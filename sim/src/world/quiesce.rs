@@ -54,10 +54,11 @@ impl World {
         let (mut last, limit) = (self.now + patience, self.now + LINGER);
         let mut cleaned = self.cleaned();
         let mut end = self.now + REST;
-        // A read of the cleaner or the scrubber gets time to complete; a leaked one never does.
+        // A read gets time to complete, also one that a slow disk has begun before it was healed.
+        // A leaked one never does.
         let grace = |world: &World| {
             let is_reading = world.nodes.iter().any(|n| n.up && n.shard.node().reads() > 0);
-            if is_reading { QUIET } else { 0 }
+            if is_reading { patience } else { 0 }
         };
         while self.next().is_some_and(|(at, _)| at <= end || at <= end + grace(self)) {
             self.step()?;
