@@ -12,6 +12,7 @@ use bytes::Bytes;
 use serde_json::Value;
 use sordini_broker::testing::TestBroker;
 use sordini_broker::{Builder, parse_topic};
+use sordini_client::producer::Transaction;
 use sordini_wire::batch::BatchBuilder;
 use sordini_wire::codec::Codec;
 use sordini_wire::message::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
@@ -92,6 +93,16 @@ fn stored(wire: &mut Wire, topic: &str, partition: i32) -> Vec<Bytes> {
 
 fn log(broker: &TestBroker) -> String {
     serde_json::to_string(&broker.history().log(0)).unwrap()
+}
+
+/// Initializes the transactional ID `t`.
+fn begin(broker: &TestBroker) -> Transaction {
+    let mut begun = None;
+    crate::process::until("a transaction coordinator", || {
+        begun = Transaction::begin(&mut broker.connect().unwrap(), "t", DEADLINE).ok();
+        begun.is_some()
+    });
+    begun.unwrap()
 }
 
 /// Waits until the coordinators of a key type answer.

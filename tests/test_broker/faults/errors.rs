@@ -9,6 +9,7 @@ use sordini_wire::message::create_partitions::*;
 use sordini_wire::message::create_topics::*;
 use sordini_wire::message::delete_records::*;
 use sordini_wire::message::delete_topics::*;
+use sordini_wire::message::describe_transactions::*;
 use sordini_wire::message::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
 use sordini_wire::message::find_coordinator::*;
 use sordini_wire::message::list_offsets::*;
@@ -22,6 +23,7 @@ use std::ops::RangeInclusive;
 
 /// An error that the broker never returns to these requests by itself.
 const ERROR: (&str, i16) = ("POLICY_VIOLATION", 44);
+const NOT_ATTEMPTED: i16 = 55;
 
 /// A struct with these fields, and defaults for the others.
 macro_rules! new {
@@ -52,7 +54,8 @@ fn topics<T, P>(
     LAYOUT.map(one).into()
 }
 
-/// Checks that an error for partition 1 of `orders` changes nothing else in the response.
+/// Checks that an error for partition 1 of `orders` changes nothing else in the response, except
+/// that a transaction gets all partitions or none.
 fn check<Q: Message, A: Message>(
     broker: &TestBroker,
     request: &Q,
@@ -64,6 +67,10 @@ fn check<Q: Message, A: Message>(
         let mut expected = codes(wire.ask(request, version).expect("a response"));
         expected[0][1] = (1, ERROR.1);
         for when in ["before", "after"] {
+            let mut expected = expected.clone();
+            if Q::API_KEY == ApiKey::ADD_PARTITIONS_TO_TXN.0 && when == "before" {
+                (expected[0][0].1, expected[1][0].1) = (NOT_ATTEMPTED, NOT_ATTEMPTED);
+            }
             let matches = json!({ "api": api, "topic": "orders", "partition": 1 });
             inject(broker, json!({ "match": matches, "when": when, "do": { "error": ERROR.0 } }));
             let found = codes(wire.ask(request, version).expect("a response"));
@@ -311,4 +318,27 @@ fn pipelined_idempotent_writes_fail_behind_an_error_as_in_kafka() {
     assert_eq!(send(&[1, 2, 3]), [0, NOT_LEADER, 0]);
     assert_eq!(send(&[2]), [0]);
     assert_eq!(stored(wire, "orders", 0), ["0", "1", "2", "3"]);
+}
+
+#[test]
+fn an_error_for_one_partition_adds_none_to_a_transaction() {
+    let broker = start();
+    let begun = begin(&broker);
+    let wire = &mut connect(&broker);
+    let topic = |name, _, partitions| new!(AddPartitionsToTxnTopic { name, partitions });
+    let request = new!(AddPartitionsToTxnRequest {
+        v3_and_below_transactional_id: begun.id.clone(),
+        v3_and_below_producer_id: begun.producer_id,
+        v3_and_below_producer_epoch: begun.producer_epoch,
+        v3_and_below_topics: topics(wire, topic, |index| index),
+    });
+    let describe = new!(DescribeTransactionsRequest { transactional_ids: vec![begun.id] });
+    let mut added = || {
+        wire.ask::<_, AddPartitionsToTxnResponse>(&request, 3).unwrap();
+        let found: DescribeTransactionsResponse = wire.ask(&describe, 0).unwrap();
+        found.transaction_states[0].topics.iter().map(|t| t.partitions.len()).sum::<usize>()
+    };
+    let matches = json!({ "api": "AddPartitionsToTxn", "topic": "other" });
+    inject(&broker, json!({ "match": matches, "do": { "error": ERROR.0 } }));
+    assert_eq!([added(), added()], [0, 3]);
 }

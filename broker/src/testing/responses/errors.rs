@@ -5,7 +5,7 @@
 
 use super::fetch::FetchSession;
 use super::frame::{Files, Request};
-use super::partitions::{replace, set};
+use super::partitions::{complete, replace, select, set};
 use super::scope::{Scope, TopicKey};
 use sordini_core::seam::Body;
 use sordini_wire::api::ApiKey;
@@ -239,18 +239,22 @@ fn add_partitions(
     scope: &Scope,
     code: ErrorCode,
 ) {
-    let first = request.message::<AddPartitionsToTxnRequest>().transactions.into_iter().next();
-    let topics = match first {
-        None => &mut response.results_by_topic_v3_and_below,
-        Some(AddPartitionsToTxnTransaction { transactional_id, .. }) => {
+    let request: AddPartitionsToTxnRequest = request.message();
+    let (mut asked, topics) = match request.transactions.into_iter().next() {
+        None => (request.v3_and_below_topics, &mut response.results_by_topic_v3_and_below),
+        Some(AddPartitionsToTxnTransaction { transactional_id, topics, .. }) => {
             let results = &mut response.results_by_transaction;
-            if results.is_empty() {
-                results.push(with!(AddPartitionsToTxnResult { transactional_id }));
+            if results.first().is_none_or(|first| first.transactional_id != transactional_id) {
+                results.insert(0, with!(AddPartitionsToTxnResult { transactional_id }));
             }
-            &mut results[0].topic_results
+            (topics, &mut results[0].topic_results)
         }
     };
-    set(topics, scope, |partition_index| {
-        with!(AddPartitionsToTxnPartitionResult { partition_index, partition_error_code: code.0 })
-    });
+    let result = |partition_index, ErrorCode(partition_error_code)| {
+        with!(AddPartitionsToTxnPartitionResult { partition_index, partition_error_code })
+    };
+    // These have no result only if the error has kept the transaction from the broker.
+    let skipped = |(topic, index)| (topic, result(index, ErrorCode::OPERATION_NOT_ATTEMPTED));
+    complete(topics, select(&mut asked, |_| true).into_iter().map(skipped));
+    replace(topics, scope, |index| result(index, code));
 }

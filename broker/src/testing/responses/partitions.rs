@@ -100,21 +100,24 @@ partitioned! {
     }
 }
 
+/// Every entry, with its topic and its partition.
+fn entries<T: Partitioned>(
+    topics: &mut [T],
+) -> impl Iterator<Item = (TopicKey, i32, &mut T::Entry)> {
+    topics.iter_mut().flat_map(|topic| {
+        let key = topic.key();
+        topic.entries().iter_mut().map(move |entry| (key.clone(), T::index(entry), entry))
+    })
+}
+
 /// The partitions whose entries satisfy `is_wanted`, in order.
 pub fn select<T: Partitioned>(
     topics: &mut [T],
     mut is_wanted: impl FnMut(&mut T::Entry) -> bool,
 ) -> Vec<(TopicKey, i32)> {
-    let mut selected = Vec::new();
-    for topic in topics {
-        let key = topic.key();
-        for entry in topic.entries() {
-            if is_wanted(entry) {
-                selected.push((key.clone(), T::index(entry)));
-            }
-        }
-    }
-    selected
+    entries(topics)
+        .filter_map(|(key, index, entry)| is_wanted(entry).then_some((key, index)))
+        .collect()
 }
 
 /// Removes the partitions in `scope`, and returns whether any others are left.
@@ -133,17 +136,8 @@ pub fn replace<T: Partitioned>(
     scope: &Scope,
     new: impl Fn(i32) -> T::Entry,
 ) -> Vec<(TopicKey, T::Entry)> {
-    let mut old = Vec::new();
-    for topic in topics {
-        let key = topic.key();
-        for entry in topic.entries() {
-            let partition = T::index(entry);
-            if scope.contains(&key, partition) {
-                old.push((key.clone(), std::mem::replace(entry, new(partition))));
-            }
-        }
-    }
-    old
+    let matching = entries(topics).filter(|(key, index, _)| scope.contains(key, *index));
+    matching.map(|(key, index, entry)| (key, std::mem::replace(entry, new(index)))).collect()
 }
 
 /// Adds those of `entries` whose partitions have none yet.

@@ -61,11 +61,10 @@ pub fn remainder(request: &Request, subject: &Subject, scope: &Scope) -> Remaind
             partitions(request, scope, |r: &mut OffsetForLeaderEpochRequest| &mut r.topics)
         }
         ApiKey::ADD_PARTITIONS_TO_TXN => {
+            // Kafka adds all partitions of a transaction or none. Faults see only the first one.
             reduce(request, |r: &mut AddPartitionsToTxnRequest| {
-                match r.transactions.as_mut_slice() {
-                    [] => remove(&mut r.v3_and_below_topics, scope),
-                    [first, others @ ..] => remove(&mut first.topics, scope) || !others.is_empty(),
-                }
+                r.transactions.drain(..r.transactions.len().min(1));
+                !r.transactions.is_empty()
             })
         }
         ApiKey::CREATE_TOPICS => reduce(request, |r: &mut CreateTopicsRequest| {
