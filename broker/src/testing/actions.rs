@@ -190,6 +190,26 @@ impl Action {
         action
     }
 
+    /// The IDs of the nodes that it names.
+    pub(super) fn nodes(&self) -> Vec<i32> {
+        match *self {
+            Action::Stop { node, .. }
+            | Action::Start { node }
+            | Action::Crash { node, .. }
+            | Action::Disk { node, .. }
+            | Action::MoveLeader { to: node, .. }
+            | Action::MoveCoordinator { to: node, .. } => Vec::from_iter(node),
+            Action::Cut { node, between, .. } | Action::Heal { node, between } => {
+                node.into_iter().chain(between.into_iter().flatten()).collect()
+            }
+            Action::Rebalance { .. }
+            | Action::Fence { .. }
+            | Action::Hang { .. }
+            | Action::Age { .. }
+            | Action::Calm {} => Vec::new(),
+        }
+    }
+
     /// Rejects an action that is invalid on any broker, however it is aimed.
     pub fn check(&self) -> Result<()> {
         match self {

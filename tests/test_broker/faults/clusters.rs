@@ -5,6 +5,7 @@ use crate::certificates::{make_certificates, path};
 use crate::process::until;
 use serde_json::json;
 use sordini_client::{ClientConfig, Cluster, Producer, ProducerConfig, Record, Security};
+use sordini_wire::message::add_offsets_to_txn::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
 use sordini_wire::message::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
 use std::collections::BTreeMap;
 
@@ -42,6 +43,42 @@ fn faults_match_by_node_and_count_over_all_nodes() {
     assert_closed(wire.receive_raw());
     assert!(broker.nodes().iter().all(|node| node.running));
     assert_eq!(answers(), [true; 3]);
+}
+
+#[test]
+fn an_action_on_a_node_that_does_not_exist_is_refused_when_it_is_injected() {
+    let broker = start_cluster(Builder::ephemeral());
+    for action in [
+        json!({ "do": "stop", "node": 4 }),
+        json!({ "do": "cut", "between": [1, 4] }),
+        json!({ "do": "move_leader", "to": 4 }),
+    ] {
+        let fault = serde_json::from_value(json!({ "do": { "action": action } })).unwrap();
+        let refused = broker.faults().inject(fault).unwrap_err().to_string();
+        assert_eq!(refused, "the action names node 4, but the node IDs are 1, 2, 3");
+    }
+}
+
+#[test]
+fn a_move_at_add_offsets_to_txn_takes_the_transaction_coordinator_away() {
+    const NOT_COORDINATOR: i16 = 16;
+    let broker = start_cluster(Builder::ephemeral());
+    let Transaction { id, producer_id, producer_epoch, .. } = begin(&broker);
+    let lookup = FindCoordinatorRequest { key: id.clone(), key_type: 1, ..Default::default() };
+    let coordinator: FindCoordinatorResponse = connect(&broker).ask(&lookup, 3).unwrap();
+    let action = json!({ "action": { "do": "move_coordinator" } });
+    inject(&broker, json!({ "match": { "api": "AddOffsetsToTxn" }, "do": action }));
+    let request = AddOffsetsToTxnRequest {
+        transactional_id: id,
+        producer_id,
+        producer_epoch,
+        group_id: "g".into(),
+        ..Default::default()
+    };
+    let address = broker.nodes()[coordinator.node_id as usize - 1].bootstrap;
+    let response: AddOffsetsToTxnResponse =
+        Wire::connect(address, DEADLINE).unwrap().ask(&request, 3).unwrap();
+    assert_eq!(response.error_code, NOT_COORDINATOR);
 }
 
 #[test]

@@ -52,11 +52,14 @@ impl AimedActions {
     /// Aims an action at the matching part of a request, and else at what is known of its client.
     pub fn aim(&mut self, action: &Action, request: &IncomingRequest<'_>, scope: &Scope) -> Launch {
         let (item, text) = (scope.first.as_ref(), |id: &Str| id.to_string());
+        // AddOffsetsToTxn names a group, but goes to the transaction coordinator.
+        let skips_group = request.key == ApiKey::ADD_OFFSETS_TO_TXN
+            && matches!(action, Action::MoveCoordinator { .. });
         let aim = Aim {
             node: request.node,
             topic: item.and_then(|item| item.topic.as_ref()).map(text),
             partition: item.and_then(|item| item.partition),
-            group: scope.groups.first().map(text),
+            group: scope.groups.first().filter(|_| !skips_group).map(text),
             transactional_id: scope.transactional_ids.first().map(text),
             member: request.subject.member.as_ref().map(text),
         };

@@ -180,9 +180,15 @@ impl FaultRegistry {
         let mut inner = self.inner();
         let (matches, nodes) = (&active.fault.matches, &inner.nodes);
         // Before the nodes have started, they are not known.
-        if let Some(node) = matches.node.filter(|id| !nodes.is_empty() && !nodes.contains(id)) {
-            let nodes = nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
-            bail!("match.node is {node}, but the node IDs are {nodes}");
+        let is_unknown = |id: &i32| !nodes.is_empty() && !nodes.contains(id);
+        let ids = || nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
+        if let Some(node) = matches.node.filter(is_unknown) {
+            bail!("match.node is {node}, but the node IDs are {}", ids());
+        }
+        if let FaultKind::Action(action) = &active.fault.kind
+            && let Some(node) = action.nodes().into_iter().find(is_unknown)
+        {
+            bail!("the action names node {node}, but the node IDs are {}", ids());
         }
         // A pattern that matches the text of another, stars included, covers all that one matches.
         let client = matches.client.as_deref().unwrap_or("*");
