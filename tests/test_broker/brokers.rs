@@ -3,12 +3,13 @@
 use super::cluster::{count, produce};
 use crate::certificates::{AUTHORIZER, make_certificates, path};
 use crate::http;
-use crate::process::until;
+use crate::process::{line_with, until};
 use crate::tester::Tester;
 use serde_json::{Value, json};
 use sordini_client::{ClientConfig, Cluster, Result, Security};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 /// Creates a broker, and returns its path and its description.
@@ -176,4 +177,22 @@ fn spared_clients_meet_no_fault_also_after_a_reset() {
             tester.ask("POST", &format!("{broker}/reset"), &Value::Null);
         }
     }
+}
+
+#[test]
+fn peers_do_not_log_a_stopped_node_as_a_mistake_in_the_configuration() {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_sordini"));
+    command.args(["test", "--attached"]).stdin(Stdio::piped()).stdout(Stdio::piped());
+    let mut server = command.stderr(Stdio::piped()).spawn().unwrap();
+    let ready: Value = serde_json::from_str(&line_with(&mut server, "api").unwrap()).unwrap();
+    let ask = |request, body| http::ask(address(&ready["api"]), request, "", body).1;
+    ask("POST /v1/brokers", r#"{"nodes": 3}"#);
+    // Longer than the ten failed dials after which the network warns.
+    let stopped =
+        ask("POST /v1/brokers/1/actions", r#"{"do": "stop", "node": 1, "for": "2500ms"}"#);
+    assert_eq!(stopped.trim(), r#"{"stopped":[1]}"#);
+    until("the node to start", || !ask("GET /v1/brokers/1", "").contains(r#""running":false"#));
+    // This closes its stdin, which ends it.
+    let log = String::from_utf8(server.wait_with_output().unwrap().stderr).unwrap();
+    assert!(!log.contains("--peers"), "{log}");
 }

@@ -142,6 +142,26 @@ fn an_action_with_a_duration_is_undone_unless_a_later_one_takes_over() {
 }
 
 #[test]
+fn restoring_a_slow_disk_releases_the_operations_that_it_holds() {
+    let broker = start(1, &["orders"]);
+    for restore in [json!({ "do": "disk" }), json!({ "do": "calm" })] {
+        act(&broker, json!({ "do": "disk", "delay": "1h" }));
+        let writes = || broker.history().log(0).iter().filter(|line| line.api == "Produce").count();
+        let before = writes();
+        std::thread::scope(|scope| {
+            scope.spawn(|| {
+                let (mut cluster, config) = (client(&broker), ProducerConfig::default());
+                let mut producer = Producer::new(&mut cluster, "orders", config).unwrap();
+                producer.send_batch(0, [Record::new(b"v")]).unwrap();
+            });
+            until("the write to arrive", || writes() > before);
+            act(&broker, restore);
+        });
+    }
+    assert_eq!(count(&mut client(&broker), "orders"), 2);
+}
+
+#[test]
 fn leaders_and_coordinators_move_with_a_node_down() {
     let broker = start(3, &["orders:1:3", "single:1:1"]);
     produce(&mut client(&broker), "single");
@@ -249,6 +269,9 @@ fn an_invalid_action_is_refused_with_the_cause() {
         (&single, json!({ "do": "hang", "topic": "missing" }), "there is no topic missing"),
         (&single, json!({ "do": "hang", "topic": "orders", "partition": 4 }), "from 0 to 0"),
         (&single, json!({ "do": "fence" }), "needs transactional_id"),
+        // Twice, because the first attempt must not create the ID.
+        (&single, json!({ "do": "fence", "transactional_id": "t" }), "no producer has used"),
+        (&single, json!({ "do": "fence", "transactional_id": "t" }), "no producer has used"),
         (&single, json!({ "do": "rebalance", "group": "g".repeat(40_000) }), "32767 bytes"),
         (&single, json!({ "do": "age", "by": "99999999999d" }), "too long"),
         (&single, json!({ "do": "disk", "for": "1s" }), "needs `full` or `delay`"),

@@ -8,6 +8,9 @@ use sordini_client::admin::groups::describe_on;
 use sordini_client::producer::Transaction;
 use sordini_client::{Cluster, ErrorCode, Producer, ProducerConfig, Record, Security, Str};
 use sordini_client::{check_code, error_code};
+use sordini_core::node::coordinators::partition_of;
+use sordini_core::node::transactions::TRANSACTION_TOPIC;
+use sordini_wire::message::find_coordinator::FindCoordinatorRequest;
 use sordini_wire::message::leave_group::{LeaveGroupRequest, MemberIdentity};
 use std::time::Duration;
 
@@ -65,9 +68,33 @@ impl Shared {
     }
 
     pub fn fence(&self, id: &str) -> Result<Value> {
+        // Asked first, because beginning a transaction would create the ID.
+        let is_known = self.with_client(|cluster| self.is_known(cluster, id))?;
+        ensure!(is_known, "no producer has used the transactional ID {id}, or it has expired");
         let Transaction { producer_id, producer_epoch: epoch, .. } = self.begin(id)?;
-        ensure!(epoch > 0, "no producer has used the transactional ID {id}");
         Ok(json!({ "fenced": id, "by": { "producer_id": producer_id, "epoch": epoch } }))
+    }
+
+    /// Whether its coordinator knows a transactional ID.
+    fn is_known(&self, cluster: &mut Cluster, id: &str) -> Result<bool> {
+        let operation = || format!("look up the transactional ID {id}");
+        let coordinator_keys = vec![Str::from(id)];
+        let request =
+            FindCoordinatorRequest { key_type: 1, coordinator_keys, ..Default::default() };
+        let found = cluster.call(&request)?.coordinators.pop().context("no coordinator")?;
+        check_code(found.error_code, None, operation)?;
+        let key = id.to_owned();
+        let known = self.nodes.get(found.node_id)?.run(move |shard, _, _| {
+            let topic = shard.node().metadata().topic(TRANSACTION_TOPIC)?;
+            let index = partition_of(&key, topic.partitions.len());
+            let (loaded, all) = shard.node().transactions().from(index)?;
+            (loaded == index).then(|| all.get(&key).is_some())
+        });
+        match known.flatten() {
+            Some(is_known) => Ok(is_known),
+            // It is loading, or has moved.
+            None => check_code(ErrorCode::NOT_COORDINATOR.0, None, operation).map(|()| false),
+        }
     }
 
     pub fn hang(&self, topic: &str, partition: i32) -> Result<Value> {

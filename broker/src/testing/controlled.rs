@@ -1,6 +1,7 @@
 //! Wraps a shard to apply a node's [`Controls`].
 
 use super::controls::{Controls, Halt};
+use super::nodes::Nodes;
 use crate::report::HasShard;
 use sordini_core::Shard;
 use sordini_core::node::Stage;
@@ -22,6 +23,7 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 pub(super) struct ControlledMachine {
     shard: Shard,
     controls: Arc<Controls>,
+    nodes: Nodes,
     /// The connections that it has dialled. A node sends on no others, so closing those of both
     /// ends cuts a link.
     dialled: BTreeMap<ConnId, NodeId>,
@@ -37,10 +39,11 @@ pub(super) struct ControlledMachine {
 
 impl ControlledMachine {
     /// Wraps a shard that has not booted.
-    pub fn new(shard: Shard, controls: Arc<Controls>) -> ControlledMachine {
+    pub fn new(shard: Shard, controls: Arc<Controls>, nodes: Nodes) -> ControlledMachine {
         ControlledMachine {
             shard,
             controls,
+            nodes,
             dialled: BTreeMap::new(),
             halt: None,
             is_shutting_down: false,
@@ -82,17 +85,16 @@ impl ControlledMachine {
         }
     }
 
-    /// Closes the connections of cut links, and fails their dials.
+    /// Closes the connections of cut links, and fails their dials. Dials to a stopped node fail
+    /// here too, since the network would log them as a likely mistake in the list of peers.
     fn cut_links(&mut self, now: Now, out: &mut Outbox) {
         let cut = self.controls.cut();
-        if cut.is_empty() {
-            return;
-        }
+        let is_down = |node: NodeId| self.nodes.get(node.0).is_ok_and(|peer| !peer.is_listening());
         let is_cut = |node: &NodeId| cut.contains(&node.0);
         let closed: Vec<_> = self.dialled.extract_if(.., |_, node| is_cut(node)).collect();
         let mut events = Vec::new();
         out.net.retain(|op| match *op {
-            NetOp::Dial { node, lane } if is_cut(&node) => {
+            NetOp::Dial { node, lane } if is_cut(&node) || is_down(node) => {
                 events.push(Event::Dialled { node, lane, conn: None });
                 false
             }

@@ -71,8 +71,8 @@ struct State {
     /// The peers to which its links are cut.
     cut: BTreeSet<i32>,
     disk: DiskBehavior,
-    /// When the disk's next operation completes, if one is pending.
-    disk_due: Option<Mono>,
+    /// When the disk's oldest pending operation was submitted.
+    disk_busy_since: Option<Mono>,
 }
 
 impl State {
@@ -163,6 +163,11 @@ impl Controls {
         if state.is_up() { state.phase } else { Phase::Down }
     }
 
+    /// Whether its ports are open, which they still are while it shuts down.
+    pub fn is_listening(&self) -> bool {
+        self.state().phase != Phase::Down
+    }
+
     /// Opens an in-process connection, unless the node is down.
     pub fn connect(&self, listener: ListenerId, host: IpAddr) -> io::Result<TcpStream> {
         // The lock is held, so that no connection arrives after the loop's last turn.
@@ -227,15 +232,16 @@ impl Controls {
         std::mem::take(&mut self.state().tasks)
     }
 
-    /// Records when the disk's next operation completes.
-    pub fn set_disk_due(&self, due: Option<Mono>) {
-        self.state().disk_due = due;
+    /// Records when the disk's oldest pending operation was submitted.
+    pub fn set_disk_busy(&self, since: Option<Mono>) {
+        self.state().disk_busy_since = since;
     }
 
     /// When the event loop must next run for tasks or for the disk.
     pub fn deadline(&self) -> Option<Mono> {
         let state = self.state();
-        if state.tasks.is_empty() { state.disk_due } else { Some(Mono(0)) }
+        let disk_due = state.disk_busy_since.map(|since| since + state.disk.delay);
+        if state.tasks.is_empty() { disk_due } else { Some(Mono(0)) }
     }
 
     /// The node accepts clients now.

@@ -15,7 +15,8 @@ use std::time::{Instant, SystemTime, UNIX_EPOCH};
 /// A disk whose operations complete at once, or after an injected delay.
 pub(super) struct MemoryDisk {
     platter: Platter,
-    /// Completions and their due times, in order.
+    /// Completions and when they were submitted, in order. They are due after the current delay,
+    /// not the one of that time, so that restoring a slow disk also releases what it holds.
     done: VecDeque<(Mono, Completion)>,
     controls: Arc<Controls>,
     started: Instant,
@@ -32,12 +33,12 @@ impl Disk for MemoryDisk {
         if ops.is_empty() {
             return;
         }
-        let due = self.now() + self.controls.disk_behavior().delay;
+        let now = self.now();
         self.platter.submit(ops, idle);
         while let Some(done) = self.platter.step(0) {
-            self.done.push_back((due, done));
+            self.done.push_back((now, done));
         }
-        self.controls.set_disk_due(self.done.front().map(|(due, _)| *due));
+        self.controls.set_disk_busy(self.done.front().map(|(since, _)| *since));
         self.controls.waker.ring();
     }
 }
@@ -68,7 +69,7 @@ impl MemoryHost {
             true => self.disk.platter.crash(&mut |_| Fate::Lost),
             false => self.disk.platter.kill(),
         }
-        self.disk.controls.set_disk_due(None);
+        self.disk.controls.set_disk_busy(None);
     }
 
     /// Starts the monotonic clock from zero, as a new process does.
@@ -119,10 +120,11 @@ impl Host for MemoryHost {
         if disk.done.is_empty() {
             return;
         }
-        while let Some((_, done)) = disk.done.pop_front_if(|(due, _)| *due <= now) {
+        let delay = disk.controls.disk_behavior().delay;
+        while let Some((_, done)) = disk.done.pop_front_if(|(since, _)| *since + delay <= now) {
             into.push(done);
         }
-        disk.controls.set_disk_due(disk.done.front().map(|(due, _)| *due));
+        disk.controls.set_disk_busy(disk.done.front().map(|(since, _)| *since));
     }
 
     fn read(&mut self, slice: &FileSlice, len: u32, reply: ReadReply) {

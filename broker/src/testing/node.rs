@@ -5,6 +5,7 @@ use super::controls::{Controls, Halt};
 use super::history::History;
 use super::machine::FaultyMachine;
 use super::memory::MemoryHost;
+use super::nodes::Nodes;
 use super::ports::NodePorts;
 use super::registry::FaultRegistry;
 use crate::jwks;
@@ -22,6 +23,7 @@ pub(super) const DISK_BYTES: u64 = 2 << 30;
 pub(super) struct Node {
     pub setup: Setup,
     pub controls: Arc<Controls>,
+    pub nodes: Nodes,
     pub ports: Arc<NodePorts>,
     pub registry: Arc<FaultRegistry>,
     pub history: Arc<History>,
@@ -61,7 +63,7 @@ impl Node {
         // A new core has no OAuth key sets.
         host.refetch = jwks::follow(&setup.config, &setup.waker)?;
         let shard = setup.shard(&setup.machine_setup(self.seed_of(run)));
-        let shard = ControlledMachine::new(shard, controls.clone());
+        let shard = ControlledMachine::new(shard, controls.clone(), self.nodes.clone());
         let (node, bytes_max) = (controls.id, setup.config.request_bytes_max);
         let shared = (self.registry.clone(), self.history.clone());
         let machine = FaultyMachine::new(shard, node, shared, bytes_max);

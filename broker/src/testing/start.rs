@@ -93,8 +93,8 @@ fn start(
         let (mut handle, ended) = (Broker::new(&setup), controls.clone());
         handle.on_stop = Some(Box::new(move || ended.end()));
         let (registry, history) = (broker.registry.clone(), broker.history.clone());
-        let ports = broker.ports[n].clone();
-        let node = Node { setup, controls, ports, registry, history, seed };
+        let (nodes, ports) = (broker.shared.nodes.clone(), broker.ports[n].clone());
+        let node = Node { setup, controls, nodes, ports, registry, history, seed };
         broker.brokers.push(handle.spawn(move |_| node.run(listeners))?.0);
     }
     match wait_until_ready(&broker, &topics) {
