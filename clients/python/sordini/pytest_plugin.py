@@ -174,7 +174,7 @@ class _Explorer:
             exploration.logged.append(report)
         self._explored |= hasattr(report, "sordini_summary")
         if summary := getattr(report, "sordini_summary", None):
-            self._summaries.append(f"{report.nodeid}: {summary}")
+            self._summaries.append(summary)
 
     def pytest_terminal_summary(self, terminalreporter: pytest.TerminalReporter) -> None:
         nothing = "Nothing was explored: no test started a broker with the fixture `sordini`."

@@ -69,6 +69,7 @@ def test_parallel_workers_have_their_own_servers(pytester: pytest.Pytester) -> N
     result = pytester.runpytest_subprocess("-n2", "--sordini-faults=faults.toml")
     result.assert_outcomes(passed=1, failed=1)
     result.stdout.fnmatch_lines(["Replay: *fails*", "*= Sordini =*", "*test_it?passes?*"])
+    result.stdout.no_fnmatch_line("*test_it?passes?*test_it?passes?*")
     servers = {int(file.stem): file.read_text() for file in pytester.path.glob("*.server")}
     assert len(set(servers.values())) == 2
     for server in servers:
