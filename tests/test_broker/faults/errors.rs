@@ -23,7 +23,6 @@ use std::ops::RangeInclusive;
 
 /// An error that the broker never returns to these requests by itself.
 const ERROR: (&str, i16) = ("POLICY_VIOLATION", 44);
-const NOT_ATTEMPTED: i16 = 55;
 
 /// A struct with these fields, and defaults for the others.
 macro_rules! new {
@@ -69,7 +68,7 @@ fn check<Q: Message, A: Message>(
         for when in ["before", "after"] {
             let mut expected = expected.clone();
             if Q::API_KEY == ApiKey::ADD_PARTITIONS_TO_TXN.0 && when == "before" {
-                (expected[0][0].1, expected[1][0].1) = (NOT_ATTEMPTED, NOT_ATTEMPTED);
+                (expected[0][0].1, expected[1][0].1) = (ERROR.1, ERROR.1);
             }
             let matches = json!({ "api": api, "topic": "orders", "partition": 1 });
             inject(broker, json!({ "match": matches, "when": when, "do": { "error": ERROR.0 } }));
@@ -333,12 +332,24 @@ fn an_error_for_one_partition_adds_none_to_a_transaction() {
         v3_and_below_topics: topics(wire, topic, |index| index),
     });
     let describe = new!(DescribeTransactionsRequest { transactional_ids: vec![begun.id] });
-    let mut added = || {
-        wire.ask::<_, AddPartitionsToTxnResponse>(&request, 3).unwrap();
+    // The error codes of the three partitions, and how many the transaction has afterwards.
+    let mut add = || {
+        let response: AddPartitionsToTxnResponse = wire.ask(&request, 3).unwrap();
+        let topics = response.results_by_topic_v3_and_below;
+        let results = topics.iter().flat_map(|topic| &topic.results_by_partition);
         let found: DescribeTransactionsResponse = wire.ask(&describe, 0).unwrap();
-        found.transaction_states[0].topics.iter().map(|t| t.partitions.len()).sum::<usize>()
+        let added = found.transaction_states[0].topics.iter().map(|topic| topic.partitions.len());
+        (results.map(|result| result.partition_error_code).collect(), added.sum::<usize>())
     };
-    let matches = json!({ "api": "AddPartitionsToTxn", "topic": "other" });
-    inject(&broker, json!({ "match": matches, "do": { "error": ERROR.0 } }));
-    assert_eq!([added(), added()], [0, 3]);
+    // 55 is OPERATION_NOT_ATTEMPTED.
+    for (error, codes) in [
+        ("TOPIC_AUTHORIZATION_FAILED", vec![55, 55, 29]),
+        ("UNKNOWN_TOPIC_OR_PARTITION", vec![55, 55, 3]),
+        ("CONCURRENT_TRANSACTIONS", vec![51; 3]),
+    ] {
+        let matches = json!({ "api": "AddPartitionsToTxn", "topic": "other" });
+        inject(&broker, json!({ "match": matches, "do": { "error": error } }));
+        assert_eq!(add(), (codes, 0), "{error}");
+    }
+    assert_eq!(add(), (vec![0; 3], 3));
 }

@@ -253,8 +253,16 @@ fn add_partitions(
     let result = |partition_index, ErrorCode(partition_error_code)| {
         with!(AddPartitionsToTxnPartitionResult { partition_index, partition_error_code })
     };
-    // These have no result only if the error has kept the transaction from the broker.
-    let skipped = |(topic, index)| (topic, result(index, ErrorCode::OPERATION_NOT_ATTEMPTED));
+    // Kafka checks each topic first. Any other error is the coordinator's, for all partitions;
+    // librdkafka would abort on OPERATION_NOT_ATTEMPTED, even next to a retriable error.
+    let others = match code {
+        ErrorCode::TOPIC_AUTHORIZATION_FAILED | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => {
+            ErrorCode::OPERATION_NOT_ATTEMPTED
+        }
+        _ => code,
+    };
+    // Partitions lack a result only if the error has kept the transaction from the broker.
+    let skipped = |(topic, index)| (topic, result(index, others));
     complete(topics, select(&mut asked, |_| true).into_iter().map(skipped));
     replace(topics, scope, |index| result(index, code));
 }
