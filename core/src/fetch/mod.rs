@@ -138,6 +138,8 @@ pub struct PartRead {
     pub last_stable_offset: Offset,
     /// See above.
     pub log_start: Offset,
+    /// The aborted transactions that ended below this offset were forgotten at the time.
+    pub aborted_start: Offset,
     /// There is no record between the requested offset and this one.
     pub gap_end: Offset,
     /// What was read.

@@ -218,6 +218,7 @@ impl Reads {
             high_watermark: partition.high_watermark(),
             last_stable_offset: partition.last_stable_offset(),
             log_start: partition.start_shown(),
+            aborted_start: replicas.aborted_start(log),
             gap_end: earlier.map_or(Offset(0), |read| read.gap_end),
             outcome: Outcome::Empty,
         };
@@ -339,6 +340,7 @@ impl PartRead {
             high_watermark: Offset(0),
             last_stable_offset: Offset(0),
             log_start: Offset(0),
+            aborted_start: Offset(0),
             gap_end: Offset(0),
             outcome: Outcome::Error(why),
         }

@@ -43,7 +43,7 @@ impl Reads {
         // An incremental response leaves out most partitions. Any other has them all.
         let is_full = !matches!(session, SessionUse::Incremental { .. });
         for (at, (target, mut read)) in targets.iter().zip(reads).enumerate() {
-            if options.read_committed && is_outdated(replicas, &read) {
+            if options.read_committed && is_outdated(replicas, target, &read) {
                 read.outcome = Outcome::Empty; // the client asks again
             }
             needs.add(replicas.log_start_need(env, read.log.map(|(log, _)| log)));
@@ -97,16 +97,15 @@ impl Reads {
     }
 }
 
-/// Whether cached records were compacted while the disk read for other partitions. It is no
-/// longer known which of them were aborted.
-fn is_outdated(replicas: &Replicas, read: &PartRead) -> bool {
-    let Some((log, _)) = read.log.filter(|(log, _)| replicas.storage().contains(*log)) else {
-        return false;
-    };
-    let horizon = replicas.storage().clean_point(log).horizon;
-    let Outcome::Hot(batches) = &read.outcome else { return false };
-    let first = batches.first().and_then(|bytes| BatchView::parse(bytes).ok());
-    first.is_some_and(|batch| batch.base_offset() < horizon.wire())
+/// Whether it is no longer known which of the records were aborted. While the disk read, retention,
+/// compaction or the removal of the replica may have discarded that.
+fn is_outdated(replicas: &Replicas, target: &Target, read: &PartRead) -> bool {
+    let has_records = matches!(read.outcome, Outcome::Hot(_) | Outcome::Cold { .. });
+    let Some(of @ (log, _)) = read.log.filter(|_| has_records) else { return false };
+    let needed = read.aborted_start.max(Offset(target.offset.max(0) as u64));
+    !replicas.is_current(of)
+        || !replicas.partitions().contains_key(&log)
+        || replicas.aborted_start(log) > needed
 }
 
 /// The aborted transactions among the records that were read, which the client skips.

@@ -14,7 +14,7 @@ use crate::env::{Env, Ticket, TurnContext};
 use crate::partition::aborted::{AbortedFile, Addition, Scan};
 use crate::seam::{DiskResult, Fact};
 use sordini_log::disk::{Data, DirName, DiskOk, FileName, LogFile, OpKind};
-use sordini_log::{Generation, LogId};
+use sordini_log::{Generation, LogId, Offset};
 use sordini_marks::Mark;
 use std::collections::BTreeMap;
 
@@ -33,6 +33,11 @@ enum Task {
 }
 
 impl Replicas {
+    /// The aborted transactions of a log that ended below this offset are forgotten.
+    pub(crate) fn aborted_start(&self, log: LogId) -> Offset {
+        self.partition(log).start().max(self.storage.clean_point(log).horizon)
+    }
+
     /// A checkpoint is durable: writes the index files for the segments that it names.
     pub(crate) fn write_aborted_indexes(
         &mut self,

@@ -193,7 +193,7 @@ impl Replicas {
         None
     }
 
-    pub(super) fn is_current(&self, (log, generation): (LogId, Generation)) -> bool {
+    pub(crate) fn is_current(&self, (log, generation): (LogId, Generation)) -> bool {
         self.storage.contains(log) && self.storage.generation(log) == generation
     }
 

@@ -3,6 +3,9 @@
 use super::*;
 use sordini_log::LogId;
 use sordini_wire::batch::split;
+use sordini_wire::message::delete_records::*;
+use sordini_wire::message::delete_topics::DeleteTopicsRequest;
+use sordini_wire::message::end_txn::{EndTxnRequest, EndTxnResponse};
 use sordini_wire::message::fetch::FetchResponse;
 use sordini_wire::message::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
@@ -176,4 +179,56 @@ fn the_cleaner_obeys_its_switch_its_backoff_and_its_memory() {
     assert_eq!(cleaned(&[("log.cleaner.enable", "FALSE")]), (0, 0));
     assert_eq!(cleaned(&[("log.cleaner.backoff.ms", "3600000")]), (0, 0));
     assert!(cleaned(&[("log.cleaner.dedupe.buffer.size", "1")]).1 > pieces);
+}
+
+/// A broker whose topic `t` has an aborted record, and whose topic `table` is read from the disk.
+fn with_an_aborted_record() -> Rig {
+    let mut rig = Rig::configured(&[]);
+    rig.table("table");
+    (0..4).for_each(|_| rig.put("table", "key", 1));
+    rig.pass(WHILE_MS);
+    let producer = rig.init("x");
+    let (producer_id, producer_epoch) = (producer.producer_id, producer.producer_epoch);
+    let mut builder =
+        BatchBuilder::new(Codec::None).producer(producer_id, producer_epoch, 0).transactional();
+    builder.push(rig.now.wall.0, None, Some(b"v"), &[]);
+    let transactional_id = Some("x".into());
+    let write = ProduceRequest { transactional_id, ..produce("t", builder.build()) };
+    let written: ProduceResponse = rig.ask(&write, 12);
+    assert_eq!(written.responses[0].partition_responses[0].error_code, 0);
+    let transactional_id = "x".into();
+    let abort =
+        EndTxnRequest { transactional_id, producer_id, producer_epoch, ..Default::default() };
+    assert_eq!(rig.ask::<_, EndTxnResponse>(&abort, 5).error_code, 0);
+    rig.wait(100);
+    rig
+}
+
+#[test]
+fn aborted_records_that_are_deleted_during_a_fetch_never_look_committed() {
+    let partitions = vec![DeleteRecordsPartition { offset: -1, ..Default::default() }];
+    let topics = vec![DeleteRecordsTopic { name: "t".into(), partitions, ..Default::default() }];
+    let trim = frame(&DeleteRecordsRequest { topics, timeout_ms: 1000, ..Default::default() }, 2);
+    let topic_names = vec!["t".into()];
+    let delete = DeleteTopicsRequest { topic_names, timeout_ms: 1000, ..Default::default() };
+    let mut both = FetchRequest { isolation_level: 1, ..fetch("t", 0) };
+    both.topics.extend(fetch("table", 0).topics);
+    let lengths = |answer: FetchResponse| {
+        let data = &answer.responses[0].partitions[0];
+        let has_records = data.records.as_ref().is_some_and(|records| !records.is_empty());
+        (usize::from(has_records), data.aborted_transactions.as_ref().map_or(0, Vec::len))
+    };
+    assert_eq!(lengths(with_an_aborted_record().ask(&both, FETCH)), (1, 1));
+    for deletion in [trim, frame(&delete, 4)] {
+        for first in 0..2 {
+            let (mut rig, other) = (with_an_aborted_record(), ConnId(2));
+            rig.turn(opened(other));
+            let mut requests = [(CONN, frame(&both, FETCH)), (other, deletion.clone())];
+            requests.rotate_left(first);
+            rig.events(requests.map(|(conn, bytes)| Event::Bytes { conn, bytes }));
+            rig.wait(1000);
+            let (records, aborted) = lengths(rig.answer(CONN, FETCH).expect("a response"));
+            assert_eq!(records, aborted);
+        }
+    }
 }
