@@ -253,6 +253,8 @@ pub struct Ledger {
     pub tables: Vec<tables::KeyRead>,
     /// The simulator damaged something that transactions wrote, or their log.
     pub transactions_damaged: bool,
+    /// Client and number of the transactions that are aborted or abandoned.
+    pub never_committed: BTreeSet<(u32, u32)>,
     /// It damaged what they wrote: it may never be read.
     pub transactions_unreadable: bool,
     /// The highest [`Clock::pace`](crate::clock::Clock::pace) that a drift has made.

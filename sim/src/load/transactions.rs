@@ -11,7 +11,7 @@
 //! it lost, and go on. What it asked first may come after that.
 //!
 //! Clients of a load write to the same partitions, so that open transactions of one stand before
-//! the records of another.
+//! the records of another. No client may read a transaction that another one never meant to commit.
 //!
 //! Parameters: `partitions` (3), `expires` ("3s", after which the broker aborts), `patience` ("6s",
 //! how much longer than for others the client waits for answers that the broker may hold back),
@@ -134,6 +134,9 @@ impl Load for Transactor {
             0 => None,
             n => Some(n > 3),
         };
+        if wish != Some(true) {
+            ctx.ledger.never_committed.insert((ctx.client, self.number));
+        }
         self.transaction = Some(Transaction {
             number: self.number,
             writes,
@@ -558,6 +561,15 @@ impl Transactor {
         let transaction = self.transaction.as_mut().expect("it asked");
         transaction.until.entry(partition).or_insert(data.high_watermark);
         for (offset, client, number) in committed(&data, floor)? {
+            // Those of others are older, and so closer to retention.
+            let is_aborted = ctx.ledger.never_committed.contains(&(client, number));
+            if is_aborted && !ctx.ledger.transactions_damaged {
+                return Err(wrong(format!(
+                    "client {} read the uncommitted transaction {number} of client {client} at \
+                     {offset} of partition {partition}",
+                    ctx.client
+                )));
+            }
             if client != ctx.client {
                 continue;
             }
