@@ -76,7 +76,8 @@ impl Reads {
         Served::Waits(Wait::Fetch(Box::new(fetch)))
     }
 
-    /// All disk reads of a fetch are back: responds, or continues behind the gaps that they found.
+    /// All disk reads of a fetch are back: responds, or reads again if they found a gap or are
+    /// outdated.
     pub(super) fn fetch_located(
         &mut self,
         replicas: &mut Replicas,
@@ -84,7 +85,11 @@ impl Reads {
         ctx: &mut TurnContext<'_>,
         fetch: Fetch,
     ) -> Served {
-        match fetch.reads.iter().any(|read| matches!(read.outcome, Outcome::Gap)) {
+        let is_unusable = |(target, read): (&Target, &PartRead)| {
+            matches!(read.outcome, Outcome::Gap)
+                || fetch.options.read_committed && is_outdated(replicas, target, read)
+        };
+        match fetch.targets.iter().zip(&fetch.reads).any(is_unusable) {
             true => self.fetch(replicas, env, ctx, fetch),
             false => self.fetch_response(replicas, env, fetch),
         }
@@ -301,6 +306,17 @@ impl Reads {
         };
         (read, op, behind)
     }
+}
+
+/// Whether it is no longer known which of the records were aborted. While the disk read, retention,
+/// compaction or the removal of the replica may have discarded that.
+fn is_outdated(replicas: &Replicas, target: &Target, read: &PartRead) -> bool {
+    let has_records = matches!(read.outcome, Outcome::Hot(_) | Outcome::Cold { .. });
+    let Some(of @ (log, _)) = read.log.filter(|_| has_records) else { return false };
+    let needed = read.aborted_start.max(Offset(target.offset.max(0) as u64));
+    !replicas.is_current(of)
+        || !replicas.partitions().contains_key(&log)
+        || replicas.aborted_start(log) > needed
 }
 
 /// Where reading starts, or why it does not.

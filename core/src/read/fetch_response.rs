@@ -42,10 +42,7 @@ impl Reads {
         let (mut needs, mut leaders) = (Needs::none(), BTreeMap::new());
         // An incremental response leaves out most partitions. Any other has them all.
         let is_full = !matches!(session, SessionUse::Incremental { .. });
-        for (at, (target, mut read)) in targets.iter().zip(reads).enumerate() {
-            if options.read_committed && is_outdated(replicas, target, &read) {
-                read.outcome = Outcome::Empty; // the client asks again
-            }
+        for (at, (target, read)) in targets.iter().zip(reads).enumerate() {
             needs.add(replicas.log_start_need(env, read.log.map(|(log, _)| log)));
             let log = read.log.map(|(log, _)| log);
             if matches!(
@@ -95,17 +92,6 @@ impl Reads {
         response.node_endpoints = leaders.into_values().map(endpoint).collect();
         Served::after(needs, Response::Fetch(response, files))
     }
-}
-
-/// Whether it is no longer known which of the records were aborted. While the disk read, retention,
-/// compaction or the removal of the replica may have discarded that.
-fn is_outdated(replicas: &Replicas, target: &Target, read: &PartRead) -> bool {
-    let has_records = matches!(read.outcome, Outcome::Hot(_) | Outcome::Cold { .. });
-    let Some(of @ (log, _)) = read.log.filter(|_| has_records) else { return false };
-    let needed = read.aborted_start.max(Offset(target.offset.max(0) as u64));
-    !replicas.is_current(of)
-        || !replicas.partitions().contains_key(&log)
-        || replicas.aborted_start(log) > needed
 }
 
 /// The aborted transactions among the records that were read, which the client skips.
