@@ -15,7 +15,7 @@ use crate::failure::Failure;
 use crate::heap::{MS, Nanos, SECOND};
 use sordini_core::metadata::Partition;
 use sordini_core::metadata::members::directory;
-use sordini_core::seam::Fact;
+use sordini_core::seam::{Fact, NodeId};
 use sordini_log::{LogId, Room};
 use sordini_raft::consensus::{Configuration, FENCED_EPOCHS, Replica, ReplicaId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -102,6 +102,17 @@ impl World {
             let node = self.nodes[id.node.0 as usize].shard.node();
             !node.partitions().contains_key(&LogId::METADATA) || node.life() == directory(id.life)
         }
+    }
+
+    /// Whether a node is not registered, and has no link to the controller, which is outside the
+    /// majority. The controller need not hand over for a node that it does not know.
+    fn cannot_join(&self, majority: &Majority, id: u32) -> bool {
+        let controller = self.leader(LogId::METADATA).filter(|c| !majority.0.contains(&c.id));
+        controller.map(|controller| controller.shard.node()).is_some_and(|controller| {
+            let node = NodeId(id as i32);
+            !controller.metadata().nodes().contains_key(&node)
+                && !controller.peers().is_linked(node)
+        })
     }
 
     /// Whether the majority can elect a controller, and has disk space.

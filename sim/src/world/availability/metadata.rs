@@ -30,7 +30,9 @@ impl Probe<'_> {
 
     fn compare_at(&mut self, node: u32) -> Attempt<()> {
         // A decommission may end during the check.
-        let is_member = |world: &World, id: &u32| world.ledger.fleet.members.contains(id);
+        let is_member = |world: &World, id: &u32| {
+            world.ledger.fleet.members.contains(id) && !world.cannot_join(self.majority, *id)
+        };
         if !is_member(self.world, &node) {
             return Ok(());
         }
