@@ -6,6 +6,9 @@
 //! Whoever leads the partition that a key lives in answers for it. `__consumer_offsets` is made when a
 //! group is first asked about, `__transaction_state` with the first transactional id; if that cannot be, the answer is COORDINATOR_NOT_AVAILABLE with the
 //! reason. Refused: a kind of key that there is not (INVALID_REQUEST).
+//!
+//! During an election the request is held for a while. librdkafka gives up a transaction's lookup
+//! after three errors, and `send_offsets_to_transaction` then never returns.
 
 use super::refusal::Refusal;
 use super::{Stop, needs_controller};
@@ -18,7 +21,9 @@ use crate::node::coordinators::partition_of;
 use crate::node::groups::OFFSETS_TOPIC;
 use crate::node::transactions::TRANSACTION_TOPIC;
 use crate::node::{Node, TurnContext};
+use crate::partition::replica::TICK_MS;
 use crate::waits::Served;
+use sordini_log::LogId;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::find_coordinator::{
     Coordinator, FindCoordinatorRequest, FindCoordinatorResponse,
@@ -33,6 +38,8 @@ const TRANSACTION: i8 = 1;
 const SHARE: i8 = 2;
 /// Versions from this one on ask for several keys.
 const SEVERAL: i16 = 4;
+/// How long a request waits for an election.
+const ELECTION_MS: u64 = 2000;
 
 /// Serves a request.
 pub fn handle(
@@ -63,6 +70,12 @@ pub fn handle(
     };
     let denied: Vec<Option<Refusal>> = keys.iter().map(|key| denied(node, key)).collect();
     let may_none = !denied.is_empty() && denied.iter().all(Option::is_some);
+    let stalled_ms = ctx.request.stalled_ms;
+    let mut allowed = keys.iter().zip(&denied).filter(|(_, denied)| denied.is_none());
+    if stalled_ms < ELECTION_MS && allowed.any(|(key, _)| is_electing(node, topic, key)) {
+        let need = Need::Told { log: LogId::METADATA };
+        return Err(Stop::Until { need, wait_ms: stalled_ms + TICK_MS });
+    }
     let mut denied = denied.into_iter();
     if !may_none && !topic.is_empty() && node.metadata().topic(topic).is_none() {
         needs_controller(node)?;
@@ -117,6 +130,19 @@ fn made(topic: Result<Need, TopicError>) -> (Result<(), Refusal>, Needs) {
             (Err(why), Needs::none())
         }
     }
+}
+
+/// Whether the partition of a key has no reachable leader, but enough replicas to elect one.
+/// Without them the error comes at once, since a held request delays its whole connection.
+fn is_electing(node: &Node, topic: &str, key: &str) -> bool {
+    let Some(topic) = node.metadata().topic(topic).filter(|_| node.is_clustered()) else {
+        return false;
+    };
+    let partition = &topic.partitions[partition_of(key, topic.partitions.len()) as usize];
+    let is_up = |id| id == node.config().node_id || node.peers().is_reachable(id);
+    node.leader_of(partition.log).is_none_or(|(leader, _)| !is_up(leader))
+        && !node.is_cut_off()
+        && partition.members.is_quorum(|replica| is_up(replica.node))
 }
 
 /// Who answers for a key.

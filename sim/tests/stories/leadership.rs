@@ -2,10 +2,12 @@
 
 use super::broker::{PRODUCE, produce};
 use super::trio::{Trio, create, encode};
+use sordini_wire::error::ErrorCode;
 use sordini_wire::message::create_topics::{
     CreatableTopic, CreateTopicsRequest, CreateTopicsResponse,
 };
 use sordini_wire::message::elect_leaders::{ElectLeadersRequest, ElectLeadersResponse};
+use sordini_wire::message::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
 use sordini_wire::message::metadata::{MetadataRequest, MetadataResponse};
 use sordini_wire::message::produce::ProduceResponse;
 
@@ -180,4 +182,34 @@ fn followers_learn_of_a_metadata_commit_without_waiting_for_a_heartbeat() {
         let knows = |n| trio.node(n).expect("it runs").metadata().topic(name).is_some();
         assert_eq!([0, 1, 2].map(knows), [true; 3], "topic {name}");
     }
+}
+
+#[test]
+fn a_coordinator_lookup_waits_for_an_election_that_can_succeed() {
+    let mut trio = Trio::founded();
+    let request = FindCoordinatorRequest { key: "group".into(), ..Default::default() };
+    let find = |trio: &mut Trio, n| trio.ask::<_, FindCoordinatorResponse>(n, &request, 3);
+    find(&mut trio, 0);
+    trio.run(3000);
+    let old = usize::try_from(find(&mut trio, 0).node_id).expect("a coordinator");
+    let (asked, other) = ((old + 1) % 3, (old + 2) % 3);
+
+    // The missing vote prolongs the election.
+    trio.isolated = Some(other);
+    trio.kill(&[old]);
+    trio.run(800);
+    let conn = trio.send(asked, encode(&request, 3));
+    trio.run(200);
+    assert!(!trio.has_responded(conn));
+    trio.isolated = None;
+    let response: FindCoordinatorResponse = trio.response(conn, 3);
+    assert!([asked, other].map(|n| n as i32).contains(&response.node_id), "{response:?}");
+
+    trio.kill(&[other]);
+    trio.run(5000);
+    let conn = trio.send(asked, encode(&request, 3));
+    trio.run(50);
+    assert!(trio.has_responded(conn), "without a majority the request is not held");
+    let response: FindCoordinatorResponse = trio.response(conn, 3);
+    assert_eq!(ErrorCode(response.error_code), ErrorCode::COORDINATOR_NOT_AVAILABLE);
 }

@@ -189,6 +189,10 @@ impl Trio {
         self.response(conn, version)
     }
 
+    pub fn has_responded(&self, conn: ConnId) -> bool {
+        self.responses[&conn].0.is_some()
+    }
+
     pub fn is_closed(&self, conn: ConnId) -> bool {
         self.responses[&conn].1
     }
