@@ -223,7 +223,10 @@ impl Reads {
             high_watermark: partition.high_watermark(),
             last_stable_offset: partition.last_stable_offset(),
             log_start: partition.start_shown(),
-            aborted_start: replicas.aborted_start(log),
+            aborted_start: match options.read_committed {
+                true => replicas.aborted_start(log),
+                false => Offset(0),
+            },
             gap_end: earlier.map_or(Offset(0), |read| read.gap_end),
             outcome: Outcome::Empty,
         };
