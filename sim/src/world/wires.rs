@@ -6,7 +6,7 @@
 
 use super::trace::{Actor, Kind};
 use super::{World, WorldEvent};
-use crate::heap::Nanos;
+use crate::heap::{MS, Nanos};
 use crate::story;
 use bytes::BytesMut;
 use sordini_core::seam::{
@@ -19,6 +19,9 @@ use std::net::{Ipv4Addr, SocketAddr};
 const FIRST: u64 = 1 << 62;
 /// Bytes that the kernel takes before the receiver has them.
 const SEND_BUFFER_BYTES: u64 = 16 << 10;
+/// A slower dial fails after this time. The core relies on that: in production, the TCP and the TLS
+/// handshake have a second each.
+const DIAL_TIMEOUT: Nanos = 2000 * MS;
 
 /// What a fault does to a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,13 +86,15 @@ struct Wire {
 
 impl Wire {
     fn is_dialling(&self) -> bool {
-        matches!(self.pieces.front(), Some((_, Piece::Open)))
+        matches!(self.pieces.front(), Some((_, Piece::Open | Piece::TimedOut)))
     }
 }
 
 #[derive(Clone, Debug)]
 enum Piece {
     Open,
+    /// Replaces an `Open` that would arrive too late.
+    TimedOut,
     Bytes(BytesMut),
     Close,
 }
@@ -308,6 +313,10 @@ impl World {
         let byte_ns = self.wires.effects(wire).map(pace).max().unwrap_or(0);
         let len = if let Piece::Bytes(bytes) = &piece { bytes.len() as u64 } else { 0 };
         let delay = self.latency(from) / 2 + self.latency(to) / 2;
+        let (piece, delay) = match piece {
+            Piece::Open if delay > DIAL_TIMEOUT => (Piece::TimedOut, DIAL_TIMEOUT),
+            piece => (piece, delay),
+        };
         let wire = self.wires.all.get_mut(&conn).expect("just seen");
         wire.last = wire.last.max(self.now + delay) + len * byte_ns;
         wire.queued += len;
@@ -315,7 +324,7 @@ impl World {
         let at = wire.last;
         let text = self.story.is_some().then(|| match &piece {
             Piece::Bytes(_) => format!("{len} bytes"),
-            Piece::Open => "connects".into(),
+            Piece::Open | Piece::TimedOut => "connects".into(),
             Piece::Close => "closes".into(),
         });
         wire.pieces.push_back((at, piece));
@@ -344,7 +353,8 @@ impl World {
         }
         let hearer = &self.nodes[to.0 as usize];
         match piece {
-            Piece::Open => {
+            Piece::Open | Piece::TimedOut => {
+                let is_held = is_held || matches!(piece, Piece::TimedOut);
                 let (node, lane) = (NodeId(to.0 as i32), wire.lane);
                 let address = self.nodes[from.0 as usize].shard.node().peers().address(node);
                 let answers =
