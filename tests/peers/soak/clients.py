@@ -4,6 +4,7 @@ import logging
 import random
 import threading
 import time
+from concurrent.futures import Future, wait
 from contextlib import closing
 from typing import Any
 
@@ -142,7 +143,7 @@ class Copier(Client):
         for record in self.batch:
             producer.produce(COPIES, f"{int(record.value)} {name}", partition=record.partition)
         ends = {(NUMBERS, r.partition): r.offset + (1 if commit else POISON) for r in self.batch}
-        producer.send_offsets_to_transaction(listed(ends), group, TIMEOUT)
+        self.send_offsets(producer, ends, group)
         if not commit:
             producer.flush(TIMEOUT)  # an abort would discard unsent records
             producer.abort_transaction(TIMEOUT)
@@ -154,6 +155,23 @@ class Copier(Client):
         history.committed.add(name)
         history.advance(history.floor, COPIERS, ends)
         history.count("committed transactions")
+
+    def send_offsets(self, producer: kafka.Producer, ends: Offsets, group: object) -> None:
+        """librdkafka 2.16 ignores the timeout after three failed coordinator lookups."""
+        sent: Future[None] = Future()
+
+        def send() -> None:
+            try:
+                producer.send_offsets_to_transaction(listed(ends), group, TIMEOUT)
+                sent.set_result(None)
+            except Exception as error:
+                sent.set_exception(error)
+
+        threading.Thread(target=send, daemon=True).start()
+        if not wait([sent], TIMEOUT + 5).done:
+            self.history.count("librdkafka hangs")
+            raise kafka.KafkaException(kafka.KafkaError(kafka.KafkaError._TIMED_OUT))
+        sent.result()
 
 
 class Reader(Client):
