@@ -426,6 +426,11 @@ pub const MUTANTS: &[Mutant] = &[
         known_from: "any replicated log that acts on uncommitted state",
     },
     Mutant {
+        id: "R17",
+        change: "a marker goes to a deleted topic of the same name",
+        known_from: "Sordini b834833",
+    },
+    Mutant {
         id: "S01",
         change: "a write is acknowledged before its sync completes",
         known_from: "Jepsen, NATS 2.12.1",

@@ -188,7 +188,10 @@ impl Coordinators {
         }
         match self.receiver(replicas, env, &message) {
             Receiver::Here => self.deliver(controller, replicas, env, ctx, message),
-            Receiver::Node(node) => env.peers.route(node, Frame::Transaction(message)),
+            Receiver::Node(node) => {
+                let frame = frame_for(env, node, message);
+                env.peers.route(node, frame);
+            }
             Receiver::Missing(end) if mutant!(R10, false, true) => {
                 self.messages.sent.push_back(Message::Marked(end));
             }
@@ -244,6 +247,14 @@ impl Coordinators {
             }
             Message::End(end) => self.on_marker(replicas, env, ctx, end),
             Message::Marked(end) => self.on_marker_written(controller, replicas, env, ctx, &end),
+        }
+    }
+
+    /// Another node asks about a log. Until the metadata here have that log, its marker could go to
+    /// a deleted topic of the same name. So the request is dropped, and will be repeated.
+    pub(super) fn on_join(&mut self, env: &Env, join: Join, log: LogId) {
+        if env.metadata.has_seen(log) || !waits_for_topics() {
+            self.messages.joins.push(join);
         }
     }
 
@@ -404,6 +415,22 @@ impl Coordinators {
         }
         let needs = mutant!(R14, needs, Needs::none());
         self.messages.written.push((needs, Outgoing::Message(Message::Marked(end))));
+    }
+}
+
+/// False for the planted bugs in which a coordinator acts on lagging metadata.
+#[allow(clippy::nonminimal_bool, clippy::eq_op)] // constant without planted bugs
+pub(super) fn waits_for_topics() -> bool {
+    mutant!(R10, true, false) && mutant!(R17, true, false)
+}
+
+fn frame_for(env: &Env, node: NodeId, message: Message) -> Frame {
+    match message {
+        Message::Join(join) if !env.peers.predates_queries(node) => match env.log_at(&join.place) {
+            Some(log) => Frame::Query(Query::Join(join, log)),
+            None => Frame::Transaction(Message::Join(join)),
+        },
+        message => Frame::Transaction(message),
     }
 }
 

@@ -32,6 +32,7 @@ fn is_enabled() -> bool {
         && mutant!(R10, true, false)
         && mutant!(R14, true, false)
         && mutant!(R15, true, false)
+        && mutant!(R17, true, false)
 }
 
 /// The producer of an open transaction, with the epoch of its batches.

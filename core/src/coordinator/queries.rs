@@ -50,6 +50,7 @@ impl Coordinators {
             Query::OutcomeResponse(question, outcome) => {
                 self.on_outcome(replicas, env, ctx, &question, outcome);
             }
+            Query::Join(join, log) => self.on_join(env, join, log),
         }
     }
 

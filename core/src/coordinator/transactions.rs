@@ -1,11 +1,13 @@
 //! The transaction coordinators of this node, and the markers that they send.
 
 use super::Coordinators;
+use super::messages::waits_for_topics;
 use super::runtime::{Absent, Loading, Runtime, StateMachine};
 use crate::base::{Need, Needs};
 use crate::controller::Controller;
 use crate::controller::internal_topics::{OFFSETS_TOPIC, TRANSACTION_TOPIC};
 use crate::env::{Cap, Env, Stage, Ticket, TurnContext};
+use crate::metadata::Metadata;
 use crate::partition::produce::Stale;
 use crate::replicas::Replicas;
 use crate::seam::{DiskResult, Fact};
@@ -73,6 +75,11 @@ impl StateMachine for Transactions {
 
     fn lost(&mut self) {
         Transactions::lost(self);
+    }
+
+    /// Transactions name their partitions, and a name may belong to a newer topic by now.
+    fn agrees_with(&self, _: &Metadata) -> bool {
+        self.all().all(|(_, saved)| saved.is_at_rest()) || !waits_for_topics()
     }
 
     fn deadline(&self) -> Option<Mono> {

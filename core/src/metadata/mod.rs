@@ -276,6 +276,11 @@ impl Metadata {
         Metadata { log_next: LogId(1), ..Metadata::default() }
     }
 
+    /// Whether the creation of this log was applied. It may have been deleted since.
+    pub fn has_seen(&self, log: LogId) -> bool {
+        log < self.log_next
+    }
+
     /// Offset of the next record to be applied.
     pub fn end(&self) -> Offset {
         self.end

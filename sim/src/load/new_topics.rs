@@ -4,6 +4,9 @@
 //! the offset must stay, the transaction must stay ended, and a late batch of it must be refused.
 //! If the response to the commit is lost it tries to abort, and then the record must stay hidden.
 //!
+//! Some topics replace a deleted one of the same name, which lagging nodes may still lead. The
+//! client then writes by topic ID.
+//!
 //! It has no parameters.
 
 use super::committed::{committed, value};
@@ -18,6 +21,9 @@ use sordini_wire::message::add_partitions_to_txn::{
     AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, AddPartitionsToTxnTopic,
 };
 use sordini_wire::message::create_topics::CreateTopicsResponse;
+use sordini_wire::message::delete_topics::{
+    DeleteTopicState, DeleteTopicsRequest, DeleteTopicsResponse,
+};
 use sordini_wire::message::end_txn::{EndTxnRequest, EndTxnResponse};
 use sordini_wire::message::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
 use sordini_wire::message::list_offsets::ListOffsetsResponse;
@@ -51,7 +57,12 @@ const OFFSET: i64 = 42;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Step {
+    /// With one replica, which needs no other node to acknowledge a marker.
+    CreatePredecessor,
+    DeletePredecessor,
     Create,
+    /// A record outside the transaction, which tells the topic from its empty predecessor.
+    Fill,
     CommitOffset,
     Init,
     AddPartition,
@@ -71,6 +82,9 @@ struct Topic {
     /// Also the group id and the transactional id.
     name: Str,
     own_epochs: bool,
+    is_recreated: bool,
+    /// The ID from the last creation.
+    id: Uuid,
     producer: (i64, i16),
     /// The offset of the transaction's record.
     record: i64,
@@ -128,7 +142,10 @@ impl Load for NewTopics {
         let (index, step) = self.current.expect("a request was sent");
         let topic = &mut self.topics[index];
         let (code, offset) = topic.response(step, asked, answer)?;
-        if is_passing(code) || ctx.is_retriable(asked, code) {
+        let is_predecessor =
+            code == 100 || step == Step::ProbeStable && code == 0 && offset < topic.record;
+        if is_passing(code) || ctx.is_retriable(asked, code) || topic.is_recreated && is_predecessor
+        {
             // The step is repeated later: one lagging node must not hold up the other topics.
             self.current.take_if(|_| !matches!(step, Step::Abort | Step::AwaitMarkers));
             return Ok(Outcome::Unknown(code));
@@ -141,7 +158,7 @@ impl Load for NewTopics {
             Step::ProbeLateBatch => code != 0,
             Step::ProbeAborted => offset < 0,
             // The cluster may have too few nodes, or too many partitions.
-            Step::Create => true,
+            Step::Create | Step::CreatePredecessor => true,
             _ => code == 0 || is_shut_out(code),
         };
         if !is_legal {
@@ -155,6 +172,7 @@ impl Load for NewTopics {
         match step {
             _ if code != 0 => topic.script.clear(),
             Step::CommitOffset => self.probes.push((index, Step::ProbeOffset)),
+            Step::CreatePredecessor => topic.resume_at = ctx.now + ctx.chance.below(PAUSE),
             Step::Produce => {
                 (topic.record, topic.resume_at) = (offset, ctx.now + ctx.chance.below(OPEN));
             }
@@ -204,17 +222,39 @@ impl Topic {
         let own_epochs = ctx.chance.odds(1, 2);
         let mut script = vec![Create, CommitOffset, Init, AddPartition, Produce, End, AwaitMarkers];
         script.retain(|step| *step != AddPartition || !own_epochs);
+        // Only the versions with an epoch for each transaction have topic IDs.
+        let is_recreated = own_epochs && ctx.chance.odds(1, 2);
+        if is_recreated {
+            let steps = [Step::CreatePredecessor, Step::DeletePredecessor, Create, Step::Fill];
+            script.splice(..2, steps);
+        }
         script.push(Step::ProbeStable);
         script.reverse();
         let name = Str::from(format!("{TRANSACTIONS}new-{}-{number}", ctx.client));
-        Topic { name, own_epochs, script, ..Topic::default() }
+        Topic { name, own_epochs, is_recreated, script, ..Topic::default() }
     }
 
     fn request(&self, ctx: &mut ClientContext<'_>, step: Step) -> Ask {
         let (name, id) = (self.name.clone(), self.name.clone());
         let (producer_id, producer_epoch) = self.producer;
         match step {
+            Step::CreatePredecessor => {
+                let mut request = create_topic(&name, 1);
+                request.topics[0].replication_factor = 1;
+                ctx.ask(&request, 7, 0)
+            }
+            Step::DeletePredecessor => {
+                let topic =
+                    DeleteTopicState { name: None, topic_id: self.id, ..Default::default() };
+                let (topics, timeout_ms) = (vec![topic], 30_000);
+                ctx.ask(&DeleteTopicsRequest { topics, timeout_ms, ..Default::default() }, 6, 0)
+            }
             Step::Create => ctx.ask(&create_topic(&name, 1), 7, 0),
+            Step::Fill => {
+                let mut batch = BatchBuilder::new(Codec::None);
+                batch.push(ctx.wall_ms, None, Some(&value(ctx.client, 0)), &[]);
+                ctx.ask(&wire::produce(name, self.id, 0, batch.build()), 13, 0)
+            }
             Step::CommitOffset => {
                 let partition =
                     OffsetCommitRequestPartition { committed_offset: OFFSET, ..Default::default() };
@@ -257,9 +297,9 @@ impl Topic {
                     .producer(producer_id, producer_epoch, sequence)
                     .transactional();
                 batch.push(ctx.wall_ms, None, Some(&value(ctx.client, 0)), &[]);
-                let mut request = wire::produce(name, Uuid::ZERO, 0, batch.build());
+                let mut request = wire::produce(name, self.id, 0, batch.build());
                 request.transactional_id = Some(id);
-                ctx.ask(&request, if self.own_epochs { 12 } else { 11 }, 0)
+                ctx.ask(&request, 11 + i16::from(self.own_epochs) + i16::from(self.is_recreated), 0)
             }
             Step::End | Step::AwaitMarkers | Step::Abort => {
                 let request = EndTxnRequest {
@@ -282,8 +322,8 @@ impl Topic {
             }
             Step::ProbeAborted => {
                 let mut request = wire::fetch(&name, 0, self.record, 10_000, 0);
-                request.isolation_level = 1;
-                ctx.ask(&request, 12, 0)
+                (request.isolation_level, request.topics[0].topic_id) = (1, self.id);
+                ctx.ask(&request, 12 + i16::from(self.is_recreated), 0)
             }
             Step::ProbeStable => {
                 let mut request = wire::list_offsets(&name, &[(0, -1)]);
@@ -302,13 +342,23 @@ impl Topic {
     ) -> Result<(i16, i64), Failure> {
         let version = asked.version;
         let found = match step {
-            Step::Create => {
+            Step::Create | Step::CreatePredecessor => {
                 let response: CreateTopicsResponse = wire::decoded(body, version)?;
-                // TOPIC_ALREADY_EXISTS follows an attempt whose response was lost.
-                response
-                    .topics
-                    .first()
-                    .map(|t| (if t.error_code == 36 { 0 } else { t.error_code }, -1))
+                response.topics.first().map(|topic| match topic.error_code {
+                    0 if self.is_recreated => {
+                        self.id = topic.topic_id;
+                        (0, -1)
+                    }
+                    // TOPIC_ALREADY_EXISTS follows an attempt whose response was lost.
+                    36 if !self.is_recreated => (0, -1),
+                    code => (code, -1),
+                })
+            }
+            Step::DeletePredecessor => {
+                let response: DeleteTopicsResponse = wire::decoded(body, version)?;
+                // So does UNKNOWN_TOPIC_ID.
+                let code = response.responses.first().map(|topic| topic.error_code);
+                code.map(|code| (if code == 100 { 0 } else { code }, -1))
             }
             Step::CommitOffset => {
                 let response: OffsetCommitResponse = wire::decoded(body, version)?;
@@ -326,7 +376,7 @@ impl Topic {
                 let partition = topic.and_then(|t| t.results_by_partition.first());
                 partition.map(|p| (p.partition_error_code, -1))
             }
-            Step::Produce | Step::ProbeLateBatch => {
+            Step::Fill | Step::Produce | Step::ProbeLateBatch => {
                 let partition = wire::produced(body, version)?;
                 Some((partition.error_code, partition.base_offset))
             }
@@ -343,7 +393,9 @@ impl Topic {
             }
             Step::ProbeAborted => {
                 let data = fetched(asked, body)?;
-                let visible = committed(&data, &mut 0)?.first().map(|(offset, ..)| *offset);
+                let offsets = committed(&data, &mut 0)?.into_iter().map(|(offset, ..)| offset);
+                // A delayed duplicate of the plain record may follow.
+                let visible = offsets.min().filter(|at| !self.is_recreated || *at == self.record);
                 Some((data.error_code, visible.unwrap_or(-1)))
             }
             Step::ProbeStable => {

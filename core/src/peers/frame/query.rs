@@ -1,10 +1,11 @@
 //! Confirmed reads of another node's state, and their encoding.
 
-use super::transaction::{end, producer, put_end, put_producer};
+use super::transaction::{end, join, producer, put_end, put_join, put_producer};
 use super::{flag, name, put_text};
+use crate::txn::messages::Join;
 use crate::txn::outcomes::{Outcome, Question};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use sordini_log::Offset;
+use sordini_log::{LogId, Offset};
 
 /// A request or response. Either may be lost; the requester retries.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,6 +19,8 @@ pub enum Query {
     OutcomeRequest(Question),
     /// What they know of it.
     OutcomeResponse(Question, Outcome),
+    /// A [`Join`] with the log of its partition, since topic names are reused.
+    Join(Join, LogId),
 }
 
 pub(super) fn put_query(out: &mut BytesMut, query: &Query) {
@@ -40,6 +43,11 @@ pub(super) fn put_query(out: &mut BytesMut, query: &Query) {
             put_question(out, question);
             put_outcome(out, outcome);
         }
+        Query::Join(join, log) => {
+            out.put_u8(5);
+            put_join(out, join);
+            out.put_u64(log.0);
+        }
     }
 }
 
@@ -52,6 +60,7 @@ pub(super) fn query(bytes: &mut Bytes) -> Option<Query> {
         }
         3 => Query::OutcomeRequest(question(bytes)?),
         4 => Query::OutcomeResponse(question(bytes)?, outcome(bytes)?),
+        5 => Query::Join(join(bytes)?, LogId(bytes.try_get_u64().ok()?)),
         _ => return None,
     })
 }
@@ -122,7 +131,10 @@ mod tests {
             Outcome::Forgotten("copier".into()),
             Outcome::NotHere(vec![1, 49]),
         ];
+        let place = question.place.clone();
+        let join = Join { id: "copier".into(), producer, place, adds: true, number: 9 };
         let others = [
+            Query::Join(join, LogId(3)),
             Query::MetadataEndRequest { number: 1 },
             Query::MetadataEndResponse { number: 1, end: Offset(2) },
             Query::OutcomeRequest(question.clone()),

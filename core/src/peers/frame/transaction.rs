@@ -73,7 +73,7 @@ pub(super) fn transaction(bytes: &mut Bytes) -> Option<TransactionMessage> {
     })
 }
 
-fn put_join(out: &mut BytesMut, join: &Join) {
+pub(super) fn put_join(out: &mut BytesMut, join: &Join) {
     put_text(out, &join.id);
     put_producer(out, join.producer);
     put_text(out, &join.place.0);
@@ -82,7 +82,7 @@ fn put_join(out: &mut BytesMut, join: &Join) {
     out.put_u64(join.number);
 }
 
-fn join(bytes: &mut Bytes) -> Option<Join> {
+pub(super) fn join(bytes: &mut Bytes) -> Option<Join> {
     Some(Join {
         id: name(bytes)?,
         producer: producer(bytes)?,
