@@ -2,7 +2,7 @@
 
 use super::Node;
 use crate::auth::accounts::Accounts;
-use crate::base::{ListenerId, Need, RequestId};
+use crate::base::{Condition, ListenerId, Need, RequestId};
 use crate::config::broker::{BrokerConfig, Endpoint};
 use crate::coordinator::groups::GroupCoordinators;
 use crate::coordinator::transactions::TransactionCoordinators;
@@ -168,6 +168,11 @@ impl Node {
     /// FindCoordinator has created the topic.
     pub fn offsets_partition(&self, group: &str) -> (Str, i32) {
         self.coordinators.offsets_partition(&self.env, group)
+    }
+
+    /// Whether this node should lead.
+    pub fn condition(&self) -> Condition {
+        self.replicas.condition()
     }
 
     /// Whether this node has been without current metadata for a while.

@@ -57,7 +57,7 @@ impl Stall {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Health {
     pub(super) condition: Condition,
-    /// Whether the disk or the workers hang. A full disk hides that in `condition`.
+    /// Whether the disk or the workers hang. A full disk or a shutdown hides that in `condition`.
     pub(super) is_stalled: bool,
     /// How long the last sync took, in ticks.
     pub(super) sync_ticks: u16,
@@ -65,6 +65,8 @@ pub(super) struct Health {
     pub(super) room_changes: u64,
     /// Counts the batches that workers have checked.
     pub checked: u64,
+    /// When the next batch that is too large for the journal is logged.
+    pub(super) too_large_warning_at: Mono,
     /// Ticks for which the last read error still counts.
     read_error_ticks: u16,
     last_tick: Mono,
@@ -102,7 +104,7 @@ impl Replicas {
         for stall in [journal, backlog, reads, workers] {
             stall.skipped = stall.skipped.saturating_add(skipped);
         }
-        let unsynced = (!self.storage.is_synced()).then(|| self.storage.durable().0);
+        let unsynced = self.storage.awaits_sync().then(|| self.storage.durable().0);
         if let Some(ticks) = health.journal.observe(unsynced) {
             health.sync_ticks = ticks.min(SYNC_TICKS_MAX);
         } else if unsynced.is_none() {
@@ -140,7 +142,7 @@ impl Replicas {
             _ => Condition::Lagging,
         };
         health.condition = condition;
-        let stall = stall.filter(|_| matches!(condition, Condition::Stalled | Condition::DiskFull));
+        let stall = stall.filter(|_| condition.is_impaired());
         let was_stalled = std::mem::replace(&mut health.is_stalled, stall.is_some());
         if let Some((_, what)) = stall.filter(|_| !was_stalled) {
             ctx.facts.push(Fact::Warning(format!(

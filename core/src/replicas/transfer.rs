@@ -214,10 +214,13 @@ impl Replicas {
         }
         let members = &self.partition(log).replicated.replica.hard().configuration;
         let can_win = |follower: &&Follower| {
-            members.is_quorum(|id| {
-                let is_well = env.peers.condition(id.node).is_none_or(|c| !c.is_impaired());
-                id.node != env.me() && is_well && is_link_up(env, follower.id.node, id.node)
-            })
+            // A stalled node learns no metadata, and a later replica set may not need it.
+            let is_ahead = self.health.is_stalled && follower.ack.version > members.version;
+            is_ahead
+                || members.is_quorum(|id| {
+                    let is_well = env.peers.condition(id.node).is_none_or(|c| !c.is_impaired());
+                    id.node != env.me() && is_well && is_link_up(env, follower.id.node, id.node)
+                })
         };
         // A follower that this leader could not verify has still said where its log ends.
         let best = self.candidates(env, log).filter(can_win).max_by_key(|f| (f.ack.held, f.next));

@@ -103,17 +103,20 @@ impl World {
         propagation.observe(oldest.unwrap_or(0), newest.unwrap_or(0), now);
     }
 
-    /// A line for each replica that is damaged or has no leader.
+    /// A line for each replica that is damaged or has no healthy leader.
     pub(super) fn troubled_replicas(&self) -> Vec<String> {
         let mut lines = Vec::new();
         for node in self.nodes.iter().filter(|node| node.up) {
             for (log, partition) in node.shard.node().partitions() {
                 let replica = &partition.replicated.replica;
                 let (faulty, leader) = (replica.log().faulty(), replica.standing().leader);
-                if !faulty.is_empty() || self.leader(*log).is_none() {
+                let is_led = self
+                    .leader(*log)
+                    .is_some_and(|leader| !leader.shard.node().condition().is_impaired());
+                if !faulty.is_empty() || !is_led {
                     lines.push(format!(
                         "node {}, {}: epoch {}, leader {}, offsets {}..{}, high watermark {}, \
-                         unreadable {faulty:?}",
+                         unreadable {faulty:?}, {:?}",
                         node.id,
                         self.partition_name(*log),
                         replica.epoch(),
@@ -121,6 +124,7 @@ impl World {
                         replica.log().start(),
                         replica.log().end(),
                         replica.high_watermark(),
+                        replica.hard().configuration,
                     ));
                 }
             }
