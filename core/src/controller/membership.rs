@@ -12,6 +12,7 @@ use crate::env::{Env, TurnContext};
 use crate::metadata::members::Progress;
 use crate::metadata::members::nodes::PeerEntry;
 use crate::metadata::{MetadataRecord, Partition, PartitionId, TopicId};
+use crate::partition;
 use crate::peers::frame::{Frame, Loss};
 use crate::replicas::Replicas;
 use crate::seam::Fact;
@@ -24,6 +25,8 @@ use std::collections::{BTreeMap, BTreeSet};
 const READY_RECORDS: u64 = 1000;
 /// Of the reassignments that wait for their turn, about so many are reported in one tick.
 const QUEUED_REPORTS: usize = 256;
+/// A copy that corrupt records block is logged once in so many rounds: every 20 s.
+const WARNING_ROUNDS: usize = 100;
 /// An upper bound of the size of a replica set in a record.
 const MEMBERS_BYTES: usize = 400;
 
@@ -66,6 +69,9 @@ impl Controller {
             if (n + round).is_multiple_of(period) || !partition.is_some_and(is_queued) {
                 self.report_progress(replicas, env, log);
             }
+            if round.is_multiple_of(WARNING_ROUNDS) {
+                ctx.facts.extend(replicas.blocked_copy(log).map(Fact::Warning));
+            }
             self.report_survival(replicas, env, (topic, index), has_conflicts);
         }
         self.report_quarantined(replicas, env);
@@ -79,15 +85,17 @@ impl Controller {
 
     /// The leader of a log tells the controller which replicas have caught up.
     fn report_progress(&mut self, replicas: &Replicas, env: &mut Env, log: LogId) {
-        let Some(partition) = replicas.partitions().get(&log).filter(|p| p.leads().is_some())
-        else {
-            return;
+        // A sole voter with incomplete state needs other voters before it can hand over.
+        let leads = |p: &&partition::Partition| {
+            p.leads().is_some() || p.is_sole_voter() && p.replicated.replica.knows_committed()
         };
+        let Some(partition) = replicas.partitions().get(&log).filter(leads) else { return };
         let replica = &partition.replicated.replica;
         let Some(version) = replica.settled() else { return };
         let end = replica.log().end();
         let is_ready = |f: &&Follower| {
             f.ack.held.is_some_and(|held| held + READY_RECORDS >= end)
+                && replicas.can_supply(log, f)
                 && replicas.has_caught_up(env, log, f)
         };
         let ready = replica.followers().iter().filter(is_ready).map(|f| f.id).collect();

@@ -129,6 +129,8 @@ impl Node {
         for log in self.replicas.incomplete_logs() {
             if let Some(step) = self.replicas.hand_over_incomplete(&self.env, log) {
                 self.step(ctx, step);
+            } else if self.replicas.accept_incomplete(&self.env, ctx, log) {
+                self.drive(ctx, log);
             }
         }
     }

@@ -172,6 +172,11 @@ impl AbortedList {
         self.note(segment, Contents::Lost);
     }
 
+    /// Whether that has happened to any file.
+    pub fn has_lost(&self) -> bool {
+        self.files.iter().any(|(_, contents)| matches!(contents, Contents::Lost))
+    }
+
     fn note(&mut self, segment: SegmentName, contents: Contents) {
         let files = self.files.iter_mut().filter(|(file, _)| file.segment == segment);
         files.for_each(|(_, known)| *known = contents);

@@ -137,7 +137,11 @@ impl Replicated {
         debug_assert!(hard.floor <= end.0, "{log} ends at {end}, below the floor of {hard:?}");
         hard.floor = hard.floor.min(end.0);
         let is_alone = hard.configuration.members() == [me];
-        let committed = if is_alone { end } else { saved.kept.committed };
+        let mut committed = if is_alone { end } else { saved.kept.committed };
+        if hard.configuration.is_quorum(|id| id == me) {
+            // No election can show that a sole voter's unreadable records were uncommitted.
+            committed = storage.faulty(log).iter().map(|lost| lost.to).fold(committed, Offset::max);
+        }
         let mut log_now = Log::recovered(start.0, end.0, history);
         if !is_alone {
             let lost = storage.faulty(log).iter().flat_map(|s| spans(&log_now, s.from, s.to));
@@ -329,7 +333,7 @@ impl Partition {
         storage: &mut Storage,
     ) -> Changed {
         let (log, mut changed) = (self.log, Changed::default());
-        let mut repaired = false;
+        let (mut repaired, is_damaged) = (false, matches!(cause, Cause::Unreadable(_)));
         let mut effects = std::mem::take(&mut self.replicated.effects);
         self.replicated.steps += 1;
         self.replicated.replica.step(cause, &mut effects);
@@ -384,7 +388,7 @@ impl Partition {
         }
         let start = self.start;
         self.follow();
-        if self.start > start && self.gives_up() {
+        if (self.start > start || is_damaged && self.is_sole_voter()) && self.gives_up() {
             self.drop_segments(storage);
         }
         changed
@@ -452,7 +456,10 @@ impl Partition {
             true => Some(self.start),
             false => bases.take_while(|base| *base <= self.start).last(),
         };
-        if let Some(start) = held {
+        // No learner gets past corrupt records of a sole voter, even if they are not shown.
+        let corrupt = storage.faulty(self.log).iter().map(|lost| lost.to);
+        let corrupt = corrupt.filter(|to| *to <= self.start && self.is_sole_voter());
+        if let Some(start) = held.max(corrupt.max()) {
             self.step(Cause::Trim { start: start.0 }, storage);
         }
     }

@@ -122,6 +122,12 @@ impl Partition {
         self.lacks
     }
 
+    /// Goes on with incomplete state, as a single replica does.
+    pub fn accept_incomplete(&mut self) {
+        self.lacks = None;
+        self.update_leadership();
+    }
+
     /// What the leader gives takes the place of what this replica has made of records of which some
     /// could not be read. False if that does not do now.
     pub fn learn_again(

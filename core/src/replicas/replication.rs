@@ -15,6 +15,8 @@ use sordini_wire::batch::{self, Batch};
 
 /// Bytes of batches that are sent to a follower at a time.
 const APPEND_BYTES: u32 = 1 << 20;
+/// Interval between warnings about batches that are too large, ms.
+const WARNING_MS: u64 = 60_000;
 
 impl Replicas {
     /// Validates a message of another replica and steps this node's. `awaited_repair` is where a
@@ -64,6 +66,21 @@ impl Replicas {
             let (own, span) = (partition.replicated.replica.log(), append.span);
             let same = own.agrees(Span { from: span.from.max(own.start()), ..span });
             keep_what_joins(&mut batches, &mut append.span, same);
+            // The leader's journal files may be larger, or may have been.
+            let bytes_max = self.storage.batch_bytes_max();
+            let is_too_large =
+                |batch: &Batch| batch.size() > bytes_max && batch.next_offset() as u64 > same;
+            match batches.iter().position(is_too_large) {
+                Some(0) => {
+                    self.report_too_large(ctx, log, &batches[0]);
+                    return Received::Dropped;
+                }
+                Some(count) => {
+                    batches.truncate(count);
+                    append.span.to = batches[count - 1].next_offset() as u64;
+                }
+                None => {}
+            }
         }
         // A lost range may span several segments. The replica must learn of the repaired prefix,
         // or it would keep asking for the first segment.
@@ -120,6 +137,24 @@ impl Replicas {
             }
         }
         Received::Applied
+    }
+
+    fn report_too_large(&mut self, ctx: &mut TurnContext<'_>, log: LogId, batch: &Batch) {
+        let next = &mut self.health.too_large_warning_at;
+        if ctx.now.mono < *next {
+            return;
+        }
+        *next = ctx.now.mono.after_ms(WARNING_MS);
+        let (partition, bytes) = (self.partition(log), batch.size());
+        ctx.facts.push(Fact::Warning(format!(
+            "{}-{}: the batch at offset {} has {bytes} bytes and does not fit in a journal file, \
+             so this replica cannot catch up. Restart the node with journal.file.bytes={} or more",
+            partition.name,
+            partition.index,
+            batch.base_offset(),
+            // Each block of the journal has a header.
+            (bytes + bytes / 16 + (64 << 10)).next_multiple_of(1 << 20),
+        )));
     }
 
     /// Whether the batches of a message can be stored. A full disk takes metadata, which deletes

@@ -12,10 +12,10 @@
 //! state. Only if no such voter is left does the partition go on with what there is.
 
 use super::Replicas;
-use crate::env::{Env, TurnContext};
+use crate::env::{Env, Stage, TurnContext};
 use crate::metadata::Metadata;
 use crate::metadata::members::directory;
-use crate::partition::Saved;
+use crate::partition::{Partition, Saved};
 use crate::peers::frame::Frame;
 use crate::seam::Fact;
 use bytes::{Bytes, BytesMut};
@@ -168,6 +168,29 @@ impl Replicas {
         })
     }
 
+    /// A sole voter has nobody to hand over to, so it goes on with its incomplete state unless a
+    /// learner with the lost records can become a voter. Returns whether it does.
+    pub(crate) fn accept_incomplete(
+        &mut self,
+        env: &Env,
+        ctx: &mut TurnContext<'_>,
+        log: LogId,
+    ) -> bool {
+        let Some(partition) = self.partitions.get_mut(&log) else { return false };
+        let Some(lacks) = partition.lacks() else { return false };
+        let mut learners = partition.replicated.replica.followers().iter();
+        // A lost list of aborted transactions can only come from another replica's snapshot.
+        let must_wait = partition.replicated.is_shared()
+            && partition.transactions.aborted.has_lost()
+            || learners.any(|f| env.is_present(f.id) && f.ack.held >= Some(lacks.0));
+        if must_wait || !partition.is_sole_voter() || env.stage != Stage::Serving {
+            return false;
+        }
+        partition.accept_incomplete();
+        ctx.facts.push(incomplete_state(partition));
+        true
+    }
+
     /// Another replica requests a chunk of the snapshot.
     pub(crate) fn on_snapshot_request(
         &mut self,
@@ -209,12 +232,7 @@ impl Replicas {
         } else if is_incomplete {
             // From now on it has all that there is, and takes over.
             self.snapshots.lacking.remove(&(log, to));
-            let partition = self.partition(log);
-            ctx.facts.push(Fact::Warning(format!(
-                "{}-{}: no replica has the complete state of producers and transactions: a retried \
-                 batch may be written twice, and records of an aborted transaction may be read",
-                partition.name, partition.index
-            )));
+            ctx.facts.push(incomplete_state(self.partition(log)));
         }
         env.peers.say(to, &Frame::State { log, end, at, len, bytes: Bytes::new() }, &[piece]);
     }
@@ -257,4 +275,12 @@ impl Replicas {
     pub(crate) fn stop_snapshots_to(&mut self, node: NodeId) {
         self.snapshots.lost(node);
     }
+}
+
+fn incomplete_state(partition: &Partition) -> Fact {
+    Fact::Warning(format!(
+        "{}-{}: no replica has the complete state of producers and transactions: a retried batch \
+         may be written twice, and records of an aborted transaction may be read",
+        partition.name, partition.index
+    ))
 }

@@ -1,5 +1,6 @@
 //! What cannot be read is marked batch by batch, after a second look, and nothing else is.
 
+mod growth;
 mod replicas;
 
 use super::broker::{Broker, Fetched, PRODUCE, error, produce, produce_at};

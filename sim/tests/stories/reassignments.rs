@@ -30,7 +30,11 @@ fn set(trio: &mut Trio, resource: Resource, key: &str, value: impl ToString) {
     assert_eq!(response.responses[0].error_code, 0, "{response:?}");
 }
 
-fn reassign(trio: &mut Trio, topics: &[&'static str], replicas: impl Fn(&Partition) -> Vec<i32>) {
+pub fn reassign(
+    trio: &mut Trio,
+    topics: &[&'static str],
+    replicas: impl Fn(&Partition) -> Vec<i32>,
+) {
     let topic = |name: &&'static str| {
         let replicas = Some(replicas(partition(trio, name)));
         let partitions = vec![ReassignablePartition { replicas, ..Default::default() }];
