@@ -18,7 +18,7 @@ use crate::replicas::Replicas;
 use crate::seam::Fact;
 use sordini_log::{LogId, Offset};
 use sordini_raft::NodeId;
-use sordini_raft::consensus::Follower;
+use sordini_raft::consensus::{Follower, ReplicaId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A learner becomes a voter once it lacks at most this many records.
@@ -42,6 +42,9 @@ pub(super) struct Reassignments {
     pub quarantined: Vec<(PartitionId, LogId)>,
     /// The losses that nodes have reported, for the controller.
     pub losses: BTreeMap<PartitionId, (NodeId, Loss)>,
+    /// The high watermark when each follower first came close to it. It must get that far: a voter
+    /// that is stuck before a corrupt or oversized batch would block commits.
+    goals: BTreeMap<(LogId, ReplicaId), u64>,
     /// The progress that their leaders have reported, on the controller.
     progress: BTreeMap<LogId, Progress>,
 }
@@ -60,6 +63,9 @@ impl Controller {
             self.reassignments.logs = env.metadata.changing();
             self.reassignments.quarantined = replicas.quarantined(env);
             self.reassignments.seen = end;
+            let Reassignments { logs, goals, .. } = &mut self.reassignments;
+            let logs: BTreeSet<LogId> = logs.iter().map(|(_, _, log)| *log).collect();
+            goals.retain(|(log, _), _| logs.contains(log));
         }
         self.reassignments.round += 1;
         let (logs, round) = (self.reassignments.logs.clone(), self.reassignments.round);
@@ -93,10 +99,13 @@ impl Controller {
         let replica = &partition.replicated.replica;
         let Some(version) = replica.settled() else { return };
         let end = replica.log().end();
+        let (committed, goals) = (replica.high_watermark(), &mut self.reassignments.goals);
         let is_ready = |f: &&Follower| {
-            f.ack.held.is_some_and(|held| held + READY_RECORDS >= end)
-                && replicas.can_supply(log, f)
-                && replicas.has_caught_up(env, log, f)
+            let Some(held) = f.ack.held.filter(|held| held + READY_RECORDS >= end) else {
+                return false;
+            };
+            let goal = *goals.entry((log, f.id)).or_insert(committed);
+            held >= goal.min(committed) && replicas.has_caught_up(env, log, f)
         };
         let ready = replica.followers().iter().filter(is_ready).map(|f| f.id).collect();
         let progress = Progress { version, ready };

@@ -388,7 +388,7 @@ impl Partition {
         }
         let start = self.start;
         self.follow();
-        if (self.start > start || is_damaged && self.is_sole_voter()) && self.gives_up() {
+        if (self.start > start || is_damaged) && self.gives_up() {
             self.drop_segments(storage);
         }
         changed
@@ -456,10 +456,9 @@ impl Partition {
             true => Some(self.start),
             false => bases.take_while(|base| *base <= self.start).last(),
         };
-        // No learner gets past corrupt records of a sole voter, even if they are not shown.
+        // No learner gets past corrupt records, even if they are not shown.
         let corrupt = storage.faulty(self.log).iter().map(|lost| lost.to);
-        let corrupt = corrupt.filter(|to| *to <= self.start && self.is_sole_voter());
-        if let Some(start) = held.max(corrupt.max()) {
+        if let Some(start) = held.max(corrupt.filter(|to| *to <= self.start).max()) {
             self.step(Cause::Trim { start: start.0 }, storage);
         }
     }

@@ -10,12 +10,13 @@
 use super::Replicas;
 use super::events::Corrupt;
 use crate::env::{Env, Suspicion, Ticket, TurnContext};
+use crate::metadata::is_internal;
 use crate::partition::replica::spans;
 use crate::seam::{DiskError, DiskErrorKind, DiskResult, Fact, FileName, FileSlice};
 use sordini_log::disk::{DiskOk, Found, LogFile};
 use sordini_log::{Generation, LogId, Offset, Read, SegmentName};
 use sordini_marks::Mark;
-use sordini_raft::consensus::{Cause, Follower};
+use sordini_raft::consensus::Cause;
 
 impl Replicas {
     /// The file part of a response could not be sent.
@@ -193,30 +194,26 @@ impl Replicas {
         None
     }
 
-    /// Whether a learner can get the records that it lacks. As a voter that is stuck before a
-    /// corrupt batch, it would block all commits.
-    pub(crate) fn can_supply(&self, log: LogId, learner: &Follower) -> bool {
-        let (partition, held) = (self.partition(log), Offset(learner.ack.held.unwrap_or(0)));
-        // Nobody could repair what a sole voter finds corrupt when it reads it.
-        let is_safe = !partition.is_sole_voter()
-            || held >= partition.high_watermark()
-            || self.storage.is_cached(log, held.max(self.storage.start(log)));
-        is_safe && !self.storage.faulty(log).iter().any(|lost| lost.to > held)
-    }
-
-    /// The warning for a sole voter whose corrupt records keep a learner from catching up.
+    /// The warning for a leader whose corrupt records keep a learner from catching up.
     pub(crate) fn blocked_copy(&self, log: LogId) -> Option<String> {
-        let partition = self.partitions.get(&log).filter(|p| p.is_sole_voter())?;
-        let learners = partition.replicated.replica.followers().iter();
-        let held = learners.filter_map(|learner| learner.ack.held).max()?;
+        let partition = self.partitions.get(&log)?;
+        let replica = &partition.replicated.replica;
+        let learners = &replica.hard().configuration.learners;
+        let learners = replica.followers().iter().filter(|f| learners.contains(&f.id));
+        let held = learners.map(|learner| learner.ack.held.unwrap_or(0)).min()?;
         let lost = self.storage.faulty(log).iter().last().filter(|lost| lost.to.0 > held)?;
-        let (topic, index, to) = (&partition.name, partition.index, lost.to);
-        Some(format!(
-            "{topic}-{index} cannot be copied to its new replicas: records {} to {to} are corrupt, \
-             and there is no other copy. Cancel the reassignment, or give up all records before \
-             offset {to}: sordini topic trim {topic} -p {index} --before {to} --execute",
-            lost.from
-        ))
+        let (topic, index, from, to) = (&partition.name, partition.index, lost.from, lost.to);
+        let mut warning = format!(
+            "{topic}-{index} cannot be copied to its new replicas: records {from} to {to} are \
+             corrupt. If no other replica has them, cancel the reassignment"
+        );
+        if partition.config.cleanup_delete && log != LogId::METADATA && !is_internal(topic) {
+            warning += &format!(
+                ", or give up all records before offset {to}: sordini topic trim {topic} -p {index} \
+                 --before {to} --execute"
+            );
+        }
+        Some(warning)
     }
 
     pub(crate) fn is_current(&self, (log, generation): (LogId, Generation)) -> bool {

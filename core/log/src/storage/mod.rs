@@ -373,12 +373,6 @@ impl Storage {
         !self.is_synced() || self.after.iter().any(is_hard_state)
     }
 
-    /// Whether the batch at this offset is in memory, like all after it.
-    pub fn is_cached(&self, log: LogId, offset: Offset) -> bool {
-        let log = self.log(log);
-        matches!(log.read(offset, log.end, 1, 1), LogRead::Hot { .. })
-    }
-
     /// How far the log is durable with each group that is not durable yet and tells of it.
     pub fn told(&self, log: LogId) -> Vec<(GroupSeq, Offset)> {
         self.log(log).news().collect()
