@@ -170,6 +170,10 @@ impl Load for NewTopics {
             return Ok(Outcome::Success);
         }
         match step {
+            // It timed out. InitProducerId succeeds only once the markers are written.
+            Step::End | Step::Abort if topic.is_recreated && matches!(code, 47 | 90) => {
+                topic.script = vec![Step::ProbeStable, Step::Init];
+            }
             _ if code != 0 => topic.script.clear(),
             Step::CommitOffset => self.probes.push((index, Step::ProbeOffset)),
             Step::CreatePredecessor => topic.resume_at = ctx.now + ctx.chance.below(PAUSE),
