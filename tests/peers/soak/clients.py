@@ -178,16 +178,26 @@ class Reader(Client):
     """A read_committed member that reads both topics and commits without transactions."""
 
     def work(self) -> None:
-        history = self.history
         with closing(consumer(self.cluster, READERS)) as member:
             member.subscribe(list(TOPICS))
             while not self.stopping.is_set():
                 deadline = time.monotonic() + 0.2
                 while time.monotonic() < deadline:
-                    if (message := member.poll(0.05)) is not None and not message.error():
-                        position = note(history, history.consumed, message)
-                        history.advance(history.ceiling, READERS, position)
+                    if (message := member.poll(0.05)) is not None:
+                        self.read(message)
                 self.commit(member)
+
+    def read(self, message: kafka.Message) -> None:
+        if error := message.error():
+            log.info("%s", error)
+            return
+        history = self.history
+        [(partition, end)] = note(history, history.consumed, message).items()
+        # Only transactions leave gaps. Failing at once keeps the cause at the end of the logs.
+        before = history.ceiling.get(READERS, {}).get(partition, 0)
+        if partition[0] == NUMBERS and end > before + 1:
+            history.violations.append(f"{partition}: the reader skipped {before} to {end - 1}")
+        history.advance(history.ceiling, READERS, {partition: end})
 
     def commit(self, member: kafka.Consumer) -> None:
         # Always the highest offsets, so that only the broker can make one go back.
