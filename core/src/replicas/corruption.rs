@@ -16,6 +16,7 @@ use crate::seam::{DiskError, DiskErrorKind, DiskResult, Fact, FileName, FileSlic
 use sordini_log::disk::{DiskOk, Found, LogFile};
 use sordini_log::{Generation, LogId, Offset, Read, SegmentName};
 use sordini_marks::Mark;
+use sordini_mutant::mutant;
 use sordini_raft::consensus::Cause;
 
 impl Replicas {
@@ -72,6 +73,10 @@ impl Replicas {
         bytes: u64,
     ) {
         let Some(partition) = self.partitions.get(&log) else { return };
+        // This check repairs a small log before the planted bug can skip its records.
+        if mutant!(R08, false, is_internal(&partition.name)) {
+            return;
+        }
         let Some((from, until)) = self.storage.stored_range(log, segment) else { return };
         // Marks on a single replica are final: only check that the file exists.
         let bytes = if partition.replicated.is_shared() { bytes } else { 0 };
