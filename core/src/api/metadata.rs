@@ -300,7 +300,7 @@ fn known(admin: &Admin<'_>, alive: &[Broker], topic: &Topic) -> MetadataResponse
 pub struct Led {
     /// -1 if nobody leads it.
     pub leader: i32,
-    /// The leader's epoch, or -1.
+    /// The leader's epoch. Without a leader, clients get the last one that is known.
     pub epoch: i32,
     /// Replicas that are alive and in sync, as their leader reported last.
     pub isr: Vec<i32>,
@@ -314,7 +314,15 @@ pub struct Led {
 pub fn led(admin: &Admin<'_>, alive: &[Broker], partition: &Partition) -> Led {
     let reported = (admin.partitions.leader(partition.log), admin.partitions.isr(partition.log));
     let is_alive = |node: NodeId| alive.iter().any(|broker| broker.node == node);
-    Led::of(admin.metadata(), partition, reported, is_alive)
+    let mut led = Led::of(admin.metadata(), partition, reported, is_alive);
+    if led.leader < 0 {
+        // After -1, librdkafka validates its position in the running epoch. That races with its
+        // fetches, and it then discards prefetched records as if the log had been truncated.
+        let last =
+            reported.0.map(|(_, epoch)| epoch).or(admin.partitions.last_epoch(partition.log));
+        led.epoch = last.map_or(0, Epoch::wire);
+    }
+    led
 }
 
 impl Led {

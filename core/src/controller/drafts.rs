@@ -48,6 +48,10 @@ impl PartitionFacts for Facts<'_> {
         self.replicas.leader_of(log)
     }
 
+    fn last_epoch(&self, log: LogId) -> Option<Epoch> {
+        self.replicas.last_epoch(log)
+    }
+
     fn isr(&self, log: LogId) -> Option<&[NodeId]> {
         self.replicas.isr(log)
     }

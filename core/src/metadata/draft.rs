@@ -131,6 +131,10 @@ pub trait PartitionFacts {
     fn bytes(&self, log: LogId) -> Option<u64>;
     /// Who leads a log, and in which epoch.
     fn leader(&self, log: LogId) -> Option<(NodeId, Epoch)>;
+    /// The epoch of the last leader that has reported, even if it has resigned.
+    fn last_epoch(&self, _log: LogId) -> Option<Epoch> {
+        None
+    }
     /// The ISR that a log's leader reported last, if any did.
     fn isr(&self, _log: LogId) -> Option<&[NodeId]> {
         None

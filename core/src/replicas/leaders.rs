@@ -112,6 +112,11 @@ impl Replicas {
         self.leaders.of(&self.partitions, log)
     }
 
+    /// The epoch of the last leader's report.
+    pub(crate) fn last_epoch(&self, log: LogId) -> Option<Epoch> {
+        self.leaders.epoch(log).map(Epoch)
+    }
+
     /// The size of the ISR of a log that this node leads.
     pub(crate) fn isr_len(&self, log: LogId) -> usize {
         self.leaders.isr(log).map_or(1, <[NodeId]>::len)

@@ -189,7 +189,8 @@ fn leaders(
     for partition in &topic.partitions {
         let part = Part { topic: ctx.topic, partition: partition.partition_index };
         let (newest, _) = known[part.partition as usize];
-        ctx.ledger.told_leader(part, newest, partition.leader_epoch)?;
+        let epoch = if partition.leader_id < 0 { -1 } else { partition.leader_epoch };
+        ctx.ledger.told_leader(part, newest, epoch)?;
     }
     Ok(Outcome::Success)
 }

@@ -162,7 +162,8 @@ impl Load for Look {
                     {
                         let part = Part { topic: ctx.topic, partition: told.partition_index };
                         let newest = newest.get(part.partition as usize).copied().unwrap_or(-1);
-                        ctx.ledger.told_leader(part, newest, told.leader_epoch)?;
+                        let epoch = if told.leader_id < 0 { -1 } else { told.leader_epoch };
+                        ctx.ledger.told_leader(part, newest, epoch)?;
                         seen.push(part.partition);
                     }
                 }

@@ -213,3 +213,17 @@ fn a_coordinator_lookup_waits_for_an_election_that_can_succeed() {
     let response: FindCoordinatorResponse = trio.response(conn, 3);
     assert_eq!(ErrorCode(response.error_code), ErrorCode::COORDINATOR_NOT_AVAILABLE);
 }
+
+#[test]
+fn metadata_keeps_the_last_epoch_of_a_partition_without_a_leader() {
+    let (mut trio, preferred) = restarted(&[]);
+    trio.run(2000);
+    let leader = trio.leader().expect("a leader");
+    let epoch = trio.replica(leader).expect("it runs").epoch().wire();
+    assert!(epoch > 0 && leader != preferred);
+    trio.isolated = Some(preferred);
+    trio.run(6000);
+    let response: MetadataResponse = trio.ask(preferred, &everything(), 12);
+    let partition = &response.topics[0].partitions[0];
+    assert_eq!((partition.leader_id, partition.leader_epoch), (-1, epoch));
+}
