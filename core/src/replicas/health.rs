@@ -104,7 +104,7 @@ impl Replicas {
         for stall in [journal, backlog, reads, workers] {
             stall.skipped = stall.skipped.saturating_add(skipped);
         }
-        let unsynced = self.storage.awaits_sync().then(|| self.storage.durable().0);
+        let unsynced = self.storage.has_unsynced_writes().then(|| self.storage.durable().0);
         if let Some(ticks) = health.journal.observe(unsynced) {
             health.sync_ticks = ticks.min(SYNC_TICKS_MAX);
         } else if unsynced.is_none() {

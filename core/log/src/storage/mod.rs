@@ -368,7 +368,7 @@ impl Storage {
     }
 
     /// Whether records or a hard state wait for the disk. An election writes only the latter.
-    pub fn awaits_sync(&self) -> bool {
+    pub fn has_unsynced_writes(&self) -> bool {
         let is_hard_state = |(_, what): &(_, After)| matches!(what, After::TellHardState(_));
         !self.is_synced() || self.after.iter().any(is_hard_state)
     }
