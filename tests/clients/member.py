@@ -9,5 +9,6 @@ from kafka import KafkaConsumer
 ADDR, GROUP, TOPIC = sys.argv[1:]
 consumer = KafkaConsumer(TOPIC, bootstrap_servers=ADDR, group_id=GROUP, auto_offset_reset="earliest",
                          heartbeat_interval_ms=300, session_timeout_ms=10000)
+consumer.topics()  # before the first join: see subscribe() in kafka_python_basic.py
 for message in consumer:
     print(message.value.decode(), flush=True)

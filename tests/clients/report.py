@@ -37,6 +37,8 @@ class Member:
             }
             self.consumer = confluent_kafka.Consumer(config)
         self.consumer.subscribe(["orders"])
+        if CLIENT == "kafka-python":
+            self.consumer.topics()  # before the first join: see kafka_python_basic.py
 
     def read(self, count: int) -> "Member":
         while count:
