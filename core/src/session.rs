@@ -89,8 +89,8 @@ pub struct Session {
     reading_off: bool,
     /// Whether a close was asked for: nothing more is taken or sent.
     closing: bool,
-    /// Bytes that the frame under way still lacked when last looked at.
-    expected: u32,
+    /// Whether the network knows the length of the incomplete frame.
+    is_announced: bool,
 }
 
 impl Session {
@@ -115,7 +115,7 @@ impl Session {
             unsent: 0,
             reading_off: false,
             closing: false,
-            expected: 0,
+            is_announced: false,
         }
     }
 
@@ -199,7 +199,11 @@ impl Session {
         }
         let frame = match self.held.take() {
             Some(held) => Some(held),
-            None => self.splitter.next_frame().map_err(|e| greeting(&e))?.map(BytesMut::freeze),
+            None => {
+                let frame = self.splitter.next_frame().map_err(|e| greeting(&e))?;
+                self.is_announced &= frame.is_none();
+                frame.map(BytesMut::freeze)
+            }
         };
         Ok(frame.map(|frame| {
             let seq = self.first + self.slots.len() as u64;
@@ -312,10 +316,9 @@ impl Session {
             net.push(if off { NetOp::ReadOff { conn } } else { NetOp::ReadOn { conn } });
         }
         let wanted = u32::try_from(self.splitter.wanted()).unwrap_or(u32::MAX);
-        if self.expected == 0 && wanted > EXPECT_BYTES_MIN {
+        if wanted > EXPECT_BYTES_MIN && !std::mem::replace(&mut self.is_announced, true) {
             net.push(NetOp::Expect { conn: self.conn, bytes: wanted });
         }
-        self.expected = wanted;
     }
 
     /// What must hold between any two events.
