@@ -39,6 +39,7 @@ mod members;
 mod metrics;
 mod missing_segments;
 mod monitoring;
+mod network_threads;
 mod oauth;
 mod package;
 mod ports;

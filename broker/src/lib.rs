@@ -28,6 +28,7 @@ mod in_process;
 mod jwks;
 mod local_cluster;
 mod monitor;
+mod network_threads;
 mod own_address;
 pub mod readiness;
 mod recording;

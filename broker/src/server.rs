@@ -15,7 +15,8 @@ use crate::monitor::Monitor;
 use crate::readiness::{Gate, Status, StatusCell};
 use crate::recording::RecordingFile;
 use crate::report::{ReportChannel, Reporting};
-use crate::{Broker, checkpoint_request, descriptors, jwks, own_address, resolve, storage};
+use crate::{Broker, checkpoint_request, descriptors, jwks, network_threads};
+use crate::{own_address, resolve, storage};
 use anyhow::{Context, Result};
 use sordini_client::LocalBroker;
 use sordini_core::Shard;
@@ -114,6 +115,7 @@ impl Bound {
         let is_open = settings.ports()[..addresses.len()].iter().any(|port| port.is_open);
         let defaults = Options::default();
         let options = Options {
+            network_threads: network_threads::count(&config),
             peers: config.addresses.clone(),
             peer_hosts: certificates.peer_hosts(),
             peer_tls: certificates.peers(),
@@ -166,8 +168,9 @@ impl Bound {
         config.disk_bytes =
             rustix::fs::statvfs(&*data).ok().and_then(|fs| fs.f_blocks.checked_mul(fs.f_frsize));
         let storage = storage::config(config);
+        let reserved = descriptors + network_threads::DESCRIPTORS * options.network_threads as u64;
         options.connections_max =
-            descriptors::connections_max(config, disk.descriptors(), &storage, descriptors)?;
+            descriptors::connections_max(config, disk.descriptors(), &storage, reserved)?;
         Ok(Server { disk, bound: self, reports: None })
     }
 }

@@ -88,6 +88,8 @@ pub struct BrokerConfig {
     pub connections: ConnectionLimits,
     /// `connections.max.idle.ms`; none is for ever.
     pub connections_idle_ms_max: Option<u64>,
+    /// `num.network.threads`; none leaves the choice to the program.
+    pub network_threads: Option<u32>,
     /// `log.retention.check.interval.ms`: how often old segments are looked for.
     pub retention_check_ms: u64,
     /// `producer.id.expiration.check.interval.ms`; that of retention if it is not given.
@@ -321,6 +323,7 @@ impl BrokerConfig {
             fetch_sessions_max: small("max.incremental.fetch.session.cache.slots"),
             connections,
             connections_idle_ms_max: u64::try_from(number("connections.max.idle.ms")).ok(),
+            network_threads: value("num.network.threads").map(|_| small("num.network.threads")),
             retention_check_ms: number("log.retention.check.interval.ms") as u64,
             producer_check_ms: number(producer_check) as u64,
             transactional_id_check_ms: number(TRANSACTIONAL_ID_CHECK) as u64,

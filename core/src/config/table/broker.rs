@@ -241,6 +241,8 @@ pub const BROKER: &[Row] = &[
         "Default for the topic key min.insync.replicas."),
     row("node.id", Int, Some("1"), Min(0), ReadOnly, "",
         "ID of this node, unique within its cluster."),
+    row("num.network.threads", Int, None, Min(0), ReadOnly, "1",
+        "Threads for sockets and TLS, shared by all listeners; at most 64 are started. With 0, the event loop does their work. If unset: 0 below four cores, otherwise half the cores, up to 8."),
     row("num.partitions", Int, Some("1"), Min(1), ReadOnly, "7",
         "Partition count of topics created without one."),
     row("offset.metadata.max.bytes", Int, Some("4096"), Any, ReadOnly, "",
