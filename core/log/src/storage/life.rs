@@ -112,7 +112,7 @@ impl Storage {
             self.space.unwritten_bytes += log.appended_bytes - log.written_bytes;
             self.cached.extend(log.cache.from(log.written).map(|c| (log.dir.log, c.next)));
         }
-        self.logs = logs;
+        self.logs = logs.into();
         self.removals = Removals::found(removals);
         self.checkpointing = restored.checkpointing;
         // Marks go first: nothing may be decided before they are durable.

@@ -42,6 +42,7 @@ pub use holdings::{Holdings, Levels};
 
 pub use notes::{Lookup, Note, Read, Recovered, RecoveredLog, Replay, Replayed, Room};
 
+use crate::checkpoint::Chunk;
 use crate::disk::{DiskOp, Found, LogFile, OpKind};
 use crate::id::{Epoch, Generation, GroupSeq, LogDir, LogId, Offset, SegmentName};
 use crate::journal::{Frame, Journal};
@@ -50,6 +51,7 @@ use crate::segment::{Head, LogConfig, Segment};
 use crate::span::Spans;
 use crate::time::{Mono, Now, Wall};
 use crate::time_read::TimeRead;
+use crate::tracked::Tracked;
 use crate::writer::DirectoryState;
 use bytes::Bytes;
 use checkpointing::Checkpointing;
@@ -61,7 +63,7 @@ use room::Space;
 use sordini_marks::MarkCounts;
 use sordini_mutant::mutant;
 use sordini_wire::batch::Batch;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use sweep::Sweep;
 use write::Writes;
 
@@ -77,7 +79,7 @@ pub struct Storage {
     journal: Journal,
     /// Everything up to this group is durable.
     durable: GroupSeq,
-    logs: BTreeMap<LogId, Log>,
+    logs: Tracked<Log>,
     /// Logs with something in a group that is not durable, in the order of groups.
     joined: VecDeque<(GroupSeq, LogId)>,
     /// What is to be done once a group is durable, in the order of groups.
@@ -124,7 +126,7 @@ impl Storage {
             boot: 0,
             stage: Stage::New,
             durable: GroupSeq(0),
-            logs: BTreeMap::new(),
+            logs: Tracked::default(),
             joined: VecDeque::new(),
             after: VecDeque::new(),
             writes: Writes::default(),
@@ -327,6 +329,11 @@ impl Storage {
     /// but may be called whenever [`Storage::is_checkpointing`] is false, e.g. at shutdown.
     /// [`Note::CheckpointDone`] ends it.
     pub fn checkpoint(&mut self, now: Now, sections: Vec<Section>, out: &mut Vec<DiskOp>) {
+        self.checkpoint_encoded(now, vec![Chunk::of(&sections)], out);
+    }
+
+    /// The same with sections that are encoded already.
+    pub fn checkpoint_encoded(&mut self, now: Now, sections: Vec<Chunk>, out: &mut Vec<DiskOp>) {
         // It covers all that was appended, so the journal must have said so before.
         while let Some(log) = self.untold.first() {
             self.tell_all(*log);

@@ -16,6 +16,7 @@ use crate::log::Log;
 use crate::segment::Segment;
 use crate::storage::Note;
 use crate::time::{Mono, Now};
+use crate::tracked::Tracked;
 use crate::writer::{DirectoryOwner, DirectoryState, Progress};
 use sordini_marks::Mark;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -74,7 +75,7 @@ impl Writes {
         &mut self,
         now: Now,
         config: &StorageConfig,
-        logs: &mut BTreeMap<LogId, Log>,
+        logs: &mut Tracked<Log>,
         ids: &BTreeSet<LogId>,
     ) {
         let wanted = |w: &&(Mono, LogId)| ids.contains(&w.1) && still_waits(logs, w);
@@ -129,7 +130,8 @@ impl Storage {
             let Some(log) = self.logs.get_mut(&id) else { continue };
             let missing = log.writer.directory == DirectoryState::Missing;
             if missing && self.removals.hold_name(&log.dir.name) {
-                continue; // queued again once the name is free
+                self.removals.wait_for_name(&log.dir);
+                continue;
             }
             if log.writer.owner == DirectoryOwner::Good {
                 log.writer.goal = log.synced;
