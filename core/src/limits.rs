@@ -52,6 +52,8 @@ pub struct Limits {
     pub compaction_keys_max: usize,
     /// Bytes that a cleaning reads at a time.
     pub compaction_piece_bytes: u64,
+    /// Logs, groups or transactional ids that a pass over all of them visits in one turn.
+    pub scan_items_max: usize,
 }
 
 /// What a fresh broker uses.
@@ -80,6 +82,8 @@ pub const DEFAULT: Limits = Limits {
     compaction_keys_max: usize::MAX,
     // What is found in it is taken into the table at once, in some 100 us.
     compaction_piece_bytes: 256 * 1024,
+    // A visit takes a few map lookups, so a slice takes about as long as a sync.
+    scan_items_max: 512,
 };
 
 impl Default for Limits {

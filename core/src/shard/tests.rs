@@ -9,6 +9,7 @@ mod limits;
 mod quotas;
 mod report;
 mod rights;
+mod scans;
 mod sequences;
 mod settings;
 mod tokens;

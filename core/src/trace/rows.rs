@@ -361,6 +361,7 @@ fields!(Limits {
     aborted_filed_min,
     compaction_keys_max,
     compaction_piece_bytes,
+    scan_items_max,
 });
 
 fields!(StorageConfig {

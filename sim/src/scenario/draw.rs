@@ -299,6 +299,7 @@ fn limits(chance: &mut Chance, out: &mut String) {
         ("aborted_filed_min", &[1, 1, 10]),
         ("compaction_keys_max", &[10, 100]),
         ("compaction_piece_bytes", &[1, 300, 5000]),
+        ("scan_items_max", &[1, 2, 5]),
     ] {
         if chance.odds(1, 6) {
             let _ = writeln!(out, "{key} = {}", chance.pick(nasty));

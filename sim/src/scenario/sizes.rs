@@ -119,6 +119,7 @@ pub fn limits(root: &Params<'_>) -> Result<Limits, BadInput> {
     limits.messages_astray = number("messages_astray", limits.messages_astray)?;
     limits.aborted_filed_min =
         number("aborted_filed_min", limits.aborted_filed_min as u64)? as usize;
+    limits.scan_items_max = number("scan_items_max", limits.scan_items_max as u64)? as usize;
     limits.compaction_keys_max =
         number("compaction_keys_max", limits.compaction_keys_max as u64)? as usize;
     limits.compaction_piece_bytes =
