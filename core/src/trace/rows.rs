@@ -367,6 +367,7 @@ fields!(Limits {
 fields!(StorageConfig {
     journal,
     cache_bytes_max,
+    cache_age_ms_max,
     write_bytes_min,
     write_linger_ms,
     piece_bytes_max,

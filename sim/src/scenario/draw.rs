@@ -148,6 +148,9 @@ fn storage(chance: &mut Chance, out: &mut String, shape: &Shape) {
         false => &["tiny", "tiny", "small", "small", "default"],
     });
     let _ = writeln!(out, "[storage]\nsize = \"{size}\"");
+    if chance.odds(1, 6) {
+        let _ = writeln!(out, "cache_age_ms_max = {}", chance.pick(&[100, 1000]));
+    }
     if size == "default" && !chance.odds(1, 8) {
         // No run is long enough to fill the whole ring once, and every start reads it.
         let file = *chance.pick(&[1_u64 << 19, 1 << 20]);

@@ -17,7 +17,7 @@ pub mod check;
 mod checkpointing;
 mod cleaned;
 mod completions;
-
+mod eviction;
 mod holdings;
 mod life;
 mod mend;
@@ -55,6 +55,7 @@ use crate::tracked::Tracked;
 use crate::writer::DirectoryState;
 use bytes::Bytes;
 use checkpointing::Checkpointing;
+use eviction::Arrivals;
 use life::Stage;
 use mend::Mending;
 use reindex::Reindex;
@@ -88,8 +89,7 @@ pub struct Storage {
     /// Logs with batches that the journal was not told of.
     untold: BTreeSet<LogId>,
     mending: Mending,
-    /// Cached batches of all logs in the order of their arrival: the oldest is dropped first.
-    cached: VecDeque<(LogId, Offset)>,
+    cached: Arrivals,
     cached_bytes: u64,
     space: Space,
     checkpointing: Checkpointing,
@@ -132,7 +132,7 @@ impl Storage {
             writes: Writes::default(),
             untold: BTreeSet::new(),
             mending: Mending::default(),
-            cached: VecDeque::new(),
+            cached: Arrivals::default(),
             cached_bytes: 0,
             space: Space::default(),
             checkpointing: Checkpointing::default(),
@@ -181,6 +181,7 @@ impl Storage {
         if self.is_serving() {
             self.sweep.repeat(now, &mut self.logs, out);
             self.remove_replaced(now, out);
+            self.expire_cache(now.mono);
             self.pump(now, out);
             self.assess(now, notes);
         }
@@ -195,7 +196,8 @@ impl Storage {
         let writes = self.writes.deadline().filter(|_| !self.space.waits());
         let replaced = self.replaced.front().map(|(at, _, _)| *at);
         let times = [self.journal.deadline(), writes, self.space.deadline(), self.sweep.deadline()];
-        times.into_iter().chain([replaced]).flatten().min()
+        let expiry = self.cached.expire_at.filter(|_| self.is_serving());
+        times.into_iter().chain([replaced, expiry]).flatten().min()
     }
 
     /// Makes a log. Its id must never have been used. True once the returned group is durable; its
@@ -287,7 +289,7 @@ impl Storage {
             }
         }
         entry.invariants();
-        self.cached.push_back((log, head.next));
+        self.cached.push(log, head.next, now.mono, self.config.cache_age_ms_max);
         self.cached_bytes += u64::from(head.bytes);
         self.space.unwritten_bytes += u64::from(head.bytes);
         seq

@@ -276,25 +276,6 @@ impl Storage {
         true
     }
 
-    /// Drops cached batches, the oldest first, until they fit into the budget. One that is not
-    /// written stays, and all behind it; its log is written at once then.
-    pub(super) fn trim_cache(&mut self) {
-        while self.cached_bytes > self.config.cache_bytes_max {
-            let Some(&(id, next)) = self.cached.front() else { break };
-            if let Some(log) = self.logs.get_mut(&id) {
-                let forgotten = log.forget(next);
-                self.cached_bytes -= forgotten;
-                self.marks.mark_if(Mark::CacheTrimmed, forgotten > 0);
-                if log.written < next.min(log.end) {
-                    self.writes.hurry(log);
-                    self.marks.mark(Mark::CacheHeld);
-                    break;
-                }
-            }
-            self.cached.pop_front();
-        }
-    }
-
     /// A log's new first offset is durable.
     pub(super) fn log_start_durable(&mut self, id: LogId, start: Offset) {
         if let Some(log) = self.logs.get_mut(&id) {
