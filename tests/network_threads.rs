@@ -49,8 +49,8 @@ fn a_value_that_does_not_take_full_effect_is_reported() {
     let mut admin = connect(node.ready()[0]);
     node.logs(&format!("{KEY}: Only 64 threads are started"));
     node.logs(&format!("plaintext.{KEY} has no effect: All listeners share"));
-    let said = alter(&mut admin, "1", KEY, Some("4")).expect_err("it needs a restart");
-    assert!(said.contains("Cannot update these configs dynamically"), "{said}");
+    alter(&mut admin, "1", KEY, Some("4")).expect("earlier releases accept it");
+    node.logs(&format!("{KEY} has no effect: It is read from the configuration file only"));
 }
 
 #[test]

@@ -27,6 +27,7 @@ mod host;
 mod in_process;
 mod jwks;
 mod local_cluster;
+mod memory;
 mod monitor;
 mod network_threads;
 mod own_address;

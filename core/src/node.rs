@@ -264,7 +264,7 @@ impl Node {
         self.coordinators.connection_closed(conn);
     }
 
-    /// Takes no new requests, and responds to fetches with what there is.
+    /// Begins the last checkpoint, and responds to fetches with what there is.
     fn drain(&mut self, ctx: &mut TurnContext<'_>) {
         self.replicas.want_checkpoint(&self.env);
         self.env.stage = Stage::Draining;
@@ -287,7 +287,7 @@ impl Node {
                     }
                 }
                 Note::CheckpointDone => {
-                    self.replicas.trim_metadata();
+                    self.replicas.on_checkpoint();
                     self.replicas.write_aborted_indexes(&mut self.env, ctx, |log| {
                         self.maintenance.is_rewriting(log)
                     });

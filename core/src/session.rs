@@ -89,6 +89,8 @@ pub struct Session {
     reading_off: bool,
     /// Whether a close was asked for: nothing more is taken or sent.
     closing: bool,
+    /// Whether the broker is stopping: only a request that is held already is still served.
+    is_finishing: bool,
     /// Whether the network knows the length of the incomplete frame.
     is_announced: bool,
 }
@@ -115,6 +117,7 @@ impl Session {
             unsent: 0,
             reading_off: false,
             closing: false,
+            is_finishing: false,
             is_announced: false,
         }
     }
@@ -128,6 +131,11 @@ impl Session {
     /// Takes nothing of it, until it is closed.
     pub fn refuse_all(&mut self) {
         self.entry.stage = Stage::Refused;
+    }
+
+    /// Takes no new request from it, and still sends the responses that it is owed.
+    pub fn finish(&mut self) {
+        self.is_finishing = true;
     }
 
     /// Takes nothing of it for a while.
@@ -199,6 +207,7 @@ impl Session {
         }
         let frame = match self.held.take() {
             Some(held) => Some(held),
+            None if self.is_finishing => None,
             None => {
                 let frame = self.splitter.next_frame().map_err(|e| greeting(&e))?;
                 self.is_announced &= frame.is_none();
@@ -306,6 +315,7 @@ impl Session {
             return;
         }
         let off = self.held.is_some()
+            || self.is_finishing
             || self.slots.len() >= limits.requests_in_flight_max
             || self.held_until.is_some()
             || self.is_owed_enough(limits)

@@ -16,7 +16,7 @@ mod survey;
 
 use super::Maintenance;
 use crate::base::scan::Scan;
-use crate::config::lookup::Lookup;
+use crate::config::lookup::{Layer, Lookup};
 use crate::controller::Controller;
 use crate::env::{Env, Stage, Suspicion, Ticket, TurnContext};
 use crate::metadata::TopicId;
@@ -39,6 +39,7 @@ use survey::{Choice, Survey};
 const HURRIED_MS: u64 = 1000;
 /// How long a repair waits for a cleaning of its log, and the cleaner then for the repair, ms.
 const REPAIR_WAIT_MS: u64 = 1000;
+const DEDUPE: &str = "log.cleaner.dedupe.buffer.size";
 /// Keys that a replica takes at once to catch up, however small its dedupe buffer is.
 const CATCH_UP_KEYS_MIN: usize = 10_000;
 
@@ -244,7 +245,11 @@ impl Maintenance {
         }
         let Some(round) = replicas.begin_rewrite(log) else { return false };
         let lookup = Lookup { metadata: &env.metadata, config: &env.config };
-        let bytes_max = lookup.number("log.cleaner.dedupe.buffer.size").max(0) as u64;
+        let bytes_max = lookup.number(DEDUPE).max(0) as u64;
+        let bytes_max = match lookup.broker(DEDUPE) {
+            Some((_, Layer::Default)) => bytes_max.min(env.limits.dedupe_bytes_max),
+            _ => bytes_max,
+        };
         let partition = replicas.partition(log);
         let (start, until) = (partition.start(), choice.until);
         let mut aborted = Aborted::default();

@@ -109,7 +109,7 @@ impl Replicas {
 
     /// Deletes the metadata records that the last checkpoint covers. A replica that still needs
     /// them gets a snapshot ([`super::snapshots`]).
-    pub(crate) fn trim_metadata(&mut self) {
+    pub(super) fn trim_metadata(&mut self) {
         let partition = self.partitions.get_mut(&LogId::METADATA).expect("there since boot");
         let start = self.metadata_saved.min(partition.high_watermark());
         if start > partition.start() {

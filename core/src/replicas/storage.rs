@@ -121,14 +121,23 @@ impl Replicas {
         self.checkpoint_wanted |= env.stage == Stage::Serving;
     }
 
-    /// Whether the node can stop: it owes no response, all acknowledged records are durable, and
-    /// the next start finds a checkpoint. A full disk needs none, since the journal has everything.
-    pub(crate) fn is_quiet(&self, env: &Env) -> bool {
+    /// Whether no checkpoint is due. A full disk needs none, since the journal has everything.
+    fn is_saved(&self) -> bool {
         let saving = self.checkpoint_wanted || self.storage.is_checkpointing();
-        let saved = !saving || self.storage.room() == Room::ReadOnly;
-        let answered = !env.waits.owes_responses();
-        saved
-            && answered
+        !saving || self.storage.room() == Room::ReadOnly
+    }
+
+    /// Whether a shutdown waits only for work under way. New work would keep it from ever ending.
+    /// Until then requests are served, so that clients learn the new leaders at once.
+    pub(crate) fn is_finishing(&self, env: &Env) -> bool {
+        env.stage == Stage::Draining && self.is_saved()
+    }
+
+    /// Whether the node can stop: it owes no response, all acknowledged records are durable, and
+    /// the next start finds a checkpoint.
+    pub(crate) fn is_quiet(&self, env: &Env) -> bool {
+        self.is_saved()
+            && !env.waits.owes_responses()
             && self.validation.batches() == 0
             && mutant!(B26, self.storage.is_synced(), true)
     }

@@ -12,6 +12,7 @@ mod rights;
 mod scans;
 mod sequences;
 mod settings;
+mod shutdown;
 mod tokens;
 mod work;
 

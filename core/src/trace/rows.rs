@@ -360,6 +360,7 @@ fields!(Limits {
     first_producer_epoch,
     aborted_filed_min,
     compaction_keys_max,
+    dedupe_bytes_max,
     compaction_piece_bytes,
     scan_items_max,
 });

@@ -286,6 +286,7 @@ fn pace(chance: &mut Chance, out: &mut String) {
     let _ = writeln!(out, "turn = \"{}\"", chance.pick(&["1us", "10us", "300us"]));
     let _ = writeln!(out, "work = \"{}\"", chance.pick(&["10us", "1ms", "1ms", "50ms"]));
     let _ = writeln!(out, "split = {}", chance.pick(&[2, 5, 5, 20]));
+    let _ = writeln!(out, "late_reads = {}", chance.odds(1, 2));
     let _ = writeln!(out, "window = {}", chance.pick(&[1, 2000, 262_144, 262_144]));
 }
 
