@@ -6,6 +6,7 @@
 mod acls;
 mod answers;
 mod backup;
+mod bench;
 mod broker;
 mod certificates;
 mod cluster;
