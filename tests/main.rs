@@ -6,7 +6,6 @@
 mod acls;
 mod answers;
 mod backup;
-mod bench;
 mod broker;
 mod certificates;
 mod cluster;
@@ -40,7 +39,6 @@ mod members;
 mod metrics;
 mod missing_segments;
 mod monitoring;
-mod network_threads;
 mod oauth;
 mod package;
 mod ports;

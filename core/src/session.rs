@@ -89,10 +89,8 @@ pub struct Session {
     reading_off: bool,
     /// Whether a close was asked for: nothing more is taken or sent.
     closing: bool,
-    /// Whether the broker is stopping: only a request that is held already is still served.
-    is_finishing: bool,
-    /// Whether the network knows the length of the incomplete frame.
-    is_announced: bool,
+    /// Bytes that the frame under way still lacked when last looked at.
+    expected: u32,
 }
 
 impl Session {
@@ -117,8 +115,7 @@ impl Session {
             unsent: 0,
             reading_off: false,
             closing: false,
-            is_finishing: false,
-            is_announced: false,
+            expected: 0,
         }
     }
 
@@ -131,11 +128,6 @@ impl Session {
     /// Takes nothing of it, until it is closed.
     pub fn refuse_all(&mut self) {
         self.entry.stage = Stage::Refused;
-    }
-
-    /// Takes no new request from it, and still sends the responses that it is owed.
-    pub fn finish(&mut self) {
-        self.is_finishing = true;
     }
 
     /// Takes nothing of it for a while.
@@ -207,12 +199,7 @@ impl Session {
         }
         let frame = match self.held.take() {
             Some(held) => Some(held),
-            None if self.is_finishing => None,
-            None => {
-                let frame = self.splitter.next_frame().map_err(|e| greeting(&e))?;
-                self.is_announced &= frame.is_none();
-                frame.map(BytesMut::freeze)
-            }
+            None => self.splitter.next_frame().map_err(|e| greeting(&e))?.map(BytesMut::freeze),
         };
         Ok(frame.map(|frame| {
             let seq = self.first + self.slots.len() as u64;
@@ -315,7 +302,6 @@ impl Session {
             return;
         }
         let off = self.held.is_some()
-            || self.is_finishing
             || self.slots.len() >= limits.requests_in_flight_max
             || self.held_until.is_some()
             || self.is_owed_enough(limits)
@@ -326,9 +312,10 @@ impl Session {
             net.push(if off { NetOp::ReadOff { conn } } else { NetOp::ReadOn { conn } });
         }
         let wanted = u32::try_from(self.splitter.wanted()).unwrap_or(u32::MAX);
-        if wanted > EXPECT_BYTES_MIN && !std::mem::replace(&mut self.is_announced, true) {
+        if self.expected == 0 && wanted > EXPECT_BYTES_MIN {
             net.push(NetOp::Expect { conn: self.conn, bytes: wanted });
         }
+        self.expected = wanted;
     }
 
     /// What must hold between any two events.

@@ -1,17 +1,15 @@
-//! Connections to other nodes: their addresses, the attempts to connect, and the log of failures.
+//! Connections to other nodes: made beside the loop, which only hears what came of it.
 
 use crate::pipe::Pipe;
-use crate::system::{connect, timeout, tune};
+use crate::system::{self, connect, timeout, tune};
 use crate::tls::{ClientTls, Scratch, TlsStream};
-use crate::waker::SocketWaker;
+use crate::waker::LoopWaker;
 use sordini_core::seam::{Lane, NodeId, PeerAddresses};
 use std::collections::BTreeMap;
 use std::future::poll_fn;
-use std::io::{self, ErrorKind};
+use std::io;
 use std::net::SocketAddr;
-use std::pin::Pin;
-use std::sync::{Arc, PoisonError, RwLock};
-use std::task::{Context, Poll, Waker};
+use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::Duration;
 
 /// How long a node may take to answer.
@@ -23,52 +21,33 @@ const FAILURES_TO_WARN: u64 = 10;
 /// Failed attempts between two warnings.
 const FAILURES_TO_REPEAT: u64 = 600;
 
-/// Knows where the other nodes are, and which of them are unreachable.
+/// Dials other nodes.
 pub(crate) struct Dialler {
     addresses: BTreeMap<NodeId, String>,
+    tls: Option<ClientTls>,
+    scratch: Scratch,
+    done: Arc<Mutex<Vec<Dialled>>>,
+    waker: LoopWaker,
     /// Failed attempts in a row, by node.
     failures: BTreeMap<NodeId, u64>,
 }
 
-/// A connection to be made.
-pub(crate) struct Dial {
-    node: NodeId,
-    lane: Lane,
-    address: Option<String>,
-}
-
-/// A [`Dial`] in progress, polled by the thread that will own the connection.
-pub(crate) struct Attempt {
+/// What came of it.
+pub(crate) struct Dialled {
     pub node: NodeId,
     pub lane: Lane,
-    socket: Arc<SocketWaker>,
-    future: Pin<Box<dyn Future<Output = Reached> + Send>>,
-}
-
-type Reached = io::Result<(Pipe, SocketAddr)>;
-
-impl Attempt {
-    /// Does nothing until it is polled.
-    pub fn new(
-        Dial { node, lane, address }: Dial,
-        tls: Option<ClientTls>,
-        scratch: Scratch,
-        socket: Arc<SocketWaker>,
-    ) -> Attempt {
-        Attempt { node, lane, socket, future: Box::pin(reach(address, tls, scratch)) }
-    }
-
-    /// Ready when the connection is made or has failed.
-    pub fn poll(&mut self) -> Poll<Reached> {
-        self.socket.take();
-        self.future.as_mut().poll(&mut Context::from_waker(&Waker::from(self.socket.clone())))
-    }
+    pub stream: io::Result<(Pipe, SocketAddr)>,
 }
 
 impl Dialler {
-    /// To these addresses.
-    pub fn new(addresses: BTreeMap<NodeId, String>) -> Dialler {
-        Dialler { addresses, failures: BTreeMap::new() }
+    /// To these addresses, encrypted or not.
+    pub fn new(
+        addresses: BTreeMap<NodeId, String>,
+        tls: Option<ClientTls>,
+        scratch: Scratch,
+        waker: LoopWaker,
+    ) -> Dialler {
+        Dialler { addresses, tls, scratch, done: Arc::default(), waker, failures: BTreeMap::new() }
     }
 
     /// The nodes of the cluster have changed. `hosts` are those that the peer port accepts.
@@ -80,24 +59,29 @@ impl Dialler {
         self.addresses = peers.nodes;
     }
 
-    /// What an [`Attempt`] needs to reach a node.
-    pub fn dial(&self, node: NodeId, lane: Lane) -> Dial {
-        Dial { node, lane, address: self.addresses.get(&node).cloned() }
+    /// Dials a node; [`Dialler::done`] has the answer.
+    pub fn dial(&self, node: NodeId, lane: Lane) {
+        let (done, waker) = (self.done.clone(), self.waker.clone());
+        let address = self.addresses.get(&node).cloned();
+        let (tls, scratch) = (self.tls.clone(), self.scratch.clone());
+        system::spawn(async move {
+            let stream = match address {
+                Some(address) => reach(address, tls, scratch).await,
+                None => Err(io::ErrorKind::AddrNotAvailable.into()),
+            };
+            let dialled = Dialled { node, lane, stream };
+            done.lock().unwrap_or_else(PoisonError::into_inner).push(dialled);
+            waker.ring();
+        });
     }
 
-    /// Logs the end of an attempt, and the peers that stay unreachable.
-    pub fn done(&mut self, node: NodeId, lane: Lane, error: Option<&io::Error>) {
-        match error {
-            // One that is there and speaks otherwise will not change its mind.
-            Some(error) if error.kind() == ErrorKind::InvalidData => {
-                tracing::warn!(node = node.0, %error, "cannot start TLS to peer");
-            }
-            Some(error) => tracing::debug!(node = node.0, %error, "cannot connect to peer"),
-            None => {}
+    /// Takes the attempts that have ended, and logs the peers that stay unreachable.
+    pub fn done(&mut self) -> Vec<Dialled> {
+        let done = std::mem::take(&mut *self.done.lock().unwrap_or_else(PoisonError::into_inner));
+        for dialled in done.iter().filter(|dialled| dialled.lane == Lane::Words) {
+            self.log(dialled.node, dialled.stream.as_ref().err());
         }
-        if lane == Lane::Words {
-            self.log(node, error);
-        }
+        done
     }
 
     fn log(&mut self, node: NodeId, error: Option<&io::Error>) {
@@ -126,14 +110,17 @@ fn host(address: &str) -> &str {
 }
 
 /// Connects, and agrees on how to encrypt if that is wanted.
-async fn reach(address: Option<String>, tls: Option<ClientTls>, scratch: Scratch) -> Reached {
-    let address = address.ok_or(ErrorKind::AddrNotAvailable)?;
+async fn reach(
+    address: String,
+    tls: Option<ClientTls>,
+    scratch: Scratch,
+) -> io::Result<(Pipe, SocketAddr)> {
     let host = host(&address).to_owned();
     let (stream, peer) = connect(address, PATIENCE).await?;
     let _ = tune(&stream); // no more than a wish
     let Some(tls) = tls else { return Ok((Pipe::Plain(stream), peer)) };
     let mut stream = TlsStream::connect(stream, &host, &tls, scratch)?;
     let greeted = timeout(PATIENCE, poll_fn(|cx| stream.poll_handshake(cx))).await;
-    greeted.map_err(|_| io::Error::from(ErrorKind::TimedOut))??;
+    greeted.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
     Ok((Pipe::Tls(Box::new(stream)), peer))
 }

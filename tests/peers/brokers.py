@@ -1,4 +1,4 @@
-"""Brokers of the scripts here: started, asked for their first answer, measured and killed, each by its own process id."""
+"""Brokers of compare.py: started, asked for their first answer, measured and killed, each by its own process id."""
 
 import os
 import shutil

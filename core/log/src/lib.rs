@@ -24,7 +24,6 @@ pub mod storage;
 mod tail;
 pub mod time;
 mod time_read;
-mod tracked;
 pub mod wall;
 mod writer;
 
@@ -35,4 +34,3 @@ pub use storage::{
     Storage, StorageConfig, TimeQuery,
 };
 pub use time::{Mono, Now, Wall};
-pub use tracked::Tracked;

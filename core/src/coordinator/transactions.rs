@@ -1,7 +1,6 @@
 //! The transaction coordinators of this node, and the markers that they send.
 
 use super::Coordinators;
-use super::expiry::Expiry;
 use super::messages::waits_for_topics;
 use super::runtime::{Absent, Loading, Runtime, StateMachine};
 use crate::base::{Need, Needs};
@@ -36,13 +35,14 @@ pub struct TransactionCoordinators {
     tell_again_at: Mono,
     /// Whether partitions were asked for transactions of which no coordinator knows.
     is_swept: bool,
-    expiry: Expiry,
+    /// When transactional ids are checked for expiry next.
+    expire_at: Mono,
 }
 
 impl TransactionCoordinators {
     /// When `transactions_tick` is wanted.
     pub fn deadline(&self) -> Option<Mono> {
-        let expire = (!self.runtime.is_empty()).then_some(self.expiry.deadline());
+        let expire = (!self.runtime.is_empty()).then_some(self.expire_at);
         let tell_again = (!self.ending.is_empty()).then_some(self.tell_again_at);
         expire.into_iter().chain(tell_again).chain(self.runtime.deadline()).min()
     }
@@ -114,8 +114,7 @@ impl Coordinators {
         env: &mut Env,
         ctx: &mut TurnContext<'_>,
     ) {
-        let first_check = ctx.now.mono.after_ms(env.config.transactional_id_check_ms);
-        self.transactions.expiry.begin_at(first_check);
+        self.transactions.expire_at = ctx.now.mono.after_ms(env.config.transactional_id_check_ms);
         if env.is_clustered() {
             self.barriers.start_numbers(env.rng.next_u64());
         }
@@ -179,13 +178,14 @@ impl Coordinators {
                 );
             }
         }
-        let TransactionCoordinators { expiry, runtime, .. } = &mut self.transactions;
-        let (count, every_ms) = (env.limits.scan_items_max, env.config.transactional_id_check_ms);
-        for (index, ids) in expiry.next(runtime, count, now, every_ms) {
+        if self.transactions.expire_at <= now {
+            self.transactions.expire_at = now.after_ms(env.config.transactional_id_check_ms);
             let wall = replicas.wall(ctx.now);
-            self.with_transactions(controller, replicas, env, ctx, index, |all, turn| {
-                all.expire_ids(turn, wall, ids)
-            });
+            for index in self.transactions.runtime.indexes() {
+                self.with_transactions(controller, replicas, env, ctx, index, |all, turn| {
+                    all.expire(turn, wall)
+                });
+            }
         }
     }
 

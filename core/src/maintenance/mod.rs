@@ -10,7 +10,7 @@ use crate::replicas::Replicas;
 use compaction::Compactor;
 use repair::Repairs;
 use retention::Retention;
-use scrub::{Scrubber, TotalSize};
+use scrub::Scrubber;
 use sordini_log::{LogId, Mono};
 
 /// See the module.
@@ -19,7 +19,6 @@ pub(crate) struct Maintenance {
     retention: Retention,
     compactor: Compactor,
     scrubber: Scrubber,
-    total_size: TotalSize,
     repairs: Repairs,
 }
 

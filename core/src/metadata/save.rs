@@ -193,7 +193,6 @@ impl Metadata {
         if front >= 2 {
             metadata.feature_level = r.level()?;
         }
-        metadata.changing = metadata.find_changing();
         Ok(metadata)
     }
 

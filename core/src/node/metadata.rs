@@ -53,7 +53,6 @@ impl Node {
                 &mut self.replicas,
                 &mut self.env,
                 ctx,
-                changes.deleted_topics.as_deref(),
             );
         }
         has_changed

@@ -25,6 +25,7 @@ use crate::txn::{self, Producer, Transactions};
 use crate::validation::Unfit;
 use crate::waits::Served;
 use bytes::Bytes;
+use rand_core::Rng;
 use sordini_log::clean::Output;
 use sordini_log::{Generation, LogId, Mono};
 use sordini_marks::MarkCounts;
@@ -59,7 +60,8 @@ impl Node {
         now: Mono,
         request: SessionRequest,
     ) -> Result<(SessionUse, Vec<Target>), SessionError> {
-        self.reads.open_session(&self.replicas, &mut self.env, now, request)
+        let (max, rng) = (self.env.limits.fetch_sessions_max, &mut self.env.rng);
+        self.reads.fetch_sessions().open(now, request, max, || (rng.next_u32() >> 1) as i32)
     }
 
     /// Whether a quota account has been exceeded.

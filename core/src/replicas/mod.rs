@@ -4,10 +4,8 @@
 //! methods. What concerns a component above is returned as one of the [`events`].
 
 mod aborted_index;
-mod active;
 pub(crate) mod append;
 mod assignment;
-mod checkpoint;
 mod congestion;
 mod corruption;
 mod elections;
@@ -36,17 +34,15 @@ use crate::counts::Traffic;
 use crate::env::{Env, Stage};
 use crate::partition::{Partition, Saved};
 use aborted_index::AbortedIndexes;
-use active::ActiveLogs;
-use append::{ProducerCount, ValidationQueue};
-use checkpoint::Sections;
+use append::ValidationQueue;
 use congestion::Congestion;
 use health::Health;
 use leaders::Leaders;
-use quiescence::NodeWatch;
+use quiescence::ActiveLogs;
 use read_index::Confirming;
 use reader::LogReader;
 use snapshots::Snapshots;
-use sordini_log::{Epoch, LogId, Mono, Note, Offset, Storage, StorageConfig, Tracked};
+use sordini_log::{Epoch, LogId, Mono, Note, Offset, Storage, StorageConfig};
 use sordini_marks::MarkCounts;
 use sordini_raft::NodeId;
 use sordini_raft::consensus::{Message, ReplicaId};
@@ -64,15 +60,10 @@ pub(crate) struct Replicas {
     checkpoint_wanted: bool,
     /// End of the committed metadata at the last checkpoint that was begun.
     metadata_saved: Offset,
-    sections: Sections,
     /// When a coordinator's log was rolled for compaction, until the compactor takes note.
     rolled_at: Option<Mono>,
 
-    partitions: Tracked<Partition>,
-    /// Includes all logs with incomplete producer state.
-    incomplete: BTreeSet<LogId>,
-    /// Includes all logs of a cluster that this node leads and that have an open transaction.
-    transactional: BTreeSet<LogId>,
+    partitions: BTreeMap<LogId, Partition>,
     /// Recovered logs that the committed metadata do not assign to this node, or not yet.
     unclaimed: BTreeMap<LogId, Saved>,
     /// Logs that this node still leads, though it is no longer a member.
@@ -84,7 +75,9 @@ pub(crate) struct Replicas {
     validation: ValidationQueue,
     /// Logs that were appended to in this turn.
     appended: Vec<LogId>,
-    producer_count: ProducerCount,
+    /// Producer states at the last count, and those admitted since.
+    producer_count: u64,
+    count_producers_at: Mono,
 
     /// The logs that this node leads, and their epochs.
     leading: BTreeMap<LogId, Epoch>,
@@ -93,8 +86,9 @@ pub(crate) struct Replicas {
     confirming: Confirming,
 
     ticks: u64,
+    /// The last logs that got a tick: one with a leader, and one without.
+    last_ticked: [Option<LogId>; 2],
     active: ActiveLogs,
-    nodes: NodeWatch,
     health: Health,
     congestion: Congestion,
     throttle: Throttle,
@@ -115,23 +109,21 @@ impl Replicas {
             checkpoint_wanted: false,
             metadata_saved: Offset(0),
             rolled_at: None,
-            sections: Sections::default(),
-            partitions: Tracked::default(),
-            incomplete: BTreeSet::new(),
-            transactional: BTreeSet::new(),
+            partitions: BTreeMap::new(),
             unclaimed: BTreeMap::new(),
             leaving: BTreeSet::new(),
             deleted_traffic: Traffic::default(),
             aborted_indexes: AbortedIndexes::default(),
             validation: ValidationQueue::default(),
             appended: Vec::new(),
-            producer_count: ProducerCount::default(),
+            producer_count: 0,
+            count_producers_at: Mono::default(),
             leading: BTreeMap::new(),
             leaders: Leaders::default(),
             transfers: Transfers::default(),
             confirming: Confirming::default(),
             ticks: 0,
-            nodes: NodeWatch::default(),
+            last_ticked: [None; 2],
             active: ActiveLogs::default(),
             health: Health::default(),
             congestion: Congestion::default(),
@@ -148,12 +140,6 @@ impl Replicas {
 
     pub fn partitions(&self) -> &BTreeMap<LogId, Partition> {
         &self.partitions
-    }
-
-    /// When a pass over all partitions continues.
-    pub fn scan_deadline(&self) -> Option<Mono> {
-        let scans = [&self.nodes.scan, &self.transfers.unsuited, &self.producer_count.scan];
-        scans.into_iter().filter_map(|scan| scan.deadline()).min()
     }
 
     /// The counters of rare states.
@@ -186,7 +172,7 @@ impl Replicas {
     }
 
     #[cfg(test)]
-    pub fn parts_for_test(&mut self) -> (&mut Tracked<Partition>, &mut Storage) {
+    pub fn parts_for_test(&mut self) -> (&mut BTreeMap<LogId, Partition>, &mut Storage) {
         (&mut self.partitions, &mut self.storage)
     }
 

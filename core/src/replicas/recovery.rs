@@ -265,7 +265,6 @@ impl Replicas {
         if partition.replicated.is_shared() {
             self.active.wake(log);
         }
-        self.incomplete.extend(partition.lacks().map(|_| log));
         self.partitions.insert(log, partition);
     }
 }

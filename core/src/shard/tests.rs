@@ -9,10 +9,8 @@ mod limits;
 mod quotas;
 mod report;
 mod rights;
-mod scans;
 mod sequences;
 mod settings;
-mod shutdown;
 mod tokens;
 mod work;
 

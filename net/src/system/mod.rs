@@ -16,6 +16,5 @@ use simulated as chosen;
 
 pub use chosen::Listeners;
 pub(crate) use chosen::{
-    Detached, Instant, Listener, Signals, Sleep, Stream, Visitors, attach, connect, detach,
-    sleep_until, timeout, tune,
+    Instant, Listener, Signals, Sleep, Stream, Visitors, connect, sleep_until, spawn, timeout, tune,
 };

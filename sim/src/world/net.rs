@@ -279,8 +279,7 @@ impl World {
                     self.deliver(id, Event::Certified { conn, subject });
                 }
             }
-            (Piece::Bytes(bytes), true) if link.reading || link.has_late_read => {
-                link.has_late_read = false;
+            (Piece::Bytes(bytes), true) if link.reading => {
                 self.deliver(id, Event::Bytes { conn, bytes });
             }
             (Piece::Bytes(bytes), true) => link.unread.extend_from_slice(&bytes),
@@ -315,7 +314,7 @@ impl World {
             NetOp::ReadOff { conn } => {
                 self.marks.count(Mark::ReadOff, true);
                 if let Some(link) = self.links.find_mut(conn) {
-                    (link.reading, link.has_late_read) = (false, self.scenario.pace.late_reads);
+                    link.reading = false;
                 }
             }
             NetOp::ReadOn { conn } => {

@@ -110,11 +110,9 @@ impl Storage {
         for log in logs.values() {
             self.cached_bytes += log.cache.bytes();
             self.space.unwritten_bytes += log.appended_bytes - log.written_bytes;
-            for batch in log.cache.from(log.written) {
-                self.cached.push(log.dir.log, batch.next, now.mono, self.config.cache_age_ms_max);
-            }
+            self.cached.extend(log.cache.from(log.written).map(|c| (log.dir.log, c.next)));
         }
-        self.logs = logs.into();
+        self.logs = logs;
         self.removals = Removals::found(removals);
         self.checkpointing = restored.checkpointing;
         // Marks go first: nothing may be decided before they are durable.

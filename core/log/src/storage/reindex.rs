@@ -12,7 +12,6 @@ use crate::disk::{
 use crate::id::{LogId, SegmentName};
 use crate::log::Log;
 use crate::segment::{INDEX_ENTRY_BYTES, Segment, TIME_ENTRY_BYTES};
-use crate::tracked::Tracked;
 use smallvec::SmallVec;
 use std::collections::{BTreeMap, VecDeque};
 
@@ -66,7 +65,7 @@ impl Reindex {
     pub fn done(
         &mut self,
         result: DiskResult,
-        logs: &mut Tracked<Log>,
+        logs: &mut BTreeMap<LogId, Log>,
         out: &mut Vec<DiskOp>,
         notes: &mut Vec<Note>,
     ) {

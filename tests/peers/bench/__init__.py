@@ -1,1 +1,0 @@
-"""Sordini, Apache Kafka and the bare hardware, measured in turn. `bench.sh` runs it."""

@@ -1,1 +1,0 @@
-"""The measurements. `plan.py` puts them in order and estimates their duration."""
