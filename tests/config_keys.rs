@@ -219,6 +219,8 @@ fn every_prefix_that_is_accepted_has_the_effect_of_the_key() {
             let is_typed = typed(Some((row.name, &value))) != plain;
             if table::given(&key).is_none() {
                 assert!(!BrokerConfig::judge(&key, &value).expect_err(&key).is_skippable());
+            } else if matches!(BrokerConfig::judge(&key, &value), Ok(Verdict::Warned(_))) {
+                assert_eq!(row.name, "num.network.threads");
             } else if is_typed {
                 assert_ne!(typed(Some((&key, &value))), plain, "{key}");
                 assert_eq!(typed(Some((&key.replace(".a.", ".b."), &value))), plain, "{key}");

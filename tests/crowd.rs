@@ -15,7 +15,8 @@ const PATIENCE: Duration = Duration::from_secs(10);
 /// File descriptors that the broker may have.
 const DESCRIPTORS: u32 = 256;
 /// Those that are left for connections: 128 are for files of logs, 14 for the journal, 64 in reserve.
-const PLACES: usize = DESCRIPTORS as usize - 128 - 14 - 64;
+/// Each of two network threads takes four more.
+const PLACES: usize = DESCRIPTORS as usize - 128 - 14 - 64 - 2 * 4;
 
 fn produce(wire: &mut Wire, topic: &str) -> i16 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).expect("after 1970");
@@ -57,7 +58,8 @@ fn one_connection_too_many_of_an_address_is_closed_at_once() {
 #[test]
 fn idle_clients_take_no_file_from_the_disk() {
     let data = tempfile::tempdir().expect("a scratch directory");
-    let broker = Broker::start_with_descriptors(DESCRIPTORS, data.path(), &[]);
+    let args = ["--set", "num.network.threads=2"];
+    let broker = Broker::start_with_descriptors(DESCRIPTORS, data.path(), &args);
     let mut producer = Wire::connect(broker.addr, PATIENCE).expect("a connection");
     producer.create("old").expect("created");
     let mut crowd: Vec<Wire> = (0..DESCRIPTORS + 50)

@@ -6,6 +6,7 @@
 mod acls;
 mod answers;
 mod backup;
+mod bench;
 mod broker;
 mod certificates;
 mod cluster;
@@ -39,6 +40,7 @@ mod members;
 mod metrics;
 mod missing_segments;
 mod monitoring;
+mod network_threads;
 mod oauth;
 mod package;
 mod ports;

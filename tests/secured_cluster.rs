@@ -63,6 +63,11 @@ impl SecuredCluster {
         self.nodes[id - 1].take().into_iter().for_each(Broker::stop);
     }
 
+    /// The process id of a running node.
+    pub fn pid(&self, id: usize) -> u32 {
+        self.nodes[id - 1].as_ref().expect("it runs").pid()
+    }
+
     /// Kills a node, if it runs.
     pub fn kill(&mut self, id: usize) {
         self.nodes[id - 1].take().into_iter().for_each(Broker::kill);

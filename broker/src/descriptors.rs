@@ -15,7 +15,7 @@ const RESERVE: u64 = 64;
 const CONNECTIONS_MIN: u64 = 16;
 
 /// The number of connections that the open-file limit allows, after `reserved` descriptors for the
-/// embedding program. Logs if `max.connections` is higher.
+/// embedding program and the network threads. Logs if `max.connections` is higher.
 ///
 /// # Errors
 /// If the limit leaves too few.

@@ -11,11 +11,13 @@ use crate::discovery::{self, Roster};
 use crate::handle::{Ready, wait_until_ready};
 use crate::host::DiskHost;
 use crate::in_process::{InProcess, Router};
+use crate::memory::MemoryBudget;
 use crate::monitor::Monitor;
 use crate::readiness::{Gate, Status, StatusCell};
 use crate::recording::RecordingFile;
 use crate::report::{ReportChannel, Reporting};
-use crate::{Broker, checkpoint_request, descriptors, jwks, own_address, resolve, storage};
+use crate::{Broker, checkpoint_request, descriptors, jwks, network_threads};
+use crate::{own_address, resolve, storage};
 use anyhow::{Context, Result};
 use sordini_client::LocalBroker;
 use sordini_core::Shard;
@@ -55,6 +57,7 @@ pub(crate) struct Setup {
     pub builder: Builder,
     pub config: BrokerConfig,
     pub options: Options,
+    memory: MemoryBudget,
     pub waker: LoopWaker,
     /// Of the client listeners.
     pub addresses: Vec<SocketAddr>,
@@ -112,8 +115,10 @@ impl Bound {
         }
         warn_of_risks(&settings, &config, &addresses);
         let is_open = settings.ports()[..addresses.len()].iter().any(|port| port.is_open);
-        let defaults = Options::default();
+        let (defaults, memory) = (Options::default(), MemoryBudget::of(&config));
         let options = Options {
+            network_threads: network_threads::count(&config),
+            file_bytes_max: memory.file_bytes(),
             peers: config.addresses.clone(),
             peer_hosts: certificates.peer_hosts(),
             peer_tls: certificates.peers(),
@@ -132,6 +137,7 @@ impl Bound {
             builder,
             config,
             options,
+            memory,
             reports: Arc::new(ReportChannel::new(waker.clone())),
             waker,
             addresses,
@@ -156,7 +162,7 @@ impl Bound {
 
     /// Like [`Bound::open`], leaving `descriptors` file descriptors to the rest of the program.
     pub fn open_reserving(mut self, descriptors: u64) -> Result<Server> {
-        let Setup { data, config, options, waker, roster, .. } = &mut self.setup;
+        let Setup { data, config, options, memory, waker, roster, .. } = &mut self.setup;
         let waker = waker.clone();
         let disk = RealDisk::open(data, Default::default(), Arc::new(move || waker.ring()))?;
         if let Some(roster) = roster {
@@ -165,9 +171,10 @@ impl Bound {
         }
         config.disk_bytes =
             rustix::fs::statvfs(&*data).ok().and_then(|fs| fs.f_blocks.checked_mul(fs.f_frsize));
-        let storage = storage::config(config);
+        let storage = storage::config(config, *memory);
+        let reserved = descriptors + network_threads::DESCRIPTORS * options.network_threads as u64;
         options.connections_max =
-            descriptors::connections_max(config, disk.descriptors(), &storage, descriptors)?;
+            descriptors::connections_max(config, disk.descriptors(), &storage, reserved)?;
         Ok(Server { disk, bound: self, reports: None })
     }
 }
@@ -202,9 +209,11 @@ impl Setup {
                 request_bytes_max: config.request_bytes_max,
                 fetch_bytes_max: config.fetch_bytes_max,
                 fetch_sessions_max: config.fetch_sessions_max as usize,
+                check_bytes_max: self.memory.validation_bytes(),
+                dedupe_bytes_max: self.memory.dedupe_bytes(),
                 ..Limits::default()
             },
-            storage: storage::config(config),
+            storage: storage::config(config, self.memory),
         }
     }
 

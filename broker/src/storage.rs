@@ -1,10 +1,11 @@
-//! Sizes the journal and the reserve for the file system.
+//! Sizes the journal and the reserve for the file system, and the cache for the memory budget.
 
+use crate::memory::MemoryBudget;
 use sordini_core::config::broker::BrokerConfig;
 use sordini_log::StorageConfig;
 
 /// The configured storage settings, reduced to fit the file system.
-pub fn config(config: &BrokerConfig) -> StorageConfig {
+pub fn config(config: &BrokerConfig, memory: MemoryBudget) -> StorageConfig {
     let mut storage = StorageConfig::default();
     storage.journal.file_bytes = u64::from(config.journal_file_bytes);
     // On a small file system, leave most of the space to topics.
@@ -14,7 +15,8 @@ pub fn config(config: &BrokerConfig) -> StorageConfig {
     storage.reserve_bytes = storage.reserve_bytes.min(disk_bytes / 5);
     // While a checkpoint frees one half of the ring, the other must not fill up. A larger backlog
     // gives larger segment writes.
-    storage.backlog_bytes_max = storage.journal.bytes / 2;
+    storage.backlog_bytes_max = (storage.journal.bytes / 2).min(memory.backlog_bytes());
+    storage.cache_bytes_max = memory.cache_bytes();
     // Two commit batches must fit the smallest file, because the unused end of a file counts as
     // lost capacity.
     let smallest = storage.journal.file_bytes.min(storage.journal.first_file_bytes);

@@ -50,8 +50,12 @@ pub struct Limits {
     pub aborted_filed_min: usize,
     /// Keys that a cleaning has in memory, however many fit there; with more, it goes less far.
     pub compaction_keys_max: usize,
+    /// Bytes of a cleaning's table of keys, unless `log.cleaner.dedupe.buffer.size` is set.
+    pub dedupe_bytes_max: u64,
     /// Bytes that a cleaning reads at a time.
     pub compaction_piece_bytes: u64,
+    /// Logs, groups or transactional ids that a pass over all of them visits in one turn.
+    pub scan_items_max: usize,
 }
 
 /// What a fresh broker uses.
@@ -78,8 +82,11 @@ pub const DEFAULT: Limits = Limits {
     // 24 bytes each in every checkpoint: less than a block, for which no file is worth its sync.
     aborted_filed_min: 128,
     compaction_keys_max: usize::MAX,
+    dedupe_bytes_max: u64::MAX,
     // What is found in it is taken into the table at once, in some 100 us.
     compaction_piece_bytes: 256 * 1024,
+    // A visit takes a few map lookups, so a slice takes about as long as a sync.
+    scan_items_max: 512,
 };
 
 impl Default for Limits {

@@ -173,7 +173,9 @@ impl Node {
         let notes = self.replicas.tick_storage(&mut self.env, ctx);
         self.handle_notes(ctx, notes);
         self.expire_requests(ctx);
+        self.report_lost_leaders(ctx);
         self.cluster_tick(ctx);
+        self.replicas.count_producers(&self.env, ctx.now.mono);
         self.coordinators.groups_tick(&mut self.replicas, &mut self.env, ctx);
         self.coordinators.transactions_tick(
             &mut self.controller,
@@ -213,6 +215,7 @@ impl Node {
     pub fn deadline(&self) -> Option<Mono> {
         let deadlines = [
             self.replicas.storage().deadline(),
+            self.replicas.scan_deadline(),
             self.env.waits.deadline(),
             self.cluster_deadline(),
             self.coordinators.deadline(),
@@ -261,7 +264,7 @@ impl Node {
         self.coordinators.connection_closed(conn);
     }
 
-    /// Takes no new requests, and responds to fetches with what there is.
+    /// Begins the last checkpoint, and responds to fetches with what there is.
     fn drain(&mut self, ctx: &mut TurnContext<'_>) {
         self.replicas.want_checkpoint(&self.env);
         self.env.stage = Stage::Draining;
@@ -284,7 +287,7 @@ impl Node {
                     }
                 }
                 Note::CheckpointDone => {
-                    self.replicas.trim_metadata();
+                    self.replicas.on_checkpoint();
                     self.replicas.write_aborted_indexes(&mut self.env, ctx, |log| {
                         self.maintenance.is_rewriting(log)
                     });

@@ -63,7 +63,9 @@ pub enum Event {
     Keys { listener: ListenerId, keys: Bytes },
     /// What came of a [`NetOp::Dial`]: a connection, or none.
     Dialled { node: NodeId, lane: Lane, conn: Option<ConnId> },
-    /// Bytes arrived, in pieces of any size. Reading goes on until [`NetOp::ReadOff`].
+    /// Bytes arrived, in pieces of any size. Reading goes on until [`NetOp::ReadOff`]. What a
+    /// network thread has read by then still arrives, as it does after [`NetOp::Close`]: one read,
+    /// or a bounded part of the frame that [`NetOp::Expect`] announced.
     Bytes { conn: ConnId, bytes: BytesMut },
     /// So many more bytes of what was given to [`NetOp::Send`] are in the kernel's hands.
     Sent { conn: ConnId, bytes: u64 },
@@ -185,7 +187,7 @@ pub enum NetOp {
     /// Queue a response. Responses of one connection leave in this order.
     Send { conn: ConnId, body: Body },
     /// So many more bytes of a frame are under way on this connection: room for them in one buffer saves a copy.
-    /// A hint; nothing depends on it.
+    /// It counts from the last [`Event::Bytes`]. The network bounds the sum of such frames.
     Expect { conn: ConnId, bytes: u32 },
     /// Stop reading from this connection.
     ReadOff { conn: ConnId },

@@ -89,8 +89,10 @@ pub struct Session {
     reading_off: bool,
     /// Whether a close was asked for: nothing more is taken or sent.
     closing: bool,
-    /// Bytes that the frame under way still lacked when last looked at.
-    expected: u32,
+    /// Whether the broker is stopping: only a request that is held already is still served.
+    is_finishing: bool,
+    /// Whether the network knows the length of the incomplete frame.
+    is_announced: bool,
 }
 
 impl Session {
@@ -115,7 +117,8 @@ impl Session {
             unsent: 0,
             reading_off: false,
             closing: false,
-            expected: 0,
+            is_finishing: false,
+            is_announced: false,
         }
     }
 
@@ -128,6 +131,11 @@ impl Session {
     /// Takes nothing of it, until it is closed.
     pub fn refuse_all(&mut self) {
         self.entry.stage = Stage::Refused;
+    }
+
+    /// Takes no new request from it, and still sends the responses that it is owed.
+    pub fn finish(&mut self) {
+        self.is_finishing = true;
     }
 
     /// Takes nothing of it for a while.
@@ -199,7 +207,12 @@ impl Session {
         }
         let frame = match self.held.take() {
             Some(held) => Some(held),
-            None => self.splitter.next_frame().map_err(|e| greeting(&e))?.map(BytesMut::freeze),
+            None if self.is_finishing => None,
+            None => {
+                let frame = self.splitter.next_frame().map_err(|e| greeting(&e))?;
+                self.is_announced &= frame.is_none();
+                frame.map(BytesMut::freeze)
+            }
         };
         Ok(frame.map(|frame| {
             let seq = self.first + self.slots.len() as u64;
@@ -302,6 +315,7 @@ impl Session {
             return;
         }
         let off = self.held.is_some()
+            || self.is_finishing
             || self.slots.len() >= limits.requests_in_flight_max
             || self.held_until.is_some()
             || self.is_owed_enough(limits)
@@ -312,10 +326,9 @@ impl Session {
             net.push(if off { NetOp::ReadOff { conn } } else { NetOp::ReadOn { conn } });
         }
         let wanted = u32::try_from(self.splitter.wanted()).unwrap_or(u32::MAX);
-        if self.expected == 0 && wanted > EXPECT_BYTES_MIN {
+        if wanted > EXPECT_BYTES_MIN && !std::mem::replace(&mut self.is_announced, true) {
             net.push(NetOp::Expect { conn: self.conn, bytes: wanted });
         }
-        self.expected = wanted;
     }
 
     /// What must hold between any two events.

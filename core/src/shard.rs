@@ -148,6 +148,9 @@ impl Shard {
     fn serve(&mut self, now: Now, conn: ConnId, out: &mut Outbox) {
         loop {
             let Some(session) = self.sessions.get_mut(&conn) else { return };
+            if self.node.is_finishing() {
+                session.finish();
+            }
             let next = session.next_frame(now.mono, self.node.limits());
             let (id, frame) = match next {
                 Ok(Some(next)) => next,
@@ -296,7 +299,9 @@ impl Shard {
     fn serve_peers(&mut self, now: Now, out: &mut Outbox) {
         for asked in self.node.take_forwarded() {
             // A node that has lost its directory would answer from empty metadata.
-            if !matches!(self.node.stage(), Stage::Serving | Stage::Draining) {
+            if !matches!(self.node.stage(), Stage::Serving | Stage::Draining)
+                || self.node.is_finishing()
+            {
                 self.node.decline(asked);
                 continue;
             }

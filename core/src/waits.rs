@@ -113,6 +113,23 @@ impl OfLog {
     }
 }
 
+/// The logs whose positions or leadership have changed, for those who wait outside the table. Each
+/// drains its own list in every turn.
+#[derive(Clone, Debug, Default)]
+pub struct MovedLogs {
+    /// For the fetch sessions.
+    pub for_sessions: Vec<LogId>,
+    /// For the messages of coordinators.
+    pub for_messages: Vec<LogId>,
+}
+
+impl MovedLogs {
+    fn add(&mut self, log: LogId) {
+        self.for_sessions.push(log);
+        self.for_messages.push(log);
+    }
+}
+
 /// The table.
 #[derive(Clone, Debug, Default)]
 pub struct Waits {
@@ -122,6 +139,7 @@ pub struct Waits {
     due: BTreeSet<(Mono, RequestId)>,
     /// Fetches whose log has moved since the last look.
     moved: BTreeSet<RequestId>,
+    moved_logs: MovedLogs,
     /// Requests that were not taken, in the order in which they came, by what they wait for.
     stalled: [VecDeque<RequestId>; 2],
     /// Connections whose held request can go on.
@@ -328,6 +346,7 @@ impl Waits {
     /// A log is committed up to `end`. Takes out the answers that lack nothing any more, in the order
     /// of their ends; fetches that watch the log look again.
     pub fn committed(&mut self, log: LogId, end: Offset) {
+        self.moved_logs.add(log);
         let Some(of_log) = self.logs.get_mut(&log) else { return };
         self.moved.extend(&of_log.watching);
         while let Some((_, id)) =
@@ -339,6 +358,7 @@ impl Waits {
 
     /// The replicas of a log may have progressed. Releases the responses whose needs all hold.
     pub fn copied(&mut self, log: LogId, holds: impl Fn(Need) -> bool) {
+        self.moved_logs.for_messages.push(log);
         let Some(of_log) = self.logs.get_mut(&log) else { return };
         let met: Vec<_> = of_log.copies.extract_if(.., |(need, _)| holds(*need)).collect();
         met.into_iter().for_each(|(_, id)| self.met(id));
@@ -352,6 +372,7 @@ impl Waits {
 
     /// A log starts at `start` durably. Takes out the answers that lack nothing any more.
     pub fn started(&mut self, log: LogId, start: Offset) {
+        self.moved_logs.add(log);
         let Some(of_log) = self.logs.get_mut(&log) else { return };
         let met: Vec<_> = of_log.starts.extract_if(.., |(need, _)| *need <= start).collect();
         met.into_iter().for_each(|(_, id)| self.met(id));
@@ -360,6 +381,7 @@ impl Waits {
     /// A majority has confirmed the leader of a log. Takes out the answers that lack nothing any
     /// more.
     pub fn led(&mut self, log: LogId, round: u64) {
+        self.moved_logs.for_messages.push(log);
         let Some(of_log) = self.logs.get_mut(&log) else { return };
         let met: Vec<_> = of_log.rounds.extract_if(.., |(need, _)| *need <= round).collect();
         met.into_iter().for_each(|(_, id)| self.met(id));
@@ -367,6 +389,7 @@ impl Waits {
 
     /// Every node knows the metadata up to `end`. Takes out the answers that lack nothing any more.
     fn spread(&mut self, end: Offset) {
+        self.moved_logs.for_messages.push(LogId::METADATA);
         let met: Vec<_> = self.spreads.extract_if(.., |(need, _)| *need <= end).collect();
         met.into_iter().for_each(|(_, id)| self.met(id));
     }
@@ -407,6 +430,7 @@ impl Waits {
     /// A log is deleted, which `instead` makes final: whoever needed something of the log needs that
     /// now, and nothing that was acknowledged can come back without its log. Fetches look again.
     pub fn deleted(&mut self, log: LogId, instead: Need) {
+        self.moved_logs.add(log);
         let Some(of_log) = self.logs.remove(&log) else { return };
         self.moved.extend(&of_log.watching);
         for id in of_log.into_answers() {
@@ -418,6 +442,7 @@ impl Waits {
 
     /// This node no longer leads a log. Takes out the responses that needed something of it.
     pub fn deposed(&mut self, log: LogId) {
+        self.moved_logs.add(log);
         let of_log = self.logs.remove(&log).unwrap_or_default();
         self.moved.extend(&of_log.watching);
         for id in of_log.into_answers() {
@@ -447,6 +472,18 @@ impl Waits {
         let others = copies.iter().map(|(_, id)| id).chain(rounds.iter().map(|(_, id)| id));
         let is_answer = |id| matches!(self.waits.get(id), Some((_, Wait::Answer { .. })));
         at_offsets.chain(others).any(is_answer)
+    }
+
+    /// The logs that have moved.
+    pub fn moved_logs(&mut self) -> &mut MovedLogs {
+        &mut self.moved_logs
+    }
+
+    /// Has a fetch evaluated again, if it waits for data.
+    pub fn wake_fetch(&mut self, id: RequestId) {
+        if matches!(self.get_mut(id), Some(Wait::Fetch(fetch)) if fetch.outstanding == 0) {
+            self.moved.insert(id);
+        }
     }
 
     /// Takes the fetches to look at again.

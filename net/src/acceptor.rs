@@ -5,7 +5,7 @@
 
 use crate::admission::Admission;
 use crate::system::{self, Listeners, Stream, tune};
-use crate::waker::{LoopWaker, SocketWaker, Token};
+use crate::waker::{LoopWaker, SocketWaker};
 use crate::{NetError, Options};
 use sordini_core::config::connections::ConnectionLimits;
 use sordini_core::seam::{ListenerId, Mono};
@@ -76,15 +76,15 @@ impl Acceptor {
         waker: &LoopWaker,
         options: &Options,
     ) -> Result<Acceptor, NetError> {
-        let take = |(index, (id, socket))| {
-            let heard = waker.socket(Token::Listener(index));
+        let take = |(id, socket)| {
+            let heard = waker.socket(None);
             Listener { id, socket, waker: Waker::from(heard.clone()), heard, ready: true }
         };
         let listeners = listeners.open().map_err(NetError::Runtime)?;
         let mut admission = Admission::default();
         admission.limits.per_ip = options.connections_per_ip_max;
         Ok(Acceptor {
-            listeners: listeners.into_iter().enumerate().map(take).collect(),
+            listeners: listeners.into_iter().map(take).collect(),
             open: Open::Nobody,
             pause: None,
             admission,
@@ -110,11 +110,11 @@ impl Acceptor {
         self.open == Open::Everybody
     }
 
-    /// A listener's waker was woken.
-    pub fn wake(&mut self, index: usize) {
-        let listener = &mut self.listeners[index];
-        listener.heard.taken();
-        listener.ready = true;
+    /// Notes the listeners whose wakers were woken.
+    pub fn hear(&mut self) {
+        for listener in &mut self.listeners {
+            listener.ready |= listener.heard.take();
+        }
     }
 
     /// Whether a call of [`Acceptor::accept`] may bring somebody.

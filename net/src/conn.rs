@@ -22,6 +22,9 @@ const FAREWELL: Duration = Duration::from_secs(1);
 /// How long a client may take for its handshake.
 const GREETING: Duration = Duration::from_secs(10);
 
+/// How far reading may run ahead of the machine within an announced frame, in bytes.
+const READ_AHEAD_BYTES: usize = 256 << 10;
+
 /// A connection.
 pub(crate) struct Conn {
     stream: Pipe,
@@ -35,6 +38,12 @@ pub(crate) struct Conn {
     pub outflow: Outflow,
     /// The machine wants to read.
     pub reading: bool,
+    /// Bytes read that the machine has not processed yet.
+    pub unseen: usize,
+    /// A read was put off until the machine has processed those.
+    pub awaits_credit: bool,
+    /// Whether it was last reported to be within an announced frame.
+    pub is_unfinished: bool,
     /// It is in the line of those that the loop will look at.
     pub in_line: bool,
     /// Bytes written that the machine has not been told of.
@@ -82,6 +91,9 @@ impl Conn {
             inflow: Inflow::default(),
             outflow: Outflow::default(),
             reading: true,
+            unseen: 0,
+            awaits_credit: false,
+            is_unfinished: false,
             in_line: false,
             sent: 0,
             life: Life::Open,
@@ -102,7 +114,13 @@ impl Conn {
 
     /// Whether there is something that the loop or the disk has not done yet.
     pub fn is_busy(&self) -> bool {
-        self.in_line || self.outflow.is_reading()
+        self.in_line || self.unseen > 0 || self.outflow.is_reading()
+    }
+
+    /// Whether it may read. The machine sees each read before the next, since it may stop reading
+    /// or announce a frame. Within an announced frame it has nothing to decide.
+    pub fn has_credit(&self) -> bool {
+        self.unseen == 0 || self.inflow.is_within_frame() && self.unseen <= READ_AHEAD_BYTES
     }
 
     /// Whether something waits for the socket.

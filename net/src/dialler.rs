@@ -1,15 +1,17 @@
-//! Connections to other nodes: made beside the loop, which only hears what came of it.
+//! Connections to other nodes: their addresses, the attempts to connect, and the log of failures.
 
 use crate::pipe::Pipe;
-use crate::system::{self, connect, timeout, tune};
+use crate::system::{connect, timeout, tune};
 use crate::tls::{ClientTls, Scratch, TlsStream};
-use crate::waker::LoopWaker;
+use crate::waker::SocketWaker;
 use sordini_core::seam::{Lane, NodeId, PeerAddresses};
 use std::collections::BTreeMap;
 use std::future::poll_fn;
-use std::io;
+use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError, RwLock};
+use std::pin::Pin;
+use std::sync::{Arc, PoisonError, RwLock};
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 /// How long a node may take to answer.
@@ -21,33 +23,52 @@ const FAILURES_TO_WARN: u64 = 10;
 /// Failed attempts between two warnings.
 const FAILURES_TO_REPEAT: u64 = 600;
 
-/// Dials other nodes.
+/// Knows where the other nodes are, and which of them are unreachable.
 pub(crate) struct Dialler {
     addresses: BTreeMap<NodeId, String>,
-    tls: Option<ClientTls>,
-    scratch: Scratch,
-    done: Arc<Mutex<Vec<Dialled>>>,
-    waker: LoopWaker,
     /// Failed attempts in a row, by node.
     failures: BTreeMap<NodeId, u64>,
 }
 
-/// What came of it.
-pub(crate) struct Dialled {
+/// A connection to be made.
+pub(crate) struct Dial {
+    node: NodeId,
+    lane: Lane,
+    address: Option<String>,
+}
+
+/// A [`Dial`] in progress, polled by the thread that will own the connection.
+pub(crate) struct Attempt {
     pub node: NodeId,
     pub lane: Lane,
-    pub stream: io::Result<(Pipe, SocketAddr)>,
+    socket: Arc<SocketWaker>,
+    future: Pin<Box<dyn Future<Output = Reached> + Send>>,
+}
+
+type Reached = io::Result<(Pipe, SocketAddr)>;
+
+impl Attempt {
+    /// Does nothing until it is polled.
+    pub fn new(
+        Dial { node, lane, address }: Dial,
+        tls: Option<ClientTls>,
+        scratch: Scratch,
+        socket: Arc<SocketWaker>,
+    ) -> Attempt {
+        Attempt { node, lane, socket, future: Box::pin(reach(address, tls, scratch)) }
+    }
+
+    /// Ready when the connection is made or has failed.
+    pub fn poll(&mut self) -> Poll<Reached> {
+        self.socket.take();
+        self.future.as_mut().poll(&mut Context::from_waker(&Waker::from(self.socket.clone())))
+    }
 }
 
 impl Dialler {
-    /// To these addresses, encrypted or not.
-    pub fn new(
-        addresses: BTreeMap<NodeId, String>,
-        tls: Option<ClientTls>,
-        scratch: Scratch,
-        waker: LoopWaker,
-    ) -> Dialler {
-        Dialler { addresses, tls, scratch, done: Arc::default(), waker, failures: BTreeMap::new() }
+    /// To these addresses.
+    pub fn new(addresses: BTreeMap<NodeId, String>) -> Dialler {
+        Dialler { addresses, failures: BTreeMap::new() }
     }
 
     /// The nodes of the cluster have changed. `hosts` are those that the peer port accepts.
@@ -59,29 +80,24 @@ impl Dialler {
         self.addresses = peers.nodes;
     }
 
-    /// Dials a node; [`Dialler::done`] has the answer.
-    pub fn dial(&self, node: NodeId, lane: Lane) {
-        let (done, waker) = (self.done.clone(), self.waker.clone());
-        let address = self.addresses.get(&node).cloned();
-        let (tls, scratch) = (self.tls.clone(), self.scratch.clone());
-        system::spawn(async move {
-            let stream = match address {
-                Some(address) => reach(address, tls, scratch).await,
-                None => Err(io::ErrorKind::AddrNotAvailable.into()),
-            };
-            let dialled = Dialled { node, lane, stream };
-            done.lock().unwrap_or_else(PoisonError::into_inner).push(dialled);
-            waker.ring();
-        });
+    /// What an [`Attempt`] needs to reach a node.
+    pub fn dial(&self, node: NodeId, lane: Lane) -> Dial {
+        Dial { node, lane, address: self.addresses.get(&node).cloned() }
     }
 
-    /// Takes the attempts that have ended, and logs the peers that stay unreachable.
-    pub fn done(&mut self) -> Vec<Dialled> {
-        let done = std::mem::take(&mut *self.done.lock().unwrap_or_else(PoisonError::into_inner));
-        for dialled in done.iter().filter(|dialled| dialled.lane == Lane::Words) {
-            self.log(dialled.node, dialled.stream.as_ref().err());
+    /// Logs the end of an attempt, and the peers that stay unreachable.
+    pub fn done(&mut self, node: NodeId, lane: Lane, error: Option<&io::Error>) {
+        match error {
+            // One that is there and speaks otherwise will not change its mind.
+            Some(error) if error.kind() == ErrorKind::InvalidData => {
+                tracing::warn!(node = node.0, %error, "cannot start TLS to peer");
+            }
+            Some(error) => tracing::debug!(node = node.0, %error, "cannot connect to peer"),
+            None => {}
         }
-        done
+        if lane == Lane::Words {
+            self.log(node, error);
+        }
     }
 
     fn log(&mut self, node: NodeId, error: Option<&io::Error>) {
@@ -110,17 +126,14 @@ fn host(address: &str) -> &str {
 }
 
 /// Connects, and agrees on how to encrypt if that is wanted.
-async fn reach(
-    address: String,
-    tls: Option<ClientTls>,
-    scratch: Scratch,
-) -> io::Result<(Pipe, SocketAddr)> {
+async fn reach(address: Option<String>, tls: Option<ClientTls>, scratch: Scratch) -> Reached {
+    let address = address.ok_or(ErrorKind::AddrNotAvailable)?;
     let host = host(&address).to_owned();
     let (stream, peer) = connect(address, PATIENCE).await?;
     let _ = tune(&stream); // no more than a wish
     let Some(tls) = tls else { return Ok((Pipe::Plain(stream), peer)) };
     let mut stream = TlsStream::connect(stream, &host, &tls, scratch)?;
     let greeted = timeout(PATIENCE, poll_fn(|cx| stream.poll_handshake(cx))).await;
-    greeted.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
+    greeted.map_err(|_| io::Error::from(ErrorKind::TimedOut))??;
     Ok((Pipe::Tls(Box::new(stream)), peer))
 }

@@ -68,6 +68,16 @@ impl Inflow {
         if self.missing == 0 { 0 } else { self.come as u64 }
     }
 
+    /// Whether an announced frame is under way.
+    pub fn is_within_frame(&self) -> bool {
+        self.missing > 0
+    }
+
+    /// Whether it shares an allocation with the machine until [`Inflow::settle`].
+    pub fn holds_memory(&self) -> bool {
+        self.missing == 0 && self.room.capacity() > 0
+    }
+
     /// So many more bytes complete the frame under way.
     pub fn expect(&mut self, bytes: usize) {
         self.missing = bytes;
@@ -76,6 +86,10 @@ impl Inflow {
     /// The machine has seen the last read. If it does not expect more of the frame, its memory is
     /// the machine's alone.
     pub fn settle(&mut self) {
+        if self.is_unsettled() {
+            // Otherwise one long frame would leave all shorter ones in oversized allocations.
+            self.typical = self.typical.min(self.come + self.come / 8);
+        }
         if self.missing == 0 {
             self.room = BytesMut::new();
             self.come = 0;

@@ -3,31 +3,51 @@
 //! This crate moves bytes between sockets and the machine of `sordini-core`, and knows nothing of what they mean:
 //! framing, order of responses, back-pressure and limits of memory are the machine's. What is decided here:
 //!
-//! - **One thread.** [`run`] is the whole life of a shard: sockets are read, the machine is turned,
-//!   and what it answers is written, on the same thread ([`drive()`] for who brings a runtime
-//!   along). What would keep everybody waiting for long, the machine gives away as jobs, and a few
-//!   threads do them.
+//! - **One machine thread.** [`run`] is the whole life of a shard: it accepts connections and turns
+//!   the machine ([`drive()`] for who brings a runtime along). What would keep everybody waiting
+//!   for long, the machine gives away as jobs, and worker threads do them.
+//! - **Network threads.** Each connection belongs to one of [`Options::network_threads`], which
+//!   reads, writes and encrypts for it. Events and operations cross in one batch per turn. With
+//!   none (inline mode), the machine's thread runs the same code and saves two wake-ups a request.
+//! - **Read credits.** A connection is read again only once the machine has processed its last
+//!   read, except within a frame that the machine has announced. So at most 512 KiB arrive after
+//!   `ReadOff` or `Close`, and a stalled machine stops all reading.
 //! - **Bounded memory.** A connection at rest has no buffer. One that is read from has what has arrived, one that is
 //!   written to has what the machine sent, and of file bytes two chunks. A peer that does not read, does not
 //!   write, or sends half a frame costs that much and nobody else's time, and is closed after a while.
 //! - **The disk is a stranger.** Whoever composes the program lends it as a [`Host`], together with the clock.
 //!
-//! Where to find what: `drive` is the loop, `conns` all connections, `conn` one of them, `inflow`
-//! and `outflow` its two directions, `acceptor` who is let in, `dialler` who is dialled, `waker` what wakes the loop,
-//! `workers` who does long work, `tls` what encrypts, `pipe` a connection with or without it, `system` what all of it stands on: tokio, or tokio simulated.
+//! | modules | what |
+//! |---|---|
+//! | `drive`, `alarm`, `waker` | the loop, its sleep, and what wakes it |
+//! | `network` | the machine thread's part: connection ids, limits of the whole broker, routing |
+//! | `acceptor`, `admission`, `dialler` | incoming and outgoing connections |
+//! | `unfinished` | the bound on incomplete requests |
+//! | `threads`, `messages` | the network threads, and what passes between them and `network` |
+//! | `conns`, `window` | the connections of one thread, and its read credits |
+//! | `conn`, `inflow`, `outflow` | one connection and its two directions |
+//! | `pipe`, `tls` | a socket with or without encryption |
+//! | `workers` | the pools for jobs |
+//! | `system` | what all of it stands on: tokio, or tokio simulated |
 
 mod acceptor;
 mod admission;
+mod alarm;
 mod conn;
 mod conns;
 mod dialler;
 mod drive;
 mod inflow;
+mod messages;
+mod network;
 mod outflow;
 mod pipe;
 mod system;
+mod threads;
 mod tls;
+mod unfinished;
 mod waker;
+mod window;
 mod workers;
 
 pub use drive::drive;
@@ -75,6 +95,9 @@ pub trait Host {
 /// What may be chosen.
 #[derive(Clone, Debug)]
 pub struct Options {
+    /// Threads for sockets and TLS, named `network-N`. With 0, the machine's thread does their
+    /// work; madsim supports nothing else.
+    pub network_threads: usize,
     /// Where the other nodes of the cluster listen for each other, each as `host:port`.
     pub peers: BTreeMap<NodeId, String>,
     /// The hosts that a peer's certificate may name. The loop keeps them up to date.
@@ -112,6 +135,7 @@ pub struct Options {
 impl Default for Options {
     fn default() -> Options {
         Options {
+            network_threads: 0,
             peers: BTreeMap::new(),
             peer_hosts: Default::default(),
             peer_tls: None,
@@ -155,9 +179,17 @@ pub enum NetError {
         /// What to do.
         remedy: &'static str,
     },
-    /// The runtime, its timers or its signals could not be set up.
-    #[error("cannot set up sockets, timers and signals: {0}")]
+    /// A runtime, its thread, its timers or its signals could not be set up.
+    #[error("cannot set up threads, sockets, timers and signals: {0}")]
     Runtime(io::Error),
+    /// A network thread has panicked, and its connections are lost.
+    #[error("the thread {name} panicked: {message}")]
+    Panicked {
+        /// The thread's name.
+        name: String,
+        /// The panic's message.
+        message: String,
+    },
     /// The machine said that it must not go on ([`Fact::Fatal`]).
     #[error("{0}")]
     Fatal(String),

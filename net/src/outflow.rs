@@ -14,6 +14,8 @@ use sordini_core::seam::{
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
 use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll};
 use tokio::io::AsyncWrite;
 
@@ -25,6 +27,24 @@ const WRITE_BYTES_MAX: u64 = 1 << 20;
 const HEAD_BYTES_MAX: usize = 4 << 10;
 /// An emptied queue gives its memory back beyond this many pieces.
 const QUEUE_KEPT_MAX: usize = 32;
+
+/// File bytes in memory or under way, of the connections of all threads. Clones share the count.
+#[derive(Clone, Default)]
+pub(crate) struct FileBytes(Arc<AtomicU64>);
+
+impl FileBytes {
+    pub fn get(&self) -> u64 {
+        self.0.load(Ordering::Relaxed)
+    }
+
+    /// A connection that held `before` bytes now holds `after`.
+    pub fn change(&self, before: u64, after: u64) {
+        // Most writes have no file bytes, and must not contend for the count.
+        if before != after {
+            self.0.fetch_add(after.wrapping_sub(before), Ordering::Relaxed);
+        }
+    }
+}
 
 /// The writing side of a connection.
 #[derive(Default)]

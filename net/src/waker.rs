@@ -4,7 +4,7 @@
 //! the ready list before it wakes the loop, so that a turn looks at those sockets that have something
 //! to say and at no others.
 
-use crate::system::{Stream, Visitors};
+use crate::system::{Detached, Visitors};
 use bytes::Bytes;
 use sordini_core::seam::{ConnId, DiskError, DiskErrorKind, Event, ListenerId};
 use std::net::SocketAddr;
@@ -26,17 +26,10 @@ struct Shared {
     stop: AtomicBool,
     /// Wakes the loop's future; none before it sleeps for the first time.
     sleeper: Mutex<Option<Waker>>,
-    ready: Mutex<Vec<Token>>,
+    ready: Mutex<Vec<ConnId>>,
     answers: Mutex<Vec<FileAnswer>>,
     visitors: Mutex<Visitors>,
     told: Mutex<Vec<Event>>,
-}
-
-/// Whose socket it is.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Token {
-    Conn(ConnId),
-    Listener(usize),
 }
 
 /// What came of a read of file bytes for a connection.
@@ -48,8 +41,9 @@ pub(crate) struct FileAnswer {
 /// The waker of one socket.
 pub(crate) struct SocketWaker {
     waker: LoopWaker,
-    token: Token,
-    /// Whether the token is on the ready list.
+    /// None for a listener, which is not put on the ready list: the acceptor asks each of them.
+    conn: Option<ConnId>,
+    /// Whether it was woken since it was last taken.
     listed: AtomicBool,
 }
 
@@ -118,12 +112,8 @@ impl LoopWaker {
     }
 
     /// Takes the machine's ends of those connections.
-    pub(crate) fn take_visitors(&self) -> Vec<(Stream, ListenerId, SocketAddr)> {
-        let taken = lock(&self.shared.visitors).take();
-        taken.unwrap_or_else(|error| {
-            tracing::error!(%error, "cannot open the internal connection");
-            Vec::new()
-        })
+    pub(crate) fn take_visitors(&self) -> Vec<(Detached, ListenerId, SocketAddr)> {
+        lock(&self.shared.visitors).take()
     }
 
     /// Whether the orderly end was asked for.
@@ -150,7 +140,7 @@ impl LoopWaker {
     }
 
     /// Moves the ready list to the end of `into`.
-    pub(crate) fn take_ready(&self, into: &mut Vec<Token>) {
+    pub(crate) fn take_ready(&self, into: &mut Vec<ConnId>) {
         into.append(&mut lock(&self.shared.ready));
     }
 
@@ -160,8 +150,8 @@ impl LoopWaker {
     }
 
     /// A waker for one socket.
-    pub(crate) fn socket(&self, token: Token) -> Arc<SocketWaker> {
-        Arc::new(SocketWaker { waker: self.clone(), token, listed: AtomicBool::new(false) })
+    pub(crate) fn socket(&self, conn: Option<ConnId>) -> Arc<SocketWaker> {
+        Arc::new(SocketWaker { waker: self.clone(), conn, listed: AtomicBool::new(false) })
     }
 
     /// The promise of an answer to `conn`.
@@ -171,9 +161,9 @@ impl LoopWaker {
 }
 
 impl SocketWaker {
-    /// The token was taken off the ready list: the next wake puts it on again.
-    pub fn taken(&self) {
-        self.listed.store(false, Ordering::Release);
+    /// Whether it was woken since the last call. The next wake puts it on the ready list again.
+    pub fn take(&self) -> bool {
+        self.listed.swap(false, Ordering::AcqRel)
     }
 }
 
@@ -184,7 +174,7 @@ impl Wake for SocketWaker {
 
     fn wake_by_ref(self: &Arc<Self>) {
         if !self.listed.swap(true, Ordering::AcqRel) {
-            lock(&self.waker.shared.ready).push(self.token);
+            lock(&self.waker.shared.ready).extend(self.conn);
             self.waker.ring();
         }
     }
@@ -213,6 +203,6 @@ impl Drop for FileReply {
 }
 
 /// The lists hold plain values, so a panic elsewhere leaves them whole.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,32 +1,33 @@
 //! Threads that look at record batches, and compact logs, while the loop goes on.
 //!
 //! Most jobs take a millisecond or a few, and those that compress hard take up to some seconds. So
-//! each kind has threads of its own, and the one never waits for the other. They begin with the
-//! first job of their kind: many brokers never have any. With the process they end, whatever they
-//! are doing; a machine that still waits for a job does not say that it is drained.
+//! each kind has a pool of its own, and the one never waits for the other. A pool starts a thread
+//! only when all that it has are busy: many brokers never need any. With the process they end,
+//! whatever they are doing; a machine that still waits for a job does not say that it is drained.
 
-use crate::waker::LoopWaker;
+use crate::waker::{LoopWaker, lock};
 use rustix::process::nice;
 use sordini_core::seam::{self, Event, Job};
-use std::io;
-use std::sync::mpsc::{Receiver, SendError, Sender, channel};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::mpsc::{Receiver, Sender, channel};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::thread;
 
 /// A job that is expected to take longer is a slow one, ns.
 const QUICK_NS_MAX: u64 = 20_000_000;
 
-/// Most threads for slow jobs; there are half as many as processors.
-const SLOW_THREADS_MAX: usize = 4;
+/// Most threads of each pool; below that, a pool may have half as many as there are processors.
+const QUICK_THREADS_MAX: usize = 16;
+const SLOW_THREADS_MAX: usize = 8;
 
-/// How far those stand back behind the loop.
+/// How far the slow ones stand back behind the loop.
 const SLOW_NICENESS: i32 = 5;
 
 /// See the module.
 pub(crate) struct Workers {
     done: Arc<Done>,
-    quick: Option<Sender<Job>>,
-    slow: Option<Sender<Job>>,
+    quick: Pool<Job>,
+    slow: Pool<Job>,
 }
 
 /// Results on their way to the loop.
@@ -39,7 +40,17 @@ impl Workers {
     /// No thread yet.
     pub fn new(waker: LoopWaker) -> Workers {
         let done = Arc::new(Done { events: Mutex::default(), waker });
-        Workers { done, quick: None, slow: None }
+        let pool = |name, threads_max: usize, niceness| {
+            let done = done.clone();
+            let deliver = move |event| {
+                lock(&done.events).push(event);
+                done.waker.ring();
+            };
+            Pool::new(name, (processors() / 2).clamp(1, threads_max), niceness, Job::run, deliver)
+        };
+        let quick = pool("quick-work", QUICK_THREADS_MAX, 0);
+        let slow = pool("slow-work", SLOW_THREADS_MAX, SLOW_NICENESS);
+        Workers { done, quick, slow }
     }
 
     /// Moves the results that have come to the end of `into`.
@@ -48,65 +59,97 @@ impl Workers {
     }
 }
 
-impl Done {
-    fn run(&self, job: Job) {
-        let event = job.run();
-        lock(&self.events).push(event);
-        self.waker.ring();
-    }
-}
-
 impl seam::Workers for Workers {
     fn submit(&mut self, jobs: &mut Vec<Job>) {
         for job in jobs.drain(..) {
             let is_slow = job.expected_ns() > QUICK_NS_MAX;
-            let threads = if is_slow { &mut self.slow } else { &mut self.quick };
-            let sender = threads.get_or_insert_with(|| match is_slow {
-                true => {
-                    let processors = thread::available_parallelism().map_or(1, usize::from);
-                    let count = (processors / 2).clamp(1, SLOW_THREADS_MAX);
-                    hire("slow-work", count, SLOW_NICENESS, &self.done)
-                }
-                false => hire("quick-work", 1, 0, &self.done),
-            });
-            if let Err(SendError(job)) = sender.send(job) {
-                // No thread could begin. Better everybody waits than this one for ever.
-                *threads = None;
-                self.done.run(job);
+            let pool = if is_slow { &mut self.slow } else { &mut self.quick };
+            pool.submit(job);
+        }
+    }
+}
+
+/// Asked once, because the answer comes from the files of the cgroup.
+fn processors() -> usize {
+    static COUNT: OnceLock<usize> = OnceLock::new();
+    *COUNT.get_or_init(|| thread::available_parallelism().map_or(1, usize::from))
+}
+
+/// Threads that start as they are needed, and end when the pool is dropped.
+struct Pool<J> {
+    name: &'static str,
+    niceness: i32,
+    threads: usize,
+    threads_max: usize,
+    jobs: Sender<J>,
+    shared: Arc<Shared<J>>,
+}
+
+struct Shared<J> {
+    jobs: Mutex<Receiver<J>>,
+    /// Jobs that wait or run.
+    pending: AtomicUsize,
+    work: fn(J) -> Event,
+    deliver: Box<dyn Fn(Event) + Send + Sync>,
+}
+
+impl<J: Send + 'static> Pool<J> {
+    fn new(
+        name: &'static str,
+        threads_max: usize,
+        niceness: i32,
+        work: fn(J) -> Event,
+        deliver: impl Fn(Event) + Send + Sync + 'static,
+    ) -> Pool<J> {
+        let (jobs, receiver) = channel();
+        let (pending, deliver) = (AtomicUsize::new(0), Box::new(deliver));
+        let shared = Arc::new(Shared { jobs: Mutex::new(receiver), pending, work, deliver });
+        Pool { name, niceness, threads: 0, threads_max, jobs, shared }
+    }
+
+    fn submit(&mut self, job: J) {
+        let pending = self.shared.pending.fetch_add(1, Ordering::Relaxed) + 1;
+        if self.threads < pending.min(self.threads_max) {
+            self.grow();
+        }
+        match self.threads {
+            // No thread could begin. Better everybody waits than this one for ever.
+            0 => self.shared.run(job),
+            _ => self.jobs.send(job).expect("the pool keeps the receiver"),
+        }
+    }
+
+    fn grow(&mut self) {
+        let (shared, niceness) = (self.shared.clone(), self.niceness);
+        let work = move || {
+            let _guard = AbortOnPanic;
+            let _ = nice(niceness); // no more than a wish
+            while let Some(job) = shared.next() {
+                shared.run(job);
+            }
+        };
+        match thread::Builder::new().name(self.name.into()).spawn(work) {
+            Ok(_) => self.threads += 1,
+            Err(error) => {
+                tracing::warn!("cannot start a worker thread: {error}");
+                self.threads_max = self.threads.max(1);
             }
         }
     }
 }
 
-/// Begins threads that do what is sent.
-fn hire(name: &str, count: usize, niceness: i32, done: &Arc<Done>) -> Sender<Job> {
-    let (sender, jobs) = channel();
-    let jobs = Arc::new(Mutex::new(jobs));
-    let begin = || -> io::Result<()> {
-        let (jobs, done) = (jobs.clone(), done.clone());
-        let work = move || {
-            let _guard = AbortOnPanic;
-            let _ = nice(niceness); // no more than a wish
-            while let Some(job) = next(&jobs) {
-                done.run(job);
-            }
-        };
-        thread::Builder::new().name(name.into()).spawn(work).map(drop)
-    };
-    if let Err(error) = (0..count).try_for_each(|_| begin()) {
-        tracing::warn!("cannot start a worker thread: {error}");
+impl<J> Shared<J> {
+    /// The next job, waited for; none once the loop has ended.
+    fn next(&self) -> Option<J> {
+        lock(&self.jobs).recv().ok()
     }
-    sender
-}
 
-/// The next job, waited for; none once the loop has ended.
-fn next(jobs: &Mutex<Receiver<Job>>) -> Option<Job> {
-    lock(jobs).recv().ok()
-}
-
-/// What is locked here is whole also after a panic.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+    fn run(&self, job: J) {
+        let event = (self.work)(job);
+        // First, so that the job that follows from this result finds the thread free.
+        self.pending.fetch_sub(1, Ordering::Relaxed);
+        (self.deliver)(event);
+    }
 }
 
 /// A worker that panics would leave a partition waiting for ever.
@@ -117,5 +160,34 @@ impl Drop for AbortOnPanic {
         if thread::panicking() {
             std::process::abort();
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::sync::Barrier;
+    use std::time::Duration;
+
+    #[test]
+    fn a_pool_grows_only_while_all_its_threads_are_busy() {
+        let (results, done) = channel();
+        let work = |barrier: Arc<Barrier>| {
+            barrier.wait();
+            Event::Tick
+        };
+        let mut pool = Pool::new("test", 3, 0, work, move |_| results.send(()).unwrap());
+        let finish = || done.recv_timeout(Duration::from_secs(60)).expect("a result");
+        assert_eq!(pool.threads, 0);
+        for _ in 0..5 {
+            pool.submit(Arc::new(Barrier::new(1)));
+            finish();
+        }
+        assert_eq!(pool.threads, 1);
+        // These finish only if three run at once.
+        let barrier = Arc::new(Barrier::new(3));
+        (0..9).for_each(|_| pool.submit(barrier.clone()));
+        (0..9).for_each(|_| finish());
+        assert_eq!(pool.threads, 3);
     }
 }

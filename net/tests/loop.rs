@@ -44,7 +44,9 @@ fn large_frames_arrive_in_one_allocation() {
 
 #[test]
 fn a_connection_at_rest_holds_no_memory_of_its_last_frame() {
-    let broker = Broker::start(options());
+    // On two threads, one connection could be served before the other has let go of its response.
+    let network_threads = options().network_threads.min(1);
+    let broker = Broker::start(Options { network_threads, ..options() });
     let (mut large, mut other) = (broker.connect(), broker.connect());
     // First through the shared buffer, then straight, whole and in the middle of a frame; each length twice.
     for len in [40_000, 60_000, 200_000, 1 << 20, 3 << 20, 100_000, 33_000, 65_532] {
@@ -333,5 +335,9 @@ fn only_a_connection_that_is_alone_makes_the_loop_idle() {
     for _ in 0..10 {
         echo(&mut a, b"a");
     }
-    assert!(broker.seen.lock().unwrap().idle > idle + 5, "one is alone");
+    let now = broker.seen.lock().unwrap().idle;
+    match options().network_threads {
+        0 => assert!(now > idle + 5, "one is alone"),
+        _ => assert_eq!(now, 0, "with network threads, the loop never syncs"),
+    }
 }

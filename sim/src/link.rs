@@ -67,6 +67,8 @@ pub struct Link {
     pub unread: BytesMut,
     /// Whether the machine reads.
     pub reading: bool,
+    /// Whether one more piece is delivered all the same, as a network thread would have read it.
+    pub has_late_read: bool,
     /// Given by the machine, not taken by the kernel.
     pub queued: VecDeque<Part>,
     /// Whether the kernel is about to take something.
@@ -131,6 +133,7 @@ impl Link {
             outward: Direction::default(),
             unread: BytesMut::new(),
             reading: true,
+            has_late_read: false,
             queued: VecDeque::new(),
             taking: false,
             window,

@@ -20,6 +20,7 @@ pub struct Consumer {
     version: i16,
     /// The partitions it reads, and where it is.
     partitions: Vec<i32>,
+    log_starts: Vec<i64>,
     current: usize,
     offset: i64,
     fetch_bytes: i32,
@@ -34,12 +35,16 @@ impl Consumer {
         let topic = &stage.topics[share.topic];
         let all = share.partitions.len();
         let mine = (0..all).filter(|p| p % share.of == share.place % all.min(share.of));
+        let partitions: Vec<i32> = mine.map(|p| share.partitions[p]).collect();
+        let log_starts: Vec<i64> =
+            partitions.iter().map(|index| stage.log_starts[share.topic][index]).collect();
         Consumer {
             topic: (topic.name.clone(), topic.id),
             version: stage.fetch_version,
-            partitions: mine.map(|p| share.partitions[p]).collect(),
+            partitions,
+            offset: log_starts[0],
+            log_starts,
             current: 0,
-            offset: 0,
             fetch_bytes,
             frame: Vec::new(),
             sent: 0,
@@ -99,7 +104,7 @@ impl Exchange for Consumer {
         }
         if self.offset >= data.high_watermark {
             self.current = (self.current + 1) % self.partitions.len();
-            self.offset = 0;
+            self.offset = self.log_starts[self.current];
         }
         Ok(worth)
     }

@@ -9,7 +9,8 @@
 //! meanwhile are added).
 //!
 //! *Open loop*: requests are due at a fixed rate whatever the broker does, and a latency counts from when the
-//! request was due, so that waiting for a free connection is in it.
+//! request was due, so that waiting for a free connection is in it. A request that is still
+//! unanswered at the end counts with the time that it has waited so far.
 
 use super::course::Stretch;
 use crate::interrupt;
@@ -71,6 +72,10 @@ pub struct Outcome {
     pub requests: u64,
     /// What they were worth together.
     pub worth: AnswerValue,
+    /// All answers, including those of the warm-up and those after the end.
+    pub total_requests: u64,
+    /// Bytes of their batches.
+    pub total_bytes: u64,
     /// How long it was counted.
     pub took: Duration,
     /// Latencies, ns.
@@ -133,6 +138,8 @@ struct Engine<D> {
 
 /// Bytes of a connection's first buffer.
 const INPUT_BYTES: usize = 16 << 10;
+/// A longer backlog of unsent requests is sampled, so that any rate takes bounded time.
+const OVERDUE_SAMPLES: u64 = 10_000;
 /// How long without a single answer before the broker counts as dead.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
 
@@ -171,6 +178,8 @@ impl<D: Exchange> Engine<D> {
         let outcome = Outcome {
             requests: 0,
             worth: AnswerValue::default(),
+            total_requests: 0,
+            total_bytes: 0,
             took: Duration::ZERO,
             latency: histogram(),
             course: Vec::new(),
@@ -218,6 +227,7 @@ impl<D: Exchange> Engine<D> {
             if self.counting && now - counted_from >= self.drive.length {
                 (self.counting, self.ending) = (false, true);
                 self.outcome.took = now - counted_from;
+                self.record_overdue(now);
             }
             if !ready.is_empty() {
                 heard = now;
@@ -235,6 +245,22 @@ impl<D: Exchange> Engine<D> {
             }
         }
         Ok(())
+    }
+
+    /// Without this, an open loop would omit a stall that lasts until its end.
+    fn record_overdue(&mut self, now: Instant) {
+        let Some(rate) = self.drive.rate else { return };
+        let latency = &mut self.outcome.latency;
+        for since in self.conns.iter().flat_map(|conn| &conn.under_way) {
+            latency.saturating_record(now.saturating_duration_since(*since).as_nanos() as u64);
+        }
+        let elapsed = (now - self.started).as_secs_f64();
+        let due = (elapsed * rate) as u64;
+        let step = (due.saturating_sub(self.due) / OVERDUE_SAMPLES).max(1);
+        for request in (self.due..due).step_by(step as usize) {
+            let waited = elapsed - request as f64 / rate;
+            latency.saturating_record_n((waited * 1e9) as u64, step.min(due - request));
+        }
     }
 
     /// Tells of the stretch at hand if it is over, and begins the next.
@@ -368,6 +394,8 @@ impl<D: Exchange> Engine<D> {
             let worth = conn.dialogue.answer(input.slice(start + 4..start + end))?;
             start += end;
             let since = conn.under_way.pop_front().context("got a response without a request")?;
+            self.outcome.total_requests += 1;
+            self.outcome.total_bytes += worth.bytes;
             if self.counting {
                 let ns = now.saturating_duration_since(since).as_nanos() as u64;
                 self.outcome.latency.saturating_record(ns.max(1));

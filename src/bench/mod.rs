@@ -33,6 +33,29 @@ const LIMIT_SHARE: u32 = 8;
 /// Bytes of a request that fills topics for a consumer.
 const FILL_REQUEST_BYTES: usize = 64 << 10;
 
+/// Bytes that are produced to temporary topics for a consumer.
+const FILL_BYTES: u64 = 256 << 20;
+/// The options that would have no effect with `--limits-only`.
+const NEED_A_BROKER: [&str; 17] = [
+    "record_bytes",
+    "compression",
+    "partitions",
+    "replicas",
+    "topics",
+    "topic",
+    "acks",
+    "rate",
+    "every",
+    "retention",
+    "warm_up",
+    "fill_bytes",
+    "pid",
+    "broker",
+    "timeout",
+    "command_config",
+    "properties",
+];
+
 /// The loads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Load {
@@ -108,6 +131,10 @@ pub struct BenchArgs {
     /// Number of topics, shared by the connections
     #[arg(long, value_name = "N", default_value_t = 1)]
     topics: usize,
+    /// Use this existing topic with its own settings, and keep it [default: temporary topics]
+    #[arg(long, value_name = "NAME")]
+    #[arg(conflicts_with_all = ["topics", "partitions", "replicas", "retention"])]
+    topic: Option<String>,
     /// Producer acks: all or 1
     #[arg(long, default_value = "all")]
     acks: sordini_client::producer::Acks,
@@ -130,13 +157,16 @@ pub struct BenchArgs {
     /// Warm-up before the measurement; a broker on a JVM needs more
     #[arg(long, value_name = "SECONDS", default_value_t = 1.0)]
     warm_up: f64,
-    /// Bytes to produce before consumers start
-    #[arg(long, value_name = "BYTES", default_value_t = 256 << 20)]
-    fill_bytes: u64,
+    /// Bytes to produce before consumers start [default: 268435456, or 0 with --topic]
+    #[arg(long, value_name = "BYTES")]
+    fill_bytes: Option<u64>,
     /// Measure the bare disk (in this existing directory) and the bare loopback too,
     /// and print ratios
     #[arg(long, value_name = "DIR")]
     limits: Option<PathBuf>,
+    /// Measure only the limits, each for --seconds [default: 1], without a broker
+    #[arg(long, requires = "limits", conflicts_with_all = NEED_A_BROKER)]
+    limits_only: bool,
     /// Process ID of the broker, for its CPU time [default: the sum over all brokers on this
     /// machine]
     #[arg(long)]
@@ -158,7 +188,10 @@ impl BenchArgs {
     }
 
     fn seconds(&self) -> f64 {
-        self.or_steady(self.seconds, 120.0).unwrap_or(5.0)
+        match self.limits_only {
+            true => self.seconds.unwrap_or(1.0),
+            false => self.or_steady(self.seconds, 120.0).unwrap_or(5.0),
+        }
     }
 
     fn every(&self) -> Option<f64> {
@@ -186,7 +219,7 @@ pub fn run(args: &BenchArgs) -> Result<()> {
         Load::Consume => preset.record_bytes,
         _ => preset.record_bytes.min(request_bytes),
     };
-    let row = Row {
+    let mut row = Row {
         connections: args.connections.unwrap_or(preset.connections),
         request_bytes,
         record_bytes: args.record_bytes.unwrap_or(record_bytes),
@@ -202,7 +235,10 @@ pub fn run(args: &BenchArgs) -> Result<()> {
         stretch: args.every().map(Duration::from_secs_f64),
     };
     let before = floor(args, &row, &drive)?;
-    let (outcome, usage) = load(args, &row, drive)?;
+    if let (Some(floor), true) = (before, args.limits_only) {
+        return floor.print(row.request_bytes, args.json);
+    }
+    let (outcome, usage) = load(args, &mut row, drive)?;
     let after = floor(args, &row, &drive)?;
     let floor = before.zip(after).map(|(before, after)| before.mean(after));
     Report { load: args.load, row, args, outcome, usage, floor }.print()
@@ -241,11 +277,19 @@ fn check(args: &BenchArgs, row: &Row) -> Result<()> {
     Ok(())
 }
 
-/// The load on topics of its own, which are deleted whatever came of it.
-fn load(args: &BenchArgs, row: &Row, drive: Drive) -> Result<(Outcome, Usage)> {
+fn prepare(args: &BenchArgs, row: &Row) -> Result<Stage> {
+    if let Some(topic) = &args.topic {
+        return Stage::existing(&args.broker, topic);
+    }
     interrupt::heed("interrupted: deleting the benchmark topics; interrupt again to keep them");
     let shape = (row.partitions, args.replicas.unwrap_or(-1));
-    let stage = Stage::set(&args.broker, "bench", args.topics, shape, &args.settings())?;
+    Stage::set(&args.broker, "bench", args.topics, shape, &args.settings())
+}
+
+/// The load on its topics. Temporary ones are deleted whatever came of it.
+fn load(args: &BenchArgs, row: &mut Row, drive: Drive) -> Result<(Outcome, Usage)> {
+    let stage = prepare(args, row)?;
+    row.partitions = stage.topics[0].partitions.len() as i32;
     let measured = match args.load {
         Load::Consume => fill(args, row, &stage).and_then(|()| consume(args, row, drive, &stage)),
         _ => produce(args, row, drive, &stage),
@@ -289,7 +333,8 @@ fn measure<D: Exchange>(
 /// Gives the consumers something to read.
 fn fill(args: &BenchArgs, row: &Row, stage: &Stage) -> Result<()> {
     let (batch, records) = records::batch(FILL_REQUEST_BYTES, row.record_bytes, args.compression);
-    let wanted = args.fill_bytes.div_ceil(batch.len() as u64);
+    let default = if args.topic.is_some() { 0 } else { FILL_BYTES };
+    let wanted = args.fill_bytes.unwrap_or(default).div_ceil(batch.len() as u64);
     let payload = Payload { batch, records, acks: sordini_client::producer::Acks::All };
     let mut progress = Progress::pieces(wanted, "batches written");
     let mut left = wanted;
@@ -312,7 +357,7 @@ fn fill(args: &BenchArgs, row: &Row, stage: &Stage) -> Result<()> {
 /// What the machine can do with this load's sizes.
 fn floor(args: &BenchArgs, row: &Row, drive: &Drive) -> Result<Option<Floor>> {
     let Some(dir) = &args.limits else { return Ok(None) };
-    let length = drive.length / LIMIT_SHARE;
+    let length = if args.limits_only { drive.length } else { drive.length / LIMIT_SHARE };
     let how = Drive { rate: None, warm_up: length / 4, length, stretch: None, ..*drive };
     if args.load == Load::Consume {
         let sendfile = limits::sendfile::stream(dir, row.connections, length)?;

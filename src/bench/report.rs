@@ -96,6 +96,40 @@ impl Floor {
             direct: self.direct && other.direct,
         }
     }
+
+    /// Prints the limits without a load.
+    pub fn print(&self, request_bytes: usize, as_json: bool) -> Result<()> {
+        if as_json {
+            return Ok(print(&json_text(json!({ "limits": self.json() })))?);
+        }
+        let requests = |rate: f64| {
+            format!("{rate:.0} requests/s, {}/s", size((rate * request_bytes as f64) as u64))
+        };
+        let cached = if self.direct { "" } else { " (through the page cache)" };
+        let limits = [
+            (format!("bare sync{cached}, p50"), self.sync_us.map(duration)),
+            (format!("bare group commit{cached}"), self.group_rate.map(requests)),
+            (format!("bare synced writes{cached}"), self.synced_rate.map(requests)),
+            ("bare exchange, p50".into(), self.exchange_us.map(duration)),
+            ("bare exchange".into(), self.exchange_rate.map(requests)),
+            ("bare sendfile".into(), self.sendfile.map(|rate| format!("{}/s", size(rate as u64)))),
+        ];
+        let rows: Vec<Vec<String>> =
+            limits.into_iter().filter_map(|(label, value)| Some(vec![label, value?])).collect();
+        Ok(print(&table(&["limit of this machine", ""], &rows))?)
+    }
+
+    fn json(&self) -> Value {
+        json!({
+            "sync_us_p50": self.sync_us,
+            "group_commit_requests_per_second": self.group_rate,
+            "synced_write_requests_per_second": self.synced_rate,
+            "exchange_requests_per_second": self.exchange_rate,
+            "exchange_us_p50": self.exchange_us,
+            "sendfile_bytes_per_second": self.sendfile,
+            "direct": self.direct,
+        })
+    }
 }
 
 /// Everything there is to say.
@@ -255,7 +289,6 @@ impl Report<'_> {
             let pairs = QUANTILES.iter().map(|(n, q)| (n.to_string(), json!(us(histogram, *q))));
             Value::Object(pairs.collect())
         };
-        let floor = self.floor.unwrap_or_default();
         json!({
             "load": self.name(),
             "connections": self.row.connections,
@@ -269,6 +302,8 @@ impl Report<'_> {
             "in_flight": self.args.in_flight,
             "seconds": self.outcome.took.as_secs_f64(),
             "requests": self.outcome.requests,
+            "total_requests": self.outcome.total_requests,
+            "total_bytes": self.outcome.total_bytes,
             "requests_per_second": self.outcome.rate(),
             "records_per_second": self.per_second(self.outcome.worth.records),
             "bytes_per_second": self.per_second(self.outcome.worth.bytes),
@@ -277,15 +312,7 @@ impl Report<'_> {
             "latency_corrected_us": self.corrected().map(|c| quantiles(&c)),
             "broker_cpu_us_per_request": self.cpu_us(),
             "broker_resident_bytes": self.usage.resident,
-            "limits": self.floor.map(|_| json!({
-                "sync_us_p50": floor.sync_us,
-                "group_commit_requests_per_second": floor.group_rate,
-                "synced_write_requests_per_second": floor.synced_rate,
-                "exchange_requests_per_second": floor.exchange_rate,
-                "exchange_us_p50": floor.exchange_us,
-                "sendfile_bytes_per_second": floor.sendfile,
-                "direct": floor.direct,
-            })),
+            "limits": self.floor.as_ref().map(Floor::json),
         })
     }
 }

@@ -1,4 +1,5 @@
-//! What a load needs before it can run: topics of its own, which it deletes in the end.
+//! What a load needs before it can run: topics of its own, which it deletes in the end, or an
+//! existing one, which it keeps.
 
 use crate::cli::BrokerArg;
 use anyhow::{Context, Result};
@@ -26,9 +27,12 @@ pub struct Stage {
     pub broker: Address,
     /// All that are measured, by node id.
     nodes: BTreeMap<i32, Address>,
+    /// The topics that it has created.
     names: Vec<Str>,
     /// The topics, all with the same number of partitions.
     pub topics: Vec<Topic>,
+    /// For each topic, the log start offset of each partition.
+    pub log_starts: Vec<BTreeMap<i32, i64>>,
     /// Version of Produce that is spoken.
     pub produce_version: i16,
     /// Version of Fetch that is spoken.
@@ -45,17 +49,9 @@ impl Stage {
         shape: (i32, i16),
         settings: &[(&'static str, String)],
     ) -> Result<Stage> {
-        let cluster = broker.connect()?;
+        let mut stage = Stage::connect(broker)?;
         let pid = std::process::id();
-        let mut stage = Stage {
-            broker: cluster.bootstrap_address().clone(),
-            cluster,
-            nodes: BTreeMap::new(),
-            names: (0..topics).map(|n| format!("{name}-{pid}-{n}").into()).collect(),
-            topics: Vec::new(),
-            produce_version: 0,
-            fetch_version: 0,
-        };
+        stage.names = (0..topics).map(|n| format!("{name}-{pid}-{n}").into()).collect();
         match stage.build(shape, settings) {
             Ok(()) => Ok(stage),
             Err(error) => {
@@ -63,6 +59,28 @@ impl Stage {
                 Err(error)
             }
         }
+    }
+
+    /// Uses an existing topic, which [`Stage::strike`] keeps.
+    pub fn existing(broker: &BrokerArg, name: &str) -> Result<Stage> {
+        let mut stage = Stage::connect(broker)?;
+        stage.cluster.topic(name, false, LEADER_WAIT)?;
+        stage.find_leaders(&[name.to_owned().into()])?;
+        Ok(stage)
+    }
+
+    fn connect(broker: &BrokerArg) -> Result<Stage> {
+        let cluster = broker.connect()?;
+        Ok(Stage {
+            broker: cluster.bootstrap_address().clone(),
+            cluster,
+            nodes: BTreeMap::new(),
+            names: Vec::new(),
+            topics: Vec::new(),
+            log_starts: Vec::new(),
+            produce_version: 0,
+            fetch_version: 0,
+        })
     }
 
     fn build(
@@ -86,14 +104,19 @@ impl Stage {
             let mut errors = results.filter_map(Result::err);
             errors.find(|error| !(is_asked_again && exists(error))).map_or(Ok(()), Err)
         })?;
-        for name in &self.names {
+        self.find_leaders(&self.names.clone())
+    }
+
+    fn find_leaders(&mut self, names: &[Str]) -> Result<()> {
+        for name in names {
             // Metadata may run ahead: each leader must know that it is one.
-            let topic = self.cluster.with_retries(LEADER_WAIT, |cluster| {
+            let (topic, starts) = self.cluster.with_retries(LEADER_WAIT, |cluster| {
                 let topic = cluster.new_topic(name)?;
                 let indexes: Vec<i32> = topic.partitions.iter().map(|p| p.index).collect();
-                offsets::list(cluster, &topic, &indexes, offsets::LATEST).map(|_| topic)
+                offsets::list(cluster, &topic, &indexes, offsets::EARLIEST).map(|all| (topic, all))
             })?;
             self.topics.push(topic);
+            self.log_starts.push(starts.iter().map(|(index, at)| (*index, at.offset)).collect());
         }
         self.nodes.clone_from(self.cluster.nodes()?);
         let newest = if self.topics[0].id.is_zero() { BY_NAME } else { i16::MAX };
@@ -119,8 +142,11 @@ impl Stage {
         }
     }
 
-    /// Deletes the topics.
+    /// Deletes the topics that it has created.
     pub fn strike(mut self) -> Result<()> {
+        if self.names.is_empty() {
+            return Ok(());
+        }
         // The connection has had nothing to do for as long as the load took.
         let deleted = self.cluster.with_retries(LEADER_WAIT, |cluster| {
             let is_gone =

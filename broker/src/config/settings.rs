@@ -5,7 +5,7 @@ use super::membership::{self, Join, Membership, SERVERS, VOTERS, list};
 use super::ports::{self, Port};
 use super::properties::{Blame, ConfigError, Keys, Overrides};
 use crate::certificates::{Certificates, HTTP, PEERS, PeerTls};
-use crate::resolve;
+use crate::{network_threads, resolve};
 use anyhow::{Context, Result, anyhow, ensure};
 use rustls::pki_types::ServerName;
 use sordini_client::error_chain;
@@ -119,6 +119,7 @@ impl Settings {
             settings.unreplicated(),
             settings.cancelled(),
             settings.unusable(),
+            settings.capped(),
         ];
         settings.warnings.extend(more.concat());
         Ok(settings)
@@ -253,6 +254,13 @@ impl Settings {
             (key.into(), format!("{topic} cannot be created: use a value from 1 to {max}."))
         };
         wrong.map(warning).collect()
+    }
+
+    /// Keys whose value is reduced.
+    fn capped(&self) -> Vec<(String, String)> {
+        let (key, max) = (network_threads::KEY, network_threads::MAX);
+        let excess = self.number(key).filter(|threads| *threads > max as i64);
+        Vec::from_iter(excess.map(|_| (key.into(), format!("Only {max} threads are started."))))
     }
 
     fn number(&self, key: &str) -> Option<i64> {

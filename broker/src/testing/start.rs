@@ -10,6 +10,7 @@ use super::registry::FaultRegistry;
 use super::{TIMEOUT, TestBroker};
 use crate::builder::Layout;
 use crate::config::Peers;
+use crate::network_threads;
 use crate::server::Setup;
 use crate::{Bound, Broker, Builder, topics};
 use anyhow::{Result, ensure};
@@ -134,6 +135,9 @@ fn configure(
     defaults.extend(DEFAULTS.map(|(key, value)| (key, value.into())));
     defaults.push(("default.replication.factor", ports.len().min(3).to_string()));
     fixed.extend(Layout::PLACEMENT.into_iter().filter(|key| *key != "listeners"));
+    // A fault must take effect in the turn that injects it, and a test run may have many brokers.
+    fixed.push(network_threads::KEY);
+    defaults.push((network_threads::KEY, "0".into()));
     let mut all = Vec::new();
     for (ports, index) in ports.iter().zip(0..) {
         let mut node = placement.place(builder.clone(), index, ports)?.data_dir("memory");

@@ -51,6 +51,13 @@ impl Cache {
         entry.bytes.len() as u64
     }
 
+    /// Frees the capacity that an earlier load has left.
+    pub fn shrink(&mut self) {
+        if self.entries.capacity() > 4 * self.entries.len() {
+            self.entries.shrink_to(2 * self.entries.len());
+        }
+    }
+
     /// Drops everything.
     pub fn clear(&mut self) {
         *self = Cache::default();

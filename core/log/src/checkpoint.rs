@@ -4,8 +4,11 @@
 //! `previous`, `next` becomes `current`. Every byte is drawn in `docs/checkpoint.md`. Integers are
 //! little-endian; the last four bytes are the CRC-32 of all before them, so a file is whole or nothing.
 
+mod encoded;
+
+pub use encoded::{Chunk, ChunkCache};
+
 use crate::clean::CleanPoint;
-use crate::disk::BLOCK_BYTES;
 use crate::format::{self, Newer, Part};
 use crate::id::{GroupSeq, LogDir, LogId, Offset, SegmentName};
 use crate::segment::{LogConfig, Segment};
@@ -13,6 +16,7 @@ use crate::span::Spans;
 
 use crate::time::Wall;
 use bytes::Bytes;
+use crc32fast::Hasher;
 use std::sync::Arc;
 
 /// First bytes of the file.
@@ -107,28 +111,40 @@ pub type Choice = (Option<(usize, Checkpoint)>, Vec<String>);
 impl Checkpoint {
     /// The file's bytes.
     pub fn encode(&self) -> Bytes {
-        let mut out = Vec::with_capacity(BLOCK_BYTES + 256 * self.logs.len());
-        out.extend(MAGIC);
-        out.extend(format::version(Part::Checkpoint).to_le_bytes());
-        out.extend(self.skip.to_le_bytes());
-        let numbers = [self.number, self.boot, self.from.0, 0];
-        out.extend(numbers.iter().flat_map(|n| n.to_le_bytes()));
-        let counts = [self.logs.len(), self.removals.len(), self.sections.len(), 0];
-        out.extend(counts.iter().flat_map(|n| (*n as u32).to_le_bytes()));
-        debug_assert_eq!(out.len(), HEADER_BYTES);
-        self.logs.iter().for_each(|log| log.encode(&mut out));
-        self.removals.iter().for_each(|dir| put_dir(&mut out, dir));
-        for s in &self.sections {
-            out.extend(s.name.to_le_bytes());
-            out.extend(s.version.to_le_bytes());
-            out.extend(s.log.map_or(u64::MAX, |log| log.0).to_le_bytes());
-            put_bytes(&mut out, &s.bytes);
+        let mut logs = Vec::new();
+        self.logs.iter().for_each(|log| log.encode(&mut logs));
+        let logs = vec![Chunk::new(self.logs.len(), logs)];
+        self.encode_with(logs, vec![Chunk::of(&self.sections)]).concat().into()
+    }
+
+    /// The parts of the file, with logs and sections that are encoded already in place of its own.
+    pub(crate) fn encode_with(&self, logs: Vec<Chunk>, sections: Vec<Chunk>) -> Vec<Bytes> {
+        let entries = |chunks: &[Chunk]| chunks.iter().map(|chunk| chunk.entries).sum::<usize>();
+        let counts = [entries(&logs), self.removals.len(), entries(&sections), 0];
+        let mut removals = Vec::new();
+        self.removals.iter().for_each(|dir| put_dir(&mut removals, dir));
+        let removals = Chunk::new(self.removals.len(), removals);
+        let body: Vec<Chunk> = logs.into_iter().chain([removals]).chain(sections).collect();
+        let total = HEADER_BYTES + body.iter().map(|chunk| chunk.bytes.len()).sum::<usize>() + 4;
+
+        let mut header = Vec::with_capacity(HEADER_BYTES);
+        header.extend(MAGIC);
+        header.extend(format::version(Part::Checkpoint).to_le_bytes());
+        header.extend(self.skip.to_le_bytes());
+        let numbers = [self.number, self.boot, self.from.0, total as u64];
+        header.extend(numbers.iter().flat_map(|n| n.to_le_bytes()));
+        header.extend(counts.iter().flat_map(|n| (*n as u32).to_le_bytes()));
+        debug_assert_eq!(header.len(), HEADER_BYTES);
+
+        let mut crc = Hasher::new();
+        crc.update(&header);
+        let mut parts = vec![Bytes::from(header)];
+        for chunk in body.into_iter().filter(|chunk| !chunk.bytes.is_empty()) {
+            crc.combine(&Hasher::new_with_initial_len(chunk.crc, chunk.bytes.len() as u64));
+            parts.push(chunk.bytes);
         }
-        let total = out.len() as u64 + 4;
-        out[LENGTH_AT..LENGTH_AT + 8].copy_from_slice(&total.to_le_bytes());
-        let crc = crc32fast::hash(&out);
-        out.extend(crc.to_le_bytes());
-        Bytes::from(out)
+        parts.push(Bytes::copy_from_slice(&crc.finalize().to_le_bytes()));
+        parts
     }
 
     /// Reads the file; the bytes of sections and hard states stay slices of it. Magic, version,
@@ -279,7 +295,7 @@ impl SavedLog {
         }
     }
 
-    fn encode(&self, out: &mut Vec<u8>) {
+    pub(crate) fn encode(&self, out: &mut Vec<u8>) {
         put_dir(out, &self.dir);
         out.extend(self.topic_id);
         out.extend(self.partition.to_le_bytes());
@@ -471,6 +487,14 @@ pub struct Section {
 }
 
 impl Section {
+    /// Appends it as the file has it.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        out.extend(self.name.to_le_bytes());
+        out.extend(self.version.to_le_bytes());
+        out.extend(self.log.map_or(u64::MAX, |log| log.0).to_le_bytes());
+        put_bytes(out, &self.bytes);
+    }
+
     /// A section in the version that is written now; its name has a row in [`crate::format`].
     pub fn new(name: u16, log: Option<LogId>, bytes: Bytes) -> Section {
         let version = format::version(Part::Section(name));

@@ -11,6 +11,8 @@ pub struct StorageConfig {
     /// Bytes of batches kept in memory for readers, as soon as they are written. More than
     /// `backlog_bytes_max`, or what waits for its segment is written early.
     pub cache_bytes_max: u64,
+    /// How long a batch stays there at most.
+    pub cache_age_ms_max: u64,
     /// A log is written once so many durable bytes wait ...
     pub write_bytes_min: u64,
     /// ... or the first of them has waited so long.
@@ -46,6 +48,7 @@ impl Default for StorageConfig {
         StorageConfig {
             journal: JournalConfig::default(),
             cache_bytes_max: 168 << 20,
+            cache_age_ms_max: 30_000,
             write_bytes_min: 256 << 10,
             write_linger_ms: 1000,
             piece_bytes_max: 512 << 10,

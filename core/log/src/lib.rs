@@ -24,6 +24,7 @@ pub mod storage;
 mod tail;
 pub mod time;
 mod time_read;
+mod tracked;
 pub mod wall;
 mod writer;
 
@@ -34,3 +35,4 @@ pub use storage::{
     Storage, StorageConfig, TimeQuery,
 };
 pub use time::{Mono, Now, Wall};
+pub use tracked::Tracked;

@@ -14,7 +14,7 @@ pub mod backup;
 use super::Stop;
 use crate::acl::{Kind, Operation};
 use crate::base::Call;
-use crate::fetch::session::{SessionError, SessionRequest, SessionUse};
+use crate::fetch::session::{SessionError, SessionRequest, SessionUse, Viewer};
 use crate::fetch::{Fetch, FetchOptions, Target, TopicKey};
 use crate::metadata::TopicId;
 use crate::node::{Node, TurnContext};
@@ -55,7 +55,7 @@ pub fn handle(
     let wait_ms = wait_ms.min(node.limits().fetch_wait_ms_max);
     let bytes_max = u64::from(node.limits().fetch_bytes_max).min(request.max_bytes.max(0) as u64);
     let bytes_max = bytes_max.min(allowance);
-    let options = FetchOptions {
+    let mut options = FetchOptions {
         bytes_min: bytes_max.min(request.min_bytes.max(0) as u64),
         bytes_max,
         read_committed: request.isolation_level == 1,
@@ -65,7 +65,16 @@ pub fn handle(
         knows_followers: call.version >= KNOWS_FOLLOWERS && node.config().reads_nearby,
     };
     let by_id = call.version >= BY_ID;
+    // The nearest replica changes with the progress of the followers.
+    let is_racked = options.knows_followers && !request.rack_id.is_empty();
+    let viewer = || Viewer {
+        principal: ctx.request.principal.clone(),
+        host: ctx.request.client.host,
+        metadata_end: node.metadata().end(),
+        read_committed: options.read_committed,
+    };
     let mut session = SessionRequest {
+        viewer: (!is_racked && request.session_epoch >= 0).then(|| (call.id, viewer())),
         id: request.session_id,
         epoch: request.session_epoch,
         by_id,
@@ -96,16 +105,21 @@ pub fn handle(
     if let SessionUse::Incremental { id } = session
         && !(may_cache && node.fetch_sessions().fit(now, 0, cap))
     {
-        node.fetch_sessions().close(id);
+        targets = node.fetch_sessions().dissolve(id).unwrap_or(targets);
+        authorize(node, ctx, &mut targets);
         session = SessionUse::None;
     }
-    if options.knows_followers && !request.rack_id.is_empty() {
+    if is_racked {
         for target in &mut targets {
             target.nearer = nearer(node, target, &request.rack_id);
         }
     }
-    let reads = Vec::new();
-    Ok(node.fetch(ctx, Fetch { call, options, targets, session, reads, outstanding: 0 }))
+    // More than its partitions may give cannot come, however long the fetch waits.
+    let idle = node.fetch_sessions().idle_bytes_max(session);
+    let most: u64 = targets.iter().map(|target| target.bytes_max.max(0) as u64).chain(idle).sum();
+    options.bytes_min = options.bytes_min.min(most.max(1));
+    let (reads, has_idle) = (Vec::new(), idle.is_some());
+    Ok(node.fetch(ctx, Fetch { call, options, targets, session, reads, outstanding: 0, has_idle }))
 }
 
 /// Marks the partitions that the client may not read. Returns whether a session may hold them: it

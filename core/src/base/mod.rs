@@ -7,6 +7,7 @@ mod readiness;
 mod record;
 pub(crate) mod replica_set;
 pub mod rows;
+pub(crate) mod scan;
 
 pub use condition::Condition;
 pub use ids::{Call, ConnId, ListenerId, RequestId};

@@ -19,6 +19,7 @@ use std::time::Duration;
 
 const REBALANCE_INTERVAL: &str = "leader.imbalance.check.interval.seconds";
 const PRODUCER_CHECK: &str = "producer.id.expiration.check.interval.ms";
+const MEMORY_BUDGET: &str = "memory.budget.bytes";
 const TRANSACTIONAL_ID_CHECK: &str = "transaction.remove.expired.transaction.cleanup.interval.ms";
 
 /// What the node was started with. What is set while it runs lives in the metadata.
@@ -88,6 +89,10 @@ pub struct BrokerConfig {
     pub connections: ConnectionLimits,
     /// `connections.max.idle.ms`; none is for ever.
     pub connections_idle_ms_max: Option<u64>,
+    /// `num.network.threads`; none leaves the choice to the program.
+    pub network_threads: Option<u32>,
+    /// `memory.budget.bytes`; none leaves the choice to the program.
+    pub memory_budget_bytes: Option<u64>,
     /// `log.retention.check.interval.ms`: how often old segments are looked for.
     pub retention_check_ms: u64,
     /// `producer.id.expiration.check.interval.ms`; that of retention if it is not given.
@@ -321,6 +326,8 @@ impl BrokerConfig {
             fetch_sessions_max: small("max.incremental.fetch.session.cache.slots"),
             connections,
             connections_idle_ms_max: u64::try_from(number("connections.max.idle.ms")).ok(),
+            network_threads: value("num.network.threads").map(|_| small("num.network.threads")),
+            memory_budget_bytes: value(MEMORY_BUDGET).map(|_| number(MEMORY_BUDGET) as u64),
             retention_check_ms: number("log.retention.check.interval.ms") as u64,
             producer_check_ms: number(producer_check) as u64,
             transactional_id_check_ms: number(TRANSACTIONAL_ID_CHECK) as u64,

@@ -57,6 +57,9 @@ fn exception(name: &str, row: &Row, text: &str) -> Option<Verdict> {
                 "Only RackAwareReplicaSelector is implemented: consumers read from the leader.",
             ))
         }
+        "num.network.threads" if name != row.name => Some(Verdict::Warned(
+            "All listeners share the network threads; set the key without a prefix.",
+        )),
         "sasl.jaas.config" if table::split(name).is_some_and(|key| key.mechanism.is_none()) => {
             let has_users = Login::read(text).is_ok_and(|login| login.users().next().is_some());
             Some(match has_users {

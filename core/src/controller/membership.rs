@@ -7,11 +7,12 @@
 use super::Controller;
 use super::internal_topics::INTERNAL_REPLICAS;
 use super::resizing::{Resizing, is_healthy, is_reachable};
+use crate::base::scan::Scan;
 use crate::config::lookup::Lookup;
 use crate::env::{Env, TurnContext};
 use crate::metadata::members::Progress;
 use crate::metadata::members::nodes::PeerEntry;
-use crate::metadata::{MetadataRecord, Partition, PartitionId, TopicId};
+use crate::metadata::{MetadataRecord, PartitionId, TopicId};
 use crate::partition;
 use crate::peers::frame::{Frame, Loss};
 use crate::replicas::Replicas;
@@ -19,11 +20,11 @@ use crate::seam::Fact;
 use sordini_log::{LogId, Offset};
 use sordini_raft::NodeId;
 use sordini_raft::consensus::{Follower, ReplicaId};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// A learner becomes a voter once it lacks at most this many records.
 const READY_RECORDS: u64 = 1000;
-/// Of the reassignments that wait for their turn, about so many are reported in one tick.
+/// Of the reassignments that wait for their turn, at most so many are reported in one tick.
 const QUEUED_REPORTS: usize = 256;
 /// A copy that corrupt records block is logged once in so many rounds: every 20 s.
 const WARNING_ROUNDS: usize = 100;
@@ -33,9 +34,11 @@ const MEMBERS_BYTES: usize = 400;
 /// The reassignments in progress.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Reassignments {
-    /// The end of the committed metadata from which the lists below were computed.
+    /// The end of the committed metadata for which `quarantined` and `goals` were updated.
     seen: Offset,
-    logs: Vec<(TopicId, i32, LogId)>,
+    /// The queued reassignments take turns: to be reported, and to be considered by the controller.
+    reported: Scan<LogId>,
+    considered: Scan<LogId>,
     /// Counts the ticks.
     round: usize,
     /// This node's replicas that lost their hard state and are still members.
@@ -60,21 +63,16 @@ impl Controller {
     ) {
         let end = env.metadata.end();
         if self.reassignments.seen != end {
-            self.reassignments.logs = env.metadata.changing();
             self.reassignments.quarantined = replicas.quarantined(env);
             self.reassignments.seen = end;
-            let Reassignments { logs, goals, .. } = &mut self.reassignments;
-            let logs: BTreeSet<LogId> = logs.iter().map(|(_, _, log)| *log).collect();
-            goals.retain(|(log, _), _| logs.contains(log));
+            self.reassignments.goals.retain(|(log, _), _| env.metadata.is_changing(*log));
         }
         self.reassignments.round += 1;
-        let (logs, round) = (self.reassignments.logs.clone(), self.reassignments.round);
-        let period = logs.len().div_ceil(QUEUED_REPORTS);
-        for (n, (topic, index, log)) in logs.into_iter().enumerate() {
-            let partition = env.metadata.topic_by_id(topic).and_then(|t| t.partition(index));
-            if (n + round).is_multiple_of(period) || !partition.is_some_and(is_queued) {
-                self.report_progress(replicas, env, log);
-            }
+        let (round, count) = (self.reassignments.round, env.limits.scan_items_max);
+        let queued = &env.metadata.changing_partitions().queued;
+        let queued = self.reassignments.reported.rotate(queued, count.min(QUEUED_REPORTS));
+        for (topic, index, log) in env.metadata.running_and(queued) {
+            self.report_progress(replicas, env, log);
             if round.is_multiple_of(WARNING_ROUNDS) {
                 ctx.facts.extend(replicas.blocked_copy(log).map(Fact::Warning));
             }
@@ -126,10 +124,15 @@ impl Controller {
         let mut records = self.newcomers(env, ctx);
         // A proposed reassignment is picked up once it is committed.
         let mut losses = std::mem::take(&mut self.reassignments.losses);
-        if records.is_empty() && !(self.reassignments.logs.is_empty() && losses.is_empty()) {
-            let changing = self.proposed.changing();
-            let logs: BTreeSet<LogId> = changing.iter().map(|(_, _, log)| *log).collect();
-            self.reassignments.progress.retain(|log, _| logs.contains(log));
+        let is_idle = env.metadata.changing_partitions().queued.is_empty()
+            && env.metadata.running_and([]).is_empty();
+        if records.is_empty() && !(is_idle && losses.is_empty()) {
+            let Reassignments { considered, progress, .. } = &mut self.reassignments;
+            let reported = considered.rotate(progress, env.limits.scan_items_max);
+            for log in reported.iter().filter(|log| !self.proposed.is_changing(**log)) {
+                progress.remove(log);
+            }
+            let changing = self.proposed.running_and(reported);
             let progress = &self.reassignments.progress;
             let mut free = self.free_copies(replicas, env, &changing);
             let next = |(topic, index, log): (TopicId, i32, LogId)| {
@@ -138,8 +141,8 @@ impl Controller {
                     let is_up = |node| is_reachable(env, node);
                     let partition =
                         self.proposed.topic_by_id(topic).and_then(|t| t.partition(index));
-                    let waiting = partition.filter(|partition| is_queued(partition));
-                    if waiting.is_some_and(|p| free == 0 || !added(p).all(is_up)) {
+                    let waiting = partition.filter(|partition| partition.is_queued());
+                    if waiting.is_some_and(|p| free == 0 || !p.added().all(is_up)) {
                         return None;
                     }
                     let record = self.proposed.next_members(place, progress.get(&log)?, is_up)?;
@@ -248,17 +251,6 @@ impl Controller {
         self.reassignments.losses.clear();
         self.resizing = Resizing::default();
     }
-}
-
-/// The nodes to which a reassignment has to copy a partition.
-fn added(partition: &Partition) -> impl Iterator<Item = NodeId> {
-    partition.target.iter().copied().filter(|node| !partition.replicas.contains(node))
-}
-
-/// Whether a reassignment has yet to begin copying.
-fn is_queued(partition: &Partition) -> bool {
-    let members = &partition.members;
-    members.learners.is_empty() && members.incoming.is_empty() && added(partition).next().is_some()
 }
 
 /// Repeats the replica set of the metadata log to members that lack it: a new one takes no

@@ -6,6 +6,7 @@
 mod by_name;
 
 use super::Coordinators;
+use super::expiry::Expiry;
 use super::runtime::{Absent, Loading, Runtime, StateMachine};
 use crate::acl::Rights;
 use crate::base::{Call, ConnId, Need, Needs};
@@ -43,8 +44,7 @@ pub struct GroupCoordinators {
     closed: Vec<ConnId>,
     /// No timer runs before then.
     grace_until: Mono,
-    /// When offsets are checked for expiry next.
-    expire_at: Mono,
+    expiry: Expiry,
     /// Responses that wait until the metadata here are known to be current.
     by_name: by_name::ByName,
 }
@@ -101,7 +101,7 @@ impl From<Absent> for Refusal {
 impl GroupCoordinators {
     /// When `groups_tick` is wanted.
     pub fn deadline(&self) -> Option<Mono> {
-        let expire = (!self.runtime.is_empty()).then_some(self.expire_at);
+        let expire = (!self.runtime.is_empty()).then_some(self.expiry.deadline());
         let first = self.runtime.deadline().map(|at| at.max(self.grace_until));
         expire.into_iter().chain(first).chain(self.by_name.deadline()).min()
     }
@@ -144,19 +144,24 @@ impl Coordinators {
         env: &mut Env,
         ctx: &mut TurnContext<'_>,
     ) {
-        self.groups.expire_at = ctx.now.mono.after_ms(env.config.groups.retention_check_ms);
+        self.groups.expiry.begin_at(ctx.now.mono.after_ms(env.config.groups.retention_check_ms));
         self.follow_group_leaderships(replicas, env, ctx);
     }
 
-    /// Topics were deleted: so are the offsets that groups committed for them.
+    /// Topics were deleted: so are the offsets that groups committed for them. After a snapshot of
+    /// the metadata, their `names` are not known.
     pub(crate) fn delete_offsets_of_deleted_topics(
         &mut self,
         replicas: &mut Replicas,
         env: &mut Env,
         ctx: &mut TurnContext<'_>,
+        names: Option<&[Str]>,
     ) {
         for index in self.groups.runtime.indexes() {
-            self.with_groups(replicas, env, ctx, index, |groups, turn| groups.forget_topics(turn));
+            self.with_groups(replicas, env, ctx, index, |groups, turn| match names {
+                Some(names) => groups.forget_named_topics(turn, names),
+                None => groups.forget_topics(turn),
+            });
         }
     }
 
@@ -211,14 +216,13 @@ impl Coordinators {
                 }
             }
         }
-        if self.groups.expire_at <= now {
-            self.groups.expire_at = now.after_ms(env.config.groups.retention_check_ms);
+        let GroupCoordinators { expiry, runtime, .. } = &mut self.groups;
+        let (count, every_ms) = (env.limits.scan_items_max, env.config.groups.retention_check_ms);
+        for (index, ids) in expiry.next(runtime, count, now, every_ms) {
             let wall = replicas.wall(ctx.now);
-            for index in self.groups.runtime.indexes() {
-                self.with_groups(replicas, env, ctx, index, |groups, turn| {
-                    groups.expire(turn, wall)
-                });
-            }
+            self.with_groups(replicas, env, ctx, index, |groups, turn| {
+                groups.expire_ids(turn, wall, ids)
+            });
         }
     }
 

@@ -6,6 +6,7 @@
 
 use super::Coordinators;
 use super::barriers::Barrier;
+use super::outgoing::Outbound;
 use crate::base::Needs;
 use crate::controller::Controller;
 use crate::controller::internal_topics::{OFFSETS_TOPIC, TRANSACTION_TOPIC, partition_of};
@@ -34,7 +35,7 @@ pub(super) struct MessageQueue {
     /// Joins that have reached their coordinator in this step.
     joins: Vec<Join>,
     /// To be sent once what they tell of is committed.
-    written: Vec<(Needs, Outgoing)>,
+    written: Outbound<Outgoing>,
     /// Markers for partitions that the metadata lack, until it is known that they were deleted.
     unplaced: Vec<(Barrier, End)>,
     /// Those that come late, by when they do.
@@ -56,7 +57,7 @@ impl MessageQueue {
 
     /// Sends the response to a query once its needs are met.
     pub fn respond(&mut self, needs: Needs, to: NodeId, response: Query) {
-        self.written.push((needs, Outgoing::Response(to, response)));
+        self.written.push(needs, Outgoing::Response(to, response));
     }
 }
 
@@ -133,15 +134,11 @@ impl Coordinators {
                 continue;
             }
             self.serve_joins(controller, replicas, env, ctx);
-            let mut written = std::mem::take(&mut self.messages.written);
-            written.retain(|(needs, _)| mutant!(R02, !replicas.is_void(env, needs), true));
-            let holds = |needs: &Needs| needs.iter().all(|need| replicas.is_met(env, need));
-            let ready: Vec<_> = written.extract_if(.., |(needs, _)| holds(needs)).collect();
-            self.messages.written = written;
+            let ready = self.messages.written.take_ready(replicas, env);
             if ready.is_empty() {
                 return;
             }
-            for (_, outgoing) in ready {
+            for outgoing in ready {
                 match outgoing {
                     Outgoing::Message(message) => self.messages.sent.push_back(message),
                     Outgoing::Response(to, response) => {
@@ -273,7 +270,7 @@ impl Coordinators {
         }
         let key = |join: &Join| (join.producer.id, join.producer.epoch, join.place.clone());
         let repeated: BTreeSet<_> = joins.iter().map(key).collect();
-        self.messages.written.retain(|(_, outgoing)| match outgoing {
+        self.messages.written.retain(|outgoing| match outgoing {
             Outgoing::Message(Message::Join(deferred)) => !repeated.contains(&key(deferred)),
             _ => true,
         });
@@ -334,7 +331,7 @@ impl Coordinators {
             Err(why) => (Needs::none(), Message::Joined { join, done: Err(why) }),
         };
         replicas.confirm_reads(env, ctx, &mut needs);
-        self.messages.written.push((needs, Outgoing::Message(message)));
+        self.messages.written.push(needs, Outgoing::Message(message));
     }
 
     /// A coordinator asks a partition to write a marker.
@@ -414,7 +411,7 @@ impl Coordinators {
             needs.add(replicas.confirm_leadership(env, log));
         }
         let needs = mutant!(R14, needs, Needs::none());
-        self.messages.written.push((needs, Outgoing::Message(Message::Marked(end))));
+        self.messages.written.push(needs, Outgoing::Message(Message::Marked(end)));
     }
 }
 

@@ -3,9 +3,11 @@
 
 mod barriers;
 pub(crate) mod commit_gate;
+mod expiry;
 pub(crate) mod groups;
 mod messages;
 mod orphans;
+mod outgoing;
 mod queries;
 pub(crate) mod runtime;
 pub(crate) mod transactions;

@@ -1,6 +1,7 @@
 //! The transaction coordinators of this node, and the markers that they send.
 
 use super::Coordinators;
+use super::expiry::Expiry;
 use super::messages::waits_for_topics;
 use super::runtime::{Absent, Loading, Runtime, StateMachine};
 use crate::base::{Need, Needs};
@@ -35,14 +36,13 @@ pub struct TransactionCoordinators {
     tell_again_at: Mono,
     /// Whether partitions were asked for transactions of which no coordinator knows.
     is_swept: bool,
-    /// When transactional ids are checked for expiry next.
-    expire_at: Mono,
+    expiry: Expiry,
 }
 
 impl TransactionCoordinators {
     /// When `transactions_tick` is wanted.
     pub fn deadline(&self) -> Option<Mono> {
-        let expire = (!self.runtime.is_empty()).then_some(self.expire_at);
+        let expire = (!self.runtime.is_empty()).then_some(self.expiry.deadline());
         let tell_again = (!self.ending.is_empty()).then_some(self.tell_again_at);
         expire.into_iter().chain(tell_again).chain(self.runtime.deadline()).min()
     }
@@ -114,7 +114,8 @@ impl Coordinators {
         env: &mut Env,
         ctx: &mut TurnContext<'_>,
     ) {
-        self.transactions.expire_at = ctx.now.mono.after_ms(env.config.transactional_id_check_ms);
+        let first_check = ctx.now.mono.after_ms(env.config.transactional_id_check_ms);
+        self.transactions.expiry.begin_at(first_check);
         if env.is_clustered() {
             self.barriers.start_numbers(env.rng.next_u64());
         }
@@ -178,14 +179,13 @@ impl Coordinators {
                 );
             }
         }
-        if self.transactions.expire_at <= now {
-            self.transactions.expire_at = now.after_ms(env.config.transactional_id_check_ms);
+        let TransactionCoordinators { expiry, runtime, .. } = &mut self.transactions;
+        let (count, every_ms) = (env.limits.scan_items_max, env.config.transactional_id_check_ms);
+        for (index, ids) in expiry.next(runtime, count, now, every_ms) {
             let wall = replicas.wall(ctx.now);
-            for index in self.transactions.runtime.indexes() {
-                self.with_transactions(controller, replicas, env, ctx, index, |all, turn| {
-                    all.expire(turn, wall)
-                });
-            }
+            self.with_transactions(controller, replicas, env, ctx, index, |all, turn| {
+                all.expire_ids(turn, wall, ids)
+            });
         }
     }
 

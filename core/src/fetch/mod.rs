@@ -4,6 +4,7 @@
 //! the disk first, and its bytes are read when they are sent. A fetch without enough to say waits for a high
 //! watermark to move or for its deadline, and costs nothing meanwhile.
 
+mod partitions;
 pub mod session;
 
 /// The former home of [`check_epoch`].
@@ -161,6 +162,8 @@ pub struct Fetch {
     pub reads: Vec<PartRead>,
     /// Reads of the disk that have not come back.
     pub outstanding: usize,
+    /// Whether its session had idle partitions, which wake it too.
+    pub has_idle: bool,
 }
 
 impl Fetch {

@@ -6,31 +6,30 @@
 //! Where the cache is full, a new session takes the place of one that nobody has used for two minutes, or else of the
 //! smallest one that has had its place for as long, if it is smaller than the new one: what a session saves grows with it.
 
+use super::partitions::{IdleIndex, Partitions};
 use super::{Target, TopicKey};
-use sordini_log::Mono;
+use crate::auth::Principal;
+use crate::base::RequestId;
+use sordini_log::{LogId, Mono, Offset};
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 
 /// A session is safe for as long after its beginning, and after each use from all that are not larger, ms (Kafka's
 /// `min.incremental.fetch.session.eviction.ms`).
 const EVICTION_MS: u64 = 120_000;
 
-/// What a client was last told of a partition.
+/// What the result of reading a partition depends on, besides its log. When any of it changes, no
+/// partition of the session is idle.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Cached {
-    target: Target,
-    high_watermark: i64,
-    log_start: i64,
-}
-
-/// The partitions of a session, each once.
-#[derive(Clone, Debug, Default)]
-struct Partitions {
-    /// In the order in which they are read; one that had data goes to the end.
-    cached: BTreeMap<u64, Cached>,
-    /// Where each stands in that order.
-    places: BTreeMap<TopicKey, BTreeMap<i32, u64>>,
-    /// The next place at the end.
-    next: u64,
+pub struct Viewer {
+    /// Who asks, and from where: the ACLs depend on both.
+    pub principal: Principal,
+    /// See above.
+    pub host: Option<IpAddr>,
+    /// The end of the committed metadata, which have the ACLs and the topics.
+    pub metadata_end: Offset,
+    /// The isolation level.
+    pub read_committed: bool,
 }
 
 /// A session.
@@ -43,6 +42,10 @@ struct Session {
     partitions: Partitions,
     created: Mono,
     used: Mono,
+    /// The last request, if it lets partitions become idle.
+    last: Option<(RequestId, Viewer)>,
+    /// The partitions that have stopped being idle since that request last read its partitions.
+    woken: Vec<Target>,
 }
 
 /// How a fetch uses a session.
@@ -81,6 +84,8 @@ pub struct SessionRequest {
     pub targets: Vec<Target>,
     /// Partitions that are no longer wanted.
     pub forgotten: Vec<(TopicKey, i32)>,
+    /// The request itself; `None` if each of its fetches has to read all partitions.
+    pub viewer: Option<(RequestId, Viewer)>,
 }
 
 /// All sessions of a node.
@@ -95,10 +100,13 @@ pub struct FetchSessions {
     by_size: BTreeSet<(usize, i32)>,
     /// Partitions in all of them.
     partitions: usize,
+    idle: IdleIndex,
+    /// Requests that may be waiting for idle partitions, and will no longer be woken by them.
+    abandoned: Vec<RequestId>,
 }
 
 impl FetchSessions {
-    /// Finds out which partitions a request reads, and how its answer is shaped. `fresh_id` draws ids for new sessions.
+    /// Finds out which partitions a request reads (none that is idle), and how its answer is shaped. `fresh_id` draws ids for new sessions.
     pub fn open(
         &mut self,
         now: Mono,
@@ -107,11 +115,11 @@ impl FetchSessions {
         mut fresh_id: impl FnMut() -> i32,
     ) -> Result<(SessionUse, Vec<Target>), SessionError> {
         if request.epoch <= 0 {
-            self.remove(request.id);
+            self.close(request.id);
             if request.epoch < 0 && are_distinct(&request.targets) {
                 return Ok((SessionUse::None, request.targets));
             }
-            let partitions = Partitions::of(request.targets);
+            let mut partitions = Partitions::of(request.targets);
             let targets = partitions.targets();
             if request.epoch < 0 || !self.make_room(now, targets.len(), sessions_max) {
                 return Ok((SessionUse::None, targets));
@@ -122,8 +130,11 @@ impl FetchSessions {
                     break id;
                 }
             };
-            let by_id = request.by_id;
-            self.insert(id, Session { epoch: 1, by_id, partitions, created: now, used: now });
+            partitions.id = id;
+            let (by_id, last, woken) = (request.by_id, request.viewer, Vec::new());
+            let session =
+                Session { epoch: 1, by_id, partitions, created: now, used: now, last, woken };
+            self.insert(id, session);
             return Ok((SessionUse::Full { id }, targets));
         }
         let id = request.id;
@@ -137,12 +148,20 @@ impl FetchSessions {
         let mut session = self.remove(id).expect("found above");
         session.epoch = if session.epoch == i32::MAX { 1 } else { session.epoch + 1 };
         session.used = now;
-        let asked = request.targets.clone();
-        request.targets.into_iter().for_each(|target| session.partitions.set(target));
-        for (topic, partition) in &request.forgotten {
-            session.partitions.forget(topic, *partition);
+        self.abandon(&mut session);
+        let (before, now) = (session.last.take(), &request.viewer);
+        if before.map(|(_, viewer)| viewer).as_ref() != now.as_ref().map(|(_, viewer)| viewer) {
+            session.partitions.wake_all(&mut self.idle);
         }
-        if session.partitions.cached.is_empty() {
+        session.last = request.viewer;
+        let asked = request.targets.clone();
+        for target in request.targets {
+            session.partitions.set(target, &mut self.idle);
+        }
+        for (topic, partition) in &request.forgotten {
+            session.partitions.forget(topic, *partition, &mut self.idle);
+        }
+        if session.partitions.len() == 0 {
             // Nothing is left to be told of: the client begins another one when it fetches again.
             return Ok((SessionUse::None, Partitions::of(asked).targets()));
         }
@@ -175,8 +194,12 @@ impl FetchSessions {
         // An error is told again and again, until it is none any more and that is news too.
         cached.high_watermark = if is_error { -1 } else { high_watermark };
         cached.log_start = log_start;
+        if news && session.partitions.wake_target(target, &mut self.idle) {
+            // An earlier request has overtaken the last one.
+            self.abandoned.extend(session.last.as_ref().map(|(request, _)| *request));
+        }
         if has_data {
-            session.partitions.move_to_end(target);
+            session.partitions.move_to_end(target, &mut self.idle);
         }
         news || full
     }
@@ -195,7 +218,68 @@ impl FetchSessions {
 
     /// Ends a session.
     pub fn close(&mut self, id: i32) {
-        self.remove(id);
+        self.dissolve(id);
+    }
+
+    /// The same; returns all its partitions.
+    pub fn dissolve(&mut self, id: i32) -> Option<Vec<Target>> {
+        let mut session = self.remove(id)?;
+        self.abandon(&mut session);
+        session.partitions.wake_all(&mut self.idle);
+        Some(session.partitions.targets())
+    }
+
+    /// The last request of a session will learn of no more idle partitions.
+    fn abandon(&mut self, session: &mut Session) {
+        if session.partitions.idle_bytes_max().is_some() || !session.woken.is_empty() {
+            self.abandoned.extend(session.last.as_ref().map(|(request, _)| *request));
+        }
+        session.woken.clear();
+    }
+
+    /// Takes the requests that must not go on waiting. Most have long had their response.
+    pub fn take_abandoned(&mut self) -> Vec<RequestId> {
+        std::mem::take(&mut self.abandoned)
+    }
+
+    /// A response has told the client that it has read all of a partition. Only the last request of
+    /// a session knows what the client wants of it.
+    pub fn set_idle(&mut self, used: SessionUse, request: RequestId, target: &Target, log: LogId) {
+        if let Some(session) = last_of(&mut self.by_id, used, request) {
+            session.partitions.set_idle(target, log, &mut self.idle);
+        }
+    }
+
+    /// The most bytes that the idle partitions of a session may give, if there are any.
+    pub fn idle_bytes_max(&self, used: SessionUse) -> Option<u64> {
+        let SessionUse::Incremental { id } = used else { return None };
+        self.by_id.get(&id)?.partitions.idle_bytes_max()
+    }
+
+    /// The idle partitions of a session: their logs, with the high watermark that the client knows.
+    pub fn idle(&self, id: i32) -> impl Iterator<Item = (LogId, i64)> {
+        let idle = self.by_id.get(&id).into_iter().flat_map(|session| session.partitions.idle());
+        idle.map(|(log, cached)| (log, cached.high_watermark))
+    }
+
+    /// A log has moved, so it is idle in no session. Returns the requests that may wait for it.
+    pub fn wake(&mut self, log: LogId) -> Vec<RequestId> {
+        let mut requests = Vec::new();
+        while let Some(&(_, id, place)) =
+            self.idle.range((log, i32::MIN, 0)..).next().filter(|idle| idle.0 == log)
+        {
+            let session = self.by_id.get_mut(&id).expect("a closed session has nothing idle");
+            let target = session.partitions.wake(place, &mut self.idle).expect("it was idle");
+            session.woken.push(target.clone());
+            requests.extend(session.last.as_ref().map(|(request, _)| *request));
+        }
+        requests
+    }
+
+    /// Takes the partitions that a waiting request has to read in addition.
+    pub fn take_woken(&mut self, used: SessionUse, request: RequestId) -> Vec<Target> {
+        let session = last_of(&mut self.by_id, used, request);
+        session.map(|session| std::mem::take(&mut session.woken)).unwrap_or_default()
     }
 
     /// How many there are.
@@ -209,7 +293,7 @@ impl FetchSessions {
     }
 
     fn insert(&mut self, id: i32, session: Session) {
-        self.partitions += session.partitions.cached.len();
+        self.partitions += session.partitions.len();
         self.by_use.insert((session.used, id));
         self.safe.insert((session.created, id));
         self.by_id.insert(id, session);
@@ -217,10 +301,10 @@ impl FetchSessions {
 
     fn remove(&mut self, id: i32) -> Option<Session> {
         let session = self.by_id.remove(&id)?;
-        self.partitions -= session.partitions.cached.len();
+        self.partitions -= session.partitions.len();
         self.by_use.remove(&(session.used, id));
         self.safe.remove(&(session.created, id));
-        self.by_size.remove(&(session.partitions.cached.len(), id));
+        self.by_size.remove(&(session.partitions.len(), id));
         Some(session)
     }
 
@@ -234,11 +318,11 @@ impl FetchSessions {
         while let Some(&(created, id)) = self.safe.first().filter(|(created, _)| is_past(*created))
         {
             self.safe.remove(&(created, id));
-            self.by_size.insert((self.by_id[&id].partitions.cached.len(), id));
+            self.by_size.insert((self.by_id[&id].partitions.len(), id));
         }
         let smallest = self.by_size.first().filter(|(size, _)| *size < partitions);
         let gone = idle.or(smallest.map(|(_, id)| *id));
-        gone.is_some_and(|id| self.remove(id).is_some())
+        gone.is_some_and(|id| self.dissolve(id).is_some())
     }
 }
 
@@ -249,56 +333,14 @@ fn are_distinct(targets: &[Target]) -> bool {
     keys.windows(2).all(|pair| pair[0] != pair[1])
 }
 
-impl Partitions {
-    /// What a request names. A partition that it names twice counts once, as it came last.
-    fn of(targets: Vec<Target>) -> Partitions {
-        let mut partitions = Partitions::default();
-        targets.into_iter().for_each(|target| partitions.set(target));
-        partitions
-    }
-
-    fn targets(&self) -> Vec<Target> {
-        self.cached.values().map(|cached| cached.target.clone()).collect()
-    }
-
-    fn place(&self, target: &Target) -> Option<u64> {
-        self.places.get(&target.topic)?.get(&target.partition).copied()
-    }
-
-    fn find(&mut self, target: &Target) -> Option<&mut Cached> {
-        self.cached.get_mut(&self.place(target)?)
-    }
-
-    fn set(&mut self, target: Target) {
-        match self.find(&target) {
-            Some(cached) => cached.target = target,
-            None => self.push(Cached { target, high_watermark: -1, log_start: -1 }),
-        }
-    }
-
-    fn push(&mut self, cached: Cached) {
-        let Target { topic, partition, .. } = &cached.target;
-        match self.places.get_mut(topic) {
-            Some(places) => _ = places.insert(*partition, self.next),
-            None => _ = self.places.insert(topic.clone(), [(*partition, self.next)].into()),
-        }
-        self.cached.insert(self.next, cached);
-        self.next += 1;
-    }
-
-    fn move_to_end(&mut self, target: &Target) {
-        let cached = self.place(target).and_then(|place| self.cached.remove(&place));
-        cached.into_iter().for_each(|cached| self.push(cached));
-    }
-
-    fn forget(&mut self, topic: &TopicKey, partition: i32) {
-        let Some(places) = self.places.get_mut(topic) else { return };
-        let place = places.remove(&partition);
-        if places.is_empty() {
-            self.places.remove(topic);
-        }
-        place.map(|place| self.cached.remove(&place));
-    }
+/// The session of a request, unless a later request has used it.
+fn last_of(
+    sessions: &mut BTreeMap<i32, Session>,
+    used: SessionUse,
+    request: RequestId,
+) -> Option<&mut Session> {
+    let (SessionUse::Full { id } | SessionUse::Incremental { id }) = used else { return None };
+    sessions.get_mut(&id).filter(|s| s.last.as_ref().is_some_and(|(last, _)| *last == request))
 }
 
 #[cfg(test)]
@@ -319,7 +361,7 @@ mod tests {
     }
 
     fn request(id: i32, epoch: i32, targets: Vec<Target>) -> SessionRequest {
-        SessionRequest { id, epoch, by_id: false, targets, forgotten: vec![] }
+        SessionRequest { id, epoch, by_id: false, targets, forgotten: vec![], viewer: None }
     }
 
     fn opened() -> FetchSessions {

@@ -7,15 +7,27 @@
 use super::consumer::show;
 use super::saved::{Change, Saved};
 use super::{Groups, Members, Turn};
+use crate::base::scan::Keys;
 use sordini_log::Wall;
 use sordini_wire::primitive::Str;
 use sordini_wire::record::group::OffsetCommitValue;
+use std::ops::Bound;
+
+impl Keys<Str> for Groups {
+    fn keys_from(&self, from: Bound<&Str>, count: usize) -> Vec<Str> {
+        self.groups.keys_from(from, count)
+    }
+}
 
 impl Groups {
     /// Forgets what may be forgotten at `wall`, the time by which things are old.
     pub fn expire(&mut self, turn: &mut Turn<'_>, wall: Wall) {
+        self.expire_ids(turn, wall, self.groups.keys().cloned().collect());
+    }
+
+    /// The same for these groups only.
+    pub fn expire_ids(&mut self, turn: &mut Turn<'_>, wall: Wall, ids: Vec<Str>) {
         let retention_ms = turn.settings.retention_ms;
-        let ids: Vec<Str> = self.groups.keys().cloned().collect();
         for id in ids {
             if self.pending.has_group(&id) {
                 continue; // somebody is at work for it

@@ -13,6 +13,7 @@
 //! Members of the classic protocol ([`classic`]) assign the partitions among themselves, those of
 //! the new one ([`consumer`]) are told by the coordinator what to read.
 
+mod by_topic;
 pub mod classic;
 mod conns;
 pub mod consumer;
@@ -35,6 +36,7 @@ use crate::caps::Budget;
 pub use crate::config::group_coordinator as settings;
 use crate::metadata::Metadata;
 use crate::txn::Producer;
+use by_topic::ByTopic;
 use classic::Classic;
 use conns::Conns;
 use consumer::Consumers;
@@ -190,6 +192,7 @@ struct Draft<'a, 'b> {
     timers: &'a mut Timers,
     conns: &'a mut Conns,
     pending: &'a mut Pending,
+    by_topic: &'a mut ByTopic,
     turn: &'a mut Turn<'b>,
 }
 
@@ -198,7 +201,12 @@ impl Draft<'_, '_> {
     fn put(&mut self, change: Change) {
         self.pending.outdate(self.id, &change);
         self.turn.records.push(change.record(self.id));
-        self.saved.apply(change);
+        self.apply(change);
+    }
+
+    /// Applies a change that the log has already.
+    fn apply(&mut self, change: Change) {
+        self.by_topic.apply(self.id, self.saved, change);
     }
 
     fn set_timer(&mut self, at: Mono, timer: Timer) {
@@ -289,6 +297,7 @@ pub struct Groups {
     timers: Timers,
     conns: Conns,
     pending: Pending,
+    by_topic: ByTopic,
     /// The sum of what the groups are charged.
     memory: u64,
 }
@@ -313,7 +322,7 @@ impl Groups {
 
     fn replay_change(&mut self, id: Str, change: Change) {
         let group = self.groups.entry(id.clone()).or_insert_with(|| Group::new(true));
-        group.saved.apply(change);
+        self.by_topic.apply(&id, &mut group.saved, change);
         group.charge(&id, &mut self.memory);
         // Its tombstones must not bring a deleted group back.
         if group.saved.is_empty() {
@@ -353,8 +362,8 @@ impl Groups {
             self.groups.insert(id.detached(), Group::new(false));
         }
         let Group { saved, members, .. } = self.groups.get_mut(id)?;
-        let Groups { timers, conns, pending, .. } = self;
-        let mut draft = Draft { id, saved, timers, conns, pending, turn };
+        let Groups { timers, conns, pending, by_topic, .. } = self;
+        let mut draft = Draft { id, saved, timers, conns, pending, by_topic, turn };
         let done = act(members, &mut draft);
         Consumers::settle(members, &mut draft);
         let group = self.groups.get_mut(id).expect("it was lent");

@@ -184,12 +184,17 @@ impl Groups {
 
     /// Forgets the offsets of topics that are gone: one of the same name has other records.
     pub fn forget_topics(&mut self, turn: &mut Turn<'_>) {
-        let topics = turn.topics;
-        let is_gone = |topic: &Str, committed: &_| is_gone(topics, topic, committed);
-        let mut gone = Vec::new();
-        for (id, group) in &self.groups {
-            for (topic, partitions) in &group.saved.offsets {
-                let partitions = partitions.iter().filter(|(_, c)| is_gone(topic, c));
+        let names: Vec<Str> = self.by_topic.topics().cloned().collect();
+        self.forget_named_topics(turn, &names);
+    }
+
+    /// The same for these topics only.
+    pub fn forget_named_topics(&mut self, turn: &mut Turn<'_>, names: &[Str]) {
+        let mut gone = BTreeSet::new();
+        for topic in names {
+            for id in self.by_topic.groups(topic) {
+                let partitions = self.groups[id].saved.offsets[topic].iter();
+                let partitions = partitions.filter(|(_, c)| is_gone(turn.topics, topic, c));
                 gone.extend(partitions.map(|(p, _)| (id.clone(), topic.clone(), *p)));
             }
         }

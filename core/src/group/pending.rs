@@ -165,7 +165,7 @@ impl Groups {
     pub fn transaction_ended(&mut self, turn: &mut Turn<'_>, producer_id: i64, commits: bool) {
         for (group, change) in self.pending.end(producer_id, mutant!(T04, commits, true)) {
             if !change.is_of_gone_topic(turn.topics) {
-                self.with(turn, &group, true, |_, draft| draft.saved.apply(change));
+                self.with(turn, &group, true, |_, draft| draft.apply(change));
             }
         }
     }

@@ -12,13 +12,14 @@
 
 mod decision;
 mod space;
+mod survey;
 
 use super::Maintenance;
-use crate::config::lookup::Lookup;
+use crate::base::scan::Scan;
+use crate::config::lookup::{Layer, Lookup};
 use crate::controller::Controller;
 use crate::env::{Env, Stage, Suspicion, Ticket, TurnContext};
 use crate::metadata::TopicId;
-use crate::partition::compaction::{Dirt, Facts, dirt};
 use crate::partition::log_config;
 use crate::replicas::Replicas;
 use crate::seam::{DiskError, DiskErrorKind, DiskResult, Job};
@@ -28,17 +29,17 @@ use sordini_log::clean::{
 use sordini_log::disk::{DiskOk, OpKind};
 use sordini_log::segment::Segment;
 use sordini_log::span::Spans;
-use sordini_log::{Epoch, Generation, LogId, Mono, Now, Offset};
-use sordini_mutant::mutant;
+use sordini_log::{Epoch, Generation, LogId, Mono, Offset};
 use sordini_raft::consensus::ReplicaId;
 use space::Pause;
-use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use survey::{Choice, Survey};
 
 /// How soon the logs are checked after a coordinator's log has rolled, ms.
 const HURRIED_MS: u64 = 1000;
 /// How long a repair waits for a cleaning of its log, and the cleaner then for the repair, ms.
 const REPAIR_WAIT_MS: u64 = 1000;
+const DEDUPE: &str = "log.cleaner.dedupe.buffer.size";
 /// Keys that a replica takes at once to catch up, however small its dedupe buffer is.
 const CATCH_UP_KEYS_MIN: usize = 10_000;
 
@@ -50,7 +51,10 @@ pub struct Compactor {
     number: u64,
     /// When the logs are checked next.
     look_at: Option<Mono>,
+    survey: Survey,
     logs: BTreeMap<LogId, LogState>,
+    /// The entries of `logs` take turns to be pruned.
+    pruned: Scan<LogId>,
 }
 
 /// What the compactor remembers of a log, in memory only.
@@ -98,14 +102,6 @@ struct Moved {
     bytes: u64,
 }
 
-/// What is to be cleaned of a log.
-struct Choice {
-    log: LogId,
-    segments: usize,
-    until: Offset,
-    decided: Option<CleanPoint>,
-}
-
 impl Moved {
     fn new(ops: &[OpKind], since: Mono) -> Moved {
         let bytes = ops.iter().map(|op| match op {
@@ -138,7 +134,7 @@ impl Compactor {
     pub fn deadline(&self, rolled_at: Option<Mono>) -> Option<Mono> {
         let hurried = rolled_at.map_or(Mono(u64::MAX), |at| at.after_ms(HURRIED_MS));
         match &self.work {
-            None => self.look_at.map(|at| at.min(hurried)),
+            None => self.survey.scan.deadline().or(self.look_at.map(|at| at.min(hurried))),
             Some(ActiveCleaning { pause: Some(pause), .. }) => Some(pause.poll_at),
             Some(work) => work.held.as_ref().map(|(at, _)| *at).filter(|at| *at < Mono(u64::MAX)),
         }
@@ -172,12 +168,25 @@ impl Maintenance {
             }
             return;
         }
-        if self.compactor.look_at.is_none_or(|at| at <= ctx.now.mono) {
-            self.clean_dirtiest_log(controller, replicas, env, ctx);
+        let is_due = self.compactor.look_at.is_none_or(|at| at <= ctx.now.mono);
+        if is_due && !self.compactor.survey.scan.is_running() {
+            self.begin_survey(replicas, env, ctx.now.mono);
+        }
+        self.clean_dirtiest_log(controller, replicas, env, ctx);
+    }
+
+    fn begin_survey(&mut self, replicas: &Replicas, env: &Env, now: Mono) {
+        let lookup = Lookup { metadata: &env.metadata, config: &env.config };
+        let enable = lookup.broker("log.cleaner.enable");
+        let backoff_ms = u64::try_from(lookup.number("log.cleaner.backoff.ms")).unwrap_or(0);
+        self.compactor.look_at = Some(now.after_ms(backoff_ms.max(1)));
+        self.prune_clean_points(replicas, env);
+        if enable.is_none_or(|(word, _)| !word.eq_ignore_ascii_case("false")) {
+            self.compactor.survey.scan.restart(now);
         }
     }
 
-    /// Begins to clean the log that needs it most.
+    /// Continues a survey. Once it is complete, begins to clean the log that needs it most.
     fn clean_dirtiest_log(
         &mut self,
         controller: &mut Controller,
@@ -185,85 +194,19 @@ impl Maintenance {
         env: &mut Env,
         ctx: &mut TurnContext<'_>,
     ) {
-        let lookup = Lookup { metadata: &env.metadata, config: &env.config };
-        let enable = lookup.broker("log.cleaner.enable");
-        let is_on = enable.is_none_or(|(word, _)| !word.eq_ignore_ascii_case("false"));
-        let backoff_ms = u64::try_from(lookup.number("log.cleaner.backoff.ms")).unwrap_or(0);
-        self.compactor.look_at = Some(ctx.now.mono.after_ms(backoff_ms.max(1)));
-        self.prune_clean_points(replicas);
-        if !is_on {
-            return;
-        }
-        let (choices, others_wait) = self.dirty_logs(replicas, env, ctx.now);
+        let Some((logs, others_wait)) = self.survey(replicas, env, ctx.now) else { return };
         let waits = others_wait || replicas.storage().has_cleaned();
+        let wall = replicas.wall(ctx.now);
         // Where one cannot begin, as in a damaged log, it is the next one's turn.
-        let begins = choices
-            .iter()
-            .any(|choice| self.begin_cleaning(controller, replicas, env, ctx, choice));
+        let begins = logs.into_iter().any(|log| {
+            // It may have changed since its slice was surveyed.
+            let Some((_, choice)) = self.assess(replicas, env, wall, log).choice else {
+                return false;
+            };
+            self.begin_cleaning(controller, replicas, env, ctx, &choice)
+        });
         // No cleaning can begin before the next checkpoint.
         replicas.request_checkpoint_if(!begins && waits);
-    }
-
-    /// The logs that can be cleaned, most urgent first, and whether others wait for a checkpoint. A
-    /// decision that is already committed comes first.
-    fn dirty_logs(&self, replicas: &mut Replicas, env: &Env, now: Now) -> (Vec<Choice>, bool) {
-        let wall = replicas.wall(now);
-        let (mut all, mut waits) = (Vec::<(Option<Dirt>, Choice)>::new(), false);
-        let mut to_roll = Vec::new();
-        for (log, partition) in replicas.partitions() {
-            let is_ours = partition.config.cleanup_compact && *log != LogId::METADATA;
-            if !is_ours || replicas.storage().needs_checkpoint(*log) || self.repairs.has(*log) {
-                continue;
-            }
-            let segments = replicas.storage().segments(*log);
-            let clean = replicas.storage().clean_point(*log).through.max(partition.start());
-            let checkpointed = replicas.storage().checkpointed(*log);
-            let compaction = env.compaction_of(partition.topic, partition.index);
-            let decided = compaction.point;
-            let is_named = |count: usize| segments[..count].iter().all(|s| s.next <= checkpointed);
-            if decided.through > clean {
-                let count = segments.partition_point(|s| s.base < decided.through);
-                // A marker may lie far behind the records that it aborts.
-                if decided.through > partition.last_stable_offset() {
-                    continue;
-                }
-                let committed = partition.high_watermark();
-                let is_ready =
-                    |pair: &&[Segment]| pair[0].next <= checkpointed && pair[1].base <= committed;
-                let ready = segments.windows(2).take(count).take_while(is_ready).count();
-                let until = segments.get(ready).map_or(clean, |s| s.base).min(decided.through);
-                // A replica that never catches up with the latest decision must not hold back the
-                // horizon forever.
-                if until == decided.through || clean < compaction.next && compaction.next <= until {
-                    let (log, decided) = (*log, Some(decided));
-                    all.push((None, Choice { log, segments: ready, until, decided }));
-                }
-                waits |= !is_named(count);
-                if count == segments.len() {
-                    // Where it was decided a new one had begun.
-                    to_roll.push(*log);
-                }
-                continue;
-            }
-            if !replicas.leads(*log) {
-                continue;
-            }
-            let stable = mutant!(K07, partition.last_stable_offset(), partition.end());
-            // A log that grows all the time always has some that the checkpoint does not name yet.
-            let named = segments.partition_point(|s| s.next <= checkpointed);
-            let named = &segments[..segments.len().min(named + 1)];
-            let facts = Facts { config: &partition.config, segments, clean, stable, now: wall };
-            let Some(dirt) = dirt(Facts { segments: named, ..facts }) else {
-                waits |= dirt(facts).is_some();
-                continue;
-            };
-            let until = segments[dirt.segments].base;
-            let choice = Choice { log: *log, segments: dirt.segments, until, decided: None };
-            all.push((Some(dirt), choice));
-        }
-        to_roll.into_iter().for_each(|log| replicas.end_segment(log));
-        all.sort_by_key(|(dirt, _)| dirt.map(Reverse));
-        (all.into_iter().map(|(_, choice)| choice).collect(), waits)
     }
 
     /// Begins a cleaning. False if that is not possible now.
@@ -302,7 +245,11 @@ impl Maintenance {
         }
         let Some(round) = replicas.begin_rewrite(log) else { return false };
         let lookup = Lookup { metadata: &env.metadata, config: &env.config };
-        let bytes_max = lookup.number("log.cleaner.dedupe.buffer.size").max(0) as u64;
+        let bytes_max = lookup.number(DEDUPE).max(0) as u64;
+        let bytes_max = match lookup.broker(DEDUPE) {
+            Some((_, Layer::Default)) => bytes_max.min(env.limits.dedupe_bytes_max),
+            _ => bytes_max,
+        };
         let partition = replicas.partition(log);
         let (start, until) = (partition.start(), choice.until);
         let mut aborted = Aborted::default();

@@ -10,7 +10,7 @@ use crate::replicas::Replicas;
 use compaction::Compactor;
 use repair::Repairs;
 use retention::Retention;
-use scrub::Scrubber;
+use scrub::{Scrubber, TotalSize};
 use sordini_log::{LogId, Mono};
 
 /// See the module.
@@ -19,6 +19,7 @@ pub(crate) struct Maintenance {
     retention: Retention,
     compactor: Compactor,
     scrubber: Scrubber,
+    total_size: TotalSize,
     repairs: Repairs,
 }
 

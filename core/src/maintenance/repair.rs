@@ -107,7 +107,7 @@ impl Maintenance {
         }
         let is_named = replicas.storage().checkpointed(log) >= segment.next;
         if !is_named || replicas.storage().needs_checkpoint(log) {
-            replicas.request_checkpoint_if(!replicas.storage().is_checkpointing());
+            replicas.await_checkpoint();
             return false;
         }
         true

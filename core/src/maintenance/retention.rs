@@ -1,6 +1,7 @@
 //! The periodic retention check, and the expiry of producer state.
 
 use super::Maintenance;
+use crate::base::scan::Periodic;
 use crate::config::lookup::Lookup;
 use crate::env::{Env, TurnContext};
 use crate::partition::retention::{SegmentFacts, expired};
@@ -15,43 +16,39 @@ const WALL_GRAIN_MS: i64 = 1000;
 /// When periodic work is due next.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Retention {
-    retention_at: Mono,
-    producers_at: Mono,
+    segments: Periodic<LogId>,
+    producers: Periodic<LogId>,
 }
 
 impl Retention {
     /// Makes everything due.
     pub fn begin(&mut self, now: Mono) {
-        (self.retention_at, self.producers_at) = (now, now);
+        (self.segments.due, self.producers.due) = (now, now);
     }
 
     pub fn deadline(&self) -> Mono {
-        self.retention_at.min(self.producers_at)
+        self.segments.deadline().min(self.producers.deadline())
     }
 }
 
 impl Maintenance {
-    /// Expires producers and applies retention in all partitions, each if it is due.
+    /// Expires producers and applies retention in the next partitions, each if it is due.
     pub(super) fn retention_tick(
         &mut self,
         replicas: &mut Replicas,
         env: &Env,
         ctx: &mut TurnContext<'_>,
     ) {
-        let mono = ctx.now.mono;
-        if self.retention.producers_at <= mono {
-            self.retention.producers_at = mono.after_ms(env.config.producer_check_ms);
-            let lookup = Lookup { metadata: &env.metadata, config: &env.config };
+        let (mono, count, config) = (ctx.now.mono, env.limits.scan_items_max, &env.config);
+        let Retention { segments, producers } = &mut self.retention;
+        let logs = producers.next(replicas.partitions(), count, mono, config.producer_check_ms);
+        if !logs.is_empty() {
+            let lookup = Lookup { metadata: &env.metadata, config };
             let expiry_ms = lookup.number("producer.id.expiration.ms");
-            replicas.expire_producers(ctx.now, expiry_ms);
+            logs.into_iter().for_each(|log| replicas.expire_producers(log, ctx.now, expiry_ms));
         }
-        if self.retention.retention_at > mono {
-            return;
-        }
-        self.retention.retention_at = mono.after_ms(env.config.retention_check_ms);
-        let logs: Vec<LogId> = replicas.partitions().keys().copied().collect();
-        let now = replicas.wall(ctx.now);
-        for log in logs {
+        for log in segments.next(replicas.partitions(), count, mono, config.retention_check_ms) {
+            let now = replicas.wall(ctx.now);
             if let Some(led) = replicas.leadership_mut(log) {
                 led.joined.expire(mono);
             }

@@ -5,6 +5,7 @@
 //! `log.scrub.interval.ms`.
 
 use super::Maintenance;
+use crate::base::scan::Scan;
 use crate::config::lookup::Lookup;
 use crate::env::{Env, Stage, Suspicion, Ticket, TurnContext};
 use crate::replicas::Replicas;
@@ -27,6 +28,29 @@ pub(super) struct Scrubber {
     /// When it goes on; `None` while the disk is asked, and before the first round.
     at: Option<Mono>,
     is_asked: bool,
+}
+
+/// The size of all logs. Each estimate measures one more slice of them.
+#[derive(Clone, Debug, Default)]
+pub(super) struct TotalSize {
+    scan: Scan<LogId>,
+    /// The logs and bytes of this pass so far.
+    partial: (u64, u64),
+    /// The result of the last complete pass.
+    bytes: Option<u64>,
+}
+
+impl TotalSize {
+    fn estimate(&mut self, replicas: &Replicas, count: usize) -> u64 {
+        for log in self.scan.rotate(replicas.partitions(), count) {
+            self.partial = (self.partial.0 + 1, self.partial.1 + replicas.storage().size(log));
+        }
+        if !self.scan.is_running() {
+            self.bytes = Some(std::mem::take(&mut self.partial).1);
+        }
+        let (logs, bytes) = self.partial;
+        self.bytes.unwrap_or(bytes / logs.max(1) * replicas.partitions().len() as u64)
+    }
 }
 
 impl Scrubber {
@@ -56,12 +80,16 @@ impl Maintenance {
             return self.scrubber.at = Some(now.after_ms(OFF_MS));
         }
         let Scrubber { log, next, .. } = self.scrubber;
-        let rest = replicas.partitions().range(log..).map(|(log, _)| *log);
-        let piece = rest.into_iter().find_map(|at| {
+        let mut rest = replicas.partitions().range(log..).map(|(log, _)| *log);
+        let piece = rest.by_ref().take(env.limits.scan_items_max).find_map(|at| {
             let from = if at == log { next } else { Offset(0) };
             replicas.storage().old_piece(at, from, PIECE_BYTES)
         });
         let Some((log, segment, (from, until), op)) = piece else {
+            if let Some(log) = rest.next() {
+                let at = Some(now.after_ms(1));
+                return self.scrubber = Scrubber { log, at, ..Scrubber::default() };
+            }
             let at = Some(now.after_ms(self.scrub_pause(replicas, env, PIECE_BYTES)));
             return self.scrubber = Scrubber { at, ..Scrubber::default() };
         };
@@ -94,8 +122,8 @@ impl Maintenance {
     }
 
     /// The pause after a piece of this size, ms.
-    fn scrub_pause(&self, replicas: &Replicas, env: &Env, len: u32) -> u64 {
-        let all: u64 = replicas.partitions().keys().map(|log| replicas.storage().size(*log)).sum();
+    fn scrub_pause(&mut self, replicas: &Replicas, env: &Env, len: u32) -> u64 {
+        let all = self.total_size.estimate(replicas, env.limits.scan_items_max);
         let share = f64::from(len) / all.max(u64::from(len)) as f64;
         ((scrub_interval_ms(env) as f64 * share) as u64).max(PAUSE_MS)
     }

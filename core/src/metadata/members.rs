@@ -15,7 +15,6 @@ use super::settings::WANTED_REPLICAS;
 use super::topics::{NAME_LEN_MAX, TopicError};
 use super::{Admin, Metadata, MetadataRecord, NodeId, Partition, RecordError, Resource, TopicId};
 use nodes::PeerEntry;
-use sordini_log::LogId;
 use sordini_raft::consensus::{Configuration, ReplicaId};
 
 /// The lower bits of a replica's life; a data directory's has zeros there.
@@ -184,24 +183,16 @@ impl Metadata {
         Configuration { version: 1, voters, ..Configuration::default() }
     }
 
-    /// All logs whose members are not those that they are to have.
-    pub fn changing(&self) -> Vec<(TopicId, i32, LogId)> {
-        let mut changing = Vec::new();
-        if !self.nodes.is_empty() {
-            let Configuration { voters, incoming, learners, .. } = &self.members;
+    /// Whether the members of the metadata log are not those that it is to have.
+    pub(super) fn own_members_change(&self) -> bool {
+        let Configuration { voters, incoming, learners, .. } = &self.members;
+        !self.nodes.is_empty() && {
             let wanted = self.wanted_of_metadata(|_| true);
-            if *voters != wanted.voters || *learners != wanted.learners || !incoming.is_empty() {
-                changing.push((TopicId::METADATA, 0, LogId::METADATA));
-            }
+            *voters != wanted.voters || *learners != wanted.learners || !incoming.is_empty()
         }
-        for topic in self.topics.values() {
-            let own = (0..).zip(&topic.partitions).filter(|(_, partition)| self.changes(partition));
-            changing.extend(own.map(|(index, partition)| (topic.id, index, partition.log)));
-        }
-        changing
     }
 
-    fn changes(&self, partition: &Partition) -> bool {
+    pub(super) fn changes(&self, partition: &Partition) -> bool {
         let Configuration { voters, incoming, learners, .. } = &partition.members;
         let is_intact = |id| !self.is_lost(&partition.members, id);
         let is_complete = voters.iter().all(|id| is_intact(*id));

@@ -5,6 +5,7 @@
 //! one act; after a restart the same records are read from the log, or skipped because the checkpoint
 //! ([`Metadata::save`]) holds what they did. The three ways lead to the same state: `tests.rs` says so.
 
+mod changing;
 mod committed;
 pub mod draft;
 pub mod effects;
@@ -23,6 +24,7 @@ mod users;
 #[cfg(test)]
 mod tests;
 
+pub use changing::Changing;
 pub use committed::Committed;
 pub use draft::{Admin, Draft, Drafted, PartitionFacts};
 pub use effects::Effect;
@@ -268,6 +270,7 @@ pub struct Metadata {
     members: Configuration,
     /// Which formats and peer messages may be used.
     feature_level: FeatureLevel,
+    changing: Changing,
 }
 
 impl Metadata {
@@ -380,6 +383,7 @@ impl Metadata {
     /// Checks what always holds. Called after every draft and every replay in tests, and by the node in debug runs.
     pub fn invariants(&self) {
         assert_eq!(self.topics.len(), self.names.len());
+        assert_eq!(self.changing, self.find_changing());
         let mut logs = std::collections::BTreeSet::new();
         for (name, id) in &self.names {
             let topic = &self.topics[id];
@@ -460,6 +464,7 @@ impl Fold for Metadata {
                     return contradiction(format!("deletion of {id}, which does not exist"));
                 };
                 self.names.remove(&topic.name);
+                topic.partitions.iter().for_each(|partition| self.changing.remove(partition.log));
                 if let Some(alike) = alike(&topic.name) {
                     self.alike.remove(&alike);
                 }
@@ -550,6 +555,7 @@ impl Fold for Metadata {
                 self.members_changed(*topic, *partition, members)?;
             }
         }
+        self.index_changing(record);
         self.end = Offset(self.end.0 + 1);
         Ok(())
     }

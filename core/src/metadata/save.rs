@@ -193,6 +193,7 @@ impl Metadata {
         if front >= 2 {
             metadata.feature_level = r.level()?;
         }
+        metadata.changing = metadata.find_changing();
         Ok(metadata)
     }
 

@@ -72,7 +72,9 @@ impl DynamicSettings {
 /// Why a stored setting has no effect. Older releases stored some that are refused now.
 fn warning(key: &str, value: &str) -> Option<String> {
     const REMEDY: &str = "Delete it with kafka-configs --delete-config.";
-    let is_static = table::given(key).is_some_and(|row| row.mode == Mode::ReadOnly);
+    // Tools have always been allowed to set the number of threads, which is fixed at startup.
+    let is_static = table::given(key)
+        .is_some_and(|row| row.mode == Mode::ReadOnly || row.name == "num.network.threads");
     let why = match BrokerConfig::judge(key, value) {
         _ if is_static => format!("It is read from the configuration file only. {REMEDY}"),
         Ok(Verdict::Irrelevant(why) | Verdict::Warned(why)) => why.to_owned(),

@@ -53,6 +53,7 @@ impl Node {
                 &mut self.replicas,
                 &mut self.env,
                 ctx,
+                changes.deleted_topics.as_deref(),
             );
         }
         has_changed

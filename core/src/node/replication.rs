@@ -100,7 +100,13 @@ impl Node {
 
     /// Tells the replicas whose leader's node is lost. Returns whether there are any.
     pub(super) fn detect_failures(&mut self, ctx: &mut TurnContext<'_>) -> bool {
-        let leaderless = self.replicas.observe_nodes(&self.env);
+        self.replicas.observe_nodes(&self.env, ctx.now.mono);
+        self.report_lost_leaders(ctx)
+    }
+
+    /// Continues that with the next slice of the replicas.
+    pub(super) fn report_lost_leaders(&mut self, ctx: &mut TurnContext<'_>) -> bool {
+        let leaderless = self.replicas.wake_logs_of_changed_nodes(&self.env, ctx.now.mono);
         for log in &leaderless {
             self.step(ctx, Step { log: *log, cause: Cause::LeaderLost });
         }
@@ -220,6 +226,7 @@ impl Node {
 
     /// End of a turn: transfers begin, advance and end. A shutdown goes on once they are over.
     pub(super) fn advance_transfers(&mut self, ctx: &mut TurnContext<'_>) {
+        self.replicas.find_unsuited(&self.env, ctx.now.mono);
         while let Some(step) = self.replicas.begin_urgent_transfers(&self.env, ctx.now.mono) {
             self.step(ctx, step);
         }

@@ -25,7 +25,6 @@ use crate::txn::{self, Producer, Transactions};
 use crate::validation::Unfit;
 use crate::waits::Served;
 use bytes::Bytes;
-use rand_core::Rng;
 use sordini_log::clean::Output;
 use sordini_log::{Generation, LogId, Mono};
 use sordini_marks::MarkCounts;
@@ -60,8 +59,7 @@ impl Node {
         now: Mono,
         request: SessionRequest,
     ) -> Result<(SessionUse, Vec<Target>), SessionError> {
-        let (max, rng) = (self.env.limits.fetch_sessions_max, &mut self.env.rng);
-        self.reads.fetch_sessions().open(now, request, max, || (rng.next_u32() >> 1) as i32)
+        self.reads.open_session(&self.replicas, &mut self.env, now, request)
     }
 
     /// Whether a quota account has been exceeded.

@@ -104,6 +104,11 @@ impl Node {
         self.replicas.is_quiet(&self.env)
     }
 
+    /// Whether a shutdown has come so far that no new request is taken.
+    pub fn is_finishing(&self) -> bool {
+        self.replicas.is_finishing(&self.env)
+    }
+
     /// The peers that have accepted this process, once it has stopped waiting for more.
     pub fn admitted_by(&self) -> Option<&BTreeSet<NodeId>> {
         self.admission.admitted_by()

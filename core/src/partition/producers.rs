@@ -311,12 +311,15 @@ impl Producers {
     }
 
     /// Forgets producers whose last batch is older than `expiry_ms` (Kafka's `producer.id.expiration.ms`).
-    pub fn expire(&mut self, now: Wall, expiry_ms: i64) {
+    /// Returns whether there were any.
+    pub fn expire(&mut self, now: Wall, expiry_ms: i64) -> bool {
+        let before = self.by_age.len();
         let is_old = |at: Wall| now.0.saturating_sub(at.0) >= expiry_ms;
         while let Some(&(at, id)) = self.by_age.first().filter(|(at, _)| is_old(*at)) {
             self.by_age.remove(&(at, id));
             self.by_id.remove(&id);
         }
+        self.by_age.len() < before
     }
 
     /// How many are remembered.

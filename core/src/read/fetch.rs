@@ -53,6 +53,7 @@ impl Reads {
         ctx: &mut TurnContext<'_>,
         mut fetch: Fetch,
     ) -> Served {
+        fetch.targets.extend(self.fetch_sessions.take_woken(fetch.session, fetch.call.id));
         let look = self.read_partitions(replicas, env, &fetch.targets, &fetch.reads, fetch.options);
         fetch.reads = look.reads;
         fetch.outstanding = look.cold.len();
@@ -65,10 +66,8 @@ impl Reads {
             return Served::Waits(Wait::Fetch(Box::new(fetch)));
         }
         let over = ctx.now.mono >= fetch.options.deadline;
-        let nothing_to_wait_for = fetch.reads.iter().all(|r| r.log.is_none());
-        // More than its partitions may give cannot come, however long the fetch waits.
-        let most: u64 = fetch.targets.iter().map(|t| t.bytes_max.max(0) as u64).sum();
-        let enough = look.bytes >= fetch.options.bytes_min.min(most.max(1));
+        let nothing_to_wait_for = !fetch.has_idle && fetch.reads.iter().all(|r| r.log.is_none());
+        let enough = look.bytes >= fetch.options.bytes_min;
         if over || look.urgent || nothing_to_wait_for || enough {
             return self.fetch_response(replicas, env, fetch);
         }

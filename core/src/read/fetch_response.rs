@@ -4,7 +4,9 @@ use super::Reads;
 use crate::base::Needs;
 use crate::env::Env;
 use crate::fetch::session::SessionUse;
-use crate::fetch::{Fetch, FetchOptions, Outcome, PartRead, ReadError, Target, TopicKey};
+use crate::fetch::{
+    Fetch, FetchOptions, Outcome, PartRead, ReadError, Target, TopicKey, check_epoch,
+};
 use crate::metadata::draft::Broker;
 use crate::replicas::Replicas;
 use crate::response::{Response, read_error_code};
@@ -56,6 +58,7 @@ impl Reads {
                 true => aborted_in(replicas, target, &read),
                 false => Vec::new(),
             };
+            let idle_on = log.filter(|_| is_caught_up(replicas, target, &read, options));
             let before = bytes;
             let mut data = partition_data(target, read, options, &mut files, &mut bytes);
             if let Some(log) = log.filter(|_| bytes > before) {
@@ -88,10 +91,36 @@ impl Reads {
                     || targets[at..].iter().take_while(|t| t.topic == target.topic).count();
                 push(&mut response, &target.topic, data, || if is_full { of_topic() } else { 1 });
             }
+            if let Some(log) = idle_on {
+                sessions.set_idle(session, call.id, target, log);
+            }
         }
         response.node_endpoints = leaders.into_values().map(endpoint).collect();
         Served::after(needs, Response::Fetch(response, files))
     }
+}
+
+/// Whether reading a partition again would find nothing new until its log moves.
+fn is_caught_up(
+    replicas: &Replicas,
+    target: &Target,
+    read: &PartRead,
+    options: FetchOptions,
+) -> bool {
+    // A throttled fetch has checked neither offset nor epoch.
+    let is_empty = matches!(read.outcome, Outcome::Empty) && !options.is_throttled;
+    let Some((log, _)) = read.log.filter(|of| is_empty && replicas.is_current(*of)) else {
+        return false;
+    };
+    let until = if options.read_committed { read.last_stable_offset } else { read.high_watermark };
+    // It may have moved while the disk read for other partitions.
+    replicas.partitions().get(&log).is_some_and(|now| {
+        now.leads().is_some()
+            && check_epoch(now, target.leader_epoch.max(-1)).is_ok()
+            && target.offset >= until.wire()
+            && (now.high_watermark(), now.last_stable_offset(), now.start_shown())
+                == (read.high_watermark, read.last_stable_offset, read.log_start)
+    })
 }
 
 /// The aborted transactions among the records that were read, which the client skips.

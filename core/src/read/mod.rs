@@ -7,10 +7,13 @@ mod offsets;
 
 use crate::base::RequestId;
 use crate::env::{Env, TurnContext};
-use crate::fetch::session::FetchSessions;
+use crate::fetch::Target;
+use crate::fetch::session::{FetchSessions, SessionError, SessionRequest, SessionUse};
 use crate::replicas::Replicas;
 use crate::seam::DiskResult;
 use crate::waits::{Served, Wait};
+use rand_core::Rng;
+use sordini_log::Mono;
 
 /// See the module. Requests that wait are in [`crate::waits`].
 #[derive(Clone, Debug, Default)]
@@ -56,6 +59,34 @@ impl Reads {
         replicas.complete_request(env, call, served);
     }
 
+    /// Opens or continues the session of a fetch.
+    pub(crate) fn open_session(
+        &mut self,
+        replicas: &Replicas,
+        env: &mut Env,
+        now: Mono,
+        request: SessionRequest,
+    ) -> Result<(SessionUse, Vec<Target>), SessionError> {
+        // A fetch must see what was acknowledged earlier in this turn.
+        self.wake_sessions(env);
+        debug_assert!(
+            self.fetch_sessions.idle(request.id).all(|(log, high_watermark)| {
+                replicas.leads(log)
+                    && replicas.partition(log).high_watermark().wire() == high_watermark
+            }),
+            "an idle partition has moved without a signal"
+        );
+        let (max, rng) = (env.limits.fetch_sessions_max, &mut env.rng);
+        self.fetch_sessions.open(now, request, max, || (rng.next_u32() >> 1) as i32)
+    }
+
+    /// Tells the sessions which logs have moved, and wakes the fetches that wait for those.
+    fn wake_sessions(&mut self, env: &mut Env) {
+        while let Some(log) = env.waits.moved_logs().for_sessions.pop() {
+            self.fetch_sessions.wake(log).into_iter().for_each(|id| env.waits.wake_fetch(id));
+        }
+    }
+
     /// Evaluates again the fetches whose logs have moved.
     pub(crate) fn retry_fetches(
         &mut self,
@@ -63,6 +94,13 @@ impl Reads {
         env: &mut Env,
         ctx: &mut TurnContext<'_>,
     ) {
+        self.wake_sessions(env);
+        for id in self.fetch_sessions.take_abandoned() {
+            if let Some(Wait::Fetch(fetch)) = env.waits.get_mut(id) {
+                fetch.options.deadline = ctx.now.mono;
+                env.waits.wake_fetch(id);
+            }
+        }
         for id in env.waits.moved() {
             self.retry_fetch(replicas, env, ctx, id);
         }

@@ -45,7 +45,8 @@ impl Replicas {
         ctx: &mut TurnContext<'_>,
         is_rewritten: impl Fn(LogId) -> bool,
     ) {
-        for log in self.partitions.keys().copied().collect::<Vec<_>>() {
+        let changed = self.sections.changed.union(self.partitions.dirty()).copied();
+        for log in changed.filter(|log| self.partitions.contains_key(log)).collect::<Vec<_>>() {
             self.extend_aborted_index(env, ctx, log, is_rewritten(log));
         }
     }
@@ -227,12 +228,14 @@ impl Replicas {
                             partition.name, partition.index
                         )));
                         partition.doubt(to);
+                        self.incomplete.insert(log);
                         self.active.mark_appended(log);
                         env.waits.look_again(log);
                         return Some(IndexLost { is_sole_voter: false });
                     }
                     // Repair waits for this list, so it must come from another replica's snapshot.
                     partition.doubt(to.max(partition.lacks().unwrap_or(to)));
+                    self.incomplete.insert(log);
                     ctx.facts.push(Fact::Warning(format!(
                         "{}-{}: records {from} to {to} cannot be read: the aborted transactions in \
                          offsets {} to {} are unknown, so read_committed consumers cannot read \

@@ -7,6 +7,7 @@
 
 use super::Replicas;
 use crate::base::Record;
+use crate::base::scan::Scan;
 use crate::env::{Cap, Env, Scope, TurnContext};
 use crate::partition::produce::{Refusal, Stale, Taken};
 use crate::partition::queue::Asker;
@@ -17,7 +18,7 @@ use crate::txn::messages::{End, Marker};
 use crate::validation::Unfit;
 use crate::waits::Wait;
 use bytes::Bytes;
-use sordini_log::{Epoch, LogId, Now, Offset, Room};
+use sordini_log::{Epoch, LogId, Mono, Now, Offset, Room};
 use sordini_marks::Mark;
 use sordini_wire::batch::{Batch, BatchBuilder, HEADER_SIZE, NO_SEQUENCE};
 use sordini_wire::codec::Codec;
@@ -25,6 +26,17 @@ use std::collections::{BTreeMap, VecDeque};
 
 /// Pause between two counts of all producers, ms. Replication and expiry change the number too.
 const COUNT_MS: u64 = 1000;
+
+/// The number of producer states in all partitions.
+#[derive(Clone, Debug, Default)]
+pub(super) struct ProducerCount {
+    /// Those of the last count, and those admitted since.
+    total: u64,
+    /// The same for the count that is running.
+    partial: u64,
+    pub scan: Scan<LogId>,
+    due: Mono,
+}
 
 /// What waits for workers, or for batches that do.
 #[derive(Clone, Debug, Default)]
@@ -54,7 +66,7 @@ impl ValidationQueue {
 impl Replicas {
     /// Counts the bytes that are sent to a consumer.
     pub(crate) fn count_bytes_out(&mut self, log: LogId, bytes: u64) {
-        if let Some(partition) = self.partitions.get_mut(&log) {
+        if let Some(partition) = self.partitions.get_mut_unmarked(&log) {
             partition.traffic.bytes_out += bytes;
         }
     }
@@ -285,18 +297,37 @@ impl Replicas {
         if id < 0 || self.partition(log).producers.seen(id).is_some() {
             return true;
         }
-        if self.count_producers_at <= ctx.now.mono {
-            self.count_producers_at = ctx.now.mono.after_ms(COUNT_MS);
-            self.producer_count = self.partitions.values().map(|p| p.producers.len() as u64).sum();
+        let count = &mut self.producer_count;
+        if count.due <= ctx.now.mono && !count.scan.is_running() {
+            (count.due, count.partial) = (ctx.now.mono.after_ms(COUNT_MS), 0);
+            count.scan.restart(ctx.now.mono);
+            self.count_producers(env, ctx.now.mono);
         }
-        let fits = self.producer_count < env.config.caps.producer_states;
-        self.producer_count += u64::from(fits);
+        let count = &mut self.producer_count;
+        let fits = count.total < env.config.caps.producer_states;
+        count.total += u64::from(fits);
+        count.partial += u64::from(fits);
         env.caps.report(ctx, Cap::Producers, !fits);
         fits
     }
 
+    /// Continues a count of all producer states.
+    pub(crate) fn count_producers(&mut self, env: &Env, now: Mono) {
+        let ProducerCount { scan, partial, total, .. } = &mut self.producer_count;
+        let Some(logs) = scan.next(&*self.partitions, env.limits.scan_items_max, now) else {
+            return;
+        };
+        *partial += logs.iter().map(|log| self.partitions[log].producers.len() as u64).sum::<u64>();
+        if !scan.is_running() {
+            *total = *partial;
+        }
+    }
+
     /// A log has new records, which go to its followers at the end of the turn.
     pub(super) fn note_append(&mut self, env: &Env, log: LogId) {
+        if env.is_clustered() {
+            self.transactional.insert(log);
+        }
         if env.is_clustered() && self.appended.last() != Some(&log) {
             self.appended.push(log);
             self.active.mark_appended(log);
@@ -386,12 +417,13 @@ impl Replicas {
         partition.end_transaction(now, marker, coordinator_epoch, &mut self.storage).map(drop)
     }
 
-    /// Drops the state of producers that have not written for so long.
-    pub(crate) fn expire_producers(&mut self, now: Now, expiry_ms: i64) {
+    /// Drops the state of a log's producers that have not written for so long.
+    pub(crate) fn expire_producers(&mut self, log: LogId, now: Now, expiry_ms: i64) {
         let now = self.storage.wall(now);
-        self.partitions
-            .values_mut()
-            .for_each(|partition| partition.producers.expire(now, expiry_ms));
+        let producers = &mut self.partitions.get_mut_unmarked(&log).expect("it exists").producers;
+        if producers.expire(now, expiry_ms) {
+            self.partitions.mark(log);
+        }
     }
 
     /// Moves the log start offset up.

@@ -33,33 +33,15 @@ const LED_PER_TICK: usize = 2000;
 /// Both numbers halve with each tick that heartbeats wait in queues, up to so often.
 const HALVINGS_MAX: u16 = 4;
 
-/// At most `count` of the sorted `logs`, beginning after the `last` of the call before.
-fn in_turn(mut logs: Vec<LogId>, last: &mut Option<LogId>, count: usize) -> Vec<LogId> {
-    if logs.len() > count {
-        let done = logs.partition_point(|log| Some(*log) <= *last);
-        logs.rotate_left(done);
-        logs.truncate(count);
-    }
-    *last = logs.last().copied();
-    logs
-}
-
 impl Replicas {
     /// The logs that get this tick. Under overload they take turns.
     pub(crate) fn logs_to_tick(&mut self, env: &Env) -> Vec<LogId> {
-        let is_led = |log: &LogId| {
-            let standing = self.partitions.get(log).map(|p| p.replicated.replica.standing());
+        let is_led = |log| {
+            let standing = self.partitions.get(&log).map(|p| p.replicated.replica.standing());
             standing.is_none_or(|standing| standing.leader.is_some())
         };
-        let awake = self.active.logs();
-        let metadata = awake.first().copied().filter(|log| *log == LogId::METADATA);
-        let (led, leaderless) =
-            awake.into_iter().filter(|l| Some(*l) != metadata).partition(is_led);
         let halvings = env.peers.overload().min(HALVINGS_MAX);
-        let [last_led, last_election] = &mut self.last_ticked;
-        let led = in_turn(led, last_led, LED_PER_TICK >> halvings);
-        let leaderless = in_turn(leaderless, last_election, ELECTIONS_PER_TICK >> halvings);
-        metadata.into_iter().chain(led).chain(leaderless).collect()
+        self.active.next((LED_PER_TICK >> halvings, ELECTIONS_PER_TICK >> halvings), is_led)
     }
 
     /// Sets the election timeout of a replica, and returns its tick if time passes for it.

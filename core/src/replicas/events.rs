@@ -11,6 +11,7 @@ use sordini_log::{LogDir, LogId, Offset, Wall};
 use sordini_raft::NodeId;
 use sordini_raft::consensus::{Cause, Configuration, Message, ReplicaId, Span};
 use sordini_wire::batch::Batch;
+use sordini_wire::primitive::Str;
 
 /// An input for a replica. The node applies it, because any step can commit or change the leader.
 #[derive(Debug)]
@@ -101,6 +102,8 @@ pub(crate) struct MetadataChanges {
     pub assigns: bool,
     /// Whether any log is deleted.
     pub deletes: bool,
+    /// The names of the deleted topics; `None` after a snapshot.
+    pub deleted_topics: Option<Vec<Str>>,
 }
 
 /// The new replica set of a partition.

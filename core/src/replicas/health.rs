@@ -73,6 +73,9 @@ pub(super) struct Health {
     read_errors: Stall,
     journal: Stall,
     backlog: Stall,
+    /// Whether a repair waits for a checkpoint. Until then the corrupt records cannot be fetched.
+    needs_checkpoint: bool,
+    checkpoint: Stall,
     reads: Stall,
     workers: Stall,
     metadata: Stall,
@@ -111,6 +114,7 @@ impl Replicas {
             health.sync_ticks = health.sync_ticks.saturating_sub(1);
         }
         health.backlog.observe((room == Room::Full).then_some(health.room_changes));
+        health.checkpoint.observe(health.needs_checkpoint.then_some(0));
         health.reads.observe(oldest_read);
         health.workers.observe(self.validation.is_away().then_some(health.checked));
         health.metadata.observe(lags.then(|| env.metadata.end().0));
@@ -128,6 +132,7 @@ impl Replicas {
             (health.read_errors, "a disk read"),
             (health.journal, "a journal sync"),
             (health.backlog, "a segment write"),
+            (health.checkpoint, "a checkpoint that a repair needs"),
             (health.reads, "a disk read"),
             (health.workers, "the validation of a batch"),
         ];
@@ -158,6 +163,18 @@ impl Replicas {
                 node.0
             )));
         }
+    }
+
+    /// A repair cannot go on before the next checkpoint is durable.
+    pub(crate) fn await_checkpoint(&mut self) {
+        self.request_checkpoint_if(!self.storage.is_checkpointing());
+        self.health.needs_checkpoint = true;
+    }
+
+    /// A checkpoint is durable.
+    pub(crate) fn on_checkpoint(&mut self) {
+        (self.health.needs_checkpoint, self.health.checkpoint) = (false, Stall::default());
+        self.trim_metadata();
     }
 
     fn has_controller(&self, env: &Env) -> bool {

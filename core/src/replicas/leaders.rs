@@ -144,6 +144,7 @@ impl Replicas {
             standing.epoch == epoch && standing.leader.is_some_and(|id| id.node == from);
         was_leader.then(|| {
             self.active.nudge(log);
+            self.active.classify(log, false);
             Step { log, cause: Cause::LeaderLost }
         })
     }

@@ -58,6 +58,7 @@ impl Replicas {
             Some(epoch) => {
                 self.leading.insert(log, epoch);
                 self.transfers.displaced.insert(log);
+                self.transactional.insert(log);
                 self.update_isr(env, ctx.now.mono, log);
             }
         }
@@ -75,7 +76,7 @@ impl Replicas {
 
     /// The leader-only state of a log, if this node leads it.
     pub(crate) fn leadership_mut(&mut self, log: LogId) -> Option<&mut Leadership> {
-        self.partitions.get_mut(&log)?.leadership_mut()
+        self.partitions.get_mut_unmarked(&log)?.leadership_mut()
     }
 
     /// This node no longer leads a log: fails everything that waited for that leadership.
@@ -92,13 +93,18 @@ impl Replicas {
     /// The open transactions in the logs that this node leads. Drops inquiries about any others.
     pub(crate) fn open_transactions(&mut self) -> Vec<(LogId, i64)> {
         let mut open = Vec::new();
-        for (log, partition) in &mut self.partitions {
+        self.transactional.retain(|log| {
+            let Some(partition) = self.partitions.get_mut_unmarked(log) else { return false };
             let ids: BTreeSet<i64> = partition.transactions.open().collect();
-            if let Some(led) = partition.leadership_mut() {
-                led.inquiries.retain(|id, _| ids.contains(id));
-                open.extend(ids.into_iter().map(|id| (*log, id)));
-            }
-        }
+            let Some(led) = partition.leadership_mut() else { return false };
+            led.inquiries.retain(|id, _| ids.contains(id));
+            open.extend(ids.iter().map(|id| (*log, *id)));
+            !ids.is_empty()
+        });
+        debug_assert_eq!(open.len(), {
+            let led = self.partitions.values().filter(|partition| partition.leadership().is_some());
+            led.map(|partition| partition.transactions.open().count()).sum::<usize>()
+        });
         open
     }
 }

@@ -4,12 +4,13 @@ use super::Replicas;
 use super::events::MetadataChanges;
 use crate::env::Env;
 use crate::metadata::draft::Drafted;
-use crate::metadata::{Effect, RecordError};
+use crate::metadata::{Effect, MetadataRecord, RecordError};
 use crate::peers::history::History;
 use sordini_log::{GroupSeq, LogId, Now, Offset};
 use sordini_raft::consensus::{Cause, Configuration};
 use sordini_wire::batch::BatchBuilder;
 use sordini_wire::codec::Codec;
+use sordini_wire::primitive::Str;
 use std::collections::BTreeSet;
 
 impl Replicas {
@@ -37,11 +38,17 @@ impl Replicas {
         end: Offset,
     ) -> Result<MetadataChanges, RecordError> {
         let (config, mut effects) = (&env.config, Vec::new());
+        let mut deleted_topics = env.metadata.newer().is_none().then(Vec::new);
         env.metadata.catch_up(|metadata, newer| {
             metadata.become_newer(newer, config, &mut effects);
         });
         let mut applied = Ok(());
         env.metadata.commit(end, |metadata, at, record| {
+            if let (MetadataRecord::TopicDeleted { topic }, Some(names)) =
+                (record, &mut deleted_topics)
+            {
+                names.extend(metadata.topic_by_id(*topic).map(|topic| Str::from(&*topic.name)));
+            }
             if applied.is_ok() {
                 applied = metadata.carry_out(at, record, config, &mut effects);
             }
@@ -61,7 +68,7 @@ impl Replicas {
             }
             _ => true,
         });
-        Ok(MetadataChanges { effects, assigns, deletes: !deleted.is_empty() })
+        Ok(MetadataChanges { effects, assigns, deletes: !deleted.is_empty(), deleted_topics })
     }
 
     /// Notes that the metadata below `end` have taken effect. With `store`, in the hard state too.
@@ -102,7 +109,7 @@ impl Replicas {
 
     /// Deletes the metadata records that the last checkpoint covers. A replica that still needs
     /// them gets a snapshot ([`super::snapshots`]).
-    pub(crate) fn trim_metadata(&mut self) {
+    pub(super) fn trim_metadata(&mut self) {
         let partition = self.partitions.get_mut(&LogId::METADATA).expect("there since boot");
         let start = self.metadata_saved.min(partition.high_watermark());
         if start > partition.start() {

@@ -4,8 +4,10 @@
 //! methods. What concerns a component above is returned as one of the [`events`].
 
 mod aborted_index;
+mod active;
 pub(crate) mod append;
 mod assignment;
+mod checkpoint;
 mod congestion;
 mod corruption;
 mod elections;
@@ -34,15 +36,17 @@ use crate::counts::Traffic;
 use crate::env::{Env, Stage};
 use crate::partition::{Partition, Saved};
 use aborted_index::AbortedIndexes;
-use append::ValidationQueue;
+use active::ActiveLogs;
+use append::{ProducerCount, ValidationQueue};
+use checkpoint::Sections;
 use congestion::Congestion;
 use health::Health;
 use leaders::Leaders;
-use quiescence::ActiveLogs;
+use quiescence::NodeWatch;
 use read_index::Confirming;
 use reader::LogReader;
 use snapshots::Snapshots;
-use sordini_log::{Epoch, LogId, Mono, Note, Offset, Storage, StorageConfig};
+use sordini_log::{Epoch, LogId, Mono, Note, Offset, Storage, StorageConfig, Tracked};
 use sordini_marks::MarkCounts;
 use sordini_raft::NodeId;
 use sordini_raft::consensus::{Message, ReplicaId};
@@ -60,10 +64,15 @@ pub(crate) struct Replicas {
     checkpoint_wanted: bool,
     /// End of the committed metadata at the last checkpoint that was begun.
     metadata_saved: Offset,
+    sections: Sections,
     /// When a coordinator's log was rolled for compaction, until the compactor takes note.
     rolled_at: Option<Mono>,
 
-    partitions: BTreeMap<LogId, Partition>,
+    partitions: Tracked<Partition>,
+    /// Includes all logs with incomplete producer state.
+    incomplete: BTreeSet<LogId>,
+    /// Includes all logs of a cluster that this node leads and that have an open transaction.
+    transactional: BTreeSet<LogId>,
     /// Recovered logs that the committed metadata do not assign to this node, or not yet.
     unclaimed: BTreeMap<LogId, Saved>,
     /// Logs that this node still leads, though it is no longer a member.
@@ -75,9 +84,7 @@ pub(crate) struct Replicas {
     validation: ValidationQueue,
     /// Logs that were appended to in this turn.
     appended: Vec<LogId>,
-    /// Producer states at the last count, and those admitted since.
-    producer_count: u64,
-    count_producers_at: Mono,
+    producer_count: ProducerCount,
 
     /// The logs that this node leads, and their epochs.
     leading: BTreeMap<LogId, Epoch>,
@@ -86,9 +93,8 @@ pub(crate) struct Replicas {
     confirming: Confirming,
 
     ticks: u64,
-    /// The last logs that got a tick: one with a leader, and one without.
-    last_ticked: [Option<LogId>; 2],
     active: ActiveLogs,
+    nodes: NodeWatch,
     health: Health,
     congestion: Congestion,
     throttle: Throttle,
@@ -109,21 +115,23 @@ impl Replicas {
             checkpoint_wanted: false,
             metadata_saved: Offset(0),
             rolled_at: None,
-            partitions: BTreeMap::new(),
+            sections: Sections::default(),
+            partitions: Tracked::default(),
+            incomplete: BTreeSet::new(),
+            transactional: BTreeSet::new(),
             unclaimed: BTreeMap::new(),
             leaving: BTreeSet::new(),
             deleted_traffic: Traffic::default(),
             aborted_indexes: AbortedIndexes::default(),
             validation: ValidationQueue::default(),
             appended: Vec::new(),
-            producer_count: 0,
-            count_producers_at: Mono::default(),
+            producer_count: ProducerCount::default(),
             leading: BTreeMap::new(),
             leaders: Leaders::default(),
             transfers: Transfers::default(),
             confirming: Confirming::default(),
             ticks: 0,
-            last_ticked: [None; 2],
+            nodes: NodeWatch::default(),
             active: ActiveLogs::default(),
             health: Health::default(),
             congestion: Congestion::default(),
@@ -140,6 +148,12 @@ impl Replicas {
 
     pub fn partitions(&self) -> &BTreeMap<LogId, Partition> {
         &self.partitions
+    }
+
+    /// When a pass over all partitions continues.
+    pub fn scan_deadline(&self) -> Option<Mono> {
+        let scans = [&self.nodes.scan, &self.transfers.unsuited, &self.producer_count.scan];
+        scans.into_iter().filter_map(|scan| scan.deadline()).min()
     }
 
     /// The counters of rare states.
@@ -172,7 +186,7 @@ impl Replicas {
     }
 
     #[cfg(test)]
-    pub fn parts_for_test(&mut self) -> (&mut BTreeMap<LogId, Partition>, &mut Storage) {
+    pub fn parts_for_test(&mut self) -> (&mut Tracked<Partition>, &mut Storage) {
         (&mut self.partitions, &mut self.storage)
     }
 

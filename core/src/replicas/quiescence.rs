@@ -8,57 +8,25 @@
 //! message times out, and its pre-vote wakes the leader.
 
 use super::Replicas;
+use super::active::{IDLE_TICKS, NUDGE_TICKS};
 use crate::base::ConnId;
+use crate::base::scan::Scan;
 use crate::env::Env;
 use crate::peers::frame::Frame;
-use sordini_log::{LogId, Offset};
+use sordini_log::{LogId, Mono, Offset};
 use sordini_marks::Mark;
 use sordini_raft::NodeId;
 use std::collections::BTreeMap;
 
-/// Idle ticks after which a log becomes quiescent.
-const IDLE_TICKS: u16 = 10;
-/// The same for a log that woke only to send heartbeats.
-const NUDGE_TICKS: u16 = 3;
-
-/// The logs that get ticks, and the nodes that are reachable.
+/// The nodes that are reachable, and the pass that tells the logs of a change.
 #[derive(Clone, Debug, Default)]
-pub struct ActiveLogs {
-    /// The active logs, and their idle ticks.
-    logs: BTreeMap<LogId, u16>,
+pub struct NodeWatch {
     /// The nodes that were alive at the last check, with the connection of those that were
     /// reachable.
-    nodes: BTreeMap<NodeId, Option<ConnId>>,
-}
-
-impl ActiveLogs {
-    /// Something has happened to a log, or will.
-    pub fn wake(&mut self, log: LogId) {
-        self.logs.entry(log).or_default();
-    }
-
-    /// A log was appended to: its idle time starts again.
-    pub fn mark_appended(&mut self, log: LogId) {
-        self.logs.insert(log, 0);
-    }
-
-    /// A log must exchange heartbeats. Returns whether it was quiescent.
-    pub fn nudge(&mut self, log: LogId) -> bool {
-        let was_resting = !self.logs.contains_key(&log);
-        let idle = self.logs.entry(log).or_insert(IDLE_TICKS);
-        *idle = (*idle).min(IDLE_TICKS - NUDGE_TICKS);
-        was_resting
-    }
-
-    /// A log is quiescent, or was deleted.
-    pub fn forget(&mut self, log: LogId) {
-        self.logs.remove(&log);
-    }
-
-    /// The logs that get ticks.
-    pub fn logs(&self) -> Vec<LogId> {
-        self.logs.keys().copied().collect()
-    }
+    alive: BTreeMap<NodeId, Option<ConnId>>,
+    /// The same before that check.
+    before: BTreeMap<NodeId, Option<ConnId>>,
+    pub(super) scan: Scan<LogId>,
 }
 
 impl Replicas {
@@ -67,7 +35,7 @@ impl Replicas {
         // The metadata log tells followers whose leader they have not heard yet how things stand.
         let may_rest = log != LogId::METADATA && self.may_quiesce(env, log);
         let active = &mut self.active;
-        let Some(idle) = active.logs.get_mut(&log) else { return };
+        let Some(idle) = active.idle(log) else { return };
         let Some(partition) = self.partitions.get(&log) else { return active.forget(log) };
         let replica = &partition.replicated.replica;
         if !may_rest {
@@ -110,28 +78,34 @@ impl Replicas {
         let replica = &partition.replicated.replica;
         let leader = replica.standing().leader.map(|id| id.node);
         // Only the loss of a node that was heard wakes its followers.
-        let is_watched = self.active.nodes.get(&from).is_some_and(Option::is_some);
+        let is_watched = self.nodes.alive.get(&from).is_some_and(Option::is_some);
         let is_current = leader == Some(from) && replica.epoch() == epoch;
         if is_watched && is_current && replica.is_whole_at(end.0) {
             self.active.forget(log);
         }
     }
 
-    /// Wakes the logs of nodes that have come or gone. Returns those that lost their leader.
-    pub(crate) fn observe_nodes(&mut self, env: &Env) -> Vec<LogId> {
+    /// Checks which nodes have come or gone. A change during a pass is seen after it.
+    pub(crate) fn observe_nodes(&mut self, env: &Env, now: Mono) {
         let peers = &env.peers;
         let heard_on = |node| peers.heard_on(node).filter(|_| peers.is_heard(node));
         let alive = peers.nodes().filter(|node| peers.is_alive(*node));
-        let nodes: BTreeMap<_, _> = alive.map(|node| (node, heard_on(node))).collect();
-        let active = &mut self.active;
-        if nodes == active.nodes {
-            return Vec::new();
+        let alive: BTreeMap<_, _> = alive.map(|node| (node, heard_on(node))).collect();
+        if alive != self.nodes.alive && !self.nodes.scan.is_running() {
+            self.nodes.before = std::mem::replace(&mut self.nodes.alive, alive);
+            self.nodes.scan.restart(now);
         }
-        let known = std::mem::replace(&mut active.nodes, nodes.clone());
-        let has_changed = |node: NodeId| known.get(&node) != nodes.get(&node);
-        let is_lost = |node| has_changed(node) && known.get(&node).is_some_and(Option::is_some);
+    }
+
+    /// Wakes the next logs of nodes that have come or gone. Returns those that lost their leader.
+    pub(crate) fn wake_logs_of_changed_nodes(&mut self, env: &Env, now: Mono) -> Vec<LogId> {
+        let (NodeWatch { alive, before, scan }, active) = (&mut self.nodes, &mut self.active);
+        let has_changed = |node: NodeId| before.get(&node) != alive.get(&node);
+        let is_lost = |node| has_changed(node) && before.get(&node).is_some_and(Option::is_some);
         let mut without_leader = Vec::new();
-        for (log, partition) in &self.partitions {
+        for log in &scan.next(&*self.partitions, env.limits.scan_items_max, now).unwrap_or_default()
+        {
+            let partition = &self.partitions[log];
             let replica = &partition.replicated.replica;
             let wakes = match replica.standing().leader.filter(|id| *id != replica.me()) {
                 Some(leader) => {
@@ -146,6 +120,7 @@ impl Replicas {
                 self.storage.marks.mark(Mark::LogWoken);
             }
         }
+        without_leader.iter().for_each(|log| active.classify(*log, false));
         without_leader
     }
 }

@@ -265,6 +265,7 @@ impl Replicas {
         if partition.replicated.is_shared() {
             self.active.wake(log);
         }
+        self.incomplete.extend(partition.lacks().map(|_| log));
         self.partitions.insert(log, partition);
     }
 }

@@ -160,6 +160,10 @@ impl Replicas {
     /// Whether the batches of a message can be stored. A full disk takes metadata, which deletes
     /// topics, and records that no quorum can commit without it, so that retention can pass them.
     fn has_room_for(&self, env: &Env, log: LogId, body: &Body) -> bool {
+        // Nodes that stop together still replicate for each other while they owe responses.
+        if self.is_finishing(env) && !env.waits.owes_responses() {
+            return false;
+        }
         match self.storage.room() {
             Room::Free => true,
             Room::ReadOnly if matches!(body, Body::Append(_)) => {

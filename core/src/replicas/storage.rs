@@ -4,11 +4,9 @@ use super::Replicas;
 use crate::env::{Env, Stage, TurnContext};
 use crate::peers::frame::Frame;
 use crate::seam::{Completion, DiskOp, Fact};
-use bytes::Bytes;
 use sordini_log::clean::Cleaned;
 use sordini_log::disk::OpKind;
-use sordini_log::format::section;
-use sordini_log::{LogId, Mono, Note, Now, Offset, Room, Section, Wall};
+use sordini_log::{LogId, Mono, Note, Now, Offset, Room, Wall};
 use sordini_marks::Mark;
 use sordini_mutant::mutant;
 
@@ -123,14 +121,23 @@ impl Replicas {
         self.checkpoint_wanted |= env.stage == Stage::Serving;
     }
 
-    /// Whether the node can stop: it owes no response, all acknowledged records are durable, and
-    /// the next start finds a checkpoint. A full disk needs none, since the journal has everything.
-    pub(crate) fn is_quiet(&self, env: &Env) -> bool {
+    /// Whether no checkpoint is due. A full disk needs none, since the journal has everything.
+    fn is_saved(&self) -> bool {
         let saving = self.checkpoint_wanted || self.storage.is_checkpointing();
-        let saved = !saving || self.storage.room() == Room::ReadOnly;
-        let answered = !env.waits.owes_responses();
-        saved
-            && answered
+        !saving || self.storage.room() == Room::ReadOnly
+    }
+
+    /// Whether a shutdown waits only for work under way. New work would keep it from ever ending.
+    /// Until then requests are served, so that clients learn the new leaders at once.
+    pub(crate) fn is_finishing(&self, env: &Env) -> bool {
+        env.stage == Stage::Draining && self.is_saved()
+    }
+
+    /// Whether the node can stop: it owes no response, all acknowledged records are durable, and
+    /// the next start finds a checkpoint.
+    pub(crate) fn is_quiet(&self, env: &Env) -> bool {
+        self.is_saved()
+            && !env.waits.owes_responses()
             && self.validation.batches() == 0
             && mutant!(B26, self.storage.is_synced(), true)
     }
@@ -206,25 +213,5 @@ impl Replicas {
     /// Takes the time at which a coordinator's log first asked for compaction.
     pub(crate) fn take_rolled_at(&mut self) -> Option<Mono> {
         self.rolled_at.take()
-    }
-
-    /// Begins a checkpoint with all state that a start would otherwise replay from the journal.
-    fn checkpoint(&mut self, env: &Env, ctx: &mut TurnContext<'_>) {
-        let mut sections = vec![env.metadata.section()];
-        for (log, partition) in &self.partitions {
-            let mut bytes = Vec::new();
-            partition.save(&mut bytes);
-            sections.push(Section::new(section::PARTITION, Some(*log), Bytes::from(bytes)));
-        }
-        // Metadata that are not applied yet may still claim these logs.
-        for (log, saved) in &self.unclaimed {
-            let is_unclaimed = self.storage.contains(*log) && !self.partitions.contains_key(log);
-            let has_records = is_unclaimed && self.storage.start(*log) < self.storage.end(*log);
-            if has_records {
-                sections.push(Section::new(section::PARTITION, Some(*log), saved.save().into()));
-            }
-        }
-        self.metadata_saved = env.metadata.end();
-        self.storage.checkpoint(ctx.now, sections, ctx.disk);
     }
 }

@@ -9,7 +9,9 @@ use super::Replicas;
 use super::events::Step;
 use super::health::suits;
 use crate::base::Condition;
+use crate::base::scan::Scan;
 use crate::env::{Env, Stage, TurnContext};
+use crate::partition::Partition;
 use crate::partition::replica::TICK_MS;
 use crate::peers::frame::Frame;
 use sordini_log::{LogId, Mono};
@@ -42,10 +44,14 @@ pub struct Transfers {
     active: BTreeMap<LogId, Transfer>,
     /// Logs that are to be transferred as soon as possible.
     urgent: VecDeque<LogId>,
+    /// The search for them while this node should lead nothing.
+    pub(super) unsuited: Scan<LogId>,
     /// Logs that are to go to their preferred replica, and whether an operator asked for it.
     preferred: VecDeque<(LogId, bool)>,
     /// Logs that this node may be leading in place of their preferred replica.
     pub(super) displaced: BTreeSet<LogId>,
+    /// The pass over them, a slice in each tick.
+    rebalance: Scan<LogId>,
     /// Logs whose last transfer timed out, and when the next may begin.
     retry_at: BTreeMap<LogId, Mono>,
     rebalance_at: Option<Mono>,
@@ -101,21 +107,16 @@ impl Replicas {
     pub(crate) fn transfers_tick(&mut self, env: &Env, ctx: &mut TurnContext<'_>) {
         let now = ctx.now.mono;
         self.transfers.retry_at.retain(|_, at| *at > now);
-        if self.transfers.urgent.is_empty() {
-            self.transfers.urgent = self.unsuited_logs(env);
+        if self.transfers.urgent.is_empty() && !self.transfers.unsuited.is_running() {
+            if self.is_fit_to_lead() {
+                self.transfers.urgent = self.unsuited_logs(env).collect();
+            } else {
+                self.transfers.unsuited.restart(now);
+                self.find_unsuited(env, now);
+            }
         }
-        let interval_ms = env.config.rebalance_interval_ms.unwrap_or(REBALANCE_MS);
-        let transfers = &mut self.transfers;
-        let due = *transfers.rebalance_at.get_or_insert(now.after_ms(interval_ms));
-        if env.config.rebalances_leaders && due <= now && transfers.preferred.is_empty() {
-            transfers.rebalance_at = Some(now.after_ms(interval_ms));
-            let mut displaced = std::mem::take(&mut transfers.displaced);
-            displaced.retain(|log| self.preferred_replica(*log).is_some());
-            let ready = displaced
-                .iter()
-                .filter(|log| self.preferred_target(env, now, **log, false).is_some());
-            self.transfers.preferred = ready.map(|log| (*log, false)).collect();
-            self.transfers.displaced = displaced;
+        if env.config.rebalances_leaders {
+            self.find_preferred(env, now);
         }
         let room = ACTIVE_MAX.saturating_sub(self.transfers.active.len());
         for _ in 0..PREFERRED_PER_TICK.min(room) {
@@ -126,14 +127,47 @@ impl Replicas {
         }
     }
 
-    /// The logs that this node leads and another one should.
-    fn unsuited_logs(&self, env: &Env) -> VecDeque<LogId> {
-        let is_well = self.health.condition == Condition::Healthy;
-        let has_successor = |log: &LogId| self.successor(env, *log).is_some();
-        match is_well && !self.is_partially_connected() {
-            true => self.leaving.iter().copied().filter(has_successor).collect(),
-            false => self.partitions.keys().copied().filter(has_successor).collect(),
+    /// Queues the next logs that can return to their preferred replica.
+    fn find_preferred(&mut self, env: &Env, now: Mono) {
+        let interval_ms = env.config.rebalance_interval_ms.unwrap_or(REBALANCE_MS);
+        let Transfers { rebalance_at, rebalance, displaced, preferred, .. } = &mut self.transfers;
+        let due = *rebalance_at.get_or_insert(now.after_ms(interval_ms));
+        if !preferred.is_empty() {
+            return;
         }
+        if due <= now && !rebalance.is_running() {
+            *rebalance_at = Some(now.after_ms(interval_ms));
+            rebalance.restart(now);
+        }
+        for log in rebalance.next(displaced, env.limits.scan_items_max, now).unwrap_or_default() {
+            if self.preferred_replica(log).is_none() {
+                self.transfers.displaced.remove(&log);
+            } else if self.preferred_target(env, now, log, false).is_some() {
+                self.transfers.preferred.push_back((log, false));
+            }
+        }
+    }
+
+    fn is_fit_to_lead(&self) -> bool {
+        self.health.condition == Condition::Healthy && !self.is_partially_connected()
+    }
+
+    /// Continues the search for logs that this node leads and another one should.
+    pub(crate) fn find_unsuited(&mut self, env: &Env, now: Mono) {
+        let count = env.limits.scan_items_max;
+        let Some(mut logs) = self.transfers.unsuited.next(&*self.partitions, count, now) else {
+            return;
+        };
+        logs.retain(|log| self.successor(env, *log).is_some());
+        self.transfers.urgent.extend(logs);
+    }
+
+    /// All such logs.
+    fn unsuited_logs(&self, env: &Env) -> impl Iterator<Item = LogId> {
+        let is_fit = self.is_fit_to_lead();
+        let leaving = is_fit.then(|| self.leaving.iter()).into_iter().flatten();
+        let all = (!is_fit).then(|| self.partitions.keys()).into_iter().flatten();
+        leaving.chain(all).copied().filter(move |log| self.successor(env, *log).is_some())
     }
 
     /// Whether this node has lacked working links to a quorum of a log for a while.
@@ -388,9 +422,11 @@ impl Replicas {
         let Some(stop_at) = transfers.stop_at.filter(|_| env.stage == Stage::Serving) else {
             return false;
         };
-        let is_idle = !transfers.is_active() && transfers.urgent.is_empty();
+        let is_idle = !transfers.is_active()
+            && transfers.urgent.is_empty()
+            && !transfers.unsuited.is_running();
         let can_move = |log| !transfers.retry_at.contains_key(&log);
-        stop_at <= now || is_idle && !self.unsuited_logs(env).into_iter().any(can_move)
+        stop_at <= now || is_idle && !self.unsuited_logs(env).any(can_move)
     }
 
     /// Whether a member of a log that this node leads is alive and has all that is committed.
@@ -412,11 +448,15 @@ impl Replicas {
     }
 
     /// The logs that this node leads with incomplete producer state.
-    pub(crate) fn incomplete_logs(&self) -> Vec<LogId> {
-        let incomplete = self.partitions.iter().filter(|(_, partition)| {
-            partition.lacks().is_some() && partition.replicated.replica.knows_committed()
-        });
-        incomplete.map(|(log, _)| *log).collect()
+    pub(crate) fn incomplete_logs(&mut self) -> Vec<LogId> {
+        let is_incomplete = |partition: &Partition| partition.lacks().is_some();
+        self.incomplete.retain(|log| self.partitions.get(log).is_some_and(is_incomplete));
+        debug_assert_eq!(
+            self.incomplete.len(),
+            self.partitions.values().filter(|partition| is_incomplete(partition)).count()
+        );
+        let leads = |log: &LogId| self.partition(*log).replicated.replica.knows_committed();
+        self.incomplete.iter().copied().filter(leads).collect()
     }
 
     /// The transfer of such a log to a voter with complete state, if one is ready.

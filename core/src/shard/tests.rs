@@ -9,8 +9,10 @@ mod limits;
 mod quotas;
 mod report;
 mod rights;
+mod scans;
 mod sequences;
 mod settings;
+mod shutdown;
 mod tokens;
 mod work;
 

@@ -360,12 +360,15 @@ fields!(Limits {
     first_producer_epoch,
     aborted_filed_min,
     compaction_keys_max,
+    dedupe_bytes_max,
     compaction_piece_bytes,
+    scan_items_max,
 });
 
 fields!(StorageConfig {
     journal,
     cache_bytes_max,
+    cache_age_ms_max,
     write_bytes_min,
     write_linger_ms,
     piece_bytes_max,

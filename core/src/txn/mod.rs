@@ -24,6 +24,7 @@ pub mod saved;
 mod tests;
 
 use crate::base::Record;
+use crate::base::scan::Keys;
 use crate::caps::Budget;
 pub use crate::config::transaction_coordinator as settings;
 use messages::Place;
@@ -34,6 +35,7 @@ use sordini_log::{Mono, Now, Offset, Wall};
 use sordini_mutant::mutant;
 use sordini_wire::primitive::{Bytes, Str};
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
 use std::ops::Range;
 
 /// Version of the protocol from which on every transaction has an epoch of its own (KIP-890).
@@ -435,10 +437,19 @@ impl Transactions {
 
     /// Forgets ids that nobody has used for long; `now` is the time by which things are old.
     pub fn expire(&mut self, turn: &mut Turn<'_>, now: Wall) {
+        self.expire_ids(turn, now, self.by_id.keys().cloned().collect());
+    }
+
+    /// The same for these ids only.
+    pub fn expire_ids(&mut self, turn: &mut Turn<'_>, now: Wall, ids: Vec<Str>) {
         let id_ms = turn.settings.id_ms;
         let is_old =
             |saved: &Saved| saved.is_at_rest() && now.0.saturating_sub(saved.updated_ms) >= id_ms;
-        self.forget_if(turn, |transaction| is_old(&transaction.saved));
+        for id in ids {
+            if self.get(&id).is_some_and(is_old) {
+                self.forget(turn, &id);
+            }
+        }
     }
 
     /// What is known of an id.
@@ -449,6 +460,12 @@ impl Transactions {
     /// Every id, sorted.
     pub fn all(&self) -> impl Iterator<Item = (&Str, &Saved)> {
         self.by_id.iter().map(|(id, transaction)| (id, &transaction.saved))
+    }
+}
+
+impl Keys<Str> for Transactions {
+    fn keys_from(&self, from: Bound<&Str>, count: usize) -> Vec<Str> {
+        self.by_id.keys_from(from, count)
     }
 }
 

@@ -16,5 +16,6 @@ use simulated as chosen;
 
 pub use chosen::Listeners;
 pub(crate) use chosen::{
-    Instant, Listener, Signals, Sleep, Stream, Visitors, connect, sleep_until, spawn, timeout, tune,
+    Detached, Instant, Listener, Signals, Sleep, Stream, Visitors, attach, connect, detach,
+    sleep_until, timeout, tune,
 };

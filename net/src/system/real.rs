@@ -11,7 +11,6 @@ use std::time::Duration;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 pub(crate) use tokio::net::TcpStream as Stream;
-pub(crate) use tokio::spawn;
 pub(crate) use tokio::time::{Instant, Sleep, sleep_until, timeout};
 
 /// A peer that has vanished without a word is noticed after about two minutes, not after Linux's
@@ -25,6 +24,9 @@ pub struct Listeners {
 
 /// One of them, on the runtime.
 pub(crate) struct Listener(tokio::net::TcpListener);
+
+/// A connection that is registered with no runtime, so any thread may take it.
+pub(crate) type Detached = TcpStream;
 
 /// SIGTERM and SIGINT.
 pub(crate) struct Signals(Vec<Signal>);
@@ -84,10 +86,8 @@ impl Visitors {
         self.0.is_empty()
     }
 
-    /// Hands them to the current runtime.
-    pub fn take(&mut self) -> io::Result<Vec<(Stream, ListenerId, SocketAddr)>> {
-        let adopt = |(stream, listener, peer)| Ok((Stream::from_std(stream)?, listener, peer));
-        self.0.drain(..).map(adopt).collect()
+    pub fn take(&mut self) -> Vec<(Detached, ListenerId, SocketAddr)> {
+        std::mem::take(&mut self.0)
     }
 }
 
@@ -109,6 +109,16 @@ impl Signals {
         }
         came
     }
+}
+
+/// Removes a connection from its runtime.
+pub(crate) fn detach(stream: Stream) -> io::Result<Detached> {
+    stream.into_std()
+}
+
+/// Registers a connection with the current runtime.
+pub(crate) fn attach(stream: Detached) -> io::Result<Stream> {
+    Stream::from_std(stream)
 }
 
 /// Connects to `host:port`.

@@ -21,7 +21,6 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-pub(crate) use madsim::task::spawn;
 pub(crate) use madsim::time::{Instant, Sleep, sleep_until, timeout};
 
 /// One call in so many moves all that it is asked to.
@@ -53,6 +52,9 @@ pub(crate) struct Stream {
     /// Until then the buffer is full.
     full: Option<Pin<Box<Sleep>>>,
 }
+
+/// There is only one runtime here.
+pub(crate) type Detached = Stream;
 
 /// The end of a node's process that was asked for.
 pub(crate) struct Signals(Option<Asked>);
@@ -98,6 +100,14 @@ impl Listener {
 async fn accept(listener: TcpListener) -> Accepted {
     let guest = listener.accept().await;
     (listener, guest)
+}
+
+pub(crate) fn detach(stream: Stream) -> io::Result<Detached> {
+    Ok(stream)
+}
+
+pub(crate) fn attach(stream: Detached) -> io::Result<Stream> {
+    Ok(stream)
 }
 
 /// Connects to `host:port`.
@@ -220,8 +230,8 @@ impl Visitors {
         true
     }
 
-    pub fn take(&mut self) -> io::Result<Vec<(Stream, ListenerId, SocketAddr)>> {
-        Ok(Vec::new())
+    pub fn take(&mut self) -> Vec<(Detached, ListenerId, SocketAddr)> {
+        Vec::new()
     }
 }
 

@@ -69,7 +69,7 @@ impl<Config> Clone for Tls<Config> {
     }
 }
 
-/// Memory that all connections share; one of them has it for the time of a call.
+/// Memory that the connections of a thread share; one of them has it for the time of a call.
 #[derive(Clone)]
 pub(crate) struct Scratch(Arc<Mutex<Buffers>>);
 

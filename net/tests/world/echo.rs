@@ -37,6 +37,8 @@ pub struct Seen {
     pub looks: usize,
     pub pinned: usize,
     pub idle: u64,
+    /// Bytes that came after the frame `pause` of another connection had stopped the reading.
+    pub late: usize,
 }
 
 /// The machine.
@@ -65,6 +67,8 @@ struct State {
     expected: bool,
     unsent: u64,
     off: bool,
+    /// It is not read until the frame `resume`.
+    paused: bool,
     /// A frame has come that is never answered.
     owed: bool,
     closing: bool,
@@ -94,6 +98,8 @@ impl Echo {
             seen.pinned += usize::from(!frame.is_unique());
         }
         seen.bytes += bytes.len();
+        seen.late += if state.paused { bytes.len() } else { 0 };
+        let mut pauses = None;
         seen.piece_max = seen.piece_max.max(bytes.len());
         if state.held.is_empty() {
             state.held = bytes;
@@ -133,6 +139,9 @@ impl Echo {
                 state.owed = true;
                 continue;
             }
+            if matches!(&frame[4..], b"pause" | b"resume") {
+                pauses = Some(&frame[4..] == b"pause");
+            }
             let body = match &frame[4..] {
                 b"f" => Body { parts: self.file.iter().cloned().collect() },
                 _ => Body::from(frame),
@@ -147,6 +156,11 @@ impl Echo {
         if state.unsent > self.unsent_max && !state.off {
             state.off = true;
             out.net.push(NetOp::ReadOff { conn });
+        }
+        let Some(pauses) = pauses else { return };
+        for (&conn, state) in self.conns.iter_mut().filter(|(other, _)| **other != conn) {
+            state.paused = pauses;
+            out.net.push(if pauses { NetOp::ReadOff { conn } } else { NetOp::ReadOn { conn } });
         }
     }
 }

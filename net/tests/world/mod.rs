@@ -21,8 +21,10 @@ pub struct Broker {
     thread: Option<JoinHandle<Result<Exit, NetError>>>,
 }
 
+/// The targets named `threaded_*` run the tests of another one with network threads.
 pub fn options() -> Options {
-    Options { signals: false, ..Options::default() }
+    let network_threads = if env!("CARGO_CRATE_NAME").starts_with("threaded") { 3 } else { 0 };
+    Options { network_threads, signals: false, ..Options::default() }
 }
 
 impl Broker {

@@ -148,6 +148,9 @@ fn storage(chance: &mut Chance, out: &mut String, shape: &Shape) {
         false => &["tiny", "tiny", "small", "small", "default"],
     });
     let _ = writeln!(out, "[storage]\nsize = \"{size}\"");
+    if chance.odds(1, 6) {
+        let _ = writeln!(out, "cache_age_ms_max = {}", chance.pick(&[100, 1000]));
+    }
     if size == "default" && !chance.odds(1, 8) {
         // No run is long enough to fill the whole ring once, and every start reads it.
         let file = *chance.pick(&[1_u64 << 19, 1 << 20]);
@@ -283,6 +286,7 @@ fn pace(chance: &mut Chance, out: &mut String) {
     let _ = writeln!(out, "turn = \"{}\"", chance.pick(&["1us", "10us", "300us"]));
     let _ = writeln!(out, "work = \"{}\"", chance.pick(&["10us", "1ms", "1ms", "50ms"]));
     let _ = writeln!(out, "split = {}", chance.pick(&[2, 5, 5, 20]));
+    let _ = writeln!(out, "late_reads = {}", chance.odds(1, 2));
     let _ = writeln!(out, "window = {}", chance.pick(&[1, 2000, 262_144, 262_144]));
 }
 
@@ -299,6 +303,7 @@ fn limits(chance: &mut Chance, out: &mut String) {
         ("aborted_filed_min", &[1, 1, 10]),
         ("compaction_keys_max", &[10, 100]),
         ("compaction_piece_bytes", &[1, 300, 5000]),
+        ("scan_items_max", &[1, 2, 5]),
     ] {
         if chance.odds(1, 6) {
             let _ = writeln!(out, "{key} = {}", chance.pick(nasty));

@@ -111,6 +111,16 @@ const FOCUSES: &[Focus] = &[
         load = [{ kind = "tables", segment = "500ms", clients = 2, rate = "30/s", backoff = "20ms", expires = "500ms", tombstones = "0ms", by_record = 50, idempotent = 20 }]
         fault = [{ kind = "bit_rot", where = "leader(transactions-tables-500-0/0)", spots = <10|20>, even = true, stays = true, when = "<2000|2500>ms..3s" }]
     "# },
+    // Damage is found while the result of a cleaning waits for its checkpoint.
+    Focus { span_s: 3, is_destructive: true, fragment: r#"
+        broker = { "log.cleaner.backoff.ms" = 100, "log.cleaner.io.max.bytes.per.second" = 10000000, "log.scrub.interval.ms" = 100 }
+        limits = { compaction_keys_max = 1000, compaction_piece_bytes = 262144 }
+        load = [{ kind = "tables", segment = "500ms", clients = 2, rate = "<40|80>/s", backoff = "20ms", expires = "500ms", tombstones = "0ms", by_record = 50, idempotent = 20 }]
+        fault = [
+            { kind = "disk_stuck", where = "leader(transactions-tables-500-0/0)", file = "checkpoint", while = "worker", when = "500ms..1200ms", mend = "2s..2500ms" },
+            { kind = "bit_rot", where = "leader(transactions-tables-500-0/0)", spots = <10|20>, even = true, stays = true, when = "1900ms..2300ms" },
+        ]
+    "# },
 ];
 
 impl Focus {

@@ -121,6 +121,8 @@ pub struct Pace {
     pub window: u64,
     /// One in so many pieces arrives in several.
     pub split: u64,
+    /// Whether a pause of reading takes effect one piece late, as with network threads.
+    pub late_reads: bool,
     /// Bytes of a disk.
     pub disk_bytes: u64,
 }
@@ -135,6 +137,7 @@ impl Default for Pace {
             turn: 10_000,
             window: 256 << 10,
             split: 5,
+            late_reads: false,
             disk_bytes: 1 << 40,
         }
     }
@@ -303,6 +306,7 @@ fn pace(root: &Params<'_>) -> Result<Pace, BadInput> {
     }
     pace.window = table.number("window", 1..1 << 40)?.unwrap_or(pace.window);
     pace.split = table.number("split", 1..1 << 20)?.unwrap_or(pace.split);
+    pace.late_reads = table.flag("late_reads")?.unwrap_or(pace.late_reads);
     pace.disk_bytes = table.number("disk_bytes", 1 << 16..1 << 50)?.unwrap_or(pace.disk_bytes);
     table.finish()?;
     Ok(pace)

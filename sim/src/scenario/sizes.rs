@@ -19,6 +19,7 @@ const TINY: StorageConfig = StorageConfig {
         queue_bytes_max: 64 << 10,
     },
     cache_bytes_max: 5000,
+    cache_age_ms_max: 30_000,
     write_bytes_min: 1000,
     write_linger_ms: 5,
     piece_bytes_max: 2000,
@@ -42,6 +43,7 @@ const SMALL: StorageConfig = StorageConfig {
         queue_bytes_max: 512 << 10,
     },
     cache_bytes_max: 256 << 10,
+    cache_age_ms_max: 30_000,
     write_bytes_min: 32 << 10,
     write_linger_ms: 200,
     piece_bytes_max: 64 << 10,
@@ -65,6 +67,7 @@ pub fn storage(root: &Params<'_>) -> Result<StorageConfig, BadInput> {
     };
     for (key, field) in [
         ("cache_bytes_max", &mut sizes.cache_bytes_max),
+        ("cache_age_ms_max", &mut sizes.cache_age_ms_max),
         ("write_bytes_min", &mut sizes.write_bytes_min),
         ("write_linger_ms", &mut sizes.write_linger_ms),
         ("piece_bytes_max", &mut sizes.piece_bytes_max),
@@ -119,6 +122,7 @@ pub fn limits(root: &Params<'_>) -> Result<Limits, BadInput> {
     limits.messages_astray = number("messages_astray", limits.messages_astray)?;
     limits.aborted_filed_min =
         number("aborted_filed_min", limits.aborted_filed_min as u64)? as usize;
+    limits.scan_items_max = number("scan_items_max", limits.scan_items_max as u64)? as usize;
     limits.compaction_keys_max =
         number("compaction_keys_max", limits.compaction_keys_max as u64)? as usize;
     limits.compaction_piece_bytes =

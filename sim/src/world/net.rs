@@ -279,7 +279,8 @@ impl World {
                     self.deliver(id, Event::Certified { conn, subject });
                 }
             }
-            (Piece::Bytes(bytes), true) if link.reading => {
+            (Piece::Bytes(bytes), true) if link.reading || link.has_late_read => {
+                link.has_late_read = false;
                 self.deliver(id, Event::Bytes { conn, bytes });
             }
             (Piece::Bytes(bytes), true) => link.unread.extend_from_slice(&bytes),
@@ -314,7 +315,7 @@ impl World {
             NetOp::ReadOff { conn } => {
                 self.marks.count(Mark::ReadOff, true);
                 if let Some(link) = self.links.find_mut(conn) {
-                    link.reading = false;
+                    (link.reading, link.has_late_read) = (false, self.scenario.pace.late_reads);
                 }
             }
             NetOp::ReadOn { conn } => {

@@ -17,6 +17,7 @@ pub fn tiny(seed: u64) -> StorageConfig {
             queue_bytes_max: 16 << 10,
         },
         cache_bytes_max: 2000 + chance.below(6000),
+        cache_age_ms_max: 30_000,
         write_bytes_min: 1 + chance.below(2000),
         write_linger_ms: 1 + chance.below(10),
         piece_bytes_max: 500 + chance.below(3000),

@@ -12,13 +12,13 @@
 //! repeats the step. What recovery started from is `current`, and there is no `next`
 //! ([`super::boot`]).
 
-use super::Section;
 use super::remove::Removals;
-use crate::checkpoint::{Checkpoint, SavedLog};
+use crate::checkpoint::{Checkpoint, Chunk, ChunkCache, SavedLog};
 use crate::disk::{CheckpointStep, Data, DirName, DiskOp, Done, FileName, OpKind};
 use crate::id::{GroupSeq, LogId, Offset};
 use crate::journal::Journal;
 use crate::log::Log;
+use crate::tracked::Tracked;
 use crate::writer::DirectoryState;
 use bytes::Bytes;
 use smallvec::SmallVec;
@@ -34,6 +34,8 @@ pub(super) struct Checkpointing {
     current_exists: bool,
     /// The owner was asked and has not answered.
     asked: bool,
+    /// The logs as the last checkpoint encoded them.
+    encoded: ChunkCache,
     stage: Stage,
 }
 
@@ -58,10 +60,10 @@ enum Stage {
 /// What a checkpoint says.
 #[derive(Clone, Debug)]
 pub(super) struct Taken {
-    file: Bytes,
+    file: Vec<Bytes>,
     /// The journal is needed from here on.
     pub from: GroupSeq,
-    /// How far each log's segments are vouched for.
+    /// How far the segments of each log that has changed are vouched for.
     pub ends: BTreeMap<LogId, Offset>,
 }
 
@@ -69,7 +71,7 @@ pub(super) struct Taken {
 pub(super) struct Lent<'a> {
     pub boot: u64,
     pub journal: &'a Journal,
-    pub logs: &'a mut BTreeMap<LogId, Log>,
+    pub logs: &'a mut Tracked<Log>,
     pub removals: &'a Removals,
 }
 
@@ -103,7 +105,7 @@ impl Checkpointing {
     }
 
     /// Takes one of this instant. Returns the logs whose files it waits for.
-    pub fn take(&mut self, sections: Vec<Section>, lent: Lent<'_>) -> &BTreeSet<LogId> {
+    pub fn take(&mut self, sections: Vec<Chunk>, lent: Lent<'_>) -> &BTreeSet<LogId> {
         assert!(!self.is_under_way(), "one checkpoint at a time");
         let Lent { boot, journal, logs, removals } = lent;
         let open_seq = journal.open_seq();
@@ -111,29 +113,38 @@ impl Checkpointing {
         let through = if skip > 0 { open_seq } else { GroupSeq(open_seq.0 - 1) };
         self.number += 1;
         self.asked = false;
-        logs.values_mut().for_each(|log| log.name_cleaned(self.number));
+        let dirty = logs.take_dirty();
+        for id in &dirty {
+            logs.get_mut_unmarked(id).into_iter().for_each(|log| log.name_cleaned(self.number));
+        }
+        let saved = self.encoded.refresh(logs, &dirty, |log, out| save(log).encode(out));
         let file = Checkpoint {
             number: self.number,
             boot,
             from: open_seq,
             skip,
             rolls: true,
-            logs: logs.values().map(save).collect(),
             removals: removals.named().cloned().collect(),
-            sections,
+            ..Checkpoint::default()
         }
-        .encode();
-        let ends = logs.iter().map(|(id, log)| (*id, log.end)).collect();
-        for log in logs.values_mut().filter(|log| log.vague.is_some()) {
-            log.vague = Some(self.number);
+        .encode_with(saved, sections);
+        let (mut ends, mut behind) = (BTreeMap::new(), BTreeSet::new());
+        for id in dirty {
+            let Some(log) = logs.get_mut_unmarked(&id) else { continue };
+            ends.insert(id, log.end);
+            log.vague = log.vague.and(Some(self.number));
+            log.proof = None;
+            if log.file_synced < log.end {
+                log.writer.target = Some(log.end);
+                behind.insert(id);
+            }
+            // These stay dirty: `Storage::adopt_cleaned` looks at no others.
+            if behind.contains(&id) || log.cleaned.is_some() || !log.replaced.is_empty() {
+                logs.mark(id);
+            }
         }
-        logs.values_mut().for_each(|log| log.proof = None);
-        let behind = logs.iter_mut().filter(|(_, log)| log.file_synced < log.end);
-        let logs = behind.map(|(id, log)| {
-            log.writer.target = Some(log.end);
-            *id
-        });
-        let (taken, logs) = (Taken { file, from: open_seq, ends }, logs.collect());
+        debug_assert!(logs.iter().all(|(id, log)| ends.contains_key(id) || is_settled(log)));
+        let (taken, logs) = (Taken { file, from: open_seq, ends }, behind);
         self.stage = Stage::Waiting { taken, through, logs };
         let Stage::Waiting { logs, .. } = &self.stage else { unreachable!("it was just set") };
         logs
@@ -194,7 +205,7 @@ impl Checkpointing {
             CheckpointStep::Written => OpKind::Write {
                 file: next,
                 at: 0,
-                data: Data::Slices(SmallVec::from_iter([taken.file.clone()])),
+                data: Data::Slices(SmallVec::from_vec(taken.file.clone())),
                 sync: mutant!(S09, true, false),
             },
             CheckpointStep::Kept => {
@@ -229,6 +240,15 @@ impl Checkpointing {
         };
         None
     }
+}
+
+/// Whether a checkpoint has nothing to do for a log.
+fn is_settled(log: &Log) -> bool {
+    log.end <= log.checkpointed.min(log.file_synced)
+        && log.vague.is_none()
+        && log.proof.is_none()
+        && log.cleaned.is_none()
+        && log.replaced.is_empty()
 }
 
 /// A log as it is now, or will be once the checkpoint is written.

@@ -112,7 +112,8 @@ impl Storage {
     /// Whether anything that was compacted does.
     pub fn has_cleaned(&self) -> bool {
         let waits = |log: &Log| log.cleaned.is_some() || !log.replaced.is_empty();
-        self.logs.values().any(waits) && self.replaced.is_empty()
+        let mut dirty = self.logs.dirty().iter().filter_map(|id| self.logs.get(id));
+        self.replaced.is_empty() && dirty.any(waits)
     }
 
     /// Whether files that a cleaning of this log made obsolete still take up space.
@@ -160,7 +161,8 @@ impl Storage {
     /// goes.
     pub(super) fn adopt_cleaned(&mut self, now: Now, number: u64, notes: &mut Vec<Note>) {
         let goes = now.mono.after_ms(LINGER_MS);
-        for (id, log) in &mut self.logs {
+        for id in &self.logs.dirty().clone() {
+            let Some(log) = self.logs.get_mut(id) else { continue };
             let is_known = |name: &SegmentName| {
                 self.replaced.iter().any(|(_, of, known)| (of, known) == (id, name))
             };

@@ -133,7 +133,7 @@ impl Storage {
         let Some(is_taken) = self.is_taken(now, result, notes) else { return };
         let Some(taken) = self.checkpointing.done(number, step, is_taken) else { return };
         for (id, end) in &taken.ends {
-            if let Some(log) = self.logs.get_mut(id) {
+            if let Some(log) = self.logs.get_mut_unmarked(id) {
                 log.checkpointed = log.checkpointed.max((*end).min(log.file_synced));
                 log.vague.take_if(|until| *until <= number);
             }
@@ -177,8 +177,10 @@ impl Storage {
         notes: &mut Vec<Note>,
     ) {
         let (Progress::Unnamed(name) | Progress::Over(name)) = &progress else { return };
-        for log in self.logs.values_mut().filter(|log| log.dir.name == *name) {
-            self.writes.queue(now, &self.config, log);
+        for waiting in self.removals.take_waiting(name) {
+            if let Some(log) = self.logs.get_mut(&waiting) {
+                self.writes.queue(now, &self.config, log);
+            }
         }
         self.sweep.next(&self.logs, &self.removals, out);
         if matches!(progress, Progress::Over(_)) {

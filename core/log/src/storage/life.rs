@@ -110,9 +110,11 @@ impl Storage {
         for log in logs.values() {
             self.cached_bytes += log.cache.bytes();
             self.space.unwritten_bytes += log.appended_bytes - log.written_bytes;
-            self.cached.extend(log.cache.from(log.written).map(|c| (log.dir.log, c.next)));
+            for batch in log.cache.from(log.written) {
+                self.cached.push(log.dir.log, batch.next, now.mono, self.config.cache_age_ms_max);
+            }
         }
-        self.logs = logs;
+        self.logs = logs.into();
         self.removals = Removals::found(removals);
         self.checkpointing = restored.checkpointing;
         // Marks go first: nothing may be decided before they are durable.

@@ -17,7 +17,7 @@ pub mod check;
 mod checkpointing;
 mod cleaned;
 mod completions;
-
+mod eviction;
 mod holdings;
 mod life;
 mod mend;
@@ -42,6 +42,7 @@ pub use holdings::{Holdings, Levels};
 
 pub use notes::{Lookup, Note, Read, Recovered, RecoveredLog, Replay, Replayed, Room};
 
+use crate::checkpoint::Chunk;
 use crate::disk::{DiskOp, Found, LogFile, OpKind};
 use crate::id::{Epoch, Generation, GroupSeq, LogDir, LogId, Offset, SegmentName};
 use crate::journal::{Frame, Journal};
@@ -50,9 +51,11 @@ use crate::segment::{Head, LogConfig, Segment};
 use crate::span::Spans;
 use crate::time::{Mono, Now, Wall};
 use crate::time_read::TimeRead;
+use crate::tracked::Tracked;
 use crate::writer::DirectoryState;
 use bytes::Bytes;
 use checkpointing::Checkpointing;
+use eviction::Arrivals;
 use life::Stage;
 use mend::Mending;
 use reindex::Reindex;
@@ -61,7 +64,7 @@ use room::Space;
 use sordini_marks::MarkCounts;
 use sordini_mutant::mutant;
 use sordini_wire::batch::Batch;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use sweep::Sweep;
 use write::Writes;
 
@@ -77,7 +80,7 @@ pub struct Storage {
     journal: Journal,
     /// Everything up to this group is durable.
     durable: GroupSeq,
-    logs: BTreeMap<LogId, Log>,
+    logs: Tracked<Log>,
     /// Logs with something in a group that is not durable, in the order of groups.
     joined: VecDeque<(GroupSeq, LogId)>,
     /// What is to be done once a group is durable, in the order of groups.
@@ -86,8 +89,7 @@ pub struct Storage {
     /// Logs with batches that the journal was not told of.
     untold: BTreeSet<LogId>,
     mending: Mending,
-    /// Cached batches of all logs in the order of their arrival: the oldest is dropped first.
-    cached: VecDeque<(LogId, Offset)>,
+    cached: Arrivals,
     cached_bytes: u64,
     space: Space,
     checkpointing: Checkpointing,
@@ -124,13 +126,13 @@ impl Storage {
             boot: 0,
             stage: Stage::New,
             durable: GroupSeq(0),
-            logs: BTreeMap::new(),
+            logs: Tracked::default(),
             joined: VecDeque::new(),
             after: VecDeque::new(),
             writes: Writes::default(),
             untold: BTreeSet::new(),
             mending: Mending::default(),
-            cached: VecDeque::new(),
+            cached: Arrivals::default(),
             cached_bytes: 0,
             space: Space::default(),
             checkpointing: Checkpointing::default(),
@@ -179,6 +181,7 @@ impl Storage {
         if self.is_serving() {
             self.sweep.repeat(now, &mut self.logs, out);
             self.remove_replaced(now, out);
+            self.expire_cache(now.mono);
             self.pump(now, out);
             self.assess(now, notes);
         }
@@ -193,7 +196,8 @@ impl Storage {
         let writes = self.writes.deadline().filter(|_| !self.space.waits());
         let replaced = self.replaced.front().map(|(at, _, _)| *at);
         let times = [self.journal.deadline(), writes, self.space.deadline(), self.sweep.deadline()];
-        times.into_iter().chain([replaced]).flatten().min()
+        let expiry = self.cached.expire_at.filter(|_| self.is_serving());
+        times.into_iter().chain([replaced, expiry]).flatten().min()
     }
 
     /// Makes a log. Its id must never have been used. True once the returned group is durable; its
@@ -285,7 +289,7 @@ impl Storage {
             }
         }
         entry.invariants();
-        self.cached.push_back((log, head.next));
+        self.cached.push(log, head.next, now.mono, self.config.cache_age_ms_max);
         self.cached_bytes += u64::from(head.bytes);
         self.space.unwritten_bytes += u64::from(head.bytes);
         seq
@@ -327,6 +331,11 @@ impl Storage {
     /// but may be called whenever [`Storage::is_checkpointing`] is false, e.g. at shutdown.
     /// [`Note::CheckpointDone`] ends it.
     pub fn checkpoint(&mut self, now: Now, sections: Vec<Section>, out: &mut Vec<DiskOp>) {
+        self.checkpoint_encoded(now, vec![Chunk::of(&sections)], out);
+    }
+
+    /// The same with sections that are encoded already.
+    pub fn checkpoint_encoded(&mut self, now: Now, sections: Vec<Chunk>, out: &mut Vec<DiskOp>) {
         // It covers all that was appended, so the journal must have said so before.
         while let Some(log) = self.untold.first() {
             self.tell_all(*log);

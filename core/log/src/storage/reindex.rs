@@ -12,6 +12,7 @@ use crate::disk::{
 use crate::id::{LogId, SegmentName};
 use crate::log::Log;
 use crate::segment::{INDEX_ENTRY_BYTES, Segment, TIME_ENTRY_BYTES};
+use crate::tracked::Tracked;
 use smallvec::SmallVec;
 use std::collections::{BTreeMap, VecDeque};
 
@@ -65,7 +66,7 @@ impl Reindex {
     pub fn done(
         &mut self,
         result: DiskResult,
-        logs: &mut BTreeMap<LogId, Log>,
+        logs: &mut Tracked<Log>,
         out: &mut Vec<DiskOp>,
         notes: &mut Vec<Note>,
     ) {

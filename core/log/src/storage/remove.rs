@@ -29,6 +29,12 @@ use std::sync::Arc;
 #[derive(Clone, Debug, Default)]
 pub(super) struct Removals {
     logs: BTreeMap<LogId, Removal>,
+    /// Those whose directories may still have their log's name.
+    named: BTreeSet<(Arc<str>, LogId)>,
+    /// Those that may have an operation to submit.
+    ready: BTreeSet<LogId>,
+    /// Living logs that get their directory once its name is free.
+    waiting: BTreeMap<Arc<str>, BTreeSet<LogId>>,
 }
 
 /// One of them.
@@ -113,13 +119,15 @@ impl Removal {
 impl Removals {
     /// Those that recovery found.
     pub fn found(logs: BTreeMap<LogId, Removal>) -> Removals {
-        Removals { logs }
+        let named = logs.iter().map(|(id, removal)| (removal.dir.name.clone(), *id)).collect();
+        Removals { named, ready: logs.keys().copied().collect(), logs, waiting: BTreeMap::new() }
     }
 
     /// A log was deleted, in a group that is not durable yet. `directory`: whether one with its
     /// name was made or may have been.
     pub fn add(&mut self, dir: LogDir, directory: bool) {
         let log = dir.log;
+        self.named.insert((dir.name.clone(), log));
         let removal = Removal { dir, directory, renamed: false, stage: Stage::Journal };
         self.logs.insert(log, removal);
     }
@@ -144,8 +152,19 @@ impl Removals {
     }
 
     /// Whether a deleted log's directory may still have this name.
-    pub fn hold_name(&self, name: &str) -> bool {
-        self.named().any(|dir| *dir.name == *name)
+    pub fn hold_name(&self, name: &Arc<str>) -> bool {
+        let is_held = self.named.range((name.clone(), LogId(0))..).next();
+        is_held.is_some_and(|(held, _)| held == name)
+    }
+
+    /// A log cannot be written while a deleted one holds the name of its directory.
+    pub fn wait_for_name(&mut self, dir: &LogDir) {
+        self.waiting.entry(dir.name.clone()).or_default().insert(dir.log);
+    }
+
+    /// Takes the logs that wait for a name.
+    pub fn take_waiting(&mut self, name: &str) -> BTreeSet<LogId> {
+        self.waiting.remove(name).unwrap_or_default()
     }
 
     /// The deletion of a log is durable.
@@ -166,7 +185,10 @@ impl Removals {
             removal.directory &= !owned.contains(&removal.dir.name);
             match (removal.directory, removal.renamed) {
                 (true, _) => {}
-                (false, true) => removal.stage = Stage::Removing { asked: false },
+                (false, true) => {
+                    removal.stage = Stage::Removing { asked: false };
+                    self.named.remove(&(removal.dir.name.clone(), *id));
+                }
                 (false, false) => over.push(*id),
             }
         }
@@ -176,7 +198,8 @@ impl Removals {
     /// Submits whatever stands ready for it: all of it after a restart, and again after a full
     /// disk.
     pub fn submit(&mut self, out: &mut Vec<DiskOp>) {
-        for removal in self.logs.values_mut() {
+        for id in std::mem::take(&mut self.ready) {
+            let Some(removal) = self.logs.get_mut(&id) else { continue };
             let (kind, step) = match &mut removal.stage {
                 Stage::Looking { asked } if !*asked => {
                     *asked = true;
@@ -201,13 +224,13 @@ impl Removals {
     /// Something was renamed, synced or removed, or the disk was full for it.
     pub fn done(&mut self, id: LogId, is_taken: bool, out: &mut Vec<DiskOp>) -> Progress {
         let Some(removal) = self.logs.get_mut(&id) else { return Progress::Waiting };
+        self.ready.insert(id);
         match &mut removal.stage {
             Stage::Renaming { left, full } => {
                 *left -= 1;
                 *full |= !is_taken;
                 if *left == 0 && !*full {
-                    removal.stage = Stage::Removing { asked: false };
-                    return Progress::Unnamed(removal.dir.name.clone());
+                    return self.unname(id);
                 }
             }
             Stage::Clearing { asked } | Stage::Removing { asked } if !is_taken => *asked = false,
@@ -229,6 +252,7 @@ impl Removals {
         notes: &mut Vec<Note>,
     ) -> Progress {
         let Some(removal) = self.logs.get_mut(&id) else { return Progress::Waiting };
+        self.ready.insert(id);
         let other = match result {
             Ok(DiskOk::Bytes(text)) => {
                 directory_owner::log_id(text).is_some_and(|owner| owner != id)
@@ -242,10 +266,7 @@ impl Removals {
             _ => false,
         };
         match (other, removal.renamed) {
-            (true, true) => {
-                removal.stage = Stage::Removing { asked: false };
-                return Progress::Unnamed(removal.dir.name.clone());
-            }
+            (true, true) => return self.unname(id),
             (true, false) => return self.over(id),
             (false, true) => removal.stage = Stage::Clearing { asked: false },
             (false, false) => removal.rename(out),
@@ -253,7 +274,16 @@ impl Removals {
         Progress::Waiting
     }
 
+    fn unname(&mut self, id: LogId) -> Progress {
+        let removal = self.logs.get_mut(&id).expect("the caller has it");
+        removal.stage = Stage::Removing { asked: false };
+        self.named.remove(&(removal.dir.name.clone(), id));
+        Progress::Unnamed(removal.dir.name.clone())
+    }
+
     fn over(&mut self, id: LogId) -> Progress {
-        Progress::Over(self.logs.remove(&id).expect("it is over once").dir.name)
+        let name = self.logs.remove(&id).expect("it is over once").dir.name;
+        self.named.remove(&(name.clone(), id));
+        Progress::Over(name)
     }
 }

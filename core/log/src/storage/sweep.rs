@@ -18,6 +18,7 @@ use crate::id::{LogDir, LogId, Offset, SegmentName};
 use crate::log::Log;
 use crate::segment::Segment;
 use crate::time::{Mono, Now};
+use crate::tracked::Tracked;
 use crate::writer::{DirectoryOwner, DirectoryState, Stale};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -48,7 +49,7 @@ impl Sweep {
     }
 
     /// Looks through everything again if it is time.
-    pub fn repeat(&mut self, now: Now, logs: &mut BTreeMap<LogId, Log>, out: &mut Vec<DiskOp>) {
+    pub fn repeat(&mut self, now: Now, logs: &mut Tracked<Log>, out: &mut Vec<DiskOp>) {
         if self.again.take_if(|at| *at <= now.mono).is_none() {
             return;
         }
@@ -106,7 +107,7 @@ impl Sweep {
         &mut self,
         step: SweepStep,
         result: DiskResult,
-        logs: &mut BTreeMap<LogId, Log>,
+        logs: &mut Tracked<Log>,
         removals: &Removals,
         out: &mut Vec<DiskOp>,
     ) -> Option<Vec<DirEntry>> {
@@ -274,7 +275,7 @@ mod tests {
     #[test]
     fn a_directory_that_cannot_be_listed_is_not_taken_for_an_empty_one() {
         let listed = |kind| {
-            let mut logs = BTreeMap::from([(LogId(1), log())]);
+            let mut logs = Tracked::from(BTreeMap::from([(LogId(1), log())]));
             let result = Err(DiskError { kind, detail: "list".into() });
             let (step, removals) = (SweepStep::Log(LogId(1)), Removals::default());
             let mut sweep = Sweep::default();
@@ -294,11 +295,11 @@ mod tests {
                 (directory, found, false);
             log
         };
-        let mut logs = BTreeMap::from([
+        let mut logs = Tracked::from(BTreeMap::from([
             (LogId(1), with(DirectoryState::Made, false)),
             (LogId(2), with(DirectoryState::Missing, true)),
             (LogId(3), with(DirectoryState::Missing, false)),
-        ]);
+        ]));
         assert_eq!(sweep.deadline(), None);
         sweep.later(NOW);
         let due = NOW.mono.after_ms(RETRY_MS);

@@ -16,6 +16,7 @@ use crate::log::Log;
 use crate::segment::Segment;
 use crate::storage::Note;
 use crate::time::{Mono, Now};
+use crate::tracked::Tracked;
 use crate::writer::{DirectoryOwner, DirectoryState, Progress};
 use sordini_marks::Mark;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -74,7 +75,7 @@ impl Writes {
         &mut self,
         now: Now,
         config: &StorageConfig,
-        logs: &mut BTreeMap<LogId, Log>,
+        logs: &mut Tracked<Log>,
         ids: &BTreeSet<LogId>,
     ) {
         let wanted = |w: &&(Mono, LogId)| ids.contains(&w.1) && still_waits(logs, w);
@@ -129,7 +130,8 @@ impl Storage {
             let Some(log) = self.logs.get_mut(&id) else { continue };
             let missing = log.writer.directory == DirectoryState::Missing;
             if missing && self.removals.hold_name(&log.dir.name) {
-                continue; // queued again once the name is free
+                self.removals.wait_for_name(&log.dir);
+                continue;
             }
             if log.writer.owner == DirectoryOwner::Good {
                 log.writer.goal = log.synced;
@@ -272,25 +274,6 @@ impl Storage {
         notes.push(Note::Warning(format!("{path}: {why}; rewriting it")));
         self.marks.mark(Mark::OwnerLost);
         true
-    }
-
-    /// Drops cached batches, the oldest first, until they fit into the budget. One that is not
-    /// written stays, and all behind it; its log is written at once then.
-    pub(super) fn trim_cache(&mut self) {
-        while self.cached_bytes > self.config.cache_bytes_max {
-            let Some(&(id, next)) = self.cached.front() else { break };
-            if let Some(log) = self.logs.get_mut(&id) {
-                let forgotten = log.forget(next);
-                self.cached_bytes -= forgotten;
-                self.marks.mark_if(Mark::CacheTrimmed, forgotten > 0);
-                if log.written < next.min(log.end) {
-                    self.writes.hurry(log);
-                    self.marks.mark(Mark::CacheHeld);
-                    break;
-                }
-            }
-            self.cached.pop_front();
-        }
     }
 
     /// A log's new first offset is durable.

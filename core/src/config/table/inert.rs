@@ -139,7 +139,6 @@ pub const INERT: &[Row] = &[
     row("metrics.recording.level", String, Some("INFO"), Any, ReadOnly, METRICS),
     row("metrics.sample.window.ms", Long, Some("30000"), Min(1), ReadOnly, METRICS),
     row("num.io.threads", Int, Some("8"), Min(1), ClusterWide, THREADS),
-    row("num.network.threads", Int, Some("3"), Min(1), ClusterWide, THREADS),
     row("num.recovery.threads.per.data.dir", Int, Some("2"), Min(1), ClusterWide, THREADS),
     row("num.replica.alter.log.dirs.threads", Int, None, Any, ReadOnly, ONE_DIR),
     row("num.replica.fetchers", Int, Some("1"), Min(1), ClusterWide, FETCHERS),

@@ -4,6 +4,7 @@
 //! stays until no replica, voter or learner, still stores a record that depends on it. Each replica
 //! reports its clean point after every cleaning; one that has not reported counts as not cleaned.
 
+use super::Compactor;
 use crate::controller::Controller;
 use crate::env::{Env, TurnContext};
 use crate::maintenance::Maintenance;
@@ -132,12 +133,16 @@ impl Maintenance {
     }
 
     /// Forgets logs and replicas that are gone.
-    pub(super) fn prune_clean_points(&mut self, replicas: &Replicas) {
-        self.compactor.logs.retain(|log, state| {
-            let Some(partition) = replicas.partitions().get(log) else { return false };
+    pub(super) fn prune_clean_points(&mut self, replicas: &Replicas, env: &Env) {
+        let Compactor { logs, pruned, .. } = &mut self.compactor;
+        for log in pruned.rotate(logs, env.limits.scan_items_max) {
+            let Some(partition) = replicas.partitions().get(&log) else {
+                logs.remove(&log);
+                continue;
+            };
             let members = partition.replicated.replica.hard().configuration.members();
+            let state = logs.get_mut(&log).expect("just listed");
             state.reported.retain(|id, _| members.contains(id));
-            true
-        });
+        }
     }
 }

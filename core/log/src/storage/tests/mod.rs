@@ -47,6 +47,7 @@ pub fn config() -> StorageConfig {
             queue_bytes_max: 64 << 10,
         },
         cache_bytes_max: 16 << 10,
+        cache_age_ms_max: 30_000,
         write_bytes_min: 4 << 10,
         write_linger_ms: 5,
         piece_bytes_max: 8 << 10,

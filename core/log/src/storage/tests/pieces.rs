@@ -177,3 +177,19 @@ fn a_log_that_restarts_after_a_split_batch_writes_its_first_batch_whole() {
     rig.run();
     assert_eq!(Rig::booted(rig.disk.clone()).read_all(log), expected(20, 23, 1000));
 }
+
+#[test]
+fn old_batches_leave_the_cache_and_are_read_from_their_segment() {
+    let mut rig = Rig::booted(Mem::default());
+    let log = rig.create("orders-0", 1);
+    for _ in 0..2 {
+        rig.append(log, 1, 1000);
+        rig.run();
+        rig.wait(20_000);
+    }
+    assert_eq!(rig.storage.log(log).cache.front().map(|batch| batch.base), Some(Offset(1)));
+    assert_eq!(rig.storage.deadline(), Some(rig.now.mono.after_ms(10_000)));
+    rig.wait(10_000);
+    assert_eq!((rig.storage.cached_bytes, rig.storage.deadline()), (0, None));
+    assert_eq!(rig.read_all(log), expected(0, 2, 1000));
+}

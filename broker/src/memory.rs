@@ -1,0 +1,134 @@
+//! The memory budget, and the buffer sizes that follow from it.
+
+use sordini_core::config::broker::BrokerConfig;
+use std::fs;
+use std::path::Path;
+
+/// The budget of a machine with enough memory.
+const DEFAULT_BYTES: u64 = 512 << 20;
+/// The least that the key accepts.
+const MIN_BYTES: u64 = 32 << 20;
+
+/// `memory.budget.bytes`, divided among the buffers that fill under load. The shares leave a sixth
+/// for the journal's queue and the allocator.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct MemoryBudget(pub u64);
+
+impl MemoryBudget {
+    /// The configured budget, or one that suits the memory that this process may use.
+    pub fn of(config: &BrokerConfig) -> MemoryBudget {
+        config.memory_budget_bytes.map_or_else(|| Self::within(limit(Path::new("/"))), MemoryBudget)
+    }
+
+    /// The other half is for partitions, connections and the page cache.
+    fn within(limit: Option<u64>) -> MemoryBudget {
+        MemoryBudget(
+            limit.map_or(DEFAULT_BYTES, |bytes| (bytes / 2).clamp(MIN_BYTES, DEFAULT_BYTES)),
+        )
+    }
+
+    /// The tail cache.
+    pub fn cache_bytes(self) -> u64 {
+        self.0 / 64 * 21
+    }
+
+    /// The part of the cache that may wait for its segment.
+    pub fn backlog_bytes(self) -> u64 {
+        self.0 / 4
+    }
+
+    /// Batches that wait for validation.
+    pub fn validation_bytes(self) -> u64 {
+        self.0 / 8
+    }
+
+    /// Chunks of segments on their way to consumers.
+    pub fn file_bytes(self) -> u64 {
+        self.0 / 8
+    }
+
+    /// The cleaner's table of keys.
+    pub fn dedupe_bytes(self) -> u64 {
+        self.0 / 4
+    }
+}
+
+/// The lowest of the machine's memory and the limits of this process's cgroups, in the file system
+/// at `root`. Libraries for this read only the topmost cgroup, which misses systemd's `MemoryMax`.
+fn limit(root: &Path) -> Option<u64> {
+    let read = |path: &Path| fs::read_to_string(root.join(path)).unwrap_or_default();
+    let meminfo = read(Path::new("proc/meminfo"));
+    let total = meminfo.lines().find_map(|line| line.strip_prefix("MemTotal:")?.strip_suffix("kB"));
+    let mut limits =
+        Vec::from_iter(total.and_then(|kib| kib.trim().parse::<u64>().ok()?.checked_mul(1024)));
+    for line in read(Path::new("proc/self/cgroup")).lines() {
+        let [_, controllers, group] = line.splitn(3, ':').collect::<Vec<_>>()[..] else { continue };
+        let (mount, files) = match controllers {
+            "" => ("sys/fs/cgroup", &["memory.max", "memory.high"][..]),
+            _ if controllers.split(',').any(|name| name == "memory") => {
+                ("sys/fs/cgroup/memory", &["memory.limit_in_bytes"][..])
+            }
+            _ => continue,
+        };
+        // In a container the group's own directory may be mounted as the topmost one.
+        for group in Path::new(group.trim_start_matches('/')).ancestors() {
+            let texts = files.iter().map(|file| read(&Path::new(mount).join(group).join(file)));
+            limits.extend(texts.filter_map(|text| text.trim().parse::<u64>().ok()));
+        }
+    }
+    limits.into_iter().min()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use sordini_core::limits::Limits;
+    use sordini_log::StorageConfig;
+
+    fn limit_with(files: &[(&str, &str)]) -> Option<u64> {
+        let root = tempfile::tempdir().unwrap();
+        for (path, text) in files {
+            let path = root.path().join(path);
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, text).unwrap();
+        }
+        limit(root.path())
+    }
+
+    #[test]
+    fn the_lowest_limit_of_the_machine_and_all_enclosing_cgroups_counts() {
+        let machine = ("proc/meminfo", "MemTotal:        8000 kB\nMemFree:  1 kB\n");
+        assert_eq!(limit_with(&[]), None);
+        assert_eq!(limit_with(&[machine]), Some(8_192_000));
+        let service = [
+            machine,
+            ("proc/self/cgroup", "0::/system.slice/sordini.service\n"),
+            ("sys/fs/cgroup/system.slice/sordini.service/memory.max", "max\n"),
+            ("sys/fs/cgroup/system.slice/memory.high", "5000\n"),
+        ];
+        assert_eq!(limit_with(&service), Some(5000));
+        let container =
+            [machine, ("proc/self/cgroup", "0::/\n"), ("sys/fs/cgroup/memory.max", "6000\n")];
+        assert_eq!(limit_with(&container), Some(6000));
+        let version_1 = [
+            machine,
+            ("proc/self/cgroup", "5:cpu:/other\n4:memory:/docker/a:b\n"),
+            ("sys/fs/cgroup/memory/memory.limit_in_bytes", "7000\n"),
+        ];
+        assert_eq!(limit_with(&version_1), Some(7000));
+    }
+
+    #[test]
+    fn the_default_is_half_the_limit_within_bounds() {
+        let budgets = [None, Some(8 << 30), Some(256 << 20), Some(1)].map(MemoryBudget::within);
+        assert_eq!(budgets.map(|budget| budget.0 >> 20), [512, 512, 128, 32]);
+    }
+
+    #[test]
+    fn the_default_gives_the_sizes_that_the_simulator_calls_default() {
+        let (budget, storage) = (MemoryBudget(DEFAULT_BYTES), StorageConfig::default());
+        assert_eq!(budget.cache_bytes(), storage.cache_bytes_max);
+        assert_eq!(budget.backlog_bytes(), storage.backlog_bytes_max);
+        assert_eq!(budget.validation_bytes(), Limits::default().check_bytes_max);
+    }
+}

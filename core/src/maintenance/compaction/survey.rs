@@ -1,0 +1,120 @@
+//! Finds the logs that are to be cleaned, a slice of all logs at a time.
+
+use crate::base::scan::Scan;
+use crate::env::Env;
+use crate::maintenance::Maintenance;
+use crate::partition::compaction::{Dirt, Facts, dirt};
+use crate::replicas::Replicas;
+use sordini_log::clean::CleanPoint;
+use sordini_log::segment::Segment;
+use sordini_log::{LogId, Now, Offset, Wall};
+use sordini_mutant::mutant;
+use std::cmp::Reverse;
+
+/// A pass over all logs.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Survey {
+    pub scan: Scan<LogId>,
+    /// The logs that can be cleaned. One without a measure follows a committed decision.
+    found: Vec<(Option<Dirt>, LogId)>,
+    /// Whether others wait for a checkpoint.
+    waits: bool,
+}
+
+/// What is to be cleaned of a log.
+pub(super) struct Choice {
+    pub log: LogId,
+    pub segments: usize,
+    pub until: Offset,
+    pub decided: Option<CleanPoint>,
+}
+
+/// The state of one log.
+#[derive(Default)]
+pub(super) struct Finding {
+    pub choice: Option<(Option<Dirt>, Choice)>,
+    /// Whether a checkpoint would let more be cleaned.
+    waits: bool,
+    /// Whether its active segment must end.
+    must_roll: bool,
+}
+
+impl Maintenance {
+    /// Surveys the next slice. After the last one, returns the logs that can be cleaned, most
+    /// urgent first, and whether others wait for a checkpoint.
+    pub(super) fn survey(
+        &mut self,
+        replicas: &mut Replicas,
+        env: &Env,
+        now: Now,
+    ) -> Option<(Vec<LogId>, bool)> {
+        let scan = &mut self.compactor.survey.scan;
+        let logs = scan.next(replicas.partitions(), env.limits.scan_items_max, now.mono)?;
+        let wall = replicas.wall(now);
+        for log in logs {
+            let Finding { choice, waits, must_roll } = self.assess(replicas, env, wall, log);
+            self.compactor.survey.found.extend(choice.map(|(dirt, _)| (dirt, log)));
+            self.compactor.survey.waits |= waits;
+            if must_roll {
+                replicas.end_segment(log);
+            }
+        }
+        if self.compactor.survey.scan.is_running() {
+            return None;
+        }
+        let Survey { mut found, waits, .. } = std::mem::take(&mut self.compactor.survey);
+        found.sort_by_key(|(dirt, _)| dirt.map(Reverse));
+        Some((found.into_iter().map(|(_, log)| log).collect(), waits))
+    }
+
+    /// What can be cleaned of a log now.
+    pub(super) fn assess(&self, replicas: &Replicas, env: &Env, now: Wall, log: LogId) -> Finding {
+        let mut finding = Finding::default();
+        let Some(partition) = replicas.partitions().get(&log) else { return finding };
+        let is_ours = partition.config.cleanup_compact && log != LogId::METADATA;
+        if !is_ours || replicas.storage().needs_checkpoint(log) || self.repairs.has(log) {
+            return finding;
+        }
+        let segments = replicas.storage().segments(log);
+        let clean = replicas.storage().clean_point(log).through.max(partition.start());
+        let checkpointed = replicas.storage().checkpointed(log);
+        let compaction = env.compaction_of(partition.topic, partition.index);
+        let decided = compaction.point;
+        if decided.through > clean {
+            let count = segments.partition_point(|s| s.base < decided.through);
+            // A marker may lie far behind the records that it aborts.
+            if decided.through > partition.last_stable_offset() {
+                return finding;
+            }
+            let committed = partition.high_watermark();
+            let is_ready =
+                |pair: &&[Segment]| pair[0].next <= checkpointed && pair[1].base <= committed;
+            let ready = segments.windows(2).take(count).take_while(is_ready).count();
+            let until = segments.get(ready).map_or(clean, |s| s.base).min(decided.through);
+            // A replica that never catches up with the latest decision must not hold back the
+            // horizon forever.
+            if until == decided.through || clean < compaction.next && compaction.next <= until {
+                let choice = Choice { log, segments: ready, until, decided: Some(decided) };
+                finding.choice = Some((None, choice));
+            }
+            finding.waits = segments[..count].iter().any(|s| s.next > checkpointed);
+            // Where it was decided a new one had begun.
+            finding.must_roll = count == segments.len();
+        } else if replicas.leads(log) {
+            let stable = mutant!(K07, partition.last_stable_offset(), partition.end());
+            // A log that grows all the time always has some that the checkpoint does not name yet.
+            let named = segments.partition_point(|s| s.next <= checkpointed);
+            let named = &segments[..segments.len().min(named + 1)];
+            let facts = Facts { config: &partition.config, segments, clean, stable, now };
+            match dirt(Facts { segments: named, ..facts }) {
+                Some(dirt) => {
+                    let until = segments[dirt.segments].base;
+                    let choice = Choice { log, segments: dirt.segments, until, decided: None };
+                    finding.choice = Some((Some(dirt), choice));
+                }
+                None => finding.waits = dirt(facts).is_some(),
+            }
+        }
+        finding
+    }
+}

@@ -1,0 +1,28 @@
+//! An orderly shutdown.
+
+use super::*;
+
+#[test]
+fn a_shutdown_ends_though_a_client_never_pauses() {
+    let mut rig = Rig::new();
+    rig.create("orders", &[]);
+    let (mut out, mut events) = (Outbox::default(), Vec::new());
+    for sequence in 0..200 {
+        let request = produce("orders", batch(Codec::None, sequence, b"value"));
+        events.push(Event::Bytes { conn: CONN, bytes: frame(&request, PRODUCE) });
+        events.extend((sequence == 5).then_some(Event::Shutdown));
+        // Each request arrives before the disk completes the write of the one before.
+        events.drain(..).rev().for_each(|event| rig.shard.step(rig.now, event, &mut out));
+        rig.shard.flush(rig.now, &mut out);
+        for DiskOp { kind, done } in out.disk.drain(..) {
+            events.insert(0, Event::Disk(Completion { done, result: rig.files.run(&kind) }));
+        }
+        for op in out.net.drain(..) {
+            if let NetOp::Send { conn, body } = op {
+                events.push(Event::Sent { conn, bytes: body.len() });
+            }
+        }
+    }
+    assert!(out.facts.contains(&Fact::Drained));
+    assert!(rig.shard.node.partitions().values().all(|partition| partition.end().0 < 50));
+}

@@ -1,0 +1,4 @@
+//! The tests of `crowd.rs`, with network threads.
+
+#[path = "crowd.rs"]
+mod tests;

@@ -1,0 +1,4 @@
+//! The tests of `flood.rs`, with network threads.
+
+#[path = "flood.rs"]
+mod tests;

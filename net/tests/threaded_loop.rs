@@ -1,0 +1,4 @@
+//! The tests of `loop.rs`, with network threads.
+
+#[path = "loop.rs"]
+mod tests;
