@@ -1,11 +1,10 @@
 //! What can be saved of a group that was durable and is damaged.
 //!
-//! Every frame carries checksums over all of itself, so a frame that proves right is right,
-//! whatever the block around it looks like. Where each frame begins is known from the footer, or,
-//! without it, from the frame before. What the group held in all is known from its footer, or from
-//! the echo in the next group's.
+//! Every frame carries checksums over all of itself, but a misdirected sector holds valid frames of
+//! another group. So a frame counts only if the group's footer names it, or the echo in the next
+//! group's. Where each frame begins is known from the footer, or, without it, from the frame before.
 
-use super::super::frame::{Frame, FrameError, FrameKind, Identity};
+use super::super::frame::{Frame, FrameKind, Identity};
 use super::super::group::{Echo, Footer};
 use crate::id::Offset;
 use bytes::Bytes;
@@ -31,10 +30,7 @@ pub(super) fn salvage(payload: &Bytes, footer: Option<&Footer>, echo: Option<&Ec
                 }
             }
         }
-        None => {
-            let found = saved.walk(payload);
-            saved.miss(&found, echo);
-        }
+        None => saved.walk(payload, echo),
     }
     saved
 }
@@ -47,54 +43,46 @@ fn prove(payload: &Bytes, entry: &Identity) -> Option<Frame> {
     (frame.identity(entry.at, &frame.head()) == *entry).then_some(frame)
 }
 
+/// Removes a frame from what an echo names, if it is the next one of its log there.
+fn take_expected(expected: &mut Vec<Identity>, found: &Identity) -> bool {
+    if found.kind == FrameKind::Seal {
+        return true;
+    }
+    let Some(i) = expected.iter().position(|entry| entry.log == found.log) else { return false };
+    let entry = &mut expected[i];
+    let begins = (entry.kind, entry.base) == (found.kind, found.base);
+    if begins && found.kind == FrameKind::Append && found.last < entry.last {
+        entry.base = found.last + 1;
+        return true;
+    }
+    // An echo has no checksum for appends that it has merged.
+    let is_merged = found.kind == FrameKind::Append && entry.crc == 0;
+    let is_same = begins && entry.last == found.last && (is_merged || entry.crc == found.crc);
+    if is_same {
+        expected.remove(i);
+    }
+    is_same
+}
+
 impl Saved {
-    /// Takes frames from the beginning until one cannot be read. Returns the identity of each, lost
-    /// or not.
-    fn walk(&mut self, payload: &Bytes) -> Vec<Identity> {
-        let mut found = vec![];
+    /// Takes frames from the beginning until one cannot be read or is not the group's, and loses
+    /// what else the echo names.
+    fn walk(&mut self, payload: &Bytes, echo: Option<&Echo>) {
+        self.unknown = !echo.is_some_and(|e| e.whole);
+        let mut expected = echo.map_or_else(Vec::new, |e| e.entries.clone());
         let mut at = 0;
         while let Ok((frame, next)) = Frame::decode(payload, at) {
             let identity = frame.identity(at as u32, &frame.head());
-            found.push(identity);
+            if !take_expected(&mut expected, &identity) && !self.unknown {
+                break;
+            }
             match frame.prove(at) {
                 Ok(()) => self.frames.push(frame),
-                Err(FrameError::Batch { .. }) => self.lose(identity),
-                Err(_) => break,
+                Err(_) => self.lose(identity),
             }
             at = next;
         }
-        found
-    }
-
-    /// Loses what the echo names and the walk did not find.
-    fn miss(&mut self, found: &[Identity], echo: Option<&Echo>) {
-        self.unknown = !echo.is_some_and(|e| e.whole);
-        let mut found = found.to_vec();
-        for entry in echo.iter().flat_map(|e| &e.entries) {
-            // The frames of a log are in the same order in both lists, so the first that is left is
-            // the one meant.
-            let mut take = |base: u64| {
-                let i =
-                    found.iter().position(|f| f.log == entry.log && f.kind != FrameKind::Seal)?;
-                let same = (found[i].kind, found[i].base) == (entry.kind, base);
-                same.then(|| found.remove(i))
-            };
-            if entry.kind != FrameKind::Append {
-                if take(entry.base).is_none() {
-                    self.lose(*entry);
-                }
-                continue;
-            }
-            let mut base = entry.base;
-            while base <= entry.last
-                && let Some(piece) = take(base)
-            {
-                base = piece.last + 1;
-            }
-            if base <= entry.last {
-                self.lose(Identity { base, ..*entry });
-            }
-        }
+        expected.into_iter().for_each(|entry| self.lose(entry));
     }
 
     fn lose(&mut self, id: Identity) {
@@ -200,6 +188,18 @@ mod tests {
             let saved = salvage(&Bytes::from(payload), None, Some(&echo));
             assert_eq!(named(saved.lost), named([identity(frame)]));
             assert_eq!(saved.frames.len(), frames.len());
+        }
+    }
+
+    #[test]
+    fn frames_of_another_group_are_not_salvaged() {
+        let state = |byte| Frame::HardState { log: LogId(7), state: Bytes::from(vec![byte; 20]) };
+        for (own, foreign) in [(append(11, 1), append(6, 1)), (state(2), state(1))] {
+            let (_, _, echo) = group(std::slice::from_ref(&own));
+            let (payload, ..) = group(std::slice::from_ref(&foreign));
+            let saved = salvage(&Bytes::from(payload), None, Some(&echo));
+            assert!(!saved.frames.contains(&foreign));
+            assert_eq!((saved.lost, saved.unknown), (vec![own.identity(0, &own.head())], false));
         }
     }
 
