@@ -97,7 +97,7 @@ fn next_good(walker: &mut Walker, at: u64, due: u64) -> Option<Head> {
     let bad = walker.head(at).ok().flatten().filter(|bad| bad.base == due);
     let named = bad.and_then(|bad| {
         let next = walker.head(bad.end()).ok().flatten()?;
-        (next.base == bad.next && walker.batch(&next).is_ok()).then_some(next)
+        (is_followed(walker, &bad) && walker.batch(&next).is_ok()).then_some(next)
     });
     named.or_else(|| resync(walker, at, due))
 }
@@ -136,9 +136,10 @@ fn resync(walker: &mut Walker, at: u64, due: u64) -> Option<Head> {
 
 /// Whether another batch stands behind this one, or nothing.
 fn is_followed(walker: &mut Walker, head: &Head) -> bool {
-    match walker.head(head.end()) {
-        Ok(next) => next.is_none_or(|next| next.base == head.next),
-        Err(_) => false,
+    match walker.after(head) {
+        // The same bit may have flipped in its last offset and in the next base offset.
+        Ok(Some(next)) if head.is_sparse => walker.after(&next).is_ok(),
+        next => next.is_ok(),
     }
 }
 

@@ -106,7 +106,7 @@ pub(super) struct Head {
     pub next: u64,
     pub max_timestamp: i64,
     epoch: i32,
-    is_sparse: bool,
+    pub is_sparse: bool,
     is_empty: bool,
 }
 

@@ -313,6 +313,16 @@ fn damage_is_found_batch_by_batch_and_what_is_good_is_served() {
 }
 
 #[test]
+fn the_same_flip_in_a_last_offset_and_the_next_base_offset_costs_two_batches() {
+    let mut b = build(&vec![(vec![1], 10, false); 8]);
+    let (first, second, end) = (b.batches[2], b.batches[3], b.segment.next);
+    b.log.0[first.0 as usize + 25] ^= 0x80;
+    b.log.0[second.0 as usize + 6] ^= 0x80;
+    let query = Query::Damage { from: Offset(100), until: end, bytes_max: 1 << 20, epoch: None };
+    assert_eq!(b.ask(query), Found::Damage { from: Offset(first.2), to: Offset(second.3) });
+}
+
+#[test]
 fn bytes_that_cannot_be_read_are_damage_too() {
     let times: Vec<(Vec<i64>, usize, bool)> = (0..400).map(|n| (vec![n], 700, false)).collect();
     let b = build(&times);
