@@ -451,6 +451,7 @@ impl Log {
                 .map(|name| Segment { round: name.round(), ..Segment::new(name.base(), Wall(0)) }),
         );
         if to < self.end {
+            self.resync_last_block(to);
             self.cut_last_segment(to, at);
         }
         self.cut_marks(to);
@@ -472,7 +473,7 @@ impl Log {
         }
         self.writer.goal = self.writer.goal.min(to);
         // Completions of the life before are dropped, so nothing is under way in this one.
-        self.writer.piece = None;
+        self.writer.abandon_piece();
         self.cut += 1;
         gone.joined = self.join(seq);
         gone

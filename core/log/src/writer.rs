@@ -21,7 +21,9 @@
 
 use crate::cache::Cached;
 use crate::config::StorageConfig;
-use crate::disk::{Data, DirName, DiskOp, Done, FileName, LogFile, OpKind, SegmentStep};
+use crate::disk::{
+    BLOCK_BYTES, Data, DirName, DiskOp, Done, FileName, LogFile, OpKind, SegmentStep,
+};
 use crate::id::{Generation, Offset};
 use crate::journal::Stored;
 use crate::log::Log;
@@ -136,7 +138,7 @@ pub(crate) struct Writer {
     pub closed: bool,
     /// Whether files of an earlier life may lie about in the directory.
     pub unswept: bool,
-    /// Whether the sweep found a directory that a former life had made, or a full disk left one half made.
+    /// Whether the sweep found a directory that a former life had made, or a full disk or a truncation left one half made.
     pub found: bool,
     /// Segments with a base below this may have files: what a former life left, and what this one began.
     pub laid: Offset,
@@ -204,6 +206,11 @@ impl Writer {
     /// The batch whose first bytes its segment has is gone.
     pub fn fall_back(&mut self) {
         self.ahead = 0;
+    }
+
+    /// Forgets the piece under way, which may still make the directory.
+    pub fn abandon_piece(&mut self) {
+        self.found |= self.piece.take().is_some_and(|piece| piece.step == SegmentStep::Made);
     }
 
     /// Whether the disk was too full for something of the piece under way.
@@ -423,6 +430,17 @@ impl Log {
     fn cut_leftovers(&self, segment: Offset, at: u64, ops: &mut Vec<OpKind>) {
         if let Some(stale) = self.writer.stale {
             self.cut_files(&stale, ops);
+            // A cut inside a block rewrites it, and no later piece syncs another segment.
+            let name = stale.segment.into();
+            if stale.segment != segment
+                && !stale.bytes.is_multiple_of(BLOCK_BYTES as u64)
+                && self.segments.binary_search_by_key(&name, Segment::name).is_ok()
+                && !self.missing.contains(&name)
+            {
+                let (file, data) =
+                    (self.file(LogFile::Segment(name)), Data::Slices(SmallVec::new()));
+                ops.push(OpKind::Write { file, at: 0, data, sync: true });
+            }
         }
         if at == 0 && self.writer.unswept {
             self.cut_files(&Stale { segment, bytes: 0, index_bytes: 0, time_bytes: 0 }, ops);

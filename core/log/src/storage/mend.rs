@@ -4,8 +4,8 @@
 //! The journal may have them instead of the file ([`super::straight`]). And where they did not fill
 //! a block, a former life may have been writing the rest of it when the power failed, which can
 //! destroy all of that block: then they are in the journal or in the checkpoint ([`crate::tail`]).
-//! They are not synced here; as long as they are not, a start that comes after this one finds them
-//! where they were.
+//! They are synced here only if the writer has nothing more to sync in that segment. Until they
+//! are, a start that comes after this one finds them where they were.
 //!
 //! Segments that recovery has begun after a lost batch are written here too, and synced, if a later
 //! large batch has put them behind the writer.
@@ -17,6 +17,7 @@ use crate::disk::{
 use crate::id::{LogId, Offset};
 use crate::io_errors::{Purpose, Verdict};
 use crate::log::Log;
+use crate::segment::Segment;
 use crate::time::Now;
 use smallvec::SmallVec;
 use sordini_marks::Mark;
@@ -59,7 +60,9 @@ impl Log {
         if let Some(tail) = tail.filter(|tail| !tail.bytes.is_empty() && is_there(tail.segment)) {
             let (file, data) =
                 (file(tail.segment), Data::Slices(SmallVec::from_iter([tail.bytes])));
-            ops.push_back(OpKind::Write { file, at: tail.at, data, sync: false });
+            let goes_on = |s: &Segment| s.base == tail.segment && self.file_synced < s.next;
+            let sync = !self.segments.iter().any(goes_on);
+            ops.push_back(OpKind::Write { file, at: tail.at, data, sync });
         }
         ops
     }

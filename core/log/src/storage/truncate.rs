@@ -10,6 +10,17 @@ use crate::tail::Tail;
 use bytes::Bytes;
 
 impl Log {
+    /// Unsynced writes of batches from `to` on may share a block with the batches before, which a
+    /// power failure would destroy. So the last of those counts as unsynced again.
+    pub(crate) fn resync_last_block(&mut self, to: Offset) {
+        let is_dirty = self.file_synced < self.written || self.writer.overshoots();
+        let is_here = self.segments.last().is_some_and(|s| self.file_synced < s.next);
+        if is_dirty && is_here && to <= self.file_synced {
+            self.file_synced = Offset(to.0 - 1);
+            self.checkpointed = self.checkpointed.min(self.file_synced);
+        }
+    }
+
     /// Forgets the start offset and compaction, so that a truncation to 0 leaves a new log.
     /// Returns the segments that a cleaning wrote and no checkpoint names yet.
     pub(super) fn rewind(&mut self) -> Vec<Segment> {

@@ -94,6 +94,12 @@ impl Mem {
         }
     }
 
+    /// Whether a file has bytes that are not durable.
+    pub fn is_dirty(&self, path: &str) -> bool {
+        let node = self.find(path).map(|node| &self.nodes[node]);
+        matches!(node, Some(Node::File { live, durable }) if live != durable)
+    }
+
     /// Makes a file behind everybody's back.
     pub fn put(&mut self, path: &str, bytes: &[u8]) {
         *self.open(path).expect("its directory is there") = bytes.to_vec();

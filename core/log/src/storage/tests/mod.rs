@@ -15,6 +15,7 @@ mod replayed;
 mod restarted;
 mod starts;
 mod straight;
+mod truncation;
 
 use super::*;
 use crate::disk::{Completion, DiskErrorKind, DiskOk, Done};
