@@ -393,6 +393,9 @@ impl Admin<'_> {
         let partition = partition.expect("the caller found it");
         let now = [&partition.replicas[..], &partition.target].concat();
         let target = if nodes.is_empty() { Vec::new() } else { self.replicas(nodes, &now)? };
+        if target.is_empty() {
+            self.check_cancellation(topic, partition)?;
+        }
         let is_there = partition.replicas == target && partition.target.is_empty();
         let count = if target.is_empty() { partition.replicas.len() } else { target.len() };
         self.check_room(2, 4 * target.len() + NAME_LEN_MAX + WANTED_REPLICAS.len())?;

@@ -152,6 +152,17 @@ pub enum AssignmentError {
          decommissioned."
     )]
     Cordoned(i32),
+    /// A cancellation that would keep a decommissioning from ending.
+    #[error(
+        "Without this reassignment the partition has {replicas} replicas, but only {staying} \
+         broker(s) remain after the decommissioning. Cancel the decommissioning first."
+    )]
+    TooWide {
+        /// Its replicas after the cancellation.
+        replicas: usize,
+        /// Nodes that are not being decommissioned.
+        staying: usize,
+    },
     /// Two replicas on one node.
     #[error("The manual partition assignment includes the broker {0} more than once.")]
     NodeTwice(i32),

@@ -170,3 +170,22 @@ fn a_topic_grows_to_its_replication_factor_unless_an_operator_shrinks_it() {
     trio.run(5000);
     assert_eq!(partition(&trio, "t").replicas.len(), 2, "the operator's choice holds");
 }
+
+#[test]
+fn a_reassignment_that_a_decommissioning_needs_cannot_be_cancelled() {
+    let mut trio = cluster(&[("t", &[0, 1, 2])]);
+    // Node 1 must acknowledge the new replica set, so the reassignment stays under way.
+    trio.kill(&[1]);
+    trio.run(5000);
+    reassign(&mut trio, &["t"], |_| vec![0, 1]);
+    set(&mut trio, Resource::broker(Some(NodeId(2))), "broker.decommission", true);
+    let partitions = vec![ReassignablePartition { replicas: None, ..Default::default() }];
+    let topics = vec![ReassignableTopic { name: "t".into(), partitions, ..Default::default() }];
+    let cancel = AlterPartitionReassignmentsRequest { topics, ..Default::default() };
+    let response: AlterPartitionReassignmentsResponse = trio.ask(0, &cancel, 0);
+    let refusal = &response.responses[0].partitions[0];
+    assert_eq!(refusal.error_code, 39, "{refusal:?}");
+    trio.start(&[1]);
+    trio.run(20_000);
+    assert!(!trio.node(0).expect("it runs").metadata().nodes().contains_key(&NodeId(2)));
+}

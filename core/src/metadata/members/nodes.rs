@@ -3,8 +3,9 @@
 //! All of it is stored as configs, so a snapshot of the metadata needs no further section.
 
 use super::super::settings::elements;
+use super::super::topics::AssignmentError;
 use super::super::{Admin, FeatureLevel, Metadata, MetadataRecord, NodeId, Partition};
-use super::super::{Resource, ResourceKind};
+use super::super::{Resource, ResourceKind, TopicId};
 use std::collections::BTreeSet;
 
 /// The broker key that keeps new replicas off a node.
@@ -159,6 +160,24 @@ impl Admin<'_> {
              a node first, or run `sordini topic alter TOPIC --replicas {staying}`",
             names.join(", ")
         ))
+    }
+
+    /// A reassignment may be what lets a partition fit on the nodes that stay.
+    pub(super) fn check_cancellation(
+        &self,
+        topic: TopicId,
+        partition: &Partition,
+    ) -> Result<(), AssignmentError> {
+        let metadata = self.metadata();
+        let leaving = self.nodes.iter().filter(|node| metadata.is_leaving(**node)).count();
+        let staying = self.nodes.len() - leaving;
+        let replicas = Partition { target: Vec::new(), ..partition.clone() }.destination().len();
+        // The controller shrinks internal topics by itself.
+        let is_internal = metadata.topic_by_id(topic).is_some_and(|topic| topic.internal());
+        match leaving > 0 && replicas > staying && !is_internal {
+            true => Err(AssignmentError::TooWide { replicas, staying }),
+            false => Ok(()),
+        }
     }
 
     /// Takes a node out of the metadata. Its id starts without dynamic configs if it is used again.
