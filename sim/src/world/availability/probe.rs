@@ -321,8 +321,11 @@ impl Probe<'_> {
             transaction_timeout_ms: 600_000,
             ..Default::default()
         };
+        let mut unanswered = 0;
         let producer = self.operation("InitProducerId", &needs, 0, |probe| {
+            unanswered += 1;
             let response: InitProducerIdResponse = probe.ask(&init, 4)?;
+            unanswered -= 1;
             require(response.error_code).map(|()| (response.producer_id, response.producer_epoch))
         })?;
         let Some(producer) = producer else { return Ok(()) };
@@ -344,7 +347,9 @@ impl Probe<'_> {
         };
         let ended = self.operation("EndTxn", &needs, 0, |probe| {
             let code = probe.ask::<_, EndTxnResponse>(&end, 5)?.error_code;
-            require(if is_fenced(code) { 0 } else { code })
+            // The abort bumps the epoch by one, which EndTxn v5 takes for a retry of the producer.
+            let is_aborted = code == 48 && unanswered > 0;
+            require(if is_fenced(code) || is_aborted { 0 } else { code })
         })?;
         if ended.is_some() {
             self.operation("the transaction's marker", &needs, 0, |probe| {
