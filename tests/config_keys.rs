@@ -144,6 +144,7 @@ fn another(row: &Row) -> String {
         ("max.connections.per.ip.overrides", ..) => "127.0.0.9:1".into(),
         ("replica.selector.class", ..) => sordini_core::config::fate::RACK_SELECTOR.into(),
         ("broker.id" | "compression.gzip.level", ..) => "7".into(),
+        ("memory.budget.bytes", ..) => "134217728".into(),
         (_, Type::Double, _) => "0.25".into(),
         _ if !row.nasty.is_empty() => row.nasty.into(),
         (_, Type::Boolean, _) => (default == "false").to_string(),

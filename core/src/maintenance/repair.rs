@@ -107,7 +107,7 @@ impl Maintenance {
         }
         let is_named = replicas.storage().checkpointed(log) >= segment.next;
         if !is_named || replicas.storage().needs_checkpoint(log) {
-            replicas.await_checkpoint();
+            replicas.wait_for_checkpoint();
             return false;
         }
         true

@@ -166,7 +166,7 @@ impl Replicas {
     }
 
     /// A repair cannot go on before the next checkpoint is durable.
-    pub(crate) fn await_checkpoint(&mut self) {
+    pub(crate) fn wait_for_checkpoint(&mut self) {
         self.request_checkpoint_if(!self.storage.is_checkpointing());
         self.health.needs_checkpoint = true;
     }

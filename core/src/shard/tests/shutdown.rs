@@ -6,10 +6,14 @@ use super::*;
 fn a_shutdown_ends_though_a_client_never_pauses() {
     let mut rig = Rig::new();
     rig.create("orders", &[]);
+    // The rig does not report what was sent on its own connection.
+    rig.turn(Event::Closed { conn: CONN, why: CloseReason::Shutdown });
+    let conn = ConnId(9);
+    rig.turn(opened(conn));
     let (mut out, mut events) = (Outbox::default(), Vec::new());
     for sequence in 0..200 {
         let request = produce("orders", batch(Codec::None, sequence, b"value"));
-        events.push(Event::Bytes { conn: CONN, bytes: frame(&request, PRODUCE) });
+        events.push(Event::Bytes { conn, bytes: frame(&request, PRODUCE) });
         events.extend((sequence == 5).then_some(Event::Shutdown));
         // Each request arrives before the disk completes the write of the one before.
         events.drain(..).rev().for_each(|event| rig.shard.step(rig.now, event, &mut out));
