@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- Apache Kafka's broker and what formats its directory, from Maven Central. Fetched by compare.py with
+<!-- Apache Kafka's broker and tools, from Maven Central. Fetched by brokers.py with
      mvn -q -B -f pom.xml dependency:copy-dependencies -DincludeScope=runtime -DoutputDirectory=DIR -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>

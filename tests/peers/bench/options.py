@@ -1,0 +1,163 @@
+"""The command line, and the durations that follow from it."""
+
+import argparse
+import math
+import time
+from dataclasses import dataclass
+from pathlib import Path
+
+from .workloads import LOADS, Load
+
+ROOT = Path(__file__).resolve().parents[3]
+FULL_SECONDS = 60.0
+DESCRIPTION = """\
+Measures Sordini and Apache Kafka in turn, with the same clients, beside the bare disk and loopback.
+Writes results.json, tables.md and latency.png. The exit code is 1 if a measurement failed; a missed
+target is not a failure. Needs openssl and util-linux, and for Kafka Java 17 and Maven."""
+PARTS = {
+    "startup": "start to the first response, also after kill -9",
+    "loads": "the four loads, sustained with retention, beside the bare disk and loopback",
+    "tls": "the four loads over TLS",
+    "rates": "latency at fixed rates",
+    "cold": "producers beside a reader of uncached data (one node)",
+    "tools": "Kafka's producer, consumer and end-to-end tools",
+    "threads": "the machine thread's CPU per request, inline and threaded (Sordini, one node)",
+    "budget": "the loads within a memory budget (Sordini, one node)",
+    "idle": "a small load beside many idle partitions (Sordini, one node)",
+}
+WITH_KAFKA = {"startup", "loads", "tls", "rates", "cold", "tools"}
+ONE_NODE = {"startup", "cold", "threads", "budget", "idle"}
+# The parts that an option affects, by its flag and its field.
+AFFECTED = {
+    ("--loads", "loads"): {"loads", "tls", "budget"},
+    ("--warm-up", "warm_up"): WITH_KAFKA - {"startup"},
+    ("--kafka-set", "kafka_settings"): WITH_KAFKA,
+    ("--retention-mib", "retention_mib"): set(PARTS) - {"startup"},
+    ("--idle-partitions", "idle_partitions"): {"idle"},
+}
+
+
+@dataclass
+class Options:
+    """`parse` describes the fields."""
+
+    only: list[str]
+    nodes: list[int]
+    loads: list[Load]
+    alone: bool
+    seconds: float
+    rounds: int
+    warm_up: float
+    retention_mib: int
+    idle_partitions: int
+    program: Path | None
+    client: Path | None
+    sordini_settings: list[tuple[str, str]]
+    kafka_settings: list[tuple[str, str]]
+    directory: Path
+    out: Path
+    allow_busy: bool
+    plan: bool
+    render: Path | None
+
+    def share(self, divisor: float) -> float:
+        """A fraction of --seconds, but at least a second unless --seconds is less."""
+        return max(self.seconds / divisor, min(self.seconds, 1.0))
+
+    @property
+    def lead_in(self) -> float:
+        """Unmeasured load at the start of each measurement."""
+        return min(3.0, self.seconds / 4)
+
+    @property
+    def brokers(self) -> int:
+        return 1 if self.alone else 2
+
+
+def positive(text: str) -> float:
+    if not 0 < float(text) < math.inf:
+        raise argparse.ArgumentTypeError(f"expected a number above 0, got {text}")
+    return float(text)
+
+
+def whole(text: str) -> int:
+    if not text.isdecimal():
+        raise argparse.ArgumentTypeError(f"expected a whole number, got {text}")
+    return int(text)
+
+
+def count(text: str) -> int:
+    return int(positive(str(whole(text))))
+
+
+def setting(text: str) -> tuple[str, str]:
+    key, equals, value = text.partition("=")
+    if not key or not equals:
+        raise argparse.ArgumentTypeError(f"expected KEY=VALUE, got {text}")
+    return key, value
+
+
+def path(text: str) -> Path:
+    return Path(text).absolute()
+
+
+def parse() -> Options:
+    parser = argparse.ArgumentParser(
+        "tests/peers/bench.sh",
+        description=DESCRIPTION,
+        epilog="parts:\n" + "\n".join(f"  {name:9}{text}" for name, text in PARTS.items()),
+        formatter_class=argparse.RawDescriptionHelpFormatter,
+    )
+    add = parser.add_argument
+    add("--only", metavar="PART,...", default=",".join(PARTS), help="default: all parts")
+    add("--nodes", metavar="N,...", default="1,3", help="cluster sizes (default: 1,3)")
+    names = ",".join(LOADS)
+    add("--loads", metavar="LOAD,...", default=names, help=f"of loads, tls and budget ({names})")
+    add("--alone", action="store_true", help="do not start Kafka's broker")
+    text = "of a sustained load; the other measurements scale with it (default: 60)"
+    add("--seconds", type=positive, default=FULL_SECONDS, help=text)
+    text = "repeat each measurement, and report medians (default: 1)"
+    add("--rounds", type=count, default=1, metavar="N", help=text)
+    text = "limit of Kafka's warm-up, per node; TLS has a second, shorter one (default: 180)"
+    add("--warm-up", type=whole, default=180, metavar="SECONDS", help=text)
+    text = "retention.bytes of each partition, in MiB (default: 256)"
+    add("--retention-mib", type=count, default=256, metavar="N", help=text)
+    add("--idle-partitions", type=count, default=50_000, metavar="N", help="default: 50000")
+    add("--program", type=path, help="the sordini binary (default: build the release)")
+    add("--client", type=path, help="the sordini binary that sends the load (default: --program)")
+    for flag, broker in (("--set", "Sordini"), ("--kafka-set", "Kafka")):
+        name, text = f"{broker.lower()}_settings", f"a broker key for {broker}; may be repeated"
+        add(flag, dest=name, type=setting, action="append", default=[], metavar="K=V", help=text)
+    text = "an existing directory on the disk to measure (default: target)"
+    add("--dir", dest="directory", type=path, default=ROOT / "target", metavar="DIR", help=text)
+    out = ROOT / "target" / "bench" / time.strftime("%Y%m%d-%H%M%S")
+    text = "for the results and logs (default: target/bench/DATE-TIME)"
+    add("--out", type=path, default=out, metavar="DIR", help=text)
+    add("--allow-busy", action="store_true", help="run on a busy machine; marks output not valid")
+    add("--plan", action="store_true", help="only print the steps, their duration and disk space")
+    add("--render", type=path, metavar="JSON", help="only rewrite the tables and plot beside JSON")
+    args = parser.parse_args()
+
+    def chosen(flag: str, text: str, known: list[str]) -> list[str]:
+        if unknown := [name for name in text.split(",") if name not in known]:
+            parser.error(f"{flag}: expected some of {','.join(known)}, got {unknown[0]!r}")
+        return [name for name in known if name in text.split(",")]
+
+    if args.render:
+        defaults = vars(parser.parse_args([])) | {"render": args.render}
+        if vars(args) != defaults:
+            parser.error("--render takes no other option")
+    if args.alone and (args.kafka_settings or args.warm_up != parser.get_default("warm_up")):
+        parser.error("--kafka-set and --warm-up apply to Kafka; leave them or --alone out")
+    given = {name for name, value in vars(args).items() if value != parser.get_default(name)}
+    args.only = chosen("--only", args.only, list(PARTS))
+    args.nodes = [int(nodes) for nodes in chosen("--nodes", args.nodes, ["1", "3"])]
+    if 1 not in args.nodes:
+        if "only" in given and (parts := ONE_NODE & set(args.only)):
+            parser.error(f"{min(parts)} runs only on one node; add 1 to --nodes")
+        args.only = [part for part in args.only if part not in ONE_NODE]
+    for (flag, name), parts in AFFECTED.items():
+        if name in given and not parts & set(args.only):
+            parser.error(f"{flag} affects only {', '.join(sorted(parts))}; add one or leave it out")
+    args.loads = [LOADS[name] for name in chosen("--loads", args.loads, list(LOADS))]
+    return Options(**vars(args))

@@ -1,0 +1,1 @@
+"""The measurements. `plan.py` puts them in order and estimates their duration."""

@@ -1,0 +1,49 @@
+"""The four loads, with the bare hardware measured before, between and after the brokers."""
+
+import json
+from collections.abc import Sequence
+from functools import partial
+
+from .. import client
+from ..cluster import Cluster
+from ..options import Options
+from ..results import BARE, Measurement, Sample
+from ..run import Run
+from ..workloads import LARGE, MEDIUM, MIB, SINGLE, SMALL, Load
+
+LIMITS = 4  # that `sordini bench --limits-only` measures
+
+
+def bare_seconds(options: Options) -> float:
+    return min(0.75, options.seconds / 8)
+
+
+def bare(run: Run, load: Load) -> Sample:
+    """Bulk loads are compared with one writer that syncs each MiB, others with their own shape."""
+    connections, size = load.connections, load.request_bytes
+    if load in (MEDIUM, LARGE):
+        connections, size = 1, MIB
+    words = [f"--connections={connections}", f"--request-bytes={size}", "--json"]
+    words += [f"--limits={run.scratch}", f"--seconds={bare_seconds(run.options)}"]
+    limits = json.loads(run.execute([str(run.client), "bench", "--limits-only", *words]))["limits"]
+    values = {"bytes_per_second": limits["synced_write_requests_per_second"] * size}
+    if load == SINGLE:
+        values |= {"sync_us": limits["sync_us_p50"], "exchange_us": limits["exchange_us_p50"]}
+    if load == SMALL:
+        values["exchanges_per_second"] = limits["exchange_requests_per_second"]
+    return Sample(values, limits)
+
+
+def plaintext(load: Load, run: Run, clusters: Sequence[Cluster]) -> None:
+    hardware = Measurement(BARE, clusters[0].nodes, load.title, "")
+    produce = partial(client.produce, run, load=load, seconds=run.options.seconds)
+    run.measure(hardware, partial(bare, run, load))
+    for cluster in run.order(clusters):
+        run.turn("loads", load.title, cluster, produce)
+        run.measure(hardware, partial(bare, run, load))
+
+
+def tls(load: Load, run: Run, clusters: Sequence[Cluster]) -> None:
+    produce = partial(client.produce, run, load=load, seconds=run.options.seconds, tls=True)
+    for cluster in run.order(clusters):
+        run.turn("tls", load.title, cluster, produce)

@@ -1,0 +1,242 @@
+"""The report of a run, in Markdown."""
+
+from collections.abc import Callable, Iterator
+from typing import NamedTuple
+
+from . import targets
+from .flatness import COMPILING_CORES
+from .machine import BUSY_CORES
+from .markdown import duration, megabytes, memory, number, percent, table, whole
+from .results import BARE, KAFKA, Results, nodes_title, ratio
+from .workloads import BACKGROUND_RATE, LARGE, LOADS, MEDIUM, SMALL, is_saturated
+
+LISTED = 5  # measurements that a warning names
+OTHERS_WRITTEN = 0.03  # the share that visibly changes the bytes written per byte
+PREPARATION = ("warm-up", "rehearsal")  # parts whose figures are no results
+Format = Callable[[float], str]
+
+
+class Column(NamedTuple):
+    heading: str
+    key: str
+    format: Format
+
+
+class Section(NamedTuple):
+    part: str
+    heading: str
+    text: str
+    columns: list[Column]
+
+
+REQUESTS = Column("requests/s", "requests_per_second", whole)
+BYTES = Column("MB/s", "bytes_per_second", megabytes)
+P50, P99, P999 = (Column(name, f"{name}_us", duration) for name in ("p50", "p99", "p99.9"))
+CPU, CORES = Column("CPU per request", "cpu_us", duration), Column("cores", "cores", number)
+PEAK = Column("peak memory", "peak_bytes", memory)
+WRITTEN = Column("written per byte", "written_per_byte", number)
+LOAD = [REQUESTS, BYTES, P50, P99, CPU, CORES, PEAK, WRITTEN]
+FIXED = f"{SMALL.title} at {BACKGROUND_RATE:,} requests/s"
+SECTIONS = [
+    Section(
+        "loads",
+        "Sustained loads",
+        "Each connection sends its next request when the last is answered. CPU and resident memory"
+        " are sums over the nodes. Bytes written to the disk are per byte produced and per replica;"
+        " below 1, retention deleted data before it was written.",
+        [*LOAD, Column("of the bare writer", "of_bare", percent)],
+    ),
+    Section(
+        BARE,
+        "Bare hardware",
+        "Medians of measurements before, between and after the brokers' turns. The writer syncs"
+        " each MiB for the two large loads, and otherwise one request of every connection at once."
+        " It overwrites one file of 128 MiB for less than a second, so it creates and deletes none."
+        " Three nodes share the disk, so they are compared with a third of its rate.",
+        [
+            Column("synced writer, MB/s", "bytes_per_second", megabytes),
+            Column("sync, p50", "sync_us", duration),
+            Column("round trip, p50", "exchange_us", duration),
+            Column("round trips/s", "exchanges_per_second", whole),
+        ],
+    ),
+    Section("tls", "TLS", "Clients use TLS; replication is in plaintext.", LOAD),
+    Section(
+        "rates",
+        "Latency at a fixed rate",
+        f"{SMALL.title}. Latency counts from when a request was due. A broker that does not reach"
+        " the rate is saturated, and has no meaningful latency.",
+        [REQUESTS, P50, P99, P999, CORES],
+    ),
+    Section(
+        "cold",
+        "Cold reader",
+        f"{FIXED}, and one consumer whose topic is evicted from the page cache twice a second.",
+        [
+            *(REQUESTS, P50, P99, P999),
+            Column("reader, MB/s", "reader_bytes_per_second", megabytes),
+            Column("read from disk per byte", "read_per_byte", number),
+        ],
+    ),
+    Section(
+        "tools",
+        "Kafka's tools",
+        "`kafka-producer-perf-test` unthrottled, `kafka-consumer-perf-test` without the time to"
+        " join the group, and `kafka-e2e-latency`, with records of 1 KiB and default settings.",
+        [
+            Column("records", "records", whole),
+            Column("produced/s", "produced_per_second", whole),
+            Column("producer p99", "producer_p99_us", duration),
+            WRITTEN,
+            Column("consumed/s", "consumed_per_second", whole),
+            Column("end to end, mean", "end_to_end_mean_us", duration),
+            Column("p99, whole ms", "end_to_end_p99_ms", whole),
+        ],
+    ),
+    Section(
+        "rest",
+        "At rest",
+        "Sums over the nodes, with no clients.",
+        [Column("resident memory", "resident_bytes", memory), CORES],
+    ),
+    Section(
+        "startup",
+        "Startup",
+        "From starting the process to the first Metadata response that lists the broker and its"
+        " topic. Formatting Kafka's directory is not included.",
+        [Column("time", "startup_us", duration)],
+    ),
+    Section(
+        "threads",
+        "Network threads",
+        "The machine thread runs the event loop. `CPU per request` covers all threads.",
+        [REQUESTS, P99, Column("machine thread's CPU per request", "machine_us", duration), CPU],
+    ),
+    Section(
+        "budget",
+        "Memory budget",
+        "Memory is the resident size of the process.",
+        [REQUESTS, BYTES, P99, PEAK],
+    ),
+    Section(
+        "idle",
+        "Idle partitions",
+        f"{FIXED}.",
+        [Column("idle partitions", "idle_partitions", whole), REQUESTS, P50, P99, P999, PEAK],
+    ),
+    Section(
+        "warm-up",
+        "Kafka's warm-up",
+        "It ends when the rate is flat and the JIT compilers are nearly idle, or at its limit.",
+        [
+            Column("seconds", "seconds", whole),
+            Column("flat", "is_flat", lambda is_flat: "yes" if is_flat else "no"),
+        ],
+    ),
+]
+
+
+def warnings(results: Results) -> Iterator[str]:
+    if results.invalid:
+        yield f"**Not valid:** {results.invalid}."
+    if not results.is_complete:
+        yield "**Incomplete:** the run did not reach its end."
+    yield from results.caveats
+    for one in results.measurements:
+        if one.error:
+            yield f"**Failed:** {one.title}: {' '.join(one.error.split())}"
+        if one.part == "warm-up" and not one.values.get("is_flat", True):
+            yield f"**Never flat:** {one.title}. Kafka may be understated; raise `--warm-up`."
+    for key, limit, what in (
+        ("other_cores", BUSY_CORES, "Other processes used more than {} cores"),
+        ("others_written", OTHERS_WRITTEN, "Other processes caused more than {:.0%} of the writes"),
+        ("stolen_cores", BUSY_CORES, "The hypervisor withheld more than {} cores"),
+        ("compiler_cores", COMPILING_CORES, "Kafka's JIT compilers used more than {} cores"),
+    ):
+        measured = (one for one in results.measurements if one.part not in PREPARATION)
+        disturbed = (one.title for one in measured if one.values.get(key, 0) > limit)
+        if titles := list(dict.fromkeys(disturbed)):
+            where = "; ".join(titles[:LISTED])
+            if len(titles) > LISTED:
+                where += f"; {len(titles) - LISTED} more (`{key}` in results.json)"
+            yield f"**Disturbed:** {what.format(limit)} during: {where}."
+
+
+def cell(results: Results, part: str, row: tuple[int, str, str], column: Column) -> str:
+    def median(key: str) -> float | None:
+        return results.median(part, *row, key)
+
+    value = median(column.key)
+    # The small loads are bound by latency, not by the disk's rate.
+    if column.key == "of_bare" and row[1] in (MEDIUM.title, LARGE.title):
+        value = ratio(median("bytes_per_second"), targets.bare_rate(results, row[0], row[1]))
+    offered, achieved = median("offered"), median("requests_per_second")
+    if column in (P50, P99, P999) and offered and achieved and is_saturated(offered, achieved):
+        return "saturated"
+    return "" if value is None else column.format(value)
+
+
+def figures(results: Results, section: Section) -> str | None:
+    measurements = results.of(section.part)
+    keys = {column.key for column in section.columns}
+    rows = list(
+        dict.fromkeys((m.nodes, m.case, m.broker) for m in measurements if keys & set(m.values))
+    )
+    if not rows:
+        return None
+    cases = [row[:2] for row in rows]
+    # The brokers ran in alternating order.
+    rows.sort(key=lambda row: (row[0], cases.index(row[:2]), row[2] == KAFKA, row[2]))
+    labels = [("nodes", 0), ("case", 1), ("broker", 2)]
+    labels = [(name, at) for name, at in labels if any(row[at] for row in rows)]
+    headings = [name for name, _ in labels] + [column.heading for column in section.columns]
+    lines = (
+        [str(row[at]) for _, at in labels]
+        + [cell(results, section.part, row, column) for column in section.columns]
+        for row in rows
+    )
+    return f"{section.text}\n\n{table(headings, lines)}"
+
+
+def summary(results: Results) -> str | None:
+    columns = [(part, nodes) for part in ("loads", "tls") for nodes in (1, 3)]
+    rows = []
+    for load in LOADS.values():
+        values = [targets.against_kafka(results, *c, load, "requests_per_second") for c in columns]
+        if any(values):
+            rows.append([load.title, *(number(value) if value else "" for value in values)])
+    headings = [nodes_title(nodes) + ", TLS" * (part == "tls") for part, nodes in columns]
+    text = "Sordini's produce rate as a multiple of Kafka's. Above 1, Sordini is faster."
+    return f"{text}\n\n{table(['load', *headings], rows)}" if rows else None
+
+
+def verdicts(results: Results) -> str:
+    rows = [
+        [
+            target.measure,
+            "" if target.ratio is None else number(target.ratio),
+            f"{'at least' if target.is_minimum else 'at most'} {target.bound:.2g}",
+            target.verdict,
+        ]
+        for target in targets.evaluate(results)
+    ]
+    return table(["measure", "ratio", "target", "result"], rows)
+
+
+def settings(results: Results) -> str:
+    rows = [[name, text] for name, text in results.environment.items()]
+    for name, keys in results.settings.items():
+        rows.append([name, ", ".join(f"`{key}={value}`" for key, value in keys.items())])
+    return f"All other keys have their defaults.\n\n{table(['of', 'value'], rows)}"
+
+
+def report(results: Results) -> str:
+    bodies = {
+        "Throughput compared with Kafka": summary(results),
+        "Targets": verdicts(results),
+        **{section.heading: figures(results, section) for section in SECTIONS},
+        "Machine and settings": settings(results),
+    }
+    blocks = ["# Benchmark results", "\n".join(f"- {line}" for line in warnings(results))]
+    blocks += [f"## {heading}\n\n{body}" for heading, body in bodies.items() if body]
+    return "\n\n".join(block for block in blocks if block) + "\n"

@@ -1,0 +1,136 @@
+"""The performance targets, each a ratio of figures from one run."""
+
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from .results import (
+    BARE,
+    BUDGETED,
+    FEW_IDLE,
+    INLINE,
+    KAFKA,
+    MANY_IDLE,
+    SORDINI,
+    THREADED,
+    UNRESTRICTED,
+    Results,
+    nodes_title,
+    ratio,
+)
+from .workloads import (
+    BUDGET_BYTES,
+    FEW_PARTITIONS,
+    LARGE,
+    MEDIUM,
+    SINGLE,
+    SMALL,
+    Load,
+    is_saturated,
+)
+
+BARE_SHARE = 0.7
+OVERHEAD_US = 20
+
+
+class Target(NamedTuple):
+    measure: str
+    ratio: float | None
+    bound: float
+    is_minimum: bool
+    undecided: str = ""  # why the ratio does not decide it
+
+    @property
+    def verdict(self) -> str:
+        if self.ratio is None:
+            return "not measured"
+        if self.undecided:
+            return f"undecided: {self.undecided}"
+        is_met = self.ratio >= self.bound if self.is_minimum else self.ratio <= self.bound
+        return "met" if is_met else "missed"
+
+
+def against_kafka(results: Results, part: str, nodes: int, load: Load, key: str) -> float | None:
+    return ratio(*(results.median(part, nodes, load.title, who, key) for who in (SORDINI, KAFKA)))
+
+
+def doubt_about_kafka(results: Results, nodes: int) -> str:
+    is_warm = results.median("warm-up", nodes, "plaintext", KAFKA, "is_flat")
+    return "" if is_warm else "Kafka was not warm"
+
+
+def bare_rate(results: Results, nodes: int, title: str) -> float | None:
+    """Bytes per second. All replicas share one disk, so each has its share of the rate."""
+    return ratio(results.median(BARE, nodes, title, "", "bytes_per_second"), nodes)
+
+
+def bulk(results: Results, nodes: int, load: Load) -> Iterator[Target]:
+    def rate(broker: str) -> float | None:
+        return results.median("loads", nodes, load.title, broker, "bytes_per_second")
+
+    bare = bare_rate(results, nodes, load.title)
+    baselines = [x for x in (bare and BARE_SHARE * bare, rate(KAFKA)) if x]
+    value = ratio(rate(SORDINI), min(baselines, default=None))
+    name = f"{load.title}, {nodes_title(nodes)}"
+    writer = "the bare writer" if nodes == 1 else "a third of the bare writer"
+    measure = f"{name}: rate / the lower of 70 % of {writer} and Kafka's rate"
+    cold = doubt_about_kafka(results, nodes)
+    if len(baselines) < 2 and value is not None and value < 1:
+        undecided = "a baseline is missing"
+    else:
+        undecided = cold if min(baselines, default=None) == rate(KAFKA) else ""
+    yield Target(measure, value, 1, True, undecided)
+    p99 = against_kafka(results, "loads", nodes, load, "p99_us")
+    yield Target(f"{name}: p99 / Kafka's", p99, 1, False, cold)
+
+
+def single(results: Results) -> Target:
+    sync = results.median(BARE, 1, SINGLE.title, "", "sync_us")
+    exchange = results.median(BARE, 1, SINGLE.title, "", "exchange_us")
+    floor = sync + exchange + OVERHEAD_US if sync and exchange else None
+    p50 = results.median("loads", 1, SINGLE.title, SORDINI, "p50_us")
+    measure = f"{SINGLE.title}: p50 / (bare sync + bare round trip + {OVERHEAD_US} us)"
+    return Target(measure, ratio(p50, floor), 1, False)
+
+
+def idle(results: Results) -> Target:
+    def median(name: str, key: str) -> float | None:
+        return results.median("idle", 1, SMALL.title, name, key)
+
+    many = median(MANY_IDLE, "idle_partitions")
+    beside = f"{many:,.0f}" if many else "many"
+    measure = f"p99 beside {beside} idle partitions / beside {FEW_PARTITIONS}"
+    value = ratio(median(MANY_IDLE, "p99_us"), median(FEW_IDLE, "p99_us"))
+    offered, achieved = median(FEW_IDLE, "offered"), median(FEW_IDLE, "requests_per_second")
+    is_open = offered and achieved and is_saturated(offered, achieved)
+    return Target(measure, value, 1.5, False, "the baseline is saturated" if is_open else "")
+
+
+def evaluate(results: Results) -> Iterator[Target]:
+    def variant(part: str, load: Load, key: str, *names: str) -> float | None:
+        return ratio(*(results.median(part, 1, load.title, name, key) for name in names))
+
+    for nodes in (1, 3):
+        value = against_kafka(results, "loads", nodes, SMALL, "requests_per_second")
+        measure = f"{SMALL.title}, {nodes_title(nodes)}: rate / Kafka's"
+        yield Target(measure, value, 2, True, doubt_about_kafka(results, nodes))
+    for nodes in (1, 3):
+        for load in (MEDIUM, LARGE):
+            yield from bulk(results, nodes, load)
+    yield single(results)
+    for nodes in (1, 3):
+        value = results.median("loads", nodes, MEDIUM.title, SORDINI, "written_per_byte")
+        measure = f"{MEDIUM.title}, {nodes_title(nodes)}: bytes written per byte and replica"
+        yield Target(measure, value, 1.2, False)
+    value = variant("threads", SMALL, "machine_us", THREADED, INLINE)
+    measure = f"{SMALL.title}: machine thread's CPU per request, threaded / inline"
+    yield Target(measure, value, 1 / 3, False)
+    yield idle(results)
+    for load in (SMALL, MEDIUM, LARGE):
+        value = variant("budget", load, "bytes_per_second", BUDGETED, UNRESTRICTED)
+        measure = f"{load.title}: rate with a {BUDGETED} / with the {UNRESTRICTED}"
+        yield Target(measure, value, 0.8, True)
+    # A rate within a budget means little if the broker exceeds the budget.
+    budgeted = (one.values for one in results.of("budget") if one.broker == BUDGETED)
+    peak = max((values["peak_bytes"] for values in budgeted if values), default=None)
+    measure = f"peak resident memory with a {BUDGETED} / the budget"
+    yield Target(measure, ratio(peak, BUDGET_BYTES), 1, False)

@@ -1,0 +1,139 @@
+"""The parts that start no process: `python3 -m unittest bench.test_report`."""
+
+import tempfile
+import unittest
+from pathlib import Path
+
+from . import tables, targets, tool_output
+from .errors import BenchError
+from .flatness import is_flat
+from .results import (
+    BARE,
+    FEW_IDLE,
+    INLINE,
+    KAFKA,
+    MANY_IDLE,
+    SORDINI,
+    THREADED,
+    Measurement,
+    Results,
+)
+from .workloads import MEDIUM, SINGLE, SMALL, Load
+
+
+class FlatnessTest(unittest.TestCase):
+    def test_a_steady_rate_is_flat_despite_one_outlier(self) -> None:
+        self.assertTrue(is_flat([10, 100, 101, 99, 60, 102, 100], [0] * 7))
+
+    def test_a_rising_or_falling_rate_is_not(self) -> None:
+        rates = [100, 103, 106, 109, 112, 115]
+        self.assertFalse(is_flat(rates, [0] * 6))
+        self.assertFalse(is_flat(rates[::-1], [0] * 6))
+
+    def test_a_plateau_with_busy_compilers_is_not(self) -> None:
+        self.assertFalse(is_flat([100] * 6, [0.5] * 6))
+
+    def test_too_few_windows_are_not(self) -> None:
+        self.assertFalse(is_flat([100] * 5, [0] * 5))
+
+
+class ReportTest(unittest.TestCase):
+    def setUp(self) -> None:
+        self.results = Results(is_complete=True)
+        self.results.measurements.append(
+            Measurement("warm-up", 1, "plaintext", KAFKA, {"is_flat": True})
+        )
+
+    def add(self, part: str, load: Load, broker: str, nodes: int = 1, **values: float) -> None:
+        self.results.measurements.append(Measurement(part, nodes, load.title, broker, values))
+
+    def target(self, words: str) -> tuple[float | None, str]:
+        (target,) = [one for one in targets.evaluate(self.results) if words in one.measure]
+        return target.ratio, target.verdict
+
+    def test_rounds_are_reduced_to_their_median(self) -> None:
+        for rate in (10, 300, 900):
+            self.add("loads", SMALL, SORDINI, requests_per_second=rate)
+        self.add("loads", SMALL, KAFKA, requests_per_second=200)
+        self.assertEqual(self.target("4 KiB, one node"), (1.5, "missed"))
+        self.assertEqual(self.target("4 KiB, three nodes"), (None, "not measured"))
+        self.assertIn("| 64 x 4 KiB | 1.50 | | | |", tables.report(self.results))
+
+    def test_either_baseline_meets_the_bulk_target(self) -> None:
+        self.add("loads", MEDIUM, SORDINI, bytes_per_second=350)
+        self.add(BARE, MEDIUM, "", bytes_per_second=1000)
+        name = "100 KB, one node: rate"
+        self.assertEqual(self.target(name), (0.5, "undecided: a baseline is missing"))
+        self.add("loads", MEDIUM, KAFKA, bytes_per_second=350)
+        self.assertEqual(self.target(name), (1, "met"))
+
+    def test_three_replicas_share_the_bare_disk(self) -> None:
+        self.add("loads", MEDIUM, SORDINI, 3, bytes_per_second=700)
+        self.add(BARE, MEDIUM, "", 3, bytes_per_second=3000)
+        self.assertEqual(self.target("100 KB, three nodes: rate"), (1, "met"))
+
+    def test_one_request_in_flight_gets_20_us(self) -> None:
+        self.add(BARE, SINGLE, "", sync_us=60, exchange_us=20)
+        self.add("loads", SINGLE, SORDINI, p50_us=101)
+        self.assertEqual(self.target("one in flight"), (1.01, "missed"))
+
+    def test_threaded_is_divided_by_inline(self) -> None:
+        self.add("threads", SMALL, INLINE, machine_us=20)
+        self.add("threads", SMALL, THREADED, machine_us=5)
+        self.assertEqual(self.target("machine thread"), (0.25, "met"))
+
+    def test_a_cold_kafka_decides_nothing(self) -> None:
+        self.add("loads", SMALL, SORDINI, 3, requests_per_second=300)
+        self.add("loads", SMALL, KAFKA, 3, requests_per_second=100)
+        self.assertEqual(self.target("4 KiB, three nodes"), (3, "undecided: Kafka was not warm"))
+
+    def test_a_failed_turn_is_reported_and_has_no_figure(self) -> None:
+        self.results.measurements.append(Measurement("loads", 1, SMALL.title, KAFKA, error="died"))
+        self.add("loads", SMALL, SORDINI, requests_per_second=300)
+        self.assertEqual(self.target("4 KiB, one node"), (None, "not measured"))
+        self.assertIn("64 x 4 KiB, Kafka: died", tables.report(self.results))
+
+    def test_each_cluster_size_lists_its_rates_in_order(self) -> None:
+        for nodes, rate in ((1, 2), (3, 1), (3, 2)):
+            one = Measurement("rates", nodes, f"{rate}/s", SORDINI, {"requests_per_second": rate})
+            self.results.measurements.append(one)
+        report = tables.report(self.results)
+        self.assertLess(report.index("| 3 | 1/s"), report.index("| 3 | 2/s"))
+
+    def test_a_saturated_load_has_no_latency(self) -> None:
+        for name in (FEW_IDLE, MANY_IDLE):
+            self.add("idle", SMALL, name, offered=100, requests_per_second=50, p99_us=777)
+        self.assertEqual(self.target("idle"), (1, "undecided: the baseline is saturated"))
+        self.assertNotIn("777", tables.report(self.results))
+
+    def test_a_saved_run_keeps_its_warnings(self) -> None:
+        self.results.invalid, self.results.is_complete = "busy", False
+        self.add("warm-up", SMALL, KAFKA, is_flat=False)
+        self.add("loads", SMALL, KAFKA, other_cores=1)
+        with tempfile.TemporaryDirectory() as directory:
+            file = Path(directory, "results.json")
+            self.results.save(file)
+            report = tables.report(Results.load(file))
+        for warning in ("Not valid", "Incomplete", "Never flat", "Disturbed"):
+            self.assertIn(f"**{warning}:**", report)
+
+
+class ToolOutputTest(unittest.TestCase):
+    def test_the_producers_summary_is_read_and_not_its_progress(self) -> None:
+        output = (
+            "5 records sent, 1.0 records/sec (0.01 MB/sec), 1.0 ms avg latency, 2.0 ms max.\n"
+            "90 records sent, 35.5 records/sec (0.03 MB/sec), 6.15 ms avg latency, "
+            "20.00 ms max latency, 6 ms 50th, 7 ms 95th, 8 ms 99th, 9 ms 99.9th.\n"
+        )
+        figures = {"produced_per_second": 35.5, "producer_p50_us": 6000, "producer_p99_us": 8000}
+        self.assertEqual(tool_output.producer(output, 90), figures)
+        self.assertRaises(BenchError, tool_output.producer, output, 91)
+
+    def test_the_consumers_rate_excludes_the_rebalance(self) -> None:
+        output = "2000-01-01 00:00:00:000, 2000-01-01 00:00:04:000, 1.0, 0.25, 800, 200.0, 3000, "
+        output += "1000, 1.0, 800.0\n"
+        self.assertEqual(tool_output.consumer(output, 800), {"consumed_per_second": 800})
+        self.assertRaises(BenchError, tool_output.consumer, output, 801)
+
+    def test_output_without_a_summary_is_an_error(self) -> None:
+        self.assertRaises(BenchError, tool_output.end_to_end, "0\t413.4\n")
