@@ -43,6 +43,8 @@ const LEADERLESS_MS: u64 = 100;
 /// How long it waits on a node that has long been without a controller, ms.
 const CUT_OFF_MS_MAX: u64 = 2000;
 const CUT_OFF: &str = "this node cannot reach the controller: another node may know the leaders";
+/// How long a shutdown that is otherwise complete waits for clients to read their responses, ms.
+const UNREAD_MS_MAX: u64 = 1000;
 
 /// One shard of the broker.
 #[derive(Clone, Debug)]
@@ -65,6 +67,8 @@ pub struct Shard {
     listening_to_peers: bool,
     /// Whether it was told to stop listening.
     deaf: bool,
+    /// When a shutdown stops waiting for clients to read.
+    unread_until: Option<Mono>,
     /// Whether the end was reported.
     drained: bool,
 }
@@ -88,6 +92,7 @@ impl Shard {
             listening: false,
             listening_to_peers: false,
             deaf: false,
+            unread_until: None,
             drained: false,
         }
     }
@@ -393,17 +398,23 @@ impl Shard {
             self.deaf = true;
             out.net.push(NetOp::Deafen);
         }
-        self.report_end(out);
+        self.report_end(now, out);
     }
 
     /// Says once that nothing is under way any more.
-    fn report_end(&mut self, out: &mut Outbox) {
+    fn report_end(&mut self, now: Now, out: &mut Outbox) {
         if self.node.stage() != Stage::Draining || self.drained {
             return;
         }
+        if !self.node.is_quiet() {
+            // A deadline in the past would keep the loop busy.
+            self.unread_until = self.unread_until.filter(|until| now.mono < *until);
+            return;
+        }
+        let until = *self.unread_until.get_or_insert(now.mono.after_ms(UNREAD_MS_MAX));
         let owed = self.sessions.values().any(|s| !s.is_closing() && s.unsent() > 0);
-        if !owed && self.node.is_quiet() {
-            self.drained = true;
+        if !owed || until <= now.mono {
+            (self.drained, self.unread_until) = (true, None);
             let conns: Vec<ConnId> = self.sessions.keys().copied().collect();
             for conn in conns {
                 let session = self.sessions.get_mut(&conn).expect("listed above");
@@ -561,7 +572,7 @@ impl Machine for Shard {
     fn deadline(&self) -> Option<Mono> {
         let dismissal = self.dismissals.keys().next().map(|(at, _)| *at);
         let release = self.held_back.first().map(|(at, _)| *at);
-        self.node.deadline().into_iter().chain(dismissal).chain(release).min()
+        [self.node.deadline(), dismissal, release, self.unread_until].into_iter().flatten().min()
     }
 
     fn owes(&self, conn: ConnId) -> bool {

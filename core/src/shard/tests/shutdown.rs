@@ -1,6 +1,7 @@
 //! An orderly shutdown.
 
 use super::*;
+use crate::shard::UNREAD_MS_MAX;
 
 #[test]
 fn a_shutdown_ends_though_a_client_never_pauses() {
@@ -29,4 +30,18 @@ fn a_shutdown_ends_though_a_client_never_pauses() {
     }
     assert!(out.facts.contains(&Fact::Drained));
     assert!(rig.shard.node.partitions().values().all(|partition| partition.end().0 < 50));
+}
+
+#[test]
+fn a_shutdown_ends_though_a_client_does_not_read() {
+    let mut rig = Rig::new();
+    // The rig never reports the response as sent.
+    rig.create("orders", &[]);
+    rig.turn(Event::Shutdown);
+    assert!(rig.closed.is_empty());
+    while rig.closed.is_empty() {
+        rig.now.mono = rig.shard.deadline().expect("the wait has a deadline");
+        assert!(rig.now.mono <= Mono(0).after_ms(UNREAD_MS_MAX));
+        rig.turn(Event::Tick);
+    }
 }
