@@ -29,6 +29,8 @@ pub(super) struct Resizing {
     silent: BTreeMap<NodeId, Mono>,
     /// Those whose replicas are being replaced.
     dead: BTreeSet<NodeId>,
+    /// Decommissioned nodes with replicas that no other node can take.
+    blocked: BTreeSet<NodeId>,
     /// Whether a reassignment has run under the current `reassignment.throttled.rate`.
     has_throttled: bool,
 }
@@ -62,6 +64,7 @@ impl Controller {
         if drains || self.proposed.topics().any(grows) {
             self.propose(replicas, env, ctx, |admin| admin.begin_required_moves(&nodes));
         }
+        self.report_blocked_nodes(&nodes, ctx);
         if let Some(node) = self.drained_node(replicas, env).filter(|_| drains) {
             let entry = PeerEntry::Decommissioned(self.proposed.life_of(node));
             self.propose(replicas, env, ctx, |admin| admin.unregister(node, entry));
@@ -108,6 +111,31 @@ impl Controller {
                  replicas move to other nodes. Run `sordini cluster rebalance` if it returns",
                 node.0
             )));
+        }
+    }
+
+    /// Warns when a decommissioning cannot continue without the operator.
+    fn report_blocked_nodes(&mut self, nodes: &[Node], ctx: &mut TurnContext<'_>) {
+        let (metadata, before) = (&self.proposed, std::mem::take(&mut self.resizing.blocked));
+        for leaving in nodes.iter().filter(|node| metadata.is_leaving(node.id)) {
+            let is_blocked = |partition: &Partition| {
+                let replicas = partition.destination();
+                let is_free = |node: &Node| node.role == Role::Open && !replicas.contains(&node.id);
+                replicas.contains(&leaving.id) && !nodes.iter().any(is_free)
+            };
+            let Some(topic) = metadata.topics().find(|t| t.partitions.iter().any(is_blocked))
+            else {
+                continue;
+            };
+            self.resizing.blocked.insert(leaving.id);
+            if !before.contains(&leaving.id) {
+                ctx.facts.push(Fact::Warning(format!(
+                    "node {} cannot be decommissioned: no node can take its replicas of {}, since \
+                     the others have one already, are down or are cordoned. Start, uncordon or add \
+                     a node, or lower the replication factor",
+                    leaving.id.0, topic.name
+                )));
+            }
         }
     }
 

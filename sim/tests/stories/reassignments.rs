@@ -172,6 +172,22 @@ fn a_topic_grows_to_its_replication_factor_unless_an_operator_shrinks_it() {
 }
 
 #[test]
+fn a_decommissioning_without_a_target_is_reported_once() {
+    let mut trio = cluster(&[("t", &[0, 2])]);
+    let cordon = |trio: &mut Trio, dirs| {
+        set(trio, Resource::broker(Some(NodeId(1))), "cordoned.log.dirs", dirs);
+    };
+    cordon(&mut trio, "*");
+    set(&mut trio, Resource::broker(Some(NodeId(2))), "broker.decommission", true);
+    trio.run(10_000);
+    let is_report = |what: &&String| what.contains("node 2 cannot be decommissioned");
+    assert_eq!(trio.warnings.iter().filter(is_report).count(), 1, "{:?}", trio.warnings);
+    cordon(&mut trio, "");
+    trio.run(20_000);
+    assert!(!trio.node(0).expect("it runs").metadata().nodes().contains_key(&NodeId(2)));
+}
+
+#[test]
 fn a_reassignment_that_a_decommissioning_needs_cannot_be_cancelled() {
     let mut trio = cluster(&[("t", &[0, 1, 2])]);
     // Node 1 must acknowledge the new replica set, so the reassignment stays under way.

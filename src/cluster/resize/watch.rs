@@ -86,7 +86,8 @@ fn watch(
             progress.aside(|| {
                 eprintln!(
                     "no partition has finished for a minute: they are large or throttled, or a \
-                     node that they need is down (`sordini cluster`)"
+                     node that they need is down or cordoned (see `sordini cluster` and the \
+                     controller's log)"
                 );
             });
             advanced_at = Instant::now();
