@@ -13,7 +13,7 @@ use crate::seam::Lane;
 use sordini_log::{Epoch, LogId, Mono};
 use sordini_raft::NodeId;
 use sordini_raft::consensus::Cause;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Reports through a relay are repeated every so many ticks: a lost one goes unnoticed there.
 const RELAY_TICKS: u64 = 50;
@@ -24,6 +24,8 @@ pub struct Leaders {
     logs: BTreeMap<LogId, Known>,
     /// The relay through which each unreachable peer was last told.
     relays: BTreeMap<NodeId, NodeId>,
+    /// Peers that were sent a report through a relay since the last tick.
+    relayed: BTreeSet<NodeId>,
     /// This node's epochs that a successor's report has replaced, in this tick and the one before.
     superseded: [Vec<(LogId, u32)>; 2],
 }
@@ -207,8 +209,9 @@ impl Replicas {
         }
     }
 
-    fn broadcast(&self, env: &mut Env, report: LeaderReport) {
+    fn broadcast(&mut self, env: &mut Env, report: LeaderReport) {
         for node in env.peers.nodes().collect::<Vec<_>>() {
+            self.leaders.relayed.extend(env.peers.relay_to(node).map(|_| node));
             send_report(env, node, report.clone());
         }
     }
@@ -234,7 +237,8 @@ impl Replicas {
 
     /// Repeats all reports to a peer whose route has changed, since some may have been lost.
     pub(crate) fn relays_tick(&mut self, env: &mut Env, ticks: u64) {
-        let me = env.me();
+        // A route may change and change back between two ticks.
+        let (me, relayed) = (env.me(), std::mem::take(&mut self.leaders.relayed));
         for to in env.peers.nodes().collect::<Vec<_>>() {
             let relay = env.peers.relay_to(to);
             let before = match relay {
@@ -246,7 +250,7 @@ impl Replicas {
                     env.peers.route(to, listeners);
                 }
                 env.peers.route(to, Frame::Hello(self.hello(env, Lane::Words)));
-            } else if relay.is_some() || before.is_none() {
+            } else if relay.is_some() || before.is_none() && !relayed.contains(&to) {
                 continue;
             }
             let given_up = self.leaders.logs.iter().filter(|(_, k)| k.leader != Some(me));
