@@ -42,6 +42,9 @@ use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
 
+/// After so many timeouts a client gives up a short `within`.
+const SHORT_TIMEOUTS_MAX: u32 = 50;
+
 /// Its row.
 pub const ROW: Row = Row {
     name: "produce",
@@ -81,6 +84,8 @@ struct Produce {
     header: Header,
     asides: u64,
     within_ms: i32,
+    /// Responses with REQUEST_TIMED_OUT so far.
+    timeouts: u32,
     /// Whether a question is to be asked next.
     aside: bool,
     anew: u64,
@@ -176,6 +181,7 @@ fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
         },
         asides: params.number("asides", 0..1 << 20)?.unwrap_or(0),
         within_ms: params.time("within")?.map_or(wire::PRODUCE_MS, |time| (time / MS) as i32),
+        timeouts: 0,
         aside: false,
         anew: params.number("anew", 0..1 << 20)?.unwrap_or(0),
         leaving: false,
@@ -318,7 +324,11 @@ impl Load for Produce {
         let bytes = batch.bytes.as_ref().expect("made above");
         let (name, partition) = (self.topic_name.clone(), batch.part.partition);
         let mut request = wire::produce(name, Uuid::ZERO, partition, bytes.clone());
-        request.timeout_ms = self.within_ms;
+        // Without idempotence each retry adds to the queue that made it time out, for ever.
+        request.timeout_ms = match self.timeouts < SHORT_TIMEOUTS_MAX {
+            true => self.within_ms,
+            false => self.within_ms.max(wire::PRODUCE_MS),
+        };
         self.in_flight += 1;
         self.aside = self.asides > 0 && ctx.chance.odds(1, self.asides);
         let version = *ctx.chance.pick(&[3, 7, 9, 12]);
@@ -392,6 +402,7 @@ impl Produce {
         answer: &mut Reader,
     ) -> Result<Outcome, Failure> {
         let answer = wire::produced(answer, asked.version)?;
+        self.timeouts += u32::from(answer.error_code == 7);
         let batch = self.batches.front().expect("answers come in order");
         // What was acknowledged before it was durable may be gone, and with it what is known of the producer.
         let forgotten = (batch.stale || answer.error_code == 45)
