@@ -43,7 +43,6 @@ impl Image {
         let calm = calm.beginning_with(Arc::new(image.clone()));
         let _watched = crate::watchdog::watch("reading the image", None);
         let mut world = World::new(0, Arc::new(calm));
-        world.recover()?;
         let held = world.held()?;
         Ok(Image { held, ..image })
     }

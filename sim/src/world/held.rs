@@ -1,6 +1,7 @@
 //! What a data directory holds that a run began on: read through the wire, as an auditor reads everything else.
 
 use super::World;
+use super::audit::PATIENCE;
 use crate::clock::Clock;
 use crate::failure::Failure;
 use crate::image::Held;
@@ -8,6 +9,7 @@ use crate::ledger::{Part, TopicNo, Views};
 use crate::load::wire;
 use sordini_wire::message::Message;
 use sordini_wire::message::metadata::{MetadataRequest, MetadataResponse};
+use std::collections::BTreeMap;
 
 /// The node that stands on the image.
 pub(super) const NODE: u32 = 0;
@@ -16,19 +18,37 @@ pub(super) const NODE: u32 = 0;
 const METADATA: i16 = 12;
 
 impl World {
-    /// What the image's topics hold now. Topics that loads made are not among them.
+    /// Starts the broker, and reads what the image's topics held before. What the broker appends by
+    /// itself, such as the abort of an expired transaction, differs from run to run.
     pub fn held(&mut self) -> Result<Held, Failure> {
+        let ends = self.recovered_ends()?;
+        self.recover()?;
         let mut held = Held::new();
         for (name, partitions) in self.foreign_topics()? {
             for partition in 0..partitions {
                 let part = self.part_of(&name, partition);
                 let mut conn = self.connect(None, NODE);
-                let view = self.view(&mut conn, &name, part, wire::by_checksum, 0)?;
+                let mut view = self.view(&mut conn, &name, part, wire::by_checksum, 0)?;
                 self.hang_up(conn);
+                if let Some(end) = ends.get(&(name.clone(), partition)) {
+                    view.records.retain(|(offset, _)| offset < end);
+                    view.end = view.end.min(*end);
+                }
                 held.insert((name.clone(), partition), view);
             }
         }
         Ok(held)
+    }
+
+    /// Runs until recovery has found the partitions, and returns their end offsets.
+    fn recovered_ends(&mut self) -> Result<BTreeMap<(String, i32), i64>, Failure> {
+        let is_recovered = |world: &World| {
+            let node = &world.nodes[NODE as usize];
+            !node.up || !node.shard.node().partitions().is_empty()
+        };
+        self.run_until(PATIENCE, "liveness", "recovery", is_recovered)?;
+        let partitions = self.nodes[NODE as usize].shard.node().partitions().values();
+        Ok(partitions.map(|p| ((p.name.to_string(), p.index), p.end().0 as i64)).collect())
     }
 
     /// The auditor reads the image's topics once more.
