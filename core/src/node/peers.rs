@@ -63,6 +63,7 @@ impl Node {
                 self.relayed(ctx, from, (origin, to), frame)
             }
             Frame::Declined { number } => self.controller.on_forward_declined(number),
+            Frame::LedVersion { log, version } => self.replicas.record_led_version(log, version),
             Frame::Elect { log } => self.replicas.elect_preferred(log),
             Frame::WantMetadataEnd { round } => self.coordinators.on_metadata_end_request(
                 &self.replicas,
@@ -201,7 +202,11 @@ impl Node {
         // Leaders and listeners are announced once; a status confirms this node's connections.
         let is_announcement = matches!(
             frame,
-            Frame::Leads { .. } | Frame::Leader(_) | Frame::Listeners(_) | Frame::Status(_)
+            Frame::Leads { .. }
+                | Frame::Leader(_)
+                | Frame::LedVersion { .. }
+                | Frame::Listeners(_)
+                | Frame::Status(_)
         );
         match frame {
             Frame::Alive { .. } | Frame::Handshake(_) | Frame::Forgotten { .. } => {
@@ -268,6 +273,7 @@ impl Node {
                 let warning = self.env.peers.listeners_received(from, all);
                 ctx.facts.extend(warning.map(Fact::Warning));
             }
+            Frame::LedVersion { log, version } => self.replicas.record_led_version(log, version),
             Frame::Elect { log } => self.replicas.elect_preferred(log),
             Frame::Transaction(message) => self.coordinators.deliver(
                 &mut self.controller,

@@ -158,6 +158,8 @@ pub enum Frame {
     Relay { from: NodeId, to: NodeId, frame: Box<Frame> },
     /// A forwarded request was not carried out, and may be sent again.
     Declined { number: u64 },
+    /// Precedes a report: this version of the log's replica set has had a leader.
+    LedVersion { log: LogId, version: u64 },
     /// An operator wants the preferred replica of this log to lead.
     Elect { log: LogId },
     /// Where does the receiver's metadata log end?
@@ -316,6 +318,7 @@ impl Frame {
             | Frame::Leader(_)
             | Frame::Relay { .. }
             | Frame::Declined { .. }
+            | Frame::LedVersion { .. }
             | Frame::Elect { .. }
             | Frame::WantMetadataEnd { .. }
             | Frame::MetadataEnd { .. }
@@ -372,7 +375,7 @@ fn read(bytes: &mut Bytes) -> Option<Frame> {
         6 => Frame::Transaction(transaction(bytes)?),
         30 => Frame::Query(query(bytes)?),
         unclean::KIND => Frame::Unclean(unclean::read(bytes)?),
-        kind @ 50..=59 => cluster::read(kind, bytes)?,
+        kind @ (50..=59 | cluster::LED_VERSION) => cluster::read(kind, bytes)?,
         7 => Frame::WantProducerIds,
         8 => Frame::ProducerIds(bytes.try_get_i64().ok()?..bytes.try_get_i64().ok()?),
         kind @ 12..=14 => {

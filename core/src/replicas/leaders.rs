@@ -12,7 +12,7 @@ use crate::peers::frame::{Frame, Hello, LeaderReport};
 use crate::seam::Lane;
 use sordini_log::{Epoch, LogId, Mono};
 use sordini_raft::NodeId;
-use sordini_raft::consensus::Cause;
+use sordini_raft::consensus::{Cause, FENCED_EPOCHS};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Reports through a relay are repeated every so many ticks: a lost one goes unnoticed there.
@@ -40,6 +40,8 @@ struct Known {
     isr: Option<Vec<NodeId>>,
     /// The last epoch that this node has reported.
     own: Option<u32>,
+    /// The latest version of the replica set that is known to have had a leader.
+    led_version: u64,
 }
 
 impl Leaders {
@@ -65,6 +67,27 @@ impl Leaders {
     /// The epoch of the last report.
     pub fn epoch(&self, log: LogId) -> Option<u32> {
         self.logs.get(&log).map(|known| known.epoch)
+    }
+
+    /// Whether a later version of the replica set than this has had a leader.
+    pub fn is_superseded(&self, log: LogId, version: u64) -> bool {
+        self.logs.get(&log).is_some_and(|known| known.led_version > version)
+    }
+
+    /// The frames of a report. An epoch that may follow an unclean election gets its version.
+    fn frames(&self, report: LeaderReport) -> impl Iterator<Item = Frame> + use<> {
+        let version = self.logs.get(&report.log).map_or(0, |known| known.led_version);
+        let has_jumped = version > 1 && report.epoch >= FENCED_EPOCHS;
+        let led = has_jumped.then_some(Frame::LedVersion { log: report.log, version });
+        led.into_iter().chain([Frame::Leader(report)])
+    }
+
+    fn send(&self, env: &mut Env, to: NodeId, report: LeaderReport) {
+        if !env.peers.predates_queries(to) {
+            self.frames(report).for_each(|frame| env.peers.route(to, frame));
+        } else if !report.isr.is_empty() {
+            env.peers.say(to, &Frame::Leads { log: report.log, epoch: report.epoch }, &[]);
+        }
     }
 
     /// A log was deleted.
@@ -151,6 +174,12 @@ impl Replicas {
         })
     }
 
+    /// This version of a log's replica set has had a leader.
+    pub(crate) fn record_led_version(&mut self, log: LogId, version: u64) {
+        let known = self.leaders.logs.entry(log).or_default();
+        known.led_version = known.led_version.max(version);
+    }
+
     /// Recomputes the ISR of a log that this node leads, and reports it if it is new.
     pub(crate) fn update_isr(&mut self, env: &mut Env, now: Mono, log: LogId) {
         let Some(partition) = self.partitions.get_mut(&log) else { return };
@@ -174,10 +203,14 @@ impl Replicas {
             was_in_sync: inherited.map_or(is_empty, |isr| isr.contains(&follower.id.node)),
         });
         let has_changed = isr.update(now, replica, env.config.replica_lag_ms, progress);
+        let version = members.version;
         let nodes = (has_changed || is_new).then(|| isr_nodes(env, &isr));
         let partition = self.partitions.get_mut(&log).expect("as above");
         partition.leadership_mut().expect("as above").isr = isr;
         if let Some(nodes) = nodes {
+            if version > 1 {
+                self.record_led_version(log, version);
+            }
             self.report(env, log, epoch, nodes);
         }
     }
@@ -212,7 +245,7 @@ impl Replicas {
     fn broadcast(&mut self, env: &mut Env, report: LeaderReport) {
         for node in env.peers.nodes().collect::<Vec<_>>() {
             self.leaders.relayed.extend(env.peers.relay_to(node).map(|_| node));
-            send_report(env, node, report.clone());
+            self.leaders.send(env, node, report.clone());
         }
     }
 
@@ -220,8 +253,10 @@ impl Replicas {
     pub(crate) fn announce_leaders(&self, env: &mut Env, to: NodeId) {
         for report in self.own_reports(env) {
             match env.peers.predates_queries(to) {
-                true => send_report(env, to, report),
-                false => env.peers.say(to, &Frame::Leader(report), &[]),
+                true => self.leaders.send(env, to, report),
+                false => {
+                    self.leaders.frames(report).for_each(|frame| env.peers.say(to, &frame, &[]))
+                }
             }
         }
     }
@@ -256,7 +291,7 @@ impl Replicas {
             let given_up = self.leaders.logs.iter().filter(|(_, k)| k.leader != Some(me));
             let resigned = given_up.filter_map(|(log, known)| Some(resignation(*log, known.own?)));
             let reports: Vec<_> = resigned.chain(self.own_reports(env)).collect();
-            reports.into_iter().for_each(|report| send_report(env, to, report));
+            reports.into_iter().for_each(|report| self.leaders.send(env, to, report));
         }
     }
 
@@ -303,14 +338,6 @@ impl Replicas {
 
 fn isr_nodes(env: &Env, isr: &Isr) -> Vec<NodeId> {
     [env.me()].into_iter().chain(isr.followers().map(|id| id.node)).collect()
-}
-
-fn send_report(env: &mut Env, to: NodeId, report: LeaderReport) {
-    if !env.peers.predates_queries(to) {
-        env.peers.route(to, Frame::Leader(report));
-    } else if !report.isr.is_empty() {
-        env.peers.say(to, &Frame::Leads { log: report.log, epoch: report.epoch }, &[]);
-    }
 }
 
 #[cfg(test)]

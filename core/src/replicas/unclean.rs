@@ -34,7 +34,18 @@ impl Replicas {
     /// seen, and the replicas that knew the highest one may be gone.
     pub(super) fn first_epoch(&self, env: &Env, log: LogId, version: u64) -> u32 {
         let own = self.partitions.get(&log).map(|partition| partition.epoch().0);
-        let known = own.max(self.leaders.epoch(log)).filter(|_| version > 1);
+        let reported = self.leaders.epoch(log);
+        // An election that is applied late must stay below the leader of a later one.
+        if let Some(later) =
+            reported.filter(|_| version > 1 && self.leaders.is_superseded(log, version))
+        {
+            return Self::epoch_above(env, own, version).min(later.saturating_sub(FENCED_EPOCHS));
+        }
+        Self::epoch_above(env, own.max(reported), version)
+    }
+
+    fn epoch_above(env: &Env, known: Option<u32>, version: u64) -> u32 {
+        let known = known.filter(|_| version > 1);
         let above_known = known.map_or(0, |epoch| u64::from(epoch) + 2 * u64::from(FENCED_EPOCHS));
         let assumed = u64::from(env.limits.first_leader_epoch) + (version - 1) * EPOCHS_PER_VERSION;
         // Leader epochs are signed on the wire, and later elections need some too.

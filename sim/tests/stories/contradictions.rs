@@ -140,7 +140,8 @@ fn about_the_cluster(
         }
         1 => Frame::Ping { tick: number },
         2 => Frame::Declined { number },
-        3 => Frame::Elect { log },
+        3 if number & 1 == 0 => Frame::Elect { log },
+        3 => Frame::LedVersion { log, version: number },
         4 => Frame::WantMetadataEnd { round: number },
         5 => Frame::MetadataEnd { round: number, end },
         6 => {

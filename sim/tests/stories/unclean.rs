@@ -1,6 +1,7 @@
 //! Partitions that have lost their majority, and the elections that give up records.
 
 use super::trio::Trio;
+use sordini_core::peers::frame::{Frame, LeaderReport};
 use sordini_sim::load::wire;
 use sordini_sim::platter::Platter;
 use sordini_wire::error::ErrorCode;
@@ -77,6 +78,23 @@ fn a_partition_starts_empty_only_if_it_is_named_and_in_a_later_epoch() {
     trio.start(&[silent]);
     let leader = trio.leader().expect("a leader");
     assert!(leader != silent && trio.replica(leader).expect("it leads").epoch() > epoch);
+}
+
+#[test]
+fn an_election_exceeds_a_reported_epoch_unless_that_is_of_a_later_election() {
+    for (led_version, is_above) in [(1, true), (3, false)] {
+        let (mut trio, [survivor, silent, spare]) = with_replicas(2, &[]);
+        let log = trio.replica(survivor).expect("it has one").log;
+        trio.kill(&[silent]);
+        trio.run(5000);
+        let report = LeaderReport { log, epoch: 8192, version: 0, isr: Vec::new() };
+        for frame in [Frame::LedVersion { log, version: led_version }, Frame::Leader(report)] {
+            trio.inject(spare, survivor, frame.head(0));
+        }
+        elect(&mut trio, spare, false);
+        let epoch = trio.replica(survivor).expect("it is elected").epoch().0;
+        assert!(epoch >= 4096 && (epoch > 8192) == is_above, "{led_version}: {epoch}");
+    }
 }
 
 #[test]

@@ -20,6 +20,7 @@ const PING: u8 = 56;
 const WANT_METADATA_END: u8 = 57;
 const METADATA_END: u8 = 58;
 const LISTENERS: u8 = 59;
+pub(super) const LED_VERSION: u8 = 91;
 
 /// What a leader tells all nodes about a log.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -78,6 +79,11 @@ pub(super) fn put(out: &mut BytesMut, frame: &Frame) {
         Frame::Declined { number } => {
             out.put_u8(DECLINED);
             out.put_u64(*number);
+        }
+        Frame::LedVersion { log, version } => {
+            out.put_u8(LED_VERSION);
+            out.put_u64(log.0);
+            out.put_u64(*version);
         }
         Frame::Elect { log } => {
             out.put_u8(ELECT);
@@ -146,6 +152,10 @@ pub(super) fn read(kind: u8, bytes: &mut Bytes) -> Option<Frame> {
             Frame::Relay { from, to, frame: Box::new(Frame::read(std::mem::take(bytes)).ok()?) }
         }
         DECLINED => Frame::Declined { number: bytes.try_get_u64().ok()? },
+        LED_VERSION => {
+            let [log, version] = numbers(bytes)?;
+            Frame::LedVersion { log: LogId(log), version }
+        }
         ELECT => Frame::Elect { log: LogId(bytes.try_get_u64().ok()?) },
         WANT_METADATA_END => Frame::WantMetadataEnd { round: bytes.try_get_u64().ok()? },
         METADATA_END => {

@@ -121,6 +121,7 @@ fn all() -> Vec<Frame> {
         Frame::Listeners(Listeners(vec![("IN".into(), Endpoint { host: "a".into(), port: 1 })])),
         Frame::Leader(LeaderReport { log, epoch: 5, version: 2, isr: vec![NodeId(1), NodeId(3)] }),
         relay(Frame::Elect { log }),
+        Frame::LedVersion { log, version: 3 },
         Frame::Declined { number: 7 },
         Frame::WantMetadataEnd { round: 3 },
         Frame::MetadataEnd { round: 3, end: Offset(9) },
