@@ -137,7 +137,8 @@ impl Files {
         }
         let kept = {
             let mut table = self.table();
-            if table.forgets != forgets {
+            // Writes are ordered with renames and unlinks, and their handle must await its sync.
+            if table.forgets != forgets && missing == Missing::Error {
                 return Ok(opened);
             }
             table.enter(name, opened)

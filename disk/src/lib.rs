@@ -4,9 +4,10 @@
 //! and keeps the promises written at the head of `sordini_log::disk`. It adds none of its own
 //! wisdom but this:
 //!
-//! - **Threads.** One for the journal, one for everything else that writes, a few that sync segments, a few that read. A hop to
-//!   a thread and back costs about 40 us here, half a sync. So when the loop has nothing else to do
-//!   it says `idle`, and a small journal write then runs on the loop's own thread.
+//! - **Threads.** One for the journal, one for everything else that writes, one that deletes, a few
+//!   that sync segments, a few that read. A hop to a thread and back costs about 40 us here, half a
+//!   sync. So when the loop has nothing else to do it says `idle`, and a small journal write then
+//!   runs on the loop's own thread.
 //! - **Segments past the page cache.** A run of 16 KiB and more is copied into aligned memory and written direct, but for
 //!   the part of a block at either end; in a benchmark that moved three times the bytes, since
 //!   the kernel neither finds pages for them nor throws them out again. Shorter runs go through the page cache,
@@ -44,7 +45,7 @@ pub use reader::{FileReader, Reply};
 use checked::Pool;
 use data_directory::{Lock, Upgrade};
 use files::Files;
-use queue::{Completions, Queue, Taken};
+use queue::{Completions, Queue};
 use reader::ReadJob;
 use remove::Removals;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
@@ -58,7 +59,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 use store::{Ran, SyncJob};
-use transfer::Stage;
 
 /// Free space is asked for again after this time at the earliest.
 const FREE_AGE_MAX: Duration = Duration::from_millis(100);
@@ -70,11 +70,6 @@ const SYNC_THREADS: usize = 8;
 const FAST_SYNC_THREADS: usize = 2;
 /// A sync that took longer was slow.
 const SLOW_SYNC: Duration = Duration::from_millis(2);
-/// How much the store lane's thread stands back behind the others. Those that sync do not: answers
-/// wait for large batches.
-const STORE_NICENESS: i32 = 5;
-/// How long the store lane waits for something better to do between two steps of a removal.
-const REMOVAL_PAUSE: Duration = Duration::from_micros(500);
 
 /// What may be chosen.
 #[derive(Clone, Debug)]
@@ -129,6 +124,7 @@ struct Shared {
     syncs: Queue<SyncJob>,
     /// Whether the last of them was slow.
     slow_sync: AtomicBool,
+    removals: Removals,
     reads: Queue<ReadJob>,
     pool: Arc<Pool>,
     completions: Completions,
@@ -166,6 +162,7 @@ impl RealDisk {
             store: Queue::new(),
             syncs: Queue::new(),
             slow_sync: AtomicBool::new(false),
+            removals: Removals::new(open_max),
             reads: Queue::new(),
             pool: Arc::default(),
             completions: Completions::new(wake),
@@ -220,6 +217,7 @@ impl RealDisk {
     fn spawn_all(&mut self, read_threads: usize) -> std::io::Result<()> {
         self.spawn("disk-journal", Shared::journal_thread)?;
         self.spawn("disk-store", Shared::store_thread)?;
+        self.spawn("disk-remove", Shared::remove_thread)?;
         (0..SYNC_THREADS).try_for_each(|_| self.spawn("disk-sync", Shared::sync_thread))?;
         (0..read_threads).try_for_each(|_| self.spawn("disk-read", Shared::read_thread))
     }
@@ -321,39 +319,24 @@ impl Shared {
     }
 
     fn store_thread(&self) {
-        // What it does can wait a little; the loop, and whoever waits for the journal, cannot.
-        let _ = rustix::process::nice(STORE_NICENESS); // no more than a wish
-        let mut removals = Removals::default();
-        let mut stage = Stage::new();
-        loop {
-            let next = if removals.is_empty() {
-                self.store.take().map_or(Taken::Closed, Taken::Item)
-            } else {
-                self.store.take_within(REMOVAL_PAUSE)
-            };
-            match next {
-                Taken::Item(op) => {
-                    match store::run(&self.files, &mut removals, &mut stage, op) {
-                        Ran::Over(done, result) => self.answer(done, result),
-                        Ran::Removing => {}
-                        Ran::Syncing(job) => {
-                            let slow = self.slow_sync.load(Ordering::Relaxed);
-                            let awake = if slow { SYNC_THREADS } else { FAST_SYNC_THREADS };
-                            assert!(
-                                self.syncs.push(job, awake).is_ok(),
-                                "only this thread closes it"
-                            );
-                        }
-                    }
-                    self.store.finish();
+        while let Some(op) = self.store.take() {
+            match store::run(&self.files, &self.removals, op) {
+                Ran::Over(done, result) => self.answer(done, result),
+                Ran::Removing => {}
+                Ran::Syncing(job) => {
+                    let is_wide = job.is_urgent() || self.slow_sync.load(Ordering::Relaxed);
+                    let awake = if is_wide { SYNC_THREADS } else { FAST_SYNC_THREADS };
+                    assert!(self.syncs.push(job, awake).is_ok(), "only this thread closes it");
                 }
-                Taken::Nothing => {}
-                Taken::Closed => return self.syncs.close(),
             }
-            if let Some((done, result)) = removals.step(&self.files) {
-                self.answer(done, result);
-            }
+            self.store.finish();
         }
+        self.syncs.close();
+        self.removals.close();
+    }
+
+    fn remove_thread(&self) {
+        self.removals.run(&self.files, |done, result| self.answer(done, result));
     }
 
     fn sync_thread(&self) {
@@ -385,7 +368,7 @@ impl Shared {
         let OpKind::Write { file, at, data, sync } = op.kind else {
             unreachable!("only writes go to the journal's lane");
         };
-        let result = store::write(&self.files, None, &file, at, &data, sync).map(|()| DiskOk::Unit);
+        let result = store::write(&self.files, &file, at, &data, sync).map(|()| DiskOk::Unit);
         (op.done, result)
     }
 

@@ -8,7 +8,6 @@
 use sordini_log::disk::Completion;
 use std::collections::VecDeque;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard};
-use std::time::Duration;
 
 /// Work of one lane, in the order of submission.
 pub(crate) struct Queue<T> {
@@ -30,16 +29,6 @@ impl<T> State<T> {
     fn should_wake(&self, awake: usize) -> bool {
         self.asleep > 0 && self.running < awake.max(1)
     }
-}
-
-/// What [`Queue::take_within`] found.
-pub(crate) enum Taken<T> {
-    /// The next item; [`Queue::finish`] must follow.
-    Item(T),
-    /// Nothing for now.
-    Nothing,
-    /// Closed and empty.
-    Closed,
 }
 
 impl<T> Queue<T> {
@@ -96,22 +85,14 @@ impl<T> Queue<T> {
         }
     }
 
-    /// The next item, waited for no longer than `wait`.
-    pub(crate) fn take_within(&self, wait: Duration) -> Taken<T> {
-        let mut state = self.lock();
-        if state.items.is_empty() && !state.closed && !wait.is_zero() {
-            state.asleep += 1;
-            state = self.ready.wait_timeout(state, wait).expect("a disk thread panicked").0;
-            state.asleep -= 1;
-        }
-        match state.items.pop_front() {
-            Some(item) => {
-                state.running += 1;
-                Taken::Item(item)
-            }
-            None if state.closed => Taken::Closed,
-            None => Taken::Nothing,
-        }
+    /// How many items wait.
+    pub(crate) fn len(&self) -> usize {
+        self.lock().items.len()
+    }
+
+    /// Whether [`Queue::close`] was called.
+    pub(crate) fn is_closed(&self) -> bool {
+        self.lock().closed
     }
 
     /// An item that was taken is done with.

@@ -1,8 +1,7 @@
 //! Removing little by little.
 //!
-//! Giving back the space of 1 GiB keeps a file system busy for 0.2 s, and the store lane must not
-//! stand still that long. So a large file is cut down in steps before its handle is closed, and
-//! between two steps the lane runs what was submitted meanwhile.
+//! Freeing 1 GiB keeps a file system busy for 0.2 s, and longer if it discards the blocks. So a
+//! thread of its own truncates large files in steps, and leaves the device to others in between.
 //!
 //! This is the one exception to the lane's order: the removal of a directory ends some time after
 //! operations that were submitted later. An unlinked file's name, however, is gone at once; only
@@ -11,22 +10,26 @@
 
 use crate::error::failed;
 use crate::files::{Files, dir_path};
-use rustix::fs::{AtFlags, Dir, FileType, Mode, OFlags, ftruncate, openat, unlinkat};
+use crate::queue::Queue;
+use rustix::fs::{AtFlags, Dir, DirEntry, FileType, Mode, OFlags, ftruncate, openat, unlinkat};
 use rustix::io::Errno;
 use sordini_log::LogId;
 use sordini_log::disk::{DirName, DiskError, DiskOk, DiskResult, Done};
-use std::collections::VecDeque;
 use std::os::fd::OwnedFd;
+use std::time::{Duration, Instant};
 
 /// Space given back in one step, in bytes: a millisecond's work.
 const STEP_BYTES: u64 = 4 << 20;
 /// Unlinked files held open to be cut down; beyond it, closing does it all at once.
-const HELD_MAX: usize = 16;
+const HELD_MAX: usize = 64;
+/// The longest pause between two steps.
+const PAUSE_MAX: Duration = Duration::from_millis(5);
 
-/// Removals under way.
-#[derive(Default)]
+/// Removals that wait for their thread.
 pub(crate) struct Removals {
-    jobs: VecDeque<Job>,
+    jobs: Queue<Job>,
+    /// Unlinked files that may be held open.
+    held_max: usize,
 }
 
 /// A large file that is held open while its name is removed.
@@ -38,20 +41,20 @@ pub(crate) struct Large {
 enum Job {
     /// A file without a name gives its space back.
     Reclaim(Large),
-    /// A directory goes, with the file that is being cut down right now.
-    Dir { path: String, log: Option<LogId>, handle: OwnedFd, done: Done, cutting: Option<Large> },
+    /// A directory goes.
+    Dir { path: String, log: Option<LogId>, handle: OwnedFd, done: Done },
 }
 
 impl Removals {
-    /// Whether nothing is left to do.
-    pub(crate) fn is_empty(&self) -> bool {
-        self.jobs.is_empty()
+    /// For a disk that may keep `open_max` files open.
+    pub(crate) fn new(open_max: usize) -> Removals {
+        Removals { jobs: Queue::new(), held_max: (open_max / 16).clamp(HELD_MAX / 4, HELD_MAX) }
     }
 
     /// Begins to remove a directory. A missing one, or one that is another log's by now, is done at
     /// the first step.
     pub(crate) fn remove_dir(
-        &mut self,
+        &self,
         files: &Files,
         dir: &DirName,
         done: Done,
@@ -72,7 +75,7 @@ impl Removals {
         }
         match files.open_dir(dir) {
             Ok(handle) => {
-                self.jobs.push_back(Job::Dir { path, log, handle, done, cutting: None });
+                self.jobs.append([Job::Dir { path, log, handle, done }].into_iter());
                 Ok(Started::UnderWay)
             }
             Err(Errno::NOENT) => Ok(Started::Gone),
@@ -82,38 +85,79 @@ impl Removals {
 
     /// Opens the file if it is too large to be closed in one go.
     pub(crate) fn hold_if_large(&self, root: &OwnedFd, path: &str) -> Option<Large> {
-        if self.jobs.len() >= HELD_MAX { None } else { large(root, path).ok().flatten() }
+        if self.jobs.len() >= self.held_max { None } else { large(root, path).ok().flatten() }
     }
 
     /// Takes over the space of an unlinked file.
-    pub(crate) fn reclaim(&mut self, file: Option<Large>) {
-        self.jobs.extend(file.map(Job::Reclaim));
+    pub(crate) fn reclaim(&self, file: Option<Large>) {
+        self.jobs.append(file.map(Job::Reclaim).into_iter());
     }
 
-    /// Does a little of the oldest removal; gives its answer if that ended it.
-    pub(crate) fn step(&mut self, files: &Files) -> Option<(Done, DiskResult)> {
-        match self.jobs.front_mut()? {
-            Job::Reclaim(file) => {
-                // A failure costs nothing but a longer close.
-                if !cut(file).unwrap_or(false) {
-                    self.jobs.pop_front();
+    /// Ends [`Removals::run`] after its current step.
+    pub(crate) fn close(&self) {
+        self.jobs.close();
+    }
+
+    /// The body of the thread.
+    pub(crate) fn run(&self, files: &Files, answer: impl Fn(Done, DiskResult)) {
+        while let Some(job) = self.jobs.take() {
+            match job {
+                Job::Reclaim(file) => self.shrink(file),
+                Job::Dir { path, log, handle, done } => {
+                    let Some(result) = self.empty_dir(&handle).transpose() else { return };
+                    let removed = result.and_then(|()| {
+                        match unlinkat(files.root(), &path, AtFlags::REMOVEDIR) {
+                            Err(Errno::NOENT) => Ok(()),
+                            other => other,
+                        }
+                    });
+                    if let Some(log) = log {
+                        files.forget_log(log); // whoever read to the last must not keep the space
+                    }
+                    let fail = |errno| failed("remove directory", &path, errno);
+                    answer(done, removed.map(|()| DiskOk::Unit).map_err(fail));
                 }
-                None
             }
-            Job::Dir { path, log, handle, done, cutting } => {
-                let result = match step_dir(files, path, handle, cutting) {
-                    Ok(true) => return None,
-                    Ok(false) => Ok(DiskOk::Unit),
-                    Err(errno) => Err(failed("remove directory", path, errno)),
-                };
-                if let Some(log) = *log {
-                    files.forget_log(log); // whoever read to the last must not keep the space
-                }
-                let done = *done;
-                self.jobs.pop_front();
-                Some((done, result))
+            self.jobs.finish();
+        }
+    }
+
+    /// Frees an unlinked file. A failure costs nothing but a longer close.
+    fn shrink(&self, Large { file, mut len }: Large) {
+        while len > 0 && !self.jobs.is_closed() {
+            let begun = Instant::now();
+            len = len.saturating_sub(STEP_BYTES);
+            if ftruncate(&file, len).is_err() {
+                return;
+            }
+            // Half of the time at most, unless deletions fall behind.
+            if self.jobs.len() < self.held_max / 4 {
+                std::thread::sleep(begun.elapsed().min(PAUSE_MAX));
             }
         }
+    }
+
+    /// Removes all entries. `None` if the disk is closed first.
+    fn empty_dir(&self, handle: &OwnedFd) -> Result<Option<()>, Errno> {
+        while !self.jobs.is_closed() {
+            let is_dot = |entry: &DirEntry| matches!(entry.file_name().to_bytes(), b"." | b"..");
+            let mut entries = Dir::read_from(handle)?;
+            let Some(entry) =
+                entries.find(|entry| !entry.as_ref().is_ok_and(is_dot)).transpose()?
+            else {
+                return Ok(Some(()));
+            };
+            let name = entry.file_name();
+            let held = name.to_str().ok().and_then(|name| large(handle, name).ok()).flatten();
+            // A directory is not ours, and is refused unless it is empty.
+            let is_dir = entry.file_type() == FileType::Directory;
+            match unlinkat(handle, name, if is_dir { AtFlags::REMOVEDIR } else { AtFlags::empty() })
+            {
+                Ok(()) | Err(Errno::NOENT) => held.into_iter().for_each(|file| self.shrink(file)),
+                Err(errno) => return Err(errno),
+            }
+        }
+        Ok(None)
     }
 }
 
@@ -122,41 +166,8 @@ impl Removals {
 pub(crate) enum Started {
     /// There is nothing to remove.
     Gone,
-    /// The answer comes from [`Removals::step`].
+    /// The answer comes from [`Removals::run`].
     UnderWay,
-}
-
-/// Removes one entry, or a piece of it; false once the directory is gone.
-fn step_dir(
-    files: &Files,
-    path: &str,
-    handle: &OwnedFd,
-    cutting: &mut Option<Large>,
-) -> Result<bool, Errno> {
-    if let Some(file) = cutting {
-        if !cut(file)? {
-            *cutting = None;
-        }
-        return Ok(true);
-    }
-    for entry in Dir::read_from(handle)? {
-        let entry = entry?;
-        let name = entry.file_name();
-        if matches!(name.to_bytes(), b"." | b"..") {
-            continue;
-        }
-        if entry.file_type() == FileType::Directory {
-            unlinkat(handle, name, AtFlags::REMOVEDIR)?; // not ours; refused unless empty
-            return Ok(true);
-        }
-        *cutting = name.to_str().ok().and_then(|name| large(handle, name).ok()).flatten();
-        unlinkat(handle, name, AtFlags::empty())?;
-        return Ok(true);
-    }
-    match unlinkat(files.root(), path, AtFlags::REMOVEDIR) {
-        Ok(()) | Err(Errno::NOENT) => Ok(false),
-        Err(errno) => Err(errno),
-    }
 }
 
 /// Opens a file of more than one step's length.
@@ -168,11 +179,4 @@ fn large(dir: &OwnedFd, path: &str) -> Result<Option<Large>, Errno> {
     }
     let file = openat(dir, path, OFlags::WRONLY | OFlags::CLOEXEC, Mode::empty())?;
     Ok(Some(Large { file, len }))
-}
-
-/// Cuts a step off the end; false once nothing is left.
-fn cut(file: &mut Large) -> Result<bool, Errno> {
-    file.len = file.len.saturating_sub(STEP_BYTES);
-    ftruncate(&file.file, file.len)?;
-    Ok(file.len > 0)
 }

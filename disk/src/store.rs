@@ -4,7 +4,7 @@
 use crate::error::{failed, lost, refused};
 use crate::files::{Files, Missing, Open, dir_path};
 use crate::remove::{Removals, Started};
-use crate::transfer::{self, STAGED_BYTES_MIN, Stage};
+use crate::transfer::{self, STAGED_BYTES_MIN};
 use rustix::fs::{AtFlags, FallocateFlags, Mode, mkdirat, renameat, unlinkat};
 use rustix::io::Errno;
 use sordini_log::disk::{
@@ -24,12 +24,17 @@ pub(crate) struct SyncJob {
 }
 
 impl SyncJob {
+    /// Whether it writes batches, for which responses wait.
+    pub(crate) fn is_urgent(&self) -> bool {
+        self.write.as_ref().is_some_and(|(_, data)| !data.is_empty())
+    }
+
     /// Makes everything that was written to the file durable.
     pub(crate) fn run(self, files: &Files) -> (Done, DiskResult) {
         if let Some((at, data)) = &self.write {
             self.open.will_write();
-            // Through the page cache: a file that grows takes more that way than direct.
-            if let Err(errno) = transfer::write(&self.open.file, *at, data, false) {
+            let cached = || transfer::write(&self.open.file, *at, data, false);
+            if let Err(errno) = staged(&self.open, *at, data).unwrap_or_else(cached) {
                 let what = format!("write {} bytes at {at} of", data.len());
                 return (self.done, Err(failed(&what, &self.file.path(), errno)));
             }
@@ -51,7 +56,7 @@ pub(crate) enum Ran {
 }
 
 /// Runs an operation that is not a read.
-pub(crate) fn run(files: &Files, removals: &mut Removals, stage: &mut Stage, op: DiskOp) -> Ran {
+pub(crate) fn run(files: &Files, removals: &Removals, op: DiskOp) -> Ran {
     let DiskOp { kind, done } = op;
     tracing::trace!(?done, kind = %Brief(&kind), "store");
     if let Some(file) = kind.syncs_beside().cloned() {
@@ -66,7 +71,7 @@ pub(crate) fn run(files: &Files, removals: &mut Removals, stage: &mut Stage, op:
     }
     let result = match kind {
         OpKind::Create { file, len } => create(files, &file, len),
-        OpKind::Write { file, at, data, sync } => write(files, Some(stage), &file, at, &data, sync),
+        OpKind::Write { file, at, data, sync } => write(files, &file, at, &data, sync),
         OpKind::Sync { .. } => unreachable!("it goes on beside the lane"),
         OpKind::Truncate { file, len } => truncate(files, &file, len),
         OpKind::Rename { from, to } => rename(files, &from, &to),
@@ -103,7 +108,6 @@ impl fmt::Display for Brief<'_> {
 /// Writes, and with `sync` makes all of the file durable.
 pub(crate) fn write(
     files: &Files,
-    stage: Option<&mut Stage>,
     name: &FileName,
     at: u64,
     data: &Data,
@@ -115,19 +119,14 @@ pub(crate) fn write(
         return Err(refused(DiskErrorKind::Io, detail));
     }
     open.will_write();
-    let long = data.len() >= STAGED_BYTES_MIN;
-    let segment = matches!(name, FileName::Log(_, LogFile::Segment(_)));
-    let written = match (data, stage) {
-        (Data::Slices(slices), Some(stage)) if long && segment => match open.bypass() {
-            Some(bypass) => match stage.write(&open.file, bypass, at, slices) {
-                // A device that wants larger blocks than ours: the page cache knows what it likes.
-                Err(Errno::INVAL) => cached(&open, at, data),
-                written => written,
-            },
-            None => cached(&open, at, data),
-        },
-        (Data::Slices(_), _) if segment => cached(&open, at, data),
-        _ => transfer::write(&open.file, at, data, open.direct),
+    let plain = || transfer::write(&open.file, at, data, open.direct);
+    let written = match name {
+        FileName::Log(_, LogFile::Segment(_)) => {
+            staged(&open, at, data).unwrap_or_else(|| plain().and_then(|()| open.pace(data.len())))
+        }
+        // Synced at once, a large checkpoint would hold up the journal.
+        FileName::CheckpointNext => staged(&open, at, data).unwrap_or_else(plain),
+        _ => plain(),
     };
     written.map_err(|errno| {
         failed(&format!("write {} bytes at {at} of", data.len()), &name.path(), errno)
@@ -139,10 +138,12 @@ pub(crate) fn write(
     files.lost_error(name).map_or(Ok(()), Err)
 }
 
-/// Through the page cache.
-fn cached(open: &Open, at: u64, data: &Data) -> Result<(), Errno> {
-    transfer::write(&open.file, at, data, false)?;
-    open.pace(data.len())
+/// Writes a long run past the page cache. `None` if it has to go through it.
+fn staged(open: &Open, at: u64, data: &Data) -> Option<Result<(), Errno>> {
+    let Data::Slices(slices) = data else { return None };
+    let bypass = (data.len() >= STAGED_BYTES_MIN).then(|| open.bypass())??;
+    // EINVAL: the device needs larger blocks than ours.
+    Some(transfer::write_staged(&open.file, bypass, at, slices)).filter(|r| *r != Err(Errno::INVAL))
 }
 
 fn create(files: &Files, name: &FileName, len: u64) -> Result<(), DiskError> {
@@ -204,7 +205,7 @@ fn rename_dir(files: &Files, from: &DirName, to: &DirName) -> Result<(), DiskErr
     }
 }
 
-fn unlink(files: &Files, removals: &mut Removals, name: &FileName) -> Result<(), DiskError> {
+fn unlink(files: &Files, removals: &Removals, name: &FileName) -> Result<(), DiskError> {
     let path = name.path();
     if let FileName::Log(dir, _) = name
         && files.is_foreign(dir).map_err(|errno| failed("remove", &path, errno))?

@@ -459,9 +459,31 @@ fn a_large_directory_goes_while_the_lane_goes_on() {
         ],
         false,
     );
-    let order: Vec<Done> = rig.wait(2).into_iter().map(|c| c.done).collect();
-    assert_eq!(order, [Done::Ticket(1), Done::Ticket(0)]);
+    assert!(rig.wait(2).iter().all(|completion| completion.result.is_ok()));
     assert!(!rig.dir.path().join("big-0.1-delete").exists());
+}
+
+#[test]
+fn the_store_lane_leaves_deletions_to_their_thread() {
+    let root = tempfile::tempdir().expect("a directory");
+    let dir = DirName::Deleted(log_dir("big-0", 1));
+    let path = root.path().join(dir.path());
+    std::fs::create_dir(&path).expect("it is made");
+    let large = std::fs::File::create(path.join("0.log")).expect("it is made");
+    large.set_len(20 << 20).expect("it grows");
+    let files = Files::new(std::fs::File::open(root.path()).expect("it opens").into(), 4, false);
+    let removals = Removals::new(4);
+
+    let op = DiskOp { kind: OpKind::RemoveDir { dir }, done: Done::Ticket(7) };
+    assert!(matches!(store::run(&files, &removals, op), Ran::Removing));
+    assert!(path.join("0.log").exists());
+
+    removals.run(&files, |done, result| {
+        assert!(done == Done::Ticket(7) && result.is_ok());
+        removals.close();
+    });
+    assert!(!path.exists());
+    assert_eq!(large.metadata().expect("it is open").len(), 0, "a reader keeps no space");
 }
 
 #[test]

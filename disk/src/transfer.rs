@@ -81,13 +81,14 @@ fn write_gathered<'a>(
 
 /// Writes `len` zeroes from the start of `file`, whose length becomes at least that.
 pub(crate) fn write_zeroes(file: &File, len: u64, direct: bool) -> Result<(), Errno> {
-    let zero = sordini_log::disk::Block::default();
-    let blocks = len / BLOCK_BYTES as u64;
-    let grain = if direct { BLOCK_BYTES } else { 1 };
-    write_gathered(file, 0, grain, |i| ((i as u64) < blocks).then_some(&zero.0[..]))?;
-    let rest = (len % BLOCK_BYTES as u64) as usize;
-    let at = blocks * BLOCK_BYTES as u64;
-    write_gathered(file, at, 1, |i| (i == 0 && rest > 0).then_some(&zero.0[..rest]))
+    // Contiguous, since a device takes a list of single pages at half the rate.
+    let blocks = vec![Block::default(); STAGE_BYTES / BLOCK_BYTES];
+    let (zeroes, grain) = (blocks.as_bytes(), if direct { BLOCK_BYTES } else { 1 });
+    let whole = len - len % BLOCK_BYTES as u64;
+    for at in (0..whole).step_by(STAGE_BYTES) {
+        write_all(file, at, &zeroes[..STAGE_BYTES.min((whole - at) as usize)], grain)?;
+    }
+    write_all(file, whole, &zeroes[..(len - whole) as usize], 1)
 }
 
 /// Another handle of the same file that bypasses the page cache.
@@ -156,57 +157,39 @@ fn read_aligned(file: &File, at: u64, len: usize) -> Result<Bytes, Errno> {
     Ok(Bytes::from(bytes).slice(start + lead..start + end))
 }
 
-/// Aligned memory through which long runs go past the page cache.
-pub(crate) struct Stage {
-    blocks: Vec<Block>,
-}
-
 /// Shorter runs go through the page cache: there is little to save, and more would be read back.
 pub(crate) const STAGED_BYTES_MIN: u64 = 16 << 10;
-/// Bytes copied and written at once.
+/// Bytes copied and written at once. The journal's sync may wait behind one such write.
 const STAGE_BYTES: usize = 1 << 20;
 
-impl Stage {
-    pub(crate) fn new() -> Stage {
-        Stage { blocks: Vec::new() }
+/// Writes `slices` at `at`: whole blocks through `bypass`, from an aligned copy, and what is left
+/// at either end through the page cache of `file`. No page is written both ways: the page of a
+/// run's end is that of the next one's beginning.
+pub(crate) fn write_staged(
+    file: &File,
+    bypass: &File,
+    mut at: u64,
+    slices: &[Bytes],
+) -> Result<(), Errno> {
+    let mut left: usize = slices.iter().map(Bytes::len).sum();
+    let mut source = Source { slices, skip: 0 };
+    // Not kept between writes, so that an idle thread holds no memory. Always of the full size: of
+    // each smaller one, the allocator would keep megabytes for every thread.
+    let mut stage = Vec::<u8>::with_capacity(STAGE_BYTES + BLOCK_BYTES);
+    let start = stage.as_ptr().align_offset(BLOCK_BYTES);
+    while left > 0 {
+        let into_block = (at % BLOCK_BYTES as u64) as usize;
+        let (len, target, grain) = match () {
+            () if into_block > 0 => (left.min(BLOCK_BYTES - into_block), file, 1),
+            () if left < BLOCK_BYTES => (left, file, 1),
+            () => ((left - left % BLOCK_BYTES).min(STAGE_BYTES), bypass, BLOCK_BYTES),
+        };
+        stage.resize(start, 0);
+        source.take(len, &mut stage);
+        write_all(target, at, &stage[start..], grain)?;
+        (at, left) = (at + len as u64, left - len);
     }
-
-    /// Writes `slices` at `at`: whole blocks through `bypass`, what is left at either end through
-    /// the page cache of `file`. No page is written both ways: the page of a run's end is that of
-    /// the next one's beginning.
-    pub(crate) fn write(
-        &mut self,
-        file: &File,
-        bypass: &File,
-        at: u64,
-        slices: &[Bytes],
-    ) -> Result<(), Errno> {
-        let len: usize = slices.iter().map(Bytes::len).sum();
-        let mut source = Source { slices, skip: 0 };
-        if self.blocks.is_empty() {
-            self.blocks = vec![Block::default(); STAGE_BYTES / BLOCK_BYTES];
-        }
-        let stage = self.blocks.as_mut_bytes();
-        let mut done = 0;
-        while done < len {
-            let at = at + done as u64;
-            let into_block = (at % BLOCK_BYTES as u64) as usize;
-            let left = len - done;
-            let (n, whole) = match () {
-                () if into_block > 0 => (left.min(BLOCK_BYTES - into_block), false),
-                () if left < BLOCK_BYTES => (left, false),
-                () => ((left - left % BLOCK_BYTES).min(STAGE_BYTES), true),
-            };
-            source.fill(&mut stage[..n]);
-            if whole {
-                write_all(bypass, at, &stage[..n], BLOCK_BYTES)?;
-            } else {
-                write_all(file, at, &stage[..n], 1)?;
-            }
-            done += n;
-        }
-        Ok(())
-    }
+    Ok(())
 }
 
 /// Slices that are read from the front.
@@ -217,14 +200,13 @@ struct Source<'a> {
 }
 
 impl Source<'_> {
-    /// Moves the next bytes to `to`; there are as many.
-    fn fill(&mut self, to: &mut [u8]) {
-        let mut filled = 0;
-        while filled < to.len() {
+    /// Appends the next `len` bytes to `to`; there are as many.
+    fn take(&mut self, mut len: usize, to: &mut Vec<u8>) {
+        while len > 0 {
             let next = &self.slices[0][self.skip..];
-            let n = next.len().min(to.len() - filled);
-            to[filled..filled + n].copy_from_slice(&next[..n]);
-            filled += n;
+            let n = next.len().min(len);
+            to.extend_from_slice(&next[..n]);
+            len -= n;
             self.skip += n;
             if self.skip == self.slices[0].len() {
                 (self.slices, self.skip) = (&self.slices[1..], 0);

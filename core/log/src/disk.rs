@@ -9,9 +9,8 @@
 //!   beside each other. Reads are a lane without any order. Some begin in their lane's order and
 //!   then go on
 //!   beside it, answered when they are over: [`OpKind::RemoveDir`], which may take seconds, and
-//!   [`OpKind::Sync`] and an
-//!   [`OpKind::Write`] to a segment with `sync`, for several files synced at the same time cost
-//!   little more than one.
+//!   [`OpKind::Sync`], and an [`OpKind::Write`] with `sync` to a segment, or of no bytes to an
+//!   index, for several files synced at the same time cost little more than one.
 //!   They know their file when they begin, whatever becomes of its name.
 //! - `Ok` for a [`OpKind::Sync`], or for a [`OpKind::Write`] with `sync`, means: every byte of that file
 //!   written before is durable. Nothing else makes data durable. [`OpKind::SyncDir`] makes the names in
@@ -287,9 +286,13 @@ impl OpKind {
     pub fn syncs_beside(&self) -> Option<&FileName> {
         match self {
             OpKind::Sync { file } => Some(file),
-            OpKind::Write { file, sync: true, .. } => {
-                Some(file).filter(|file| matches!(file, FileName::Log(_, LogFile::Segment(_))))
-            }
+            OpKind::Write { file, data, sync: true, .. } => match file {
+                FileName::Log(_, LogFile::Segment(_)) => Some(file),
+                FileName::Log(_, LogFile::Index(_) | LogFile::TimeIndex(_)) => {
+                    data.is_empty().then_some(file)
+                }
+                _ => None,
+            },
             _ => None,
         }
     }
