@@ -489,10 +489,16 @@ pub struct Section {
 impl Section {
     /// Appends it as the file has it.
     pub fn encode(&self, out: &mut Vec<u8>) {
+        self.encode_with_len(self.bytes.len(), out);
+    }
+
+    /// The same for a section of `len` bytes, of which it has the first.
+    fn encode_with_len(&self, len: usize, out: &mut Vec<u8>) {
         out.extend(self.name.to_le_bytes());
         out.extend(self.version.to_le_bytes());
         out.extend(self.log.map_or(u64::MAX, |log| log.0).to_le_bytes());
-        put_bytes(out, &self.bytes);
+        out.extend((len as u32).to_le_bytes());
+        out.extend_from_slice(&self.bytes);
     }
 
     /// A section in the version that is written now; its name has a row in [`crate::format`].

@@ -16,6 +16,7 @@ pub mod placement;
 mod quotas;
 pub mod records;
 mod save;
+mod section_cache;
 pub mod settings;
 pub mod topics;
 pub mod unclean;
@@ -32,6 +33,7 @@ pub(crate) use features::batch_level;
 pub use features::{FeatureLevel, LevelRange};
 pub use members::Member;
 pub use records::{MetadataRecord, RecordError};
+pub(crate) use section_cache::SectionCache;
 
 use crate::acl::Acls;
 use crate::quota::Quotas;

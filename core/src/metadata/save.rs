@@ -65,13 +65,17 @@ impl Committed<Metadata> {
         assert!(self.newer().is_none(), "whoever gets a newer state carries it out at once");
         let mut out = BytesMut::new();
         self.put(&mut out);
+        self.put_tail(&mut out);
+        out.freeze()
+    }
+
+    pub(super) fn put_tail(&self, out: &mut BytesMut) {
         out.put_u32(self.tail().len() as u32);
         for (_, record) in self.tail() {
             let record = record.encode();
             out.put_u32(record.len() as u32);
             out.put_slice(&record);
         }
-        out.freeze()
     }
 
     /// Reads the checkpoint's section in this version, as [`Committed::save`] writes it or an
@@ -107,11 +111,23 @@ impl Metadata {
         out.freeze()
     }
 
-    fn version(&self) -> u16 {
+    pub(super) fn version(&self) -> u16 {
         if self.feature_level >= FeatureLevel::STORED { 2 } else { 1 }
     }
 
     fn put(&self, out: &mut BytesMut) {
+        self.put_head(out);
+        for topic in self.topics.values() {
+            put_topic(out, topic);
+            topic.partitions.iter().for_each(|partition| put_partition(out, partition));
+        }
+        out.put_u32(self.configs.len() as u32);
+        self.configs.iter().for_each(|(resource, set)| put_configs(out, resource, set));
+        self.put_access(out);
+    }
+
+    /// Everything before the first topic.
+    pub(super) fn put_head(&self, out: &mut BytesMut) {
         out.put_u16(self.version());
         out.put_u64(self.end.0);
         out.put_u64(self.log_next.0);
@@ -125,26 +141,10 @@ impl Metadata {
             out.put_u64(member.life);
         }
         out.put_u32(self.topics.len() as u32);
-        for topic in self.topics.values() {
-            out.put_slice(&topic.id.0);
-            put_str(out, &topic.name);
-            out.put_u32(topic.partitions.len() as u32);
-            for partition in &topic.partitions {
-                out.put_u64(partition.log.0);
-                put_configuration(out, &partition.members);
-                put_nodes(out, &partition.target);
-                put_compaction(out, &partition.compaction);
-            }
-        }
-        out.put_u32(self.configs.len() as u32);
-        for (resource, set) in &self.configs {
-            put_resource(out, resource);
-            out.put_u32(set.len() as u32);
-            for (key, value) in set {
-                put_str(out, key);
-                put_text(out, value);
-            }
-        }
+    }
+
+    /// ACLs, quotas, users and the feature level.
+    pub(super) fn put_access(&self, out: &mut BytesMut) {
         out.put_u32(self.acls.iter().count() as u32);
         self.acls.iter().for_each(|acl| put_acl(out, &acl));
         put_quotas(out, &self.quotas);
@@ -210,6 +210,29 @@ impl Metadata {
             partitions.push(Partition { log, replicas, members, target, compaction });
         }
         Ok(Topic { id, name: name.into(), partitions })
+    }
+}
+
+/// A topic, without its partitions.
+pub(super) fn put_topic(out: &mut BytesMut, topic: &Topic) {
+    out.put_slice(&topic.id.0);
+    put_str(out, &topic.name);
+    out.put_u32(topic.partitions.len() as u32);
+}
+
+pub(super) fn put_partition(out: &mut BytesMut, partition: &Partition) {
+    out.put_u64(partition.log.0);
+    put_configuration(out, &partition.members);
+    put_nodes(out, &partition.target);
+    put_compaction(out, &partition.compaction);
+}
+
+pub(super) fn put_configs(out: &mut BytesMut, resource: &Resource, set: &BTreeMap<String, String>) {
+    put_resource(out, resource);
+    out.put_u32(set.len() as u32);
+    for (key, value) in set {
+        put_str(out, key);
+        put_text(out, value);
     }
 }
 

@@ -2,17 +2,17 @@
 
 use super::Replicas;
 use crate::env::{Env, TurnContext};
+use crate::metadata::SectionCache;
 use bytes::Bytes;
 use sordini_log::checkpoint::{Chunk, ChunkCache};
 use sordini_log::format::section;
-use sordini_log::{LogId, Offset, Section};
+use sordini_log::{LogId, Section};
 use std::collections::BTreeSet;
 
 /// What the last checkpoint has encoded.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Sections {
-    /// The metadata up to this offset, if all of them were committed.
-    metadata: Option<(Offset, Chunk)>,
+    pub metadata: SectionCache,
     partitions: ChunkCache,
     /// The partitions that had changed.
     pub changed: BTreeSet<LogId>,
@@ -21,7 +21,7 @@ pub(super) struct Sections {
 impl Replicas {
     /// Begins a checkpoint. Only what has changed since the last one is encoded.
     pub(super) fn checkpoint(&mut self, env: &Env, ctx: &mut TurnContext<'_>) {
-        let mut chunks = vec![self.metadata_chunk(env)];
+        let mut chunks = self.sections.metadata.chunks(&env.metadata, env.limits.scan_items_max);
         let Sections { partitions, changed, .. } = &mut self.sections;
         *changed = self.partitions.take_dirty();
         chunks.extend(partitions.refresh(&self.partitions, changed, |partition, out| {
@@ -40,14 +40,5 @@ impl Replicas {
         chunks.push(Chunk::of(&unclaimed));
         self.metadata_saved = env.metadata.end();
         self.storage.checkpoint_encoded(ctx.now, chunks, ctx.disk);
-    }
-
-    fn metadata_chunk(&mut self, env: &Env) -> Chunk {
-        // Uncommitted records can be replaced by others at the same offsets.
-        let end = Some(env.metadata.end()).filter(|end| *end == env.metadata.drafted_end());
-        let cached = self.sections.metadata.take().filter(|(at, _)| Some(*at) == end);
-        let chunk = cached.map_or_else(|| Chunk::of(&[env.metadata.section()]), |(_, chunk)| chunk);
-        self.sections.metadata = end.map(|end| (end, chunk.clone()));
-        chunk
     }
 }

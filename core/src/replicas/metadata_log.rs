@@ -33,13 +33,14 @@ impl Replicas {
 
     /// Applies the metadata records below `end`, and returns what they ask of the logs.
     pub(crate) fn commit_metadata(
-        &self,
+        &mut self,
         env: &mut Env,
         end: Offset,
     ) -> Result<MetadataChanges, RecordError> {
         let (config, mut effects) = (&env.config, Vec::new());
         let mut deleted_topics = env.metadata.newer().is_none().then(Vec::new);
         env.metadata.catch_up(|metadata, newer| {
+            self.sections.metadata = Default::default();
             metadata.become_newer(newer, config, &mut effects);
         });
         let mut applied = Ok(());
@@ -50,6 +51,7 @@ impl Replicas {
                 names.extend(metadata.topic_by_id(*topic).map(|topic| Str::from(&*topic.name)));
             }
             if applied.is_ok() {
+                self.sections.metadata.invalidate(metadata, record);
                 applied = metadata.carry_out(at, record, config, &mut effects);
             }
         });

@@ -7,7 +7,7 @@ use super::Section;
 use crate::id::LogId;
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Bound::{Excluded, Included, Unbounded};
+use std::ops::Bound::{self, Excluded, Included, Unbounded};
 
 /// The most logs in a chunk. One change encodes its whole chunk again.
 const CHUNK_LOGS_MAX: usize = 64;
@@ -26,6 +26,25 @@ impl Chunk {
         Chunk { entries, crc: crc32fast::hash(&bytes), bytes: bytes.into_boxed_slice().into() }
     }
 
+    /// Bytes that are no entry of their own.
+    pub fn part(bytes: Vec<u8>) -> Chunk {
+        Chunk::new(0, bytes)
+    }
+
+    /// One section, whose bytes continue with those of `parts`.
+    pub fn continued(section: &Section, parts: Vec<Chunk>) -> Vec<Chunk> {
+        let len = section.bytes.len() + parts.iter().map(|part| part.bytes.len()).sum::<usize>();
+        let mut head = Vec::new();
+        section.encode_with_len(len, &mut head);
+        let parts = parts.into_iter().map(|part| Chunk { entries: 0, ..part });
+        [Chunk::new(1, head)].into_iter().chain(parts).collect()
+    }
+
+    /// Its bytes in the file.
+    pub fn bytes(&self) -> &Bytes {
+        &self.bytes
+    }
+
     /// Encodes sections.
     pub fn of(sections: &[Section]) -> Chunk {
         let mut bytes = Vec::new();
@@ -34,38 +53,32 @@ impl Chunk {
     }
 }
 
-/// One encoded entry for each log of a map, in the order of their ids.
-#[derive(Clone, Debug, Default)]
-pub struct ChunkCache {
-    /// A chunk has the logs from its key up to the next key.
-    chunks: BTreeMap<LogId, Chunk>,
+/// One encoded entry for each key of a map, in the order of the keys.
+#[derive(Clone, Debug)]
+pub struct ChunkCache<K = LogId> {
+    /// A chunk has the entries from its key up to the next key.
+    chunks: BTreeMap<K, Chunk>,
 }
 
-impl ChunkCache {
+impl<K> Default for ChunkCache<K> {
+    fn default() -> Self {
+        ChunkCache { chunks: BTreeMap::new() }
+    }
+}
+
+impl<K: Ord + Clone> ChunkCache<K> {
     /// The entries of all `logs`. `dirty` names those that were changed, added or removed since the
     /// last call.
     pub fn refresh<V>(
         &mut self,
-        logs: &BTreeMap<LogId, V>,
-        dirty: &BTreeSet<LogId>,
+        logs: &BTreeMap<K, V>,
+        dirty: &BTreeSet<K>,
         mut encode: impl FnMut(&V, &mut Vec<u8>),
     ) -> Vec<Chunk> {
         // Small brokers get several chunks too, so that the simulator covers their reuse.
         let size = logs.len().isqrt().clamp(1, CHUNK_LOGS_MAX);
-        let mut next = dirty.first();
-        while let Some(log) = next {
-            let from = self.chunks.range(..=log).next_back().map_or(*log, |(from, _)| *from);
-            self.chunks.remove(&from);
-            let until = self.chunks.range(from..).next().map(|(until, _)| *until);
-            let range = (Included(from), until.map_or(Unbounded, Excluded));
-            for group in logs.range(range).collect::<Vec<_>>().chunks(size) {
-                let mut bytes = Vec::new();
-                group.iter().for_each(|(_, value)| encode(value, &mut bytes));
-                self.chunks.insert(*group[0].0, Chunk::new(group.len(), bytes));
-            }
-            next = until.and_then(|until| dirty.range(until..).next());
-        }
-        let chunks: Vec<Chunk> = self.chunks.values().cloned().collect();
+        let entries = |range| logs.range(range).map(|(key, value)| (key.clone(), value)).collect();
+        let chunks = self.refresh_with(size, dirty, entries, |_, value, out| encode(value, out));
         if cfg!(debug_assertions) {
             let mut fresh = Vec::new();
             logs.values().for_each(|value| encode(value, &mut fresh));
@@ -73,6 +86,32 @@ impl ChunkCache {
             assert!(cached.concat() == fresh, "a log has changed without being marked as dirty");
         }
         chunks
+    }
+
+    /// The same for any sorted collection, in chunks of `size`. `entries` lists a range of it.
+    pub fn refresh_with<V>(
+        &mut self,
+        size: usize,
+        dirty: &BTreeSet<K>,
+        entries: impl Fn((Bound<K>, Bound<K>)) -> Vec<(K, V)>,
+        mut encode: impl FnMut(&K, &V, &mut Vec<u8>),
+    ) -> Vec<Chunk> {
+        let mut next = dirty.first();
+        while let Some(key) = next {
+            let from = self.chunks.range(..=key).next_back().map_or(key, |(from, _)| from).clone();
+            self.chunks.remove(&from);
+            let until = self.chunks.range(&from..).next().map(|(until, _)| until.clone());
+            next = until.as_ref().and_then(|until| dirty.range(until..).next());
+            let entries = entries((Included(from), until.map_or(Unbounded, Excluded)));
+            // Equal parts, or insertions into a full chunk would each split off a tiny one.
+            let size = entries.len().div_ceil(entries.len().div_ceil(size).max(1)).max(1);
+            for group in entries.chunks(size) {
+                let mut bytes = Vec::new();
+                group.iter().for_each(|(key, value)| encode(key, value, &mut bytes));
+                self.chunks.insert(group[0].0.clone(), Chunk::new(group.len(), bytes));
+            }
+        }
+        self.chunks.values().cloned().collect()
     }
 }
 

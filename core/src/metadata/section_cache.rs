@@ -1,0 +1,177 @@
+//! The metadata section of a checkpoint in chunks, which are encoded again only after a change.
+
+use super::save::{put_configs, put_partition, put_topic};
+use super::{Committed, Metadata, MetadataRecord, PartitionId, Resource, Topic};
+use bytes::{BufMut, BytesMut};
+use sordini_log::checkpoint::{Chunk, ChunkCache, Section};
+use sordini_log::format::section;
+use std::collections::BTreeSet;
+use std::ops::{Bound, RangeBounds};
+
+/// The index under which a topic's own fields precede its partitions.
+const HEADER: i32 = -1;
+
+/// What the last checkpoint has encoded, and what has changed since.
+#[derive(Clone, Debug, Default)]
+pub struct SectionCache {
+    /// False until the first checkpoint, which encodes everything.
+    is_filled: bool,
+    topics: ChunkCache<PartitionId>,
+    changed_topics: BTreeSet<PartitionId>,
+    configs: ChunkCache<Resource>,
+    changed_configs: BTreeSet<Resource>,
+    access: Option<Chunk>,
+}
+
+impl SectionCache {
+    /// Notes a record, before it is applied to `metadata`.
+    pub fn invalidate(&mut self, metadata: &Metadata, record: &MetadataRecord) {
+        use MetadataRecord as Record;
+        let topics = &mut self.changed_topics;
+        match record {
+            _ if !self.is_filled => {}
+            Record::TopicCreated { topic, .. } => _ = topics.insert((*topic, HEADER)),
+            Record::PartitionCreated { topic, partition, .. } => {
+                topics.extend([(*topic, HEADER), (*topic, *partition)]);
+            }
+            Record::PartitionCompacted { topic, partition, .. }
+            | Record::PartitionMoves { topic, partition, .. }
+            | Record::MembersChanged { topic, partition, .. } => {
+                topics.insert((*topic, *partition));
+            }
+            Record::TopicDeleted { topic } => {
+                let Some(topic) = metadata.topic_by_id(*topic) else { return };
+                topics.extend(keys(topic, HEADER));
+                self.changed_configs.insert(Resource::topic(&topic.name));
+            }
+            Record::ConfigSet { resource, .. } | Record::ConfigRemoved { resource, .. } => {
+                self.changed_configs.insert(resource.clone());
+            }
+            Record::AclAdded { .. }
+            | Record::AclRemoved { .. }
+            | Record::QuotaSet { .. }
+            | Record::QuotaRemoved { .. }
+            | Record::UserSet { .. }
+            | Record::UserRemoved { .. }
+            | Record::FeatureLevelRaised { .. } => self.access = None,
+            // These are in the head, which is always encoded.
+            Record::ClusterId { .. }
+            | Record::ProducerIdBlock { .. }
+            | Record::NodeJoined { .. }
+            | Record::NodeLeft { .. } => {}
+        }
+    }
+
+    /// The section, in chunks of at most `size` partitions or resources.
+    pub fn chunks(&mut self, metadata: &Committed<Metadata>, size: usize) -> Vec<Chunk> {
+        assert!(metadata.newer().is_none(), "a snapshot is applied as soon as it arrives");
+        if !std::mem::replace(&mut self.is_filled, true) {
+            // In an empty cache, the range of the first key covers all.
+            self.changed_topics.extend(metadata.topics.keys().next().map(|id| (*id, HEADER)));
+            self.changed_configs.extend(metadata.configs.keys().next().cloned());
+        }
+        let mut parts = self.topics.refresh_with(
+            size,
+            &std::mem::take(&mut self.changed_topics),
+            |range| topic_entries(metadata, range),
+            |(_, index), topic, out| match topic.partition(*index) {
+                Some(partition) => out.put(encoded(|out| put_partition(out, partition))),
+                None => out.put(encoded(|out| put_topic(out, topic))),
+            },
+        );
+        parts.push(part(|out| out.put_u32(metadata.configs.len() as u32)));
+        parts.extend(self.configs.refresh_with(
+            size,
+            &std::mem::take(&mut self.changed_configs),
+            |range| metadata.configs.range(range).map(|(key, set)| (key.clone(), set)).collect(),
+            |resource, set, out| out.put(encoded(|out| put_configs(out, resource, set))),
+        ));
+        parts.push(self.access.get_or_insert_with(|| part(|out| metadata.put_access(out))).clone());
+        parts.push(part(|out| metadata.put_tail(out)));
+        let bytes = encoded(|out| metadata.put_head(out)).freeze();
+        let head =
+            Section { name: section::METADATA, log: None, version: metadata.version(), bytes };
+        let chunks = Chunk::continued(&head, parts);
+        debug_assert!(
+            chunks.iter().flat_map(Chunk::bytes).eq(Chunk::of(&[metadata.section()]).bytes()),
+            "the metadata have changed without invalidating their chunk"
+        );
+        chunks
+    }
+}
+
+fn keys(topic: &Topic, from: i32) -> impl Iterator<Item = PartitionId> {
+    (from..topic.partitions.len() as i32).map(|index| (topic.id, index))
+}
+
+fn topic_entries(
+    metadata: &Metadata,
+    range: (Bound<PartitionId>, Bound<PartitionId>),
+) -> Vec<(PartitionId, &Topic)> {
+    let Bound::Included((first, from)) = range.0 else { unreachable!("a chunk has a first key") };
+    let entries = metadata.topics.range(first..).flat_map(|(id, topic)| {
+        keys(topic, if *id == first { from } else { HEADER }).map(move |key| (key, topic))
+    });
+    entries.take_while(|(key, _)| range.contains(key)).collect()
+}
+
+fn encoded(put: impl FnOnce(&mut BytesMut)) -> BytesMut {
+    let mut out = BytesMut::with_capacity(128);
+    put(&mut out);
+    out
+}
+
+fn part(put: impl FnOnce(&mut BytesMut)) -> Chunk {
+    Chunk::part(encoded(put).into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::metadata::{Fold, NodeId, TopicId};
+
+    fn commit(
+        metadata: &mut Committed<Metadata>,
+        cache: &mut SectionCache,
+        record: MetadataRecord,
+    ) {
+        cache.invalidate(metadata, &record);
+        let at = metadata.end();
+        metadata.state_mut().apply(at, &record).unwrap();
+    }
+
+    #[test]
+    fn a_change_encodes_its_own_chunk_only() {
+        let (mut metadata, mut cache) = (Committed::new(Metadata::new()), SectionCache::default());
+        let (metadata, cache) = (&mut metadata, &mut cache);
+        for n in [2, 3, 1] {
+            let topic = TopicId([n; 16]);
+            commit(metadata, cache, MetadataRecord::TopicCreated { topic, name: n.to_string() });
+            for partition in 0..1000 {
+                let (log, replicas) = (metadata.log_next(), vec![NodeId(1)]);
+                let record = MetadataRecord::PartitionCreated { topic, partition, log, replicas };
+                commit(metadata, cache, record);
+            }
+            cache.chunks(metadata, 16);
+        }
+        let topic = TopicId([2; 16]);
+        let (resource, key, value) = (Resource::topic("2"), "retention.ms".into(), "1".into());
+        for record in [
+            MetadataRecord::PartitionMoves { topic, partition: 500, target: vec![NodeId(2)] },
+            MetadataRecord::ProducerIdBlock { next: 1000 },
+            MetadataRecord::ConfigSet { resource, key, value },
+            MetadataRecord::TopicDeleted { topic },
+        ] {
+            let before = cache.chunks(metadata, 16);
+            commit(metadata, cache, record);
+            let after = cache.chunks(metadata, 16);
+            let whole = Chunk::of(&[metadata.section()]);
+            assert!(after.iter().flat_map(Chunk::bytes).eq(whole.bytes()));
+            let is_new = |new: &&Chunk| {
+                before.iter().all(|old| old.bytes().as_ptr() != new.bytes().as_ptr())
+            };
+            let encoded: usize = after.iter().filter(is_new).map(|new| new.bytes().len()).sum();
+            assert!(encoded < whole.bytes().len() / 50, "{encoded} bytes");
+        }
+    }
+}
