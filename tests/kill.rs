@@ -80,7 +80,14 @@ impl Producer {
             builder = builder.producer(id, 0, sent.first as i32);
         }
         for n in sent.first..sent.first + sent.count {
-            let key = (n == sent.first && n % LARGE_EACH == 0).then_some(LARGE_KEY);
+            let key = match n % LARGE_EACH {
+                _ if n != sent.first => None,
+                0 => Some(LARGE_KEY),
+                // These bypass the journal only under load, or together with others.
+                1 => Some(&LARGE_KEY[..70 << 10]),
+                2 | 3 => Some(&LARGE_KEY[..20 << 10]),
+                _ => None,
+            };
             builder.push(now_ms(), key, Some(format!("{n:010}").as_bytes()), &[]);
         }
         builder.build()

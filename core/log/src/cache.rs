@@ -8,6 +8,9 @@ use bytes::Bytes;
 use smallvec::SmallVec;
 use std::collections::VecDeque;
 
+/// So many entries at the end are searched linearly.
+const RECENT: usize = 16;
+
 /// A batch in memory, or the place of one whose bytes are lost (then `bytes` is empty).
 #[derive(Clone, Debug)]
 pub(crate) struct Cached {
@@ -87,12 +90,11 @@ impl Cache {
 
     /// Number of the batch that holds `offset`, or of the first one behind it.
     fn position(&self, offset: Offset) -> usize {
-        // Consumers and the writer ask near the end: look there first.
-        match self.entries.back() {
-            Some(last) if last.base <= offset => {
-                self.entries.len() - usize::from(offset < last.next)
-            }
-            _ => self.entries.partition_point(|e| e.next <= offset),
+        // Followers and live consumers read near the end, and old entries are CPU cache misses.
+        let after = self.entries.iter().rev().take(RECENT).take_while(|e| e.next > offset).count();
+        match after < RECENT {
+            true => self.entries.len() - after,
+            false => self.entries.partition_point(|e| e.next <= offset),
         }
     }
 

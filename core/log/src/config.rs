@@ -23,7 +23,7 @@ pub struct StorageConfig {
     /// a checkpoint or the end of the segment wants more: whole blocks go past the page cache,
     /// where a block that the next piece completes is written twice. Not 0.
     pub piece_grain_bytes: u64,
-    /// A batch of so many bytes goes straight to its segment, and not through the journal.
+    /// While so many bytes wait for a commit, a log with a quarter of that bypasses the journal.
     pub straight_bytes_min: u64,
     /// Such a piece ends at a multiple of this in its file; what is left over is in the journal.
     /// Not 0.

@@ -56,6 +56,8 @@ pub(crate) struct Log {
     pub synced: Offset,
     /// The journal was told of everything below.
     pub told: Offset,
+    /// The batches from `told` up to here are written directly to their segment.
+    pub straight_end: Offset,
     /// Offset of the next record.
     pub end: Offset,
     /// How often it was truncated in this boot.
@@ -154,6 +156,7 @@ impl Log {
             written: Offset(0),
             synced: Offset(0),
             told: Offset(0),
+            straight_end: Offset(0),
             end: Offset(0),
             cut: 0,
             segments: Vec::new(),
@@ -287,6 +290,11 @@ impl Log {
         self.vague = Some(u64::MAX);
         self.end = next;
         self.tell(seq, next, 0)
+    }
+
+    /// Whether the journal waits for a direct write to the segment.
+    pub fn is_straight(&self) -> bool {
+        self.told < self.straight_end
     }
 
     /// The first batch that the journal was not told of.
@@ -459,7 +467,7 @@ impl Log {
         self.expected.truncate(to);
         // A recovery may not know where in its segment it was cut.
         self.vague = Some(u64::MAX);
-        (self.told, self.end) = (to, to);
+        (self.told, self.straight_end, self.end) = (to, to, to);
         self.told_bytes = self.appended_bytes;
         for cursor in
             [&mut self.synced, &mut self.written, &mut self.file_synced, &mut self.checkpointed]
@@ -566,6 +574,7 @@ impl Log {
         assert!(self.written <= self.end, "{log}: written beyond end");
         assert!(self.synced <= self.told, "{log}: synced beyond told");
         assert!(self.told <= self.end, "{log}: told beyond end");
+        assert!(self.straight_end <= self.end, "{log}: direct write beyond end");
         assert!(self.durable_start <= self.start, "{log}: durable start beyond start");
         assert!(self.start <= self.end, "{log}: start beyond end");
         let last = self.segments.last().map_or(self.end, |s| s.next);
@@ -574,7 +583,8 @@ impl Log {
         assert!(cached <= self.written, "{log}: cache starts at {cached} beyond written");
         let ahead = self.writer.ahead();
         let is_split = |batch: &Cached| ahead < batch.bytes.len() as u64;
-        assert!(
+        // The search costs more than all other checks together.
+        debug_assert!(
             ahead == 0 || self.cache.from(self.written).next().is_some_and(is_split),
             "{log}: {ahead} bytes are written of a batch that is gone"
         );

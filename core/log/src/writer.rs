@@ -226,7 +226,7 @@ impl Log {
         !self.writer.busy()
             && (self.writer.owner != DirectoryOwner::Good
                 || self.written < self.synced
-                || self.told < self.end
+                || self.is_straight()
                 || unsynced && self.written > self.file_synced)
     }
 
@@ -256,7 +256,7 @@ impl Log {
                 (self.make_home(&mut ops), Run::default())
             }
             (DirectoryState::Made, DirectoryOwner::Good)
-                if self.leaves_a_file() || self.written >= self.synced && self.told == self.end =>
+                if self.leaves_a_file() || self.written >= self.synced && !self.is_straight() =>
             {
                 (self.sync_piece(&mut ops), Run::default())
             }
@@ -311,7 +311,7 @@ impl Log {
             self.cache.from(self.written).next().expect("the cache holds what is not written");
         let (segment, at) = (first.segment, first.at + self.writer.ahead);
         // The journal waits for the file then, and not the other way round.
-        let straight = self.told < self.end;
+        let straight = self.is_straight();
         let mut run = self.run(config, straight);
         let info = self.segments[self.segment_of(segment).expect("its batches are cached")];
         let closes =

@@ -40,6 +40,8 @@ table! {
     OwnerLost "a missing or corrupt partition.metadata was rewritten";
     BatchSplit "a segment write ended at a block boundary inside a batch";
     WentStraight "a large batch was written directly to its segment";
+    StraightUnderLoad "the load of other logs made a log bypass the journal";
+    HeldForJournal "batches that were held for a direct write went to the journal";
     SegmentMended "recovery restored the tail of a batch from the journal";
     PieceOutlived "a segment write completed after its log was deleted";
     CacheTrimmed "a batch was evicted from the cache";

@@ -89,6 +89,11 @@ impl Open {
         self.entries.is_empty()
     }
 
+    /// The size of its frames.
+    pub fn bytes(&self) -> usize {
+        self.filled
+    }
+
     /// Number of frames.
     pub fn frames(&self) -> usize {
         self.entries.len()

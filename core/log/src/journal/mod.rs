@@ -154,6 +154,8 @@ pub struct Journal {
 struct Flight {
     seq: GroupSeq,
     blocks: Arc<Vec<Block>>,
+    /// The size of its frames.
+    bytes: usize,
     /// File and byte where it goes.
     file: u32,
     at: u64,
@@ -277,6 +279,17 @@ impl Journal {
     /// How many frames the open group has, a seal of the journal's own included.
     pub fn open_frames(&self) -> u32 {
         self.open.frames() as u32
+    }
+
+    /// Whether a group is with the disk.
+    pub fn is_writing(&self) -> bool {
+        self.flight.is_some()
+    }
+
+    /// Bytes of the frames that are not durable.
+    pub fn unsynced_bytes(&self) -> u64 {
+        let waiting: usize = self.queue.iter().chain([&self.open]).map(Open::bytes).sum();
+        (waiting + self.flight.as_ref().map_or(0, |flight| flight.bytes)) as u64
     }
 
     /// Every group through this one is durable.
@@ -446,7 +459,7 @@ impl Journal {
 
     fn write(&mut self, group: Open, place: Place, out: &mut Vec<DiskOp>) {
         assert_eq!(group.seq.0, self.synced.0 + 1, "one group in flight, in order");
-        let (seq, seal, echo) = (group.seq, group.is_seal(), group.echo());
+        let (seq, seal, echo, bytes) = (group.seq, group.is_seal(), group.echo(), group.bytes());
         let file = self.ring.files[place.index].number;
         if place.enter {
             self.ring.lap = self.ring.lap.checked_add(1).expect("laps stay below 2^32");
@@ -468,7 +481,7 @@ impl Journal {
         self.echo = echo;
         self.ring.take(place, blocks.len(), seq);
         let at = u64::from(place.at) * BLOCK_BYTES as u64;
-        let flight = Flight { seq, blocks: Arc::new(blocks), file, at, seal };
+        let flight = Flight { seq, blocks: Arc::new(blocks), bytes, file, at, seal };
         out.push(flight.write());
         self.flight = Some(flight);
     }

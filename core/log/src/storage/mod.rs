@@ -28,6 +28,7 @@ mod reindex;
 mod remove;
 mod replay;
 mod room;
+mod routing;
 mod straight;
 mod sweep;
 #[cfg(test)]
@@ -61,6 +62,7 @@ use mend::Mending;
 use reindex::Reindex;
 use remove::Removals;
 use room::Space;
+use routing::Held;
 use sordini_marks::MarkCounts;
 use sordini_mutant::mutant;
 use sordini_wire::batch::Batch;
@@ -88,6 +90,7 @@ pub struct Storage {
     writes: Writes,
     /// Logs with batches that the journal was not told of.
     untold: BTreeSet<LogId>,
+    held: Held,
     mending: Mending,
     cached: Arrivals,
     cached_bytes: u64,
@@ -131,6 +134,7 @@ impl Storage {
             after: VecDeque::new(),
             writes: Writes::default(),
             untold: BTreeSet::new(),
+            held: Held::default(),
             mending: Mending::default(),
             cached: Arrivals::default(),
             cached_bytes: 0,
@@ -162,6 +166,7 @@ impl Storage {
         if !self.has_journal() {
             return;
         }
+        self.release_held();
         self.journal.flush(now, out);
         if self.is_serving() {
             self.trim_cache();
@@ -255,14 +260,14 @@ impl Storage {
     }
 
     /// Appends a stamped batch, which is not longer than [`Storage::batch_bytes_max`]: its base
-    /// offset is the log's end. Returns the group that makes it durable; `None` if its segment has
-    /// it before a group tells of it ([`mod@straight`]).
+    /// offset is the log's end. Returns the group that makes it durable; `None` if that is not
+    /// known yet ([`mod@routing`]).
     pub fn append(&mut self, now: Now, log: LogId, epoch: Epoch, batch: Batch) -> Option<GroupSeq> {
         let head = Head::of(&batch).expect("a stamped batch has offsets");
         let wall = self.journal.look(now);
         let entry = self.log(log);
         let rolls = entry.rolls(wall, &head);
-        let waits = entry.untold().is_some() || self.goes_straight(entry, head.bytes.into());
+        let waits = entry.untold().is_some() || self.may_go_straight(entry, head.bytes.into());
         let seq = (!waits).then(|| {
             if rolls {
                 self.put(Frame::Roll { log, base: head.base });
@@ -278,17 +283,13 @@ impl Storage {
         });
         let entry = self.logs.get_mut(&log).expect("the log exists");
         entry.append(wall, head, rolls, batch);
-        match seq {
-            Some(seq) if entry.tell(seq, head.next, head.bytes.into()) => {
-                self.joined.push_back((seq, log));
-            }
-            Some(_) => {}
-            None => {
-                self.untold.insert(log);
-                self.writes.hurry(entry);
-            }
+        if let Some(seq) = seq.filter(|seq| entry.tell(*seq, head.next, head.bytes.into())) {
+            self.joined.push_back((seq, log));
         }
         entry.invariants();
+        if waits {
+            self.route(log, head.bytes.into());
+        }
         self.cached.push(log, head.next, now.mono, self.config.cache_age_ms_max);
         self.cached_bytes += u64::from(head.bytes);
         self.space.unwritten_bytes += u64::from(head.bytes);

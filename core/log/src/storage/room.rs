@@ -59,7 +59,7 @@ impl Storage {
     pub fn room(&self) -> Room {
         match () {
             () if self.space.read_only => Room::ReadOnly,
-            () if self.journal.room() == 0 => Room::Full,
+            () if self.journal.room() <= self.held.bytes => Room::Full,
             () if self.space.unwritten_bytes >= self.backlog_bytes_max() => Room::Full,
             () => Room::Free,
         }
@@ -73,7 +73,7 @@ impl Storage {
     /// Bytes of batches that may be appended before there is no room any more.
     pub fn room_bytes(&self) -> u64 {
         let backlog = self.backlog_bytes_max().saturating_sub(self.space.unwritten_bytes);
-        backlog.min(self.journal.room())
+        backlog.min(self.journal.room().saturating_sub(self.held.bytes))
     }
 
     /// How far segments may be behind. Less and less as the ring fills up: a checkpoint that would

@@ -1,4 +1,5 @@
 //! Large batches go straight to their segment, so that their bytes are written once.
+//! [`super::routing`] decides which count as large.
 //!
 //! | a batch                     | its bytes go to              | and then                       |
 //! |-----------------------------|------------------------------|--------------------------------|
@@ -13,32 +14,17 @@
 //!
 //! Whatever is uncertain goes the other way, which is always open ([`Storage::tell_all`]): the
 //! batches are in memory. That is so on a full disk, for a checkpoint, and where the next recovery
-//! could give batches other places than they have ([`Log::vague`]), or would not mend the block
-//! that the batch completes ([`Log::proof`]).
+//! could give batches other places than they have (`Log::vague`), or would not mend the block
+//! that the batch completes (`Log::proof`).
 
 use super::Storage;
 use crate::cache::Cached;
 use crate::id::{Epoch, LogId, Offset};
 use crate::journal::{Frame, Stored};
-use crate::log::Log;
-use crate::writer::{DirectoryOwner, DirectoryState};
 use sordini_marks::Mark;
 use sordini_wire::batch::BatchView;
 
 impl Storage {
-    /// Whether a batch of so many bytes that is appended to this log now goes straight to its
-    /// segment. Those that are folded are read from the journal.
-    pub(super) fn goes_straight(&self, log: &Log, bytes: u64) -> bool {
-        let home = (log.writer.directory, log.writer.owner);
-        bytes >= self.config.straight_bytes_min.max(2 * self.config.straight_grain_bytes)
-            && log.dir.log != LogId::METADATA
-            && home == (DirectoryState::Made, DirectoryOwner::Good)
-            && log.vague.is_none()
-            && log.proof.is_some_and(|seq| seq <= self.durable)
-            && !self.space.full
-            && self.is_serving()
-    }
-
     /// A piece of the log is over: tells the journal of what its segment has, and of small batches
     /// behind that.
     pub(super) fn tell(&mut self, id: LogId) {
@@ -46,9 +32,9 @@ impl Storage {
             && let Some(batch) = log.untold()
         {
             let tail = log.straight_tail(self.config.straight_grain_bytes);
-            let is_large = self.goes_straight(log, batch.bytes.len() as u64);
+            let is_large = self.may_go_straight(log, batch.bytes.len() as u64);
             if is_large && tail.is_none() {
-                return; // its turn comes now
+                return self.route(id, log.appended_bytes - log.told_bytes);
             }
             let batch = batch.clone();
             self.tell_of(id, &batch, tail.filter(|_| is_large));

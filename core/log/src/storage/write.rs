@@ -45,6 +45,11 @@ impl Writes {
         self.pieces == 0 && self.ready.is_empty()
     }
 
+    /// Pieces that are under way or queued.
+    pub fn pending(&self) -> usize {
+        self.pieces as usize + self.ready.len()
+    }
+
     pub fn piece_gone(&mut self) {
         self.pieces -= 1;
     }
@@ -58,7 +63,7 @@ impl Writes {
         // The sweep waits for it, and whoever reads.
         let unread = log.writer.owner != DirectoryOwner::Good;
         // What was begun is finished, over the ends of segments.
-        let begun = log.written < log.writer.goal || log.untold().is_some();
+        let begun = log.written < log.writer.goal || log.is_straight();
         if enough || begun || unread || log.writer.target.is_some_and(|t| log.file_synced < t) {
             log.writer.ready = true;
             self.ready.push_back(log.dir.log);

@@ -13,6 +13,7 @@ mod passed;
 mod pieces;
 mod replayed;
 mod restarted;
+mod routing;
 mod starts;
 mod straight;
 mod truncation;
