@@ -360,8 +360,14 @@ pub fn turn<M: Machine>(
         out.jobs.clear();
         return false;
     }
-    adapters.net.submit(&mut out.net);
-    adapters.disk.submit(&mut out.disk, idle);
+    // The disk works while responses are sent, unless it may block this thread.
+    if idle {
+        adapters.net.submit(&mut out.net);
+        adapters.disk.submit(&mut out.disk, true);
+    } else {
+        adapters.disk.submit(&mut out.disk, false);
+        adapters.net.submit(&mut out.net);
+    }
     adapters.workers.submit(&mut out.jobs);
     true
 }

@@ -345,8 +345,9 @@ impl Shard {
         for conn in waits.take_timed_out().into_iter().chain(waits.again()) {
             self.serve(now, conn, out);
         }
-        while self.node.room() != Room::Full {
-            let Some(id) = self.node.env().waits.first_for(Scarce::Room) else { break };
+        while let Some(id) = self.node.env().waits.first_for(Scarce::Room)
+            && self.node.room() != Room::Full
+        {
             self.serve_again(now, id, Scarce::Room, out);
         }
         while !self.node.workers_are_busy() {
