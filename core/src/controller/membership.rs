@@ -12,7 +12,7 @@ use crate::config::lookup::Lookup;
 use crate::env::{Env, TurnContext};
 use crate::metadata::members::Progress;
 use crate::metadata::members::nodes::PeerEntry;
-use crate::metadata::{MetadataRecord, PartitionId, TopicId};
+use crate::metadata::{Changing, MetadataRecord, PartitionId, TopicId};
 use crate::partition;
 use crate::peers::frame::{Frame, Loss};
 use crate::replicas::Replicas;
@@ -20,12 +20,15 @@ use crate::seam::Fact;
 use sordini_log::{LogId, Offset};
 use sordini_raft::NodeId;
 use sordini_raft::consensus::{Follower, ReplicaId};
+use std::cell::LazyCell;
 use std::collections::BTreeMap;
 
 /// A learner becomes a voter once it lacks at most this many records.
 const READY_RECORDS: u64 = 1000;
 /// Of the reassignments that wait for their turn, at most so many are reported in one tick.
 const QUEUED_REPORTS: usize = 256;
+/// A tick visits so many scan slices of the running ones. After a disk loss, all run at once.
+const RUNNING_SLICES: usize = 8;
 /// A copy that corrupt records block is logged once in so many rounds: every 20 s.
 const WARNING_ROUNDS: usize = 100;
 /// An upper bound of the size of a replica set in a record.
@@ -39,6 +42,9 @@ pub(super) struct Reassignments {
     /// The queued reassignments take turns: to be reported, and to be considered by the controller.
     reported: Scan<LogId>,
     considered: Scan<LogId>,
+    /// So do the running ones.
+    running_reported: Scan<LogId>,
+    running_considered: Scan<LogId>,
     /// Counts the ticks.
     round: usize,
     /// This node's replicas that lost their hard state and are still members.
@@ -69,9 +75,10 @@ impl Controller {
         }
         self.reassignments.round += 1;
         let (round, count) = (self.reassignments.round, env.limits.scan_items_max);
-        let queued = &env.metadata.changing_partitions().queued;
+        let Changing { queued, running } = env.metadata.changing_partitions();
+        let running = self.reassignments.running_reported.rotate(running, running_max(env));
         let queued = self.reassignments.reported.rotate(queued, count.min(QUEUED_REPORTS));
-        for (topic, index, log) in env.metadata.running_and(queued) {
+        for (topic, index, log) in env.metadata.changing_among(running.iter().chain(&queued)) {
             self.report_progress(replicas, env, log);
             if round.is_multiple_of(WARNING_ROUNDS) {
                 ctx.facts.extend(replicas.blocked_copy(log).map(Fact::Warning));
@@ -124,17 +131,21 @@ impl Controller {
         let mut records = self.newcomers(env, ctx);
         // A proposed reassignment is picked up once it is committed.
         let mut losses = std::mem::take(&mut self.reassignments.losses);
-        let is_idle = env.metadata.changing_partitions().queued.is_empty()
-            && env.metadata.running_and([]).is_empty();
+        let Changing { queued, running } = env.metadata.changing_partitions();
+        let is_idle =
+            queued.is_empty() && running.is_empty() && !env.metadata.is_changing(LogId::METADATA);
         if records.is_empty() && !(is_idle && losses.is_empty()) {
-            let Reassignments { considered, progress, .. } = &mut self.reassignments;
+            let Reassignments { considered, running_considered, progress, .. } =
+                &mut self.reassignments;
             let reported = considered.rotate(progress, env.limits.scan_items_max);
             for log in reported.iter().filter(|log| !self.proposed.is_changing(**log)) {
                 progress.remove(log);
             }
-            let changing = self.proposed.running_and(reported);
+            let running = &self.proposed.changing_partitions().running;
+            let running = running_considered.rotate(running, running_max(env));
+            let changing = self.proposed.changing_among(running.iter().chain(&reported));
             let progress = &self.reassignments.progress;
-            let mut free = self.free_copies(replicas, env, &changing);
+            let (free, mut begun) = (LazyCell::new(|| self.free_copies(replicas, env)), 0);
             let next = |(topic, index, log): (TopicId, i32, LogId)| {
                 let place = (topic, index);
                 self.rebuild_step(place, losses.remove(&place)).or_else(|| {
@@ -142,11 +153,11 @@ impl Controller {
                     let partition =
                         self.proposed.topic_by_id(topic).and_then(|t| t.partition(index));
                     let waiting = partition.filter(|partition| partition.is_queued());
-                    if waiting.is_some_and(|p| free == 0 || !p.added().all(is_up)) {
+                    if waiting.is_some_and(|p| !p.added().all(is_up) || begun == *free) {
                         return None;
                     }
                     let record = self.proposed.next_members(place, progress.get(&log)?, is_up)?;
-                    free -= usize::from(waiting.is_some());
+                    begun += usize::from(waiting.is_some());
                     Some(record)
                 })
             };
@@ -171,18 +182,17 @@ impl Controller {
     }
 
     /// How many more partitions may begin to copy. One that cannot advance holds up no other.
-    fn free_copies(&self, replicas: &Replicas, env: &Env, all: &[(TopicId, i32, LogId)]) -> usize {
-        let partitions = all
-            .iter()
-            .filter_map(|(topic, index, _)| self.proposed.topic_by_id(*topic)?.partition(*index));
+    fn free_copies(&self, replicas: &Replicas, env: &Env) -> usize {
+        let lookup = Lookup { metadata: &self.proposed, config: &env.config };
+        let max = lookup.number("reassignment.max.concurrent.copies") as usize;
+        let running = self.proposed.changing_partitions().running.values();
+        let partitions = running.filter_map(|place| self.proposed.partition_at(*place));
         let copying = partitions.filter(|partition| {
             !partition.target.is_empty()
                 && replicas.leader_of(partition.log).is_some()
                 && partition.members.learners.iter().any(|id| is_healthy(replicas, env, id.node))
         });
-        let lookup = Lookup { metadata: &self.proposed, config: &env.config };
-        (lookup.number("reassignment.max.concurrent.copies") as usize)
-            .saturating_sub(copying.count())
+        max - copying.take(max).count()
     }
 
     /// Nodes that are connected with another data directory or address than the metadata have.
@@ -251,6 +261,10 @@ impl Controller {
         self.reassignments.losses.clear();
         self.resizing = Resizing::default();
     }
+}
+
+fn running_max(env: &Env) -> usize {
+    env.limits.scan_items_max.saturating_mul(RUNNING_SLICES)
 }
 
 /// Repeats the replica set of the metadata log to members that lack it: a new one takes no

@@ -130,9 +130,9 @@ impl Controller {
             self.resizing.blocked.insert(leaving.id);
             if !before.contains(&leaving.id) {
                 ctx.facts.push(Fact::Warning(format!(
-                    "node {} cannot be decommissioned: no node can take its replicas of {}, since \
-                     the others have one already, are down or are cordoned. Start, uncordon or add \
-                     a node, or lower the replication factor",
+                    "the decommissioning of node {} is waiting: no node can take its replicas of \
+                     {}, since the others have one already, are down or are cordoned. Start, \
+                     uncordon or add a node, or lower the replication factor",
                     leaving.id.0, topic.name
                 )));
             }

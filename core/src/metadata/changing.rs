@@ -47,17 +47,20 @@ impl Metadata {
 
     /// All logs whose members are not those that they are to have, sorted by partition.
     pub fn changing(&self) -> Vec<(TopicId, i32, LogId)> {
-        self.running_and(self.changing.queued.keys().copied())
+        self.changing_among(self.changing.running.keys().chain(self.changing.queued.keys()))
     }
 
-    /// The same, with only these of the queued ones.
-    pub fn running_and(&self, logs: impl IntoIterator<Item = LogId>) -> Vec<(TopicId, i32, LogId)> {
-        let Changing { queued, running } = &self.changing;
-        let chosen = logs.into_iter().filter_map(|log| queued.get_key_value(&log));
-        let mut all: Vec<_> =
-            running.iter().chain(chosen).map(|(log, at)| (at.0, at.1, *log)).collect();
+    /// The same among these logs and the metadata log.
+    pub fn changing_among<'a>(
+        &self,
+        logs: impl IntoIterator<Item = &'a LogId>,
+    ) -> Vec<(TopicId, i32, LogId)> {
+        let place =
+            |log: &LogId| self.changing.get(*log).map(|(topic, index)| (topic, index, *log));
+        let mut all: Vec<_> = logs.into_iter().filter_map(place).collect();
         all.extend(self.own_members_change().then_some((TopicId::METADATA, 0, LogId::METADATA)));
         all.sort_unstable();
+        all.dedup();
         all
     }
 

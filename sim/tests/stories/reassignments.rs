@@ -180,7 +180,7 @@ fn a_decommissioning_without_a_target_is_reported_once() {
     cordon(&mut trio, "*");
     set(&mut trio, Resource::broker(Some(NodeId(2))), "broker.decommission", true);
     trio.run(10_000);
-    let is_report = |what: &&String| what.contains("node 2 cannot be decommissioned");
+    let is_report = |what: &&String| what.contains("decommissioning of node 2 is waiting");
     assert_eq!(trio.warnings.iter().filter(is_report).count(), 1, "{:?}", trio.warnings);
     cordon(&mut trio, "");
     trio.run(20_000);
