@@ -48,7 +48,3 @@ pub struct Task<'a> {
     /// How many partitions each of these topics has.
     pub topics: BTreeMap<Uuid, i32>,
 }
-
-fn give(parts: &mut Parts, topic: Uuid, partition: i32) {
-    parts.entry(topic).or_default().insert(partition);
-}

@@ -5,7 +5,7 @@
 //! members want the same there is one heap, and the result is as even as can be. Where wishes
 //! overlap in part, each round makes it more even, and the number of rounds is bounded.
 
-use super::{Task, give};
+use super::Task;
 use crate::group::consumer::saved::Parts;
 use sordini_wire::primitive::Uuid;
 use std::collections::{BTreeMap, BTreeSet};
@@ -40,8 +40,12 @@ pub fn assign(task: &Task<'_>) -> Vec<Parts> {
         }
     }
     let mut parts = vec![Parts::new(); task.members.len()];
-    for (member, given) in heaps.into_iter().flat_map(|heap| heap.given) {
-        given.into_iter().for_each(|(topic, part)| give(&mut parts[member], topic, part));
+    for (member, mut given) in heaps.into_iter().flat_map(|heap| heap.given) {
+        // Sets are built from sorted runs, several times faster than by insertion.
+        given.sort();
+        for run in given.chunk_by(|a, b| a.0 == b.0) {
+            parts[member].insert(run[0].0, run.iter().map(|(_, part)| *part).collect());
+        }
     }
     parts
 }
@@ -70,21 +74,27 @@ fn keep(task: &Task<'_>, loads: &mut [usize]) -> Vec<Heap> {
         });
         heap_of.insert(*topic, heap);
     }
-    let mut taken: BTreeSet<(Uuid, i32)> = BTreeSet::new();
+    let none = |topic: &Uuid| (*topic, vec![false; task.topics[topic] as usize]);
+    let mut taken: BTreeMap<Uuid, Vec<bool>> = heap_of.keys().map(none).collect();
     for (nth, member) in task.members.iter().enumerate() {
         let wanted = &task.wishes[member.wish];
         for (topic, parts) in member.before.iter().filter(|(topic, _)| wanted.contains(topic)) {
-            let Some(heap) = heap_of.get(topic) else { continue };
-            let there = parts.range(..task.topics[topic]).map(|part| (*topic, *part));
-            for part in there.filter(|part| taken.insert(*part)) {
-                heaps[*heap].given.entry(nth).or_default().push(part);
-                loads[nth] += 1;
+            let Some((heap, taken)) = heap_of.get(topic).zip(taken.get_mut(topic)) else {
+                continue;
+            };
+            let there = parts.range(0..task.topics[topic]);
+            let kept = there.filter(|part| !std::mem::replace(&mut taken[**part as usize], true));
+            let kept: Vec<_> = kept.map(|part| (*topic, *part)).collect();
+            loads[nth] += kept.len();
+            if !kept.is_empty() {
+                heaps[*heap].given.entry(nth).or_default().extend(kept);
             }
         }
     }
     for (topic, heap) in heap_of.into_iter().rev() {
-        let parts = (0..task.topics[&topic]).rev().map(|part| (topic, part));
-        heaps[heap].free.extend(parts.filter(|part| !taken.contains(part)));
+        let taken = &taken[&topic];
+        let free = (0..task.topics[&topic]).rev().filter(|part| !taken[*part as usize]);
+        heaps[heap].free.extend(free.map(|part| (topic, part)));
     }
     heaps.retain(|heap| !heap.readers.is_empty());
     heaps
