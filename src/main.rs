@@ -26,6 +26,7 @@
 //! 130 or 143 interrupted.
 
 mod acl;
+mod allocator;
 mod backup;
 mod bench;
 mod build;
@@ -55,10 +56,6 @@ mod watch;
 
 use clap::Parser;
 use std::process::ExitCode;
-
-/// Frames of some kilobytes live and die in any order, which the C library's allocator pays for with searches.
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
     if let Some(code) = sordini_http::run_schema_worker() {

@@ -30,6 +30,7 @@ mod groups;
 mod hostile;
 mod http;
 mod http_access;
+mod idle_memory;
 mod image;
 mod import;
 mod kafka_habits;

@@ -159,6 +159,13 @@ fn checks_read_ledgers_and_accounts_but_never_the_broker() {
 }
 
 #[test]
+fn only_the_allocator_allows_unsafe_code() {
+    for (path, text) in sources("src") {
+        assert_eq!(text.contains("unsafe_code"), path.ends_with("allocator.rs"), "{path:?}");
+    }
+}
+
+#[test]
 fn nothing_is_left_half_done() {
     for folder in ["core", "net", "disk", "sim", "client", "broker", "http", "src"] {
         absent(folder, &["todo!(", "unimplemented!(", "dbg!("]);
