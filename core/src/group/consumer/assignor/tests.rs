@@ -71,7 +71,7 @@ proptest! {
         let topics = partitions.len() as u8;
         let members: Vec<(Vec<u8>, Parts)> = before.iter().zip(&wanted).map(|(before, wanted)| {
             let mut parts = Parts::new();
-            before.iter().for_each(|(t, p)| super::give(&mut parts, topic(*t), *p));
+            before.iter().for_each(|(t, p)| _ = parts.entry(topic(*t)).or_default().insert(*p));
             (wanted.iter().copied().filter(|t| *t < topics).collect(), parts)
         }).collect();
         let parts = assign(assignor, &partitions, &members);
