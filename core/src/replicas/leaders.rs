@@ -5,6 +5,7 @@ use super::Replicas;
 use super::events::Step;
 use crate::base::{Condition, ListenerId};
 use crate::env::Env;
+use crate::metadata::FeatureLevel;
 use crate::metadata::draft::Broker;
 use crate::partition::Partition;
 use crate::partition::isr::{Isr, Progress};
@@ -75,16 +76,17 @@ impl Leaders {
     }
 
     /// The frames of a report. An epoch that may follow an unclean election gets its version.
-    fn frames(&self, report: LeaderReport) -> impl Iterator<Item = Frame> + use<> {
+    fn frames(&self, env: &Env, report: LeaderReport) -> impl Iterator<Item = Frame> + use<> {
         let version = self.logs.get(&report.log).map_or(0, |known| known.led_version);
-        let has_jumped = version > 1 && report.epoch >= FENCED_EPOCHS;
+        let is_possible = env.metadata.feature_level() >= FeatureLevel::UNCLEAN_ELECTION;
+        let has_jumped = is_possible && version > 1 && report.epoch >= FENCED_EPOCHS;
         let led = has_jumped.then_some(Frame::LedVersion { log: report.log, version });
         led.into_iter().chain([Frame::Leader(report)])
     }
 
     fn send(&self, env: &mut Env, to: NodeId, report: LeaderReport) {
         if !env.peers.predates_queries(to) {
-            self.frames(report).for_each(|frame| env.peers.route(to, frame));
+            self.frames(env, report).for_each(|frame| env.peers.route(to, frame));
         } else if !report.isr.is_empty() {
             env.peers.say(to, &Frame::Leads { log: report.log, epoch: report.epoch }, &[]);
         }
@@ -254,9 +256,10 @@ impl Replicas {
         for report in self.own_reports(env) {
             match env.peers.predates_queries(to) {
                 true => self.leaders.send(env, to, report),
-                false => {
-                    self.leaders.frames(report).for_each(|frame| env.peers.say(to, &frame, &[]))
-                }
+                false => self
+                    .leaders
+                    .frames(env, report)
+                    .for_each(|frame| env.peers.say(to, &frame, &[])),
             }
         }
     }
