@@ -250,6 +250,7 @@ impl Rig {
             self.storage.tick(self.now, &mut self.ops, &mut notes);
         }
         self.storage.flush(self.now, &mut self.ops);
+        self.take_told();
         self.take(notes)
     }
 
