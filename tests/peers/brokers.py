@@ -1,4 +1,4 @@
-"""Brokers of compare.py: started, asked for their first answer, measured and killed, each by its own process id."""
+"""Brokers of the scripts: started, asked for their first answer, measured and killed, each by its own process id."""
 
 import os
 import shutil
@@ -122,13 +122,6 @@ class Broker:
         self.kill()
         for data in [self.data, *self.data.parent.glob(f"{self.data.name}.*.old")]:
             shutil.rmtree(data, ignore_errors=True)
-
-    def resident(self):
-        """Memory that is in RAM now, bytes."""
-        for line in Path(f"/proc/{self.process.pid}/status").read_text().splitlines():
-            if line.startswith("VmRSS:"):
-                return int(line.split()[1]) * 1024
-        raise RuntimeError(f"{self.name} has no VmRSS")
 
     def processor_seconds(self):
         """Processor time that it has used."""

@@ -1,6 +1,9 @@
 """How Apache Kafka and its tools are configured and started."""
 
+import os
 import subprocess
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from . import certificates, proc
@@ -52,10 +55,30 @@ def version() -> str:
     return next(JARS.glob("kafka_2.13-*.jar")).stem.removeprefix("kafka_2.13-")
 
 
+def compilers(cluster: Cluster) -> list[proc.Task]:
+    threads = (thread for pid in cluster.pids for thread in proc.threads(pid))
+    return [thread for thread in threads if "CompilerThre" in thread.name]
+
+
 def compiler_cpu(cluster: Cluster) -> float:
     """CPU seconds of the JIT compilers."""
-    threads = (thread for pid in cluster.pids for thread in proc.threads(pid))
-    return sum(thread.cpu for thread in threads if "CompilerThre" in thread.name)
+    return sum(thread.cpu for thread in compilers(cluster))
+
+
+@contextmanager
+def compiling_first(cluster: Cluster) -> Iterator[None]:
+    """Raises the JIT compilers' priority, if permitted: on few cores the load starves them."""
+
+    def renice(niceness: int) -> None:
+        for thread in compilers(cluster):
+            with suppress(PermissionError, ProcessLookupError):
+                os.setpriority(os.PRIO_PROCESS, thread.id, niceness)
+
+    renice(os.nice(0) - 10)
+    try:
+        yield
+    finally:
+        renice(os.nice(0))
 
 
 class Kafka(Cluster):

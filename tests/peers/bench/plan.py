@@ -12,7 +12,7 @@ from .parts import cold, loads, rates, rest, startup, tools, variants, warmup
 from .results import Measurement, nodes_title
 from .run import FREE_BYTES_MIN, Run
 from .sordini import Sordini
-from .workloads import MIB, PARTITIONS, SEGMENT_BYTES
+from .workloads import LARGE, MEDIUM, MIB, PARTITIONS, SEGMENT_BYTES
 
 # Estimates for two cores, in seconds.
 TURN = 4  # resuming, creating and deleting a topic, and settling
@@ -53,6 +53,7 @@ def shared_steps(options: Options, nodes: int) -> list[Step]:
     steps = []
     for load in options.loads if "loads" in only else []:
         probe = loads.LIMITS * loads.bare_seconds(options) + 1
+        probe += loads.append_seconds(options) if load in (MEDIUM, LARGE) else 0
         seconds = turns(options, options.seconds + probe, brokers) + probe
         steps.append(Step(f"loads: {load.title}", seconds, partial(loads.plaintext, load)))
     if "rates" in only:

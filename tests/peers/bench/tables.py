@@ -52,9 +52,11 @@ SECTIONS = [
         "Medians of measurements before, between and after the brokers' turns. The writer syncs"
         " each MiB for the two large loads, and otherwise one request of every connection at once."
         " It overwrites one file of 128 MiB for less than a second, so it creates and deletes none."
-        " Three nodes share the disk, so they are compared with a third of its rate.",
+        " Three nodes share the disk, so they are compared with a third of its rate. The appending"
+        " writer also syncs each MiB, but creates and deletes files of a segment's size.",
         [
             Column("synced writer, MB/s", "bytes_per_second", megabytes),
+            Column("appending writer, MB/s", "appended_per_second", megabytes),
             Column("sync, p50", "sync_us", duration),
             Column("round trip, p50", "exchange_us", duration),
             Column("round trips/s", "exchanges_per_second", whole),

@@ -10,7 +10,6 @@ from typing import NamedTuple, Self
 
 import brokers
 import failover
-from three import KafkaCluster
 
 from . import wire
 
@@ -51,6 +50,20 @@ def ports_in_use(first: int) -> list[int]:
     return used
 
 
+def kafka_nodes(setup: Setup) -> dict[int, brokers.Broker]:
+    """Each is a broker and a controller."""
+    ports = {n: setup.port + KAFKA_PORTS + 2 * n for n in NODES}
+    voters = ",".join(f"{n}@127.0.0.1:{port + 1}" for n, port in ports.items())
+    keys = [f"controller.quorum.voters={voters}", "offsets.topic.replication.factor=3"]
+    keys += KAFKA_SETTINGS
+    return {
+        n: brokers.Kafka(
+            f"Kafka {n}", setup.directory / str(n), port, setup.jars, [f"node.id={n}", *keys]
+        )
+        for n, port in ports.items()
+    }
+
+
 class Cluster:
     """Kills its nodes on leaving a `with` block."""
 
@@ -59,10 +72,7 @@ class Cluster:
         self.setup = setup
         directory, program, port = setup.directory, setup.program, setup.port
         if setup.is_kafka:
-            kafka = KafkaCluster(
-                directory, port + KAFKA_PORTS, program, setup.jars, *KAFKA_SETTINGS
-            )
-            self.nodes = dict(zip(NODES, kafka.nodes, strict=True))
+            self.nodes = kafka_nodes(setup)
         else:
             hosts = hosts or dict.fromkeys(NODES, "127.0.0.1")
             peers = ",".join(f"{n}@{hosts[n]}:{port + PEER_PORTS + n}" for n in NODES)

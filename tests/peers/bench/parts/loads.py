@@ -4,7 +4,7 @@ import json
 from collections.abc import Sequence
 from functools import partial
 
-from .. import client
+from .. import appender, client
 from ..cluster import Cluster
 from ..options import Options
 from ..results import BARE, Measurement, Sample
@@ -18,6 +18,10 @@ def bare_seconds(options: Options) -> float:
     return min(0.75, options.seconds / 8)
 
 
+def append_seconds(options: Options) -> float:
+    return options.share(30)
+
+
 def bare(run: Run, load: Load) -> Sample:
     """Bulk loads are compared with one writer that syncs each MiB, others with their own shape."""
     connections, size = load.connections, load.request_bytes
@@ -27,6 +31,9 @@ def bare(run: Run, load: Load) -> Sample:
     words += [f"--limits={run.scratch}", f"--seconds={bare_seconds(run.options)}"]
     limits = json.loads(run.execute([str(run.client), "bench", "--limits-only", *words]))["limits"]
     values = {"bytes_per_second": limits["synced_write_requests_per_second"] * size}
+    if load in (MEDIUM, LARGE):
+        seconds = append_seconds(run.options)
+        values["appended_per_second"] = appender.bytes_per_second(run.scratch, seconds)
     if load == SINGLE:
         values |= {"sync_us": limits["sync_us_p50"], "exchange_us": limits["exchange_us_p50"]}
     if load == SMALL:

@@ -9,11 +9,12 @@ from ..results import Sample
 from ..run import Run
 
 BEFORE, AFTER = "before the loads", "after the loads"
+# Sordini keeps records in its cache for 30 s. Only smoke runs do not wait for that.
+EXPIRY_SECONDS = 40.0
 
 
 def seconds(options: Options, case: str) -> float:
-    """After the loads, Sordini keeps records in its cache for 30 s."""
-    return options.share(1.5 if case == AFTER else 20)
+    return EXPIRY_SECONDS if case == AFTER and options.seconds >= 10 else options.share(20)
 
 
 def measure(case: str, run: Run, clusters: Sequence[Cluster]) -> None:

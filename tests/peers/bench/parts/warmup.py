@@ -4,7 +4,7 @@ import time
 from collections.abc import Sequence
 from functools import partial
 
-from .. import client
+from .. import client, kafka
 from ..cluster import Cluster
 from ..flatness import is_flat
 from ..meter import Meter
@@ -38,12 +38,12 @@ def warm_kafka(run: Run, tls: bool, cluster: Cluster) -> Sample:
     rates: list[float] = []
     compiler_cores: list[float] = []
     # Two topics, so that the JIT has also seen one come and go.
-    with client.topic(run, cluster, PARTITIONS) as topic:
+    with kafka.compiling_first(cluster), client.topic(run, cluster, PARTITIONS) as topic:
         for load in FIRST:
             if time.monotonic() < deadline:
                 words = load.arguments()
                 run.execute(client.bench(run, cluster, topic, seconds, *words, tls=tls, lead_in=0))
-    with client.topic(run, cluster, PARTITIONS) as topic:
+    with kafka.compiling_first(cluster), client.topic(run, cluster, PARTITIONS) as topic:
         words = SMALL.arguments()
         command = client.bench(run, cluster, topic, seconds, *words, tls=tls, lead_in=LEAD_IN)
         while time.monotonic() < deadline and not is_flat(rates, compiler_cores):
