@@ -76,8 +76,8 @@ const SLOW_SYNC: Duration = Duration::from_millis(2);
 pub struct Options {
     /// Threads that read. At least 1.
     pub read_threads: usize,
-    /// Files held open at once, journal files aside; by default a quarter of the process's limit,
-    /// between 64 and 4096.
+    /// Files held open at once, journal files aside; by default almost a quarter of the process's
+    /// limit, between 56 and 4064.
     pub files_open_max: Option<usize>,
     /// Journal writes up to this many bytes may run on the calling thread; longer ones would keep
     /// the loop from its sockets.
@@ -153,16 +153,17 @@ impl RealDisk {
     ) -> Result<RealDisk, OpenError> {
         let (root, lock, upgrade) = data_directory::open(dir, newest)?;
         let limit = raise_files_max();
-        let open_max =
-            options.files_open_max.unwrap_or_else(|| (limit / 4).clamp(64, 4096) as usize);
-        let descriptors = Descriptors { limit, disk: 2 * open_max as u64 };
+        let share = (limit / 2).clamp(128, 8192) as usize;
+        let held_max = Removals::descriptors(share);
+        let open_max = options.files_open_max.unwrap_or((share - held_max) / 2);
+        let descriptors = Descriptors { limit, disk: (2 * open_max + held_max) as u64 };
         let shared = Arc::new(Shared {
             files: Files::new(root, open_max, options.direct),
             journal: Queue::new(),
             store: Queue::new(),
             syncs: Queue::new(),
             slow_sync: AtomicBool::new(false),
-            removals: Removals::new(open_max),
+            removals: Removals::new(held_max),
             reads: Queue::new(),
             pool: Arc::default(),
             completions: Completions::new(wake),

@@ -46,9 +46,13 @@ enum Job {
 }
 
 impl Removals {
-    /// For a disk that may keep `open_max` files open.
-    pub(crate) fn new(open_max: usize) -> Removals {
-        Removals { jobs: Queue::new(), held_max: (open_max / 16).clamp(HELD_MAX / 4, HELD_MAX) }
+    /// The share of the disk's descriptors that unlinked files may hold.
+    pub(crate) fn descriptors(all: usize) -> usize {
+        (all / 32).clamp(HELD_MAX / 4, HELD_MAX)
+    }
+
+    pub(crate) fn new(held_max: usize) -> Removals {
+        Removals { jobs: Queue::new(), held_max }
     }
 
     /// Begins to remove a directory. A missing one, or one that is another log's by now, is done at
