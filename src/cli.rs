@@ -1,8 +1,8 @@
 //! The table of commands: parser, help and completion are made of it.
 
 use crate::{
-    acl, backup, bench, check, cluster, consume, dev, dump, group, health, import, produce, serve,
-    sim, test_broker, topic, user, watch,
+    acl, allocator, backup, bench, check, cluster, consume, dev, dump, group, health, import,
+    produce, serve, sim, test_broker, topic, user, watch,
 };
 use anyhow::{Context, Result};
 use clap::{CommandFactory, Parser, Subcommand};
@@ -112,6 +112,9 @@ impl Cli {
 
     /// Runs the command.
     pub fn run(self) -> Result<()> {
+        if matches!(self.command, Command::Serve(_) | Command::Dev(_) | Command::Test(_)) {
+            allocator::release_when_idle().context("cannot start a thread")?;
+        }
         match self.command {
             Command::Serve(args) => serve::run(&args),
             Command::Config(command) => serve::check::run(&command),

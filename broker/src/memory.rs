@@ -8,6 +8,8 @@ use std::path::Path;
 const DEFAULT_BYTES: u64 = 512 << 20;
 /// The least that the key accepts.
 const MIN_BYTES: u64 = 32 << 20;
+/// Code, stacks and staging buffers, which do not shrink with the budget.
+const FIXED_BYTES: u64 = 32 << 20;
 
 /// `memory.budget.bytes`, divided among the buffers that fill under load. The shares leave a sixth
 /// for the journal's queue and the allocator.
@@ -27,14 +29,18 @@ impl MemoryBudget {
         )
     }
 
+    fn variable_bytes(self) -> u64 {
+        self.0 - FIXED_BYTES.min(self.0 / 2)
+    }
+
     /// The tail cache.
     pub fn cache_bytes(self) -> u64 {
-        self.0 / 64 * 21
+        self.variable_bytes() / 20 * 7
     }
 
     /// The part of the cache that may wait for its segment.
     pub fn backlog_bytes(self) -> u64 {
-        self.0 / 4
+        self.variable_bytes() / 15 * 4
     }
 
     /// Batches that wait for validation.
@@ -122,6 +128,12 @@ mod tests {
     fn the_default_is_half_the_limit_within_bounds() {
         let budgets = [None, Some(8 << 30), Some(256 << 20), Some(1)].map(MemoryBudget::within);
         assert_eq!(budgets.map(|budget| budget.0 >> 20), [512, 512, 128, 32]);
+    }
+
+    #[test]
+    fn a_small_budget_leaves_room_for_the_process_itself() {
+        let mib = |budget: MemoryBudget| (budget.cache_bytes() >> 20, budget.backlog_bytes() >> 20);
+        assert_eq!([128 << 20, MIN_BYTES].map(MemoryBudget).map(mib), [(33, 25), (5, 4)]);
     }
 
     #[test]

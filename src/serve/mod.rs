@@ -7,8 +7,8 @@ mod overrides;
 mod ready;
 
 use crate::output::story;
-use crate::{allocator, build, cli};
-use anyhow::{Context, Result};
+use crate::{build, cli};
+use anyhow::Result;
 use clap::Args;
 use http::HttpArgs;
 use overrides::OverrideArgs;
@@ -59,7 +59,6 @@ pub struct ServeArgs {
 
 /// Runs the broker until it is told to end.
 pub fn run(args: &ServeArgs) -> Result<()> {
-    allocator::release_when_idle().context("cannot start a thread")?;
     logs::start(args.log_format, args.log.as_deref())?;
     let overrides = Overrides { https: args.http.is_tls(), ..args.overrides.get() };
     let mut builder =
