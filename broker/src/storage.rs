@@ -8,6 +8,7 @@ use sordini_log::StorageConfig;
 pub fn config(config: &BrokerConfig, memory: MemoryBudget) -> StorageConfig {
     let mut storage = StorageConfig::default();
     storage.journal.file_bytes = u64::from(config.journal_file_bytes);
+    storage.straight_bytes_min = config.journal_bypass_bytes;
     // On a small file system, leave most of the space to topics.
     let disk_bytes = config.disk_bytes.unwrap_or(u64::MAX);
     let share = (disk_bytes / 8).max(3 * storage.journal.file_bytes);
@@ -22,4 +23,20 @@ pub fn config(config: &BrokerConfig, memory: MemoryBudget) -> StorageConfig {
     let smallest = storage.journal.file_bytes.min(storage.journal.first_file_bytes);
     storage.journal.group_bytes_max = storage.journal.group_bytes_max.min(smallest / 2);
     storage
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_bypass_key_sets_the_threshold_for_direct_writes() {
+        let threshold = |value: Option<&str>| {
+            let given = value.map(|bytes| ("journal.bypass.bytes".to_owned(), bytes.to_owned()));
+            let broker = BrokerConfig::new(given.into_iter().collect()).unwrap();
+            config(&broker, MemoryBudget(1 << 30)).straight_bytes_min
+        };
+        assert_eq!(threshold(None), StorageConfig::default().straight_bytes_min);
+        assert_eq!(threshold(Some("1048576")), 1 << 20);
+    }
 }

@@ -109,6 +109,8 @@ pub struct BrokerConfig {
     pub groups: GroupSettings,
     /// `feature.level.max`.
     pub feature_level_max: u16,
+    /// `journal.bypass.bytes`.
+    pub journal_bypass_bytes: u64,
     /// `journal.bytes`.
     pub journal_bytes: u64,
     /// `journal.file.bytes`.
@@ -358,6 +360,7 @@ impl BrokerConfig {
                 consumer: ConsumerSettings::read(value),
             },
             feature_level_max: number("feature.level.max") as u16,
+            journal_bypass_bytes: number("journal.bypass.bytes") as u64,
             journal_bytes: number("journal.bytes") as u64,
             journal_file_bytes: small("journal.file.bytes"),
             given,

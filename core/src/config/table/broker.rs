@@ -133,6 +133,8 @@ pub const BROKER: &[Row] = &[
         "Shortest session timeout in ms that a member of a classic group may request."),
     row("inter.broker.listener.name", String, None, Any, ReadOnly, "",
         "If this listener or the controller listener uses SSL, nodes connect to each other with mutual TLS and that listener's certificates."),
+    row("journal.bypass.bytes", Long, Some("262144"), Min(8192), ReadOnly, "8192",
+        "Unsynced bytes of a partition from which its large batches bypass the journal and are written once; under load, a quarter is enough. A higher value writes more bytes with fewer syncs."),
     row("journal.bytes", Long, Some("201326592"), Min(4_194_304), ReadOnly, "4194304",
         "Size in bytes of the journal, which holds writes until they reach their segments. A larger journal absorbs longer bursts and takes longer to recover."),
     row("journal.file.bytes", Int, Some("16777216"), Min(1_048_576), ReadOnly, "1048576",
