@@ -209,8 +209,6 @@ impl Log {
         if rolls || self.segments.is_empty() {
             self.writer.closed = false;
             self.segments.push(Segment::new(self.end, wall));
-            let written = self.written;
-            while self.marks.pop_front_if(|mark| mark.last() < written).is_some() {}
         }
         let segment = self.segments.last_mut().expect("one was pushed if there was none");
         let place = (segment.base, segment.bytes);
@@ -249,7 +247,7 @@ impl Log {
         self.tail = Tail::of(stored);
         self.file_synced = if stored.tail.is_empty() { head.next } else { head.base };
         (self.written, self.written_bytes) = (head.next, self.appended_bytes);
-        // Index entries of a segment that goes on are written with what comes next.
+        // The last segment's index entries may not be durable, so `cut_files` rewrites them.
         let segment = *self.segments.last().expect("it was placed in one");
         self.marks.retain(|mark| mark.segment == segment.base);
         let index = self.marks.front().map_or(segment.index_entries, |mark| mark.slot);

@@ -447,7 +447,8 @@ impl Log {
         }
     }
 
-    /// Cuts the three files of a segment to what is vouched for.
+    /// Cuts the three files of a segment to what is vouched for, and restores the index entries of
+    /// recovered direct writes: the segment may never be written again.
     pub fn cut_files(&self, stale: &Stale, ops: &mut Vec<OpKind>) {
         let name = stale.segment.into();
         let lens = [
@@ -456,6 +457,9 @@ impl Log {
             (LogFile::TimeIndex(name), stale.time_bytes),
         ];
         ops.extend(lens.map(|(file, len)| OpKind::Truncate { file: self.file(file), len }));
+        if self.segments.binary_search_by_key(&name, Segment::name).is_ok() {
+            self.write_indexes(stale.segment, self.written, false, ops);
+        }
     }
 
     /// Entries of batches below `next`. A new segment gets its index files even without entries, for
@@ -463,7 +467,8 @@ impl Log {
     fn write_indexes(&self, segment: Offset, next: Offset, new: bool, ops: &mut Vec<OpKind>) {
         let (mut index, mut time) = (Vec::new(), Vec::new());
         let (mut slot, mut time_slot) = (0, 0);
-        for mark in self.marks.iter().take_while(|m| m.segment == segment && m.last() < next) {
+        let marks = self.marks.iter().skip_while(|m| m.segment < segment);
+        for mark in marks.take_while(|m| m.segment == segment && m.last() < next) {
             if index.is_empty() {
                 slot = mark.slot;
             }
@@ -575,7 +580,8 @@ impl Log {
         }
         (self.written, self.writer.ahead) = (next, 0);
         self.written_bytes += bytes;
-        while self.marks.front().is_some_and(|m| m.last() < next) {
+        // While the cut is still to be repeated, so is the rewrite of its index entries.
+        while self.writer.stale.is_none() && self.marks.front().is_some_and(|m| m.last() < next) {
             self.marks.pop_front();
         }
     }

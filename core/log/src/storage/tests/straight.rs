@@ -207,3 +207,39 @@ fn what_a_recovery_took_for_another_segment_counts_where_it_is() {
         (9000, Offset(2))
     );
 }
+
+#[test]
+fn recovery_restores_the_index_of_direct_writes_whatever_follows() {
+    let indexes = |rig: &mut Rig| {
+        ["index", "timeindex"]
+            .map(|kind| rig.disk.file(&format!("orders-0/{:020}.{kind}", 0)).cloned().unwrap())
+    };
+    let (mut rig, log) = ready();
+    rig.checkpoint(); // stores the index interval
+    for _ in 0..6 {
+        rig.append(log, 1, LARGE);
+        rig.run();
+    }
+    let crashed = rig.disk.clone();
+    rig.checkpoint();
+    let whole = indexes(&mut rig);
+    assert_eq!(whole[0].len(), 5 * 8);
+    for (loses_power, rolls) in [(false, false), (false, true), (true, false), (true, true)] {
+        let mut again = Rig::with(crashed.clone(), config_straight());
+        if loses_power {
+            again.disk.lose_power();
+        }
+        again.boot();
+        while !again.storage.is_serving() {
+            again.flush();
+            assert!(again.step());
+        }
+        if rolls {
+            again.append(log, 1, LARGE);
+        }
+        again.run();
+        again.checkpoint();
+        assert_eq!(again.storage.segments(log).len(), 1 + usize::from(rolls));
+        assert_eq!(indexes(&mut again), whole, "{loses_power} {rolls}");
+    }
+}
