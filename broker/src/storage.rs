@@ -11,7 +11,10 @@ pub fn config(config: &BrokerConfig, memory: MemoryBudget) -> StorageConfig {
     storage.straight_bytes_min = config.journal_bypass_bytes;
     // On a small file system, leave most of the space to topics.
     let disk_bytes = config.disk_bytes.unwrap_or(u64::MAX);
-    let share = (disk_bytes / 8).max(3 * storage.journal.file_bytes);
+    // Recovery holds the ring and a copy of its live part in memory.
+    let recoverable =
+        if config.given.contains_key("journal.bytes") { u64::MAX } else { memory.0 / 2 };
+    let share = (disk_bytes / 8).min(recoverable).max(3 * storage.journal.file_bytes);
     storage.journal.bytes = config.journal_bytes.min(share);
     storage.reserve_bytes = storage.reserve_bytes.min(disk_bytes / 5);
     // While a checkpoint frees one half of the ring, the other must not fill up. A larger backlog
@@ -28,6 +31,17 @@ pub fn config(config: &BrokerConfig, memory: MemoryBudget) -> StorageConfig {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_default_journal_can_be_recovered_within_the_budget() {
+        let journal_mib = |budget_mib: u64, value: Option<&str>| {
+            let given = value.map(|bytes| ("journal.bytes".to_owned(), bytes.to_owned()));
+            let broker = BrokerConfig::new(given.into_iter().collect()).unwrap();
+            config(&broker, MemoryBudget(budget_mib << 20)).journal.bytes >> 20
+        };
+        assert_eq!([512, 128, 32].map(|budget| journal_mib(budget, None)), [192, 64, 48]);
+        assert_eq!(journal_mib(32, Some("201326592")), 192);
+    }
 
     #[test]
     fn the_bypass_key_sets_the_threshold_for_direct_writes() {

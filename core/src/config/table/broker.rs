@@ -136,7 +136,7 @@ pub const BROKER: &[Row] = &[
     row("journal.bypass.bytes", Long, Some("262144"), Min(8192), ReadOnly, "8192",
         "Unsynced bytes of a partition from which its large batches bypass the journal and are written once; under load, a quarter is enough. A higher value writes more bytes with fewer syncs."),
     row("journal.bytes", Long, Some("201326592"), Min(4_194_304), ReadOnly, "4194304",
-        "Size in bytes of the journal, which holds writes until they reach their segments. A larger journal absorbs longer bursts and takes longer to recover."),
+        "Size in bytes of the journal, which holds writes until they reach their segments. A larger journal absorbs longer bursts and takes more time and memory to recover. If unset, at most half of memory.budget.bytes."),
     row("journal.file.bytes", Int, Some("16777216"), Min(1_048_576), ReadOnly, "1048576",
         "Size in bytes of each journal file after the first (4 MiB). A record batch that does not fit in one file is rejected, regardless of max.message.bytes."),
     row("leader.imbalance.check.interval.seconds", Long, Some("300"), Min(1), ReadOnly, "1",
