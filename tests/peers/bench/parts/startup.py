@@ -19,6 +19,7 @@ PARTITIONS = 1000
 # Bounds the disk use. In 10 s it still fills the journal several times.
 RATE = 20_000
 CREATE_SECONDS = 180
+CREATING = ("NOT_LEADER_OR_FOLLOWER", "UNKNOWN_TOPIC_OR_PARTITION")
 EMPTY, KILLED = "empty data directory", f"after `kill -9` under load, {PARTITIONS:,} partitions"
 
 
@@ -48,7 +49,7 @@ def killed(run: Run, cluster: Cluster) -> float:
             break
         except BenchError as error:
             # Kafka can take longer to create the partitions than the client waits for them.
-            if "NOT_LEADER_OR_FOLLOWER" not in str(error) or time.monotonic() > deadline:
+            if not any(name in str(error) for name in CREATING) or time.monotonic() > deadline:
                 raise
     with run.job(client.bench(run, cluster, topic, 3600, *words)) as load:
         run.sleep(run.options.share(30))
