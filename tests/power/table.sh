@@ -182,7 +182,7 @@ batch_rots() {
     local seed=0 bad='' first='' last=''
     row bad-crc || { verdict "-"; return; }
     ctl "rot $((seed + 3)) 1 $name/t-0/00000000000000000000.log"
-    bad=$("$sordini" dump "$data/t-0/00000000000000000000.log" 2>&1 | grep -v ' ok$' | head -1) || true
+    bad=$("$sordini" dump "$data/t-0/00000000000000000000.log" 2>&1 | grep 'crc 0x[0-9a-f]* WRONG' | head -1) || true
     first=$(sed -n 's/.*offsets \([0-9]*\)\.\.=\([0-9]*\).*/\1/p' <<< "$bad")
     last=$(sed -n 's/.*offsets \([0-9]*\)\.\.=\([0-9]*\).*/\2/p' <<< "$bad")
     see "one batch is bad" yes "$(yes_no test -n "$last")"
