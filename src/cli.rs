@@ -1,8 +1,14 @@
 //! The table of commands: parser, help and completion are made of it.
 
+#[cfg(not(all(feature = "sim", feature = "test-broker")))]
+use crate::missing;
+#[cfg(feature = "sim")]
+use crate::sim;
+#[cfg(feature = "test-broker")]
+use crate::test_broker;
 use crate::{
     acl, allocator, backup, bench, check, cluster, consume, dev, dump, group, health, import,
-    produce, serve, sim, test_broker, topic, user, watch,
+    produce, serve, topic, user, watch,
 };
 use anyhow::{Context, Result};
 use clap::{CommandFactory, Parser, Subcommand};
@@ -37,8 +43,13 @@ enum Command {
     #[command(after_help = DEV_EXAMPLES)]
     Dev(dev::DevArgs),
     /// Run in-memory brokers with fault injection, for tests
+    #[cfg(feature = "test-broker")]
     #[command(after_help = TEST_EXAMPLES)]
     Test(test_broker::TestArgs),
+    /// Run in-memory brokers for tests (not in this build)
+    #[cfg(not(feature = "test-broker"))]
+    #[command(after_help = TEST_EXAMPLES)]
+    Test(missing::AnyArgs),
     /// Create, list, describe, alter, trim and delete topics
     #[command(subcommand, after_help = TOPIC_EXAMPLES)]
     Topic(topic::TopicCommand),
@@ -85,8 +96,13 @@ enum Command {
     #[command(after_help = IMPORT_EXAMPLES)]
     Import(import::ImportArgs),
     /// Run the deterministic simulator: inject faults, replay and minimize failures
+    #[cfg(feature = "sim")]
     #[command(subcommand, after_help = SIM_EXAMPLES)]
     Sim(sim::SimCommand),
+    /// Run the deterministic simulator (not in this build)
+    #[cfg(not(feature = "sim"))]
+    #[command(after_help = SIM_EXAMPLES)]
+    Sim(missing::AnyArgs),
     /// Print a completion script for a shell
     #[command(after_help = COMPLETIONS_EXAMPLES)]
     Completions {
@@ -103,6 +119,7 @@ enum Command {
 
 impl Cli {
     /// The command of the simulator, which has exit codes of its own.
+    #[cfg(feature = "sim")]
     pub fn sim(&self) -> Option<&sim::SimCommand> {
         match &self.command {
             Command::Sim(command) => Some(command),
@@ -119,7 +136,10 @@ impl Cli {
             Command::Serve(args) => serve::run(&args),
             Command::Config(command) => serve::check::run(&command),
             Command::Dev(args) => dev::run(&args),
+            #[cfg(feature = "test-broker")]
             Command::Test(args) => test_broker::run(&args),
+            #[cfg(not(feature = "test-broker"))]
+            Command::Test(_) => Err(missing::error("test broker", "test-broker")),
             Command::Topic(command) => topic::run(command),
             Command::Group(command) => group::run(command),
             Command::Cluster(args) => cluster::run(&args),
@@ -135,7 +155,10 @@ impl Cli {
             Command::Backup(args) => backup::run(&args),
             Command::Restore(args) => backup::restore::run(&args),
             Command::Import(args) => import::run(&args),
+            #[cfg(feature = "sim")]
             Command::Sim(_) => unreachable!("it has exit codes of its own, see `Cli::sim`"),
+            #[cfg(not(feature = "sim"))]
+            Command::Sim(_) => Err(missing::error("simulator", "sim")),
             Command::Completions { shell } => {
                 let mut script = Vec::new();
                 clap_complete::generate(shell, &mut Cli::command(), "sordini", &mut script);

@@ -1,6 +1,6 @@
 //! CPU time and memory of a process on this machine, from /proc.
 
-pub use sordini_http::process::{resident, used};
+pub use sordini_broker::process::{resident, used};
 use std::collections::BTreeSet;
 use std::fs;
 use std::net::Ipv4Addr;

@@ -1,6 +1,7 @@
 //! `sordini dev`: a whole cluster in one process, for a laptop or a test.
 
-use crate::serve::{http, logs, notify_systemd};
+use crate::serve::http::{self, HttpServer};
+use crate::serve::{logs, notify_systemd};
 use crate::topic::pair;
 use anyhow::{Result, ensure};
 use clap::Args;
@@ -8,7 +9,6 @@ use sordini_broker::config::Overrides;
 use sordini_broker::{Broker, Builder, parse_topic};
 use sordini_client::Address;
 use sordini_client::admin::NewTopic;
-use sordini_http::HttpServer;
 use std::path::PathBuf;
 use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};

@@ -20,6 +20,7 @@
 //! | [`interrupt`] | Ctrl-C in the middle of long work |
 //! | [`output`] | tables, sizes and progress as people see them |
 //! | [`build`] | which build this is |
+//! | `missing` | errors for the parts that a build without default features lacks |
 //!
 //! A command returns an error with its whole story as context; here it is printed, and becomes the
 //! exit code: 0 done, 1 failed, 2 not understood (for `sim` also a scenario that cannot be read),
@@ -42,12 +43,16 @@ mod group;
 mod health;
 mod import;
 mod interrupt;
+#[cfg(not(all(feature = "sim", feature = "test-broker")))]
+mod missing;
 mod output;
 mod private;
 mod produce;
 mod resting;
 mod serve;
+#[cfg(feature = "sim")]
 mod sim;
+#[cfg(feature = "test-broker")]
 mod test_broker;
 mod topic;
 mod trim;
@@ -58,10 +63,12 @@ use clap::Parser;
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
+    #[cfg(feature = "http")]
     if let Some(code) = sordini_http::run_schema_worker() {
         return code;
     }
     let cli = cli::Cli::parse();
+    #[cfg(feature = "sim")]
     if let Some(command) = cli.sim() {
         return sim::run(command);
     }

@@ -103,10 +103,9 @@ fn the_core_knows_no_clock_file_socket_thread_or_chance() {
         "eprintln!",
     ];
     absent("core", &words);
-    absent(
-        "sim/src",
-        &["HashMap", "HashSet", "Instant::now", "SystemTime", "tokio", "std::net::Tcp"],
-    );
+    let words = ["HashMap", "HashSet", "Instant::now", "SystemTime", "tokio", "std::net::Tcp"];
+    absent("sim/src", &words);
+    absent("sim/disk", &words);
 }
 
 #[test]
@@ -197,7 +196,7 @@ fn only_the_composition_knows_both_net_and_disk() {
                 "sordini-net",
                 "sordini-disk",
                 "sordini-client",
-                "sordini-sim",
+                "sordini-sim-disk",
             ],
         ),
         (
@@ -209,8 +208,10 @@ fn only_the_composition_knows_both_net_and_disk() {
                 "sordini-raft",
                 "sordini-mutant",
                 "sordini-marks",
+                "sordini-sim-disk",
             ],
         ),
+        ("sim/disk", &["sordini-log", "sordini-wire"]),
     ]);
     for (member, may) in allowed {
         let manifest: toml::Table = read(format!("{member}/Cargo.toml")).parse().expect("TOML");
@@ -235,8 +236,8 @@ fn libraries_have_no_command_line_and_leave_output_and_exit_to_the_program() {
             assert!(may_exit || !shipped(&text).contains("exit("), "{} exits", path.display());
         }
     }
-    let optional = "sordini-sim = { workspace = true, optional = true }";
-    assert!(read("broker/Cargo.toml").contains(optional), "only `testing` needs the simulator");
+    let optional = "sordini-sim-disk = { workspace = true, optional = true }";
+    assert!(read("broker/Cargo.toml").contains(optional), "only `testing` needs it");
 }
 
 #[test]

@@ -31,6 +31,7 @@ mod memory;
 mod monitor;
 mod network_threads;
 mod own_address;
+pub mod process;
 pub mod readiness;
 mod recording;
 pub mod report;

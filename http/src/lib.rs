@@ -26,7 +26,6 @@ mod error;
 mod lag;
 mod lane;
 mod metrics;
-pub mod process;
 mod registry;
 mod request;
 mod rest;
@@ -36,3 +35,4 @@ pub mod testing;
 
 pub use registry::worker::child::run_schema_worker;
 pub use server::{HttpConfig, HttpServer, Serving};
+pub use sordini_broker::process;

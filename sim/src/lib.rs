@@ -24,12 +24,10 @@
 //! The world is a value: it can be forked at any event. Nothing here knows real time, files,
 //! sockets or threads, except the [`watchdog`], which ends a run that loops.
 
-pub mod chance;
 pub mod check;
 pub mod clock;
 pub mod codec;
 pub mod contract;
-pub mod digest;
 pub mod explain;
 pub mod explore;
 pub mod extreme;
@@ -41,7 +39,6 @@ pub mod ledger;
 pub mod link;
 pub mod load;
 pub mod marks;
-pub mod platter;
 pub mod progress;
 pub mod requests;
 pub mod routing;
@@ -52,3 +49,5 @@ pub mod storage;
 mod story;
 pub mod watchdog;
 pub mod world;
+
+pub use sordini_sim_disk::{chance, digest, platter};

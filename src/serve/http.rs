@@ -1,17 +1,16 @@
 //! The `--http` options of `sordini serve`.
 
-use anyhow::{Result, ensure};
-use clap::Args;
-use sordini_broker::resolve;
-use sordini_client::Address;
-use sordini_http::{HttpConfig, HttpServer};
+#[cfg_attr(not(feature = "http"), path = "http/absent.rs")]
+mod server;
 
-/// The variables that hold the tokens, which a command line would show to other users.
-const TOKEN_VARIABLE: &str = "SORDINI_HTTP_TOKEN";
-const METRICS_TOKEN_VARIABLE: &str = "SORDINI_HTTP_METRICS_TOKEN";
+use anyhow::Result;
+use clap::Args;
+pub use server::{HttpServer, bind_for_development};
+use sordini_client::Address;
 
 /// The HTTP options of `sordini serve`.
 #[derive(Args, Clone, Debug)]
+#[cfg_attr(not(feature = "http"), allow(dead_code))]
 pub struct HttpArgs {
     /// Address for the web console, Prometheus metrics, health checks and the schema registry;
     /// off by default
@@ -46,29 +45,6 @@ impl HttpArgs {
 
     /// Binds the port, if one is requested.
     pub fn bind(&self, has_users: bool) -> Result<Option<HttpServer>> {
-        let Some(address) = &self.http else { return Ok(None) };
-        let token =
-            |given: &Option<String>, name| given.clone().or_else(|| std::env::var(name).ok());
-        let config = HttpConfig {
-            token: token(&self.http_token, TOKEN_VARIABLE),
-            metrics_token: token(&self.http_metrics_token, METRICS_TOKEN_VARIABLE),
-            has_users,
-            messages: self.http_messages,
-            writes: self.http_writes,
-            rest: self.http_rest,
-        };
-        HttpServer::bind(resolve(address)?, config).map(Some)
+        self.http.as_ref().map(|address| server::bind(address, self, has_users)).transpose()
     }
-}
-
-/// Binds a port that offers everything, for `sordini dev`.
-pub fn bind_for_development(address: &Address) -> Result<HttpServer> {
-    let token = std::env::var(TOKEN_VARIABLE).ok().filter(|token| !token.is_empty());
-    let address = resolve(address)?;
-    ensure!(
-        address.ip().is_loopback() || token.is_some(),
-        "--http {address} can be reached from other machines, and anyone there could read and \
-         write all records; set {TOKEN_VARIABLE}, or listen on 127.0.0.1"
-    );
-    HttpServer::bind(address, HttpConfig::everything(token))
 }

@@ -10,7 +10,7 @@ use crate::output::story;
 use crate::{build, cli};
 use anyhow::Result;
 use clap::Args;
-use http::HttpArgs;
+use http::{HttpArgs, HttpServer};
 use overrides::OverrideArgs;
 use ready::Announcement;
 pub use ready::notify_systemd;
@@ -18,7 +18,6 @@ use sordini_broker::config::Overrides;
 use sordini_broker::{Builder, parse_topic};
 use sordini_client::Security;
 use sordini_client::admin::NewTopic;
-use sordini_http::HttpServer;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 

@@ -6,7 +6,7 @@ use sordini_core::seam::{Completion, DiskError, DiskErrorKind, Fact, FileSlice, 
 use sordini_log::disk::{Disk, DiskOk, DiskOp, Done, OpKind};
 use sordini_log::{Mono, Wall};
 use sordini_net::{Host, ReadReply};
-use sordini_sim::platter::{Fate, Platter};
+use sordini_sim_disk::platter::{Fate, Platter};
 use sordini_wire::batch::{BatchError, BatchView};
 use std::collections::VecDeque;
 use std::sync::Arc;

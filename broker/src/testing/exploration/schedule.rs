@@ -6,7 +6,7 @@
 use super::moments::{About, MOMENTS, Moment, NEED_ACKS_ALL};
 use crate::testing::{Action, Fault, FaultKind, When};
 use serde_json::{Value, json};
-use sordini_sim::chance::Chance;
+use sordini_sim_disk::chance::Chance;
 
 /// How many clients a fault of a single request may hit. Without a limit it would never end for an
 /// application that takes a new client ID after each error.

@@ -157,7 +157,7 @@ fn candidates(faults: &[usize]) -> impl Iterator<Item = Subset> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sordini_sim::chance::Chance;
+    use sordini_sim_disk::chance::Chance;
 
     const FAULTS: usize = 6;
     const RUNS_MAX: u32 = SHRINK_RUNS_MAX + FAULTS as u32 * RERUNS;

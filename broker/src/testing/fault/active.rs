@@ -7,7 +7,7 @@ use super::rule::{Effect, Rule};
 use super::{ByClient, Fault, When, glob_matches};
 use crate::testing::history::IncomingRequest;
 use crate::testing::responses::{Item, Scope};
-use sordini_sim::chance::Chance;
+use sordini_sim_disk::chance::Chance;
 use sordini_wire::api::ApiKey;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::primitive::Str;

@@ -211,7 +211,7 @@ fn rejected_commits(context: &Context<'_>, commits: &Commits<'_>, report: &mut R
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sordini_sim::chance::Chance;
+    use sordini_sim_disk::chance::Chance;
 
     #[test]
     fn a_set_of_ranges_behaves_as_a_set_of_offsets() {
