@@ -7,10 +7,13 @@
 mod nodes;
 mod state;
 
+use crate::http;
 use crate::process::until;
 use bytes::Bytes;
 use nodes::Nodes;
 use serde::Deserialize;
+use serde_json::Value;
+use sordini_core::metadata::FeatureLevel;
 use sordini_log::Section;
 use sordini_log::checkpoint::Checkpoint;
 use sordini_log::format::{FORMATS, NEWEST};
@@ -43,6 +46,11 @@ struct Manifest {
     topics: BTreeMap<String, Topic>,
     deleted: Vec<String>,
     state: Option<State>,
+    /// The feature level; formats 1 and 2 had none.
+    level: Option<u16>,
+    /// The nodes that have lost records or hard state, and have not met their peers since.
+    #[serde(default)]
+    damaged: Vec<usize>,
 }
 
 #[derive(Deserialize)]
@@ -268,6 +276,26 @@ fn write_on(nodes: &Nodes, manifest: &mut Manifest) {
     }
 }
 
+/// Directories from before format 3 keep the defaults that they were created with.
+fn verify_defaults(nodes: &Nodes, manifest: &Manifest, format: u32) {
+    let proxy = nodes.0[0].http.expect("it was told to");
+    let token = format!("Authorization: Bearer {}\r\n", nodes::TOKEN);
+    let get = |path: &str| {
+        let (_, body) = http::ask(proxy, &format!("GET /v3/clusters{path}"), &token, "");
+        serde_json::from_str::<Value>(&body).expect("JSON")
+    };
+    let cluster = get("")["data"][0]["cluster_id"].as_str().expect("an ID").to_owned();
+    for topic in manifest.topics.keys() {
+        let keys = get(&format!("/{cluster}/topics/{topic}/configs/rest.json.keys"));
+        assert_eq!(keys["value"], if format < 3 { "sorted" } else { "preserved" }, "{keys}");
+    }
+    nodes.run("topic create unspecified", "");
+    let replicas = if format < 3 { 1 } else { nodes.0.len() };
+    let topic = nodes.run("topic describe unspecified --json", "");
+    let topic: Value = serde_json::from_str(&topic).expect("JSON");
+    assert_eq!(topic["partitions"][0]["replicas"].as_array().map(Vec::len), Some(replicas));
+}
+
 fn goes_on(format: u32, name: &str) {
     let text = fs::read_to_string(archives(format).join(format!("{name}.json")));
     let mut manifest: Manifest =
@@ -279,9 +307,11 @@ fn goes_on(format: u32, name: &str) {
         true => ["1", "2", "3"].map(|node| data.join(node)).to_vec(),
         false => vec![data],
     };
-    let check = || dirs.iter().for_each(|dir| _ = says(&["check"], dir));
-
-    check();
+    for (dir, node) in dirs.iter().zip(1..) {
+        let checked = sordini(&["check"], dir);
+        let is_intact = !manifest.damaged.contains(&node);
+        assert_eq!(checked.status.success(), is_intact, "node {node}: {checked:?}");
+    }
     for (file, said) in [
         ("checkpoint/current", "section 2 of log 3"),
         ("journal/00000001.journal", "frames, synced through commit batch"),
@@ -304,14 +334,17 @@ fn goes_on(format: u32, name: &str) {
     let nodes = Nodes::start(&dirs);
     verify(&nodes, &manifest);
     // An existing directory keeps its feature level until the operator raises it.
-    assert!(
-        nodes.run("cluster features --upgrade", "").contains("Raised the feature level from 1")
-    );
+    let level = format!("feature level {}\n", manifest.level.unwrap_or(1));
+    assert!(nodes.run("cluster features", "").starts_with(&level), "expected {level}");
+    nodes.run("cluster features --upgrade", "");
     write_on(&nodes, &mut manifest);
     nodes.stop();
-    check();
+    dirs.iter().for_each(|dir| _ = says(&["check"], dir));
     let mut nodes = Nodes::start(&dirs);
     verify(&nodes, &manifest);
+    let highest = format!("feature level {}\n", FeatureLevel::LATEST.0);
+    assert!(nodes.run("cluster features", "").starts_with(&highest), "expected {highest}");
+    verify_defaults(&nodes, &manifest, format);
     if dirs.len() > 1 {
         // Other replicas serve what this node led.
         nodes.0.remove(0).kill();
@@ -436,6 +469,7 @@ fn an_old_directory_of_another_node_is_refused_and_left_as_it_is() {
     let args = ["serve", "--node", "2", "--peers", &peers, "--listen", "127.0.0.1:0", "--data"];
     let single = [(1, "killed", ""), (2, "stopped", "")];
     let clustered = [(2, "cluster-stopped", "1"), (2, "cluster-killed", "1")];
+    let clustered = clustered.into_iter().chain([(3, "cluster-killed", "1")]);
     for (format, name, node) in single.into_iter().chain(clustered) {
         let (_scratch, data) = unpacked(format, name);
         let before = contents(&data);

@@ -20,6 +20,9 @@ const SETTINGS: [&str; 4] = [
     "super.users=User:ANONYMOUS",
 ];
 
+/// The token of the HTTP port.
+pub const TOKEN: &str = "fixture";
+
 /// The running brokers; killed when dropped.
 pub struct Nodes(pub Vec<Broker>);
 
@@ -39,7 +42,7 @@ impl Nodes {
         let peers = peers.join(",");
         let start = |index: usize| {
             let id = (index + 1).to_string();
-            let mut args = vec!["--http", "127.0.0.1:0"];
+            let mut args = vec!["--http", "127.0.0.1:0", "--http-rest", "--http-token", TOKEN];
             args.extend(SETTINGS.iter().chain(settings).flat_map(|setting| ["--set", setting]));
             if dirs.len() > 1 {
                 args.extend(["--node", &id, "--peers", &peers]);

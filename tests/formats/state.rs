@@ -1,7 +1,7 @@
 //! What a fixture holds from format 2 on, beyond records; `state.py` wrote it.
 
 use super::batches;
-use super::nodes::Nodes;
+use super::nodes::{Nodes, TOKEN};
 use crate::http;
 use crate::process::until;
 use crate::shell::{scratch, sordini, text};
@@ -88,9 +88,10 @@ impl State {
         assert_eq!(acls, self.acls);
         assert!(!nodes.run("user list", "").contains("removed"));
 
+        let token = format!("Authorization: Bearer {TOKEN}\r\n");
         for (id, schema) in &self.schemas {
             let registry = nodes.0[0].http.expect("it was told to");
-            let (_, body) = http::ask(registry, &format!("GET /schemas/ids/{id}"), "", "");
+            let (_, body) = http::ask(registry, &format!("GET /schemas/ids/{id}"), &token, "");
             let found: Value = serde_json::from_str(&body).expect("JSON");
             assert_eq!(found["schema"], *schema, "{body}");
         }

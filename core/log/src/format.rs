@@ -72,7 +72,7 @@ pub const FORMATS: &[Format] = &[
         (Part::HardState, 1),
         (Part::Record(9), 0), (Part::Record(10), 0), (Part::Record(11), 0), (Part::Record(12), 0),
     ] },
-    Format { released: None, parts: &[
+    Format { released: Some("119bbe5"), parts: &[
         (Part::HardState, 2),
         (Part::Section(section::PARTITION), 2),
         // Written only from feature level 2 on.
@@ -136,7 +136,7 @@ mod tests {
 
     /// CRC-32 of each released format, as Rust prints its parts. A new one gets a line at its
     /// release; no line ever changes.
-    const RELEASED: [u32; 2] = [2_462_573_242, 548_479_919];
+    const RELEASED: [u32; 3] = [2_462_573_242, 548_479_919, 1_268_253_691];
 
     #[test]
     fn a_released_format_stays_as_it_is() {

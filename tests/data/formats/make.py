@@ -1,13 +1,18 @@
 #!/usr/bin/env python3
 """Makes the data directories that a released program wrote, for every later version to open.
 
-    make.py PROGRAM NUMBER RELEASE
+    make.py PROGRAM NUMBER RELEASE [NAME...]
 
 runs the released PROGRAM (`sordini`) and writes, into the folder NUMBER beside this file,
 `stopped.tar.gz` (a broker that was stopped in order) and `killed.tar.gz` (one that was killed with
 `kill -9` under load), and the same of three nodes as `cluster-stopped` and `cluster-killed`. Each
 has a `.json` that says what must be read back. RELEASE is the commit or version of the program. It
-needs the Python clients of `tests/clients/setup.sh`; docs/formats.md has the commands.
+needs the Python clients of `tests/clients/setup.sh`; docs/formats.md has the commands. With NAMEs,
+such as `cluster-killed`, it writes only those.
+
+The stopped directories begin at the highest feature level, the single one as an import from Kafka.
+The killed ones begin at level 1: the single broker stays there, and the cluster is raised in its
+last run. Node 3 of the killed cluster has also recovered from a damaged journal.
 
 The CRC-32 of a partition covers its records in order: offset, timestamp, key, value, the number of
 headers, and key and value of each. Numbers are big-endian (8, 8 and 4 bytes); bytes follow their
@@ -36,7 +41,8 @@ from typing import Any
 from kafka import KafkaAdminClient, KafkaProducer, TopicPartition
 from kafka.admin import NewPartitions, NewTopic
 from kafka.errors import KafkaTimeoutError
-from state import SETTINGS, TOKEN, State
+from origins import damage_hard_state, damage_journal, kafka_directory
+from state import SETTINGS, TIMEOUT, TOKEN, State
 
 # Small, so that a few megabytes make the journal go round.
 JOURNAL = ["--set", "journal.bytes=4194304", "--set", "journal.file.bytes=1048576"]
@@ -106,14 +112,15 @@ def reserve() -> str:
 class Broker:
     """The released program on a data directory, or several nodes on directories below it."""
 
-    def __init__(self, program: str, data: Path, nodes: int) -> None:
+    def __init__(self, program: str, data: Path, nodes: int, settings: list[str]) -> None:
         listen = {node: reserve() for node in range(1, nodes + 1)}
-        peers = ",".join(f"{node}@{reserve()}" for node in listen)
+        self.peer = {node: reserve() for node in listen}
+        peers = ",".join(f"{node}@{address}" for node, address in self.peer.items())
         self.address, self.http = listen[1], reserve()
         self.processes = []
+        self.serve = [program, "serve", *JOURNAL, *(f"--set={s}" for s in SETTINGS + settings)]
         for node, address in listen.items():
-            command = [program, "serve", "--listen", address, "--log", "error", *JOURNAL]
-            command += [f"--set={setting}" for setting in SETTINGS]
+            command = [*self.serve, "--listen", address, "--log", "error"]
             command += ["--data", str(data / str(node) if nodes > 1 else data)]
             command += ["--node", str(node), "--peers", peers] if nodes > 1 else []
             command += ["--http", self.http, "--http-token", TOKEN] if node == 1 else []
@@ -141,10 +148,20 @@ class Writer:
         self.state = State(program, nodes)
         self.topics: dict[str, Topic] = {}
         self.deleted: list[str] = []
-        self.start()
+        # The nodes that still lack something which the others have.
+        self.damaged: list[int] = []
+        self.level = 0
 
-    def start(self) -> None:
-        self.broker = Broker(self.program, self.data, self.nodes)
+    def import_from_kafka(self) -> None:
+        now, values = int(time.time() * 1000), [b"from", b"Kafka"]
+        source = self.data.with_name("kafka")
+        kafka_directory(source, "imported", now, values)
+        subprocess.run([self.program, "import", source, "--data", self.data], check=True)
+        records = {offset: Record(now, None, value, []) for offset, value in enumerate(values)}
+        self.topics["imported"] = Topic([Partition(records)], dict(KEPT))
+
+    def start(self, settings: list[str]) -> None:
+        self.broker = Broker(self.program, self.data, self.nodes, settings)
         self.admin = KafkaAdminClient(bootstrap_servers=self.broker.address)
 
     def end(self, how: signal.Signals) -> None:
@@ -212,6 +229,44 @@ class Writer:
         while any(self.data.glob("*/bulk-*" if self.nodes > 1 else "bulk-*")):
             time.sleep(0.05)
 
+    def join_and_leave(self) -> None:
+        """Node 4 joins the cluster and is decommissioned."""
+        command = [*self.broker.serve, "--node", "4", "--peers", f"4@{reserve()}", "--log", "error"]
+        command += ["--join", self.broker.peer[1], "--listen", reserve()]
+        command += ["--data", str(self.data.with_name("joined"))]
+        with subprocess.Popen(command, stdout=subprocess.PIPE) as node:
+            atexit.register(node.kill)
+            assert node.stdout is not None
+            node.stdout.readline()
+            self.state.run("cluster", "decommission", "4")
+
+    def remove_and_add_replicas(self) -> None:
+        """Two replicas are emptied by a `Restart` frame, and then copy the log again."""
+        self.create("moved", 1)
+        self.produce("moved", 10)
+        for replicas in ["1", "3"]:
+            self.state.run("topic", "alter", "moved", "--replicas", replicas)
+        self.produce("moved", 5)
+
+    def recover_from_damage(self) -> None:
+        """Node 3 loses the hard state of one replica and records of another, and runs alone."""
+        data = self.data / "3"
+        damage_hard_state(data, "damaged-0")
+        damage_journal(data, b"damaged 1 2 ")
+        peers = ",".join(f"{node}@{address}" for node, address in self.broker.peer.items())
+        command = [*self.broker.serve, "--node", "3", "--peers", peers, "--listen", reserve()]
+        with tempfile.NamedTemporaryFile() as log:
+            node = subprocess.Popen([*command, "--data", data], stderr=log)
+            atexit.register(node.kill)
+            deadline = time.monotonic() + TIMEOUT
+            while "damaged-0: the state of this node's" not in (said := Path(log.name).read_text()):
+                if node.poll() is not None or time.monotonic() > deadline:
+                    sys.exit(f"node 3 has not lost its hard state; run this again\n{said}")
+                time.sleep(0.1)
+            node.terminate()
+            node.wait(TIMEOUT)
+        self.damaged.append(3)
+
     def load(self) -> None:
         """Kills the broker while two producers write."""
         self.create("load", 2)
@@ -259,6 +314,9 @@ def send(producer: KafkaProducer, topic: str, partition: int, record: Record) ->
 def fill(program: str, data: Path, nodes: int, killed: bool) -> Writer:
     """Two starts, so that the second finds a checkpoint and writes everything behind it again."""
     writer = Writer(program, data, nodes)
+    if nodes == 1 and not killed:
+        writer.import_from_kafka()
+    writer.start(["feature.level.max=1"] if killed else [])
     writer.create("orders", 3)
     compact = {"cleanup.policy": "compact", "max.message.bytes": "2000000", "segment.ms": "9999999"}
     writer.create("settings", 1, compact)
@@ -271,7 +329,7 @@ def fill(program: str, data: Path, nodes: int, killed: bool) -> Writer:
     writer.go_round()
     writer.end(signal.SIGTERM)
 
-    writer.start()
+    writer.start([])
     writer.create("late", 2, {"segment.ms": "86400000", "flush": "relaxed"})
     writer.create("brief", 1)
     writer.produce("brief", 8)
@@ -282,11 +340,22 @@ def fill(program: str, data: Path, nodes: int, killed: bool) -> Writer:
     writer.produce("late", 15, compression_type="lz4")
     writer.trim("trimmed", 0, 133)
     writer.state.write(writer.broker.address, writer.broker.http)
+    if nodes > 1:
+        if killed:
+            writer.state.run("cluster", "features", "--upgrade")
+        writer.join_and_leave()
+        writer.remove_and_add_replicas()
+        writer.create("damaged", 2)
+        writer.produce("damaged", 10)
+        writer.state.run("cluster", "check", "--wait", "60")
+    writer.level = json.loads(writer.state.run("cluster", "features", "--json"))["level"]
     writer.state.leave_transaction_open()
     if killed:
         writer.load()
     else:
         writer.end(signal.SIGTERM)
+    if killed and nodes > 1:
+        writer.recover_from_damage()
     return writer
 
 
@@ -303,13 +372,15 @@ def pack(data: Path, archive: Path) -> None:
 
 
 def main() -> None:
-    if len(sys.argv) != 4:
+    if len(sys.argv) < 4:
         sys.exit(__doc__)
-    program, number, release = sys.argv[1:]
+    program, number, release, *names = sys.argv[1:]
     into = Path(__file__).parent / number
     into.mkdir(exist_ok=True)
     for nodes, end in itertools.product([1, 3], ["stopped", "killed"]):
         name = f"cluster-{end}" if nodes > 1 else end
+        if names and name not in names:
+            continue
         with tempfile.TemporaryDirectory() as scratch:
             data = Path(scratch) / "data"
             writer = fill(program, data, nodes, end == "killed")
@@ -323,6 +394,7 @@ def main() -> None:
         }
         manifest = {"release": release, "topics": topics, "deleted": writer.deleted}
         manifest["state"] = writer.state.expected
+        manifest |= {"level": writer.level, "damaged": writer.damaged}
         (into / f"{name}.json").write_text(json.dumps(manifest, indent=1) + "\n")
 
 
