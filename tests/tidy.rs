@@ -50,11 +50,38 @@ pub fn is_test(path: &Path) -> bool {
         })
 }
 
-/// The text without comments and without what follows `#[cfg(test)]`.
+/// The text without comments and inline test modules. It relies on rustfmt, which ends a module at
+/// the indentation at which it begins.
 pub fn shipped(text: &str) -> String {
-    let code = text.split("#[cfg(test)]\nmod ").next().unwrap_or_default();
-    let lines = code.lines().map(|l| l.split("//").next().unwrap_or_default());
-    lines.collect::<Vec<_>>().join("\n")
+    let (mut kept, mut is_for_tests, mut lines) = (Vec::new(), false, text.lines());
+    while let Some(line) = lines.next() {
+        let code = line.split("//").next().unwrap_or_default();
+        let item = code.trim();
+        let is_inline_module = item.ends_with('{') && item.split(' ').rev().nth(2) == Some("mod");
+        if is_for_tests && is_inline_module {
+            let end = format!("{}}}", &code[..code.len() - code.trim_start().len()]);
+            assert!(lines.any(|line| line == end), "`{item}` has no end");
+        } else {
+            kept.push(code);
+        }
+        let is_attribute = item.starts_with("#[") || item.is_empty();
+        is_for_tests = item == "#[cfg(test)]" || is_for_tests && is_attribute;
+    }
+    kept.join("\n")
+}
+
+#[test]
+fn only_comments_and_inline_test_modules_do_not_ship() {
+    let ships = |text: &str| shipped(text).contains("word");
+    assert!(ships("#[cfg(test)]\nmod tests;\n\nfn word() {}"));
+    assert!(ships("#[cfg(test)]\nmod tests;\nmod inner {\n    fn word() {}\n}"));
+    assert!(ships("#[cfg(test)]\nmod tests {\n    fn a() {\n    }\n}\n\nfn word() {}"));
+    assert!(ships("mod a {\n    #[cfg(test)]\n    mod b {\n    }\n    fn word() {}\n}"));
+    assert!(ships("#[cfg(test)]\nmod empty {}\nfn word() {\n}"));
+    assert!(!ships("#[cfg(test)]\nmod tests {\n    fn a() {\n    }\n    fn word() {}\n}"));
+    assert!(!ships("#[cfg(test)]\n#[rustfmt::skip]\npub mod tests {\n    fn word() {}\n}"));
+    assert!(!ships("/// word\nfn a() {} // word"));
+    assert!(shipped(&read("core/src/metadata/mod.rs")).contains("fn apply("));
 }
 
 /// Asserts that none of `words` occurs in what ships below `folder`.
