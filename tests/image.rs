@@ -5,6 +5,9 @@ use crate::cluster::free_ports;
 use crate::configured::bash;
 use crate::process::{line_with, spawn, until};
 use crate::shell::{scratch, sordini, text};
+use sordini_client::properties;
+use std::collections::BTreeMap;
+use std::fs;
 use std::path::Path;
 use std::process::{Child, Command};
 
@@ -14,7 +17,43 @@ fn image(dir: &Path) -> Command {
     let path = format!("{}:{}", program.display(), std::env::var("PATH").expect("a path"));
     let mut image = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/src/image/run.sh"));
     image.env("PATH", path).env("TMPDIR", dir).env("KAFKA_LOG_DIRS", dir.join("data"));
+    image.env("SORDINI_IMAGE_ROOT", dir);
     image
+}
+
+/// The broker's properties for these variables, and the script's warnings.
+fn configured(dir: &Path, variables: &[(&str, &str)]) -> (BTreeMap<String, String>, String) {
+    let mut image = image(dir);
+    image.env_remove("KAFKA_LOG_DIRS").envs(variables.iter().copied()).arg("--print-config");
+    let out = image.output().expect("it runs");
+    assert!(out.status.success(), "{}", text(&out.stderr));
+    let file = dir.join("printed.properties");
+    fs::write(&file, &out.stdout).expect("written");
+    let entries = properties::read_properties(&file).expect("properties");
+    (entries.into_iter().map(|entry| (entry.key, entry.value)).collect(), text(&out.stderr))
+}
+
+fn mount_config(dir: &Path, content: &str) {
+    fs::create_dir_all(dir.join("mnt/shared/config")).expect("a directory");
+    fs::write(dir.join("mnt/shared/config/server.properties"), content).expect("written");
+}
+
+/// A started image, which is killed when the test ends.
+struct Running(Child);
+
+impl Running {
+    fn start(image: &mut Command) -> Running {
+        let mut running = Running(spawn(image));
+        assert!(is_ready(&mut running.0), "the broker ended before it was ready");
+        running
+    }
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
 }
 
 /// Waits for the words that others wait for; false if the script ends without them.
@@ -93,7 +132,7 @@ fn containers_that_know_their_controllers_are_a_cluster() {
         let listeners =
             format!("PLAINTEXT://127.0.0.1:{},CONTROLLER://:{}", ports[node + 2], ports[node - 1]);
         let data = dir.path().join(node.to_string());
-        std::fs::create_dir(&data).expect("a directory");
+        fs::create_dir(&data).expect("a directory");
         spawn(
             image(&data)
                 .env("CLUSTER_ID", "4L6g3nShT-eMCtK--X86sw")
@@ -141,4 +180,79 @@ fn the_image_finds_its_secrets_and_skips_no_key_that_protects() {
     let mut child = start("KAFKA_SSL_CLIENTAUTH", "required");
     until("the refusal", || child.try_wait().expect("seen").is_some());
     assert_eq!(child.wait().expect("it has ended").code(), Some(1));
+}
+
+#[test]
+fn listeners_follow_the_advertised_ones() {
+    const ADVERTISED: &str = "KAFKA_ADVERTISED_LISTENERS";
+    let dir = scratch();
+    let listeners = |variables: &[_]| configured(dir.path(), variables).0["listeners"].clone();
+    assert_eq!(listeners(&[]), "PLAINTEXT://:9092");
+    assert_eq!(listeners(&[(ADVERTISED, "PLAINTEXT://localhost:29092")]), "PLAINTEXT://:29092");
+    assert_eq!(listeners(&[(ADVERTISED, "A://a:1,B://[::1]:2")]), "A://:1,B://:2");
+    assert_eq!(listeners(&[(ADVERTISED, "SSL://a:1"), ("KAFKA_LISTENERS", "")]), "SSL://:1");
+    assert_eq!(listeners(&[(ADVERTISED, "A://a:1"), ("KAFKA_LISTENERS", "A://b:2")]), "A://b:2");
+    mount_config(dir.path(), "#listeners=A://:3\r\nadvertised.listeners : SSL\\://a:1,\\\n B://b:2");
+    assert_eq!(listeners(&[]), "SSL://:1,B://:2");
+    mount_config(dir.path(), "listeners=A://127.0.0.1:3\n");
+    assert_eq!(listeners(&[(ADVERTISED, "A://a:1")]), "A://127.0.0.1:3");
+}
+
+#[test]
+fn an_advertised_tls_listener_serves_no_plaintext() {
+    let dir = scratch();
+    make_certificates(dir.path());
+    let [secure, plain] = free_ports();
+    let advertised = format!("SSL://127.0.0.1:{secure},PLAINTEXT://127.0.0.1:{plain}");
+    let _running = Running::start(
+        image(dir.path())
+            .env("KAFKA_ADVERTISED_LISTENERS", advertised)
+            .env("KAFKA_SSL_KEYSTORE_LOCATION", dir.path().join("broker.pem")),
+    );
+    let responds = |port: u16, options: &[&str]| {
+        let at = format!("127.0.0.1:{port}");
+        sordini([&["health", "--broker", &at], options].concat(), "").status.success()
+    };
+    let trust = format!("ssl.truststore.location={}", dir.path().join("authority.pem").display());
+    assert!(responds(secure, &["-X", "security.protocol=SSL", "-X", &trust]));
+    assert!(!responds(secure, &["--timeout", "1"]));
+    assert!(responds(plain, &[]));
+}
+
+#[test]
+fn log_dir_is_obeyed_unless_the_data_is_in_the_default_directory() {
+    let dir = scratch();
+    let (volume, default) = (dir.path().join("volume"), dir.path().join("var/lib/sordini"));
+    let mut image = image(dir.path());
+    image.env_remove("KAFKA_LOG_DIRS").env("KAFKA_LISTENERS", "PLAINTEXT://127.0.0.1:0");
+    drop(Running::start(image.env("KAFKA_LOG_DIR", &volume)));
+    assert!(volume.is_dir() && !default.exists());
+
+    // Where an earlier image left it.
+    fs::create_dir_all(dir.path().join("var/lib")).expect("a directory");
+    fs::rename(&volume, &default).expect("moved");
+    let (keys, said) = configured(dir.path(), &[("KAFKA_LOG_DIR", volume.to_str().expect("text"))]);
+    assert_eq!(Path::new(&keys["log.dirs"]), default);
+    assert!(said.contains("log.dir is not used"), "{said}");
+}
+
+#[test]
+fn values_are_properties_text() {
+    let dir = scratch();
+    let read = |value: &str, literal: &str| {
+        let variables = [("KAFKA_A", value), ("KAFKA_B", value), ("SORDINI_LITERAL_VALUES", literal)];
+        let (keys, said) = configured(dir.path(), &variables);
+        assert_eq!(keys["a"], keys["b"], "one value took in the next key");
+        (keys["a"].clone(), said.contains("a backslash in KAFKA_A"))
+    };
+    for (value, expected, warns) in [
+        ("Login required \\\n  user_a=\"b\" \\\r\n  c;\n", "Login required user_a=\"b\" c;", false),
+        (r"RULE:^CN=(\\w+)$/$1/", r"RULE:^CN=(\w+)$/$1/", false),
+        (r"RULE:^CN=(\w+)$/$1/", "RULE:^CN=(w+)$/$1/", true),
+        ("-----BEGIN\nb=c\\\\\nd\re", "-----BEGIN\nb=c\\\nd\re", false),
+        ("last\\", "last", false),
+    ] {
+        assert_eq!(read(value, ""), (expected.to_owned(), warns), "{value:?}");
+    }
+    assert_eq!(read("a\\w\\\nb\\", "true"), ("a\\w\\\nb\\".to_owned(), false));
 }

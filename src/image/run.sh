@@ -1,76 +1,170 @@
 #!/bin/sh
-# What the image runs. Like Apache Kafka's image it takes each variable KAFKA_A_B_C for the key a.b.c, where
-# __ stands for _ and ___ for -. With arguments: `serve` passes its options on, `test` runs
-# brokers for tests, anything else is a command of its own.
+# The image's entry point. As in Apache Kafka's image, the variable KAFKA_A_B_C sets the key a.b.c,
+# where __ stands for _ and ___ for -.
+#
+#   run [serve [OPTION...]]   starts a broker; the options go to `sordini serve`
+#   run test [OPTION...]      starts the test broker
+#   run --print-config        prints the configuration that `serve` would use
+#   run --launch FILE         starts a broker with such a configuration
+#   run --get KEY FILE        prints a key's value in such a configuration
+#   run COMMAND...            runs any other command
 set -eu
 
+# Tests put the image's directories below this one.
+root=${SORDINI_IMAGE_ROOT:-}
+
+warn() { echo "warning: $*" >&2; }
+
+# The last value of a key in the properties on standard input; empty if there is none.
+value_of() {
+    awk -v key="$1" '{
+        sub(/\r$/, ""); sub(/^[ \t]+/, "")
+        if (line == "" && /^[#!]/) next
+        line = line $0
+        if (match(line, /\\+$/) && RLENGTH % 2) { sub(/\\$/, "", line); next }
+        rest = substr(line, length(key) + 1)
+        if (index(line, key) == 1 && rest ~ /^([ \t=:]|$)/) {
+            sub(/^[ \t]*[=:]?[ \t]*/, "", rest); sub(/([ \t]|\\n)+$/, "", rest)
+            value = rest
+        }
+        line = ""
+    } END { print value }'
+}
+
+# Stores and their passwords can be given as the names of files in one directory.
+print_secrets() {
+    secrets=${SORDINI_SECRETS_DIR:-$root/etc/kafka/secrets}
+    for name in KEY KEYSTORE TRUSTSTORE; do
+        key=ssl.$(echo "$name" | tr '[:upper:]' '[:lower:]')
+        if [ $name != KEY ] && file=$(printenv "KAFKA_SSL_${name}_FILENAME"); then
+            unset "KAFKA_SSL_${name}_LOCATION"
+            printf '%s\n' "$key.location=$secrets/$file" | sed 's/\\/&&/g'
+        fi
+        if file=$(printenv "KAFKA_SSL_${name}_CREDENTIALS"); then
+            password=$(cat "$secrets/$file") || exit
+            printf '%s\n' "$key.password=$password" | sed 's/\\/&&/g'
+        fi
+    done
+}
+
+print_variables() {
+    case "${KAFKA_OPTS:-}" in *java.security.auth.login.config*)
+        warn "the JAAS file in KAFKA_OPTS is not read; define its users in" \
+            "KAFKA_LISTENER_NAME_<LISTENER>_<MECHANISM>_SASL_JAAS_CONFIG" ;;
+    esac
+    [ -z "${KAFKA_REST_LISTENERS:-}" ] ||
+        warn "KAFKA_REST_LISTENERS is not read; for the REST proxy, run \`serve --http HOST:PORT\`"
+    awk '
+    # A value is properties text, except that a line break never starts another key.
+    function as_property(name, text,    lines, count, i, rest, out) {
+        if (ENVIRON["SORDINI_LITERAL_VALUES"] == "true") gsub(/\\/, "&&", text)
+        gsub(/\r\n/, "\n", text)
+        rest = text; gsub(/\\\\/, "", rest)
+        if (rest ~ /\\[^\n =:#!nu]/) {
+            print "warning: a backslash in " name " starts an escape, as in a properties file;" \
+                " double it, or set SORDINI_LITERAL_VALUES=true" | "cat >&2"
+        }
+        gsub(/\r/, "\\r", text)
+        count = split(text, lines, "\n")
+        for (i = 1; i <= count; i++) {
+            if (match(lines[i], /\\+$/) && RLENGTH % 2) out = out lines[i] "\n"
+            else out = out lines[i] (i < count ? "\\n" : "")
+        }
+        return out
+    }
+    BEGIN {
+        for (name in ENVIRON) {
+            # These are for the JVM, its logs and other programs, or are read by this script.
+            if (name !~ /^KAFKA_/ || name ~ /_OPTS$|_LOG4J_|^KAFKA_(JMX_|REST_|VERSION$)/) continue
+            if (name ~ /^KAFKA_(CREATE_TOPICS|SSL_.*_(FILENAME|CREDENTIALS))$/) continue
+            # Kubernetes adds these for each service whose name begins with kafka.
+            if (name ~ /_SERVICE_(HOST|PORT)|_PORT(_[0-9]+_(TCP|UDP).*)?$/) continue
+            if (name ~ /^KAFKA_((ADVERTISED_)?LISTENERS|LOG_DIRS?)$/ && ENVIRON[name] == "") continue
+            key = tolower(substr(name, 7))
+            gsub(/___/, "\001", key); gsub(/__/, "\002", key); gsub(/_/, ".", key)
+            gsub(/\001/, "-", key); gsub(/\002/, "_", key)
+            print key "=" as_property(name, ENVIRON[name])
+        }
+        if (ENVIRON["CLUSTER_ID"] != "") print "cluster.id=" ENVIRON["CLUSTER_ID"]
+    }'
+}
+
+given() { printf '%s\n\n' "$given" | value_of "$1"; }
+has_data() { [ -e "$1/journal" ]; }
+is_mounted() { grep -qsF " $1 " /proc/self/mountinfo; }
+
+# Opens what is advertised, so that a listener never has another protocol than its clients expect.
+print_default_listeners() {
+    [ -z "$(given listeners)" ] || return 0
+    advertised=$(given advertised.listeners)
+    printf 'listeners=%s\n' "${advertised:-PLAINTEXT://:9092}" |
+        sed -e 's/\\:/:/g' -e 's|://[^,]*:|://:|g'
+}
+
+print_default_directory() {
+    [ -z "$(given log.dirs)" ] || return 0
+    own=$root/var/lib/sordini kafka=$root/var/lib/kafka named=$(given log.dir)
+    if [ -n "$named" ]; then
+        # Earlier images ignored log.dir, and what they stored must stay reachable.
+        if has_data "$named" || ! has_data "$own"; then return 0; fi
+        warn "log.dir is not used, because the data is in $own; stop the broker and move it"
+    elif ! has_data "$own" && { is_mounted "$kafka/data" || is_mounted "$kafka"; }; then
+        # The default of Confluent's image, where compose files mount a volume without naming it.
+        own=$kafka/data
+    fi
+    echo "log.dirs=$own"
+}
+
+# The last value of a key counts.
+print_config() {
+    shared=$root/mnt/shared/config/server.properties
+    given=$(
+        if [ -f "$shared" ]; then cat "$shared" && printf '\n\n' || exit; fi
+        print_secrets
+        print_variables
+    )
+    echo group.initial.rebalance.delay.ms=0
+    printf '%s\n\n' "$given"
+    print_default_listeners
+    print_default_directory
+}
+
+launch() {
+    config=$1
+    shift
+    old=$IFS
+    IFS=' ,'
+    for topic in ${KAFKA_CREATE_TOPICS:-}; do
+        set -- "$@" --topic "$topic"
+    done
+    IFS=$old
+
+    node=$(value_of node.id < "$config")
+    [ -n "$node" ] || node=$(value_of broker.id < "$config")
+    ready=${SORDINI_READY_FILE:-$config.ready}
+    rm -f "$ready"
+    (
+        until [ -f "$ready" ]; do
+            kill -0 $$ 2> /dev/null || exit 0
+            sleep 0.02
+        done
+        # Each of Testcontainers' modules waits for one of these messages of Kafka's.
+        echo "The broker has been unfenced. Transitioning from RECOVERY to RUNNING."
+        echo "[KafkaServer id=${node:-1}] started. Kafka Server started."
+    ) &
+    exec sordini serve --config "$config" --skip-unknown --ready-file "$ready" "$@"
+}
+
 case "${1:-serve}" in
-serve) [ $# = 0 ] || shift ;;
+serve)
+    [ $# = 0 ] || shift
+    config=$(mktemp)
+    print_config > "$config"
+    launch "$config" "$@"
+    ;;
 test) exec sordini "$@" ;;
+--print-config) print_config ;;
+--launch) shift && launch "$@" ;;
+--get) value_of "$2" < "$3" ;;
 *) exec "$@" ;;
 esac
-
-# The last word on a key counts: these are for those that nobody speaks of.
-config=$(mktemp)
-cat > "$config" << DEFAULTS
-listeners=PLAINTEXT://:9092
-log.dirs=/var/lib/sordini
-group.initial.rebalance.delay.ms=0
-DEFAULTS
-shared=/mnt/shared/config/server.properties
-if [ -f "$shared" ]; then
-    cat "$shared" >> "$config"
-    echo >> "$config"
-fi
-# Apache Kafka's image takes the names of files in this directory for stores and their passwords.
-secrets=${SORDINI_SECRETS_DIR:-/etc/kafka/secrets}
-for store in KEYSTORE TRUSTSTORE; do
-    if file=$(printenv "KAFKA_SSL_${store}_FILENAME"); then
-        export "KAFKA_SSL_${store}_LOCATION=$secrets/$file"
-    fi
-done
-for secret in KEY KEYSTORE TRUSTSTORE; do
-    if file=$(printenv "KAFKA_SSL_${secret}_CREDENTIALS"); then
-        password=$(cat "$secrets/$file")
-        printf '%s\n' "ssl.$(echo "$secret" | tr A-Z a-z).password=$password" | sed 's/\\/&&/g'
-    fi
-done >> "$config"
-case "${KAFKA_OPTS:-}" in *java.security.auth.login.config*)
-    echo "warning: the JAAS file in KAFKA_OPTS is not read; define its users in" \
-        "KAFKA_LISTENER_NAME_<LISTENER>_<MECHANISM>_SASL_JAAS_CONFIG" >&2 ;;
-esac
-# Variables of Kafka's own start scripts are about its JVM and its logs. Kubernetes adds some for
-# each service whose name begins with kafka.
-awk 'BEGIN {
-    for (name in ENVIRON) {
-        if (name !~ /^KAFKA_/ || name ~ /_OPTS$|_LOG4J_|^KAFKA_(JMX_|VERSION$|CREATE_TOPICS$)/) continue
-        if (name ~ /^KAFKA_SSL_.*_(FILENAME|CREDENTIALS)$/) continue
-        if (name ~ /_SERVICE_(HOST|PORT)|_PORT(_[0-9]+_(TCP|UDP).*)?$/) continue
-        key = tolower(substr(name, 7))
-        gsub(/___/, "\001", key); gsub(/__/, "\002", key); gsub(/_/, ".", key)
-        gsub(/\001/, "-", key); gsub(/\002/, "_", key)
-        value = ENVIRON[name]
-        gsub(/\\/, "&&", value); gsub(/\n/, "\\n", value)
-        print key "=" value
-    }
-    if (ENVIRON["CLUSTER_ID"] != "") print "cluster.id=" ENVIRON["CLUSTER_ID"]
-}' >> "$config"
-
-old=$IFS
-IFS=' ,'
-for topic in ${KAFKA_CREATE_TOPICS:-}; do
-    set -- "$@" --topic "$topic"
-done
-IFS=$old
-
-# Whoever waits for Apache Kafka's image looks for these words.
-ready=${SORDINI_READY_FILE:-$config.ready}
-rm -f "$ready"
-(
-    until [ -f "$ready" ]; do
-        kill -0 $$ 2> /dev/null || exit 0
-        sleep 0.02
-    done
-    echo "The broker has been unfenced. Transitioning from RECOVERY to RUNNING."
-) &
-exec sordini serve --config "$config" --skip-unknown --ready-file "$ready" "$@"

@@ -88,6 +88,9 @@ spec:
                   name: {{ .Values.http.tokenSecret | default (print $name "-http") }}
                   key: metrics-token
                   optional: true
+            # A backslash in `config` or in `configSecret` is no escape.
+            - name: SORDINI_LITERAL_VALUES
+              value: "true"
             - name: SORDINI_BROKER
               value: $(POD_NAME).{{ include "sordini.domain" . }}:9092
             {{- if $clientSecret }}
