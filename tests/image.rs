@@ -192,7 +192,10 @@ fn listeners_follow_the_advertised_ones() {
     assert_eq!(listeners(&[(ADVERTISED, "A://a:1,B://[::1]:2")]), "A://:1,B://:2");
     assert_eq!(listeners(&[(ADVERTISED, "SSL://a:1"), ("KAFKA_LISTENERS", "")]), "SSL://:1");
     assert_eq!(listeners(&[(ADVERTISED, "A://a:1"), ("KAFKA_LISTENERS", "A://b:2")]), "A://b:2");
-    mount_config(dir.path(), "#listeners=A://:3\r\nadvertised.listeners : SSL\\://a:1,\\\n B://b:2");
+    mount_config(
+        dir.path(),
+        "#listeners=A://:3\r\nadvertised.listeners : SSL\\://a:1,\\\n B://b:2",
+    );
     assert_eq!(listeners(&[]), "SSL://:1,B://:2");
     mount_config(dir.path(), "listeners=A://127.0.0.1:3\n");
     assert_eq!(listeners(&[(ADVERTISED, "A://a:1")]), "A://127.0.0.1:3");
@@ -240,7 +243,8 @@ fn log_dir_is_obeyed_unless_the_data_is_in_the_default_directory() {
 fn values_are_properties_text() {
     let dir = scratch();
     let read = |value: &str, literal: &str| {
-        let variables = [("KAFKA_A", value), ("KAFKA_B", value), ("SORDINI_LITERAL_VALUES", literal)];
+        let variables =
+            [("KAFKA_A", value), ("KAFKA_B", value), ("SORDINI_LITERAL_VALUES", literal)];
         let (keys, said) = configured(dir.path(), &variables);
         assert_eq!(keys["a"], keys["b"], "one value took in the next key");
         (keys["a"].clone(), said.contains("a backslash in KAFKA_A"))

@@ -79,7 +79,8 @@ print_variables() {
             if (name ~ /^KAFKA_(CREATE_TOPICS|SSL_.*_(FILENAME|CREDENTIALS))$/) continue
             # Kubernetes adds these for each service whose name begins with kafka.
             if (name ~ /_SERVICE_(HOST|PORT)|_PORT(_[0-9]+_(TCP|UDP).*)?$/) continue
-            if (name ~ /^KAFKA_((ADVERTISED_)?LISTENERS|LOG_DIRS?)$/ && ENVIRON[name] == "") continue
+            if (name ~ /^KAFKA_((ADVERTISED_)?LISTENERS|LOG_DIRS?)$/ && ENVIRON[name] == "")
+                continue
             key = tolower(substr(name, 7))
             gsub(/___/, "\001", key); gsub(/__/, "\002", key); gsub(/_/, ".", key)
             gsub(/\001/, "-", key); gsub(/\002/, "_", key)
