@@ -1,11 +1,9 @@
 #!/usr/bin/env bash
-# Makes the Debian package in target/debian; needs `cargo install cargo-deb`. PROFILE is the build profile.
+# Builds the program for this machine, and makes its Debian package in target/debian.
+#
+#   [PROFILE=release] package/deb.sh [--quiet]
 set -euo pipefail
 cd "$(dirname "$0")/.."
-profile=${PROFILE:-release}
-cargo build --profile "$profile" --locked --bin sordini
-rm -rf target/package
-mkdir -p target/package
-"target/$profile/sordini" man target/package
-"target/$profile/sordini" completions bash > target/package/sordini.bash
-cargo deb --profile "$profile" --no-build "$@"
+[[ $* == "" || $* == --quiet ]] || { echo "usage: package/deb.sh [--quiet]" >&2; exit 2; }
+binary=$(package/build.sh "${PROFILE:-release}" "$@")
+package/release.py --only deb --out target/debian "$binary"

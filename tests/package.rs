@@ -30,15 +30,17 @@ fn changes(script: &str, action: &str, exists: bool) -> String {
     let config = dir.path().to_str().expect("text");
     fs::write(dir.path().join("server.properties"), "").expect("written");
     let script = fs::read_to_string(root().join("package").join(script)).expect("the script");
-    assert!(script.ends_with("#DEBHELPER#\n"), "the service starts before its group exists");
     let mocks = format!(
         r#"getent() {{ {exists}; }}
            groupadd() {{ echo groupadd "$@"; }}
            statoverride() {{ if [ "$1" = --list ]; then {exists}; else echo "$@"; fi; }}
+           helper() {{ :; }}
+           systemctl() {{ :; }}
+           invoke() {{ echo "$@"; }}
         "#
     );
-    let script =
-        script.replace("dpkg-statoverride", "statoverride").replace("/etc/sordini", config);
+    let script = script.replace("dpkg-statoverride", "statoverride").replace("deb-systemd-", "");
+    let script = script.replace("/etc/sordini", config).replace("/run/systemd/system", config);
     let mut shell = Command::new("/bin/sh");
     let out = shell.env("PATH", config).args(["-c", &(mocks + &script), "sh", action]).output();
     let out = out.expect("it runs");
@@ -53,10 +55,13 @@ fn only_root_and_the_service_can_read_the_configuration() {
     let group = group.expect("a group that reads the configuration");
     let expected = format!(
         "groupadd --system {group}\n--update --add root {group} 2750 /etc/sordini\n\
-         --update --add root {group} 0640 /etc/sordini/server.properties\n"
+         --update --add root {group} 0640 /etc/sordini/server.properties\nstart sordini.service\n"
     );
     assert_eq!(changes("postinst", "configure", false), expected);
-    assert_eq!(changes("postinst", "configure", true), "", "an administrator's choice stays");
+    let started = "start sordini.service\n";
+    assert_eq!(changes("postinst", "configure", true), started, "an administrator's choice stays");
+    assert_eq!(changes("prerm", "upgrade", true), "");
+    assert_eq!(changes("prerm", "remove", true), "stop sordini.service\n");
     assert_eq!(changes("postrm", "upgrade", true), "");
     let removed = "--remove /etc/sordini/server.properties\n--remove /etc/sordini\n";
     assert_eq!(changes("postrm", "purge", true), removed);

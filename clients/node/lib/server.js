@@ -13,18 +13,38 @@ const START_MS = 60_000;
 const SERVER = Symbol.for("sordini.server");
 const shared = /** @type {{[SERVER]?: Promise<string>}} */ (childProcess);
 
-function binary() {
-  const named = process.env.SORDINI_BINARY;
-  const file = named ? path.resolve(named) : path.join(__dirname, "..", "bin", "sordini");
-  if (!fs.statSync(file, { throwIfNoEntry: false })?.isFile()) {
+/** @param {string} file */
+const isFile = (file) => fs.statSync(file, { throwIfNoEntry: false })?.isFile();
+
+/** The package's binary for this platform. */
+function bundled() {
+  const platform = `${process.platform}-${process.arch}`;
+  const directory = path.join(__dirname, "..", "bin", platform);
+  const file = path.join(directory, "sordini");
+  if (!isFile(file)) {
     throw new Error(
-      named
-        ? `SORDINI_BINARY is ${named}, which is not a file`
-        : "this copy of the sordini package has no binary; install the tarball, or set " +
-            "SORDINI_BINARY",
+      `this copy of the sordini package has no binary for ${platform}; install a tarball that ` +
+        "has one, or set SORDINI_BINARY",
+    );
+  }
+  // A dynamically linked binary comes with the path of its loader.
+  const note = path.join(directory, "loader");
+  const loader = isFile(note) && fs.readFileSync(note, "utf8");
+  if (loader && !isFile(loader)) {
+    throw new Error(
+      `the sordini package's binary is for another C library: ${loader} is missing; install a ` +
+        "tarball with a static binary, or set SORDINI_BINARY",
     );
   }
   return file;
+}
+
+function binary() {
+  const named = process.env.SORDINI_BINARY;
+  if (named && !isFile(named)) {
+    throw new Error(`SORDINI_BINARY is ${named}, which is not a file`);
+  }
+  return named ? path.resolve(named) : bundled();
 }
 
 /** @returns {Promise<string>} */
@@ -71,4 +91,4 @@ async function api() {
   return process.env.SORDINI_TEST_API?.replace(/\/+$/, "") || (shared[SERVER] ??= start());
 }
 
-module.exports = { api, binary };
+module.exports = { api, binary, bundled };

@@ -1,6 +1,7 @@
 package sordini;
 
 import java.io.IOException;
+import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.attribute.PosixFilePermissions;
@@ -20,6 +21,7 @@ record Binary(Path path) implements AutoCloseable {
                         + "; set SORDINI_BINARY to one, or SORDINI_TEST_API to the URL of a"
                         + " running `sordini test`");
             }
+            requireLoader(platform);
             // On POSIX systems, a temporary directory has mode 0700.
             var binary = new Binary(Files.createTempDirectory("sordini-").resolve("sordini"));
             try {
@@ -30,6 +32,19 @@ record Binary(Path path) implements AutoCloseable {
             } catch (IOException error) {
                 binary.close();
                 throw error;
+            }
+        }
+    }
+
+    /** A dynamically linked binary comes with the path of its loader. */
+    private static void requireLoader(String platform) throws IOException {
+        try (var note = Binary.class.getResourceAsStream("bin/" + platform + "/loader")) {
+            if (note == null) return;
+            var loader = Path.of(new String(note.readAllBytes(), StandardCharsets.UTF_8));
+            if (!Files.exists(loader)) {
+                throw new SordiniException("this jar's sordini binary is for another C library: "
+                        + loader + " is missing; use a jar with a static binary, or set"
+                        + " SORDINI_BINARY");
             }
         }
     }

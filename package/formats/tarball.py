@@ -1,0 +1,29 @@
+"""A tarball for each platform, laid out like /usr/local."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from .archive import below, copy, program, tar_gz
+from .source import LICENSE, ROOT, VERSION, Release, monitoring
+
+
+def make(release: Release) -> list[Path]:
+    documents = monitoring() | {"LICENSE": LICENSE}
+    for name in ("server.properties", "sordini.service"):
+        documents[name] = copy(ROOT / "package" / name)
+    shared = {
+        "share/bash-completion/completions/sordini": release.completion("bash"),
+        "share/fish/vendor_completions.d/sordini.fish": release.completion("fish"),
+        "share/zsh/site-functions/_sordini": release.completion("zsh"),
+        **below("share/man/man1", release.manual),
+        **below("share/doc/sordini", documents),
+    }
+    made = []
+    for binary in release.binaries:
+        name = f"sordini-{VERSION}-{binary.platform}"
+        if binary.loader:
+            name += "-{}{}.{}".format(binary.runtime, *binary.version)
+        files = below(name, shared | {"bin/sordini": program(binary.path)})
+        made.append(release.write(f"{name}.tar.gz", tar_gz(files)))
+    return made
