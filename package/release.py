@@ -47,7 +47,8 @@ def write_checksums(out: Path, made: list[Path]) -> None:
 
 def main() -> None:
     arguments = parse_arguments()
-    archive.level = 1 if arguments.fast else 9
+    if arguments.fast:
+        archive.level = 1
     binaries = sorted((Binary.read(path) for path in arguments.binaries), key=lambda b: b.platform)
     platforms = [binary.platform for binary in binaries]
     if len(set(platforms)) < len(platforms):

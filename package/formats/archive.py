@@ -14,7 +14,7 @@ from typing import NamedTuple
 
 # Zip has no dates before 1980.
 MTIME = max(int(os.environ.get("SOURCE_DATE_EPOCH") or time.time()), 315_532_800)
-level = 9
+level = 6
 
 
 class File(NamedTuple):
