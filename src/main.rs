@@ -60,6 +60,7 @@ mod user;
 mod watch;
 
 use clap::Parser;
+use std::io::Write;
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
@@ -78,7 +79,8 @@ fn main() -> ExitCode {
         // Whoever read our output has seen enough: `sordini consume t | head`.
         Err(error) if output::reader_left(&error) => ExitCode::SUCCESS,
         Err(error) => {
-            eprintln!("sordini: {}", output::story(&error));
+            // Unlike `eprintln!`, this keeps the exit code if standard error is unwritable.
+            let _ = writeln!(std::io::stderr(), "sordini: {}", output::story(&error));
             // That it was interrupted is no news where the cluster lost something.
             let is_verdict = error.is::<watch::Broken>();
             interrupt::came().filter(|_| !is_verdict).map_or(ExitCode::FAILURE, ExitCode::from)

@@ -22,6 +22,7 @@ mod console;
 mod crowd;
 mod faults;
 mod file_modes;
+mod file_systems;
 mod formats;
 mod group_crowd;
 mod group_kill;

@@ -40,6 +40,10 @@ impl DiskHost {
     fn read_only(&mut self, now: bool) {
         self.read_only = now;
         match now {
+            true if self.disk.lacks_inodes() => tracing::warn!(
+                "the file system has no free inodes: produce requests are rejected until files can \
+                 be created; delete files or topics, or enlarge the file system"
+            ),
             true => tracing::warn!(
                 "the disk is nearly full: produce requests are rejected until space is freed; \
                  delete topics, lower their retention, or enlarge the file system"

@@ -15,7 +15,7 @@ use sordini_core::trace::recording::{Recorder, RecordingSink};
 use sordini_log::GroupSeq;
 use sordini_net::LoopWaker;
 use std::collections::VecDeque;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
@@ -215,6 +215,8 @@ pub(crate) struct Reporting<M> {
     groups: VecDeque<(GroupSeq, Mono)>,
     events: EventCounts,
     observers: Option<(Gate, ClusterLog)>,
+    /// The current size of the file system, and what the machine was told last.
+    disk_size: (Arc<AtomicU64>, u64),
 }
 
 impl<M: HasShard> Reporting<M> {
@@ -233,7 +235,14 @@ impl<M: HasShard> Reporting<M> {
             groups,
             events: EventCounts::default(),
             observers,
+            disk_size: Default::default(),
         }
+    }
+
+    /// Tells the machine whenever this size of its file system changes.
+    pub fn following(mut self, disk_size: Arc<AtomicU64>) -> Reporting<M> {
+        self.disk_size.0 = disk_size;
+        self
     }
 
     /// Passes on what has changed in this turn.
@@ -308,6 +317,10 @@ impl<M: HasShard> Machine for Reporting<M> {
     }
 
     fn flush(&mut self, now: Now, out: &mut Outbox) {
+        let size = self.disk_size.0.load(Ordering::Relaxed);
+        if std::mem::replace(&mut self.disk_size.1, size) != size {
+            self.machine.step(now, Event::DiskSize(size), out);
+        }
         self.machine.flush(now, out);
         self.time_commits(now, out);
         self.observe(now, out);

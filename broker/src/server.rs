@@ -289,15 +289,17 @@ impl Server {
         let _polling = checkpoint_request::follow(&setup.data, &setup.waker)?;
         let machine = setup.machine_setup(seed()?);
         let (shard, waker, options) = (setup.shard(&machine), setup.waker, setup.options);
+        let size = sordini_net::Host::disk(&mut host).size();
         let exit = match &setup.builder.recording {
             None => {
-                let mut machine = Reporting::new(shard, reports, Some((gate, log)));
+                let mut machine = Reporting::new(shard, reports, Some((gate, log))).following(size);
                 sordini_net::run(&mut machine, &mut host, listeners, waker, options)
             }
             Some(recording) => {
                 let file = RecordingFile::create(&recording.path)?;
                 let recorder = Recorder::new(shard, &machine, file, recording.max_bytes);
-                let mut machine = Reporting::new(recorder, reports, Some((gate, log)));
+                let mut machine =
+                    Reporting::new(recorder, reports, Some((gate, log))).following(size);
                 sordini_net::run(&mut machine, &mut host, listeners, waker, options)
             }
         };

@@ -69,6 +69,7 @@ impl Shard {
             partitions: node.partitions().len().saturating_sub(1), // the metadata log is no topic's
             disk_free: now.disk_free,
             disk_bytes: node.config().disk_bytes,
+            cleanup_failures: node.storage().cleanup_failures(),
             read_only: node.storage().room() == Room::ReadOnly,
             journal: (levels.journal_bytes, levels.journal_used),
             cached: (levels.cached_bytes, levels.unwritten_bytes),

@@ -81,6 +81,8 @@ pub enum Event {
     Compacted { number: u64, output: Result<Output, DiskError> },
     /// Somebody wants a checkpoint that has all that came before, however empty the journal is.
     Checkpoint,
+    /// The file system of the data directory has this size now, in bytes.
+    DiskSize(u64),
     /// Finish what is under way, refuse what is new; [`Fact::Drained`] says when it is over.
     Shutdown,
     /// The deadline came, or nothing did.

@@ -513,6 +513,7 @@ impl Machine for Shard {
             Event::Compacted { number, output } => self.node.compacted(&mut ctx, number, output),
             Event::Tick => self.node.tick(&mut ctx),
             Event::Checkpoint => self.node.want_checkpoint(),
+            Event::DiskSize(bytes) => self.node.set_disk_size(bytes),
             Event::FileFailed { log, generation, slice, error } => {
                 self.node.file_failed(&mut ctx, (log, generation), &slice, error);
             }

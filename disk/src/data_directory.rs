@@ -1,13 +1,13 @@
 //! The data directory: one process at a time, one known format, nobody else's files.
 //!
-//! Two small files in it belong to this crate. Their names start with a dot, so that no listing
-//! shows them.
+//! Two small files in it belong to this crate. Listings omit them.
 //! - `.lock`: locked as long as the process lives (`flock`, so that a killed process leaves nothing behind);
 //!   its text says who holds it: `pid 4711` and `started 2026-11-20T19:40:12Z`.
 //! - `.sordini`: `format 1`, durable before anything else is made. A directory that has files but no such
 //!   file is somebody else's and is refused, as is one of a newer format. One of an older format
 //!   gets the newest number, durably, before anything in it is changed ([`Upgrade`]).
 
+use crate::os;
 use rustix::fs::{Access, AtFlags, Dir, Mode, OFlags, accessat, openat};
 use rustix::io::Errno;
 use sordini_log::format::NEWEST;
@@ -21,6 +21,9 @@ use std::time::{SystemTime, UNIX_EPOCH};
 pub const INCOMPLETE: &str = ".incomplete";
 /// The file that describes the backup of a cluster.
 pub const BACKUP_MANIFEST: &str = "backup.json";
+
+/// The files of the data directory that this crate writes by itself.
+pub(crate) const OWN_FILES: [&str; 3] = [".lock", ".sordini", ".sordini-new"];
 
 /// Why a data directory could not be opened.
 #[derive(Debug, thiserror::Error)]
@@ -227,17 +230,16 @@ fn format_of(dir: &Path, root: &OwnedFd, newest: u32) -> Result<Option<u32>, Ope
 fn write_format(dir: &Path, root: &OwnedFd, format: u32) -> Result<(), Errno> {
     let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::TRUNC | OFlags::CLOEXEC;
     let mut file = File::from(openat(root, ".sordini-new", flags, Mode::from_raw_mode(0o640))?);
-    let io = |e: std::io::Error| Errno::from_io_error(&e).unwrap_or(Errno::IO);
-    file.write_all(format!("format {format}\n").as_bytes()).map_err(io)?;
-    rustix::fs::fsync(&file)?;
+    file.write_all(format!("format {format}\n").as_bytes()).map_err(os::errno)?;
+    os::sync_all(&file)?;
     rustix::fs::renameat(root, ".sordini-new", root, ".sordini")?;
-    rustix::fs::fsync(root)?;
+    os::sync_all(&File::from(root.try_clone().map_err(os::errno)?))?;
     // The directory itself may be new too. Some file systems refuse to sync a parent that is not
     // ours.
     if let Some(parent) = dir.canonicalize().ok().as_deref().and_then(Path::parent)
         && let Ok(parent) = File::open(parent)
     {
-        let _ = rustix::fs::fsync(&parent);
+        let _ = os::sync_all(&parent);
     }
     Ok(())
 }

@@ -26,7 +26,8 @@ pub(crate) fn refused(kind: DiskErrorKind, detail: String) -> DiskError {
 fn kind(errno: Errno) -> DiskErrorKind {
     match errno {
         Errno::NOENT => DiskErrorKind::NotFound,
-        Errno::NOSPC | Errno::DQUOT => DiskErrorKind::Full,
+        // Without a descriptor nothing was done, so the same can be tried again.
+        Errno::NOSPC | Errno::DQUOT | Errno::MFILE | Errno::NFILE => DiskErrorKind::Full,
         _ => DiskErrorKind::Io,
     }
 }
@@ -43,6 +44,7 @@ mod tests {
         assert_eq!(failed("sync", "x", Errno::IO).kind, DiskErrorKind::Io);
         assert_eq!(lost("sync", "x", Errno::NOSPC).kind, DiskErrorKind::Io);
         assert_eq!(failed("sync", "x", Errno::ROFS).kind, DiskErrorKind::Io);
+        assert_eq!(failed("open", "x", Errno::MFILE).kind, DiskErrorKind::Full);
         assert_eq!(failed("read", "x", Errno::NOENT).kind, DiskErrorKind::NotFound);
     }
 }

@@ -11,8 +11,8 @@
 //! - Journal files are opened direct and never evicted: they are few, and always in use.
 
 use crate::error::{failed, lost, refused};
-use crate::transfer;
-use rustix::fs::{Mode, OFlags, openat};
+use crate::{os, transfer};
+use rustix::fs::{Dir, Mode, OFlags, openat};
 use rustix::io::Errno;
 use sordini_log::disk::{DirName, DiskError, DiskErrorKind, FileName, LogFile};
 use sordini_log::{LogDir, LogId};
@@ -48,7 +48,7 @@ impl Open {
 
     /// The same file past the page cache, for long runs of whole blocks.
     pub(crate) fn bypass(&self) -> Option<&File> {
-        self.bypass.get_or_init(|| transfer::reopen_direct(&self.file).ok()).as_ref()
+        self.bypass.get_or_init(|| os::reopen_direct(&self.file)).as_ref()
     }
 
     /// Notes that so many bytes went to the page cache. Those of a busy file go on to the device in
@@ -62,7 +62,7 @@ impl Open {
     pub(crate) fn sync(&self) -> Result<(), Errno> {
         self.unsynced.store(false, Ordering::SeqCst);
         self.cached_bytes.store(0, Ordering::Relaxed);
-        transfer::sync(&self.file)
+        os::sync_data(&self.file)
     }
 }
 
@@ -181,6 +181,12 @@ impl Files {
         if table.lost.is_empty() { None } else { table.lost.remove(name) }
     }
 
+    /// Keeps the error of a sync for the next sync of this file, and returns it.
+    pub(crate) fn remember_lost(&self, name: &FileName, error: DiskError) -> DiskError {
+        self.table().lost.insert(name.clone(), error.clone());
+        error
+    }
+
     /// Number of files that are open, journal files aside.
     #[cfg(test)]
     pub(crate) fn open_count(&self) -> usize {
@@ -207,8 +213,7 @@ impl Files {
             drop(table);
             // Whoever comes for the file meanwhile finds it; the next round looks afresh.
             if let Err(errno) = open.sync() {
-                let error = lost("sync", &name.path(), errno);
-                self.table().lost.insert(name, error);
+                self.remember_lost(&name, lost("sync", &name.path(), errno));
             }
         }
     }
@@ -232,8 +237,8 @@ impl Files {
             unsynced: AtomicBool::new(false),
             cached_bytes: AtomicU64::new(0),
         };
-        if wants_direct {
-            match self.open_at(&dir, &base, flags | OFlags::DIRECT, mode) {
+        if let Some(direct) = os::DIRECT.filter(|_| wants_direct) {
+            match self.open_at(&dir, &base, flags | direct, mode) {
                 Ok(file) => return Ok(opened(file, true)),
                 Err(Errno::INVAL) => self.give_up_direct(),
                 Err(errno) => return Err(failed("open", &name.path(), errno)),
@@ -281,7 +286,31 @@ impl Files {
                 }
             }
         }
+        if let FileName::Log(log_dir, LogFile::Metadata) = name
+            && missing != Missing::Error
+        {
+            self.check_spelling(log_dir, &dir)?;
+        }
         Ok((dir, base.to_owned()))
+    }
+
+    /// Refuses to claim another log's directory that was found only because names ignore case.
+    /// Older releases gave logs such names.
+    fn check_spelling(&self, log_dir: &LogDir, dir: &OwnedFd) -> Result<(), DiskError> {
+        let fail = |errno| failed("check the owner of", &log_dir.name, errno);
+        let owner = self.owner(dir).map_err(fail)?;
+        let Some(owner) = owner.filter(|owner| *owner != log_dir.log) else { return Ok(()) };
+        for entry in Dir::read_from(&self.root).map_err(fail)? {
+            if entry.map_err(fail)?.file_name().to_bytes() == log_dir.name.as_bytes() {
+                return Ok(());
+            }
+        }
+        let detail = format!(
+            "cannot create {}: this file system ignores case, and {owner} has that directory. \
+             Move the data directory to a case-sensitive file system",
+            log_dir.name
+        );
+        Err(refused(DiskErrorKind::Io, detail))
     }
 
     /// A handle of a directory.
@@ -293,7 +322,7 @@ impl Files {
 
     /// Opens; if the process holds too many files already (connections count too), at the cost of
     /// one of ours.
-    fn open_at(
+    pub(crate) fn open_at(
         &self,
         dir: &OwnedFd,
         path: &str,

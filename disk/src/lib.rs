@@ -29,6 +29,8 @@ mod checked;
 mod data_directory;
 mod error;
 mod files;
+mod links;
+mod os;
 mod queue;
 mod reader;
 mod reads;
@@ -48,14 +50,13 @@ use files::Files;
 use queue::{Completions, Queue};
 use reader::ReadJob;
 use remove::Removals;
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use sordini_log::disk::{
     Completion, Disk, DiskError, DiskErrorKind, DiskOk, DiskOp, DiskResult, Done, Lane, OpKind,
 };
 use sordini_log::format::NEWEST;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 use store::{Ran, SyncJob};
@@ -80,7 +81,7 @@ pub struct Options {
     /// limit, between 56 and 4064.
     pub files_open_max: Option<usize>,
     /// Journal writes up to this many bytes may run on the calling thread; longer ones would keep
-    /// the loop from its sockets.
+    /// the loop from its sockets. With 0, the default on macOS, none does.
     pub inline_bytes_max: u64,
     /// Whether the journal bypasses the page cache where the file system can.
     pub direct: bool,
@@ -88,7 +89,8 @@ pub struct Options {
 
 impl Default for Options {
     fn default() -> Options {
-        Options { read_threads: 2, files_open_max: None, inline_bytes_max: 64 << 10, direct: true }
+        let inline_bytes_max = os::INLINE_BYTES_MAX;
+        Options { read_threads: 2, files_open_max: None, inline_bytes_max, direct: true }
     }
 }
 
@@ -98,6 +100,7 @@ pub struct RealDisk {
     /// Operations of one submission by lane; empty between submissions.
     sorted: [Vec<DiskOp>; 3],
     free: Option<(Instant, u64)>,
+    size: Arc<AtomicU64>,
     threads: Vec<JoinHandle<()>>,
     inline_bytes_max: u64,
     descriptors: Descriptors,
@@ -152,7 +155,7 @@ impl RealDisk {
         wake: Arc<dyn Fn() + Send + Sync>,
     ) -> Result<RealDisk, OpenError> {
         let (root, lock, upgrade) = data_directory::open(dir, newest)?;
-        let limit = raise_files_max();
+        let limit = os::raise_open_files_limit();
         let share = (limit / 2).clamp(128, 8192) as usize;
         let held_max = Removals::descriptors(share);
         let open_max = options.files_open_max.unwrap_or((share - held_max) / 2);
@@ -173,6 +176,7 @@ impl RealDisk {
             inline_bytes_max: options.inline_bytes_max,
             sorted: Default::default(),
             free: None,
+            size: Arc::default(),
             threads: Vec::new(),
             descriptors,
             upgrade,
@@ -209,10 +213,22 @@ impl RealDisk {
         }
         // A file system that cannot say keeps its last word, or counts as full.
         let last = self.free.map_or(0, |(_, bytes)| bytes);
-        let bytes = rustix::fs::fstatvfs(self.shared.files.root())
-            .map_or(last, |s| s.f_bavail.saturating_mul(s.f_frsize));
+        let bytes = rustix::fs::fstatvfs(self.shared.files.root()).map_or(last, |s| {
+            self.size.store(s.f_blocks.saturating_mul(s.f_frsize), Ordering::Relaxed);
+            s.f_bavail.saturating_mul(s.f_frsize)
+        });
         self.free = Some((now, bytes));
         bytes
+    }
+
+    /// The size of the file system in bytes, which [`RealDisk::free`] keeps current; 0 if unknown.
+    pub fn size(&self) -> Arc<AtomicU64> {
+        self.size.clone()
+    }
+
+    /// Whether the file system has no free inodes, so that no file can be created.
+    pub fn lacks_inodes(&self) -> bool {
+        self.shared.lacks_inodes()
     }
 
     fn spawn_all(&mut self, read_threads: usize) -> std::io::Result<()> {
@@ -256,7 +272,8 @@ impl RealDisk {
             OpKind::Write { data, .. } => data.len(),
             _ => 0,
         };
-        ops.iter().map(bytes).sum::<u64>() <= self.inline_bytes_max && self.shared.journal.is_idle()
+        let bytes = ops.iter().map(bytes).sum::<u64>().max(1);
+        bytes <= self.inline_bytes_max && self.shared.journal.is_idle()
     }
 }
 
@@ -373,7 +390,17 @@ impl Shared {
         (op.done, result)
     }
 
-    fn answer(&self, done: Done, result: DiskResult) {
+    fn lacks_inodes(&self) -> bool {
+        // File systems without a fixed number of inodes report none at all.
+        rustix::fs::fstatvfs(self.files.root()).is_ok_and(|s| s.f_files > 0 && s.f_favail == 0)
+    }
+
+    fn answer(&self, done: Done, mut result: DiskResult) {
+        if let Err(DiskError { kind: DiskErrorKind::Full, detail }) = &mut result
+            && self.lacks_inodes()
+        {
+            detail.push_str(" (the file system has no free inodes)");
+        }
         let must_wake = self.completions.add(Completion { done, result });
         self.completions.wake(must_wake);
     }
@@ -389,13 +416,4 @@ impl Drop for AbortOnPanic {
             std::process::abort();
         }
     }
-}
-
-/// Raises the soft limit of open files as far as the system lets us; gives the limit that holds
-/// then.
-fn raise_files_max() -> u64 {
-    let limit = getrlimit(Resource::Nofile);
-    let raised = Rlimit { current: limit.maximum, maximum: limit.maximum };
-    let holds = if setrlimit(Resource::Nofile, raised).is_ok() { raised } else { limit };
-    holds.current.unwrap_or(u64::MAX)
 }

@@ -1,15 +1,18 @@
 //! The reads lane: bytes, lists and queries, in no order, on a few threads.
 
+use crate::data_directory::OWN_FILES;
 use crate::error::{failed, refused};
-use crate::files::{Files, Missing, Open, dir_path};
-use crate::transfer;
-use rustix::fs::{Advice, AtFlags, Dir, FileType, fadvise, statat};
+use crate::files::{Files, Missing, Open};
+use crate::{os, transfer};
+use rustix::fs::{AtFlags, Dir, FileType, statat};
 use rustix::io::Errno;
 use sordini_log::disk::{
     DirEntry, DirName, DiskError, DiskErrorKind, DiskOk, DiskOp, DiskResult, Done, FileName,
 };
 use sordini_log::disk::{Found, LogFile, OpKind, Query, ReadAt};
 use sordini_log::{LogDir, SegmentName, segment};
+use std::ffi::CStr;
+use std::os::fd::OwnedFd;
 use std::sync::Arc;
 
 /// Runs a read, a list or a query.
@@ -31,7 +34,7 @@ fn read(files: &Files, name: &FileName, at: u64, len: u64, recovery: bool) -> Di
     if recovery && !open.direct {
         // After a failed write-back the page cache holds what the disk does not. Recovery must
         // believe the disk.
-        fadvise(&open.file, 0, None, Advice::DontNeed).map_err(fail)?;
+        os::drop_cache(&open.file).map_err(fail)?;
     }
     transfer::read(&open.file, at, len, open.direct).map(DiskOk::Bytes).map_err(fail)
 }
@@ -83,28 +86,39 @@ impl ReadAt for Source {
 
 fn list(files: &Files, dir: &DirName) -> Result<Vec<DirEntry>, DiskError> {
     let fail = |errno| failed("list directory", &dir.path(), errno);
-    dir_path(dir).map_err(fail)?;
-    let handle = files.open_dir(dir).map_err(fail)?;
+    let mut entries = entries(&files.open_dir(dir).map_err(fail)?).map_err(fail)?;
+    // These are this crate's own. Other names with a leading dot may be topics.
+    entries.retain(|entry| *dir != DirName::Root || !OWN_FILES.contains(&entry.name.as_str()));
+    Ok(entries)
+}
+
+/// The entries of a directory, sorted by name.
+pub(crate) fn entries(dir: &OwnedFd) -> Result<Vec<DirEntry>, Errno> {
     let mut entries = Vec::new();
-    for entry in Dir::read_from(&handle).map_err(fail)? {
-        let entry = entry.map_err(fail)?;
-        // Names with a dot in front are this crate's own, or the operator's.
-        let Ok(name) = entry.file_name().to_str() else { continue };
-        if name.starts_with('.') {
-            continue;
+    for entry in Dir::read_from(dir)? {
+        let entry = entry?;
+        if !matches!(entry.file_name().to_bytes(), b"." | b"..") {
+            entries.extend(describe(dir, entry.file_name(), entry.file_type())?);
         }
-        let is_dir = entry.file_type() == FileType::Directory;
-        let len = if is_dir {
-            0
-        } else {
-            match statat(&handle, name, AtFlags::SYMLINK_NOFOLLOW) {
-                Ok(stat) => stat.st_size as u64,
-                Err(Errno::NOENT) => continue, // removed while we looked
-                Err(errno) => return Err(fail(errno)),
-            }
-        };
-        entries.push(DirEntry { name: name.to_owned(), is_dir, len });
     }
     entries.sort();
     Ok(entries)
+}
+
+/// An entry, unless it was removed meanwhile. Some file systems list every type as unknown.
+pub(crate) fn describe(
+    dir: &OwnedFd,
+    name: &CStr,
+    listed: FileType,
+) -> Result<Option<DirEntry>, Errno> {
+    let (kind, len) = match listed {
+        FileType::Directory => (listed, 0),
+        _ => match statat(dir, name, AtFlags::SYMLINK_NOFOLLOW) {
+            Ok(stat) => (FileType::from_raw_mode(stat.st_mode), stat.st_size as u64),
+            Err(Errno::NOENT) => return Ok(None),
+            Err(errno) => return Err(errno),
+        },
+    };
+    let (name, is_dir) = (name.to_string_lossy().into_owned(), kind == FileType::Directory);
+    Ok(Some(DirEntry { name, is_dir, len: if is_dir { 0 } else { len } }))
 }

@@ -1,7 +1,8 @@
-//! Removing little by little.
+//! Removing files and directories in the background.
 //!
 //! Freeing 1 GiB keeps a file system busy for 0.2 s, and longer if it discards the blocks. So a
-//! thread of its own truncates large files in steps, and leaves the device to others in between.
+//! thread of its own frees large files, and leaves the device to others in between. They are never
+//! truncated for that: another hard link, or a running `tar`, may still need their bytes.
 //!
 //! This is the one exception to the lane's order: the removal of a directory ends some time after
 //! operations that were submitted later. An unlinked file's name, however, is gone at once; only
@@ -11,19 +12,20 @@
 use crate::error::failed;
 use crate::files::{Files, dir_path};
 use crate::queue::Queue;
-use rustix::fs::{AtFlags, Dir, DirEntry, FileType, Mode, OFlags, ftruncate, openat, unlinkat};
+use crate::{links, reads};
+use rustix::fs::{AtFlags, FileType, Mode, OFlags, openat, unlinkat};
 use rustix::io::Errno;
 use sordini_log::LogId;
-use sordini_log::disk::{DirName, DiskError, DiskOk, DiskResult, Done};
+use sordini_log::disk::{DirEntry, DirName, DiskError, DiskOk, DiskResult, Done};
 use std::os::fd::OwnedFd;
 use std::time::{Duration, Instant};
 
-/// Space given back in one step, in bytes: a millisecond's work.
-const STEP_BYTES: u64 = 4 << 20;
-/// Unlinked files held open to be cut down; beyond it, closing does it all at once.
+/// Freeing a file of this size is a millisecond's work.
+const LARGE_BYTES: u64 = 4 << 20;
+/// Unlinked files held open for the thread to close; further ones are freed by their unlink.
 const HELD_MAX: usize = 64;
-/// The longest pause between two steps.
-const PAUSE_MAX: Duration = Duration::from_millis(5);
+/// The longest pause between two files.
+const PAUSE_MAX: Duration = Duration::from_millis(200);
 
 /// Removals that wait for their thread.
 pub(crate) struct Removals {
@@ -32,15 +34,9 @@ pub(crate) struct Removals {
     held_max: usize,
 }
 
-/// A large file that is held open while its name is removed.
-pub(crate) struct Large {
-    file: OwnedFd,
-    len: u64,
-}
-
 enum Job {
     /// A file without a name gives its space back.
-    Reclaim(Large),
+    Reclaim(OwnedFd),
     /// A directory goes.
     Dir { path: String, log: Option<LogId>, handle: OwnedFd, done: Done },
 }
@@ -87,13 +83,13 @@ impl Removals {
         }
     }
 
-    /// Opens the file if it is too large to be closed in one go.
-    pub(crate) fn hold_if_large(&self, root: &OwnedFd, path: &str) -> Option<Large> {
+    /// Opens the file if it is too large to be freed in the lane.
+    pub(crate) fn hold_if_large(&self, root: &OwnedFd, path: &str) -> Option<OwnedFd> {
         if self.jobs.len() >= self.held_max { None } else { large(root, path).ok().flatten() }
     }
 
     /// Takes over the space of an unlinked file.
-    pub(crate) fn reclaim(&self, file: Option<Large>) {
+    pub(crate) fn reclaim(&self, file: Option<OwnedFd>) {
         self.jobs.append(file.map(Job::Reclaim).into_iter());
     }
 
@@ -106,62 +102,67 @@ impl Removals {
     pub(crate) fn run(&self, files: &Files, answer: impl Fn(Done, DiskResult)) {
         while let Some(job) = self.jobs.take() {
             match job {
-                Job::Reclaim(file) => self.shrink(file),
+                Job::Reclaim(file) => self.paced(|| drop(file)),
                 Job::Dir { path, log, handle, done } => {
-                    let Some(result) = self.empty_dir(&handle).transpose() else { return };
-                    let removed = result.and_then(|()| {
-                        match unlinkat(files.root(), &path, AtFlags::REMOVEDIR) {
-                            Err(Errno::NOENT) => Ok(()),
-                            other => other,
-                        }
-                    });
+                    let Some(result) = self.remove(files, &path, &handle).transpose() else {
+                        return;
+                    };
                     if let Some(log) = log {
                         files.forget_log(log); // whoever read to the last must not keep the space
                     }
-                    let fail = |errno| failed("remove directory", &path, errno);
-                    answer(done, removed.map(|()| DiskOk::Unit).map_err(fail));
+                    answer(done, result);
                 }
             }
             self.jobs.finish();
         }
     }
 
-    /// Frees an unlinked file. A failure costs nothing but a longer close.
-    fn shrink(&self, Large { file, mut len }: Large) {
-        while len > 0 && !self.jobs.is_closed() {
-            let begun = Instant::now();
-            len = len.saturating_sub(STEP_BYTES);
-            if ftruncate(&file, len).is_err() {
-                return;
-            }
-            // Half of the time at most, unless deletions fall behind.
-            if self.jobs.len() < self.held_max / 4 {
-                std::thread::sleep(begun.elapsed().min(PAUSE_MAX));
-            }
+    /// Frees a large file, and pauses afterwards unless deletions fall behind.
+    fn paced<T>(&self, free: impl FnOnce() -> T) -> T {
+        let begun = Instant::now();
+        let result = free();
+        if self.jobs.len() < self.held_max / 4 && !self.jobs.is_closed() {
+            std::thread::sleep(begun.elapsed().min(PAUSE_MAX));
         }
+        result
     }
 
-    /// Removes all entries. `None` if the disk is closed first.
-    fn empty_dir(&self, handle: &OwnedFd) -> Result<Option<()>, Errno> {
-        while !self.jobs.is_closed() {
-            let is_dot = |entry: &DirEntry| matches!(entry.file_name().to_bytes(), b"." | b"..");
-            let mut entries = Dir::read_from(handle)?;
-            let Some(entry) =
-                entries.find(|entry| !entry.as_ref().is_ok_and(is_dot)).transpose()?
-            else {
-                return Ok(Some(()));
-            };
-            let name = entry.file_name();
-            let held = name.to_str().ok().and_then(|name| large(handle, name).ok()).flatten();
-            // A directory is not ours, and is refused unless it is empty.
-            let is_dir = entry.file_type() == FileType::Directory;
-            match unlinkat(handle, name, if is_dir { AtFlags::REMOVEDIR } else { AtFlags::empty() })
-            {
-                Ok(()) | Err(Errno::NOENT) => held.into_iter().for_each(|file| self.shrink(file)),
-                Err(errno) => return Err(errno),
+    /// Removes Sordini's files, and then the directory if nothing else is in it. `None` if the disk
+    /// is closed first.
+    fn remove(
+        &self,
+        files: &Files,
+        path: &str,
+        dir: &OwnedFd,
+    ) -> Result<Option<DiskOk>, DiskError> {
+        let fail = |errno| failed("remove directory", path, errno);
+        let (mut foreign, mut error) = (Vec::new(), None);
+        for entry in reads::entries(dir).map_err(fail)? {
+            if self.jobs.is_closed() {
+                return Ok(None);
+            }
+            let inside = format!("{path}/{}", entry.name);
+            if !entry.is_log_file() && entry.name != links::COPY {
+                foreign.push(DirEntry { name: inside, ..entry });
+                continue;
+            }
+            let unlink = || unlinkat(dir, entry.name.as_str(), AtFlags::empty());
+            match if entry.len > LARGE_BYTES { self.paced(unlink) } else { unlink() } {
+                Ok(()) | Err(Errno::NOENT) => {}
+                // The other files still give their space back.
+                Err(errno) => error = error.or(Some(failed("remove", &inside, errno))),
             }
         }
-        Ok(None)
+        if let Some(error) = error {
+            return Err(error);
+        }
+        if !foreign.is_empty() {
+            return Ok(Some(DiskOk::Entries(foreign)));
+        }
+        match unlinkat(files.root(), path, AtFlags::REMOVEDIR) {
+            Ok(()) | Err(Errno::NOENT) => Ok(Some(DiskOk::Unit)),
+            Err(errno) => Err(fail(errno)),
+        }
     }
 }
 
@@ -174,13 +175,12 @@ pub(crate) enum Started {
     UnderWay,
 }
 
-/// Opens a file of more than one step's length.
-fn large(dir: &OwnedFd, path: &str) -> Result<Option<Large>, Errno> {
+/// Opens a file of more than [`LARGE_BYTES`].
+fn large(dir: &OwnedFd, path: &str) -> Result<Option<OwnedFd>, Errno> {
     let stat = rustix::fs::statat(dir, path, AtFlags::SYMLINK_NOFOLLOW)?;
-    let len = stat.st_size as u64;
-    if FileType::from_raw_mode(stat.st_mode) != FileType::RegularFile || len <= STEP_BYTES {
+    let is_file = FileType::from_raw_mode(stat.st_mode) == FileType::RegularFile;
+    if !is_file || stat.st_size as u64 <= LARGE_BYTES {
         return Ok(None);
     }
-    let file = openat(dir, path, OFlags::WRONLY | OFlags::CLOEXEC, Mode::empty())?;
-    Ok(Some(Large { file, len }))
+    openat(dir, path, OFlags::RDONLY | OFlags::CLOEXEC, Mode::empty()).map(Some)
 }

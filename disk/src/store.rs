@@ -5,13 +5,16 @@ use crate::error::{failed, lost, refused};
 use crate::files::{Files, Missing, Open, dir_path};
 use crate::remove::{Removals, Started};
 use crate::transfer::{self, STAGED_BYTES_MIN};
-use rustix::fs::{AtFlags, FallocateFlags, Mode, mkdirat, renameat, unlinkat};
+use crate::{links, os};
+use rustix::fs::{AtFlags, Mode, mkdirat, renameat, statat, unlinkat};
 use rustix::io::Errno;
 use sordini_log::disk::{
     Data, DirName, DiskError, DiskErrorKind, DiskOk, DiskResult, Done, FileName, LogFile,
 };
-use sordini_log::disk::{DiskOp, OpKind};
+use sordini_log::disk::{DiskOp, OpKind, is_shared};
 use std::fmt;
+use std::fs::File;
+use std::os::unix::fs::MetadataExt;
 use std::sync::Arc;
 
 /// A sync whose turn has come: it knows its file, whatever becomes of the name.
@@ -60,11 +63,13 @@ pub(crate) fn run(files: &Files, removals: &Removals, op: DiskOp) -> Ran {
     let DiskOp { kind, done } = op;
     tracing::trace!(?done, kind = %Brief(&kind), "store");
     if let Some(file) = kind.syncs_beside().cloned() {
-        let (missing, write) = match kind {
-            OpKind::Write { at, data, .. } => (Missing::Make, Some((at, data))),
-            _ => (Missing::Error, None),
+        let (open, write) = match kind {
+            OpKind::Write { at, data, .. } => {
+                (open_to_write(files, &file, at, &data), Some((at, data)))
+            }
+            _ => (files.open(&file, Missing::Error), None),
         };
-        return match files.open(&file, missing) {
+        return match open {
             Ok(open) => Ran::Syncing(SyncJob { file, open, write, done }),
             Err(error) => Ran::Over(done, Err(error)),
         };
@@ -113,7 +118,7 @@ pub(crate) fn write(
     data: &Data,
     sync_too: bool,
 ) -> Result<(), DiskError> {
-    let open = files.open(name, Missing::Make)?;
+    let open = open_to_write(files, name, at, data)?;
     if open.direct && matches!(data, Data::Slices(s) if !s.is_empty()) {
         let detail = format!("cannot write {}: journal writes must be whole blocks", name.path());
         return Err(refused(DiskErrorKind::Io, detail));
@@ -138,6 +143,26 @@ pub(crate) fn write(
     files.lost_error(name).map_or(Ok(()), Err)
 }
 
+/// Opens or creates a file. A log's file is replaced first if the write would change it under
+/// another name.
+fn open_to_write(
+    files: &Files,
+    name: &FileName,
+    at: u64,
+    data: &Data,
+) -> Result<Arc<Open>, DiskError> {
+    let open = files.open(name, Missing::Make)?;
+    if !matches!(name, FileName::Log(..)) || data.is_empty() {
+        return Ok(open);
+    }
+    let changed = links::would_change(&open.file, at, data);
+    let Some(len) = changed.map_err(|errno| failed("read", &name.path(), errno))? else {
+        return Ok(open);
+    };
+    links::detach(files, name, &open, len)?;
+    files.open(name, Missing::Make)
+}
+
 /// Writes a long run past the page cache. `None` if it has to go through it.
 fn staged(open: &Open, at: u64, data: &Data) -> Option<Result<(), Errno>> {
     let Data::Slices(slices) = data else { return None };
@@ -147,17 +172,20 @@ fn staged(open: &Open, at: u64, data: &Data) -> Option<Result<(), Errno>> {
 }
 
 fn create(files: &Files, name: &FileName, len: u64) -> Result<(), DiskError> {
-    let open = files.open(name, Missing::Replace)?;
     let fail = |errno| failed(&format!("allocate {len} bytes for"), &name.path(), errno);
+    #[allow(clippy::unnecessary_cast)] // the type depends on the platform
+    let links = statat(files.root(), name.path(), AtFlags::empty()).map(|s| s.st_nlink as u64);
+    if links.is_ok_and(is_shared) {
+        unlinkat(files.root(), name.path(), AtFlags::empty()).map_err(fail)?;
+        files.forget(name);
+    }
+    let open = files.open(name, Missing::Replace)?;
     open.will_write();
     if len > 0 {
         // All of it or an early "no space"; and in few pieces. The zeroes are written all the same,
         // because only bytes that were really written can later be overwritten and synced without a
         // change of metadata.
-        match rustix::fs::fallocate(&open.file, FallocateFlags::empty(), 0, len) {
-            Ok(()) | Err(Errno::OPNOTSUPP | Errno::NOSYS) => {}
-            Err(errno) => return Err(fail(errno)),
-        }
+        os::allocate(&open.file, len).map_err(fail)?;
     }
     transfer::write_zeroes(&open.file, len, open.direct).map_err(fail)?;
     open.sync().map_err(|errno| failed("sync", &name.path(), errno))
@@ -169,8 +197,12 @@ fn truncate(files: &Files, name: &FileName, len: u64) -> Result<(), DiskError> {
         open => open?,
     };
     let fail = |errno| failed(&format!("truncate to {len} bytes"), &name.path(), errno);
-    if rustix::fs::fstat(&open.file).map_err(fail)?.st_size as u64 <= len {
+    let metadata = open.file.metadata().map_err(os::errno).map_err(fail)?;
+    if metadata.len() <= len {
         return Ok(());
+    }
+    if is_shared(metadata.nlink()) {
+        return links::detach(files, name, &open, len);
     }
     open.will_write();
     rustix::fs::ftruncate(&open.file, len).map_err(fail)
@@ -237,6 +269,5 @@ fn make_dir(files: &Files, dir: &DirName) -> Result<(), DiskError> {
 
 fn sync_dir(files: &Files, dir: &DirName) -> Result<(), DiskError> {
     let fail = |errno| failed("sync directory", &dir.path(), errno);
-    let open = files.open_dir(dir).map_err(fail)?;
-    rustix::io::retry_on_intr(|| rustix::fs::fsync(&open)).map_err(fail)
+    os::sync_all(&File::from(files.open_dir(dir).map_err(fail)?)).map_err(fail)
 }

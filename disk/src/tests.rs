@@ -469,21 +469,22 @@ fn the_store_lane_leaves_deletions_to_their_thread() {
     let dir = DirName::Deleted(log_dir("big-0", 1));
     let path = root.path().join(dir.path());
     std::fs::create_dir(&path).expect("it is made");
-    let large = std::fs::File::create(path.join("0.log")).expect("it is made");
+    let file = path.join("00000000000000000000.log");
+    let large = std::fs::File::create(&file).expect("it is made");
     large.set_len(20 << 20).expect("it grows");
     let files = Files::new(std::fs::File::open(root.path()).expect("it opens").into(), 4, false);
     let removals = Removals::new(4);
 
     let op = DiskOp { kind: OpKind::RemoveDir { dir }, done: Done::Ticket(7) };
     assert!(matches!(store::run(&files, &removals, op), Ran::Removing));
-    assert!(path.join("0.log").exists());
+    assert!(file.exists());
 
     removals.run(&files, |done, result| {
         assert!(done == Done::Ticket(7) && result.is_ok());
         removals.close();
     });
     assert!(!path.exists());
-    assert_eq!(large.metadata().expect("it is open").len(), 0, "a reader keeps no space");
+    assert_eq!(large.metadata().expect("it is open").len(), 20 << 20, "a reader gets it all");
 }
 
 #[test]
@@ -510,4 +511,32 @@ fn a_vanished_data_directory_is_an_error_of_every_operation_and_of_nothing_else(
     rig.ok(OpKind::Unlink { file: segment(&dir, 1) });
     rig.ok(OpKind::RemoveDir { dir: DirName::Log(dir) });
     assert!(rig.disk.free() > 0);
+}
+
+#[test]
+fn an_unlinked_segment_stays_whole_for_whoever_has_it_open() {
+    let mut rig = Rig::new(Options::default());
+    let dir = log_dir("big-0", 1);
+    rig.log(&dir);
+    rig.ok(OpKind::Create { file: segment(&dir, 0), len: 9 << 20 });
+    let reader = std::fs::File::open(rig.dir.path().join(segment(&dir, 0).path())).expect("open");
+    rig.ok(OpKind::Unlink { file: segment(&dir, 0) });
+    // The same thread frees the file first.
+    rig.ok(OpKind::RemoveDir { dir: DirName::Log(dir) });
+    assert_eq!(reader.metadata().expect("it is open").len(), 9 << 20);
+}
+
+#[test]
+fn an_entry_of_unknown_type_is_looked_up() {
+    let root = tempfile::tempdir().expect("a directory");
+    std::fs::create_dir(root.path().join("orders-0")).expect("it is made");
+    std::fs::write(root.path().join("notes"), "abc").expect("it is made");
+    let handle = std::fs::File::open(root.path()).expect("it opens").into();
+    let describe = |name| {
+        let entry = reads::describe(&handle, name, rustix::fs::FileType::Unknown);
+        entry.expect("no error").map(|entry| (entry.is_dir, entry.len))
+    };
+    assert_eq!(describe(c"orders-0"), Some((true, 0)));
+    assert_eq!(describe(c"notes"), Some((false, 3)));
+    assert_eq!(describe(c"gone"), None);
 }

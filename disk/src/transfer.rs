@@ -3,17 +3,13 @@
 //! Short transfers are continued and interrupted calls repeated. Writes are gathered, so that a
 //! group of blocks or a run of batches goes down in one system call without being copied together
 //! first.
-//!
-//! `fdatasync` makes data durable, not `O_DSYNC`: see the table in the crate's essay.
 
 use bytes::Bytes;
 use rustix::buffer::spare_capacity;
-use rustix::fs::{Mode, OFlags};
 use rustix::io::{Errno, pread, pwritev, retry_on_intr};
 use sordini_log::disk::{BLOCK_BYTES, Block, Data};
 use std::fs::File;
 use std::io::IoSlice;
-use std::os::fd::AsRawFd;
 use zerocopy::IntoBytes;
 
 /// Slices handed to the kernel at once: 1 MiB of blocks.
@@ -89,18 +85,6 @@ pub(crate) fn write_zeroes(file: &File, len: u64, direct: bool) -> Result<(), Er
         write_all(file, at, &zeroes[..STAGE_BYTES.min((whole - at) as usize)], grain)?;
     }
     write_all(file, whole, &zeroes[..(len - whole) as usize], 1)
-}
-
-/// Another handle of the same file that bypasses the page cache.
-pub(crate) fn reopen_direct(file: &File) -> Result<File, Errno> {
-    let path = format!("/proc/self/fd/{}", file.as_raw_fd());
-    let flags = OFlags::RDWR | OFlags::CLOEXEC | OFlags::DIRECT;
-    retry_on_intr(|| rustix::fs::open(&path, flags, Mode::empty())).map(File::from)
-}
-
-/// Makes everything written to `file` durable, its length included.
-pub(crate) fn sync(file: &File) -> Result<(), Errno> {
-    retry_on_intr(|| rustix::fs::fdatasync(file))
 }
 
 /// Up to `len` bytes at `at`, fewer only at the end. Memory is taken for what the file holds, not

@@ -4,6 +4,8 @@ use sordini_disk::{Options, RealDisk};
 use sordini_log::disk::{Completion, Disk, DiskOp};
 use sordini_sim::contract;
 use std::collections::VecDeque;
+use std::fs;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
@@ -17,13 +19,19 @@ struct Bench {
     woken: Receiver<()>,
     came: VecDeque<Completion>,
     dir: tempfile::TempDir,
+    /// Where hard links are made.
+    elsewhere: tempfile::TempDir,
+    /// What must survive, with the bytes that a file must begin with.
+    outside: Vec<(PathBuf, Option<Vec<u8>>)>,
 }
 
 impl Bench {
     fn new(options: Options, idle: bool) -> Bench {
         let dir = tempfile::tempdir().expect("a scratch directory");
         let (_, woken) = channel();
-        let mut bench = Bench { disk: None, options, idle, woken, came: VecDeque::new(), dir };
+        let elsewhere = tempfile::tempdir().expect("a scratch directory");
+        let (came, outside) = (VecDeque::new(), Vec::new());
+        let mut bench = Bench { disk: None, options, idle, woken, came, dir, elsewhere, outside };
         contract::Bench::reopen(&mut bench);
         bench
     }
@@ -59,6 +67,34 @@ impl contract::Bench for Bench {
         self.disk = Some(disk.expect("the directory opens again"));
         self.woken = woken;
     }
+}
+
+impl contract::SharedBench for Bench {
+    fn put_foreign(&mut self, path: &str, is_dir: bool) {
+        let path = self.dir.path().join(path);
+        let created = if is_dir { fs::create_dir(&path) } else { fs::write(&path, "foreign") };
+        created.expect("it is created");
+        self.outside.push((path.clone(), fs::read(path).ok()));
+    }
+
+    fn hard_link(&mut self, path: &str) {
+        let link = self.elsewhere.path().join(self.outside.len().to_string());
+        fs::hard_link(self.dir.path().join(path), &link).expect("it is linked");
+        self.outside.push((link.clone(), fs::read(link).ok()));
+    }
+
+    fn destroyed(&self) -> Option<String> {
+        let lost = self.outside.iter().find(|(path, bytes)| match bytes {
+            Some(bytes) => !fs::read(path).is_ok_and(|now| now.starts_with(bytes)),
+            None => !path.is_dir(),
+        });
+        lost.map(|(path, _)| path.display().to_string())
+    }
+}
+
+#[test]
+fn real_files_spare_what_is_not_ours() {
+    contract::check_shared(|| Bench::new(Options::default(), false));
 }
 
 #[test]

@@ -311,6 +311,8 @@ fn offset_labels(row: &OffsetRow) -> [(&'static str, &dyn Display); 3] {
 fn levels(text: &mut Text, broker: &BrokerRow) {
     const CONNECTIONS: &str = "kafka_server_socket_server_metrics_connection_count";
     text.one(CONNECTIONS, "gauge", "Open client connections.", broker.connections);
+    let help = "File removals and other clean-ups that failed, or left foreign files behind.";
+    text.one("sordini_cleanup_failures_total", "counter", help, broker.cleanup_failures);
     let (journal, used) = broker.journal;
     let (cached, unwritten) = broker.cached;
     let pid = std::process::id();

@@ -4,12 +4,17 @@
 //! not promised) and over real files (where it is a new process on the same directory). What holds
 //! on both is what the core may believe.
 
+mod outside;
+
+pub use outside::{SharedBench, check_shared};
+
 use bytes::Bytes;
 use smallvec::SmallVec;
 use sordini_log::disk::{
     BLOCK_BYTES, Block, Completion, Data, DirEntry, DirName, DiskErrorKind, DiskOk, DiskOp,
     DiskResult, Done, FileName, LogFile, OpKind,
 };
+use sordini_log::names::NAME_MAX;
 use sordini_log::{GroupSeq, LogDir, LogId, Offset};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -53,6 +58,9 @@ pub const PROMISES: &[Promise] = &[
     ("missing files are told apart from other errors", missing_files_are_not_found),
     ("many more files than may be open at once work", many_files_work),
     ("large writes are whole", large_writes_are_whole),
+    ("the longest name and a leading dot work, and a longer name fails", names_at_their_limits),
+    ("a directory is not taken over under another spelling", spellings_do_not_mix),
+    ("a rename does not replace a directory that has files", full_directories_stay),
 ];
 
 /// Checks all promises, each on a new bench; panics at the first that is broken.
@@ -426,6 +434,55 @@ fn large_writes_are_whole(disk: &mut dyn Bench) {
     disk.reopen();
     let found = read(disk, file, 0, 4_000_000);
     assert!(found == bytes, "{} bytes came back, or others", found.len());
+}
+
+fn names_at_their_limits(disk: &mut dyn Bench) {
+    let root = |disk: &mut dyn Bench| match run(disk, OpKind::List { dir: DirName::Root }) {
+        Ok(DiskOk::Entries(entries)) => entries.into_iter().map(|e| e.name).collect::<Vec<_>>(),
+        other => panic!("a list brought {other:?}"),
+    };
+    for name in ["t".repeat(NAME_MAX), ".t-0".to_owned()] {
+        let dir = log(disk, &name, u64::MAX);
+        assert_eq!(root(disk), [name]);
+        let gone = DirName::Deleted(dir.clone());
+        ok(disk, OpKind::RenameDir { from: DirName::Log(dir), to: gone.clone() });
+        assert_eq!(root(disk), [gone.path()]);
+        ok(disk, OpKind::RemoveDir { dir: gone });
+        assert!(root(disk).is_empty());
+    }
+    let dir = DirName::Log(LogDir { name: "t".repeat(NAME_MAX + 1).into(), log: LogId(1) });
+    assert!(run(disk, OpKind::MakeDir { dir }).is_err());
+}
+
+fn spellings_do_not_mix(disk: &mut dyn Bench) {
+    let segment = |dir: &LogDir| FileName::Log(dir.clone(), LogFile::Segment(Offset(0).into()));
+    let dir = log(disk, "orders-0", 7);
+    ok(disk, write(segment(&dir), 0, b"mine", true));
+    ok(disk, OpKind::SyncDir { dir: DirName::Log(dir.clone()) });
+    // Where names ignore case, some of these fail.
+    let other = LogDir { name: "Orders-0".into(), log: LogId(8) };
+    let owner = FileName::Log(other.clone(), LogFile::Metadata);
+    let text = sordini_log::directory_owner::encode(&other, &[1; 16]);
+    for kind in [
+        OpKind::Unlink { file: owner.clone() },
+        OpKind::MakeDir { dir: DirName::Log(other.clone()) },
+        write(owner, 0, text.as_bytes(), true),
+        write(segment(&other), 0, b"other", true),
+        OpKind::RenameDir { from: DirName::Log(other.clone()), to: DirName::Deleted(other) },
+        OpKind::SyncDir { dir: DirName::Root },
+    ] {
+        let _ = run(disk, kind);
+    }
+    disk.reopen();
+    assert_eq!(read(disk, segment(&dir), 0, 9), b"mine");
+}
+
+fn full_directories_stay(disk: &mut dyn Bench) {
+    let dir = log(disk, "orders-0", 7);
+    let away = OpKind::RenameDir { from: DirName::Log(dir.clone()), to: DirName::Deleted(dir) };
+    ok(disk, away.clone());
+    log(disk, "orders-0", 7);
+    assert_eq!(refused(disk, away), DiskErrorKind::Io);
 }
 
 /// Makes the fixed directories, durably.

@@ -34,6 +34,28 @@ fn platter_keeps_every_promise_under_any_interleaving() {
     }
 }
 
+impl sordini_sim::contract::SharedBench for Simulated {
+    fn put_foreign(&mut self, path: &str, is_dir: bool) {
+        assert!(self.platter.put_foreign(path, is_dir));
+    }
+
+    fn hard_link(&mut self, path: &str) {
+        assert!(self.platter.hard_link(path));
+    }
+
+    fn destroyed(&self) -> Option<String> {
+        self.platter.destroyed().map(str::to_owned)
+    }
+}
+
+#[test]
+fn platter_keeps_every_promise_on_a_shared_file_system_that_ignores_case() {
+    let file_system = sordini_sim::platter::FileSystem { ignores_case: true, reclaims: true };
+    let make = || Simulated { platter: Platter::with(file_system), chance: Chance::new(0, 0) };
+    check_all(make);
+    sordini_sim::contract::check_shared(make);
+}
+
 #[test]
 fn broken_promises_are_noticed() {
     let lies = [

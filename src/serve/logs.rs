@@ -37,6 +37,8 @@ pub fn start(format: LogFormat, level: Option<&str>) -> anyhow::Result<()> {
         false => filter.add_directive("rustls=off".parse()?),
     };
     let lines = tracing_subscriber::fmt().with_env_filter(filter).with_writer(io::stderr);
+    // Otherwise a line that cannot be written is reported with `eprintln!`, which panics.
+    let lines = lines.log_internal_errors(false);
     let is_coloured = is_coloured(io::stderr().is_terminal(), std::env::var_os("NO_COLOR"));
     match format {
         LogFormat::Text => lines.with_target(false).with_ansi(is_coloured).init(),

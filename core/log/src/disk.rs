@@ -17,16 +17,28 @@
 //!   that directory durable; a file's own sync need not.
 //! - Every operation is answered exactly once with its `done`, unless the process dies first.
 //! - A read of a range that was never written, or beyond the end, is short; it is never invented.
+//! - Only what Sordini wrote is destroyed. The bytes of a log's file never change under another
+//!   name ([`is_shared`]), an unlinked file stays whole for whoever has it open, and
+//!   [`OpKind::RemoveDir`] leaves foreign entries.
+//! - Names have up to [`crate::names::NAME_MAX`] bytes, and may ignore case. Then a write to
+//!   another log's `partition.metadata` under a different spelling is refused.
 
 use crate::id::{LogDir, LogId, Offset, SegmentName};
 use bytes::Bytes;
 use smallvec::SmallVec;
+use sordini_mutant::mutant;
 use std::fmt;
 use std::sync::Arc;
 use zerocopy::{FromBytes, Immutable, IntoBytes, KnownLayout};
 
 /// Size and alignment of everything that is written to a journal file, in bytes.
 pub const BLOCK_BYTES: usize = 4096;
+
+/// Whether a file with so many hard links must be replaced by a copy before it is truncated or
+/// overwritten with other bytes. Appending needs no copy.
+pub fn is_shared(links: u64) -> bool {
+    mutant!(F02, links > 1, false)
+}
 
 /// One aligned block, so that a journal group can be written past the page cache without another copy.
 #[derive(Clone, FromBytes, IntoBytes, Immutable, KnownLayout)]
@@ -126,7 +138,8 @@ pub enum DirName {
     Checkpoint,
     /// A log's directory, e.g. `orders-0`.
     Log(LogDir),
-    /// A deleted log's directory until its files are gone: `orders-0.17-delete`.
+    /// A deleted log's directory until its files are gone: `orders-0.17-delete`. A long name is
+    /// shortened before the ID.
     Deleted(LogDir),
 }
 
@@ -138,13 +151,7 @@ impl FileName {
             FileName::Checkpoint => "checkpoint/current".into(),
             FileName::CheckpointNext => "checkpoint/next".into(),
             FileName::CheckpointPrevious => "checkpoint/previous".into(),
-            FileName::Log(dir, file) => match file {
-                LogFile::Metadata => format!("{}/partition.metadata", dir.name),
-                LogFile::Segment(name) => format!("{}/{name}.log", dir.name),
-                LogFile::Index(name) => format!("{}/{name}.index", dir.name),
-                LogFile::TimeIndex(name) => format!("{}/{name}.timeindex", dir.name),
-                LogFile::TxnIndex(name) => format!("{}/{name}.txnindex", dir.name),
-            },
+            FileName::Log(dir, file) => format!("{}/{file}", dir.name),
         }
     }
 
@@ -168,7 +175,7 @@ impl DirName {
             DirName::Journal => "journal".into(),
             DirName::Checkpoint => "checkpoint".into(),
             DirName::Log(dir) => dir.name.to_string(),
-            DirName::Deleted(dir) => format!("{}.{}-delete", dir.name, dir.log.0),
+            DirName::Deleted(dir) => dir.deleted_name(),
         }
     }
 }
@@ -244,7 +251,9 @@ pub enum OpKind {
     Unlink { file: FileName },
     /// Make a directory; one that is there already is no error.
     MakeDir { dir: DirName },
-    /// Remove a directory with everything in it, little by little. A missing one is no error.
+    /// Remove a directory with its log files ([`DirEntry::is_log_file`]).  A missing one
+    /// is no error. If it holds anything else, it stays, and [`DiskOk::Entries`] lists that,
+    /// by paths below the data directory.
     RemoveDir { dir: DirName },
     /// Make the names in a directory durable.
     SyncDir { dir: DirName },
@@ -329,7 +338,7 @@ pub enum Done {
     Reindex { log: LogId },
     /// A read or query on somebody's behalf; the ticket says whose.
     Ticket(u64),
-    /// Nobody waits for it: something that is no longer wanted goes. An error still counts.
+    /// Nobody waits for it: a clean-up, or an index. After an error it is tried again later.
     Nothing,
 }
 
@@ -435,7 +444,8 @@ pub enum DiskOk {
 pub enum DiskErrorKind {
     /// No such file or directory.
     NotFound,
-    /// No space left (ENOSPC, EDQUOT). The same operation may be tried again: nothing that was written before is lost.
+    /// No space, inode or file descriptor left (ENOSPC, EDQUOT, EMFILE, ENFILE).
+    /// The same operation may be tried again: nothing that was written before is lost.
     /// An [`OpKind::Sync`] that fails never says so, for what it did not write the kernel has forgotten.
     Full,
     /// The device failed (EIO and everything else).

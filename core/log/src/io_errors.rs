@@ -6,7 +6,7 @@
 //! | journal group                    | again later | fatal     | fatal       | fatal      |
 //! | a further journal file           | again later | fatal     | fatal       | fatal      |
 //! | segment, index, checkpoint, name | again later | fatal     | fatal       | doubt      |
-//! | removal of leftovers             | again later | fatal     | fatal       | doubt      |
+//! | clean-up, rebuilt index          | again later | postpone  | postpone    | doubt      |
 //! | read at boot                     | unreadable  | not there | unreadable  | unreadable |
 //! | list for a sweep                 | skip        | skip      | skip        | skip       |
 //!
@@ -18,6 +18,7 @@
 //! the sync of a segment, whose earlier pieces may have left the cache: so a disk never calls that failure Full
 //! ([`DiskErrorKind::Full`]), and it is fatal like any other lost write. A new data directory holds nothing that
 //! waiting could save, and whoever starts the first broker is there to read why it did not start.
+//! A clean-up that fails leaves only bytes that nothing refers to, so it never ends the process.
 //! Where a directory does not say that it is the log's, nothing was done: that is looked into, and the same done again.
 //! Reads on somebody's behalf come back to the core, which marks the range with
 //! [`crate::storage::Storage::mark_faulty`] if the bytes are bad.
@@ -36,7 +37,7 @@ pub enum Purpose {
     JournalFile,
     /// Anything in the store lane that somebody waits for: segments, indexes, checkpoints, names.
     Store,
-    /// Unlinking and cutting what is no longer wanted.
+    /// Removing, renaming and truncating what is no longer wanted, and rebuilding indexes.
     Cleanup,
     /// A read or list while booting.
     BootRead,
@@ -53,6 +54,8 @@ pub enum Verdict {
     Retry,
     /// Look whose the directory is, then do the same again.
     Doubt,
+    /// Warn, go on, and try again later.
+    Postpone,
     /// Do not start.
     Refuse,
     /// The file or directory is not there, which is an answer.
@@ -76,6 +79,9 @@ pub fn verdict(purpose: Purpose, kind: DiskErrorKind) -> Verdict {
         (Purpose::Store | Purpose::Cleanup, Stale) => {
             mutant!(B25, Verdict::Doubt, Verdict::Fatal)
         }
+        (Purpose::Cleanup, NotFound | Io | Corrupt) => {
+            mutant!(F04, Verdict::Postpone, Verdict::Fatal)
+        }
         (_, NotFound | Io | Corrupt | Stale) => Verdict::Fatal,
     }
 }
@@ -85,7 +91,7 @@ mod tests {
     use super::*;
     use DiskErrorKind::{Corrupt, Full, Io, NotFound, Stale};
     use Purpose::{BootRead, Cleanup, Founding, JournalFile, JournalGroup, Store, Sweep};
-    use Verdict::{Absent, Doubt, Fatal, Refuse, Retry, Skip, Unreadable};
+    use Verdict::{Absent, Doubt, Fatal, Postpone, Refuse, Retry, Skip, Unreadable};
 
     /// The table at the head of this file, row by row.
     #[test]
@@ -95,7 +101,7 @@ mod tests {
             (JournalGroup, Retry, Fatal, Fatal, Fatal),
             (JournalFile, Retry, Fatal, Fatal, Fatal),
             (Store, Retry, Fatal, Fatal, Doubt),
-            (Cleanup, Retry, Fatal, Fatal, Doubt),
+            (Cleanup, Retry, Postpone, Postpone, Doubt),
             (BootRead, Unreadable, Absent, Unreadable, Unreadable),
             (Sweep, Skip, Skip, Skip, Skip),
         ] {

@@ -18,6 +18,7 @@ pub mod id;
 pub mod io_errors;
 pub mod journal;
 mod log;
+pub mod names;
 pub mod segment;
 pub mod span;
 pub mod storage;

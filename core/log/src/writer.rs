@@ -252,7 +252,9 @@ impl Log {
             }
             // To a new file: a sector that cannot be read cannot be written in part either. A former life may have left one, too.
             (DirectoryState::Missing, _) | (DirectoryState::Made, DirectoryOwner::Lost) => {
-                ops.push(OpKind::Unlink { file: self.file(LogFile::Metadata) });
+                // If the unlink fails, the old file is overwritten instead.
+                let kind = OpKind::Unlink { file: self.file(LogFile::Metadata) };
+                out.push(DiskOp { kind, done: Done::Nothing });
                 (self.make_home(&mut ops), Run::default())
             }
             (DirectoryState::Made, DirectoryOwner::Good)

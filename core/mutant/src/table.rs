@@ -246,6 +246,27 @@ pub const MUTANTS: &[Mutant] = &[
         known_from: "KIP-853's directory ids, which a copy of a disk has too",
     },
     Mutant {
+        id: "F01",
+        change: "a deleted log's directory gets a name longer than NAME_MAX",
+        known_from: "Sordini 119bbe5",
+    },
+    Mutant {
+        id: "F02",
+        change: "a file is truncated although it has another hard link",
+        known_from: "Sordini 119bbe5",
+    },
+    Mutant {
+        id: "F03",
+        change: "topics whose names differ only in case get directories that do too",
+        known_from: "Sordini 119bbe5",
+    },
+    Mutant { id: "F04", change: "a failed clean-up ends the node", known_from: "Sordini 119bbe5" },
+    Mutant {
+        id: "F05",
+        change: "foreign files go with the directory of a deleted log",
+        known_from: "Sordini 119bbe5",
+    },
+    Mutant {
         id: "G01",
         change: "a coordinator responds before it has loaded its log",
         known_from: "KAFKA-2596; KAFKA-5600",

@@ -123,8 +123,8 @@ pub enum TopicError {
     Assignment(#[from] AssignmentError),
     /// Nothing is created while the disk is full.
     #[error(
-        "the disk is nearly full: partitions cannot be created until space is freed; delete \
-         unused topics"
+        "the disk is nearly full or has no free inodes: partitions cannot be created until space \
+         is freed; delete unused topics"
     )]
     DiskFull,
 }

@@ -83,6 +83,11 @@ impl Node {
         self.replicas.want_checkpoint(&self.env)
     }
 
+    /// The file system has been resized.
+    pub fn set_disk_size(&mut self, bytes: u64) {
+        self.env.config.disk_bytes = Some(bytes);
+    }
+
     /// Takes the result of a handler: the one place where a response is sent or begins to wait.
     pub fn settle(&mut self, call: Call, served: Served) {
         self.replicas.complete_request(&mut self.env, call, served)

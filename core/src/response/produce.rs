@@ -22,8 +22,9 @@ pub(crate) const BY_ID: i16 = 13;
 const RECORD_OVERHEAD_MIN: i32 = 14;
 
 /// What a producer is told while the disk is full.
-const DISK_FULL: &str = "the broker's disk is nearly full: writes are rejected until space is freed; \
-     delete topics, lower their retention, or enlarge the file system";
+const DISK_FULL: &str = "the broker's disk is nearly full or has no free inodes: writes are \
+     rejected until space is freed; delete topics, lower their retention, or enlarge the file \
+     system";
 
 /// A Produce response under construction. It waits while workers validate its batches or earlier
 /// ones of the same partitions.

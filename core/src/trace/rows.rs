@@ -139,6 +139,7 @@ variants!(Event {
     12 Certified { conn, subject },
     13 Keys { listener, keys },
     14 Checkpoint,
+    15 DiskSize(bytes),
 });
 
 variants!(Job {

@@ -80,6 +80,7 @@ fn events() -> Vec<Event> {
         Event::Closed { conn, why: CloseReason::Refused("too large".into()) },
         Event::FileFailed { log: LogId(1), generation, slice: slice(), error: error() },
         Event::Checkpoint,
+        Event::DiskSize(1 << 40),
         Event::Shutdown,
         Event::Tick,
     ]);

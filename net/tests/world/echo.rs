@@ -205,6 +205,7 @@ impl Machine for Echo {
             | Event::Certified { .. }
             | Event::Keys { .. }
             | Event::Checkpoint
+            | Event::DiskSize(_)
             | Event::Compacted { .. } => {}
         }
     }

@@ -45,6 +45,7 @@ pub enum Purpose {
     Timers,
     Work,
     Cluster,
+    FileSystem,
 }
 
 impl Chance {

@@ -99,6 +99,7 @@ pub const CHECKS: &[Check] = &[
 pub const OF_THE_RUN: &[(&str, &str)] = &[
     ("no_panic", "the broker never panics"),
     ("never_fatal", "the broker exits only after a disk fault"),
+    ("others_files_kept", "foreign files survive, and hard links keep their bytes"),
     ("nothing_faulty", "only data that a fault damaged is reported as corrupt"),
     (
         "rightly_elected",

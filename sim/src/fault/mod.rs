@@ -8,6 +8,7 @@
 pub mod aim;
 mod bit_rot;
 mod checkpoint;
+mod cleanup_fails;
 mod client_cut;
 mod clock_drift;
 mod clock_frozen;
@@ -23,7 +24,9 @@ mod disk_slow;
 mod disk_stuck;
 mod disk_swapped;
 mod eio;
+mod foreign_files;
 mod half_open;
+mod hard_links;
 mod latent_error;
 mod lost_write;
 mod misdirected_read;
@@ -34,6 +37,7 @@ mod net_flip;
 mod net_hold;
 mod net_slow;
 mod net_tiny;
+mod no_inodes;
 mod pause;
 mod peer_link;
 mod power_loss;
@@ -145,6 +149,7 @@ pub struct Row {
 pub const FAULTS: &[Row] = &[
     bit_rot::ROW,
     checkpoint::ROW,
+    cleanup_fails::ROW,
     client_cut::ROW,
     clock_drift::ROW,
     clock_frozen::ROW,
@@ -160,7 +165,9 @@ pub const FAULTS: &[Row] = &[
     disk_stuck::ROW,
     disk_swapped::ROW,
     eio::ROW,
+    foreign_files::ROW,
     half_open::ROW,
+    hard_links::ROW,
     latent_error::ROW,
     lost_write::ROW,
     misdirected_read::ROW,
@@ -171,6 +178,7 @@ pub const FAULTS: &[Row] = &[
     net_hold::ROW,
     net_slow::ROW,
     net_tiny::ROW,
+    no_inodes::ROW,
     pause::ROW,
     peer_link::ROW,
     power_loss::ROW,

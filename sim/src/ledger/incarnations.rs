@@ -171,5 +171,17 @@ pub const PARTITIONS: i32 = 2;
 
 /// How a name is written.
 pub fn shared_name(name: Name) -> String {
-    format!("again-{}", name.1)
+    let longest = |letter: &str| letter.repeat(249);
+    match name.1.checked_sub(FIRST_EDGE_NAME) {
+        Some(0) => "edge".into(),
+        Some(1) => "Edge".into(),
+        Some(2) => longest("e"),
+        Some(3) => ".edge".into(),
+        Some(4) => longest("E"),
+        _ => format!("again-{}", name.1),
+    }
 }
+
+/// From this number on, names are at the limits of what is legal: they differ only in case, have
+/// the greatest length, or begin with a dot.
+pub const FIRST_EDGE_NAME: u16 = 100;

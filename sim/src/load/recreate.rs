@@ -4,7 +4,8 @@
 //! deleted stays so, with all its records, and its id is refused; what nobody asked to delete is there.
 //!
 //! Parameters: `names` (2), how many names there are; `commits` (false), whether each client of a
-//! cluster also commits and fetches offsets of these topics.
+//! cluster also commits and fetches offsets of these topics; `edge_names` (false), whether the
+//! names are at the limits of what is legal.
 
 mod offsets;
 
@@ -14,7 +15,7 @@ use crate::chance::Chance;
 use crate::failure::Failure;
 use crate::heap::MS;
 use crate::ledger::admin::Name;
-use crate::ledger::incarnations::{Id, PARTITIONS, shared_name};
+use crate::ledger::incarnations::{FIRST_EDGE_NAME, Id, PARTITIONS, shared_name};
 use crate::ledger::{Known, Part, Place, RecordId, View};
 use crate::scenario::{BadInput, Params};
 use offsets::Offsets;
@@ -36,6 +37,7 @@ pub const ROW: Row = Row {
     parameters: &[
         ("names", "2", "number of topic names"),
         ("commits", "false", "also commit and fetch offsets (clusters only)"),
+        ("edge_names", "false", "names that differ only in case, are longest, or begin with a dot"),
     ],
     make,
     draw,
@@ -44,6 +46,8 @@ pub const ROW: Row = Row {
 #[derive(Clone, Debug)]
 struct Recreate {
     names: u64,
+    /// The number of the first name.
+    first: u16,
     commits: bool,
     offsets: Offsets,
     /// With what was known of the partition when it was sent.
@@ -72,6 +76,7 @@ fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
     let commits = params.flag("commits")?.unwrap_or(false);
     Ok(Arc::new(Recreate {
         names,
+        first: if params.flag("edge_names")?.unwrap_or(false) { FIRST_EDGE_NAME } else { 0 },
         commits,
         offsets: Offsets::default(),
         at_hand: Single::default(),
@@ -93,7 +98,7 @@ impl Load for Recreate {
             return;
         }
         let node = ctx.ledger.topics[usize::from(ctx.topic.0)].node;
-        let name = (node, ctx.chance.below(self.names) as u16);
+        let name = (node, self.first + ctx.chance.below(self.names) as u16);
         let newest = ctx.ledger.incarnations.newest(name).copied();
         let partition = ctx.chance.below(PARTITIONS as u64) as i32;
         let what = ctx.chance.below(if self.commits && ctx.ledger.is_cluster { 48 } else { 32 });

@@ -5,6 +5,7 @@
 //! scenario: what a swarm runs can be written down, run again and shrunk.
 
 use super::Scenario;
+use super::file_system::{self, DRAWN_HERE};
 use super::focus::Focus;
 use super::shape::{DESTRUCTIVE, GARBLED_JOURNAL, Shape};
 use crate::chance::{Chance, Entity, Purpose};
@@ -75,6 +76,7 @@ fn text(seed: u64) -> String {
     if shape.nodes > 2 {
         lasting(&mut chance, &mut out, shape);
     }
+    file_system::draw(seed, &mut out, shape);
     out
 }
 
@@ -391,7 +393,7 @@ fn load(chance: &mut Chance, out: &mut String, row: &Row, shape: &Shape) {
 }
 
 /// What a fault has beyond the keys that all have.
-fn own(chance: &mut Chance, kind: &str) -> String {
+pub(super) fn own(chance: &mut Chance, kind: &str) -> String {
     let row = FAULTS.iter().find(|row| row.name == kind).expect("it is in the table");
     (row.draw)(chance)
 }
@@ -401,7 +403,8 @@ fn own(chance: &mut Chance, kind: &str) -> String {
 fn faults(chance: &mut Chance, out: &mut String, shape: &Shape) {
     let (span_s, over_budget) = (shape.span_s, shape.is_destructive);
     let share = *chance.pick(if shape.is_small { &[8, 15, 30] } else { &[2, 3, 5] });
-    let allowed: Vec<_> = FAULTS.iter().filter(|row| shape.allows(row.name)).collect();
+    let is_allowed = |name| shape.allows(name) && !DRAWN_HERE.contains(&name);
+    let allowed: Vec<_> = FAULTS.iter().filter(|row| is_allowed(row.name)).collect();
     let sure = chance.index(allowed.len());
     let kind = chance.odds(2, 3).then(|| *chance.pick(KINDS)).filter(|_| !over_budget);
     let kind = kind.filter(|_| !shape.is_small);
@@ -468,7 +471,7 @@ fn failovers(chance: &mut Chance, out: &mut String, shape: &Shape) {
     }
 }
 
-fn write_fault(
+pub(super) fn write_fault(
     out: &mut String,
     kind: &str,
     times: u64,

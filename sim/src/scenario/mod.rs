@@ -31,12 +31,14 @@
 //! ```
 
 mod draw;
+mod file_system;
 mod focus;
 mod params;
 mod shape;
 mod sizes;
 
 pub use draw::draw;
+pub use file_system::FileSystems;
 pub use params::{BadInput, Parameter, Params, Source, show};
 pub use shape::{EXCLUSIONS, Exclusion, FIRST_CLUSTER, Runs};
 
@@ -90,6 +92,8 @@ pub struct Scenario {
     pub limits: Limits,
     /// How long things take.
     pub pace: Pace,
+    /// The file systems of the nodes.
+    pub disk: FileSystems,
     /// What clients do.
     pub loads: Vec<load::Spec>,
     /// What goes wrong.
@@ -265,6 +269,7 @@ impl Scenario {
             broker,
             limits: sizes::limits(root)?,
             pace: pace(root)?,
+            disk: FileSystems::read(root)?,
             topics,
             loads,
             faults,

@@ -139,7 +139,7 @@ impl Node {
     /// An empty disk and no process.
     pub fn new(seed: u64, id: u32, scenario: &Scenario) -> Node {
         let who = Entity::Node(id);
-        let mut platter = Platter::default();
+        let mut platter = Platter::with(scenario.disk.of(id));
         platter.capacity = scenario.pace.disk_bytes;
         Node {
             id,
@@ -393,6 +393,9 @@ impl World {
             self.effects(id);
         }
         self.tell_stands(id);
+        if let Some(what) = self.nodes[id as usize].platter.destroyed() {
+            return Err(Failure::new("others_files_kept", format!("node {id}: {what}")));
+        }
         self.check_wrong_disks(id)?;
         self.check_levels(id)?;
         self.look_at_replicas(id)

@@ -42,7 +42,7 @@ use crate::disk::{
     BLOCK_BYTES, BootStep, Data, DirEntry, DirName, DiskError, DiskErrorKind, DiskOk, DiskOp,
     DiskResult, Done, FileName, OpKind,
 };
-use crate::id::GroupSeq;
+use crate::id::{GroupSeq, LogDir};
 use crate::io_errors::{Purpose, Verdict, verdict};
 use crate::journal::{Finding, Journal, JournalConfig, JournalError, JournalImage, recover};
 use crate::time::Now;
@@ -537,9 +537,11 @@ pub(super) fn orphan(root: &[DirEntry]) -> Option<String> {
     let is_logs = |name: &str| {
         let partition = name.rsplit_once('-').filter(|(topic, _)| !topic.is_empty());
         let digits = |s: &str| !s.is_empty() && s.bytes().all(|b| b.is_ascii_digit());
-        partition.is_some_and(|(_, p)| digits(p)) || super::sweep::deleted(name).is_some()
+        partition.is_some_and(|(_, p)| digits(p)) || LogDir::parse_deleted(name).is_some()
     };
-    root.iter().find(|e| e.is_dir && is_logs(&e.name)).map(|e| e.name.clone())
+    // A new volume may have hidden directories such as `.Trash-1000`.
+    let mut dirs = root.iter().filter(|e| e.is_dir && !e.name.starts_with('.'));
+    dirs.find(|e| is_logs(&e.name)).map(|e| e.name.clone())
 }
 
 /// Why a directory without a journal is not taken for a new one.

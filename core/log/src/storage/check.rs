@@ -318,7 +318,7 @@ impl Check<'_> {
             if ours || known.contains_key(&entry.name) {
                 continue;
             }
-            if super::sweep::deleted(&entry.name).is_some() {
+            if LogDir::parse_deleted(&entry.name).is_some() {
                 self.remark(&entry.name, "a deleted log; the next start removes it");
             } else if let Ok(text) = self.tree.read(&format!("{}/partition.metadata", entry.name)) {
                 let whose =

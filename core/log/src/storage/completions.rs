@@ -5,9 +5,12 @@
 //! follows from its answer for journal, logs and other jobs is decided here, and for pieces in
 //! [`super::write`].
 
-use super::remove::Progress;
+use super::remove::{Outcome, Progress};
 use super::{After, Note, Storage};
-use crate::disk::{CheckpointStep, Completion, DiskOp, DiskResult, Done, RemovalStep, SweepStep};
+use crate::disk::{
+    CheckpointStep, Completion, DiskErrorKind, DiskOk, DiskOp, DiskResult, Done, RemovalStep,
+    SweepStep,
+};
 use crate::id::{GroupSeq, LogId};
 use crate::io_errors::{Purpose, Verdict};
 use crate::log::Log;
@@ -156,8 +159,24 @@ impl Storage {
         let progress = if step == RemovalStep::Looked {
             self.removals.looked(id, result, out, notes)
         } else {
-            let Some(is_taken) = self.is_taken(now, result, notes) else { return };
-            self.removals.done(id, is_taken, out)
+            let outcome = match result {
+                // A failed sync stays fatal: the old name could come back over its successor.
+                Err(e) if e.kind != DiskErrorKind::Full && !self.removals.is_syncing(id) => {
+                    self.failed(now, Purpose::Cleanup, e, notes);
+                    Outcome::Failed
+                }
+                _ => match self.is_taken(now, result, notes) {
+                    None => return,
+                    Some(false) => Outcome::Full,
+                    Some(true) if self.left_foreign(result, notes) => Outcome::Left,
+                    Some(true) => Outcome::Done,
+                },
+            };
+            let progress = self.removals.done(id, outcome, out);
+            if self.removals.has_failed(id) {
+                self.sweep.later(now); // the retry may have come due before the sync was done
+            }
+            progress
         };
         // What the disk was full for has its time; what comes next has not.
         let goes_on = step == RemovalStep::Looked || matches!(progress, Progress::Unnamed(_));
@@ -177,6 +196,7 @@ impl Storage {
         notes: &mut Vec<Note>,
     ) {
         let (Progress::Unnamed(name) | Progress::Over(name)) = &progress else { return };
+        self.spellings.remove(name, id);
         for waiting in self.removals.take_waiting(name) {
             if let Some(log) = self.logs.get_mut(&waiting) {
                 self.writes.queue(now, &self.config, log);
@@ -213,6 +233,7 @@ impl Storage {
 
     /// Something that nobody waits for was done; what was not is looked for again later.
     fn cleanup_done(&mut self, now: Now, result: &DiskResult, notes: &mut Vec<Note>) {
+        self.left_foreign(result, notes);
         let Err(e) = result else { return };
         let verdict = self.failed(now, Purpose::Cleanup, e, notes);
         if matches!(verdict, Verdict::Retry | Verdict::Doubt) {
@@ -225,6 +246,18 @@ impl Storage {
                 self.writes.queue(now, &self.config, log);
             }
         }
+    }
+
+    /// Whether a deleted log's directory stays because of foreign entries. Warns if so.
+    fn left_foreign(&mut self, result: &DiskResult, notes: &mut Vec<Note>) -> bool {
+        let Ok(DiskOk::Entries(left)) = result else { return false };
+        self.cleanup_failures += 1;
+        let path = left.first().map_or("", |entry| &entry.name);
+        notes.push(Note::Warning(format!(
+            "{path:?} was not written by Sordini, so the directory of this deleted partition is \
+             kept; remove it by hand"
+        )));
+        true
     }
 
     /// Whether the disk did what somebody waits for, or was too full; `None` if the storage has to

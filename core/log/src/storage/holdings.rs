@@ -37,6 +37,11 @@ pub struct Levels {
 }
 
 impl Storage {
+    /// Clean-up operations since the start that failed, or left foreign files behind.
+    pub fn cleanup_failures(&self) -> u64 {
+        self.cleanup_failures
+    }
+
     /// How full it is; costs the same however many logs there are.
     pub fn levels(&self) -> Levels {
         Levels {

@@ -116,6 +116,9 @@ impl Storage {
         }
         self.logs = logs.into();
         self.removals = Removals::found(removals);
+        for dir in self.logs.values().map(|log| &log.dir).chain(self.removals.named()) {
+            self.spellings.insert(dir);
+        }
         self.checkpointing = restored.checkpointing;
         // Marks go first: nothing may be decided before they are durable.
         for (log, spans) in marks {
@@ -168,6 +171,7 @@ impl Storage {
         notes: &mut Vec<Note>,
     ) -> Verdict {
         let verdict = verdict(purpose, error.kind);
+        self.cleanup_failures += u64::from(purpose == Purpose::Cleanup);
         match verdict {
             Verdict::Fatal => {
                 let what = "disk failure; restart the broker to recover from what is on disk";
@@ -189,10 +193,18 @@ impl Storage {
                 }
                 if news && purpose != Purpose::Cleanup {
                     notes.push(Note::Warning(format!(
-                        "{error}: the disk is full; writes are suspended until space is freed"
+                        "{error}: writes are suspended until that resource is available again"
                     )));
                 }
             }
+            // One warning for each round of retries.
+            Verdict::Postpone if self.sweep.deadline().is_none() => {
+                notes.push(Note::Warning(format!(
+                    "{error}: the clean-up will be retried; check the permissions and the disk"
+                )));
+                self.sweep.back_off(now);
+            }
+            Verdict::Postpone => {}
             Verdict::Doubt | Verdict::Absent | Verdict::Unreadable | Verdict::Skip => {}
         }
         verdict

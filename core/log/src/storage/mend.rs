@@ -106,7 +106,7 @@ impl Storage {
             // The directory was removed. The sweep finds out which segments went with it.
             Err(e) if e.kind == DiskErrorKind::NotFound && self.mending.recreated.insert(id) => {
                 let kind = OpKind::MakeDir { dir: DirName::Log(log.dir.clone()) };
-                out.push(DiskOp { kind, done: Done::Nothing });
+                self.mending.waiting.entry(id).or_default().push_front(kind);
                 self.mending.refused.insert(id);
                 return self.mend_refused(out);
             }

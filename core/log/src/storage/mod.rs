@@ -29,6 +29,7 @@ mod remove;
 mod replay;
 mod room;
 mod routing;
+mod spellings;
 mod straight;
 mod sweep;
 #[cfg(test)]
@@ -48,6 +49,7 @@ use crate::disk::{DiskOp, Found, LogFile, OpKind};
 use crate::id::{Epoch, Generation, GroupSeq, LogDir, LogId, Offset, SegmentName};
 use crate::journal::{Frame, Journal};
 use crate::log::{Log, LogRead};
+use crate::names::NAME_MAX;
 use crate::segment::{Head, LogConfig, Segment};
 use crate::span::Spans;
 use crate::time::{Mono, Now, Wall};
@@ -66,6 +68,7 @@ use routing::Held;
 use sordini_marks::MarkCounts;
 use sordini_mutant::mutant;
 use sordini_wire::batch::Batch;
+use spellings::Spellings;
 use std::collections::{BTreeSet, VecDeque};
 use sweep::Sweep;
 use write::Writes;
@@ -97,7 +100,10 @@ pub struct Storage {
     space: Space,
     checkpointing: Checkpointing,
     removals: Removals,
+    spellings: Spellings,
     sweep: Sweep,
+    /// Clean-up operations that failed, or left foreign files behind.
+    cleanup_failures: u64,
     reindex: Reindex,
     /// Segments that a cleaning has replaced and no checkpoint names, each with the time when it
     /// goes.
@@ -141,7 +147,9 @@ impl Storage {
             space: Space::default(),
             checkpointing: Checkpointing::default(),
             removals: Removals::default(),
+            spellings: Spellings::default(),
             sweep: Sweep::default(),
+            cleanup_failures: 0,
             reindex: Reindex::default(),
             replaced: VecDeque::new(),
             marks: MarkCounts::default(),
@@ -184,7 +192,9 @@ impl Storage {
             self.mend_refused(out);
         }
         if self.is_serving() {
-            self.sweep.repeat(now, &mut self.logs, out);
+            if self.sweep.repeat(now, &mut self.logs, out) {
+                self.removals.retry();
+            }
             self.remove_replaced(now, out);
             self.expire_cache(now.mono);
             self.pump(now, out);
@@ -200,13 +210,14 @@ impl Storage {
         }
         let writes = self.writes.deadline().filter(|_| !self.space.waits());
         let replaced = self.replaced.front().map(|(at, _, _)| *at);
-        let times = [self.journal.deadline(), writes, self.space.deadline(), self.sweep.deadline()];
+        let sweep = self.sweep.deadline().filter(|_| self.is_serving());
+        let times = [self.journal.deadline(), writes, self.space.deadline(), sweep];
         let expiry = self.cached.expire_at.filter(|_| self.is_serving());
         times.into_iter().chain([replaced, expiry]).flatten().min()
     }
 
     /// Makes a log. Its id must never have been used. True once the returned group is durable; its
-    /// directory follows with its first segment.
+    /// directory follows with its first segment, as [`LogDir::unique`] if the name is unusable.
     pub fn create(
         &mut self,
         dir: LogDir,
@@ -217,6 +228,11 @@ impl Storage {
         let id = dir.log;
         assert!(!self.logs.contains_key(&id), "{id} exists");
         assert!(!self.removals.contains(id), "{id} was deleted: ids are never reused");
+        let is_unusable = dir.name.len() > NAME_MAX
+            || mutant!(F03, self.spellings.clashes(&dir.name), false)
+            || self.removals.is_stuck(&dir.name);
+        let dir = if is_unusable { dir.unique() } else { dir };
+        self.spellings.insert(&dir);
         let seq = self.put(Frame::LogCreate { dir: dir.clone(), topic_id, partition });
         self.logs.insert(id, Log::new(dir, topic_id, partition, config));
         seq

@@ -6,6 +6,7 @@
 //! | Looking  | `partition.metadata`, after a restart only   | clears if the directory is its     |
 //! | Clearing | removal of what has the new name already     | renames                            |
 //! | Renaming | rename and sync of the data directory        | removes what has the new name      |
+//! | Failed   | the next sweep, after a failed rename        | clears                             |
 //! | Removing | the removal                                  | done                               |
 //!
 //! A topic may be created again under the same name at once. The new log gets no directory before
@@ -13,7 +14,7 @@
 //! inside tells; but most of what a restart finds deleted has left nothing, as the names in the
 //! data directory say, which recovery made durable: that is over at once, and a thousand short
 //! lives under one name hold nobody up. A checkpoint remembers removals up to the rename; behind it
-//! the name itself does ([`super::sweep`]).
+//! the name itself does ([`super::sweep`]). So the sweep also retries a removal that failed.
 
 use super::Note;
 use crate::directory_owner;
@@ -45,6 +46,8 @@ pub(super) struct Removal {
     directory: bool,
     /// Whether something may have its new name already.
     renamed: bool,
+    /// Whether an attempt to free its name has failed.
+    is_stuck: bool,
     stage: Stage,
 }
 
@@ -58,14 +61,26 @@ enum Stage {
     Clearing {
         asked: bool,
     },
-    /// Operations not answered yet; whether one of them found the disk full.
+    /// Operations not answered yet; whether one found the disk full; whether the rename failed.
     Renaming {
         left: u8,
         full: bool,
+        failed: bool,
     },
+    Failed,
     Removing {
         asked: bool,
     },
+}
+
+/// How a disk operation of a removal ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Outcome {
+    Done,
+    /// The directory stays, with foreign entries.
+    Left,
+    Full,
+    Failed,
 }
 
 /// What a step of a removal came to.
@@ -82,7 +97,8 @@ pub(super) enum Progress {
 impl Removal {
     /// One that recovery found.
     pub fn found(dir: LogDir) -> Removal {
-        Removal { dir, directory: true, renamed: true, stage: Stage::Looking { asked: false } }
+        let stage = Stage::Looking { asked: false };
+        Removal { dir, directory: true, renamed: true, is_stuck: false, stage }
     }
 
     /// What the names in the data directory say of it.
@@ -94,7 +110,7 @@ impl Removal {
     /// Whether something is asked of the disk.
     fn is_under_way(&self) -> bool {
         match self.stage {
-            Stage::Journal => false,
+            Stage::Journal | Stage::Failed => false,
             Stage::Looking { asked } | Stage::Clearing { asked } | Stage::Removing { asked } => {
                 asked
             }
@@ -112,7 +128,7 @@ impl Removal {
         let done = Done::Removal { log: self.dir.log, step: RemovalStep::Renamed };
         out.push(DiskOp { kind: OpKind::RenameDir { from, to }, done });
         out.push(DiskOp { kind: OpKind::SyncDir { dir: DirName::Root }, done });
-        self.stage = Stage::Renaming { left: 2, full: false };
+        self.stage = Stage::Renaming { left: 2, full: false, failed: false };
     }
 }
 
@@ -128,7 +144,8 @@ impl Removals {
     pub fn add(&mut self, dir: LogDir, directory: bool) {
         let log = dir.log;
         self.named.insert((dir.name.clone(), log));
-        let removal = Removal { dir, directory, renamed: false, stage: Stage::Journal };
+        let removal =
+            Removal { dir, directory, renamed: false, is_stuck: false, stage: Stage::Journal };
         self.logs.insert(log, removal);
     }
 
@@ -155,6 +172,30 @@ impl Removals {
     pub fn hold_name(&self, name: &Arc<str>) -> bool {
         let is_held = self.named.range((name.clone(), LogId(0))..).next();
         is_held.is_some_and(|(held, _)| held == name)
+    }
+
+    /// Whether a deleted log has failed to give up this name, and may hold it for long.
+    pub fn is_stuck(&self, name: &Arc<str>) -> bool {
+        let holders = self.named.range((name.clone(), LogId(0))..=(name.clone(), LogId(u64::MAX)));
+        holders.filter_map(|(_, id)| self.logs.get(id)).any(|removal| removal.is_stuck)
+    }
+
+    /// Whether the next completion of this removal is that of the directory sync.
+    pub fn is_syncing(&self, id: LogId) -> bool {
+        self.logs.get(&id).is_some_and(|r| matches!(r.stage, Stage::Renaming { left: 1, .. }))
+    }
+
+    /// Whether this removal waits for [`Removals::retry`].
+    pub fn has_failed(&self, id: LogId) -> bool {
+        self.logs.get(&id).is_some_and(|removal| removal.stage == Stage::Failed)
+    }
+
+    /// Tries the failed ones again. Something that has the new name may have been in the way.
+    pub fn retry(&mut self) {
+        for (id, removal) in self.logs.iter_mut().filter(|(_, r)| r.stage == Stage::Failed) {
+            removal.stage = Stage::Clearing { asked: false };
+            self.ready.insert(*id);
+        }
     }
 
     /// A log cannot be written while a deleted one holds the name of its directory.
@@ -221,22 +262,32 @@ impl Removals {
         }
     }
 
-    /// Something was renamed, synced or removed, or the disk was full for it.
-    pub fn done(&mut self, id: LogId, is_taken: bool, out: &mut Vec<DiskOp>) -> Progress {
+    /// A rename, sync or removal has ended.
+    pub fn done(&mut self, id: LogId, outcome: Outcome, out: &mut Vec<DiskOp>) -> Progress {
         let Some(removal) = self.logs.get_mut(&id) else { return Progress::Waiting };
         self.ready.insert(id);
-        match &mut removal.stage {
-            Stage::Renaming { left, full } => {
+        removal.is_stuck |= outcome == Outcome::Failed;
+        match (&mut removal.stage, outcome) {
+            // The failure waits for the sync's completion, which follows it.
+            (Stage::Renaming { left, full, failed }, _) => {
                 *left -= 1;
-                *full |= !is_taken;
-                if *left == 0 && !*full {
-                    return self.unname(id);
+                *full |= outcome == Outcome::Full;
+                *failed |= outcome == Outcome::Failed;
+                match (*left, *failed, *full) {
+                    (0, true, _) => removal.stage = Stage::Failed,
+                    (0, false, false) => return self.unname(id),
+                    _ => {}
                 }
             }
-            Stage::Clearing { asked } | Stage::Removing { asked } if !is_taken => *asked = false,
-            Stage::Clearing { .. } => removal.rename(out),
-            Stage::Removing { .. } => return self.over(id),
-            Stage::Journal | Stage::Looking { .. } => {}
+            (Stage::Clearing { asked } | Stage::Removing { asked }, Outcome::Full) => {
+                *asked = false;
+            }
+            (Stage::Clearing { .. }, Outcome::Done) => removal.rename(out),
+            // The new name stays taken, so the log's directory was renamed before.
+            (Stage::Clearing { .. }, Outcome::Left) => return self.over(id),
+            (Stage::Clearing { .. }, Outcome::Failed) => removal.stage = Stage::Failed,
+            (Stage::Removing { .. }, _) => return self.over(id),
+            (Stage::Journal | Stage::Looking { .. } | Stage::Failed, _) => {}
         }
         Progress::Waiting
     }

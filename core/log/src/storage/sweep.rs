@@ -1,7 +1,7 @@
 //! Looking for leftovers of an earlier life, while serving: one listing at a time, and that of a
 //! log whose name a deleted one holds once that is gone, or of one whose directory did not say
-//! whose it is. What a full disk could not remove (a file system that copies on write needs space
-//! even for that) is looked for again later.
+//! whose it is. What could not be removed, because of an error or a full disk (a file system
+//! that copies on write needs space even for that), is looked for again later.
 //!
 //! Directories that end in `.<id>-delete` are removed. In a log's directory, segment files that
 //! nobody names (created after the checkpoint that recovery started from, or dropped shortly before
@@ -14,14 +14,13 @@ use crate::disk::{
     BLOCK_BYTES, DirEntry, DirName, DiskErrorKind, DiskOk, DiskOp, DiskResult, Done, LogFile,
     OpKind, SweepStep,
 };
-use crate::id::{LogDir, LogId, Offset, SegmentName};
+use crate::id::{LogDir, LogId};
 use crate::log::Log;
 use crate::segment::Segment;
 use crate::time::{Mono, Now};
 use crate::tracked::Tracked;
 use crate::writer::{DirectoryOwner, DirectoryState, Stale};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 /// Where the sweep is.
 #[derive(Clone, Debug, Default)]
@@ -32,10 +31,15 @@ pub(super) struct Sweep {
     todo: BTreeSet<LogId>,
     /// Everything is looked through again then.
     again: Option<Mono>,
+    /// Consecutive retries after errors, and when the last was due.
+    retries: (u32, Mono),
 }
 
-/// How long leftovers wait that a full disk could not remove.
+/// How long leftovers wait that could not be removed.
 const RETRY_MS: u64 = 5000;
+/// After so many retries an error counts as permanent, and is retried every [`SLOW_RETRY_MS`].
+const QUICK_RETRIES: u32 = 24;
+const SLOW_RETRY_MS: u64 = 600_000;
 
 impl Sweep {
     /// When [`Sweep::repeat`] is wanted.
@@ -48,15 +52,24 @@ impl Sweep {
         self.again.get_or_insert(now.mono.after_ms(RETRY_MS));
     }
 
-    /// Looks through everything again if it is time.
-    pub fn repeat(&mut self, now: Now, logs: &mut Tracked<Log>, out: &mut Vec<DiskOp>) {
+    /// Something could not be removed because of an error, which may last.
+    pub fn back_off(&mut self, now: Now) {
+        let (count, last) = self.retries;
+        let count = if now.mono < last.after_ms(SLOW_RETRY_MS) { count } else { 0 };
+        let due = now.mono.after_ms(if count < QUICK_RETRIES { RETRY_MS } else { SLOW_RETRY_MS });
+        (self.again, self.retries) = (Some(due), (count.saturating_add(1), due));
+    }
+
+    /// Looks through everything again if it is time, and returns whether it was.
+    pub fn repeat(&mut self, now: Now, logs: &mut Tracked<Log>, out: &mut Vec<DiskOp>) -> bool {
         if self.again.take_if(|at| *at <= now.mono).is_none() {
-            return;
+            return false;
         }
         let has_home =
             |log: &&mut Log| log.writer.directory == DirectoryState::Made || log.writer.found;
         logs.values_mut().filter(has_home).for_each(|log| log.writer.unswept = true);
         self.start(logs, out);
+        true
     }
 
     /// Begins with the data directory.
@@ -132,7 +145,8 @@ impl Sweep {
 }
 
 fn sweep_root(entries: &[DirEntry], removals: &Removals, out: &mut Vec<DiskOp>) {
-    let deleted = entries.iter().filter(|e| e.is_dir).filter_map(|e| deleted(&e.name));
+    let deleted =
+        entries.iter().filter(|e| e.is_dir).filter_map(|e| LogDir::parse_deleted(&e.name));
     for dir in deleted.filter(|dir| !removals.contains(dir.log)) {
         let kind = OpKind::RemoveDir { dir: DirName::Deleted(dir) };
         out.push(DiskOp { kind, done: Done::Nothing });
@@ -144,7 +158,7 @@ fn sweep_log(log: &mut Log, entries: &[DirEntry], out: &mut Vec<DiskOp>) {
         return;
     }
     let mut ops = Vec::new();
-    for file in entries.iter().filter_map(|e| log_file(&e.name)) {
+    for file in entries.iter().filter(|e| !e.is_dir).filter_map(|e| LogFile::parse(&e.name)) {
         let (LogFile::Segment(name)
         | LogFile::Index(name)
         | LogFile::TimeIndex(name)
@@ -184,34 +198,14 @@ fn sweep_log(log: &mut Log, entries: &[DirEntry], out: &mut Vec<DiskOp>) {
     out.extend(ops.into_iter().map(|kind| DiskOp { kind, done: Done::Nothing }));
 }
 
-/// `<name>.<id>-delete`, taken apart.
-pub(super) fn deleted(name: &str) -> Option<LogDir> {
-    let (name, id) = name.strip_suffix("-delete")?.rsplit_once('.')?;
-    let log = LogId(id.parse().ok()?);
-    Some(LogDir { name: Arc::from(name), log }).filter(|dir| !dir.name.is_empty())
-}
-
-/// A file name in a log's directory, taken apart; `None` if it is none of ours.
-fn log_file(name: &str) -> Option<LogFile> {
-    let (segment, kind) = name.rsplit_once('.')?;
-    let (base, round) = segment.split_once('.').unwrap_or((segment, "0"));
-    let base = Offset(base.parse().ok().filter(|_| base.len() == 20)?);
-    let name = SegmentName::new(base, round.parse().ok()?);
-    match kind {
-        "log" => Some(LogFile::Segment(name)),
-        "index" => Some(LogFile::Index(name)),
-        "timeindex" => Some(LogFile::TimeIndex(name)),
-        "txnindex" => Some(LogFile::TxnIndex(name)),
-        _ => None,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::disk::DiskError;
+    use crate::id::Offset;
     use crate::segment::LogConfig;
     use crate::time::Wall;
+    use std::sync::Arc;
 
     const NOW: Now = Now { mono: Mono(0), wall: Wall(0), disk_free: 0 };
 

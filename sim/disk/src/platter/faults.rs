@@ -60,6 +60,11 @@ pub enum Harm {
     },
     /// A read brings only so many bytes.
     Short(u64),
+    /// The operation fails with EPERM and does nothing. The disk is sound, so this does not count
+    /// among [`super::Counts::faults`].
+    Denied,
+    /// No file or directory can be created while the fault is listed (ENOSPC).
+    NoInodes,
 }
 
 /// A fault: strikes `times` operations that match, after letting `spare` of them pass.
@@ -96,7 +101,7 @@ impl Fault {
     /// What happens to this operation; counts it.
     pub(super) fn strikes(&mut self, role: Role, verb: Verb) -> Option<Harm> {
         let hit = self.role.is_none_or(|r| r == role) && self.verb.is_none_or(|v| v == verb);
-        if !hit || self.times == 0 {
+        if !hit || self.times == 0 || self.harm == Harm::NoInodes {
             return None;
         }
         if self.spare > 0 {

@@ -15,6 +15,7 @@ mod faults;
 mod file;
 mod image;
 mod names;
+mod outside;
 mod perform;
 mod removal;
 
@@ -28,6 +29,7 @@ use crate::digest::Digest;
 use bytes::Bytes;
 use file::File;
 use names::{Names, ROOT};
+use outside::Outside;
 use sordini_log::disk::{
     Completion, DirName, Disk, DiskError, DiskOk, DiskOp, FileName, Lane, OpKind,
 };
@@ -87,6 +89,15 @@ pub struct Counts {
     pub fates: u64,
 }
 
+/// Properties in which file systems differ.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct FileSystem {
+    /// Whether names ignore case, as on APFS and exFAT.
+    pub ignores_case: bool,
+    /// Whether a removed file frees its space at once, and not only after the next power loss.
+    pub reclaims: bool,
+}
+
 /// A simulated disk.
 #[derive(Clone, Debug)]
 pub struct Platter {
@@ -117,6 +128,8 @@ pub struct Platter {
     has_lost_files: bool,
     /// Files that were truncated from outside.
     shortened: BTreeSet<String>,
+    file_system: FileSystem,
+    outside: Outside,
     /// Bytes that files may take together.
     pub capacity: u64,
     /// What happened so far.
@@ -142,6 +155,8 @@ impl Default for Platter {
             nameless: BTreeSet::new(),
             has_lost_files: false,
             shortened: BTreeSet::new(),
+            file_system: FileSystem::default(),
+            outside: Outside::default(),
             capacity: u64::MAX,
             counts: Counts::default(),
         }
@@ -162,6 +177,13 @@ impl Disk for Platter {
 }
 
 impl Platter {
+    /// An empty disk with this file system.
+    pub fn with(file_system: FileSystem) -> Platter {
+        let mut platter = Platter { file_system, ..Platter::default() };
+        platter.names.ignores_case = file_system.ignores_case;
+        platter
+    }
+
     /// How many operations could be next: the first of each ordered lane, every sync that has begun, every read.
     pub fn ready(&self) -> usize {
         [Lane::Journal, Lane::Store, Lane::Reads].map(|lane| self.ready_in(lane)).iter().sum()
@@ -279,6 +301,7 @@ impl Platter {
         }
         self.found.clear();
         self.used = self.files.values().map(File::len).sum();
+        self.accept_outside_changes();
     }
 
     /// The process ends and nothing else fails: what was queued is gone, what was written stays.
@@ -311,7 +334,7 @@ impl Platter {
     pub fn replace(&mut self) {
         let Platter { capacity, counts, next_node, .. } = *self;
         let faults = std::mem::take(&mut self.faults);
-        *self = Platter { capacity, counts, next_node, faults, ..Platter::default() };
+        *self = Platter { capacity, counts, next_node, faults, ..Platter::with(self.file_system) };
     }
 
     /// The disk holds what a copy of it holds that was made earlier; `strike` has done that.

@@ -36,12 +36,14 @@ pub struct Names {
     seen: Tree,
     durable: Tree,
     unsynced: Vec<Change>,
+    /// Whether lookups ignore case. Names keep the spelling that they were created with.
+    pub ignores_case: bool,
 }
 
 impl Default for Names {
     fn default() -> Names {
         let root = Tree::from([(ROOT, BTreeMap::new())]);
-        Names { seen: root.clone(), durable: root, unsynced: Vec::new() }
+        Names { seen: root.clone(), durable: root, unsynced: Vec::new(), ignores_case: false }
     }
 }
 
@@ -50,7 +52,13 @@ impl Names {
     pub fn find(&self, path: &str) -> Option<NodeId> {
         path.split('/')
             .filter(|part| !part.is_empty())
-            .try_fold(ROOT, |dir, part| self.seen.get(&dir)?.get(part).copied())
+            .try_fold(ROOT, |dir, part| Some(*self.entry(dir, part)?.1))
+    }
+
+    fn entry(&self, dir: NodeId, name: &str) -> Option<(&Arc<str>, &NodeId)> {
+        let names = self.seen.get(&dir)?;
+        let folded = || names.iter().find(|(other, _)| other.eq_ignore_ascii_case(name));
+        names.get_key_value(name).or_else(|| self.ignores_case.then(folded).flatten())
     }
 
     /// Whether `node` is a directory.
@@ -72,6 +80,15 @@ impl Names {
         }
         self.record(Change::Link { at, node });
         true
+    }
+
+    /// The same, durably at once, and without making any other change durable.
+    pub fn link_durably(&mut self, path: &str, node: NodeId, is_dir: bool) -> bool {
+        let is_linked = self.link(path, node, is_dir);
+        if let Some(change) = self.unsynced.pop_if(|_| is_linked) {
+            change.apply(&mut self.durable);
+        }
+        is_linked
     }
 
     /// Removes a name. False if there is none.
@@ -148,7 +165,8 @@ impl Names {
     fn place(&self, path: &str) -> Option<Place> {
         let (dir, name) = path.rsplit_once('/').unwrap_or(("", path));
         let dir = self.find(dir).filter(|dir| self.is_dir(*dir))?;
-        Some(Place { dir, name: name.into() })
+        let name = self.entry(dir, name).map_or_else(|| name.into(), |(known, _)| known.clone());
+        Some(Place { dir, name })
     }
 
     fn record(&mut self, change: Change) {

@@ -3,13 +3,14 @@
 use super::corruption::{Corrupted, unreadable};
 use super::faults::{Harm, NOBODY, Verb, classify};
 use super::file::File;
-use super::names::NodeId;
+use super::names::{NodeId, ROOT};
 use super::{Platter, Role};
 use bytes::Bytes;
 use sordini_log::disk::{
     BLOCK_BYTES, Data, DirEntry, DirName, DiskError, DiskErrorKind, DiskOk, DiskResult, FileName,
     LogFile, OpKind, Query, ReadAt,
 };
+use sordini_log::names::NAME_MAX;
 use sordini_log::segment::locate;
 use sordini_log::{LogDir, LogId, SegmentName};
 use std::collections::BTreeSet;
@@ -34,22 +35,17 @@ impl Platter {
             }
             OpKind::Sync { .. } => unreachable!("a sync has begun, and knows its file"),
             OpKind::Truncate { file, len } => self.truncate(&file, len),
-            OpKind::Rename { from, to } => match self.names.rename(&from.path(), &to.path()) {
-                true => Ok(DiskOk::Unit),
-                false => Err(not_found("rename", &from.path())),
-            },
-            OpKind::RenameDir { from, to } => {
-                if !self.is_foreign(&from) {
-                    self.names.rename(&from.path(), &to.path());
+            OpKind::Rename { from, to } => {
+                let replaced = self.names.find(&to.path());
+                if !self.names.rename(&from.path(), &to.path()) {
+                    return Err(not_found("rename", &from.path()));
                 }
+                self.reclaim(replaced);
                 Ok(DiskOk::Unit)
             }
-            OpKind::Unlink { file } => {
-                if !self.is_foreign(&file.dir()) {
-                    self.names.unlink(&file.path());
-                }
-                Ok(DiskOk::Unit)
-            }
+            OpKind::RenameDir { from, to } => self.rename_dir(&from, &to),
+            OpKind::Unlink { file } if self.is_foreign(&file.dir()) => Ok(DiskOk::Unit),
+            OpKind::Unlink { file } => self.unlink(&file.path()),
             OpKind::MakeDir { dir } => self.make_dir(&dir),
             OpKind::RemoveDir { dir } => self.remove_dir(&dir),
             OpKind::SyncDir { dir } => {
@@ -61,7 +57,7 @@ impl Platter {
                 }
                 Ok(DiskOk::Unit)
             }
-            OpKind::List { dir } => self.entries(&dir),
+            OpKind::List { dir } => self.entries(&dir).map(DiskOk::Entries),
             OpKind::Read { file, at, len } => self.read_file(
                 &file,
                 at,
@@ -107,12 +103,15 @@ impl Platter {
                 if matches!(struck, Harm::SyncLies { .. }) {
                     continue; // nobody notices until the power fails
                 }
-                self.counts.faults += 1;
+                // Recovery must not go on while a rejected checkpoint could come back.
+                let is_fault = struck != Harm::Denied || role == Role::CheckpointNext;
+                self.counts.faults += u64::from(is_fault);
                 self.struck.extend(Some(fault.owner).filter(|owner| *owner != NOBODY));
             }
         }
         let sync = match harm {
             Some(Harm::Io) => return Err(injected(DiskErrorKind::Io, "EIO", role, verb)),
+            Some(Harm::Denied) => return Err(injected(DiskErrorKind::Io, "EPERM", role, verb)),
             // A sync that fails has lost pages, whatever the kernel's word for it.
             Some(Harm::Full) if verb == Verb::Sync && durable => Sync::Fails,
             Some(Harm::Full) if verb.changes() => {
@@ -133,10 +132,12 @@ impl Platter {
             self.names.find(&file.path()).and_then(|n| self.files.get(&n)).map_or(0, File::len);
         self.room_for(len.saturating_sub(held))?;
         let node = self.file(file, Missing::Make)?;
+        self.detach(node, 0)?;
         let file = self.files.get_mut(&node).expect("just made");
         file.truncate(0);
         file.truncate(len);
         self.used = self.used - held + len;
+        self.check_link(node);
         self.settle(node, sync)
     }
 
@@ -157,6 +158,10 @@ impl Platter {
     fn write_to(&mut self, node: NodeId, at: u64, data: &Data) -> Result<(), DiskError> {
         let len = self.files[&node].len();
         self.room_for((at + data.len()).saturating_sub(len))?;
+        let overwrites = self.is_linked(node) && self.would_change(node, at, data);
+        if overwrites {
+            self.detach(node, len)?;
+        }
         let file = self.files.get_mut(&node).expect("just found");
         self.used += (at + data.len()).saturating_sub(len) * u64::from(!data.is_empty());
         match data {
@@ -173,7 +178,17 @@ impl Platter {
                 }
             }
         }
+        if overwrites {
+            self.check_link(node);
+        }
         Ok(())
+    }
+
+    /// Whether a write changes bytes that the file has. The journal is exempt: it is a ring.
+    fn would_change(&self, node: NodeId, at: u64, data: &Data) -> bool {
+        let Data::Slices(slices) = data else { return false };
+        let old = self.files[&node].read(at, data.len());
+        old.iter().zip(slices.iter().flatten()).any(|(old, new)| old != new)
     }
 
     fn read_file(&mut self, name: &FileName, at: u64, len: u64) -> DiskResult {
@@ -229,47 +244,93 @@ impl Platter {
             Err(e) if e.kind == DiskErrorKind::NotFound => return Ok(DiskOk::Unit),
             node => node?,
         };
-        let file = self.files.get_mut(&node).expect("just found");
-        if file.len() > len {
+        if self.files[&node].len() > len {
+            self.detach(node, len)?;
+            let file = self.files.get_mut(&node).expect("just found");
             self.used -= file.len() - len;
             file.truncate(len);
+            self.check_link(node);
         }
         Ok(DiskOk::Unit)
     }
 
     fn make_dir(&mut self, dir: &DirName) -> DiskResult {
         let path = dir.path();
-        match self.names.find(&path) {
-            Some(_) => Ok(DiskOk::Unit),
-            None => {
-                let node = self.new_node();
-                match self.names.link(&path, node, true) {
-                    true => Ok(DiskOk::Unit),
-                    false => Err(not_found("make directory", &path)),
-                }
+        check_length(&path)?;
+        if self.names.find(&path).is_none() {
+            let node = self.new_inode()?;
+            if !self.names.link(&path, node, true) {
+                return Err(not_found("make directory", &path));
             }
+        }
+        Ok(DiskOk::Unit)
+    }
+
+    fn rename_dir(&mut self, from: &DirName, to: &DirName) -> DiskResult {
+        let (source, target) = (from.path(), to.path());
+        if self.is_foreign(from) || self.names.find(&source).is_none() {
+            return Ok(DiskOk::Unit);
+        }
+        check_length(&target)?;
+        if self.names.find(&target).is_some_and(|node| self.names.entries(node).next().is_some()) {
+            return Err(error(DiskErrorKind::Io, format!("{target}: directory not empty")));
+        }
+        self.names.rename(&source, &target);
+        self.check_foreign();
+        Ok(DiskOk::Unit)
+    }
+
+    fn unlink(&mut self, path: &str) -> DiskResult {
+        let node = self.names.find(path);
+        if node.is_some_and(|node| self.names.is_dir(node)) {
+            return Err(error(DiskErrorKind::Io, format!("cannot remove {path}: is a directory")));
+        }
+        self.names.unlink(path);
+        self.reclaim(node);
+        Ok(DiskOk::Unit)
+    }
+
+    /// A file has lost its name.
+    fn reclaim(&mut self, node: Option<NodeId>) {
+        let Some(node) = node else { return };
+        match self.files.get(&node) {
+            Some(file) if self.file_system.reclaims && !self.is_linked(node) => {
+                self.used -= file.len();
+            }
+            Some(_) => {}
+            None => self.check_foreign(),
         }
     }
 
     fn remove_dir(&mut self, dir: &DirName) -> DiskResult {
         let path = dir.path();
-        let Some(node) = self.names.find(&path) else { return Ok(DiskOk::Unit) };
-        let names: Vec<String> = self.names.entries(node).map(|(n, _)| n.to_string()).collect();
-        for name in names {
-            self.names.unlink(&format!("{path}/{name}"));
+        check_length(&path)?;
+        let Ok(entries) = self.entries(dir) else { return Ok(DiskOk::Unit) };
+        let mut foreign = Vec::new();
+        for entry in entries {
+            let inside = format!("{path}/{}", entry.name);
+            if entry.is_log_file() {
+                self.unlink(&inside)?;
+            } else {
+                foreign.push(DirEntry { name: inside, ..entry });
+            }
+        }
+        if !foreign.is_empty() {
+            return Ok(DiskOk::Entries(foreign));
         }
         self.names.unlink(&path);
+        self.check_foreign();
         Ok(DiskOk::Unit)
     }
 
-    fn entries(&self, dir: &DirName) -> DiskResult {
+    fn entries(&self, dir: &DirName) -> Result<Vec<DirEntry>, DiskError> {
         let node = self.dir(dir)?;
         let entry = |(name, node): (&str, NodeId)| DirEntry {
             name: name.to_string(),
             is_dir: self.names.is_dir(node),
             len: self.files.get(&node).map_or(0, File::len),
         };
-        Ok(DiskOk::Entries(self.names.entries(node).map(entry).collect()))
+        Ok(self.names.entries(node).map(entry).collect())
     }
 
     fn dir(&self, dir: &DirName) -> Result<NodeId, DiskError> {
@@ -286,7 +347,7 @@ impl Platter {
         let found = match self.look_up(name, missing) {
             Err(e) if e.kind == DiskErrorKind::NotFound && missing == Missing::Make => {
                 self.dir(&name.dir())?;
-                let node = self.new_node();
+                let node = self.new_inode()?;
                 self.files.insert(node, File::default());
                 self.found.clear();
                 assert!(
@@ -323,6 +384,13 @@ impl Platter {
                 }
             }
         }
+        if let (FileName::Log(dir, LogFile::Metadata), Missing::Make) = (name, missing)
+            && self.is_foreign(&name.dir())
+            && !self.names.entries(ROOT).any(|(entry, _)| entry == &*dir.name)
+        {
+            let detail = format!("cannot create {}: another spelling of it exists", dir.name);
+            return Err(error(DiskErrorKind::Io, detail));
+        }
         found.ok_or_else(|| not_found("open", &path))
     }
 
@@ -355,12 +423,22 @@ impl Platter {
         sordini_log::directory_owner::log_id(&text[..len])
     }
 
-    fn room_for(&mut self, bytes: u64) -> Result<(), DiskError> {
+    pub(super) fn room_for(&mut self, bytes: u64) -> Result<(), DiskError> {
         if bytes == 0 || bytes <= self.free() {
             return Ok(());
         }
         self.counts.full += 1;
         Err(error(DiskErrorKind::Full, format!("no space for {bytes} bytes more")))
+    }
+
+    /// A node for a file or directory of the broker, if inodes are free.
+    fn new_inode(&mut self) -> Result<NodeId, DiskError> {
+        let Some(fault) = self.faults.iter().find(|fault| fault.harm == Harm::NoInodes) else {
+            return Ok(self.new_node());
+        };
+        self.struck.extend(Some(fault.owner).filter(|owner| *owner != NOBODY));
+        self.counts.full += 1;
+        Err(error(DiskErrorKind::Full, "no free inodes".into()))
     }
 
     pub(super) fn new_node(&mut self) -> NodeId {
@@ -409,6 +487,13 @@ fn error(kind: DiskErrorKind, detail: String) -> DiskError {
 
 pub(super) fn injected(kind: DiskErrorKind, name: &str, role: Role, verb: Verb) -> DiskError {
     error(kind, format!("injected {name}: {verb:?} {role:?}"))
+}
+
+fn check_length(name: &str) -> Result<(), DiskError> {
+    match name.len() {
+        ..=NAME_MAX => Ok(()),
+        _ => Err(error(DiskErrorKind::Io, format!("{name}: file name too long"))),
+    }
 }
 
 fn sync_failed() -> DiskError {

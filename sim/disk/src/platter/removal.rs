@@ -16,6 +16,7 @@ impl Platter {
         self.names.unlink(path);
         self.names.sync_all();
         self.found.clear();
+        self.accept_outside_changes();
         true
     }
 
@@ -28,6 +29,7 @@ impl Platter {
         file.truncate(len);
         file.sync();
         self.shortened.insert(path.to_owned());
+        self.accept_outside_changes();
         true
     }
 

@@ -23,6 +23,8 @@ pub struct Mem {
     pub full: bool,
     /// Directories cannot be renamed for want of space.
     pub no_rename: bool,
+    /// Nothing can be removed, and no directory renamed.
+    pub denies: bool,
     /// Directories that were renamed.
     pub renamed: u32,
     /// Reads that touch this byte of this file fail.
@@ -53,6 +55,7 @@ impl Default for Mem {
             nodes: vec![root],
             full: false,
             no_rename: false,
+            denies: false,
             renamed: 0,
             unreadable: None,
             withheld: None,
@@ -155,6 +158,11 @@ impl Mem {
 
     fn apply(&mut self, op: &OpKind) -> DiskResult {
         match op {
+            OpKind::Unlink { .. } | OpKind::RemoveDir { .. } | OpKind::RenameDir { .. }
+                if self.denies =>
+            {
+                return Err(error(DiskErrorKind::Io, "operation not permitted"));
+            }
             OpKind::Create { file, .. } if self.full => {
                 return Err(error(DiskErrorKind::Full, &file.path()));
             }

@@ -3,6 +3,7 @@
 mod chain;
 mod checking;
 mod checkpoints;
+mod cleanup;
 mod crash;
 mod directory;
 mod lookups;

@@ -1,0 +1,68 @@
+//! File systems: the `[disk]` table of a scenario, and what the swarm draws about them.
+//!
+//! It has its own RNG stream and comes last in a scenario, so it changes no other draw of a seed.
+
+use super::draw::{own, write_fault};
+use super::shape::Shape;
+use super::{BadInput, Params};
+use crate::chance::{Chance, Entity, Purpose};
+use crate::platter::FileSystem;
+use std::fmt::Write;
+
+/// The faults that are drawn here, and not with the others.
+pub(super) const DRAWN_HERE: &[&str] =
+    &["cleanup_fails", "foreign_files", "hard_links", "no_inodes"];
+
+/// The file systems of a scenario's nodes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct FileSystems {
+    /// On the nodes below this number, names ignore case.
+    pub case_insensitive_nodes: u32,
+    /// See [`FileSystem::reclaims`].
+    pub reclaims: bool,
+}
+
+impl FileSystems {
+    /// That of one node.
+    pub fn of(&self, node: u32) -> FileSystem {
+        FileSystem { ignores_case: node < self.case_insensitive_nodes, reclaims: self.reclaims }
+    }
+
+    /// Reads `[disk]`.
+    pub(super) fn read(root: &Params<'_>) -> Result<FileSystems, BadInput> {
+        let Some(table) = root.table("disk")? else { return Ok(FileSystems::default()) };
+        let nodes = table.number("case_insensitive_nodes", 0..17)?.unwrap_or(0);
+        let reclaims = table.flag("reclaims")?.unwrap_or(false);
+        table.finish()?;
+        Ok(FileSystems { case_insensitive_nodes: nodes as u32, reclaims })
+    }
+}
+
+/// A third of the runs get some of: names that ignore case, topic names at their limits, other
+/// programs' files, failing clean-ups, no inodes, and a small disk.
+pub(super) fn draw(seed: u64, out: &mut String, shape: &Shape) {
+    let chance = &mut Chance::of(seed, Entity::World, Purpose::FileSystem);
+    if !chance.odds(1, 3) {
+        return;
+    }
+    let (span_s, nodes) = (shape.span_s, *chance.pick(&[0, 1, shape.nodes]));
+    let _ = writeln!(out, "[disk]\ncase_insensitive_nodes = {nodes}\nreclaims = true");
+    if chance.odds(1, 2) {
+        *out += "[[load]]\nkind = \"recreate\"\nrate = \"30/s\"\ntimeout = \"500ms\"\n\
+                 backoff = \"20ms\"\nedge_names = true\n";
+        let _ = writeln!(out, "names = {}", chance.pick(&[2, 3, 5]));
+    }
+    for kind in DRAWN_HERE {
+        if chance.odds(1, 3) {
+            let (times, own) = (1 + chance.below(2 + shape.nodes), own(chance, kind));
+            let mend = *chance.pick(&["20ms..500ms", "100ms..3s"]);
+            write_fault(out, kind, times, (0, span_s), mend, &own);
+        }
+    }
+    if chance.odds(1, 6) {
+        // A small disk, which fills up and is enlarged later.
+        let own = format!("left = {}\n", chance.pick(&[100_000, 400_000, 2_000_000]));
+        let mend = format!("{}ms..{}ms", span_s * 300, span_s * 600);
+        write_fault(out, "disk_full", 1, (0, 1), &mend, &own);
+    }
+}

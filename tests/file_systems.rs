@@ -1,0 +1,135 @@
+//! The broker on real file systems that it shares with others, and with unwritable output.
+
+use crate::broker::Broker;
+use crate::cluster::{PROGRAM, client};
+use crate::metrics::page;
+use crate::ports::reserve;
+use crate::process::until;
+use crate::shell::{scratch, text};
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+fn produce(broker: &Broker, topic: &str, lines: &str) {
+    client(&["produce", topic, "--broker", &broker.addr.to_string()], lines);
+}
+
+fn consume(broker: &Broker, topic: &str) -> String {
+    client(&["consume", topic, "--from", "beginning", "--broker", &broker.addr.to_string()], "")
+}
+
+fn delete(broker: &Broker, topic: &str) {
+    client(&["topic", "delete", topic, "--broker", &broker.addr.to_string()], "");
+}
+
+fn names(dir: &Path, prefix: &str) -> Vec<String> {
+    let entries = fs::read_dir(dir).expect("a directory").flatten();
+    let names = entries.filter_map(|entry| entry.file_name().into_string().ok());
+    let mut names: Vec<String> = names.filter(|name| name.starts_with(prefix)).collect();
+    names.sort();
+    names
+}
+
+fn metric(broker: &Broker, name: &str) -> u64 {
+    let page = page(broker);
+    let value = page.lines().find_map(|line| line.strip_prefix(name)?.trim().parse().ok());
+    value.unwrap_or_else(|| panic!("no {name} in {page}"))
+}
+
+#[test]
+fn topics_with_the_longest_name_or_a_leading_dot_are_deleted() {
+    let (data, longest) = (scratch(), "t".repeat(249));
+    // What a kill leaves of a deletion.
+    Broker::start(data.path(), &[]).stop();
+    let interrupted = data.path().join(".t-0.99-delete");
+    fs::create_dir(&interrupted).expect("it is created");
+    fs::write(interrupted.join("00000000000000000000.log"), "x").expect("it is written");
+
+    let broker = Broker::start(data.path(), &[]);
+    produce(&broker, &longest, "one\n");
+    until("its directory", || !names(data.path(), "ttt").is_empty());
+    delete(&broker, &longest);
+    until("the removals", || names(data.path(), "ttt").is_empty() && !interrupted.exists());
+    broker.stop();
+}
+
+#[test]
+fn foreign_files_outlive_their_topic_and_are_counted() {
+    let data = scratch();
+    let broker = Broker::start(data.path(), &["--http", "127.0.0.1:0"]);
+    produce(&broker, "t", "one\n");
+    until("its directory", || data.path().join("t-0").exists());
+    fs::create_dir_all(data.path().join("t-0/@eaDir/index")).expect("it is created");
+    fs::write(data.path().join("t-0/notes"), "mine").expect("it is written");
+    delete(&broker, "t");
+    until("the count", || metric(&broker, "sordini_cleanup_failures_total") > 0);
+    let kept = data.path().join(&names(data.path(), "t-0.")[0]);
+    produce(&broker, "t", "two\n");
+    broker.stop();
+
+    let broker = Broker::start(data.path(), &[]);
+    assert_eq!(consume(&broker, "t"), "two\n");
+    broker.stop();
+    assert_eq!(names(&kept, ""), ["@eaDir", "notes"]);
+}
+
+#[test]
+fn topics_that_differ_only_in_case_get_directories_that_differ_in_more() {
+    let data = scratch();
+    let broker = Broker::start(data.path(), &[]);
+    produce(&broker, "orders", "lower\n");
+    produce(&broker, "Orders", "upper\n");
+    broker.stop();
+    assert_eq!(names(data.path(), "orders"), ["orders-0"]);
+    assert!(names(data.path(), "Orders")[0].starts_with("Orders-0."));
+    let broker = Broker::start(data.path(), &[]);
+    assert_eq!([consume(&broker, "orders"), consume(&broker, "Orders")], ["lower\n", "upper\n"]);
+}
+
+#[test]
+fn log_lines_are_dropped_if_standard_error_is_unwritable() {
+    if !Path::new("/dev/full").exists() {
+        return eprintln!("skipped: there is no /dev/full");
+    }
+    let (data, mut shell) = (scratch(), Command::new("sh"));
+    shell.args(["-c", "exec \"$0\" \"$@\" 2>/dev/full", PROGRAM]);
+    let broker = Broker::start_by(shell, &reserve().to_string(), data.path(), &["--log", "debug"]);
+    produce(&broker, "t", "one\n");
+    assert_eq!(consume(&broker, "t"), "one\n");
+    broker.stop();
+}
+
+#[test]
+fn a_volume_without_inodes_is_reported_and_its_growth_is_followed() {
+    let (data, mut shell) = (scratch(), Command::new("unshare"));
+    let mount = "mount -t tmpfs -o size=400m,nr_inodes=1000 tmpfs \"$0\" && exec \"$@\"";
+    let mut probe = Command::new("unshare");
+    probe.args(["-m", "sh", "-c", mount]).arg(data.path()).args(["nsenter", "--version"]);
+    if !probe.output().is_ok_and(|output| output.status.success()) {
+        return eprintln!("skipped: this needs root, unshare and nsenter");
+    }
+    let (logs, mount) = (scratch(), format!("{mount} 2>\"$LOG\""));
+    let log = logs.path().join("log");
+    shell.env("LOG", &log).args(["-m", "sh", "-c", &mount]).arg(data.path()).arg(PROGRAM);
+    let listen = reserve().to_string();
+    let broker = Broker::start_by(shell, &listen, data.path(), &["--http", "127.0.0.1:0"]);
+    let inside = |script: &str| {
+        let mut shell = Command::new("nsenter");
+        shell.args(["-m", "-t", &broker.pid().to_string(), "sh", "-c", script]).arg(data.path());
+        let output = shell.output().expect("it starts");
+        assert!(output.status.success(), "{}", text(&output.stderr));
+    };
+    assert_eq!(metric(&broker, "sordini_disk_size_bytes"), 400 << 20);
+
+    client(&["topic", "create", "t", "--broker", &listen], "");
+    inside("n=0; while true > \"$0/foreign$n\"; do n=$((n + 1)); done");
+    // The journal takes the record, unless the broker has noticed already.
+    crate::shell::sordini(["produce", "t", "--timeout", "2", "--broker", &listen], "one\n");
+    until("the warning", || fs::read_to_string(&log).is_ok_and(|l| l.contains("no free inodes")));
+
+    inside("mount -o remount,size=4000m,nr_inodes=9000 \"$0\"");
+    until("the new size", || metric(&broker, "sordini_disk_size_bytes") == 4000 << 20);
+    until("writes to resume", || metric(&broker, "sordini_read_only") == 0);
+    produce(&broker, "t", "two\n");
+    broker.stop();
+}
