@@ -7,6 +7,7 @@
 //! Nothing of a line is ever shown: any word of one that is misspelt may be a password.
 
 use std::collections::BTreeMap;
+use std::str::Chars;
 
 /// A line.
 #[derive(Clone, Default, PartialEq, Eq)]
@@ -25,24 +26,27 @@ pub struct NoLogin;
 impl Login {
     /// Reads a line.
     pub fn read(text: &str) -> Result<Login, NoLogin> {
-        let mut rest = text.trim().strip_suffix(';').ok_or(NoLogin)?;
+        let mut rest = text;
         let class = word(&mut rest);
         let module = class.rsplit('.').next().filter(|name| !name.is_empty()).ok_or(NoLogin)?;
-        if !["required", "requisite", "sufficient", "optional"].contains(&&*word(&mut rest)) {
+        let flag = word(&mut rest).to_ascii_lowercase();
+        if !["required", "requisite", "sufficient", "optional"].contains(&&*flag) {
             return Err(NoLogin);
         }
         let mut options = BTreeMap::new();
-        while !rest.trim_start().is_empty() {
-            let name = word(&mut rest);
-            rest = rest.trim_start().strip_prefix('=').ok_or(NoLogin)?.trim_start();
-            let value = match rest.chars().next().filter(|c| matches!(c, '"' | '\'')) {
-                Some(quote) => quoted(&mut rest, quote).ok_or(NoLogin)?,
-                None => word(&mut rest),
+        while !skip(rest).starts_with(';') {
+            let name = token(&mut rest).filter(|name| !name.is_empty()).ok_or(NoLogin)?;
+            rest = skip(rest).strip_prefix('=').ok_or(NoLogin)?;
+            // Kafka takes any slash for a comment, but a path needs no quotes here.
+            let is_comment = rest.trim_start().starts_with("/*") || rest.starts_with(" //");
+            let value = match rest.trim_start().starts_with('/') && !is_comment {
+                true => bare(&mut rest),
+                false => token(&mut rest).ok_or(NoLogin)?,
             };
-            if name.is_empty() {
-                return Err(NoLogin);
-            }
             options.insert(name, value);
+        }
+        if !skip(&skip(rest)[1..]).is_empty() {
+            return Err(NoLogin);
         }
         Ok(Login { module: module.to_owned(), options })
     }
@@ -56,8 +60,38 @@ impl Login {
     }
 }
 
+/// The text after blanks and comments.
+fn skip(mut text: &str) -> &str {
+    loop {
+        text = text.trim_start();
+        text = match text.strip_prefix('/') {
+            None => return text,
+            Some(comment) => match comment.strip_prefix('*') {
+                Some(block) => block.split_once("*/"),
+                None => comment.split_once(['\n', '\r']),
+            }
+            .map_or("", |(_, after)| after),
+        };
+    }
+}
+
+/// Takes the next word or quoted text.
+fn token(rest: &mut &str) -> Option<String> {
+    *rest = skip(rest);
+    match rest.chars().next() {
+        Some(quote @ ('"' | '\'')) => quoted(rest, quote),
+        _ => Some(bare(rest)),
+    }
+}
+
 /// Takes the next word.
 fn word(rest: &mut &str) -> String {
+    *rest = skip(rest);
+    bare(rest)
+}
+
+/// Takes a word, even if it begins like a comment.
+fn bare(rest: &mut &str) -> String {
     let text = rest.trim_start();
     let end = text.find(|c: char| c.is_whitespace() || matches!(c, '=' | ';' | '"' | '\''));
     let (word, after) = text.split_at(end.unwrap_or(text.len()));
@@ -65,21 +99,40 @@ fn word(rest: &mut &str) -> String {
     word.to_owned()
 }
 
-/// Takes a text in quotes. A backslash lets the next character stand for itself.
+/// Takes a text in quotes, with the escapes of Java's `StreamTokenizer`.
 fn quoted(rest: &mut &str, quote: char) -> Option<String> {
-    let mut text = String::new();
-    let mut chars = rest.char_indices().skip(1);
-    while let Some((at, c)) = chars.next() {
-        match c {
-            '\\' => text.push(chars.next()?.1),
-            c if c == quote => {
-                *rest = &rest[at + 1..];
-                return Some(text);
-            }
-            c => text.push(c),
-        }
+    let (mut text, mut chars) = (String::new(), rest[1..].chars());
+    loop {
+        text.push(match chars.next()? {
+            c if c == quote => break,
+            '\\' => escaped(&mut chars)?,
+            c => c,
+        });
     }
-    None
+    *rest = chars.as_str();
+    Some(text)
+}
+
+/// Takes what follows a backslash.
+fn escaped(chars: &mut Chars<'_>) -> Option<char> {
+    let text = chars.as_str();
+    let digits = text.bytes().take(3).take_while(|byte| matches!(byte, b'0'..=b'7')).count();
+    // The longest octal number up to 377.
+    let octal = |len: usize| Some((len, u8::from_str_radix(&text[..len], 8).ok()?));
+    if let Some((len, code)) = (1..=digits).rev().find_map(octal) {
+        *chars = text[len..].chars();
+        return Some(code.into());
+    }
+    Some(match chars.next()? {
+        'a' => '\x07',
+        'b' => '\x08',
+        'f' => '\x0c',
+        'n' => '\n',
+        'r' => '\r',
+        't' => '\t',
+        'v' => '\x0b',
+        other => other,
+    })
 }
 
 #[cfg(test)]
@@ -102,5 +155,37 @@ mod tests {
             assert!(Login::read(text).is_err(), "{text}");
         }
         assert!(Login::read("B required;").is_ok());
+    }
+
+    fn users(options: &str) -> Result<Vec<(String, String)>, NoLogin> {
+        let login = Login::read(&format!("/* which */ a.B Required {options}"))?;
+        Ok(login.users().map(|(name, password)| (name.into(), password.into())).collect())
+    }
+
+    #[test]
+    fn escapes_are_those_of_java() {
+        for (written, meant) in [
+            (r"p\tw\n\r\a\b\f\v", "p\tw\n\r\x07\x08\x0c\x0b"),
+            (r"\101\0\77\377\477\8", "A\0?\u{ff}'78"),
+            (r"\\t\q\u0041", r"\tqu0041"),
+            ("a//b/*c*/", "a//b/*c*/"),
+        ] {
+            let found = users(&format!("\"user_{written}\"='{written}';"));
+            assert_eq!(found, Ok(vec![(meant.into(), meant.into())]), "{written}");
+        }
+    }
+
+    #[test]
+    fn a_user_in_a_comment_does_not_exist() {
+        for options in [
+            "/* user_old=x; */ user_a=\"/b\";",
+            "\n // user_old=x user_older=y;\n user_a = /* new */ '/b';",
+            "/ user_old=x\r user_a=/b; // rotated",
+        ] {
+            assert_eq!(users(options), Ok(vec![("a".into(), "/b".into())]), "{options}");
+        }
+        for options in ["user_a=b // ;", "user_a=b /* ;", "user_a=b; user_c=d;", "=b;"] {
+            assert_eq!(users(options), Err(NoLogin), "{options}");
+        }
     }
 }

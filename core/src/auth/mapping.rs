@@ -5,9 +5,11 @@
 //! ```
 //!
 //! The first rule whose expression matches the whole subject makes the name: `$1` is its first
-//! group, and `L` or `U` changes all letters. `DEFAULT` is the subject itself.
+//! group, `${who}` a named one, and `L` or `U` changes all letters. `DEFAULT` is the subject
+//! itself. A rule yields the name that it yields in Kafka, or it is refused.
 
-use regex::bytes::{Captures, Regex, RegexBuilder};
+use super::java_regex::translate;
+use regex::{Regex, RegexBuilder};
 
 /// Most memory that an expression may take, in bytes.
 const COMPILED_BYTES_MAX: usize = 1 << 20;
@@ -26,8 +28,15 @@ type Rule = Option<Rewrite>;
 struct Rewrite {
     whole: Regex,
     part: Regex,
-    replacement: String,
+    replacement: Vec<Piece>,
     case: Case,
+}
+
+/// A part of a replacement.
+#[derive(Clone, Copy, Debug)]
+enum Piece {
+    Char(char),
+    Group(usize),
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -103,25 +112,48 @@ impl Rewrite {
             Some(b'U') => (Case::Upper, &rest[1..]),
             _ => (Case::AsIs, rest),
         };
-        let build = |expression: &str| {
-            let mut builder = RegexBuilder::new(expression);
-            let built = builder.unicode(false).size_limit(COMPILED_BYTES_MAX).build();
-            built.map_err(|error| format!("invalid regular expression {expression}: {error}"))
+        let invalid = |why: String| format!("invalid regular expression {expression}: {why}");
+        let build = |text: &str| {
+            let built = RegexBuilder::new(text).size_limit(COMPILED_BYTES_MAX).build();
+            built.map_err(|error| invalid(error.to_string()))
         };
-        let part = build(expression)?;
-        let whole = build(&format!(r"\A(?:{expression})\z"))?;
-        Ok((Rewrite { whole, part, replacement: replacement.to_owned(), case }, rest))
+        let translated = translate(expression).map_err(invalid)?;
+        let part = build(&translated)?;
+        let whole = build(&format!(r"\A(?:{translated})\z"))?;
+        let replacement = pieces(replacement, &part)
+            .map_err(|why| format!("invalid replacement {replacement}: {why}"))?;
+        Ok((Rewrite { whole, part, replacement, case }, rest))
+    }
+
+    /// Java's `replaceAll`. Unlike the `regex` crate's, it also replaces an empty match that
+    /// directly follows another match.
+    fn replace_all(&self, subject: &str) -> String {
+        let (mut name, mut copied, mut from) = (String::new(), 0, Some(0));
+        while let Some(groups) = from.and_then(|from| self.part.captures_at(subject, from)) {
+            let found = groups.get(0).expect("it is the match");
+            name += &subject[copied..found.start()];
+            for piece in &self.replacement {
+                match *piece {
+                    Piece::Char(c) => name.push(c),
+                    Piece::Group(n) => name += groups.get(n).map_or("", |group| group.as_str()),
+                }
+            }
+            copied = found.end();
+            from = match found.is_empty() {
+                true => subject[copied..].chars().next().map(|c| copied + c.len_utf8()),
+                false => Some(copied),
+            };
+        }
+        name + &subject[copied..]
     }
 
     fn apply(&self, subject: &str) -> Option<String> {
-        if !self.whole.is_match(subject.as_bytes()) {
+        if !self.whole.is_match(subject) {
             return None;
         }
-        let replace = |found: &Captures<'_>| expand(&self.replacement, found);
-        let name = self.part.replace_all(subject.as_bytes(), replace);
-        let name = String::from_utf8_lossy(&name);
+        let name = self.replace_all(subject);
         Some(match self.case {
-            Case::AsIs => name.into_owned(),
+            Case::AsIs => name,
             Case::Lower => name.to_lowercase(),
             Case::Upper => name.to_uppercase(),
         })
@@ -139,33 +171,42 @@ fn until_slash(text: &str) -> Option<(&str, &str)> {
     Some((&text[..slash], &text[slash + 1..]))
 }
 
-/// What a replacement says of a match, as Java reads it: `$1` is a group, and a backslash lets the
-/// next character stand for itself. The number of a group has as many digits as there are groups
-/// for.
-fn expand(replacement: &str, found: &Captures<'_>) -> Vec<u8> {
-    let mut name = Vec::new();
-    let mut rest = replacement.as_bytes();
-    while let Some((&first, after)) = rest.split_first() {
-        rest = after;
-        let group = |digits: &[u8]| {
-            let number: usize = std::str::from_utf8(digits).ok()?.parse().ok()?;
-            (number < found.len()).then_some(number)
-        };
-        let digits = rest.iter().take_while(|byte| byte.is_ascii_digit()).count();
-        let longest = (1..=digits).rev().find_map(|n| Some((n, group(&rest[..n])?)));
-        match (first, longest) {
-            (b'$', Some((digits, number))) => {
-                name.extend_from_slice(found.get(number).map_or(&[], |group| group.as_bytes()));
-                rest = &rest[digits..];
+/// Parses a replacement. What would make Kafka fail each login is an error.
+fn pieces(replacement: &str, expression: &Regex) -> Result<Vec<Piece>, String> {
+    let groups = expression.captures_len() - 1;
+    let (mut pieces, mut chars) = (Vec::new(), replacement.chars());
+    // Kafka takes one number without a group literally, if the expression has any groups.
+    let mut may_be_literal = groups > 0;
+    let digit = |text: &str| Some(text.chars().next()?.to_digit(10)? as usize);
+    while let Some(c) = chars.next() {
+        pieces.push(match (c, digit(chars.as_str())) {
+            ('\\', _) => Piece::Char(chars.next().ok_or("it ends with a backslash")?),
+            ('$', Some(number)) if number > groups => match std::mem::take(&mut may_be_literal) {
+                true => Piece::Char('$'),
+                false => return Err(format!("the expression has no group {number}")),
+            },
+            ('$', Some(_)) => {
+                // The number has as many digits as still name a group.
+                let mut number = 0;
+                while let Some(longer) =
+                    digit(chars.as_str()).map(|next| 10 * number + next).filter(|n| *n <= groups)
+                {
+                    number = longer;
+                    chars.next();
+                }
+                Piece::Group(number)
             }
-            (b'\\', _) if !rest.is_empty() => {
-                name.push(rest[0]);
-                rest = &rest[1..];
+            ('$', None) => {
+                let named = chars.as_str().strip_prefix('{').and_then(|rest| rest.split_once('}'));
+                let (name, rest) = named.ok_or(r"expected $1, ${name}, or \$ for a dollar sign")?;
+                chars = rest.chars();
+                let number = expression.capture_names().position(|one| one == Some(name));
+                Piece::Group(number.ok_or_else(|| format!("no group is named {name}"))?)
             }
-            _ => name.push(first),
-        }
+            _ => Piece::Char(c),
+        });
     }
-    name
+    Ok(pieces)
 }
 
 #[cfg(test)]
@@ -197,6 +238,35 @@ mod tests {
     fn what_is_no_rule_is_refused() {
         for rules in ["default", "RULE:x", "RULE:x/y", "RULE:(/y/", "RULE:x/y/LU", "RULE:x/y/X"] {
             assert!(SubjectRules::read(rules).is_err(), "{rules}");
+        }
+    }
+
+    #[test]
+    fn a_replacement_means_what_it_means_in_kafka() {
+        for (rule, subject, name) in [
+            ("^CN=(?<who>[^,]+),O=(?<org>.*)$/${who}@${org}", "CN=ada,O=shop", "ada@shop"),
+            ("^CN=(?<who>a)(?<none>x)?$/${who}${none}$1", "CN=a", "aa"),
+            ("CN=(a)b/$01$00$02", "CN=ab", "aCN=abCN=ab2"),
+            ("CN=(a)b/$1@$4", "CN=ab", "a@$4"),
+            (r"CN=(a)b/\${who}\\\n", "CN=ab", r"${who}\n"),
+            ("(.*)/x$1", "CN=ab", "xCN=abx"),
+            ("^(.*)$/x$1", "CN=ab", "xCN=ab"),
+            ("CN=(.*?)/$1!", "CN=ab", "!ab"),
+            ("(.*?)/-", "é=Ω", "-é-=-Ω-"),
+            // Half a character would be replaced, and give both the same name.
+            ("CN=(.).*/$1", "CN=éb", "é"),
+            ("CN=(.).*/$1", "CN=üb", "ü"),
+        ] {
+            let read = SubjectRules::read(&format!("RULE:{rule}/")).unwrap();
+            assert_eq!(read.name(subject).as_deref(), Some(name), "{rule}");
+        }
+    }
+
+    #[test]
+    fn a_replacement_that_names_no_group_is_refused() {
+        for rule in ["(?<a>.*)/${b}", "(.*)/${1}", "(?<a>.*)/${a", "(.*)/$a", "(.*)/a$", ".*/$1"] {
+            let why = SubjectRules::read(&format!("RULE:{rule}/")).unwrap_err();
+            assert!(why.starts_with("invalid replacement"), "{rule}: {why}");
         }
     }
 }

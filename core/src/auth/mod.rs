@@ -6,6 +6,7 @@ pub mod accounts;
 pub mod confidence;
 pub mod entry;
 pub mod jaas;
+mod java_regex;
 pub mod mapping;
 pub mod mechanism;
 pub mod scram;

@@ -7,6 +7,7 @@
 //! A token counts if one of the provider's keys ([`Keys`], RFC 7517) has signed it, if it is for
 //! this broker, and as long as it says.
 
+use super::scram::unescaped;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use ring::signature::{self, RsaPublicKeyComponents, UnparsedPublicKey};
@@ -38,6 +39,8 @@ pub struct Keys(Vec<Key>);
 #[derive(Clone)]
 struct Key {
     id: Option<String>,
+    /// The only algorithm that it may be used with, if it names one.
+    algorithm: Option<String>,
     shape: Shape,
 }
 
@@ -76,7 +79,11 @@ impl Keys {
     pub fn read(json: &[u8]) -> Result<Keys, &'static str> {
         let set: Value = serde_json::from_slice(json).map_err(|_| "it is not valid JSON")?;
         let keys = set["keys"].as_array().ok_or("it has no \"keys\" array")?;
-        let signs = |key: &&Value| key["use"].as_str().is_none_or(|word| word == "sig");
+        let signs = |key: &&Value| {
+            let verifies = |all: &Vec<Value>| all.iter().any(|one| one == "verify");
+            (key["use"].is_null() || key["use"] == "sig")
+                && (key["key_ops"].is_null() || key["key_ops"].as_array().is_some_and(verifies))
+        };
         let read = |key: &Value| {
             // Some providers pad their base64, or use the standard alphabet.
             let bytes = |name| {
@@ -103,7 +110,9 @@ impl Keys {
                 ("EC", Some("P-384")) => Shape::P384(point(48)?),
                 _ => return None,
             };
-            Some(Key { id: key["kid"].as_str().map(str::to_owned), shape })
+            let text = |name: &str| key[name].as_str().filter(|text| !text.is_empty());
+            let id = key["kid"].as_str().map(str::to_owned);
+            Some(Key { id, algorithm: text("alg").map(str::to_owned), shape })
         };
         let keys: Vec<Key> = keys.iter().filter(signs).filter_map(read).collect();
         if keys.is_empty() { Err(NO_USABLE_KEY) } else { Ok(Keys(keys)) }
@@ -122,14 +131,20 @@ impl Keys {
         let text = std::str::from_utf8(message).map_err(|_| NO_TOKEN)?;
         let (header, fields) = text.split_once(SEPARATOR).ok_or(NO_TOKEN)?;
         let authority = header.strip_prefix("n,").and_then(|rest| rest.strip_suffix(','));
-        let authority = authority.ok_or(NO_TOKEN)?;
+        let authority = match authority.ok_or(NO_TOKEN)? {
+            "" => None,
+            given => Some(given.strip_prefix("a=").ok_or(NO_TOKEN)?),
+        };
         let token = fields.split(SEPARATOR).find_map(|field| field.strip_prefix("auth="));
         let (kind, token) = token.and_then(|token| token.split_once(' ')).ok_or(NO_TOKEN)?;
         if !kind.eq_ignore_ascii_case("bearer") {
             return Err(NO_TOKEN);
         }
         let bearer = self.check(token.trim(), rules, now)?;
-        let speaks_for = authority.strip_prefix("a=").is_none_or(|named| named == bearer.user);
+        // Some clients do not escape it. The user is the token's subject either way.
+        let speaks_for = authority.is_none_or(|named| {
+            named == bearer.user || unescaped(named).is_some_and(|named| named == bearer.user)
+        });
         if speaks_for {
             Ok(bearer)
         } else {
@@ -140,32 +155,33 @@ impl Keys {
     fn check(&self, token: &str, rules: &TokenRules, now: Wall) -> Result<Bearer, &'static str> {
         let (signed, signature) = token.rsplit_once('.').ok_or(NO_TOKEN)?;
         let (header, claims) = signed.split_once('.').ok_or(NO_TOKEN)?;
+        // Of duplicate members the last one counts (RFC 7515, 4; RFC 7519, 4).
         let json = |part: &str| -> Option<Value> {
-            serde_json::from_slice(&URL_SAFE_NO_PAD.decode(part).ok()?).ok()
+            serde_json::from_slice(&URL_SAFE_NO_PAD.decode(part).ok()?).ok().map(Value::Object)
         };
         let (header, claims) = json(header).zip(json(claims)).ok_or(NO_TOKEN)?;
         let signature = URL_SAFE_NO_PAD.decode(signature).map_err(|_| NO_TOKEN)?;
-        let (id, algorithm) = (header["kid"].as_str(), header["alg"].as_str().unwrap_or_default());
-        let has_id = |key: &&Key| id.is_none() || key.id.is_none() || key.id.as_deref() == id;
-        let mut keys = self.0.iter().filter(has_id);
-        if !keys.any(|key| key.shape.has_signed(algorithm, signed.as_bytes(), &signature)) {
-            let is_named = id.is_some() && self.0.iter().any(|key| key.id.as_deref() == id);
-            return Err(if is_named { "the token has an invalid signature" } else { UNKNOWN_KEY });
-        }
-        let time = |name: &str| claims[name].as_f64().map(|s| s as i64);
-        let until = time("exp").ok_or("the token has no expiration time (exp)")?;
-        let now_s = now.0 / 1000;
-        if until.saturating_add(rules.skew_s) <= now_s {
+        self.verify(&header, signed.as_bytes(), &signature)?;
+        let ms = |name: &str| match &claims[name] {
+            Value::Null => Ok(None),
+            seconds => seconds.as_f64().map(|s| Some((s * 1000.0).ceil() as i64)).ok_or(NO_DATE),
+        };
+        ms("iat")?;
+        let until = ms("exp")?.ok_or("the token has no expiration time (exp)")?;
+        let skew = rules.skew_s.saturating_mul(1000);
+        if until.saturating_add(skew) <= now.0 {
             return Err("the token has expired");
         }
-        if time("nbf").is_some_and(|from| from.saturating_sub(rules.skew_s) > now_s) {
+        if ms("nbf")?.is_some_and(|from| from.saturating_sub(skew) > now.0) {
             return Err("the token is not valid yet (nbf)");
         }
         if rules.issuer.as_deref().is_some_and(|issuer| claims["iss"] != issuer) {
             return Err("the token has the wrong issuer (sasl.oauthbearer.expected.issuer)");
         }
         let is_for = |name: &String| match &claims["aud"] {
-            Value::Array(all) => all.iter().any(|one| one == name),
+            Value::Array(all) => {
+                all.iter().all(Value::is_string) && all.iter().any(|one| one == name)
+            }
             one => one == name,
         };
         // RFC 7519, 4.1.3: a recipient that is not among the audiences must refuse the token.
@@ -178,8 +194,43 @@ impl Keys {
             return Err("the token has the wrong audience (sasl.oauthbearer.expected.audience)");
         }
         let user = claims[&rules.name].as_str().filter(|name| !name.is_empty());
-        let user = user.ok_or("the token has no subject (sasl.oauthbearer.sub.claim.name)")?;
-        Ok(Bearer { user: user.to_owned(), until: Wall(until.saturating_mul(1000)) })
+        let user = user
+            .ok_or("the token has no subject that is a string (sasl.oauthbearer.sub.claim.name)")?;
+        if user.len() > SUBJECT_BYTES_MAX {
+            return Err("the token has a subject that is too long for a principal");
+        }
+        Ok(Bearer { user: user.to_owned(), until: Wall(until) })
+    }
+
+    /// Checks the header and the signature (RFC 7515, 5.2).
+    fn verify(&self, header: &Value, signed: &[u8], signature: &[u8]) -> Result<(), &'static str> {
+        if header.get("crit").is_some() {
+            return Err("the token needs a header extension (crit), and none is supported");
+        }
+        let algorithm = header["alg"].as_str().ok_or("the token names no algorithm (alg)")?;
+        let id = header["kid"].as_str();
+        if id.is_none() && !header["kid"].is_null() {
+            return Err("the token has a key ID (kid) that is not a string");
+        }
+        let has_id = |key: &&Key| id.is_none() || key.id.is_none() || key.id.as_deref() == id;
+        let mut keys = self.0.iter().filter(has_id).filter(|key| key.allows(algorithm));
+        if keys.any(|key| key.shape.has_signed(algorithm, signed, signature)) {
+            return Ok(());
+        }
+        Err(match self.0.iter().find(|key| id.is_some() && key.id.as_deref() == id) {
+            None => UNKNOWN_KEY,
+            Some(key) if key.allows(algorithm) => "the token has an invalid signature",
+            Some(_) => "the token has another algorithm (alg) than its key in the key set",
+        })
+    }
+}
+
+impl Key {
+    /// A key that names an algorithm is for no other (RFC 7517, 4.4).
+    fn allows(&self, algorithm: &str) -> bool {
+        let is_edwards = |name: &str| matches!(name, "EdDSA" | "Ed25519");
+        let fits = |own: &str| own == algorithm || (is_edwards(own) && is_edwards(algorithm));
+        self.algorithm.as_deref().is_none_or(fits)
     }
 }
 
@@ -189,6 +240,9 @@ pub const UNKNOWN_KEY: &str = "the token is signed by a key that is not in the k
 const MODULUS_BYTES: std::ops::RangeInclusive<usize> = 256..=1024;
 const NO_USABLE_KEY: &str =
     "it has no signing key of type RSA (2048 to 8192 bits), P-256, P-384 or Ed25519";
+const NO_DATE: &str = "the token has a time (exp, nbf or iat) that is not a number";
+/// `User:NAME` must fit into a string of the protocol.
+const SUBJECT_BYTES_MAX: usize = i16::MAX as usize - "User:".len();
 const NO_TOKEN: &str = "malformed SASL/OAUTHBEARER message";
 
 impl Shape {
@@ -238,18 +292,22 @@ mod tests {
         }
 
         fn keys(&self) -> Keys {
+            self.keys_with("use", json!("sig")).unwrap()
+        }
+
+        fn keys_with(&self, name: &str, value: Value) -> Result<Keys, &'static str> {
             let point = self.0.public_key().as_ref();
             let part = |bytes: &[u8]| URL_SAFE_NO_PAD.encode(bytes);
             let key = json!({
-                "kty": "EC", "crv": "P-256", "kid": "one",
+                "kty": "EC", "crv": "P-256", "kid": "one", name: value,
                 "x": part(&point[1..33]), "y": part(&point[33..]),
             });
             let other = json!({"kty": "oct", "k": "c2VjcmV0"});
-            Keys::read(json!({"keys": [other, key]}).to_string().as_bytes()).unwrap()
+            Keys::read(json!({"keys": [other, key]}).to_string().as_bytes())
         }
 
-        fn message(&self, header: &Value, claims: &Value) -> String {
-            let part = |json: &Value| URL_SAFE_NO_PAD.encode(json.to_string());
+        fn message(&self, header: &dyn fmt::Display, claims: &dyn fmt::Display) -> String {
+            let part = |json: &dyn fmt::Display| URL_SAFE_NO_PAD.encode(json.to_string());
             let signed = format!("{}.{}", part(header), part(claims));
             let signature = self.0.sign(&SystemRandom::new(), signed.as_bytes()).unwrap();
             let signature = URL_SAFE_NO_PAD.encode(signature);
@@ -360,6 +418,84 @@ mod tests {
     fn what_is_no_key_set_is_refused() {
         for text in ["", "{}", "{\"keys\":[]}", "{\"keys\":[{\"kty\":\"EC\",\"crv\":\"P-256\"}]}"] {
             assert!(Keys::read(text.as_bytes()).is_err(), "{text}");
+        }
+    }
+
+    const HEADER: &str = r#"{"alg":"ES256","kid":"one"}"#;
+    const CLAIMS: &str = r#"{"sub":"a,b","aud":"kafka","exp":60}"#;
+
+    /// A JSON object with further members.
+    fn with(object: &str, members: &str) -> String {
+        format!("{},{members}}}", &object[..object.len() - 1])
+    }
+
+    #[test]
+    fn malformed_headers_and_claims_are_refused() {
+        let provider = Provider::new();
+        let user = |header: &str, claims: &str| {
+            let message = provider.message(&header, &claims);
+            let judged = provider.keys().judge(message.as_bytes(), &rules(&["kafka"]), Wall(0));
+            judged.map(|bearer| bearer.user)
+        };
+        assert_eq!(user(&with(HEADER, r#""x":1"#), CLAIMS).as_deref(), Ok("a,b"));
+        assert_eq!(user(HEADER, &with(CLAIMS, r#""sub":"last""#)).as_deref(), Ok("last"));
+        for members in r#""crit":["x"],"x":1 "crit":[] "crit":null "kid":1 "alg":null"#.split(' ') {
+            let why = user(&with(HEADER, members), CLAIMS).unwrap_err();
+            assert_ne!(why, UNKNOWN_KEY, "{members}");
+        }
+        let long = format!(r#""sub":"{}""#, "a".repeat(40_000));
+        let wrong = r#""nbf":"0" "nbf":[0] "iat":"0" "iat":true "exp":"60" "aud":["kafka",1]
+                       "aud":{"kafka":1} "aud":"Kafka" "sub":1 "sub":["a"] "sub":"\ud800""#;
+        for members in wrong.split_whitespace().chain([&*long]) {
+            assert!(user(HEADER, &with(CLAIMS, members)).is_err(), "{members}");
+        }
+        assert_eq!(user(HEADER, &format!("[{CLAIMS}]")), Err(NO_TOKEN));
+    }
+
+    #[test]
+    fn dates_keep_their_fractions() {
+        let provider = Provider::new();
+        let message = provider.message(&HEADER, &with(CLAIMS, r#""nbf":10.5,"exp":20.25"#));
+        let rules = TokenRules { skew_s: 0, ..rules(&["kafka"]) };
+        let until = [10_499, 10_500, 20_249, 20_250].map(|ms| {
+            provider.keys().judge(message.as_bytes(), &rules, Wall(ms)).ok().map(|b| b.until.0)
+        });
+        assert_eq!(until, [None, Some(20_250), Some(20_250), None]);
+    }
+
+    #[test]
+    fn a_key_serves_only_its_own_algorithm_and_use() {
+        let provider = Provider::new();
+        let message = provider.message(&HEADER, &CLAIMS);
+        for (name, value, is_accepted) in [
+            ("alg", json!("ES256"), true),
+            ("alg", json!("ECDH-ES"), false),
+            ("key_ops", json!(["verify"]), true),
+            ("key_ops", json!(["deriveKey"]), false),
+            ("use", json!("enc"), false),
+            ("use", json!(["enc"]), false),
+        ] {
+            let judged = provider
+                .keys_with(name, value.clone())
+                .and_then(|keys| keys.judge(message.as_bytes(), &rules(&["kafka"]), Wall(0)));
+            assert_eq!(judged.is_ok(), is_accepted, "{name}: {value}");
+        }
+    }
+
+    #[test]
+    fn the_message_around_a_token_is_read_strictly() {
+        let provider = Provider::new();
+        let good = provider.message(&HEADER, &CLAIMS);
+        for (from, to, is_accepted) in [
+            ("n,,", "n,a=a=2Cb,", true),
+            ("n,,", "n,a=a=3Db,", false),
+            ("n,,", "n,admin,", false),
+            ("\x01\x01", "==\x01\x01", false),
+            ("\x01\x01", ".\x01\x01", false),
+        ] {
+            let message = good.replacen(from, to, 1);
+            let judged = provider.keys().judge(message.as_bytes(), &rules(&["kafka"]), Wall(0));
+            assert_eq!(judged.is_ok(), is_accepted, "{to:?}");
         }
     }
 }

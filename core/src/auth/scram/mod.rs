@@ -187,9 +187,19 @@ impl Greeting {
 }
 
 /// Commas and equals signs of a name are written `=2C` and `=3D`.
-fn unescaped(name: &str) -> Option<String> {
-    let plain = name.replace("=2C", ",").replace("=3D", "\0");
-    (!plain.contains('=')).then(|| plain.replace('\0', "="))
+pub(super) fn unescaped(name: &str) -> Option<String> {
+    let mut parts = name.split('=');
+    let mut plain = parts.next()?.to_owned();
+    for part in parts {
+        let (code, rest) = part.split_at_checked(2)?;
+        plain.push(match code {
+            "2C" => ',',
+            "3D" => '=',
+            _ => return None,
+        });
+        plain += rest;
+    }
+    (!plain.contains('\0')).then_some(plain)
 }
 
 fn escaped(name: &str) -> String {
@@ -325,6 +335,14 @@ mod tests {
         let challenge = Challenge::new(Hash::Sha256, greeting, credential, b"y");
         for message in ["", "c=biws,r=x,p=AAAA", "c=biws,r=xeQ==", "c=biws,r=xeQ==,p=AAAA"] {
             assert_eq!(challenge.judge(message.as_bytes()), Err(Malformed), "{message}");
+        }
+    }
+
+    #[test]
+    fn a_name_has_one_spelling() {
+        assert_eq!(unescaped("=3D2C=2C=3D3D").as_deref(), Some("=2C,=3D"));
+        for name in ["a\0b", "a=", "a=2", "a=2c", "a==2C", "a=€"] {
+            assert_eq!(unescaped(name), None, "{name:?}");
         }
     }
 }
