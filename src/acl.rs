@@ -1,12 +1,11 @@
 //! `sordini acl`: who may do what.
 
 use crate::cli::BrokerArg;
-use crate::output::{count, json_text, print, table};
+use crate::output::{combine_errors, count, json_text, print, table, visible};
 use anyhow::{Result, anyhow, bail, ensure};
 use clap::{Args, Subcommand};
 use serde_json::json;
 use sordini_client::check_code;
-use sordini_client::combine_errors;
 use sordini_core::acl::filter::{allows, is_prefix, pattern_code, permission_code};
 use sordini_core::acl::{ANY, CLUSTER, Kind, Operation};
 use sordini_core::auth::Principal;
@@ -228,7 +227,7 @@ fn add(args: &AddArgs) -> Result<()> {
         match check_code(result.error_code, result.error_message.as_deref(), || {
             format!("add the ACL \"{said}\"")
         }) {
-            Ok(()) => print(&format!("{said}\n"))?,
+            Ok(()) => print(&format!("{}\n", visible(&said)))?,
             Err(error) => refused.push(error),
         }
     }
@@ -314,7 +313,7 @@ fn delete(args: &DeleteArgs) -> Result<()> {
             let names = (acl.resource_type, acl.resource_name, acl.pattern_type);
             let numbers = (acl.operation, acl.permission_type);
             let said = entry((acl.principal, acl.host), names, numbers)?.row().join(" ");
-            print(&format!("deleted: {said}\n"))?;
+            print(&format!("deleted: {}\n", visible(&said)))?;
             gone += 1;
         }
     }

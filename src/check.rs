@@ -3,7 +3,7 @@
 //! What is checked is decided in `sordini-log`; here it gets the files. Reads only, under the lock that a
 //! broker would hold, so that none can start meanwhile.
 
-use crate::output::{Progress, count, print, size};
+use crate::output::{Progress, count, print, size, visible};
 use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
 use clap::Args;
@@ -42,7 +42,7 @@ pub fn run(args: &CheckArgs) -> Result<()> {
             Severity::Damage => "DAMAGE",
             Severity::Remark => "remark",
         };
-        text += &format!("{severity}  {}: {}\n", problem.file, problem.what);
+        text += &format!("{severity}  {}: {}\n", visible(&problem.file), visible(&problem.what));
     }
     text += &format!(
         "{}: {}, {} with {} ({}), {} since the checkpoint ({})\n",

@@ -3,7 +3,7 @@
 //! What a file is follows from its name, and where that does not say, from its first bytes. Reads only; a
 //! file that a running broker is writing may be caught half-written and then says so.
 
-use crate::output::{OutputError, print};
+use crate::output::{OutputError, print, visible, visible_lines};
 use anyhow::{Context, Result, bail};
 use bytes::Bytes;
 use clap::Args;
@@ -34,7 +34,7 @@ pub fn run(args: &DumpArgs) -> Result<()> {
         Kind::Index(base) => lines(segment::dump_index(bytes, base)),
         Kind::TimeIndex(base) => lines(segment::dump_timeindex(bytes, base)),
         Kind::TxnIndex => lines(segment::dump_txnindex(bytes)),
-        Kind::Text => Ok(print(&String::from_utf8_lossy(&bytes))?),
+        Kind::Text => Ok(print(&visible_lines(&String::from_utf8_lossy(&bytes)))?),
     }
 }
 
@@ -81,7 +81,7 @@ impl Kind {
 fn lines(lines: impl Iterator<Item = String>) -> Result<()> {
     let mut out = BufWriter::new(io::stdout().lock());
     for line in lines {
-        writeln!(out, "{line}").map_err(OutputError::from)?;
+        writeln!(out, "{}", visible(&line)).map_err(OutputError::from)?;
     }
     out.flush().map_err(OutputError::from)?;
     Ok(())

@@ -1,7 +1,7 @@
 //! What people see: tables, sizes, progress.
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
-pub use sordini_client::error_chain as story;
+use sordini_client::{BrokerError, error_chain};
 use std::io::{self, Write};
 use std::time::{Duration, Instant};
 
@@ -13,6 +13,52 @@ pub fn json_text(value: impl Into<serde_json::Value>) -> String {
     let mut value = value.into();
     value.sort_all_objects();
     format!("{value:#}\n")
+}
+
+/// Spells out the characters that would act on a terminal or hide text, as the console does. Every
+/// name that a user chose must pass through this, [`table`] or [`story`] before it is printed.
+pub fn visible(text: &str) -> String {
+    let mut shown = String::with_capacity(text.len());
+    for c in text.chars() {
+        match is_invisible(c) {
+            true => shown += &format!("⟨U+{:04X}⟩", u32::from(c)),
+            false => shown.push(c),
+        }
+    }
+    shown
+}
+
+/// The same for a text whose line breaks are our own.
+pub fn visible_lines(text: &str) -> String {
+    text.split('\n').map(visible).collect::<Vec<_>>().join("\n")
+}
+
+/// Unicode's categories Cc, Cf, Zl and Zp.
+fn is_invisible(c: char) -> bool {
+    c.is_control()
+        || matches!(u32::from(c),
+            0xAD | 0x600..=0x605 | 0x61C | 0x6DD | 0x70F | 0x890..=0x891 | 0x8E2 | 0x180E
+            | 0x200B..=0x200F | 0x2028..=0x202E | 0x2060..=0x2064 | 0x2066..=0x206F | 0xFEFF
+            | 0xFFF9..=0xFFFB | 0x110BD | 0x110CD | 0x13430..=0x1343F | 0x1BCA0..=0x1BCA3
+            | 0x1D173..=0x1D17A | 0xE0001 | 0xE0020..=0xE007F)
+}
+
+/// An error with its causes, fit for a terminal.
+pub fn story(error: &anyhow::Error) -> String {
+    let mut text = error_chain(error);
+    // A broker's refusal is one line, so any line break in it is part of a name.
+    if let Some(refusal) = error.downcast_ref::<BrokerError>().map(ToString::to_string) {
+        text = text.replace(&refusal, &visible(&refusal));
+    }
+    visible_lines(&text)
+}
+
+/// Combines errors into one with a line for each, whatever names they quote.
+pub fn combine_errors(errors: Vec<anyhow::Error>) -> anyhow::Result<()> {
+    sordini_client::combine_errors(match errors.len() {
+        0 | 1 => errors,
+        _ => errors.iter().map(|error| anyhow::Error::msg(story(error))).collect(),
+    })
 }
 
 /// Whether an error says that nobody reads our output any more.
@@ -29,7 +75,8 @@ pub struct OutputError(#[from] io::Error);
 /// Rows under headings, each column as wide as its widest cell; nothing is padded at the end of a line.
 pub fn table(headings: &[&str], rows: &[Vec<String>]) -> String {
     let heading: Vec<String> = headings.iter().map(|h| h.to_string()).collect();
-    let all: Vec<&Vec<String>> = std::iter::once(&heading).chain(rows).collect();
+    let rows = rows.iter().map(|row| row.iter().map(|cell| visible(cell)).collect());
+    let all: Vec<Vec<String>> = std::iter::once(heading).chain(rows).collect();
     let width = |column: usize| all.iter().map(|row| row[column].chars().count()).max();
     let widths: Vec<usize> = (0..headings.len()).map(|c| width(c).unwrap_or(0)).collect();
     let mut text = String::new();
@@ -136,5 +183,12 @@ mod tests {
         assert_eq!(size(1023), "1023 B");
         assert_eq!(size(1024), "1.0 KiB");
         assert_eq!(size(3 << 29), "1.5 GiB");
+    }
+
+    #[test]
+    fn invisible_characters_are_spelled_out() {
+        assert_eq!(visible("é\x1b[2J\u{9b}\u{202e}名"), "é⟨U+001B⟩[2J⟨U+009B⟩⟨U+202E⟩名");
+        let shown = table(&["a", "b"], &[vec!["\n".into(), "1".into()]]);
+        assert_eq!(shown, "a         b\n⟨U+000A⟩  1\n");
     }
 }

@@ -2,13 +2,12 @@
 
 use crate::cli::BrokerArg;
 use crate::cluster::resize::{self, MoveArgs};
-use crate::output::{count, json_text, print, table};
+use crate::output::{combine_errors, count, json_text, print, table, visible};
 use crate::trim;
 use anyhow::{Result, bail, ensure};
 use clap::{Args, Subcommand};
 use serde_json::json;
 use sordini_client::admin::{self, NewTopic, add_partitions, alter_configs, describe_configs};
-use sordini_client::combine_errors;
 use sordini_client::offsets;
 use sordini_client::offsets::Start;
 use sordini_client::{BrokerError, Cluster, error_code};
@@ -327,7 +326,7 @@ fn delete(args: DeleteArgs) -> Result<()> {
         match done {
             Ok(()) => print(&format!("deleted topic {name}\n"))?,
             Err(error) if args.if_exists && is_missing(&error) => {
-                print(&format!("topic {name} does not exist\n"))?;
+                print(&format!("topic {} does not exist\n", visible(&name)))?;
             }
             Err(error) => refused.push(error),
         }

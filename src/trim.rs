@@ -1,11 +1,11 @@
 //! `sordini topic trim`: deletes the oldest records of a topic.
 
 use crate::cli::BrokerArg;
-use crate::output::{count, print, table};
+use crate::output::{combine_errors, count, print, table};
 use anyhow::{Result, ensure};
 use clap::Args;
+use sordini_client::admin;
 use sordini_client::offsets::{self, OffsetRange, Start};
-use sordini_client::{admin, combine_errors};
 
 /// `sordini topic trim`
 #[derive(Args, Debug)]

@@ -216,3 +216,37 @@ fn a_reader_that_leaves_a_member_is_no_error() {
     let nobody = sordini(["group", "list", "--broker", "nobody"], "");
     assert_eq!(nobody.status.code(), Some(2));
 }
+
+#[test]
+fn names_cannot_act_on_the_terminal() {
+    const NAME: &str = "a\x1b[2J\nb\u{9b}\u{202e}";
+    const SHOWN: &str = "a⟨U+001B⟩[2J⟨U+000A⟩b⟨U+009B⟩⟨U+202E⟩";
+    let dir = scratch();
+    let data = dir.path().join("data");
+    let authorizer =
+        "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+    let keys = ["--set", authorizer, "--set", "super.users=User:ANONYMOUS"];
+    let shell = Shell { broker: Broker::start(&data, &keys) };
+    shell.ok("topic create orders --partitions 1");
+    let check = |words: &str| {
+        let out = shell.run(&words.replace("NAME", NAME), "");
+        let all = text(&out.stdout) + &text(&out.stderr);
+        let is_raw = all.contains(['\x1b', '\u{9b}', '\u{202e}']) || all.contains("[2J\n");
+        assert!(all.contains(SHOWN) && !is_raw, "{words}: {all:?}");
+    };
+    check("group reset NAME --to 0 --topic orders --execute");
+    let listed: serde_json::Value = serde_json::from_str(&shell.ok("group list --json")).unwrap();
+    assert_eq!(listed[0]["name"], NAME);
+    for words in [
+        "group list",
+        "group describe",
+        "group delete NAME",
+        "group delete NAME",
+        "group delete NAME other",
+        "acl add NAME read --group NAME",
+        "acl list",
+        "acl delete --all",
+    ] {
+        check(words);
+    }
+}

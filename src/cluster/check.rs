@@ -5,7 +5,7 @@ mod rules;
 use super::status::NAMED_MAX;
 use super::status::survey::{self, Configs};
 use crate::cli::BrokerArg;
-use crate::output::{count, json_text, print};
+use crate::output::{count, json_text, print, visible};
 use anyhow::{Result, ensure};
 use clap::Args;
 use rules::Problem;
@@ -70,7 +70,7 @@ fn wait(args: &CheckArgs) -> Result<Vec<Problem>> {
             _ => return found,
         };
         if !std::mem::replace(&mut is_announced, true) {
-            eprintln!("sordini: {why}; waiting for up to {} s (--wait)", args.wait);
+            eprintln!("sordini: {}; waiting for up to {} s (--wait)", visible(&why), args.wait);
         }
         std::thread::sleep(POLL_INTERVAL);
     }
@@ -85,7 +85,7 @@ fn check(args: &CheckArgs) -> Result<Vec<Problem>> {
 }
 
 fn text(problems: &[Problem]) -> String {
-    let named = problems.iter().take(NAMED_MAX).map(|problem| format!("{}\n", problem.message));
+    let named = problems.iter().take(NAMED_MAX).map(|problem| visible(&problem.message) + "\n");
     let more = problems.len().saturating_sub(NAMED_MAX);
     named.chain((more > 0).then(|| format!("and {more} more; --json lists all\n"))).collect()
 }

@@ -1,7 +1,7 @@
 //! `sordini cluster recover`: unclean elections for partitions that have lost their majority.
 
 use crate::cli::BrokerArg;
-use crate::output::{Progress, count, print, size, table};
+use crate::output::{Progress, count, print, size, story, table, visible};
 use anyhow::{Result, bail, ensure};
 use clap::Args;
 use sordini_client::group_offsets::Offsets;
@@ -250,7 +250,7 @@ fn committed(cluster: &mut Cluster) -> BTreeMap<Str, Offsets> {
         all.map(|(group, offsets)| Ok((group, offsets?))).collect::<Result<_>>()
     };
     read().unwrap_or_else(|error| {
-        eprintln!("warning: cannot check the offsets of consumer groups: {error:#}");
+        eprintln!("warning: cannot check the offsets of consumer groups: {}", story(&error));
         BTreeMap::new()
     })
 }
@@ -259,6 +259,7 @@ fn committed(cluster: &mut Cluster) -> BTreeMap<Str, Offsets> {
 fn groups_ahead(groups: &BTreeMap<Str, Offsets>, ends: &Ends) -> String {
     let mut text = String::new();
     for (group, offsets) in groups {
+        let group = visible(group);
         for (place @ (topic, index), committed) in offsets {
             if let Some(end) = ends.get(place).filter(|end| **end < committed.offset) {
                 text += &format!(

@@ -3,7 +3,7 @@
 pub mod survey;
 
 use crate::cli::BrokerArg;
-use crate::output::{count, json_text, print, table};
+use crate::output::{count, json_text, print, table, visible};
 use anyhow::Result;
 use clap::Args;
 use serde_json::{Value, json};
@@ -100,7 +100,7 @@ fn text(survey: &Survey) -> String {
     let rows: Vec<Vec<String>> = survey.nodes.iter().map(row).collect();
     let headings = ["node", "address", "rack", "leads", "replicas", "behind", "metadata", "lag"];
     let sections = [
-        format!("cluster {}\n", survey.cluster_id),
+        format!("cluster {}\n", visible(&survey.cluster_id)),
         table(&headings, &rows),
         summary(survey),
         partitions(survey),

@@ -2,13 +2,12 @@
 
 use super::{all, named, word};
 use crate::cli::BrokerArg;
-use crate::output::{count, json_text, print, table};
+use crate::output::{combine_errors, count, json_text, print, table, visible};
 use anyhow::Result;
 use clap::Args;
 use serde_json::{Map, Value, json};
 use sordini_client::Cluster;
 use sordini_client::admin::groups::{self, Group, Member};
-use sordini_client::combine_errors;
 use sordini_client::group_offsets::{self, Offsets};
 use sordini_wire::primitive::Str;
 use std::collections::{BTreeMap, BTreeSet};
@@ -143,7 +142,7 @@ fn in_words(name: &Str, group: &Group, rows: &[Row<'_>]) -> String {
     if !group.assignor.is_empty() {
         text += &format!(", assignor {}", group.assignor);
     }
-    text += &format!(", {}\n", count(group.members.len() as u64, "member"));
+    text = format!("{}, {}\n", visible(&text), count(group.members.len() as u64, "member"));
     let number = |number: Option<i64>| number.map_or("-".to_owned(), |n| n.to_string());
     let headings =
         ["topic", "partition", "committed", "end", "lag", "client", "host", "member", "metadata"];

@@ -4,11 +4,11 @@ mod describe;
 mod reset;
 
 use crate::cli::BrokerArg;
-use crate::output::{json_text, print, table};
+use crate::output::{combine_errors, json_text, print, table, visible};
 use anyhow::Result;
 use clap::{Args, Subcommand};
 use serde_json::json;
-use sordini_client::{BrokerError, Cluster, check_code, combine_errors};
+use sordini_client::{BrokerError, Cluster, check_code};
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::delete_groups::{DeletableGroupResult, DeleteGroupsRequest};
 use sordini_wire::message::list_groups::ListedGroup;
@@ -124,6 +124,7 @@ fn delete(args: DeleteArgs) -> Result<()> {
     })?;
     let mut refused = Vec::new();
     for (name, done) in done {
+        let name = visible(&name);
         match done {
             Ok(()) => print(&format!("deleted group {name}\n"))?,
             Err(error) if args.if_exists && is_missing(&error) => {

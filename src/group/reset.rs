@@ -4,7 +4,7 @@
 //! partition. An offset that the partition does not have becomes the nearest one that it has.
 
 use crate::cli::BrokerArg;
-use crate::output::{count, json_text, print, table};
+use crate::output::{count, json_text, print, table, visible};
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
 use serde_json::json;
@@ -103,7 +103,7 @@ pub fn run(args: ResetArgs) -> Result<()> {
     show(&plan, args.json)?;
     match in_use {
         _ if args.execute => {
-            eprintln!("{} of {name} set", count(plan.len() as u64, "offset"));
+            eprintln!("{} of {} set", count(plan.len() as u64, "offset"), visible(&name));
         }
         Some(why) => eprintln!("nothing was changed; --execute would fail: {why}"),
         None => eprintln!("nothing was changed; add --execute to set these offsets"),
@@ -116,7 +116,7 @@ fn in_use(cluster: &mut Cluster, name: &Str, wait: Duration) -> Result<Option<St
     let group = groups::describe(cluster, [name.clone()].into(), wait)?.remove(name);
     match group.expect("it was asked for") {
         Ok(group) if group.members.is_empty() => Ok(None),
-        Ok(group) => Ok(Some(busy(name, &group))),
+        Ok(group) => Ok(Some(visible(&busy(name, &group)))),
         Err(error) if super::is_missing(&error) => Ok(None),
         Err(error) => Err(error),
     }

@@ -3,7 +3,7 @@
 //! A password is hashed here, thousands of times; the broker never sees it.
 
 use crate::cli::BrokerArg;
-use crate::output::{print, table};
+use crate::output::{print, table, visible};
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use clap::{Args, Subcommand};
@@ -100,7 +100,7 @@ fn password(name: &str) -> Result<String> {
         stdin.lock().read_line(&mut line).context("cannot read the password")?;
         return Ok(line.trim_end_matches(['\r', '\n']).to_owned());
     }
-    eprint!("Password for {name}: ");
+    eprint!("Password for {}: ", visible(name));
     let shown = tcgetattr(&stdin)?;
     let mut hidden = shown.clone();
     hidden.local_modes.remove(LocalModes::ECHO);
