@@ -5,6 +5,8 @@
 It starts one broker and registers one new Avro schema per subject. Each figure covers the 50
 registrations up to that subject: the median latency, and the mean CPU time of the broker without
 its schema workers. The exit status is 1 if a ratio is above 2.
+
+With --versions, the schemas are compatible versions of one subject instead.
 """
 
 import argparse
@@ -53,25 +55,28 @@ def connect(port: int, broker: "subprocess.Popen[bytes]") -> HTTPConnection:
     sys.exit(f"the broker serves no empty registry on port {port}")
 
 
-def register(link: HTTPConnection, number: int) -> float:
+def register(link: HTTPConnection, number: int, is_version: bool) -> float:
     """Returns the latency in milliseconds."""
-    schema = {"type": "record", "name": f"R{number}", "fields": [{"name": "a", "type": "int"}]}
+    subject = 0 if is_version else number
+    field = {"name": f"a{number}", "type": "int", "default": 0}
+    schema = {"type": "record", "name": f"R{subject}", "fields": [field]}
     body = json.dumps({"schema": json.dumps(schema)}).encode()
     began = time.perf_counter()
-    path = f"/subjects/s{number}-value/versions"
+    path = f"/subjects/s{subject}-value/versions"
     link.request("POST", path, body, {"Content-Type": "application/json"})
     response = json.load(link.getresponse())
     if response != {"id": number}:
-        sys.exit(f"subject {number}: {response}")
+        sys.exit(f"schema {number}: {response}")
     return (time.perf_counter() - began) * 1000
 
 
-def measure(link: HTTPConnection, pid: int, first: int, last: int) -> Cost:
+def measure(link: HTTPConnection, pid: int, first: int, last: int, is_version: bool) -> Cost:
     """Registers the subjects `first` to `last`, and measures the last of them."""
     for number in range(first, last - WINDOW + 1):
-        register(link, number)
+        register(link, number, is_version)
     before = cpu_ms(pid)
-    latencies = [register(link, number) for number in range(last - WINDOW + 1, last + 1)]
+    window = range(last - WINDOW + 1, last + 1)
+    latencies = [register(link, number, is_version) for number in window]
     return Cost(statistics.median(latencies), (cpu_ms(pid) - before) / WINDOW)
 
 
@@ -79,6 +84,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("program", type=Path, help="the sordini binary")
     parser.add_argument("--subjects", type=int, default=10_000)
+    parser.add_argument("--versions", action="store_true", help="register them in one subject")
     parser.add_argument("--port", type=int, default=23081, help="the HTTP port")
     args = parser.parse_args()
     if args.subjects < EARLY + WINDOW:
@@ -89,12 +95,12 @@ def main() -> int:
         with subprocess.Popen(command, stdout=subprocess.DEVNULL) as broker:
             try:
                 link = connect(args.port, broker)
-                early = measure(link, broker.pid, 1, EARLY)
-                late = measure(link, broker.pid, EARLY + 1, args.subjects)
+                early = measure(link, broker.pid, 1, EARLY, args.versions)
+                late = measure(link, broker.pid, EARLY + 1, args.subjects, args.versions)
             finally:
                 broker.kill()
     for number, cost in ((EARLY, early), (args.subjects, late)):
-        print(f"subject {number}: latency {cost.latency:.2f} ms, CPU {cost.cpu:.2f} ms")
+        print(f"schema {number}: latency {cost.latency:.2f} ms, CPU {cost.cpu:.2f} ms")
     latency, cpu = late.latency / early.latency, late.cpu / early.cpu
     print(f"ratio: latency {latency:.2f}, CPU {cpu:.2f}")
     return int(max(latency, cpu) > RATIO_MAX)

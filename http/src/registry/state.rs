@@ -4,6 +4,7 @@
 //! logarithmic time however many snapshots exist.
 
 mod compaction;
+mod identities;
 pub mod settings;
 
 use super::content::{Content, Reference};
@@ -13,7 +14,7 @@ use compaction::Upkeep;
 use rpds::{RedBlackTreeMapSync as Tree, RedBlackTreeSetSync as Set};
 use serde_json::{Map, Value};
 use std::borrow::Cow;
-use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 use std::sync::Arc;
 
 /// A subject and one of its versions.
@@ -30,6 +31,10 @@ pub struct State {
     ids: Index<(String, i32)>,
     /// The versions by the hash of their content.
     contents: Index<u64>,
+    /// The versions by the hash of their subject and text.
+    texts: Index<u64>,
+    /// By subject.
+    identities: Tree<String, identities::Shared>,
     /// The versions that reference a version.
     referrers: Index<Place>,
     /// The largest ID that each context has had.
@@ -104,7 +109,11 @@ impl State {
     }
 
     fn insert(&mut self, entry: Entry) {
-        if let Some(old) = self.version(&entry.subject, entry.version).cloned() {
+        let old = self.version(&entry.subject, entry.version).cloned();
+        if old.as_ref().is_none_or(|old| old.content != entry.content) {
+            self.reindex(&entry.subject, entry.version, false);
+        }
+        if let Some(old) = old {
             self.index(&old, false);
         }
         self.raise_id_max(&entry.content.context, entry.id);
@@ -118,8 +127,12 @@ impl State {
         let Some(entry) = self.version(subject, version).cloned() else { return };
         self.index(&entry, false);
         self.upkeep.unpinned.remove_mut(&(subject.to_owned(), version));
+        self.reindex(subject, version, true);
         match self.subjects[subject].remove(&version) {
-            versions if versions.is_empty() => _ = self.subjects.remove_mut(subject),
+            versions if versions.is_empty() => {
+                self.subjects.remove_mut(subject);
+                self.identities.remove_mut(subject);
+            }
             versions => self.subjects.insert_mut(subject.to_owned(), versions),
         }
     }
@@ -128,6 +141,7 @@ impl State {
         let (place, content) = ((entry.subject.clone(), entry.version), &entry.content);
         self.ids.update((content.context.clone(), entry.id), &place, is_present);
         self.contents.update(hash(content), &place, is_present);
+        self.texts.update(hash((&*entry.subject, &*content.schema)), &place, is_present);
         for reference in &content.references {
             let subject = subject::qualify(&content.context, &reference.subject);
             let target = (subject::normalize(&subject).into_owned(), reference.version);
@@ -188,7 +202,15 @@ impl State {
         deleted: bool,
     ) -> impl DoubleEndedIterator<Item = &Arc<Entry>> + use<'_> {
         let all = self.subjects.get(subject).into_iter().flat_map(Tree::values);
+        #[cfg(test)]
+        let all = all.inspect(|_| VISITS.set(VISITS.get() + 1));
         all.filter(move |entry| deleted || !entry.deleted)
+    }
+
+    /// The versions of a subject that have this very text, deleted ones too, ascending.
+    pub fn with_text(&self, subject: &str, text: &str) -> Vec<&Arc<Entry>> {
+        let all = self.texts.get(&hash((subject, text))).filter_map(|place| self.at(place));
+        all.filter(|entry| entry.subject == subject && entry.content.schema == text).collect()
     }
 
     /// A version, deleted or not.
@@ -232,8 +254,14 @@ impl State {
     }
 }
 
-fn hash(content: &Content) -> u64 {
-    BuildHasherDefault::<DefaultHasher>::new().hash_one(content)
+fn hash(value: impl Hash) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::new().hash_one(value)
+}
+
+#[cfg(test)]
+thread_local! {
+    /// How many versions this thread has iterated over.
+    pub static VISITS: std::cell::Cell<usize> = const { std::cell::Cell::new(0) };
 }
 
 #[cfg(test)]

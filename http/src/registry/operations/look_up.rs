@@ -1,6 +1,6 @@
 //! Finds the version of a subject that has a submitted schema.
 
-use super::{Languages, at_version, subject_of};
+use super::{DEFERRED, Languages, at_version, subject_of};
 use crate::error::ApiError;
 use crate::registry::content::annotations::{Opaque, is_equivalent, merge};
 use crate::registry::content::{Content, Format, LATEST, Reference};
@@ -15,6 +15,18 @@ use crate::registry::{INVALID_SCHEMA, SCHEMA_UNKNOWN};
 use serde::Deserialize;
 use serde_json::Value;
 use std::sync::Arc;
+
+/// Up to this many versions, a scan shows whether a search needs a worker at all.
+const SCAN_MAX: usize = 16;
+
+/// The versions that are searched.
+#[derive(Clone, Copy)]
+pub(super) enum Among<'a> {
+    /// Those of the subject that pass a test, which sees the deleted ones too.
+    Subject(&'a dyn Fn(&Entry) -> bool),
+    /// One of any subject.
+    Only(&'a Arc<Entry>),
+}
 
 /// The body of a request that submits a schema.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -115,7 +127,7 @@ impl<'a> Submission<'a> {
     }
 
     /// The version that a registration returns instead of adding one.
-    pub fn registered(&self, among: &[&Arc<Entry>]) -> Result<Option<Arc<Entry>>, ApiError> {
+    pub fn registered(&self, among: Among<'_>) -> Result<Option<Arc<Entry>>, ApiError> {
         let is_set = |field: &&str| self.state.setting(self.subject, field).is_some();
         // The config's defaults and overrides also apply to a schema that is there without them.
         if !METADATA.iter().chain(&RULES).any(is_set) {
@@ -128,25 +140,43 @@ impl<'a> Submission<'a> {
         self.find(among, |old| is_annotated_alike(&inheriting, old))
     }
 
-    /// The last of these versions that has the schema, in any spelling, and that `fits`.
+    /// The last of these versions that has the schema, in any spelling, and that `fits`. The work
+    /// does not grow with the subject's other versions.
     pub fn find(
         &self,
-        among: &[&Arc<Entry>],
+        among: Among<'_>,
         fits: impl Fn(&Content) -> bool,
     ) -> Result<Option<Arc<Entry>>, ApiError> {
-        let new = &self.content;
-        let candidates = self.candidates(among, fits);
+        let (state, subject, new) = (self.state, self.subject, &self.content);
+        let is_candidate = |old: &Entry| {
+            let is_among = match among {
+                Among::Subject(accepts) => accepts(old),
+                Among::Only(_) => true,
+            };
+            is_among && self.is_comparable(&old.content) && fits(&old.content)
+        };
         let with_text = |text: &str| {
+            let all = match among {
+                Among::Subject(_) => state.with_text(subject, text),
+                Among::Only(one) => vec![one],
+            };
             let is_same =
                 |old: &Content| old.schema == text && self.has_references(&old.references);
-            candidates.iter().copied().find(|old| is_same(&old.content)).cloned()
+            all.into_iter().rfind(|old| is_same(&old.content) && is_candidate(old)).cloned()
         };
         // The same text has other message indexes once its map entries are omitted.
         let may_shift = self.detail == Detail::NoEntries
             && new.schema_type == Format::Protobuf
             && new.schema.contains("map_entry");
         let found = with_text(&new.schema).filter(|_| !may_shift);
-        if found.is_some() || candidates.is_empty() {
+        let may_have_candidates = || match among {
+            Among::Subject(_) => {
+                let mut all = state.versions(subject, true).rev().enumerate();
+                all.any(|(count, old)| count >= SCAN_MAX || is_candidate(old))
+            }
+            Among::Only(one) => is_candidate(one),
+        };
+        if found.is_some() || !may_have_candidates() {
             return Ok(found);
         }
         // A stored schema need not pass the checks of a new one.
@@ -154,10 +184,18 @@ impl<'a> Submission<'a> {
         if let Some(found) = with_text(&checked.schema) {
             return Ok(Some(found));
         }
-        let with_identity = |identity| {
-            for old in &candidates {
-                let other = self.languages.identity(self.state, &old.content);
-                if other.map_err(|why| at_version(old, why))? == Some(identity) {
+        let identify = |old: &Entry| match self.languages.identity(state, &old.content) {
+            // A version that cannot match must not fail the request.
+            Err(why) if why.code != DEFERRED && !is_candidate(old) => Ok(None),
+            identity => identity.map_err(|why| at_version(old, why)),
+        };
+        let with_identity = |identity| -> Result<_, ApiError> {
+            let all = match among {
+                Among::Subject(_) => state.with_identity(subject, identity, identify)?,
+                Among::Only(one) => vec![one],
+            };
+            for old in all {
+                if is_candidate(old) && identify(old)? == Some(identity) {
                     return Ok(Some(Arc::clone(old)));
                 }
             }
@@ -172,14 +210,16 @@ impl<'a> Submission<'a> {
         early.map_or(Ok(None), with_identity)
     }
 
-    /// The last of these versions that early releases would have stored or found for the schema.
+    /// The last version that early releases would have stored or found for the schema.
     /// It may lack details or have other message indexes, so a registration does not settle for it.
     fn find_early(
         &self,
-        among: &[&Arc<Entry>],
+        deleted: bool,
         fits: impl Fn(&Content) -> bool,
     ) -> Result<Option<Arc<Entry>>, ApiError> {
-        let candidates = self.candidates(among, fits);
+        let all = self.state.versions(self.subject, deleted).rev();
+        let candidates: Vec<_> =
+            all.filter(|old| self.is_comparable(&old.content) && fits(&old.content)).collect();
         if candidates.is_empty() || self.content.schema_type == Format::Json {
             return Ok(None);
         }
@@ -198,20 +238,11 @@ impl<'a> Submission<'a> {
         Ok(None)
     }
 
-    /// The versions that `fits` accepts and that have the right type and references, last first.
-    fn candidates<'e>(
-        &self,
-        among: &[&'e Arc<Entry>],
-        fits: impl Fn(&Content) -> bool,
-    ) -> Vec<&'e Arc<Entry>> {
+    /// Whether a stored schema has the right type and references.
+    fn is_comparable(&self, old: &Content) -> bool {
         let new = &self.content;
         let is_inlined = new.schema_type == Format::Avro && new.references.is_empty();
-        let is_candidate = |old: &Content| {
-            old.schema_type == new.schema_type
-                && (is_inlined || self.has_references(&old.references))
-                && fits(old)
-        };
-        among.iter().rev().copied().filter(|old| is_candidate(&old.content)).collect()
+        old.schema_type == new.schema_type && (is_inlined || self.has_references(&old.references))
     }
 
     fn has_references(&self, others: &[Reference]) -> bool {
@@ -241,8 +272,9 @@ pub fn look_up(
 ) -> Result<Arc<Entry>, ApiError> {
     subject_of(state, subject, deleted)?;
     let submission = Submission::new(languages, state, subject, request)?;
-    let (new, all) = (&submission.content, state.versions(subject, deleted).collect::<Vec<_>>());
-    if let Some(found) = submission.registered(&all)? {
+    let is_listed = |old: &Entry| deleted || !old.deleted;
+    let (new, all) = (&submission.content, Among::Subject(&is_listed));
+    if let Some(found) = submission.registered(all)? {
         return Ok(found);
     }
     // What the request omits, the version may have inherited from an earlier one.
@@ -251,10 +283,10 @@ pub fn look_up(
         (new.metadata.is_none() || is_equivalent(new.metadata.as_ref(), metadata))
             && (new.rule_set.is_none() || is_equivalent(new.rule_set.as_ref(), rules))
     };
-    if let Some(found) = submission.find(&all, fits)? {
+    if let Some(found) = submission.find(all, fits)? {
         return Ok(found);
     }
-    if let Some(found) = submission.find_early(&all, fits)? {
+    if let Some(found) = submission.find_early(deleted, fits)? {
         return Ok(found);
     }
     languages.check(state, new, submission.options(true))?;

@@ -1,7 +1,7 @@
 //! Adds a version to a subject.
 
 use super::compatibility::{incompatibilities, predecessors};
-use super::look_up::{SchemaRequest, Submission, is_annotated_alike};
+use super::look_up::{Among, SchemaRequest, Submission, is_annotated_alike};
 use super::{Change, Languages, check_name, may_write};
 use crate::error::ApiError;
 use crate::registry::content::annotations::{VERSION, check_rules};
@@ -53,7 +53,7 @@ pub fn register(
         }
     };
     // The new version replaces a soft-deleted one of the same schema.
-    let replaced = state.versions(subject, true).filter(|old| {
+    let replaced = state.with_text(subject, &content.schema).into_iter().filter(|old| {
         old.deleted
             && old.id == id
             && old.version < version
@@ -73,18 +73,21 @@ fn existing(
     is_import: bool,
 ) -> Result<Option<Arc<Entry>>, ApiError> {
     let Submission { state, subject, content, .. } = submission;
-    let mut all: Vec<_> = state.versions(subject, false).collect();
-    if request.version == Some(LATEST) {
-        all.drain(..all.len().saturating_sub(1));
-    }
-    all.retain(|entry| request.accepts(entry));
+    let accepts = |entry: &Entry| !entry.deleted && request.accepts(entry);
+    let all = match request.version {
+        Some(LATEST) => match state.versions(subject, false).next_back() {
+            Some(latest) if accepts(latest) => Among::Only(latest),
+            _ => return Ok(None),
+        },
+        _ => Among::Subject(&accepts),
+    };
     if is_import {
-        return submission.find(&all, |old| is_annotated_alike(content, old));
+        return submission.find(all, |old| is_annotated_alike(content, old));
     }
     // Naming the next version in the metadata forces a new one.
     match content.property(VERSION).is_some_and(|stated| stated.parse().ok() == next) {
         true => Ok(None),
-        false => submission.registered(&all),
+        false => submission.registered(all),
     }
 }
 
@@ -134,7 +137,7 @@ fn imported(submission: &Submission<'_>, id: i32, version: i32) -> Result<Conten
     let Some(known) = state.versions_of_id(&content.context, id).next() else {
         return Ok(languages.check(state, content, submission.options(true))?.0);
     };
-    let same = submission.find(&[known], |old| is_annotated_alike(content, old))?;
+    let same = submission.find(Among::Only(known), |old| is_annotated_alike(content, old))?;
     same.map(|same| same.content.clone()).ok_or_else(|| {
         let why = format!("Overwrite new schema with id {id} is not permitted: another one has it");
         ApiError::new(NOT_PERMITTED, why)

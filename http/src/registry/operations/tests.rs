@@ -6,6 +6,7 @@ use crate::registry::content::{Content, LATEST, Reference};
 use crate::registry::record::Encoded;
 use crate::registry::resolved::Source;
 use crate::registry::session::CheckOptions;
+use crate::registry::state::VISITS;
 use crate::registry::subject::context_of;
 use crate::registry::worker::protocol::Digest;
 use proptest::prelude::*;
@@ -13,11 +14,17 @@ use proptest::sample::select;
 use proptest::test_runner::RngSeed;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
+use std::cell::Cell;
 use std::collections::BTreeMap;
 
 /// A language in which a schema is a word. Blanks do not count, normalizing makes it lowercase,
 /// and it can read the words that are not longer.
 struct Words;
+
+thread_local! {
+    /// How many schemas this thread has parsed or compared.
+    static JOBS: Cell<usize> = const { Cell::new(0) };
+}
 
 impl Languages for Words {
     fn check(
@@ -26,6 +33,7 @@ impl Languages for Words {
         content: &Content,
         options: CheckOptions,
     ) -> Result<(Content, Digest), ApiError> {
+        JOBS.set(JOBS.get() + 1);
         Source::gather(state, content)?;
         let word = content.schema.trim();
         let schema = if options.normalize { word.to_lowercase() } else { word.to_owned() };
@@ -44,6 +52,7 @@ impl Languages for Words {
         old: &Content,
         (backward, _): (bool, bool),
     ) -> Result<Reasons, ApiError> {
+        JOBS.set(JOBS.get() + 1);
         let is_shorter = backward && new.schema.trim().len() < old.schema.len();
         Ok((Vec::from_iter(is_shorter.then(|| "shorter".to_owned())), Vec::new()))
     }
@@ -296,4 +305,45 @@ fn a_requested_version_is_kept_in_the_metadata() {
     let next = log.register("a", json!({ "schema": "ww" })).unwrap();
     assert_eq!(next.content.property("confluent:version"), Some("3".into()));
     assert!(log.register("a", json!({ "schema": "www", "version": 9 })).is_err());
+}
+
+#[test]
+fn the_work_of_a_registration_does_not_grow_with_the_versions() {
+    let mut log = Log::default();
+    let mut work = |number: usize| {
+        let before = (JOBS.get(), VISITS.get());
+        log.register("s", json!({ "schema": format!("{number:04}") })).unwrap();
+        assert_eq!(log.register("s", json!({ "schema": " 0001" })).unwrap().version, 1);
+        (JOBS.get() - before.0, VISITS.get() - before.1)
+    };
+    let all: Vec<_> = (1..=300).map(&mut work).collect();
+    assert_eq!(all[299], all[29]);
+}
+
+#[test]
+fn a_version_is_found_by_its_identity_after_its_number_was_reused() {
+    // Stored with a blank, so that no text matches.
+    let version = |version: i32, id: i32, word: &str| {
+        let content = Content { schema: format!("{word} "), ..Content::default() };
+        Entry { subject: "s".into(), version, id, content, deleted: false }
+    };
+    let found = |state: &State, word: &str| {
+        let request = SchemaRequest::new(Content { schema: word.into(), ..Content::default() });
+        look_up(&Words, state, "s", &request, false).ok().map(|entry| entry.version)
+    };
+    let registered = |state: &State, word: &str| {
+        let request = SchemaRequest::new(Content { schema: word.into(), ..Content::default() });
+        register(&Words, state, "s", &request).unwrap().1.version
+    };
+    let mut state = State::default();
+    state.apply(version(1, 1, "a").into_record());
+    state.apply(version(5, 2, "b").into_record());
+    let old = state.clone();
+    state.apply(version(5, 2, "b").tombstone());
+    state.apply(version(7, 3, "c").into_record());
+    assert_eq!((registered(&state, "c"), found(&state, "b")), (7, None));
+    assert_eq!(registered(&old, "b"), 5, "a snapshot keeps its own index");
+    state.apply(version(5, 4, "d").into_record());
+    state.apply(version(1, 5, "e").into_record());
+    assert_eq!(["d", "e", "a"].map(|word| registered(&state, word)), [5, 1, 8]);
 }
