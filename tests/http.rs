@@ -12,6 +12,12 @@ pub fn ask(addr: SocketAddr, line: &str, headers: &str, body: &str) -> (u16, Str
 
 /// The same with headers that say what is sent.
 pub fn ask_as(addr: SocketAddr, line: &str, headers: &str, body: &str) -> (u16, String) {
+    let (status, _, body) = exchange(addr, line, headers, body);
+    (status, body)
+}
+
+/// The status, the `Warning` headers and the body of a response.
+pub fn exchange(addr: SocketAddr, line: &str, headers: &str, body: &str) -> (u16, String, String) {
     let mut stream = TcpStream::connect(addr).expect("it listens");
     stream.set_read_timeout(Some(DEADLINE)).expect("a time");
     let len = body.len();
@@ -23,5 +29,7 @@ pub fn ask_as(addr: SocketAddr, line: &str, headers: &str, body: &str) -> (u16, 
     let mut answer = String::new();
     stream.read_to_string(&mut answer).expect("an answer");
     let status = answer.split(' ').nth(1).expect("a status").parse().expect("a number");
-    (status, answer.split_once("\r\n\r\n").expect("a body").1.to_owned())
+    let (head, body) = answer.split_once("\r\n\r\n").expect("a body");
+    let warnings = head.lines().filter_map(|line| line.strip_prefix("warning: "));
+    (status, warnings.collect(), body.to_owned())
 }

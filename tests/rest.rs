@@ -2,6 +2,7 @@
 
 mod cluster;
 mod keys;
+mod leniency;
 mod produce;
 mod resources;
 

@@ -168,9 +168,6 @@ fn positions_follow_seeks_resets_and_recreated_topics() {
     shell.fed("produce t", "3\n");
     assert_eq!(strict.read(1), [3]);
     assert_eq!(strict.ask("POST positions", at("1700000000")).0, 422);
-    assert_eq!(strict.ask("GET records?timeout=soon", Null).0, 400);
-    let xml = rest.with("Accept: application/vnd.kafka.xml.v2+json").instance("g", "c");
-    assert_eq!(xml.ask("GET records", Null).0, 406);
 
     let one = rest.instance("h", "c").create(json!({})).assign("t", &[0]);
     seek(&one, 99);

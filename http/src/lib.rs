@@ -32,6 +32,7 @@ mod rest;
 mod server;
 #[cfg(feature = "testing")]
 pub mod testing;
+mod warnings;
 
 pub use registry::worker::child::run_schema_worker;
 pub use server::{HttpConfig, HttpServer, Serving};

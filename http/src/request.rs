@@ -6,6 +6,7 @@
 use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::lane::Unsent;
+use crate::warnings::Warnings;
 use axum::extract::Query;
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, Method, StatusCode, Uri, header};
@@ -30,6 +31,8 @@ pub struct ApiRequest {
     pub path: Vec<String>,
     /// The query parameters.
     pub query: BTreeMap<String, String>,
+    /// What it contains that has no effect.
+    pub warnings: Warnings,
     uri: Uri,
     headers: HeaderMap,
     body: Bytes,
@@ -82,7 +85,18 @@ impl ApiRequest {
             if method == Method::HEAD && path[0] != "consumers" { Method::GET } else { method };
         let Query(query) =
             Query::try_from_uri(&uri).map_err(|_| ApiError::new(400, "the query is malformed"))?;
-        Ok(ApiRequest { caller, method, path, query, uri, headers, body, is_tls })
+        let warnings = Warnings::default();
+        Ok(ApiRequest { caller, method, path, query, warnings, uri, headers, body, is_tls })
+    }
+
+    /// Reports something that is ignored, in a `Warning` header and in the log.
+    pub fn warn(&self, text: String) {
+        self.warnings.add(text);
+    }
+
+    /// Reports an `Accept` header that no response can satisfy. HTTP allows disregarding it.
+    pub fn disregard_accept(&self) {
+        self.warn(format!("Accept: {} is ignored; responses are JSON", self.header("accept")));
     }
 
     /// The path, to match on.

@@ -56,10 +56,12 @@ fn input_of_the_wrong_shape_writes_nothing() {
     let (_dir, shell, api) = start();
     shell.ok("topic create t --partitions 1");
     for (body, code) in [
-        (json!({ "records": [] }), 422),
         (json!({}), 422),
         (json!({ "records": vec![json!({}); 10_002] }), 413),
         (json!({ "records": [{ "key": 1, "vaule": 2 }] }), 422),
+        (json!({ "records": [{ "kye": 1, "value": 2 }] }), 422),
+        (json!({ "records": [{ "key": 1, "payload": 2 }] }), 422),
+        (json!({ "records": [{ "value": 2, "headers": [{ "name": "h" }] }] }), 422),
         (json!({ "records": [["key"]] }), 422),
         (json!({ "records": [null] }), 422),
         (json!({ "records": [{ "value": 1, "partition": "0" }] }), 422),
@@ -73,10 +75,9 @@ fn input_of_the_wrong_shape_writes_nothing() {
         (json!({ "value": { "type": "BINARY", "data": 42 } }), 400),
         (json!({ "value": { "type": "BINARY", "data": "not base64" } }), 400),
         (json!({ "value": { "type": "TEXT", "data": "v" } }), 400),
-        (json!({ "value": { "type": "JSON" } }), 400),
         (json!({ "value": { "type": "JSON", "date": 1 } }), 400),
         (json!({ "value": { "type": "JSON", "data": 1, "schema_id": 1 } }), 400),
-        (json!({ "value": { "schema_id": 1, "schema_version": 1, "data": 1 } }), 400),
+        (json!({ "value": { "data": 1 }, "partition": 0 }), 400),
         (json!({ "value": "v" }), 400),
         (json!({ "vaule": { "data": 1 } }), 400),
         (json!({ "headers": [{ "name": "h", "value": 1 }] }), 400),
@@ -91,13 +92,8 @@ fn input_of_the_wrong_shape_writes_nothing() {
         let (status, body) = api.v3("POST /topics/t/records", &record);
         assert!(status >= 400 && body["error_code"] == code, "{record}: {body}");
     }
-    assert_eq!(api.v3("POST /topics/t/records", &Value::Null).0, 400);
     let records = json!({ "records": [{ "value": "dg==" }] });
-    for kind in ["application/vnd.kafka.xml.v2+json", "application/xml"] {
-        assert_eq!(api.send("POST /topics/t", kind, &records).0, 415, "{kind}");
-    }
-    let accept = "Accept: application/vnd.kafka.xml.v2+json\r\n";
-    assert_eq!(http::ask(api.addr, "POST /topics/t", accept, &records.to_string()).0, 406);
+    assert_eq!(api.send("POST /topics/t", "application/vnd.kafka.xml.v2+json", &records).0, 415);
     assert_eq!(api.v3("GET /topics/t/partitions/0/offset", &Value::Null).1["latest_offset"], 0);
 
     for kind in [

@@ -143,7 +143,7 @@ fn errors_have_confluents_codes_and_phrases() {
         ("POST /subjects/s/versions", tagged, 422, "schemaTagsToAdd"),
         ("GET /schemas?ruleType=CEL", none, 400, "the parameter \"ruleType\" is not supported"),
         ("GET /subjects?deleted=yes", none, 400, "the parameter \"deleted\" must be true or"),
-        ("GET /schemas/ids/1?format=x", none, 400, "the parameter \"format\" must be"),
+        ("GET /subjects?limit=ten", none, 400, "the parameter \"limit\" must be a number"),
     ] {
         let (_, error) = ask(&broker, line, body);
         assert_eq!(error["error_code"], code, "{line}: {error}");
@@ -152,6 +152,5 @@ fn errors_have_confluents_codes_and_phrases() {
     let python = "/subjects?deleted=False&deleted_only=False&offset=0&limit=-1";
     assert_eq!(get(&broker, python), (200, json!(["s"])));
     let addr = broker.http.expect("it was told to");
-    assert_eq!(http::ask(addr, "DELETE /subjects/s", "Accept: text/csv\r\n", "").0, 406);
     assert_eq!(http::ask(addr, "GET /subjects", "Accept: application/json\r\n", "").1, "[\"s\"]");
 }

@@ -63,7 +63,10 @@ impl Registry {
 
     /// Handles a request.
     pub async fn handle(&self, request: ApiRequest) -> Result<ApiResponse, ApiError> {
-        let kind = accept::negotiate(request.header("accept"))?;
+        let kind = accept::negotiate(request.header("accept")).unwrap_or_else(|| {
+            request.disregard_accept();
+            KIND
+        });
         let call = self.reads.run(move || Call::authorize(request).map(Arc::new)).await?;
         Ok(match self.serve(call).await.map_err(with_phrase)? {
             ApiResponse::Json(value) => ApiResponse::Kind(kind, value.to_string()),

@@ -94,8 +94,8 @@ fn check_name(state: &State, name: &str, is_scope: bool) -> Result<(), ApiError>
         return Ok(());
     } else if name.len() > SUBJECT_BYTES_MAX || (subject.is_empty() && !is_scope) {
         format!("It must have 1 to {SUBJECT_BYTES_MAX} bytes")
-    } else if name.contains(char::is_control) {
-        "It must not contain control characters".to_owned()
+    } else if name.contains('\0') {
+        "It must not contain NUL".to_owned()
     } else if name.starts_with(WILDCARD) || (context == GLOBAL && !subject.is_empty()) {
         "Its context is reserved".to_owned()
     } else {

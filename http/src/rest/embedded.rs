@@ -2,10 +2,12 @@
 
 mod json;
 mod media;
+mod open;
 mod shapes;
 mod sorted;
 
-pub use media::{check_accept, content_format};
+pub use media::{check_accept, check_content_type, content_format};
+pub use open::{Fields, Open, resembles};
 pub use shapes::{Bounded, Object, check_count};
 
 use super::CONVERSION_FAILED;

@@ -15,7 +15,7 @@ use sordini_client::admin::{describe_configs, describe_topic, describe_topics};
 
 /// Handles a request.
 pub fn handle(proxy: &Proxy, request: &ApiRequest, path: &[&str]) -> Result<ApiResponse, ApiError> {
-    check_accept(request)?;
+    check_accept(request);
     let caller = &request.caller;
     let find = |name: &str| read(caller, |cluster| describe_topic(cluster, name, false));
     let unknown = |name: &str, index: &str| {

@@ -21,7 +21,7 @@ mod produce;
 mod topics;
 
 use super::Proxy;
-use super::embedded::{Object, check_accept, content_format};
+use super::embedded::{Fields, Object, Open, check_accept, check_content_type};
 use crate::caller::Caller;
 use crate::error::ApiError;
 use crate::request::{ApiRequest, ApiResponse};
@@ -47,10 +47,8 @@ struct Call<'a> {
 
 /// Handles a request.
 pub fn handle(proxy: &Proxy, request: &ApiRequest, path: &[&str]) -> Response {
-    check_accept(request)?;
-    if !request.is_empty() {
-        content_format(request)?;
-    }
+    check_accept(request);
+    check_content_type(request);
     let caller = &request.caller;
     let describe = DescribeClusterRequest { include_fenced_brokers: true, ..Default::default() };
     let cluster = kafka::read(caller, |cluster| cluster.call(&describe))?;
@@ -108,6 +106,11 @@ impl Call<'_> {
     /// The body, which must be an object.
     fn body<T: DeserializeOwned>(&self) -> Result<T, ApiError> {
         self.request.body().map(|Object(body)| body).map_err(bad_request)
+    }
+
+    /// The same for a body that may have unknown fields.
+    fn open_body<T: DeserializeOwned + Fields>(&self) -> Result<T, ApiError> {
+        Ok(self.request.body::<Open<T>>().map_err(bad_request)?.take(self.request))
     }
 }
 

@@ -12,6 +12,7 @@ use crate::lane::Lane;
 use crate::registry::{self, Registry};
 use crate::request::{ApiRequest, ApiResponse};
 use crate::rest::{self, Proxy};
+use crate::warnings::WarningLog;
 use axum::Router;
 use axum::body::{Body, HttpBody};
 use axum::extract::{Extension, Request, State};
@@ -50,6 +51,7 @@ struct App {
     registry: Arc<Registry>,
     /// `None` unless it is enabled.
     rest: Option<Arc<Proxy>>,
+    warning_log: WarningLog,
 }
 
 type Shared = State<Arc<App>>;
@@ -67,6 +69,7 @@ pub fn router(context: Context, access: Arc<Access>) -> Router {
         checks: Lane::new("scrapes", 1, Arc::default()),
         console: Console::new(&context, registry.store()),
         rest: context.rest.then(|| Proxy::new(&context, registry.store())),
+        warning_log: WarningLog::default(),
         registry,
         context,
     };
@@ -128,6 +131,7 @@ async fn dispatch(
     }
     let (body, _bytes) = read(body, &app.body_bytes).await?;
     let request = ApiRequest::new(head, path, body, caller, peer.is_tls)?;
+    let warnings = request.warnings.clone();
     let (response, kind): (ApiResponse, _) = if registry::ROOTS.contains(&&*root) {
         await_start(&app.context.monitor.status).await?;
         (app.registry.handle(request).await?, registry::KIND)
@@ -142,7 +146,9 @@ async fn dispatch(
     } else {
         return Err(request.unknown());
     };
-    Ok((Extension(admission), response.into_http(kind, &app.context.unsent)).into_response())
+    let mut response = response.into_http(kind, &app.context.unsent);
+    warnings.report(response.headers_mut(), &app.warning_log);
+    Ok((Extension(admission), response).into_response())
 }
 
 fn overloaded() -> ApiError {

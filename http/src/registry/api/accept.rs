@@ -1,22 +1,18 @@
 //! Chooses the content type of a response.
 
 use super::KIND;
-use crate::error::ApiError;
 
 /// The types of a response, the preferred one first. All have the same body.
 const KINDS: [&str; 3] = [KIND, "application/vnd.schemaregistry+json", "application/json"];
 
-/// The type that an `Accept` header prefers.
-pub fn negotiate(accept: &str) -> Result<&'static str, ApiError> {
+/// The type that an `Accept` header prefers; `None` if it allows none.
+pub fn negotiate(accept: &str) -> Option<&'static str> {
     if accept.trim().is_empty() {
-        return Ok(KIND);
+        return Some(KIND);
     }
     let acceptable = KINDS.into_iter().map(|kind| (kind, quality(accept, kind)));
     let best = acceptable.filter(|(_, q)| *q > 0.0).min_by(|a, b| b.1.total_cmp(&a.1));
-    best.map(|(kind, _)| kind).ok_or_else(|| {
-        let all = KINDS.join(", ");
-        ApiError::new(406, format!("cannot respond with {accept:?}; accept one of {all}"))
-    })
+    best.map(|(kind, _)| kind)
 }
 
 /// The weight of the most specific range that covers a type.
@@ -38,14 +34,14 @@ mod tests {
     #[test]
     fn the_heaviest_type_wins() {
         for (accept, expected) in [
-            ("", Ok(KIND)),
-            ("text/html, *; q=.2, */*; q=.2", Ok(KIND)),
-            ("application/json, application/vnd.schemaregistry.v1+json", Ok(KIND)),
-            ("*/*;q=0.1, Application/JSON; charset=utf-8", Ok("application/json")),
-            ("application/json;q=0", Err(406)),
-            ("text/html", Err(406)),
+            ("", Some(KIND)),
+            ("text/html, *; q=.2, */*; q=.2", Some(KIND)),
+            ("application/json, application/vnd.schemaregistry.v1+json", Some(KIND)),
+            ("*/*;q=0.1, Application/JSON; charset=utf-8", Some("application/json")),
+            ("application/json;q=0", None),
+            ("text/html", None),
         ] {
-            assert_eq!(negotiate(accept).map_err(|error| error.code), expected, "{accept}");
+            assert_eq!(negotiate(accept), expected, "{accept}");
         }
     }
 }

@@ -136,6 +136,11 @@ impl Scene<'_> {
                 if request.has("fetchMaxId") {
                     response["maxId"] = state.id_max(context).into();
                 }
+                // Karapace's extension.
+                if request.has("includeSubjects") {
+                    let subjects: BTreeSet<&str> = listed.map(|entry| &*entry.subject).collect();
+                    response["subjects"] = json!(subjects);
+                }
                 response.into()
             }
         })
@@ -159,7 +164,12 @@ impl Scene<'_> {
                 let schema = self.languages.compile(self.state, content)?;
                 Ok(Content { schema, ..content.clone() })
             }
-            ("ignore_extensions", Format::Protobuf) => unsupported(),
+            // Without parentheses a schema has no custom options.
+            ("ignore_extensions", Format::Protobuf)
+                if ["extend", "extensions", "("].iter().any(|s| content.schema.contains(s)) =>
+            {
+                unsupported()
+            }
             ("resolved", Format::Avro) if !content.references.is_empty() => unsupported(),
             _ => Ok(content.clone()),
         }

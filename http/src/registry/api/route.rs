@@ -11,7 +11,9 @@ use crate::request::ApiRequest;
 const VALUES_MAX: usize = 20_000;
 /// The parameters that are `true` or `false`.
 const FLAGS: &str = "deleted deletedOnly deleted_only defaultToGlobal fetchMaxId force latestOnly \
-                     normalize permanent verbose";
+                     includeSubjects normalize permanent verbose";
+/// Confluent's parameters that select what a request covers, and are not implemented.
+const UNSUPPORTED: &str = "recursive resourceName resourceType ruleType";
 
 /// An authorized request.
 pub struct Call {
@@ -84,6 +86,10 @@ impl Call {
             }
             Route::Submit(subject, Purpose::Register(forbidden)) => {
                 *forbidden = access::require_registration(caller, subject)?;
+                if subject.contains(char::is_control) {
+                    let why = "which Confluent's registry would refuse";
+                    request.warn(format!("the subject has control characters, {why}"));
+                }
             }
             Route::Read(Read::Versions(subject) | Read::Version(subject, ..))
             | Route::Read(Read::LatestWithMetadata(subject))
@@ -132,7 +138,7 @@ fn parse(request: &ApiRequest) -> Option<(Route, &'static str)> {
         ),
         ("GET", ["schemas", "ids", id, part @ ..]) => {
             let (part, parameters) = match part {
-                [] => (Part::Whole, "subject format fetchMaxId"),
+                [] => (Part::Whole, "subject format fetchMaxId includeSubjects"),
                 ["schema"] => (Part::Text, "subject format"),
                 ["subjects"] => (Part::Subjects, "subject deleted offset limit"),
                 ["versions"] => (Part::Versions, "subject deleted offset limit"),
@@ -191,27 +197,31 @@ fn parse(request: &ApiRequest) -> Option<(Route, &'static str)> {
     }
 }
 
-/// Refuses what would otherwise be ignored. Clients send the defaults of features that they do not
-/// use, so any parameter may be empty or false.
+/// Warns of parameters without an effect, and refuses those whose neglect would falsify the result.
+/// Clients send the defaults of features that they do not use, so any may be empty or false.
 fn check_parameters(request: &ApiRequest, known: &str) -> Result<(), ApiError> {
     let has = |names: &str, name: &str| names.split_whitespace().any(|one| one == name);
     for (name, value) in &request.query {
-        let is = |word| value.eq_ignore_ascii_case(word);
-        let why = if value.is_empty() || is("false") {
+        let word = value.to_ascii_lowercase();
+        let (why, is_harmless) = if value.is_empty() || word == "false" {
             continue;
         } else if !has(known, name) {
             let known = if known.is_empty() { "none".into() } else { known.replace(' ', ", ") };
-            format!("is not supported; this route takes {known}")
-        } else if has(FLAGS, name) && !is("true") {
-            format!("must be true or false, not {value:?}")
-        } else if has("offset limit", name) && value.parse::<i64>().is_err() {
-            format!("must be a number, not {value:?}")
+            (format!("is not supported; this route takes {known}"), !has(UNSUPPORTED, name))
+        } else if has(FLAGS, name) && word != "true" {
+            (format!("must be true or false, not {value:?}"), has("0 f n no off", &word))
+        } else if has("offset limit", name) && value.parse::<i128>().is_err() {
+            (format!("must be a number, not {value:?}"), false)
         } else if name == "format" && !has("default serialized resolved ignore_extensions", value) {
-            format!("must be serialized, not {value:?}")
+            (format!("must be serialized, not {value:?}"), true)
         } else {
             continue;
         };
-        return Err(ApiError::new(400, format!("the parameter {name:?} {why}")));
+        // These are how languages print a missing value.
+        if !is_harmless && !has("null none nil undefined", &word) {
+            return Err(ApiError::new(400, format!("the parameter {name:?} {why}")));
+        }
+        request.warn(format!("the parameter {name:?} is ignored: it {why}"));
     }
     Ok(())
 }

@@ -3,6 +3,7 @@
 use super::subscription::Wanted;
 use crate::error::ApiError;
 use crate::request::ApiRequest;
+use crate::rest::embedded::{Fields, Open};
 use axum::http::Method;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -52,25 +53,32 @@ pub enum Command {
 }
 
 #[derive(Default, Deserialize)]
-#[serde(deny_unknown_fields)]
 struct Topics {
     topics: Option<Vec<String>>,
     topic_pattern: Option<String>,
 }
 
+impl Fields for Topics {}
+
 #[derive(Default, Deserialize)]
-#[serde(deny_unknown_fields)]
 struct Partitions {
     #[serde(alias = "offsets")]
     partitions: Option<Vec<Entry>>,
 }
 
+impl Fields for Partitions {
+    const MAIN: &'static [&'static str] = &["partitions", "offsets"];
+}
+
 #[derive(Default, Deserialize)]
-#[serde(deny_unknown_fields)]
 struct Seeks {
     #[serde(alias = "partitions")]
     offsets: Option<Vec<Entry>>,
     timestamps: Option<Vec<Entry>>,
+}
+
+impl Fields for Seeks {
+    const MAIN: &'static [&'static str] = &["offsets", "partitions", "timestamps"];
 }
 
 #[derive(Deserialize)]
@@ -86,7 +94,7 @@ impl Command {
     /// Parses a request. `path` follows the instance's name.
     pub fn parse(request: &ApiRequest, path: &[&str]) -> Result<Command, ApiError> {
         let partitions = || -> Result<BTreeSet<_>, ApiError> {
-            let all = by_partition(body::<Partitions>(request)?.partitions, |_| Ok(()))?;
+            let all = by_partition(open_body::<Partitions>(request)?.partitions, |_| Ok(()))?;
             Ok(all.into_keys().collect())
         };
         let change = match (&request.method, path) {
@@ -97,10 +105,10 @@ impl Command {
             }
             (&Method::DELETE, []) => Change::Delete,
             (&Method::DELETE, ["subscription"]) => Change::Unsubscribe,
-            (&Method::POST, ["subscription"]) => subscription(body(request)?)?,
+            (&Method::POST, ["subscription"]) => subscription(open_body(request)?)?,
             (&Method::POST, ["assignments"]) => Change::Assign(partitions()?),
             (&Method::POST, ["positions"]) => {
-                let Seeks { offsets, timestamps } = body(request)?;
+                let Seeks { offsets, timestamps } = open_body(request)?;
                 let offsets = by_partition(offsets, |entry| entry.offset(0))?;
                 Change::Seek { offsets, times: by_partition(timestamps, Entry::time)? }
             }
@@ -109,7 +117,7 @@ impl Command {
             }
             (&Method::POST, ["positions", "end"]) => Change::SeekToEnd(partitions()?, LATEST),
             (&Method::POST, ["offsets"]) => {
-                let given = body::<Partitions>(request)?.partitions;
+                let given = open_body::<Partitions>(request)?.partitions;
                 let given = given.map(|all| by_partition(Some(all), Entry::committed));
                 Change::Commit(given.transpose()?)
             }
@@ -125,6 +133,10 @@ pub fn body<T: DeserializeOwned + Default>(request: &ApiRequest) -> Result<T, Ap
     request.limit_values(10 * PARTITIONS_MAX).map_err(|_| too_many())?;
     let given: Option<T> = if request.is_empty() { None } else { request.body()? };
     Ok(given.unwrap_or_default())
+}
+
+fn open_body<T: DeserializeOwned + Default + Fields>(request: &ApiRequest) -> Result<T, ApiError> {
+    Ok(body::<Open<T>>(request)?.take(request))
 }
 
 fn subscription(given: Topics) -> Result<Change, ApiError> {

@@ -126,7 +126,7 @@ impl Consumers {
         let parse = move || {
             // Every instance needs the group's offsets, and nobody else may take up its names.
             request.caller.require(Operation::Describe, Kind::Group, &request.path[1])?;
-            Settings::parse(&command::body(&request)?)
+            Settings::parse(&command::body(&request)?, &mut |text| request.warn(text))
         };
         let settings = self.lane.run(parse).await?;
         let name = settings.name.clone().unwrap_or_else(|| {
@@ -178,7 +178,10 @@ impl Consumers {
 /// Handles a request below `/consumers`.
 pub async fn handle(proxy: &Arc<Proxy>, request: ApiRequest) -> Result<ApiResponse, ApiError> {
     let (consumers, path) = (&proxy.consumers, request.path.clone());
-    let formats = accepted(request.header("accept"))?;
+    let formats = accepted(request.header("accept"));
+    if formats.as_ref().is_some_and(Vec::is_empty) {
+        request.disregard_accept();
+    }
     let (group, name, rest) = match &path[1..] {
         [group] if request.method == Method::POST => return consumers.create(request, group).await,
         [group, instances, name, rest @ ..] if instances == "instances" => (group, name, rest),
@@ -189,7 +192,7 @@ pub async fn handle(proxy: &Arc<Proxy>, request: ApiRequest) -> Result<ApiRespon
     let instance = instance.ok_or_else(|| unknown(group, name))?;
     if request.method == Method::GET && rest == ["records"] {
         let format = instance.settings.format;
-        if formats.is_some_and(|formats| !formats.contains(&format)) {
+        if formats.is_some_and(|formats| !formats.is_empty() && !formats.contains(&format)) {
             let kind = format.kind();
             let why = format!("the consumer's format does not match the Accept header; use {kind}");
             return Err(ApiError::new(FORMAT_MISMATCH, why));
@@ -208,23 +211,16 @@ pub async fn handle(proxy: &Arc<Proxy>, request: ApiRequest) -> Result<ApiRespon
     }
 }
 
-/// The formats that an Accept header allows; `None` for any.
-fn accepted(header: &str) -> Result<Option<Vec<Embedded>>, ApiError> {
+/// The known formats that an Accept header allows; `None` for any.
+fn accepted(header: &str) -> Option<Vec<Embedded>> {
     let mut formats = Vec::new();
     for range in header.to_ascii_lowercase().split(',') {
         let kind = range.split(';').next().unwrap_or_default().trim();
         let named = kind.strip_prefix("application/vnd.kafka.").and_then(|n| n.split_once('.'));
-        let Some((name, _version)) = named else { return Ok(None) };
+        let (name, _version) = named?;
         formats.extend(Embedded::named(name));
     }
-    if formats.is_empty() {
-        let why = format!(
-            "the Accept header {header:?} names an unknown format; expected binary, json, avro, \
-             jsonschema or protobuf"
-        );
-        return Err(ApiError::new(406, why));
-    }
-    Ok(Some(formats))
+    Some(formats)
 }
 
 /// Also the response to other users than the owner.
@@ -261,13 +257,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_accept_header_must_allow_a_known_format() {
+    fn an_accept_header_selects_known_formats() {
         let kind = |name: &str| format!("application/vnd.kafka.{name}v2+json");
         for any in [String::new(), "*/*".into(), kind(""), kind("xml.") + ", application/json"] {
-            assert_eq!(accepted(&any), Ok(None), "{any}");
+            assert_eq!(accepted(&any), None, "{any}");
         }
         let both = format!("{};q=0.5, {}", kind("xml."), kind("JSON."));
-        assert_eq!(accepted(&both), Ok(Some(vec![Embedded::Json])));
-        assert_eq!(accepted(&kind("xml.")).map_err(|error| error.code), Err(406));
+        assert_eq!(accepted(&both), Some(vec![Embedded::Json]));
+        assert_eq!(accepted(&kind("xml.")), Some(Vec::new()));
     }
 }

@@ -15,7 +15,6 @@ use crate::error::ApiError;
 use crate::request::{ApiRequest, ApiResponse};
 use crate::rest::Proxy;
 use anyhow::{Error, Result};
-use serde::Deserialize;
 use sordini_client::{ErrorCode, TopicPartition, error_code};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -33,12 +32,6 @@ const JSON_BYTES_MAX: usize = 16 << 20;
 /// How long a poll that has records waits for those of a further leader.
 const FURTHER_LEADER_WAIT: Duration = Duration::from_millis(500);
 
-#[derive(Deserialize)]
-struct Parameters {
-    timeout: Option<i64>,
-    max_bytes: Option<i64>,
-}
-
 /// The partitions of each leader, in the order in which they are read.
 type Plan = Vec<(i32, Vec<Start>)>;
 
@@ -48,7 +41,13 @@ pub async fn records(
     instance: &Instance,
     request: &ApiRequest,
 ) -> Result<ApiResponse, ApiError> {
-    let Parameters { timeout, max_bytes } = request.parameters()?;
+    let [timeout, max_bytes] = ["timeout", "max_bytes"].map(|name| {
+        let number = request.query.get(name)?.parse::<i64>().ok();
+        if number.is_none() {
+            request.warn(format!("the parameter {name:?} is ignored: it must be an integer"));
+        }
+        number
+    });
     // Confluent's defaults are -1.
     let wait = timeout.and_then(|ms| u64::try_from(ms).ok()).map(Duration::from_millis);
     let max_bytes = max_bytes.filter(|bytes| *bytes > 0).map_or(BYTES, |bytes| bytes as usize);

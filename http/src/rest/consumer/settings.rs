@@ -2,7 +2,7 @@
 
 use crate::error::ApiError;
 use crate::rest::INVALID_SETTING;
-use crate::rest::embedded::Embedded;
+use crate::rest::embedded::{Embedded, resembles};
 use serde_json::{Map, Value};
 use sordini_client::consumer::Isolation;
 use std::ops::RangeInclusive;
@@ -14,6 +14,9 @@ pub const NAME_BYTES_MAX: usize = 1024;
 const MIN_BYTES_MAX: i64 = 10_000_000;
 const KNOWN: &str = "name, format, auto.offset.reset, auto.commit.enable, fetch.min.bytes, \
     consumer.request.timeout.ms, isolation.level and session.timeout.ms";
+/// The settings that decide which records are delivered or committed. Others affect only timing.
+const DECISIVE: [&str; 5] =
+    ["format", "auto.offset.reset", "auto.commit.enable", "enable.auto.commit", "isolation.level"];
 
 /// `auto.offset.reset`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,8 +43,12 @@ pub struct Settings {
 }
 
 impl Settings {
-    /// Refuses unknown settings and values. Numbers and booleans may be given as strings.
-    pub fn parse(given: &Map<String, Value>) -> Result<Settings, ApiError> {
+    /// Ignores unknown settings and values with a warning, unless that could change which records
+    /// are delivered or committed. Numbers and booleans may be given as strings.
+    pub fn parse(
+        given: &Map<String, Value>,
+        warn: &mut dyn FnMut(String),
+    ) -> Result<Settings, ApiError> {
         let mut settings = Settings {
             name: None,
             format: Embedded::Binary,
@@ -57,9 +64,22 @@ impl Settings {
                 Value::Null => continue,
                 Value::String(text) => text.clone(),
                 Value::Bool(_) | Value::Number(_) => value.to_string(),
-                _ => return Err(invalid(key, &value.to_string(), "a string")),
+                _ if matches!(&**key, "name" | "id") => {
+                    return Err(invalid(key, &value.to_string(), "a string"));
+                }
+                _ => value.to_string(),
             };
-            settings.set(key, &text)?;
+            let Err(error) = settings.set(key, &text) else { continue };
+            let is_meant = |known: &&str| {
+                key == known || (resembles(key, known) && !given.contains_key(*known))
+            };
+            if key == "name" || DECISIVE.iter().any(is_meant) {
+                return Err(error);
+            }
+            warn(match error.code {
+                INVALID_SETTING => format!("a consumer setting is ignored: {}", error.message),
+                _ => format!("the unknown consumer setting {key:?} is ignored"),
+            });
         }
         Ok(settings)
     }
@@ -93,7 +113,11 @@ impl Settings {
             }
             // If the two spellings disagree, not committing is the safe reading.
             "auto.commit.enable" | "enable.auto.commit" => {
-                self.auto_commit &= word.parse::<bool>().map_err(|_| wrong("true or false"))?;
+                self.auto_commit &= match &*word {
+                    "true" | "yes" | "on" | "1" => true,
+                    "false" => false,
+                    _ => return Err(wrong("true or false")),
+                };
             }
             "fetch.min.bytes" | "responseMinBytes" => {
                 self.min_bytes = number(-1..=MIN_BYTES_MAX)?.try_into().unwrap_or(usize::MAX);
@@ -126,7 +150,8 @@ mod tests {
     use serde_json::json;
 
     fn parse(given: Value) -> Result<Settings, u32> {
-        Settings::parse(given.as_object().expect("an object")).map_err(|error| error.code)
+        Settings::parse(given.as_object().expect("an object"), &mut drop)
+            .map_err(|error| error.code)
     }
 
     #[test]
@@ -146,16 +171,29 @@ mod tests {
     }
 
     #[test]
-    fn unknown_settings_and_values_are_refused() {
-        assert_eq!(parse(json!({ "max.poll.records": 1 })), Err(422));
+    fn harmless_settings_are_ignored_with_a_warning() {
+        for given in [
+            json!({ "topic.metadata.refresh.interval.ms": 100 }),
+            json!({ "fetch.max.bytes": { "a": 1 } }),
+            json!({ "fetch.min.bytes": -2 }),
+            json!({ "session.timeout.ms": 1 }),
+        ] {
+            let mut warnings = Vec::new();
+            let read = Settings::parse(given.as_object().unwrap(), &mut |one| warnings.push(one));
+            assert_eq!((read.ok(), warnings.len()), (parse(json!({})).ok(), 1), "{given}");
+        }
+    }
+
+    #[test]
+    fn what_could_change_the_records_is_refused() {
+        assert_eq!(parse(json!({ "auto_offset_reset": "earliest" })), Err(422));
+        assert_eq!(parse(json!({ "auto.comit.enable": false })), Err(422));
         for (key, value) in [
             ("name", json!("")),
             ("format", json!("xml")),
             ("auto.offset.reset", json!("smallest")),
             ("auto.commit.enable", json!("no")),
             ("auto.commit.enable", json!([false])),
-            ("fetch.min.bytes", json!(-2)),
-            ("consumer.request.timeout.ms", json!(1.5)),
             ("isolation.level", json!("serializable")),
         ] {
             assert_eq!(parse(json!({ key: value })), Err(INVALID_SETTING), "{key}");

@@ -2,7 +2,7 @@
 
 use crate::error::ApiError;
 use crate::request::{ApiRequest, ApiResponse};
-use crate::rest::embedded::{Bounded, Embedded, Object, content_format};
+use crate::rest::embedded::{Bounded, Embedded, Fields, Open, content_format};
 use crate::rest::records::{NewRecord, Part, Writer, check_partition, is_forbidden};
 use crate::rest::{KEY_SCHEMA_MISSING, Proxy, VALUE_SCHEMA_MISSING};
 use axum::http::StatusCode;
@@ -12,25 +12,32 @@ use serde_json::{Value, json};
 
 /// The body of a request. A schema is an ID, or a text to register.
 #[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
 struct Batch<'a> {
     #[serde(borrow)]
-    records: Bounded<Object<RecordBody<'a>>>,
+    records: Bounded<Open<RecordBody<'a>>>,
     key_schema: Option<String>,
     key_schema_id: Option<i32>,
     value_schema: Option<String>,
     value_schema_id: Option<i32>,
 }
 
+impl Fields for Batch<'_> {
+    const REFUSED: &'static [&'static str] = &["key", "partition", "headers"];
+}
+
 /// A misspelt `value` must not become a tombstone.
 #[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
 struct RecordBody<'a> {
     #[serde(borrow)]
     key: Option<&'a RawValue>,
     #[serde(borrow)]
     value: Option<&'a RawValue>,
     partition: Option<i32>,
+}
+
+impl Fields for RecordBody<'_> {
+    const MAIN: &'static [&'static str] = &["value"];
+    const REFUSED: &'static [&'static str] = &["headers", "timestamp", "partition_id"];
 }
 
 /// Writes the records of a request, or none if one cannot be converted.
@@ -41,18 +48,23 @@ pub fn produce(
     partition: Option<i32>,
 ) -> Result<ApiResponse, ApiError> {
     let format = content_format(request)?;
-    let Object::<Batch<'_>>(batch) = request.body()?;
-    let records = batch.records.get("records")?;
+    let batch = request.body::<Open<Batch<'_>>>()?.take(request);
+    let records: Vec<_> =
+        batch.records.get("records")?.iter().map(|one| one.get(request)).collect();
     if records.is_empty() {
-        return Err(ApiError::new(422, "records must not be empty"));
+        request.warn("records is empty, so nothing is written".to_owned());
+        return Ok(json!({ "offsets": [], "key_schema_id": null, "value_schema_id": null }).into());
     }
     let writer = Writer::new(proxy, &request.caller, topic);
-    let key_id = schema_id(&writer, format, &batch, Part::Key)?;
-    let value_id = schema_id(&writer, format, &batch, Part::Value)?;
-    let convert = |(n, Object(record)): (usize, &Object<RecordBody<'_>>)| {
+    let schema = |part: Part, is_used: bool| match is_used {
+        true => schema_id(&writer, format, &batch, part),
+        false => Ok(None),
+    };
+    let key_id = schema(Part::Key, records.iter().any(|record| record.key.is_some()))?;
+    let value_id = schema(Part::Value, records.iter().any(|record| record.value.is_some()))?;
+    let convert = |(n, record): (usize, &RecordBody<'_>)| {
         if partition.zip(record.partition).is_some_and(|(path, own)| path != own) {
-            let why = format!("records[{n}] names another partition than the path");
-            return Err(ApiError::new(422, why));
+            request.warn("a record's partition is ignored: the path names another".to_owned());
         }
         let convert = |part: Part, json: Option<&RawValue>, id| {
             writer.convert(part, format, json.unwrap_or(RawValue::NULL), id).map_err(|error| {
@@ -69,7 +81,7 @@ pub fn produce(
             ..NewRecord::default()
         })
     };
-    let records = records.iter().enumerate().map(convert);
+    let records = records.into_iter().enumerate().map(convert);
     let records = records.collect::<Result<Vec<_>, ApiError>>()?;
     let topic = writer.find_topic()?;
     records.iter().try_for_each(|record| check_partition(&topic, record))?;
@@ -91,7 +103,7 @@ pub fn produce(
     Ok(ApiResponse::Status(status, Box::new(response.into())))
 }
 
-/// The schema of the keys or of the values; none if all of them are null.
+/// The schema of the keys or of the values, of which some are not null.
 fn schema_id(
     writer: &Writer<'_>,
     format: Embedded,
@@ -114,11 +126,6 @@ fn schema_id(
             Err(ApiError::new(422, why))
         };
     };
-    let mut all = batch.records.get("records")?.iter();
-    if all.all(|Object(record)| if part == Part::Key { record.key } else { record.value }.is_none())
-    {
-        return Ok(None);
-    }
     match (id, text) {
         (Some(id), _) => format.check_schema(&writer.schemas, id).map(|()| Some(id)),
         (None, Some(text)) => {

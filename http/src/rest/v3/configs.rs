@@ -7,7 +7,7 @@ use crate::caller::FORBIDDEN;
 use crate::error::ApiError;
 use crate::request::ApiResponse;
 use crate::rest::TOPIC_UNKNOWN;
-use crate::rest::embedded::Object;
+use crate::rest::embedded::{Fields, Open};
 use crate::rest::records::{RETRIABLE, brief};
 use axum::http::StatusCode;
 use serde::Deserialize;
@@ -32,38 +32,51 @@ const SOURCES: [&str; 6] = [
 ];
 
 #[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
 struct Update {
     value: String,
+    operation: Option<Operation>,
+}
+
+impl Fields for Update {
+    const REFUSED: &'static [&'static str] = &["validate_only"];
 }
 
 #[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Batch<T> {
-    data: Vec<Object<T>>,
+struct Batch<T: Fields> {
+    data: Vec<Open<T>>,
     validate_only: Option<bool>,
 }
 
+impl<T: Fields> Fields for Batch<T> {}
+
 #[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
 struct Entry {
     name: String,
     value: Option<String>,
     operation: Option<Operation>,
 }
 
+impl Fields for Entry {
+    const REFUSED: &'static [&'static str] = &["validate_only"];
+}
+
 #[derive(Deserialize)]
 #[serde(rename_all = "UPPERCASE")]
 enum Operation {
+    #[serde(alias = "set")]
     Set,
+    #[serde(alias = "delete")]
     Delete,
 }
 
 #[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
 struct TopicEntries {
     topic_name: String,
-    configs: Vec<Object<Entry>>,
+    configs: Vec<Open<Entry>>,
+}
+
+impl Fields for TopicEntries {
+    const REFUSED: &'static [&'static str] = &["validate_only"];
 }
 
 /// A key and its new value; `None` restores the default.
@@ -83,13 +96,16 @@ pub(super) fn handle(call: &Call<'_>, owner: ConfigResource<'_>, path: &[&str]) 
             Ok(found.ok_or_else(|| not_found(format!("{owner} has no config {key}")))?.into())
         }
         ("PUT", Some(""), [key]) => {
-            let Update { value } = call.body()?;
+            let Update { value, operation } = call.open_body()?;
+            if let Some(Operation::Delete) = operation {
+                return Err(ApiError::new(400, "PUT sets a value; use the method DELETE"));
+            }
             alter(call, owner, &[(*key, Some(&*value))], false).map(done)
         }
         ("DELETE", Some(""), [key]) => alter(call, owner, &[(*key, None)], false).map(done),
         ("POST", Some(":alter"), []) => {
-            let Batch { data, validate_only } = call.body()?;
-            alter(call, owner, &changes(&data)?, validate_only.unwrap_or(false)).map(done)
+            let Batch { data, validate_only } = call.open_body()?;
+            alter(call, owner, &changes(call, &data)?, validate_only.unwrap_or(false)).map(done)
         }
         _ => Err(call.request.unknown()),
     }
@@ -113,11 +129,12 @@ pub(super) fn of_all_topics(call: &Call<'_>) -> Response {
 
 /// Alters the configs of several topics, and reports those that fail.
 pub(super) fn alter_topics(call: &Call<'_>) -> Response {
-    let Batch::<TopicEntries> { data, validate_only } = call.body()?;
+    let Batch::<TopicEntries> { data, validate_only } = call.open_body()?;
     if data.len() > TOPICS_MAX {
         return Err(ApiError::new(413, format!("alter at most {TOPICS_MAX} topics at once")));
     }
-    let all = data.iter().map(|Object(one)| Ok((&*one.topic_name, changes(&one.configs)?)));
+    let all = data.iter().map(|one| one.get(call.request));
+    let all = all.map(|one| Ok((&*one.topic_name, changes(call, &one.configs)?)));
     let (mut failures, mut outage) = (Vec::new(), None::<ApiError>);
     for (topic, changes) in all.collect::<Result<Vec<_>, ApiError>>()? {
         let run =
@@ -136,8 +153,9 @@ pub(super) fn alter_topics(call: &Call<'_>) -> Response {
     })
 }
 
-fn changes(entries: &[Object<Entry>]) -> Result<Vec<Change<'_>>, ApiError> {
-    let all = entries.iter().map(|Object(entry)| match (&entry.operation, &entry.value) {
+fn changes<'a>(call: &Call<'_>, entries: &'a [Open<Entry>]) -> Result<Vec<Change<'a>>, ApiError> {
+    let all = entries.iter().map(|entry| entry.get(call.request));
+    let all = all.map(|entry| match (&entry.operation, &entry.value) {
         (Some(Operation::Delete), _) => Ok((&*entry.name, None)),
         (_, Some(value)) => Ok((&*entry.name, Some(&**value))),
         (_, None) => {

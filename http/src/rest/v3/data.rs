@@ -3,10 +3,11 @@
 use super::bad_request;
 use crate::error::ApiError;
 use crate::registry::Format;
+use crate::request::ApiRequest;
 use crate::rest::CONVERSION_FAILED;
-use crate::rest::embedded::Embedded;
+use crate::rest::embedded::{Embedded, Fields};
 use crate::rest::records::{Part, Writer};
-use serde::Deserialize;
+use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -18,9 +19,8 @@ const RECENT: usize = 20;
 /// And if it must be in the subject. Imported version numbers can have large gaps.
 const VERSIONS_MAX: usize = 10_000;
 
-/// A key or value as it is sent. `data` is required, so that a typo cannot make it null.
+/// A key or value as it is sent.
 #[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
 pub(super) struct Data<'a> {
     #[serde(rename = "type")]
     kind: Option<Type>,
@@ -29,8 +29,17 @@ pub(super) struct Data<'a> {
     schema_id: Option<i32>,
     schema_version: Option<i32>,
     schema: Option<String>,
-    #[serde(borrow)]
-    data: &'a RawValue,
+    #[serde(borrow, default, deserialize_with = "present")]
+    data: Option<&'a RawValue>,
+}
+
+impl Fields for Data<'_> {
+    const MAIN: &'static [&'static str] = &["data"];
+}
+
+/// Tells null from a missing field.
+fn present<'de: 'a, 'a, D: Deserializer<'de>>(from: D) -> Result<Option<&'a RawValue>, D::Error> {
+    <&RawValue>::deserialize(from).map(Some)
 }
 
 #[derive(Clone, Copy, Deserialize, serde::Serialize, PartialEq, Eq)]
@@ -104,14 +113,15 @@ struct Schema {
 /// Converts the keys and values of one request, and resolves each schema once.
 pub(super) struct Converter<'a> {
     writer: &'a Writer<'a>,
+    request: &'a ApiRequest,
     resolved: BTreeMap<Reference, Result<Schema, ApiError>>,
     /// Once the registry is unavailable, each further lookup would wait as long.
     outage: Option<ApiError>,
 }
 
 impl<'a> Converter<'a> {
-    pub(super) fn new(writer: &'a Writer<'a>) -> Converter<'a> {
-        Converter { writer, resolved: BTreeMap::new(), outage: None }
+    pub(super) fn new(writer: &'a Writer<'a>, request: &'a ApiRequest) -> Converter<'a> {
+        Converter { writer, request, resolved: BTreeMap::new(), outage: None }
     }
 
     /// The bytes, and their description for the response.
@@ -120,8 +130,12 @@ impl<'a> Converter<'a> {
         part: Part,
         data: Data<'_>,
     ) -> Result<(Option<Vec<u8>>, Value), ApiError> {
-        let (kind, json) = (data.kind, data.data);
-        let schema = reference(part, data)?.map(|one| self.resolve_once(one)).transpose()?;
+        if data.data.is_none() {
+            self.request.warn(format!("a {} without data is null", part.name()));
+        }
+        let (kind, json) = (data.kind, data.data.unwrap_or(RawValue::NULL));
+        let schema = reference(self.request, part, data)?;
+        let schema = schema.map(|one| self.resolve_once(one)).transpose()?;
         let kind = kind.or(schema.as_ref().map(|s| Type::of(s.schema_type))).unwrap_or(Type::Json);
         let id = schema.as_ref().map(|schema| schema.id);
         let bytes = match kind.format() {
@@ -217,30 +231,40 @@ impl<'a> Converter<'a> {
 }
 
 /// How `data` names its schema; `None` if it has none.
-fn reference(part: Part, data: Data<'_>) -> Result<Option<Reference>, ApiError> {
+fn reference(
+    request: &ApiRequest,
+    part: Part,
+    data: Data<'_>,
+) -> Result<Option<Reference>, ApiError> {
     let invalid = |why: &str| Err(ApiError::new(400, why));
     let Data { kind, subject, subject_name_strategy: strategy, .. } = data;
     let schema_type = kind.and_then(Type::format).and_then(Embedded::schema_type);
+    let selectors =
+        [data.schema_id.is_some(), data.schema.is_some(), data.schema_version.is_some()];
+    if selectors.into_iter().filter(|is_given| *is_given).count() > 1 {
+        request.warn("of schema_id, schema and schema_version, only the first counts".to_owned());
+    }
+    if subject.is_some() && strategy.is_some() {
+        request.warn("subject_name_strategy is ignored beside a subject".to_owned());
+    }
     let schema = match (data.schema_id, data.schema_version, data.schema) {
         (None, None, None) if subject.is_none() && strategy.is_none() && schema_type.is_none() => {
             return Ok(None);
         }
         // A tombstone needs no schema.
         (None, None, None)
-            if subject.is_none() && strategy.is_none() && data.data.get() == "null" =>
+            if subject.is_none()
+                && strategy.is_none()
+                && data.data.is_none_or(|json| json.get() == "null") =>
         {
             return Ok(None);
         }
         _ if kind.is_some() && schema_type.is_none() => {
             return invalid("the types BINARY, JSON and STRING have no schema or subject");
         }
-        _ if subject.is_some() && strategy.is_some() => {
-            return invalid("give either subject or subject_name_strategy");
-        }
-        (Some(id), None, None) => Selector::Id(id),
+        (Some(id), ..) => Selector::Id(id),
         (None, version, None) => Selector::Version(version),
-        (None, None, Some(text)) => Selector::Text(schema_type.unwrap_or(Format::Avro), text),
-        _ => return invalid("give only one of schema_id, schema_version and schema"),
+        (None, _, Some(text)) => Selector::Text(schema_type.unwrap_or(Format::Avro), text),
     };
     Ok(Some(Reference { part, subject, strategy, schema }))
 }

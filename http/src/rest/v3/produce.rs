@@ -3,14 +3,15 @@
 use super::data::{Converter, Data};
 use super::{Call, Response, bad_request, with_status};
 use crate::error::ApiError;
-use crate::request::ApiResponse;
+use crate::request::{ApiRequest, ApiResponse};
 use crate::rest::Proxy;
-use crate::rest::embedded::{Bounded, Object, check_count};
+use crate::rest::embedded::{self, Bounded, Object, Open, check_count};
 use crate::rest::records::{NewRecord, Part, Writer, brief, check_partition, is_forbidden};
 use axum::http::StatusCode;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 use serde_json::value::RawValue;
 use serde_json::{Map, Value, json};
 use sordini_client::time::{parse_ms, rfc3339};
@@ -23,26 +24,33 @@ const TIME_MAX: i64 = 253_402_300_799_999;
 
 /// A misspelt `value` must not become a tombstone.
 #[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
 struct RecordBody<'a> {
     /// Only in a batch.
-    id: Option<String>,
+    id: Option<IgnoredAny>,
     partition_id: Option<i32>,
-    headers: Option<Vec<Object<Header>>>,
+    headers: Option<Vec<Open<Header>>>,
     #[serde(borrow)]
-    key: Option<Object<Data<'a>>>,
+    key: Option<Open<Data<'a>>>,
     #[serde(borrow)]
-    value: Option<Object<Data<'a>>>,
+    value: Option<Open<Data<'a>>>,
     /// Milliseconds since 1970, or RFC 3339.
     #[serde(borrow)]
     timestamp: Option<&'a RawValue>,
 }
 
+impl embedded::Fields for RecordBody<'_> {
+    const MAIN: &'static [&'static str] = &["value"];
+    const REFUSED: &'static [&'static str] = &["partition"];
+}
+
 #[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
 struct Header {
     name: String,
     value: Option<String>,
+}
+
+impl embedded::Fields for Header {
+    const MAIN: &'static [&'static str] = &["value"];
 }
 
 #[derive(Deserialize)]
@@ -67,7 +75,8 @@ pub(super) fn stream(proxy: &Proxy, call: &Call<'_>, topic: &str) -> Response {
         check_count(bodies.len(), "records")?;
     }
     if bodies.is_empty() {
-        return Err(ApiError::new(400, "the request has no records"));
+        call.request.warn("the body is empty, so nothing is written".to_owned());
+        return Ok(ApiResponse::Text(String::new()));
     }
     let results = write(proxy, call, topic, &bodies, false)?;
     if let [Err(error)] = &results[..] {
@@ -129,8 +138,10 @@ fn write(
     has_ids: bool,
 ) -> Result<Vec<Result<Fields, ApiError>>, ApiError> {
     let writer = Writer::new(proxy, call.caller, name);
-    let mut converter = Converter::new(&writer);
-    let converted = bodies.iter().map(|body| convert(&mut converter, body, has_ids).map_err(brief));
+    let mut converter = Converter::new(&writer, call.request);
+    let converted = bodies
+        .iter()
+        .map(|body| convert(&mut converter, call.request, body, has_ids).map_err(brief));
     let mut converted: Vec<_> = converted.collect();
     let mut results = Vec::new();
     // A request without a valid record must not create the topic.
@@ -164,25 +175,26 @@ fn write(
 /// The record, and the description of its key and value.
 fn convert(
     converter: &mut Converter<'_>,
+    request: &ApiRequest,
     body: &RawValue,
     has_id: bool,
 ) -> Result<(NewRecord, Fields), ApiError> {
     let invalid = |why: String| ApiError::new(400, format!("invalid record: {why}"));
-    let Object::<RecordBody<'_>>(body) =
-        serde_json::from_str(body.get()).map_err(|error| invalid(error.to_string()))?;
+    let body = serde_json::from_str::<Open<RecordBody<'_>>>(body.get());
+    let body = body.map_err(|error| invalid(error.to_string()))?.take(request);
     if body.id.is_some() && !has_id {
-        return Err(invalid("only the entries of records:batch have an id".to_owned()));
+        request.warn("a record's id is ignored outside records:batch".to_owned());
     }
-    let header =
-        |Object(Header { name, value })| match value.map(|v| STANDARD.decode(v)).transpose() {
-            Ok(value) => Ok((name, value)),
-            Err(_) => Err(invalid(format!("the value of the header {name:?} is not base64"))),
-        };
-    let headers = body.headers.into_iter().flatten().map(header).collect::<Result<_, _>>()?;
+    let header = |Header { name, value }| match value.map(|v| STANDARD.decode(v)).transpose() {
+        Ok(value) => Ok((name, value)),
+        Err(_) => Err(invalid(format!("the value of the header {name:?} is not base64"))),
+    };
+    let headers = body.headers.into_iter().flatten().map(|one| one.take(request));
+    let headers = headers.map(header).collect::<Result<_, _>>()?;
     let time = body.timestamp.map(timestamp).transpose().map_err(invalid)?;
     let mut fields = Fields::new();
-    let mut convert = |part: Part, data: Option<Object<Data<'_>>>| {
-        let Some(Object(data)) = data else { return Ok(None) };
+    let mut convert = |part: Part, data: Option<Open<Data<'_>>>| {
+        let Some(data) = data.map(|data| data.take(request)) else { return Ok(None) };
         let (bytes, description) = converter.convert(part, data).map_err(|error| {
             ApiError::new(error.code, format!("{}: {}", part.name(), error.message))
         })?;

@@ -6,7 +6,7 @@ use super::links::Place;
 use super::{Call, Response, with_status};
 use crate::error::ApiError;
 use crate::request::ApiResponse;
-use crate::rest::embedded::Object;
+use crate::rest::embedded::{Fields, Open};
 use axum::http::StatusCode;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -21,21 +21,27 @@ use std::collections::BTreeMap;
 const INVALID_PAYLOAD: u32 = 42206;
 
 #[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
 struct Creation {
     topic_name: String,
     partitions_count: Option<i32>,
     replication_factor: Option<i16>,
     replicas_assignments: Option<BTreeMap<i32, Vec<i32>>>,
-    configs: Option<Vec<Object<Config>>>,
+    configs: Option<Vec<Open<Config>>>,
     validate_only: Option<bool>,
 }
 
+impl Fields for Creation {
+    const REFUSED: &'static [&'static str] = &["partitions", "num_partitions", "replicas"];
+}
+
 #[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
 struct Config {
     name: String,
     value: Option<String>,
+}
+
+impl Fields for Config {
+    const MAIN: &'static [&'static str] = &["value"];
 }
 
 #[derive(Deserialize)]
@@ -66,15 +72,15 @@ pub(super) fn find(call: &Call<'_>, name: &str) -> Result<Topic, ApiError> {
 
 /// Creates a topic, or checks whether that is possible.
 pub(super) fn create(call: &Call<'_>) -> Response {
-    let wanted: Creation = call.body()?;
+    let wanted: Creation = call.open_body()?;
     let name = &wanted.topic_name;
     check_name(name).map_err(|error| ApiError::new(INVALID_PAYLOAD, error.to_string()))?;
-    let configs = wanted.configs.into_iter().flatten().map(|Object(one)| (one.name, one.value));
+    let configs = wanted.configs.into_iter().flatten().map(|one| one.take(call.request));
     let topic = NewTopic {
         name: name.clone(),
         partitions: wanted.partitions_count,
         replication_factor: wanted.replication_factor,
-        configs: configs.collect(),
+        configs: configs.map(|one| (one.name, one.value)).collect(),
     };
     let assigned = wanted.replicas_assignments.unwrap_or_default();
     let validate_only = wanted.validate_only.unwrap_or(false);
