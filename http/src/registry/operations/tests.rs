@@ -345,5 +345,6 @@ fn a_version_is_found_by_its_identity_after_its_number_was_reused() {
     assert_eq!(registered(&old, "b"), 5, "a snapshot keeps its own index");
     state.apply(version(5, 4, "d").into_record());
     state.apply(version(1, 5, "e").into_record());
-    assert_eq!(["d", "e", "a"].map(|word| registered(&state, word)), [5, 1, 8]);
+    assert_eq!(["d", "e"].map(|word| registered(&state, word)), [5, 1]);
+    assert_eq!(found(&state, "a"), None);
 }
