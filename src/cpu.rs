@@ -1,4 +1,4 @@
-//! CPU time and memory of a process on this machine, from /proc.
+//! CPU time and memory of a process on this machine. Other processes are visible only on Linux.
 
 pub use sordini_broker::process::{resident, used};
 use std::collections::BTreeSet;
@@ -48,6 +48,7 @@ mod tests {
     use std::net::TcpListener;
 
     #[test]
+    #[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
     fn a_listener_is_found_by_its_port() {
         let listener_socket = TcpListener::bind("127.0.0.1:0").unwrap();
         let port = listener_socket.local_addr().unwrap().port();

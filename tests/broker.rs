@@ -70,10 +70,7 @@ impl Broker {
 
     /// Resident memory, KiB.
     pub fn resident_kib(&self) -> u64 {
-        let status = std::fs::read_to_string(format!("/proc/{}/status", self.pid()));
-        let status = status.expect("the broker runs");
-        let line = status.lines().find(|l| l.starts_with("VmRSS:")).expect("a VmRSS line");
-        line.split_whitespace().nth(1).expect("a number").parse().expect("a number")
+        crate::process::resident_kib(self.pid()).expect("the broker runs")
     }
 
     /// kill -9.

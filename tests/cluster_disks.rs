@@ -132,7 +132,8 @@ fn a_bench_speaks_to_the_leader_of_each_partition() {
             said = serde_json::from_str(&json).expect("JSON");
             said["requests"].as_u64() > Some(0)
         });
-        assert!(said["broker_cpu_us_per_request"].is_number(), "{said}");
+        let has_cpu = said["broker_cpu_us_per_request"].is_number();
+        assert_eq!(has_cpu, crate::process::USES_LINUX, "{said}");
     }
     end(child);
 }

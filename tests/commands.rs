@@ -240,7 +240,9 @@ fn a_bench_measures_beside_the_limits_and_leaves_nothing_behind() {
     };
     let small = bench("small --connections 8");
     assert!(small["limits"]["group_commit_requests_per_second"].as_f64() > Some(0.0), "{small}");
-    assert!(small["broker_cpu_us_per_request"].is_number(), "{small}");
+    let has_cpu = small["broker_cpu_us_per_request"].is_number();
+    assert_eq!(has_cpu, crate::process::USES_LINUX, "{small}");
+    assert!(has_cpu || shell.refused("bench small --pid 1").contains("only on Linux"));
     let open = bench("latency --rate 100 --connections 4");
     let rate = open["requests_per_second"].as_f64().expect("a number");
     assert!(rate < 150.0, "100 requests a second were asked for: {open}");

@@ -205,6 +205,7 @@ fn sasl_between_nodes_is_refused_and_an_open_peer_port_is_warned_of() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs 127.0.0.2")]
 fn the_inter_broker_listener_secures_the_peer_port_and_its_host_check_can_be_turned_off() {
     let (scratch, layout) = (scratch(), Layout::new());
     let dir = scratch.path();

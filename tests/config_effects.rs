@@ -178,6 +178,7 @@ fn connect_from(source: [u8; 4], to: SocketAddr) -> Option<TcpStream> {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs 127.0.0.8 and 127.0.0.9")]
 fn addresses_are_limited_by_the_file_and_by_dynamic_settings_that_outlast_a_restart() {
     const OVERRIDES: &str = "max.connections.per.ip.overrides";
     let (blocked, other) = ([127, 0, 0, 9], [127, 0, 0, 8]);

@@ -87,8 +87,8 @@ pub fn unpacked(format: u32, name: &str) -> (TempDir, PathBuf) {
 
 /// Runs a command of the program, which must end by itself.
 fn sordini(args: &[&str], path: &Path) -> Output {
-    let mut program = Command::new("timeout");
-    program.args(["120", PROGRAM]).args(args).arg(path).output().expect("the program runs")
+    let timeout = 2 * crate::process::DEADLINE;
+    crate::process::output(Command::new(PROGRAM).args(args).arg(path), timeout)
 }
 
 fn says(args: &[&str], path: &Path) -> String {

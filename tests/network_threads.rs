@@ -26,6 +26,7 @@ fn network_threads(pid: u32) -> Vec<String> {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 fn the_key_or_the_machine_decides_the_number_of_threads() {
     let cores = std::thread::available_parallelism().expect("a number").get();
     let default = if cores < 4 { 0 } else { 8.min(cores / 2) };
@@ -57,7 +58,7 @@ fn a_value_that_does_not_take_full_effect_is_reported() {
 fn a_secured_cluster_with_network_threads_works_with_a_node_down() {
     let args = ["--set".to_owned(), format!("{KEY}=2")];
     let mut cluster = SecuredCluster::found(|_, _| args.to_vec());
-    for id in 1..=3 {
+    for id in (1..=3).filter(|_| cfg!(target_os = "linux")) {
         assert_eq!(network_threads(cluster.pid(id)), ["network-0", "network-1"]);
     }
     // Some records are longer than one read, and than one TLS record.

@@ -252,6 +252,7 @@ fn a_group_may_have_more_members_than_the_server_has_kafka_clients() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 fn waiting_polls_hold_no_threads_and_are_all_woken() {
     const POLLS: usize = 40;
     let (shell, rest, _dir) = start(1);

@@ -5,8 +5,8 @@ use crate::certificates::{AUTHORIZER, path};
 use crate::cluster::{PROGRAM, client, free_ports};
 use crate::http;
 use crate::ports::reserve;
-use crate::process::until;
-use crate::shell::{Shell, scratch};
+use crate::process::{USES_LINUX, ps, resident_kib, until};
+use crate::shell::{Shell, scratch, text};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use std::io::Write;
@@ -82,17 +82,15 @@ fn doubling_avro() -> Value {
     avro(&schema)
 }
 
-/// State and parent of a process that has not ended.
-fn stat(pid: u32) -> Option<(String, u32)> {
-    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-    let mut fields = stat.rsplit_once(") ")?.1.split(' ');
-    Some((fields.next().filter(|state| *state != "Z")?.to_owned(), fields.next()?.parse().ok()?))
+fn has_ended(pid: u32) -> bool {
+    ps("stat", pid).is_none_or(|state| state.starts_with('Z'))
 }
 
 fn workers(broker: &Broker) -> Vec<u32> {
-    let all = fs::read_dir("/proc").unwrap().map_while(Result::ok);
-    let pids = all.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
-    pids.filter(|pid| stat(*pid).is_some_and(|(_, parent)| parent == broker.pid())).collect()
+    let children = Command::new("pgrep").args(["-P", &broker.pid().to_string()]).output();
+    let children = text(&children.expect("pgrep runs").stdout);
+    let pids = children.lines().map(|pid| pid.parse().expect("a process ID"));
+    pids.filter(|pid| !has_ended(*pid)).collect()
 }
 
 #[track_caller]
@@ -108,9 +106,13 @@ fn signal(worker: u32, signal: Signal) {
 /// Every hostile input here would take more than 512 MiB if the broker processed it.
 #[track_caller]
 fn assert_unharmed(broker: &Broker) {
-    let status = fs::read_to_string(format!("/proc/{}/status", broker.pid())).expect("it runs");
-    let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).expect("a peak");
-    let peak_kib: u64 = peak.split_whitespace().next().unwrap().parse().unwrap();
+    let peak_kib: u64 = if cfg!(target_os = "linux") {
+        let status = fs::read_to_string(format!("/proc/{}/status", broker.pid())).expect("it runs");
+        let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).expect("a peak");
+        peak.split_whitespace().next().unwrap().parse().unwrap()
+    } else {
+        broker.resident_kib()
+    };
     assert!(peak_kib < 300 << 10, "the broker grew to {peak_kib} KiB");
     register_new(broker, &format!("Unharmed{}", broker.pid()));
 }
@@ -130,6 +132,23 @@ fn a_schema_that_exceeds_a_limit_is_refused_on_every_route() {
     let produce = json!({ "value_schema": doubling_avro()["schema"], "records": [{ "value": 1 }] });
     assert_exceeds(ask(&broker, "POST /topics/t", &produce), " limit");
     assert_unharmed(&broker);
+}
+
+#[test]
+fn a_worker_does_not_grow_far_beyond_its_memory_limit() {
+    let dir = scratch();
+    let broker = Broker::start(dir.path(), &HTTP);
+    let produce = json!({ "value_schema": doubling_avro()["schema"], "records": [{ "value": 1 }] });
+    thread::scope(|scope| {
+        let request = scope.spawn(|| ask(&broker, "POST /topics/t", &produce));
+        until("the response", || {
+            let kib = workers(&broker).into_iter().filter_map(resident_kib).max();
+            assert!(kib < Some(1 << 20), "a worker grew to {kib:?} KiB");
+            request.is_finished()
+        });
+        // On a slow machine time runs out first.
+        assert_exceeds(request.join().unwrap(), " limit");
+    });
 }
 
 #[test]
@@ -281,21 +300,23 @@ fn a_worker_is_reused_and_replaced_when_it_dies_or_hangs() {
     let first = the_worker(&broker);
     register_new(&broker, "B");
     assert_eq!(the_worker(&broker), first);
-    let environment = fs::read_to_string(format!("/proc/{first}/environ")).unwrap();
-    assert!(!environment.contains("secret"), "{environment}");
-    for descriptor in fs::read_dir(format!("/proc/{first}/fd")).unwrap() {
-        let target = fs::read_link(descriptor.unwrap().path()).unwrap();
-        assert!(!target.starts_with(dir.path()), "it inherited {target:?}");
+    if cfg!(target_os = "linux") {
+        let environment = fs::read_to_string(format!("/proc/{first}/environ")).unwrap();
+        assert!(!environment.contains("secret"), "{environment}");
+        for descriptor in fs::read_dir(format!("/proc/{first}/fd")).unwrap() {
+            let target = fs::read_link(descriptor.unwrap().path()).unwrap();
+            assert!(!target.starts_with(dir.path()), "it inherited {target:?}");
+        }
     }
 
     signal(first, Signal::KILL);
-    until("the worker to end", || stat(first).is_none());
+    until("the worker to end", || has_ended(first));
     register_new(&broker, "C");
     let second = the_worker(&broker);
     signal(second, Signal::STOP);
     assert_exceeds(register(&broker, "D", &avro(&record("D", []))), "time limit");
     for pid in [first, second] {
-        assert!(!fs::exists(format!("/proc/{pid}")).unwrap(), "it was not reaped");
+        assert_eq!(ps("stat", pid), None, "it was not reaped");
     }
     register_new(&broker, "D");
 
@@ -307,7 +328,7 @@ fn a_worker_is_reused_and_replaced_when_it_dies_or_hangs() {
     let all = workers(&broker);
     assert!((1..=2).contains(&all.len()), "{all:?}");
     broker.stop();
-    until("idle workers to end with the broker", || all.iter().all(|pid| stat(*pid).is_none()));
+    until("idle workers to end with the broker", || all.iter().all(|pid| has_ended(*pid)));
 }
 
 #[test]
@@ -348,6 +369,10 @@ fn a_busy_worker_ends_when_its_broker_is_killed() {
     assert_eq!(ask(&broker, "POST /subjects/s", &symbols('B')).0, 404);
     let worker = the_worker(&broker);
     let is_busy = || {
+        if !cfg!(target_os = "linux") {
+            // On Linux, `ps` shows only the state of the main thread.
+            return ps("stat", worker).is_some_and(|state| state.starts_with('R'));
+        }
         let mut threads = fs::read_dir(format!("/proc/{worker}/task")).unwrap();
         threads.any(|thread| {
             fs::read_to_string(thread.unwrap().path().join("stat")).unwrap().contains(") R ")
@@ -360,11 +385,11 @@ fn a_busy_worker_ends_when_its_broker_is_killed() {
     stream.write_all(format!("{head}: {}\r\n\r\n{body}", body.len()).as_bytes()).expect("sent");
     until("the comparison", is_busy);
     broker.kill();
-    until("the worker to end", || stat(worker).is_none());
+    until("the worker to end", || has_ended(worker));
 }
 
 #[test]
-fn workers_start_after_the_binary_was_replaced() {
+fn workers_are_never_of_a_build_that_replaced_the_binary() {
     let (dir, beside) = (scratch(), tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap());
     let program = beside.path().join("sordini");
     fs::hard_link(PROGRAM, &program).expect("the same file system");
@@ -372,7 +397,11 @@ fn workers_start_after_the_binary_was_replaced() {
         Broker::start_by(Command::new(&program), &reserve().to_string(), dir.path(), &HTTP);
     fs::remove_file(&program).unwrap();
     fs::write(&program, "another version").unwrap();
-    register_new(&broker, "A");
+    if USES_LINUX {
+        return register_new(&broker, "A");
+    }
+    let (status, said) = register(&broker, "A", &avro(&record("A", [])));
+    assert!(status == 500 && said.to_string().contains("removed; restart it"), "{said}");
 }
 
 #[test]

@@ -263,6 +263,8 @@ fn respond(stream: TcpStream, tls: Option<ServerTls>, response: &[u8]) -> Result
         ensure!(request == ROSTER_REQUEST, "it is not a roster request");
         write_frame(&mut link, response)
     }
+    // On BSD systems, an accepted socket inherits O_NONBLOCK from its listener.
+    stream.set_nonblocking(false)?;
     let stream = with_timeouts(stream)?;
     match tls {
         Some(tls) => {

@@ -30,6 +30,7 @@ mod local_cluster;
 mod memory;
 mod monitor;
 mod network_threads;
+mod os;
 mod own_address;
 pub mod process;
 pub mod readiness;

@@ -4,8 +4,6 @@
 //! the lanes add is the difference. The directory is the first argument, by default the system's scratch directory.
 
 use bytes::Bytes;
-use rustix::fs::{Mode, OFlags, fdatasync, open};
-use rustix::io::{ReadWriteFlags, pwritev, pwritev2};
 use smallvec::smallvec;
 use sordini_disk::{Options, RealDisk};
 use sordini_log::disk::{
@@ -14,8 +12,6 @@ use sordini_log::disk::{
 use sordini_log::{LogDir, LogId, Offset};
 use sordini_wire::batch::BatchBuilder;
 use sordini_wire::codec::Codec;
-use std::fs::File;
-use std::io::IoSlice;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -35,53 +31,74 @@ fn main() {
     let mut rig = Rig::new(dir.path());
     rig.one(OpKind::MakeDir { dir: DirName::Journal });
     rig.one(OpKind::Create { file: FileName::Journal(0), len: FILE_BYTES });
-    println!("append + sync to a zero-filled O_DIRECT file, us      p50     p99");
+    println!("append + sync to a zero-filled journal file, us       p50     p99");
     SIZES.into_iter().for_each(|size| commits(&mut rig, dir.path(), size));
     beside(&mut rig);
     reads(&mut rig);
 }
 
-/// The system calls alone, three ways to the same promise, and through the lanes. The ways take turns, so that
-/// what else the machine does harms them alike.
-fn commits(rig: &mut Rig, dir: &Path, size: usize) {
-    const WAYS: [&str; 6] = [
-        "bare pwritev + fdatasync",
-        "bare pwrite of one slice + fdatasync",
-        "bare pwritev, O_DSYNC",
-        "bare pwritev2, RWF_DSYNC",
-        "lane, inline",
-        "lane, thread",
-    ];
-    let path = dir.join("data/journal/00000000.journal");
+/// A way to append and sync at an offset.
+type Way = (&'static str, Box<dyn Fn(u64) -> std::io::Result<usize>>);
+
+/// The system calls alone: four ways to the same promise, with O_DIRECT.
+#[cfg(all(target_os = "linux", not(sordini_portable)))]
+fn bare(path: &Path, size: usize) -> Vec<Way> {
+    use rustix::fs::{Mode, OFlags, fdatasync, open};
+    use rustix::io::{ReadWriteFlags, pwritev, pwritev2};
+    use std::io::IoSlice;
     let file = |flags| {
         let flags = OFlags::RDWR | OFlags::DIRECT | flags;
-        File::from(open(&path, flags, Mode::empty()).expect("the journal file"))
+        &*Box::leak(Box::new(open(path, flags, Mode::empty()).expect("the journal file")))
     };
     let (plain, dsync) = (file(OFlags::empty()), file(OFlags::DSYNC));
+    let bytes = &*vec![1u8; size + 4096].leak();
+    let bytes = &bytes[bytes.as_ptr().align_offset(4096)..][..size];
+    let slices = &*Vec::from_iter(bytes.chunks(4096).map(IoSlice::new)).leak();
+    let synced = move |slices: &[IoSlice], at| -> std::io::Result<usize> {
+        let written = pwritev(plain, slices, at)?;
+        Ok(fdatasync(plain).map(|()| written)?)
+    };
+    let one = move |at| synced(&[IoSlice::new(bytes)], at);
+    let flagged = move |at| Ok(pwritev2(plain, slices, at, ReadWriteFlags::DSYNC)?);
+    vec![
+        ("bare pwritev + fdatasync", Box::new(move |at| synced(slices, at))),
+        ("bare pwrite of one slice + fdatasync", Box::new(one)),
+        ("bare pwritev, O_DSYNC", Box::new(move |at| Ok(pwritev(dsync, slices, at)?))),
+        ("bare pwritev2, RWF_DSYNC", Box::new(flagged)),
+    ]
+}
+
+/// The system calls alone, through the page cache.
+#[cfg(any(not(target_os = "linux"), sordini_portable))]
+fn bare(path: &Path, size: usize) -> Vec<Way> {
+    use std::os::unix::fs::FileExt;
+    let file = std::fs::File::options().write(true).open(path).expect("the journal file");
+    let bytes = vec![1u8; size];
+    let commit = move |at| file.write_at(&bytes, at).and_then(|n| file.sync_data().map(|()| n));
+    vec![("bare pwrite + sync", Box::new(commit))]
+}
+
+/// The system calls alone, and through the lanes. The ways take turns, so that what else the
+/// machine does harms them alike.
+fn commits(rig: &mut Rig, dir: &Path, size: usize) {
+    let bare = bare(&dir.join("data/journal/00000000.journal"), size);
+    let names = bare.iter().map(|(name, _)| *name).chain(["lane, inline", "lane, thread"]);
+    let mut ways = Vec::from_iter(names.map(|name| (name, Vec::new())));
     let blocks = Arc::new(vec![Block([1; 4096]); size / 4096]);
-    let slices: Vec<IoSlice> = blocks.iter().map(|b| IoSlice::new(&b.0)).collect();
-    let one = vec![1u8; size + 4096];
-    let one = [IoSlice::new(&one[one.as_ptr().align_offset(4096)..][..size])];
-    let mut times = WAYS.map(|_| Vec::new());
     let (mut at, begin) = (0, Instant::now());
     while begin.elapsed() < Duration::from_millis(1200) {
-        for (way, times) in times.iter_mut().enumerate() {
+        for (way, (_, times)) in ways.iter_mut().enumerate() {
             let start = Instant::now();
-            let wrote = match way {
-                0 => pwritev(&plain, &slices, at).and_then(|n| fdatasync(&plain).map(|()| n)),
-                1 => pwritev(&plain, &one, at).and_then(|n| fdatasync(&plain).map(|()| n)),
-                2 => pwritev(&dsync, &slices, at),
-                3 => pwritev2(&plain, &slices, at, ReadWriteFlags::DSYNC),
-                _ => Ok(rig.group(&blocks, at, way == 4)),
+            let wrote = match bare.get(way) {
+                Some((_, commit)) => commit(at).expect("a commit"),
+                None => rig.group(&blocks, at, way == bare.len()),
             };
-            assert_eq!(wrote.expect("a commit"), size);
+            assert_eq!(wrote, size);
             times.push(start.elapsed());
             at = (at + size as u64) % FILE_BYTES;
         }
     }
-    for (way, times) in times.into_iter().enumerate() {
-        report(WAYS[way], size, times);
-    }
+    ways.into_iter().for_each(|(name, times)| report(name, size, times));
 }
 
 fn report(name: &str, size: usize, mut times: Vec<Duration>) {

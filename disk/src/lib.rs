@@ -42,6 +42,7 @@ mod transfer;
 mod tests;
 
 pub use data_directory::{BACKUP_MANIFEST, INCOMPLETE, OpenError, check_format};
+pub use os::raise_open_files_limit;
 pub use reader::{FileReader, Reply};
 
 use checked::Pool;

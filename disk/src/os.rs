@@ -26,7 +26,7 @@ pub(crate) fn errno(error: std::io::Error) -> Errno {
 
 /// Raises the soft limit of open files as far as the system allows, and returns the limit that
 /// holds then.
-pub(crate) fn raise_open_files_limit() -> u64 {
+pub fn raise_open_files_limit() -> u64 {
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
     let wanted = maximum.unwrap_or(u64::MAX).min(platform::OPEN_FILES_MAX);
     if current.is_some_and(|current| current < wanted) {

@@ -26,6 +26,7 @@ mod error;
 mod lag;
 mod lane;
 mod metrics;
+mod os;
 mod registry;
 mod request;
 mod rest;

@@ -20,8 +20,8 @@ use crate::registry::worker::WORKERS_MAX;
 use access::Access;
 use anyhow::{Context as _, Result, ensure};
 use connections::Port;
-use rustix::process::{Resource, getrlimit};
 use sordini_broker::Monitor;
+use sordini_broker::process::raise_open_files_limit;
 use sordini_client::Security;
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
@@ -106,7 +106,7 @@ impl HttpServer {
             listener.with_context(|| format!("cannot listen on {address} for --http"))?;
         listener.set_nonblocking(true)?;
         socket2::SockRef::from(&listener).listen(BACKLOG)?;
-        let connections_max = connections_max(getrlimit(Resource::Nofile).maximum, config.rest);
+        let connections_max = connections_max(raise_open_files_limit(), config.rest);
         Ok(HttpServer { address: listener.local_addr()?, listener, config, connections_max })
     }
 
@@ -152,7 +152,7 @@ impl HttpServer {
         };
         let (stop, stopped) = oneshot::channel();
         let work = move || {
-            let _ = rustix::process::nice(NICENESS); // best effort
+            crate::os::nice_thread(NICENESS);
             runtime.block_on(async {
                 tokio::select! {
                     () = port.accept(listener, routes::router(context, access.clone())) => {}
@@ -186,8 +186,8 @@ impl Drop for Serving {
 }
 
 /// An eighth of the open-file limit beyond the usual minimum of 1,024.
-fn connections_max(open_files_max: Option<u64>, rest: bool) -> usize {
-    let spare = open_files_max.map_or(usize::MAX, |limit| limit.saturating_sub(1024) as usize);
+fn connections_max(open_files_max: u64, rest: bool) -> usize {
+    let spare = open_files_max.saturating_sub(1024) as usize;
     let max = if rest { CONNECTIONS_MAX } else { CONNECTIONS_WITHOUT_REST_MAX };
     (CONNECTIONS_MIN + spare / 8).min(max)
 }
@@ -228,8 +228,8 @@ mod tests {
 
     #[test]
     fn connections_follow_the_open_file_limit() {
-        let limits = [Some(256), Some(1024), Some(20_000), None];
+        let limits = [256, 1024, 20_000, u64::MAX];
         assert_eq!(limits.map(|limit| connections_max(limit, true)), [64, 64, 2436, 8192]);
-        assert_eq!(connections_max(None, false), 512);
+        assert_eq!(connections_max(u64::MAX, false), 512);
     }
 }

@@ -6,11 +6,13 @@
 
 #![allow(clippy::disallowed_types, clippy::disallowed_methods)]
 
+mod os;
+
 use crate::failure::Failure;
 use crate::heap::{MS, Nanos};
 use crate::progress::NO_HANG;
+use os::Meter;
 use std::io::Write;
-use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, Once, OnceLock, PoisonError, Weak};
 use std::time::Duration;
@@ -21,8 +23,6 @@ const VARIABLE: &str = "SORDINI_HANG_SECONDS";
 const CPU_SECONDS: u64 = 20;
 /// A loop that allocates so much gets a tenth of the time, to be reported before memory runs out.
 const GROWTH_KIB: u64 = 2 << 20;
-/// The unit of CPU time in /proc.
-const TICKS_PER_SECOND: u64 = 100;
 const INTERVAL: Duration = Duration::from_millis(250);
 
 /// A run that is stuck.
@@ -82,10 +82,8 @@ impl Drop for Guard {
     }
 }
 
-#[derive(Default)]
 struct Thread {
-    /// Its directory in /proc.
-    task: Option<PathBuf>,
+    meter: Meter,
     events: AtomicU64,
     now: AtomicU64,
     run: Mutex<Option<Run>>,
@@ -101,14 +99,14 @@ struct Run {
 #[derive(Clone, Copy)]
 struct Sample {
     events: u64,
-    ticks: u64,
+    cpu: Duration,
     resident_kib: u64,
 }
 
 impl Thread {
     fn register() -> Arc<Thread> {
-        let task = Path::new("/proc/thread-self").canonicalize().ok();
-        let thread = Arc::new(Thread { task, ..Thread::default() });
+        let (events, now, run) = Default::default();
+        let thread = Arc::new(Thread { meter: Meter::new(), events, now, run });
         let mut all = lock(&THREADS);
         all.retain(|other| other.strong_count() > 0);
         all.push(Arc::downgrade(&thread));
@@ -116,25 +114,20 @@ impl Thread {
     }
 
     fn sample(&self) -> Option<Sample> {
-        let read = |name| std::fs::read_to_string(self.task.as_ref()?.join(name)).ok();
-        let number = |text: &str, n| text.split_whitespace().nth(n)?.parse::<u64>().ok();
-        let (stat, status) = (read("stat")?, read("status")?);
-        let fields = stat.rsplit_once(')')?.1;
-        let ticks = number(fields, 11)? + number(fields, 12)?; // utime and stime
-        let resident_kib = number(status.split_once("VmRSS:")?.1, 0)?;
-        Some(Sample { events: self.events.load(Relaxed), ticks, resident_kib })
+        let (cpu, resident_kib) = self.meter.read()?;
+        Some(Sample { events: self.events.load(Relaxed), cpu, resident_kib })
     }
 
-    fn hang(&self, ticks_max: u64) -> Option<Hang> {
+    fn hang(&self, cpu_max: Duration) -> Option<Hang> {
         let mut run = lock(&self.run);
         let (run, sample) = (run.as_mut()?, self.sample()?);
         let first = run.first_seen.filter(|first| first.events == sample.events).unwrap_or(sample);
         run.first_seen = Some(first);
-        let ticks = sample.ticks.saturating_sub(first.ticks);
+        let cpu = sample.cpu.saturating_sub(first.cpu);
         let has_grown = sample.resident_kib > first.resident_kib + GROWTH_KIB;
-        let limit = if has_grown { ticks_max / 10 } else { ticks_max };
-        (ticks > limit).then(|| {
-            let (events, seconds) = (sample.events, ticks / TICKS_PER_SECOND);
+        let limit = if has_grown { cpu_max / 10 } else { cpu_max };
+        (cpu > limit).then(|| {
+            let (events, seconds) = (sample.events, cpu.as_secs());
             let what = format!(
                 "event {events} is still running after {seconds} s of CPU time ({VARIABLE} sets \
                  the limit)"
@@ -147,11 +140,11 @@ impl Thread {
 
 fn patrol() {
     let seconds = std::env::var(VARIABLE).ok().and_then(|text| text.parse().ok());
-    let ticks_max = seconds.unwrap_or(CPU_SECONDS).saturating_mul(TICKS_PER_SECOND);
+    let cpu_max = Duration::from_secs(seconds.unwrap_or(CPU_SECONDS));
     let hang = loop {
         std::thread::sleep(INTERVAL);
         let threads: Vec<_> = lock(&THREADS).iter().filter_map(Weak::upgrade).collect();
-        if let Some(hang) = threads.iter().find_map(|thread| thread.hang(ticks_max)) {
+        if let Some(hang) = threads.iter().find_map(|thread| thread.hang(cpu_max)) {
             break hang;
         }
     };

@@ -12,6 +12,11 @@ const CHILD: &str = "SORDINI_WATCHDOG_CHILD";
 #[test]
 fn a_loop_fails_with_its_seed() {
     if std::env::var_os(CHILD).is_some() {
+        // Without a watchdog, the test fails instead of hanging.
+        std::thread::spawn(|| {
+            std::thread::sleep(Duration::from_secs(300));
+            std::process::exit(2)
+        });
         let _watched = watch("loop.toml", Some(7));
         beat(MS);
         // Longer than the limit, as when other processes have the CPU.
@@ -21,9 +26,7 @@ fn a_loop_fails_with_its_seed() {
             std::hint::spin_loop();
         }
     }
-    let out = Command::new("timeout")
-        .arg("300")
-        .arg(std::env::current_exe().expect("this binary"))
+    let out = Command::new(std::env::current_exe().expect("this binary"))
         .args(["--exact", "watchdog::a_loop_fails_with_its_seed"])
         .envs([(CHILD, "1"), ("SORDINI_HANG_SECONDS", "1")])
         .output()

@@ -1,6 +1,6 @@
 //! Many connections on one thread: the driver of every load, and of the bare loopback beside it.
 //!
-//! One thread with epoll and requests built beforehand costs little beyond its system calls, so
+//! One thread with epoll or poll and requests built beforehand costs little beyond its system calls, so
 //! that on a small machine the broker is measured and not this program.
 //!
 //! *Closed loop*: each connection keeps so many requests under way and sends the next one when an answer
@@ -13,15 +13,15 @@
 //! unanswered at the end counts with the time that it has waited so far.
 
 use super::course::Stretch;
+use super::os::Poller;
 use crate::interrupt;
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use bytes::{Bytes, BytesMut};
 use hdrhistogram::Histogram;
-use rustix::event::{PollFd, PollFlags, Timespec, epoll, poll};
 use sordini_client::transport::Transport;
 use std::collections::VecDeque;
 use std::io::{self, Read, Write};
-use std::os::fd::OwnedFd;
+use std::os::fd::AsFd;
 use std::time::{Duration, Instant};
 
 /// What one connection says and how it understands the answers.
@@ -113,13 +113,13 @@ struct Conn<D> {
     filled: usize,
     /// When each request under way was sent, or was due.
     under_way: VecDeque<Instant>,
-    /// Whether epoll also tells when there is room to write.
+    /// Whether the poller also tells when there is room to write.
     wants_room: bool,
 }
 
 /// The load, running.
 struct Engine<D> {
-    epoll: OwnedFd,
+    poller: Poller,
     conns: Vec<Conn<D>>,
     drive: Drive,
     /// Connections with room for a request, longest idle first. Open loop only.
@@ -157,12 +157,10 @@ pub fn drive<D: Exchange>(
 
 impl<D: Exchange> Engine<D> {
     fn new(dialogues: Vec<(Transport, D)>, drive: Drive) -> Result<Engine<D>> {
-        let epoll = epoll::create(epoll::CreateFlags::CLOEXEC)?;
+        let poller = Poller::new(dialogues.iter().map(|(stream, _)| stream.as_fd()))?;
         let mut conns = Vec::with_capacity(dialogues.len());
-        for (index, (stream, dialogue)) in dialogues.into_iter().enumerate() {
+        for (stream, dialogue) in dialogues {
             stream.socket().set_nonblocking(true)?;
-            let data = epoll::EventData::new_u64(index as u64);
-            epoll::add(&epoll, &stream, data, epoll::EventFlags::IN)?;
             conns.push(Conn {
                 stream,
                 dialogue,
@@ -185,7 +183,7 @@ impl<D: Exchange> Engine<D> {
             course: Vec::new(),
         };
         Ok(Engine {
-            epoll,
+            poller,
             idle: (0..conns.len()).cycle().take(conns.len() * drive.in_flight).collect(),
             conns,
             drive,
@@ -209,13 +207,12 @@ impl<D: Exchange> Engine<D> {
         }
         let mut counted_from = self.started;
         let mut heard = self.started;
-        let mut events = [const { std::mem::MaybeUninit::uninit() }; 128];
+        let mut ready = Vec::new();
         while !self.ending || self.conns.iter().any(|c| !c.under_way.is_empty()) {
             ensure!(interrupt::came().is_none(), "interrupted: nothing is measured");
             self.send_due()?;
-            self.sleep()?;
-            let (ready, _) =
-                epoll::wait(&self.epoll, &mut events, Some(&Timespec { tv_sec: 0, tv_nsec: 0 }))?;
+            let sockets = self.conns.iter().map(|conn| (conn.stream.as_fd(), conn.wants_room));
+            self.poller.wait(sockets, self.timeout(), &mut ready)?;
             let now = Instant::now();
             if !self.counting && !self.ending && now - self.started >= self.drive.warm_up {
                 self.counting = true;
@@ -234,13 +231,12 @@ impl<D: Exchange> Engine<D> {
             } else if now - heard > SILENCE_MAX {
                 bail!("the broker has not responded for {} s", SILENCE_MAX.as_secs());
             }
-            for event in ready {
-                let (index, flags) = (event.data.u64() as usize, event.flags);
-                if flags.contains(epoll::EventFlags::OUT) {
-                    self.write(index)?;
+            for event in ready.drain(..) {
+                if event.can_write {
+                    self.write(event.index)?;
                 }
-                if flags.intersects(epoll::EventFlags::IN | epoll::EventFlags::HUP) {
-                    self.read(index)?;
+                if event.can_read {
+                    self.read(event.index)?;
                 }
             }
         }
@@ -274,18 +270,13 @@ impl<D: Exchange> Engine<D> {
         self.stretch = self.counting.then(|| Stretch::begin(since));
     }
 
-    /// Waits for a socket, or until the next request is due.
-    fn sleep(&self) -> Result<()> {
+    /// How long to wait for a socket: at most until the next request is due.
+    fn timeout(&self) -> Duration {
         let mut wait = Duration::from_millis(100);
         if let (Some(at), false) = (self.next_due(), self.ending || self.idle.is_empty()) {
             wait = wait.min(at.saturating_duration_since(Instant::now()));
         }
-        let wait = Timespec { tv_sec: 0, tv_nsec: i64::from(wait.subsec_nanos()) };
-        // epoll's own timeout counts in milliseconds, poll's in nanoseconds.
-        match poll(&mut [PollFd::new(&self.epoll, PollFlags::IN)], Some(&wait)) {
-            Ok(_) | Err(rustix::io::Errno::INTR) => Ok(()),
-            Err(error) => Err(error.into()),
-        }
+        wait
     }
 
     /// When the next request of an open loop is due.
@@ -348,9 +339,7 @@ impl<D: Exchange> Engine<D> {
         let conn = &mut self.conns[index];
         if conn.wants_room != wants {
             conn.wants_room = wants;
-            let out = if wants { epoll::EventFlags::OUT } else { epoll::EventFlags::empty() };
-            let data = epoll::EventData::new_u64(index as u64);
-            epoll::modify(&self.epoll, &conn.stream, data, epoll::EventFlags::IN | out)?;
+            self.poller.change(index, (conn.stream.as_fd(), wants))?;
         }
         Ok(())
     }

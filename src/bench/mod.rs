@@ -8,6 +8,7 @@ mod consume;
 mod course;
 mod engine;
 mod limits;
+mod os;
 mod produce;
 mod records;
 mod report;
@@ -227,6 +228,8 @@ pub fn run(args: &BenchArgs) -> Result<()> {
         ..preset
     };
     check(args, &row)?;
+    // The soft limit is only 256 on macOS.
+    sordini_broker::process::raise_open_files_limit();
     let drive = Drive {
         in_flight: args.in_flight,
         rate: args.rate,
@@ -265,6 +268,10 @@ fn check(args: &BenchArgs, row: &Row) -> Result<()> {
         "expected --request-bytes of at least a record's {}, got {}; give --record-bytes that fits into it",
         row.record_bytes,
         row.request_bytes
+    );
+    ensure!(
+        args.pid.is_none() || os::SEES_PROCESSES,
+        "the CPU time of another process is measured only on Linux; leave out --pid"
     );
     if let Some(dir) = &args.limits {
         ensure!(

@@ -2,6 +2,7 @@
 
 use super::course::Stretch;
 use super::engine::{Moment, Outcome};
+use super::os::SEND_CALL;
 use super::{BenchArgs, Load, Row};
 use crate::cpu;
 use crate::output::{count, json_text, print, size, table};
@@ -112,7 +113,10 @@ impl Floor {
             (format!("bare synced writes{cached}"), self.synced_rate.map(requests)),
             ("bare exchange, p50".into(), self.exchange_us.map(duration)),
             ("bare exchange".into(), self.exchange_rate.map(requests)),
-            ("bare sendfile".into(), self.sendfile.map(|rate| format!("{}/s", size(rate as u64)))),
+            (
+                format!("bare {SEND_CALL}"),
+                self.sendfile.map(|rate| format!("{}/s", size(rate as u64))),
+            ),
         ];
         let rows: Vec<Vec<String>> =
             limits.into_iter().filter_map(|(label, value)| Some(vec![label, value?])).collect();
@@ -216,7 +220,7 @@ impl Report<'_> {
         }
         if let Some(limit) = floor.sendfile {
             rows.push((
-                "bare sendfile from the page cache".to_owned(),
+                format!("bare {SEND_CALL} from the page cache"),
                 format!("{}/s", size(limit as u64)),
                 share(limit, self.per_second(self.outcome.worth.bytes)),
             ));

@@ -51,8 +51,8 @@ pub fn hunt(
     if seeds.is_empty() {
         return Ok(None);
     }
-    // Unlike its path, this still names the running build after a recompilation.
-    let out = Command::new("/proc/self/exe")
+    let program = sordini_broker::process::executable().context("cannot start a second process")?;
+    let out = Command::new(program)
         .args(["sim", "hunt", "--"])
         .arg(file)
         .arg(format!("{seeds:?}"))

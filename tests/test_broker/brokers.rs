@@ -142,6 +142,7 @@ fn what_cannot_be_obeyed_is_refused_with_the_remedy() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 fn a_deleted_or_expired_broker_leaves_no_thread_and_no_descriptor() {
     let tester = Tester::start(&[]);
     let entries = |dir| std::fs::read_dir(format!("/proc/{}/{dir}", tester.pid())).unwrap();

@@ -5,7 +5,7 @@
 
 use crate::config::{Properties, listeners};
 use crate::server::BACKLOG;
-use crate::{Builder, resolve};
+use crate::{Builder, os, resolve};
 use anyhow::{Context, Result, ensure};
 use socket2::{Domain, Socket, Type};
 use sordini_client::Address;
@@ -33,7 +33,13 @@ pub(super) struct NodePorts {
     pub clients: Vec<(String, SocketAddr)>,
     /// The peer port, in a cluster.
     pub peers: Option<SocketAddr>,
-    reservations: Vec<Socket>,
+    reservations: Vec<Reservation>,
+}
+
+struct Reservation {
+    socket: Socket,
+    /// What [`os::park`] needs to be kept.
+    _other_end: Option<Socket>,
 }
 
 impl Placement {
@@ -84,12 +90,12 @@ impl Placement {
     fn reserve_node(&self, index: u16, has_peers: bool) -> Result<NodePorts> {
         let mut reservations = Vec::new();
         let mut hold = |address| {
-            let (socket, bound) = reserve(address).or_else(|error| {
+            let (reservation, bound) = reserve(address).or_else(|error| {
                 // This error has the remedy.
                 Listeners::bind(&[(ListenerId(0), address)], BACKLOG)?;
                 Err(error).with_context(|| format!("cannot listen on {address}"))
             })?;
-            reservations.push(socket);
+            reservations.push(reservation);
             anyhow::Ok(bound)
         };
         let mut clients = Vec::new();
@@ -124,14 +130,14 @@ fn port_of(first: u16, index: u16) -> Result<u16> {
     port.with_context(|| format!("too few ports are left above {first}; choose a lower one"))
 }
 
-fn reserve(address: SocketAddr) -> io::Result<(Socket, SocketAddr)> {
+fn reserve(address: SocketAddr) -> io::Result<(Reservation, SocketAddr)> {
     let socket = Socket::new(Domain::for_address(address), Type::STREAM, None)?;
     // A fixed port may have connections of an earlier process in TIME_WAIT.
     socket.set_reuse_address(address.port() != 0)?;
     socket.bind(&address.into())?;
     socket.set_reuse_address(false)?;
     let bound = socket.local_addr()?.as_socket().ok_or(io::ErrorKind::InvalidData)?;
-    Ok((socket, bound))
+    Ok((Reservation { _other_end: os::park(&socket)?, socket }, bound))
 }
 
 impl NodePorts {
@@ -140,7 +146,8 @@ impl NodePorts {
         let clients = self.clients.iter().zip(0..).map(|((_, at), n)| (ListenerId(n), *at));
         let all: Vec<_> = clients.chain(self.peers.map(|at| (ListenerId::PEERS, at))).collect();
         // A second socket can bind only while both have SO_REUSEADDR.
-        let share = |on| self.reservations.iter().try_for_each(|one| one.set_reuse_address(on));
+        let share =
+            |on| self.reservations.iter().try_for_each(|one| one.socket.set_reuse_address(on));
         let started = Instant::now();
         share(true)?;
         let listeners = loop {

@@ -19,7 +19,6 @@ use axum::http::{StatusCode, header};
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use sordini_broker::testing::{Action, TestBroker, parse_duration};
@@ -48,8 +47,7 @@ impl TestServer {
             TcpListener::bind(address).with_context(|| format!("cannot listen on {address}"))?;
         listener.set_nonblocking(true)?;
         // The usual soft limit of 1024 descriptors would do for about ten clusters.
-        let maximum = getrlimit(Resource::Nofile).maximum;
-        let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }); // best effort
+        sordini_broker::process::raise_open_files_limit();
         Ok(TestServer { brokers: Brokers::new(listener.local_addr()?, token), listener })
     }
 

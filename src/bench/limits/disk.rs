@@ -2,11 +2,12 @@
 //! database's group commit does it.
 
 use crate::bench::engine::histogram;
+use crate::bench::os::DIRECT;
 use anyhow::{Context, Result};
 use hdrhistogram::Histogram;
-use rustix::fs::{Mode, OFlags, fdatasync, open};
+use rustix::fs::{Mode, OFlags, open};
 use rustix::io::{Errno, pwrite};
-use std::os::fd::OwnedFd;
+use std::fs::File;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Condvar, Mutex, MutexGuard};
@@ -56,7 +57,7 @@ impl Aligned {
 
 /// A file without a name: it is gone with the process, however that ends.
 struct Scratch {
-    file: OwnedFd,
+    file: File,
     direct: bool,
 }
 
@@ -64,15 +65,15 @@ impl Scratch {
     fn new(dir: &Path) -> Result<Scratch> {
         let path = dir.join(format!("bench-{}.tmp", std::process::id()));
         let flags = OFlags::RDWR | OFlags::CREATE | OFlags::TRUNC | OFlags::CLOEXEC;
-        let (file, direct) = match open(&path, flags | OFlags::DIRECT, Mode::RUSR | Mode::WUSR) {
-            Ok(file) => (file, true),
+        let (file, direct) = match open(&path, flags | DIRECT, Mode::RUSR | Mode::WUSR) {
+            Ok(file) => (file, !DIRECT.is_empty()),
             Err(Errno::INVAL) => (open(&path, flags, Mode::RUSR | Mode::WUSR)?, false),
             Err(error) => {
                 return Err(error).with_context(|| format!("cannot create {}", path.display()));
             }
         };
         std::fs::remove_file(&path).with_context(|| format!("cannot remove {}", path.display()))?;
-        Ok(Scratch { file, direct })
+        Ok(Scratch { file: file.into(), direct })
     }
 
     /// Written with zeroes from end to end.
@@ -82,7 +83,7 @@ impl Scratch {
         for at in (0..FILE_BYTES).step_by(zeroes.len) {
             write(&scratch.file, zeroes.bytes(), at)?;
         }
-        rustix::fs::fsync(&scratch.file)?;
+        scratch.file.sync_all()?;
         Ok(scratch)
     }
 }
@@ -101,7 +102,7 @@ pub fn append(dir: &Path, bytes: usize, length: Duration) -> Result<Synced> {
         }
         let began = Instant::now();
         write(&scratch.file, piece.bytes(), at)?;
-        fdatasync(&scratch.file)?;
+        scratch.file.sync_data()?;
         latency.saturating_record(began.elapsed().as_nanos() as u64);
         at += piece.len;
         appends += 1;
@@ -170,7 +171,7 @@ impl Commit {
     }
 
     /// Writes and syncs group after group.
-    fn run(&self, file: &OwnedFd, bytes_max: usize, until: Instant) -> Result<()> {
+    fn run(&self, file: &File, bytes_max: usize, until: Instant) -> Result<()> {
         let mut memory = Aligned::new(bytes_max, 0);
         let mut writers = Vec::new();
         let mut at = 0;
@@ -189,7 +190,7 @@ impl Commit {
             let whole = len.next_multiple_of(BLOCK_BYTES);
             at = if at + whole > FILE_BYTES { 0 } else { at };
             write(file, &memory.bytes()[..whole], at)?;
-            fdatasync(file)?;
+            file.sync_data()?;
             at += whole;
             self.durable.store(group, Ordering::SeqCst);
             writers.drain(..).for_each(|writer| writer.unpark());
@@ -202,7 +203,7 @@ impl Commit {
     }
 }
 
-fn write(file: &OwnedFd, bytes: &[u8], at: usize) -> Result<()> {
+fn write(file: &File, bytes: &[u8], at: usize) -> Result<()> {
     let written = pwrite(file, bytes, at as u64)?;
     let wanted = bytes.len();
     anyhow::ensure!(written == wanted, "expected to write {wanted} bytes, {written} went out");

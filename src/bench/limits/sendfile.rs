@@ -1,9 +1,10 @@
 //! From the page cache to a socket by sendfile, and out of the socket again: the most that a consumer on this
 //! machine could be given.
 
+use crate::bench::os::FileSender;
 use anyhow::{Context, Result};
 use std::fs::{self, File};
-use std::io::{Read, Seek, SeekFrom, Write};
+use std::io::{ErrorKind, Read, Seek, SeekFrom, Write};
 use std::net::{TcpListener, TcpStream};
 use std::path::Path;
 use std::thread;
@@ -47,11 +48,12 @@ fn make(path: &Path) -> std::io::Result<File> {
 }
 
 fn send(socket: &TcpStream, file: &File, until: Instant) {
-    let mut at = 0;
+    let (mut sender, mut at) = (FileSender::new(CALL_BYTES), 0);
     while Instant::now() < until {
-        match rustix::fs::sendfile(socket, file, Some(&mut at), CALL_BYTES) {
+        match sender.send(socket, file, at) {
             Ok(0) => at = 0,
-            Ok(_) | Err(rustix::io::Errno::INTR) => {}
+            Ok(sent) => at += sent as u64,
+            Err(error) if error.kind() == ErrorKind::Interrupted => {}
             Err(_) => return, // the reader has gone, and counts what it got
         }
     }

@@ -2,12 +2,10 @@
 
 use super::jobs::Jobs;
 use super::protocol::{self, Reply};
-use super::{ARGUMENT, MEMORY_BYTES_MAX, NAME, PANICKED, STACK_BYTES};
+use super::{ARGUMENT, MEMORY_BYTES_MAX, NAME, OUT_OF_MEMORY, PANICKED, STACK_BYTES};
+use crate::os::{Confinement, Verdict, lower};
 use anyhow::{Context, Result};
-use rustix::event::{PollFd, PollFlags, poll};
-use rustix::io::Errno;
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-use std::fs;
+use rustix::process::Resource;
 use std::io::{self, Write};
 use std::os::fd::AsFd;
 use std::os::unix::net::UnixStream;
@@ -24,6 +22,8 @@ pub(super) static IS_ENABLED: AtomicBool = AtomicBool::new(false);
 /// the process. In a program that does not call it, requests that need a parser fail.
 pub fn run_schema_worker() -> Option<ExitCode> {
     IS_ENABLED.store(true, Ordering::Relaxed);
+    // Notes which file this build is, before an upgrade can replace it.
+    let _ = sordini_broker::process::executable();
     std::env::args_os().skip(1).eq([ARGUMENT]).then(run)
 }
 
@@ -34,29 +34,27 @@ fn run() -> ExitCode {
     let Ok(mut socket) = stdin.as_fd().try_clone_to_owned().map(UnixStream::from) else {
         return ExitCode::FAILURE;
     };
-    if let Err(error) = start(&socket) {
-        let _ = socket.write_all(&protocol::frame(&Reply::Unfit(format!("{error:#}")), &[]));
-        return ExitCode::FAILURE;
+    // This thread ends the process even during a job, however the broker ended.
+    match start(&socket).map(|confinement| confinement.wait(&socket)) {
+        Ok(Verdict::Orphaned) => ExitCode::SUCCESS,
+        Ok(Verdict::OutOfMemory) => ExitCode::from(OUT_OF_MEMORY),
+        Err(error) => {
+            let _ = socket.write_all(&protocol::frame(&Reply::Unfit(format!("{error:#}")), &[]));
+            ExitCode::FAILURE
+        }
     }
-    // The hangup ends the process even during a job, however the broker ended. PR_SET_PDEATHSIG
-    // would fire as soon as the broker's spawning thread exits.
-    let mut hangup = [PollFd::new(&socket, PollFlags::empty())];
-    while poll(&mut hangup, None) == Err(Errno::INTR) {}
-    ExitCode::SUCCESS
 }
 
-fn start(socket: &UnixStream) -> Result<()> {
-    // Best effort: a name for `top`, and precedence over the broker for the OOM killer.
-    let _ = fs::write("/proc/self/comm", NAME);
-    let _ = fs::write("/proc/self/oom_score_adj", "1000");
+fn start(socket: &UnixStream) -> Result<Confinement> {
     // Aborting is how a worker hits its limit; that must not fill the disk.
     lower(Resource::Core, 0).context("cannot disable core dumps")?;
-    let mapped = mapped_bytes().context("cannot read /proc/self/status")?;
-    lower(Resource::As, mapped + MEMORY_BYTES_MAX).context("cannot limit its memory")?;
+    let confinement =
+        Confinement::begin(NAME, MEMORY_BYTES_MAX).context("cannot limit its memory")?;
     let socket = socket.try_clone()?;
     let work = move || exit(i32::from(serve(socket).is_err()));
     let thread = std::thread::Builder::new().stack_size(STACK_BYTES);
-    thread.spawn(work).map(drop).context("cannot start a thread")
+    thread.spawn(work).context("cannot start a thread")?;
+    Ok(confinement)
 }
 
 fn serve(mut socket: UnixStream) -> io::Result<()> {
@@ -70,17 +68,4 @@ fn serve(mut socket: UnixStream) -> io::Result<()> {
         let (reply, payload) = jobs.run(job, &payload);
         socket.write_all(&protocol::frame(&reply, &payload))?;
     }
-}
-
-/// Sets a limit, unless the inherited one is lower.
-fn lower(resource: Resource, limit: u64) -> rustix::io::Result<()> {
-    let limit = Some(getrlimit(resource).current.map_or(limit, |current| current.min(limit)));
-    setrlimit(resource, Rlimit { current: limit, maximum: limit })
-}
-
-/// The address space in use, most of which is the program's code.
-fn mapped_bytes() -> Option<u64> {
-    let status = fs::read_to_string("/proc/self/status").ok()?;
-    let size = status.lines().find_map(|line| line.strip_prefix("VmSize:"))?;
-    Some(size.split_whitespace().next()?.parse::<u64>().ok()? << 10)
 }

@@ -24,7 +24,7 @@ use std::time::Duration;
 const POOL_WORKERS: usize = 2;
 /// Workers that run at once: one pool does quick conversions, and another everything else.
 pub const WORKERS_MAX: usize = 2 * POOL_WORKERS;
-/// Address space that a worker may add after its start.
+/// Memory that a worker may add after its start: address space on Linux, else resident memory.
 pub const MEMORY_BYTES_MAX: u64 = 512 << 20;
 /// Stack of a worker, as part of that memory.
 pub const STACK_BYTES: usize = 32 << 20;
@@ -37,6 +37,8 @@ const ARGUMENT: &str = "--schema-worker";
 const NAME: &str = "sordini-schemas";
 /// Exit code of a worker that panicked.
 const PANICKED: i32 = 101;
+/// Exit code of a worker that found itself over its memory limit.
+const OUT_OF_MEMORY: u8 = 102;
 
 /// Why a job got no reply.
 #[derive(Debug)]

@@ -2,7 +2,7 @@
 
 use super::child::IS_ENABLED;
 use super::protocol::{self, OUTPUT_BYTES_MAX, Reply};
-use super::{ARGUMENT, Failure, NAME, PANICKED};
+use super::{ARGUMENT, Failure, NAME, OUT_OF_MEMORY, PANICKED};
 use rustix::process::Signal;
 use std::io::{self, ErrorKind, Read, Write};
 use std::os::fd::OwnedFd;
@@ -10,10 +10,9 @@ use std::os::unix::net::UnixStream;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::Ordering;
+use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-/// The running binary, even after an upgrade has replaced or removed its file.
-const PROGRAM: &str = "/proc/self/exe";
 const START_TIME_MAX: Duration = Duration::from_secs(30);
 /// The longest single wait for a worker, and the most that one is charged.
 const SLICE: Duration = Duration::from_millis(200);
@@ -27,16 +26,19 @@ pub struct Worker {
 impl Worker {
     /// Starts a worker and waits until its limits are in force.
     pub fn start() -> Result<Worker, Failure> {
-        let failed = |why: String| Failure::Unavailable(format!("cannot start {PROGRAM}: {why}"));
+        let failed = |why: String| Failure::Unavailable(format!("cannot start a worker: {why}"));
         // Otherwise the child would run the embedding program instead of a worker.
         if !IS_ENABLED.load(Ordering::Relaxed) {
-            return Err(failed("its main does not call sordini_http::run_schema_worker".into()));
+            return Err(failed("main does not call sordini_http::run_schema_worker".into()));
         }
-        let mut command = Command::new(PROGRAM);
+        let program = sordini_broker::process::executable();
+        let mut command = Command::new(program.map_err(|error| failed(error.to_string()))?);
         // The broker's environment holds secrets. A separate process group keeps Ctrl-C from
         // killing a job that the broker is still draining.
         command.arg0(NAME).arg(ARGUMENT).env_clear().process_group(0);
-        command.envs(std::env::vars_os().filter(|(name, _)| name == "LD_LIBRARY_PATH"));
+        for name in ["LD_LIBRARY_PATH", "DYLD_LIBRARY_PATH"] {
+            command.envs(std::env::var_os(name).map(|value| (name, value)));
+        }
         // By default mimalloc reserves 1 GiB before `main`, which would escape the memory limit.
         command.env("MIMALLOC_ARENA_RESERVE", "32MiB");
         // glibc would reserve 64 MiB of that limit for the second thread.
@@ -51,6 +53,10 @@ impl Worker {
     }
 
     pub(super) fn spawn(mut command: Command) -> io::Result<Worker> {
+        // macOS sets close-on-exec in a second call. A worker that started in between would keep
+        // this socket open, and so hide the other's end.
+        static SPAWNING: Mutex<()> = Mutex::new(());
+        let _alone = SPAWNING.lock().unwrap_or_else(PoisonError::into_inner);
         let (socket, theirs) = UnixStream::pair()?;
         command.stdin(OwnedFd::from(theirs)).stdout(Stdio::null()).stderr(Stdio::null());
         Ok(Worker { child: command.spawn()?, socket })
@@ -69,6 +75,7 @@ impl Worker {
                 |signal| [Signal::ABORT, Signal::SEGV].map(Signal::as_raw).contains(&signal);
             match status {
                 Ok(status) if status.signal().is_some_and(is_crash) => Failure::Memory,
+                Ok(status) if status.code() == Some(OUT_OF_MEMORY.into()) => Failure::Memory,
                 Ok(status) if status.code() == Some(PANICKED) => Failure::Panic,
                 Ok(status) => Failure::Unavailable(format!("it ended with {status}")),
                 Err(_) => Failure::Unavailable(error.to_string()),
@@ -128,7 +135,11 @@ impl Timed<'_> {
 impl Read for Timed<'_> {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         self.wait(|mut socket, time| {
-            socket.set_read_timeout(Some(time))?;
+            match socket.set_read_timeout(Some(time)) {
+                // macOS says so once the worker has ended. Its last reply may still be unread.
+                Err(error) if error.kind() == ErrorKind::InvalidInput => {}
+                result => result?,
+            }
             socket.read(into)
         })
     }
@@ -168,6 +179,7 @@ mod tests {
     fn only_a_crash_is_blamed_on_the_input() {
         let ended = |script: &str| failure(script, b"job", Duration::from_secs(60));
         assert!(matches!(ended("ulimit -c 0; kill -ABRT $$"), Failure::Memory));
+        assert!(matches!(ended("exit 102"), Failure::Memory));
         assert!(matches!(ended("exit 101"), Failure::Panic));
         assert!(matches!(ended("kill -KILL $$"), Failure::Unavailable(_)));
         assert!(matches!(ended("printf zzzzzzzz >&0; exec sleep 1000"), Failure::Unavailable(_)));

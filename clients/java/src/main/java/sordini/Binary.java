@@ -10,7 +10,7 @@ import java.nio.file.attribute.PosixFilePermissions;
  * A copy of the jar's binary in a new private directory.
  *
  * <p>There is no shared cache, so parallel JVMs cannot race and no other user can replace the file.
- * It is deleted as soon as it runs, so a killed JVM leaves nothing on disk either.
+ * On Linux it is deleted as soon as it runs, so a killed JVM leaves nothing on disk either.
  */
 record Binary(Path path) implements AutoCloseable {
     static Binary extract() throws IOException {
@@ -51,6 +51,12 @@ record Binary(Path path) implements AutoCloseable {
 
     @Override
     public void close() throws IOException {
+        if (!System.getProperty("os.name").equals("Linux")) {
+            // Only Linux lets the broker start its schema workers from a deleted file.
+            path.getParent().toFile().deleteOnExit();
+            path.toFile().deleteOnExit();
+            return;
+        }
         Files.deleteIfExists(path);
         Files.delete(path.getParent());
     }
