@@ -302,8 +302,8 @@ pub trait Machine {
     fn flush(&mut self, now: Now, out: &mut Outbox);
     /// When the machine wants a [`Event::Tick`] if nothing else happens.
     fn deadline(&self) -> Option<Mono>;
-    /// Whether a request of this connection waits for its answer: then its silence is not the peer's. One that never
-    /// waits need not say so.
+    /// Whether a request of this connection waits for its response, or another node is accepted on
+    /// it. The network closes such a connection neither as idle nor to make room.
     fn owes(&self, _conn: ConnId) -> bool {
         false
     }

@@ -579,6 +579,7 @@ impl Machine for Shard {
 
     fn owes(&self, conn: ConnId) -> bool {
         self.sessions.get(&conn).is_some_and(|session| !session.is_quiet())
+            || self.node.peers().speaker(conn).is_some()
     }
 
     fn confided(&mut self) -> Outcomes {

@@ -1,7 +1,8 @@
 //! The acceptor: who is let in, and how many.
 //!
 //! As in Kafka, beyond `max.connections` nobody is accepted until somebody leaves (the kernel
-//! queues the next ones), and a connection beyond `max.connections.per.ip` is closed at once.
+//! queues the next ones), and a connection beyond `max.connections.per.ip` is closed at once. The
+//! peer port is served first, and no limit on clients applies to it.
 
 use crate::admission::Admission;
 use crate::system::{self, Listeners, Stream, tune};
@@ -62,6 +63,13 @@ impl Open {
     }
 }
 
+/// For whom there are descriptors.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Room {
+    pub clients: bool,
+    pub peers: bool,
+}
+
 /// Somebody who was let in.
 pub(crate) struct Accepted {
     pub listener: ListenerId,
@@ -80,7 +88,8 @@ impl Acceptor {
             let heard = waker.socket(None);
             Listener { id, socket, waker: Waker::from(heard.clone()), heard, ready: true }
         };
-        let listeners = listeners.open().map_err(NetError::Runtime)?;
+        let mut listeners = listeners.open().map_err(NetError::Runtime)?;
+        listeners.sort_by_key(|(id, _)| *id != ListenerId::PEERS);
         let mut admission = Admission::default();
         admission.limits.per_ip = options.connections_per_ip_max;
         Ok(Acceptor {
@@ -118,13 +127,16 @@ impl Acceptor {
     }
 
     /// Whether a call of [`Acceptor::accept`] may bring somebody.
-    pub fn is_ready(&self, inside: usize, options: &Options) -> bool {
-        self.pause.is_none() && inside < options.connections_max && self.next_listener().is_some()
+    pub fn is_ready(&self, room: Room) -> bool {
+        self.next_listener(room).is_some()
     }
 
     /// The first listener at which somebody may be waiting who may come in.
-    fn next_listener(&self) -> Option<usize> {
-        let admits = |id| self.open.admits(id) && self.admission.has_room(id);
+    fn next_listener(&self, room: Room) -> Option<usize> {
+        let fits = |id| if id == ListenerId::PEERS { room.peers } else { room.clients };
+        let admits = |id| {
+            self.pause.is_none() && fits(id) && self.open.admits(id) && self.admission.has_room(id)
+        };
         self.listeners.iter().position(|listener| listener.ready && admits(listener.id))
     }
 
@@ -133,18 +145,15 @@ impl Acceptor {
         self.pause.into_iter().chain(self.admission.deadline()).min()
     }
 
-    /// The next guest, if there is one; `inside` are here already.
-    pub fn accept(&mut self, now: Mono, inside: usize, options: &Options) -> Option<Accepted> {
+    /// The next guest, if there is one; `inside` clients are here already.
+    pub fn accept(&mut self, now: Mono, inside: usize, room: Room) -> Option<Accepted> {
         if self.pause.is_some_and(|until| until <= now) {
             self.pause = None;
         }
         self.admission.advance(now);
-        self.tell_full(inside, options);
+        self.tell_full(inside, room);
         for _ in 0..TRIES_MAX {
-            if !self.is_ready(inside, options) {
-                break;
-            }
-            let index = self.next_listener()?;
+            let index = self.next_listener(room)?;
             let listener = &mut self.listeners[index];
             match listener.socket.poll_accept(&mut Context::from_waker(&listener.waker)) {
                 Poll::Pending => listener.ready = false,
@@ -177,8 +186,8 @@ impl Acceptor {
     }
 
     /// Says so when the last place is taken.
-    fn tell_full(&mut self, inside: usize, options: &Options) {
-        let full = inside >= options.connections_max || self.admission.is_full();
+    fn tell_full(&mut self, inside: usize, room: Room) {
+        let full = !room.clients || self.admission.is_full();
         if full && !std::mem::replace(&mut self.full, full) {
             self.fulls += 1;
             if self.fulls.is_power_of_two() {

@@ -22,6 +22,9 @@ const FAREWELL: Duration = Duration::from_secs(1);
 /// How long a client may take for its handshake.
 const GREETING: Duration = Duration::from_secs(10);
 
+/// How long a connection to the peer port may be idle, unless the machine knows its node.
+const STRANGER_IDLE: Duration = Duration::from_secs(10);
+
 /// How far reading may run ahead of the machine within an announced frame, in bytes.
 const READ_AHEAD_BYTES: usize = 256 << 10;
 
@@ -32,8 +35,7 @@ pub(crate) struct Conn {
     /// The same waker, to tell it that it was heard.
     pub socket: Arc<SocketWaker>,
     pub peer: SocketAddr,
-    /// The listener that accepted it; none if this process made it.
-    pub listener: Option<ListenerId>,
+    pub origin: Origin,
     pub inflow: Inflow,
     pub outflow: Outflow,
     /// The machine wants to read.
@@ -53,6 +55,17 @@ pub(crate) struct Conn {
     pub moved: Mono,
     /// Its place among those that the loop's patience ends with: not after [`Conn::until`]. None if that is never.
     pub watched: Option<Mono>,
+}
+
+/// How a connection came to be.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Origin {
+    /// Through this listener.
+    Accepted(ListenerId),
+    /// From a client in this process.
+    Visitor,
+    /// To another node.
+    Dialled,
 }
 
 /// Where a connection is in its life.
@@ -81,13 +94,19 @@ pub(crate) enum Outcome {
 }
 
 impl Conn {
-    pub fn new(stream: Pipe, peer: SocketAddr, socket: Arc<SocketWaker>, now: Mono) -> Conn {
+    pub fn new(
+        stream: Pipe,
+        peer: SocketAddr,
+        origin: Origin,
+        socket: Arc<SocketWaker>,
+        now: Mono,
+    ) -> Conn {
         Conn {
             stream,
             waker: Waker::from(socket.clone()),
             socket,
             peer,
-            listener: None,
+            origin,
             inflow: Inflow::default(),
             outflow: Outflow::default(),
             reading: true,
@@ -106,7 +125,12 @@ impl Conn {
     pub fn until(&self, options: &Options) -> Option<Mono> {
         match self.life {
             Life::Greeting(_) => Some(self.moved + GREETING),
-            Life::Open => options.idle_max.map(|idle| self.moved + idle),
+            Life::Open => match self.origin {
+                // The machine notices a peer that has stalled.
+                Origin::Dialled => None,
+                Origin::Accepted(ListenerId::PEERS) => Some(self.moved + STRANGER_IDLE),
+                _ => options.idle_max.map(|idle| self.moved + idle),
+            },
             Life::Closing(_) => Some(self.moved + options.linger),
             Life::Farewell => Some(self.moved + FAREWELL),
         }

@@ -6,7 +6,7 @@
 //! from here, all responses of a connection in one call; only what the socket refuses stays queued.
 
 use crate::Options;
-use crate::conn::{Conn, IdHasher, Life, Outcome, reason};
+use crate::conn::{Conn, IdHasher, Life, Origin, Outcome, reason};
 use crate::dialler::Attempt;
 use crate::inflow::{Got, Inflow, SCRATCH_BYTES};
 use crate::messages::{Arrival, Command, Note, Reports};
@@ -195,6 +195,7 @@ impl Conns {
             }
             Command::Seen(reads) => (0..reads).for_each(|_| self.credit()),
             Command::Idle { conn, is_owed } => self.verdicts.push((conn, is_owed)),
+            Command::Evict(id) => self.gone(id, CloseReason::Idle),
             Command::CloseAll => self.close_all(),
         }
     }
@@ -311,23 +312,23 @@ impl Conns {
     }
 
     fn adopt(&mut self, id: ConnId, Arrival { stream, listener, peer, is_visitor }: Arrival) {
-        let admitted = (!is_visitor).then_some(listener);
+        let origin = if is_visitor { Origin::Visitor } else { Origin::Accepted(listener) };
         let pipe = || -> io::Result<Pipe> {
             let stream = attach(stream)?;
-            Ok(match admitted.and_then(|listener| self.options.tls.get(&listener)) {
+            Ok(match self.options.tls.get(&listener).filter(|_| !is_visitor) {
                 Some(tls) => Pipe::Tls(Box::new(TlsStream::accept(stream, tls, self.tls.clone())?)),
                 None => Pipe::Plain(stream),
             })
         };
         match pipe() {
-            Ok(pipe @ Pipe::Tls(_)) => self.add(id, pipe, peer, admitted, Life::Greeting(listener)),
+            Ok(pipe @ Pipe::Tls(_)) => self.add(id, pipe, peer, origin, Life::Greeting(listener)),
             Ok(pipe) => {
-                self.add(id, pipe, peer, admitted, Life::Open);
+                self.add(id, pipe, peer, origin, Life::Open);
                 self.reports.events.push(Event::Opened { conn: id, listener, peer });
             }
             Err(error) => {
                 tracing::error!(%peer, %error, "cannot set up an accepted connection");
-                self.reports.notes.push(Note::Left(admitted.map(|id| (id, peer.ip()))));
+                self.reports.notes.push(Note::Left { conn: id, origin, ip: peer.ip() });
             }
         }
     }
@@ -338,23 +339,17 @@ impl Conns {
             return;
         };
         let Attempt { node, lane, .. } = self.attempts.remove(&id).expect("just polled");
-        let error = reached.map(|(pipe, peer)| self.add(id, pipe, peer, None, Life::Open)).err();
+        let add = |(pipe, peer)| self.add(id, pipe, peer, Origin::Dialled, Life::Open);
+        let error = reached.map(add).err();
         let conn = error.is_none().then_some(id);
         self.reports.events.push(Event::Dialled { node, lane, conn });
-        self.reports.notes.extend(error.is_some().then_some(Note::Left(None)));
         self.reports.notes.push(Note::Dialled { node, lane, error });
     }
 
-    fn add(
-        &mut self,
-        id: ConnId,
-        pipe: Pipe,
-        peer: SocketAddr,
-        via: Option<ListenerId>,
-        life: Life,
-    ) {
-        let mut conn = Box::new(Conn::new(pipe, peer, self.waker.socket(Some(id)), self.now));
-        (conn.listener, conn.life) = (via, life);
+    fn add(&mut self, id: ConnId, pipe: Pipe, peer: SocketAddr, origin: Origin, life: Life) {
+        let socket = self.waker.socket(Some(id));
+        let mut conn = Box::new(Conn::new(pipe, peer, origin, socket, self.now));
+        conn.life = life;
         line_up(&mut self.line, id, &mut conn);
         watch(&mut self.patience, id, &mut conn, &self.options);
         self.conns.insert(id, conn);
@@ -489,7 +484,7 @@ impl Conns {
         if let Some(at) = conn.watched {
             self.patience.remove(&(at, id));
         }
-        self.reports.notes.push(Note::Left(conn.listener.map(|id| (id, conn.peer.ip()))));
+        self.reports.notes.push(Note::Left { conn: id, origin: conn.origin, ip: conn.peer.ip() });
         self.held.change(conn.outflow.held(), 0);
         conn.inflow = Inflow::default();
         self.reports.progress(id, &mut conn);

@@ -1,6 +1,7 @@
 //! Connections to other nodes: their addresses, the attempts to connect, and the log of failures.
 
 use crate::pipe::Pipe;
+use crate::resolver::PeerName;
 use crate::system::{connect, timeout, tune};
 use crate::tls::{ClientTls, Scratch, TlsStream};
 use crate::waker::SocketWaker;
@@ -14,7 +15,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-/// How long a node may take to answer.
+/// How long one address of a node may take to connect, and then to complete the TLS handshake.
 const PATIENCE: Duration = Duration::from_secs(1);
 
 /// Failed attempts in a row before the first warning: nodes of a cluster start one after another.
@@ -25,7 +26,7 @@ const FAILURES_TO_REPEAT: u64 = 600;
 
 /// Knows where the other nodes are, and which of them are unreachable.
 pub(crate) struct Dialler {
-    addresses: BTreeMap<NodeId, String>,
+    names: BTreeMap<NodeId, Arc<PeerName>>,
     /// Failed attempts in a row, by node.
     failures: BTreeMap<NodeId, u64>,
 }
@@ -34,7 +35,7 @@ pub(crate) struct Dialler {
 pub(crate) struct Dial {
     node: NodeId,
     lane: Lane,
-    address: Option<String>,
+    name: Option<Arc<PeerName>>,
 }
 
 /// A [`Dial`] in progress, polled by the thread that will own the connection.
@@ -50,12 +51,12 @@ type Reached = io::Result<(Pipe, SocketAddr)>;
 impl Attempt {
     /// Does nothing until it is polled.
     pub fn new(
-        Dial { node, lane, address }: Dial,
+        Dial { node, lane, name }: Dial,
         tls: Option<ClientTls>,
         scratch: Scratch,
         socket: Arc<SocketWaker>,
     ) -> Attempt {
-        Attempt { node, lane, socket, future: Box::pin(reach(address, tls, scratch)) }
+        Attempt { node, lane, socket, future: Box::pin(reach(name, tls, scratch)) }
     }
 
     /// Ready when the connection is made or has failed.
@@ -68,7 +69,13 @@ impl Attempt {
 impl Dialler {
     /// To these addresses.
     pub fn new(addresses: BTreeMap<NodeId, String>) -> Dialler {
-        Dialler { addresses, failures: BTreeMap::new() }
+        let names = addresses.into_iter().map(|(node, address)| (node, PeerName::new(address)));
+        Dialler { names: names.collect(), failures: BTreeMap::new() }
+    }
+
+    /// The number of nodes in the cluster.
+    pub fn nodes(&self) -> usize {
+        self.names.len()
     }
 
     /// The nodes of the cluster have changed. `hosts` are those that the peer port accepts.
@@ -77,12 +84,15 @@ impl Dialler {
         *hosts.write().unwrap_or_else(PoisonError::into_inner) =
             known.chain(peers.expected_hosts).collect();
         self.failures.retain(|node, _| peers.nodes.contains_key(node));
-        self.addresses = peers.nodes;
+        self.names.retain(|node, name| peers.nodes.get(node) == Some(&name.address));
+        for (node, address) in peers.nodes {
+            self.names.entry(node).or_insert_with(|| PeerName::new(address));
+        }
     }
 
     /// What an [`Attempt`] needs to reach a node.
     pub fn dial(&self, node: NodeId, lane: Lane) -> Dial {
-        Dial { node, lane, address: self.addresses.get(&node).cloned() }
+        Dial { node, lane, name: self.names.get(&node).cloned() }
     }
 
     /// Logs the end of an attempt, and the peers that stay unreachable.
@@ -101,7 +111,7 @@ impl Dialler {
     }
 
     fn log(&mut self, node: NodeId, error: Option<&io::Error>) {
-        let address = self.addresses.get(&node).map_or("an unknown address", String::as_str);
+        let address = self.names.get(&node).map_or("an unknown address", |name| &name.address);
         let failures = self.failures.entry(node).or_default();
         let Some(error) = error else {
             if std::mem::take(failures) >= FAILURES_TO_WARN {
@@ -125,15 +135,36 @@ fn host(address: &str) -> &str {
     host.trim_start_matches('[').trim_end_matches(']')
 }
 
-/// Connects, and agrees on how to encrypt if that is wanted.
-async fn reach(address: Option<String>, tls: Option<ClientTls>, scratch: Scratch) -> Reached {
-    let address = address.ok_or(ErrorKind::AddrNotAvailable)?;
-    let host = host(&address).to_owned();
-    let (stream, peer) = connect(address, PATIENCE).await?;
+/// Connects to the first of a node's addresses that works.
+async fn reach(name: Option<Arc<PeerName>>, tls: Option<ClientTls>, scratch: Scratch) -> Reached {
+    let name = name.ok_or(ErrorKind::AddrNotAvailable)?;
+    let mut failure = io::Error::from(ErrorKind::AddrNotAvailable);
+    for address in name.resolve().await? {
+        match open(address, host(&name.address), tls.as_ref(), scratch.clone()).await {
+            Ok(pipe) => {
+                name.prefer(address);
+                return Ok((pipe, address));
+            }
+            // A failed TLS handshake says more than an address at which nobody listens.
+            Err(_) if failure.kind() == ErrorKind::InvalidData => {}
+            Err(error) => failure = error,
+        }
+    }
+    Err(failure)
+}
+
+/// Connects to one address, and completes the TLS handshake if there is one.
+async fn open(
+    address: SocketAddr,
+    host: &str,
+    tls: Option<&ClientTls>,
+    scratch: Scratch,
+) -> io::Result<Pipe> {
+    let stream = timeout(PATIENCE, connect(address)).await.map_err(|_| ErrorKind::TimedOut)??;
     let _ = tune(&stream); // no more than a wish
-    let Some(tls) = tls else { return Ok((Pipe::Plain(stream), peer)) };
-    let mut stream = TlsStream::connect(stream, &host, &tls, scratch)?;
+    let Some(tls) = tls else { return Ok(Pipe::Plain(stream)) };
+    let mut stream = TlsStream::connect(stream, host, tls, scratch)?;
     let greeted = timeout(PATIENCE, poll_fn(|cx| stream.poll_handshake(cx))).await;
-    greeted.map_err(|_| io::Error::from(ErrorKind::TimedOut))??;
-    Ok((Pipe::Tls(Box::new(stream)), peer))
+    greeted.map_err(|_| ErrorKind::TimedOut)??;
+    Ok(Pipe::Tls(Box::new(stream)))
 }

@@ -26,9 +26,10 @@ pub async fn drive<M: Machine, H: Host>(
     options: Options,
 ) -> Result<Exit, NetError> {
     let mut drive = Loop {
+        // First, so that no signal is missed while threads start.
+        alarm: Alarm::new(waker.clone(), options.signals)?,
         network: Network::new(listeners, waker.clone(), options.clone())?,
-        workers: Workers::new(waker.clone()),
-        alarm: Alarm::new(waker, options.signals)?,
+        workers: Workers::new(waker),
         options,
         machine,
         host,

@@ -21,7 +21,8 @@
 //! |---|---|
 //! | `drive`, `alarm`, `waker` | the loop, its sleep, and what wakes it |
 //! | `network` | the machine thread's part: connection ids, limits of the whole broker, routing |
-//! | `acceptor`, `admission`, `dialler` | incoming and outgoing connections |
+//! | `listen`, `acceptor`, `admission`, `peer_port` | incoming connections and their limits |
+//! | `dialler`, `resolver` | outgoing connections |
 //! | `unfinished` | the bound on incomplete requests |
 //! | `threads`, `messages` | the network threads, and what passes between them and `network` |
 //! | `conns`, `window` | the connections of one thread, and its read credits |
@@ -29,6 +30,7 @@
 //! | `pipe`, `tls` | a socket with or without encryption |
 //! | `workers` | the pools for jobs |
 //! | `system` | what all of it stands on: tokio, or tokio simulated |
+//! | `os` | the calls that only Linux has |
 
 mod acceptor;
 mod admission;
@@ -38,10 +40,14 @@ mod conns;
 mod dialler;
 mod drive;
 mod inflow;
+mod listen;
 mod messages;
 mod network;
+mod os;
 mod outflow;
+mod peer_port;
 mod pipe;
+mod resolver;
 mod system;
 mod threads;
 mod tls;
@@ -51,6 +57,10 @@ mod window;
 mod workers;
 
 pub use drive::drive;
+pub use listen::listen;
+pub use peer_port::peer_descriptors;
+#[cfg(madsim)]
+pub use system::Environment;
 pub use system::Listeners;
 pub use tls::{ClientTls, ServerTls, VERSION_1_CERTIFICATE};
 pub use waker::LoopWaker;
@@ -106,14 +116,14 @@ pub struct Options {
     pub peer_tls: Option<ClientTls>,
     /// Listeners that speak TLS, and how; the others do not.
     pub tls: BTreeMap<ListenerId, ServerTls>,
-    /// Sockets that are open at once, those of peers included; beyond it nobody is accepted until
-    /// somebody leaves. The machine may set lower limits for clients.
+    /// Sockets that are open at once. Clients get what [`peer_descriptors`] leaves, and further
+    /// ones wait until one closes. The machine may set lower limits for them.
     pub connections_max: usize,
     /// Connections from one address that are open at once, until the machine sets its limits; one
     /// more is closed at once.
     pub connections_per_ip_max: u32,
     /// How long an open connection may neither send nor take anything while the machine owes it no answer, before it is
-    /// closed (Kafka: `connections.max.idle.ms`); none is for ever.
+    /// closed (Kafka: `connections.max.idle.ms`); none is for ever. It does not apply to peers.
     pub idle_max: Option<Duration>,
     /// Bytes of requests that are not whole yet, of all connections together (about: long requests count). Beyond it
     /// the connection that is silent longest within a request is closed.

@@ -1,7 +1,7 @@
 //! What passes between the machine's thread and the owner of a connection. Both directions keep
 //! their order.
 
-use crate::conn::Conn;
+use crate::conn::{Conn, Origin};
 use crate::dialler::Dial;
 use crate::outflow::Want;
 use crate::system::Detached;
@@ -24,6 +24,8 @@ pub(crate) enum Command {
     Seen(usize),
     /// The answer to [`Note::Idle`].
     Idle { conn: ConnId, is_owed: bool },
+    /// Close a connection at once, even during its TLS handshake.
+    Evict(ConnId),
     /// Close every connection once its queue is written, and report [`Note::Flushed`].
     CloseAll,
 }
@@ -48,8 +50,8 @@ pub(crate) struct Reports {
 
 /// For the machine's thread, but not for the machine.
 pub(crate) enum Note {
-    /// An adopted or dialled socket is closed; with its listener and address if it was admitted.
-    Left(Option<(ListenerId, IpAddr)>),
+    /// A socket is closed.
+    Left { conn: ConnId, origin: Origin, ip: IpAddr },
     /// An attempt to connect has ended.
     Dialled { node: NodeId, lane: Lane, error: Option<io::Error> },
     /// The idle timeout has passed. Does the machine owe this connection a response?

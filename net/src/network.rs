@@ -4,20 +4,25 @@
 //! connections and on incomplete requests, and the peers' addresses. The connections themselves
 //! belong to a [`Conns`], on this thread or on a network thread.
 
-use crate::acceptor::{Accepted, Acceptor, Open};
+use crate::acceptor::{Accepted, Acceptor, Open, Room};
+use crate::conn::Origin;
 use crate::conns::Conns;
 use crate::dialler::Dialler;
 use crate::messages::{Arrival, Command, Note};
 use crate::outflow::{FileBytes, Want};
+use crate::peer_port::{Strangers, peer_descriptors};
 use crate::system::{Listeners, detach};
 use crate::threads::Threads;
 use crate::unfinished::Unfinished;
 use crate::waker::{FileReply, LoopWaker};
 use crate::{Host, NetError, Options};
-use sordini_core::seam::{CloseReason, ConnId, Event, Mono, Net, NetOp};
+use sordini_core::seam::{CloseReason, ConnId, Event, ListenerId, Mono, Net, NetOp};
 
 /// Connections that one turn accepts at the most.
 const TURN_ACCEPTS_MAX: usize = 64;
+
+/// Clients that the peers' reserve leaves room for in any case.
+const CLIENTS_MIN: usize = 16;
 
 /// See the module.
 pub(crate) struct Network {
@@ -27,8 +32,11 @@ pub(crate) struct Network {
     dialler: Dialler,
     owners: Owners,
     last: ConnId,
-    /// Sockets that were adopted or dialled, and have not left.
-    inside: usize,
+    /// Connections of clients, those of this process included.
+    clients: usize,
+    strangers: Strangers,
+    /// As it was after the last connection was accepted.
+    room: Room,
     unfinished: Unfinished,
     /// Owners that have not answered [`Command::CloseAll`].
     unflushed: usize,
@@ -61,7 +69,9 @@ impl Network {
             waker,
             owners,
             last: ConnId(0),
-            inside: 0,
+            clients: 0,
+            strangers: Strangers::default(),
+            room: Room::default(),
             unfinished: Unfinished::default(),
             unflushed: 0,
             notes: Vec::new(),
@@ -69,8 +79,8 @@ impl Network {
     }
 
     /// Adds the network's events to `batch`, until that has about a turn's worth. `owes` says
-    /// whether a response is owed to a connection. [`Net::submit`] or [`Network::hand_over`] must
-    /// follow once the machine has processed the batch.
+    /// whether a connection awaits a response or is a peer's. [`Net::submit`] or
+    /// [`Network::hand_over`] must follow once the machine has processed the batch.
     ///
     /// # Errors
     /// If a network thread has panicked.
@@ -95,12 +105,15 @@ impl Network {
         }
         for note in self.notes.drain(..) {
             match note {
-                Note::Left(admitted) => {
-                    self.inside -= 1;
-                    if let Some((listener, ip)) = admitted {
+                Note::Left { conn, origin, ip } => match origin {
+                    Origin::Accepted(ListenerId::PEERS) => self.strangers.leave(conn),
+                    Origin::Accepted(listener) => {
+                        self.clients -= 1;
                         self.acceptor.left(listener, ip);
                     }
-                }
+                    Origin::Visitor => self.clients -= 1,
+                    Origin::Dialled => {}
+                },
                 Note::Dialled { node, lane, error } => {
                     self.dialler.done(node, lane, error.as_ref());
                 }
@@ -118,6 +131,7 @@ impl Network {
             let close = NetOp::Close { conn, why: CloseReason::Refused(why.into()) };
             self.owners.send(conn, Command::Op(conn, close));
         }
+        self.strangers.recognize(owes);
         self.accept(now);
         Ok(())
     }
@@ -140,14 +154,15 @@ impl Network {
     /// Whether nothing waits to be looked at that would not wake the loop.
     pub fn is_idle(&self) -> bool {
         self.owners.inline().is_none_or(Conns::is_idle)
-            && !self.acceptor.is_ready(self.inside, &self.options)
+            && !self.acceptor.is_ready(self.room)
             && !(self.acceptor.admits_everybody() && self.waker.has_visitors())
     }
 
     /// When to look although no socket says so.
     pub fn deadline(&self) -> Option<Mono> {
         let conns = self.owners.inline().and_then(Conns::deadline);
-        conns.into_iter().chain(self.acceptor.deadline()).min()
+        let strangers = self.strangers.evictable_at().filter(|_| !self.room.peers);
+        conns.into_iter().chain(self.acceptor.deadline()).chain(strangers).min()
     }
 
     /// Stops accepting, and closes every connection once its queue is written.
@@ -169,10 +184,12 @@ impl Network {
     fn accept(&mut self, now: Mono) {
         self.acceptor.hear();
         for _ in 0..TURN_ACCEPTS_MAX {
-            let accepted = self.acceptor.accept(now, self.inside, &self.options);
+            let accepted = self.acceptor.accept(now, self.clients, self.room_at(now));
             let Some(Accepted { listener, stream, peer }) = accepted else { break };
             match detach(stream) {
-                Ok(stream) => self.adopt(Arrival { stream, listener, peer, is_visitor: false }),
+                Ok(stream) => {
+                    self.adopt(now, Arrival { stream, listener, peer, is_visitor: false })
+                }
                 Err(error) => {
                     tracing::error!(%peer, %error, "cannot set up an accepted connection");
                     self.acceptor.left(listener, peer.ip());
@@ -181,19 +198,30 @@ impl Network {
         }
         if self.acceptor.admits_everybody() {
             for (stream, listener, peer) in self.waker.take_visitors() {
-                self.adopt(Arrival { stream, listener, peer, is_visitor: true });
+                self.adopt(now, Arrival { stream, listener, peer, is_visitor: true });
             }
         }
+        self.room = self.room_at(now);
     }
 
-    fn adopt(&mut self, arrival: Arrival) {
-        let conn = self.enter();
+    fn room_at(&self, now: Mono) -> Room {
+        let all = self.options.connections_max;
+        let left = all.saturating_sub(peer_descriptors(self.dialler.nodes()));
+        let clients = self.clients < left.max(CLIENTS_MIN.min(all));
+        Room { clients, peers: self.strangers.has_room(now) }
+    }
+
+    fn adopt(&mut self, now: Mono, arrival: Arrival) {
+        let conn = self.next_id();
+        if arrival.is_visitor || arrival.listener != ListenerId::PEERS {
+            self.clients += 1;
+        } else if let Some(oldest) = self.strangers.enter(now, conn) {
+            self.owners.send(oldest, Command::Evict(oldest));
+        }
         self.owners.send(conn, Command::Adopt(conn, arrival));
     }
 
-    /// Counts a new socket, and gives it an id.
-    fn enter(&mut self) -> ConnId {
-        self.inside += 1;
+    fn next_id(&mut self) -> ConnId {
         self.last.0 += 1;
         self.last
     }
@@ -209,7 +237,7 @@ impl Net for Network {
                 | NetOp::ReadOn { conn }
                 | NetOp::Close { conn, .. } => self.owners.send(conn, Command::Op(conn, op)),
                 NetOp::Dial { node, lane } => {
-                    let conn = self.enter();
+                    let conn = self.next_id();
                     self.owners.send(conn, Command::Dial(conn, self.dialler.dial(node, lane)));
                 }
                 NetOp::Peers(peers) => self.dialler.set_peers(*peers, &self.options.peer_hosts),

@@ -5,8 +5,8 @@
 //! only when all that it has are busy: many brokers never need any. With the process they end,
 //! whatever they are doing; a machine that still waits for a job does not say that it is drained.
 
+use crate::os;
 use crate::waker::{LoopWaker, lock};
-use rustix::process::nice;
 use sordini_core::seam::{self, Event, Job};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
@@ -123,7 +123,7 @@ impl<J: Send + 'static> Pool<J> {
         let (shared, niceness) = (self.shared.clone(), self.niceness);
         let work = move || {
             let _guard = AbortOnPanic;
-            let _ = nice(niceness); // no more than a wish
+            os::lower_thread_priority(niceness);
             while let Some(job) = shared.next() {
                 shared.run(job);
             }

@@ -5,7 +5,7 @@
 
 #![cfg(madsim)]
 
-#[path = "world/echo.rs"]
+#[path = "sockets/echo.rs"]
 mod echo;
 mod story;
 

@@ -14,13 +14,10 @@ use sordini_log::LogId;
 use sordini_raft::NodeId;
 use sordini_raft::consensus::ReplicaId;
 
-/// The overhead of a frame beyond the largest request.
-const FRAME_BYTES: u32 = 1 << 20;
-
 impl Node {
     /// A peer has connected.
     pub fn peer_accepted(&mut self, conn: ConnId) {
-        self.env.peers.accept(conn, self.env.limits.request_bytes_max + FRAME_BYTES);
+        self.env.peers.accept(conn);
     }
 
     /// A connection between nodes has closed.

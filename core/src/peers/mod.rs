@@ -28,7 +28,7 @@ use smallvec::SmallVec;
 use sordini_log::Mono;
 use sordini_raft::NodeId;
 use sordini_raft::consensus::Configuration;
-use sordini_wire::frame::FrameSplitter;
+use sordini_wire::frame::{FrameError, FrameSplitter};
 use status::Condition;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -38,6 +38,13 @@ const REDIAL_MS: u64 = 100;
 const OUTLIVED_TICKS: u16 = 3;
 /// Bytes that may wait for a connection; whatever more there is to say is not said.
 const WAITING_BYTES_MAX: u64 = 16 << 20;
+/// The longest first frame of a connection, which is a hello or a short request.
+const FIRST_FRAME_BYTES_MAX: u32 = 1 << 20;
+/// The longest frame after the hello, until the node is accepted.
+const HANDSHAKE_FRAME_BYTES_MAX: u32 = 128 << 20;
+/// An accepted node has no limit: it sends stored batches and forwards requests, whose sizes follow
+/// from earlier configurations and from its own.
+const NODE_FRAME_BYTES_MAX: u32 = i32::MAX as u32;
 /// So many reasons not to hear somebody are remembered, to be said once.
 const COMPLAINTS_MAX: usize = 16;
 
@@ -242,8 +249,8 @@ impl Peers {
     }
 
     /// Somebody has dialled this node.
-    pub fn accept(&mut self, conn: ConnId, frame_bytes_max: u32) {
-        let splitter = FrameSplitter::new(frame_bytes_max);
+    pub fn accept(&mut self, conn: ConnId) {
+        let splitter = FrameSplitter::new(FIRST_FRAME_BYTES_MAX);
         let accepted = Accepted {
             splitter,
             from: None,
@@ -297,12 +304,24 @@ impl Peers {
                     return frames;
                 }
                 Ok(Some(frame)) => match Frame::read(frame.freeze()) {
-                    Ok(frame) => frames.push(frame),
+                    Ok(frame) => {
+                        if accepted.from.is_none() && matches!(frame, Frame::Hello(_)) {
+                            accepted.splitter.limit(HANDSHAKE_FRAME_BYTES_MAX);
+                        }
+                        frames.push(frame);
+                    }
                     Err(Malformed::UnknownExtension) => {}
                     Err(why) => break why.to_string(),
                 },
                 Ok(None) => return frames,
-                Err(why) => break why.to_string(),
+                // The frames before it may complete the handshake, which lifts the limit.
+                Err(why) if why.length > 0 && !frames.is_empty() => return frames,
+                Err(FrameError { length, limit }) => {
+                    break format!(
+                        "expected a frame of 0 to {limit} bytes, got {length}; check that only \
+                         nodes use the peer port, and that all or none of them use TLS"
+                    );
+                }
             }
         };
         self.refuse(conn, why);
@@ -357,6 +376,7 @@ impl Peers {
         {
             peer.heard_on.take_if(|_| hello.has_words);
             (accepted.from, accepted.has_words) = (Some(node), hello.has_words);
+            accepted.splitter.limit(NODE_FRAME_BYTES_MAX);
             peer.levels = Some(accepted.levels);
             peer.profile.clone_from(&accepted.profile);
             (peer.hello, peer.relayed_hello, peer.members) = (Some(hello), None, members);
@@ -536,7 +556,7 @@ mod tests {
         let mut peers = Peers::new(NodeId(1), [NodeId(2)]);
         let said = [1, 2].map(|n| {
             let (conn, mut out) = (ConnId(n), Outbox::default());
-            peers.accept(conn, 1000);
+            peers.accept(conn);
             // A hello that begins with version 7.
             assert!(peers.receive(conn, BytesMut::from(&[0, 0, 0, 4, 0, 0, 7, 0][..])).is_empty());
             peers.flush(Mono(0), &mut out);
@@ -546,5 +566,38 @@ mod tests {
         let [Fact::Warning(why)] = &said[0][..] else { panic!("{said:?}") };
         assert!(why.contains("protocol version 7") && why.contains("uses version 1"), "{why}");
         assert!(said[1].is_empty(), "{said:?}");
+    }
+
+    #[test]
+    fn only_an_accepted_node_may_send_frames_of_any_length() {
+        let hello = Hello {
+            node: NodeId(2),
+            life: 1,
+            cluster: None,
+            members: 0,
+            endpoints: Vec::new(),
+            rack: None,
+            has_words: false,
+            began: memory::Beginning::default(),
+        };
+        let is_refused = |says_hello: bool, is_accepted: bool, length: u32| {
+            let (mut peers, conn) = (Peers::new(NodeId(1), [NodeId(2)]), ConnId(1));
+            peers.accept(conn);
+            let mut bytes = BytesMut::new();
+            if says_hello {
+                bytes.extend_from_slice(&Frame::Hello(hello.clone()).head(0));
+            }
+            bytes.extend_from_slice(&length.to_be_bytes());
+            assert_eq!(peers.receive(conn, bytes).len(), usize::from(says_hello));
+            if is_accepted {
+                assert!(peers.greeted(Mono(0), conn, hello.clone(), Configuration::default()));
+            }
+            peers.receive(conn, BytesMut::from(&[0][..]));
+            !peers.refused.is_empty()
+        };
+        assert!(is_refused(false, false, 2 << 20));
+        assert!(!is_refused(true, false, 2 << 20));
+        assert!(is_refused(true, false, 1 << 30));
+        assert!(!is_refused(true, true, 1 << 30));
     }
 }

@@ -4,6 +4,8 @@
 //! `--cfg madsim`, is madsim's network and clock, which repeat a run from its seed. All the rest of this crate is the same
 //! code in both: what is behind this acceptor is what must not decide anything.
 
+#[cfg(madsim)]
+mod environment;
 #[cfg(not(madsim))]
 mod real;
 #[cfg(madsim)]
@@ -17,5 +19,7 @@ use simulated as chosen;
 pub use chosen::Listeners;
 pub(crate) use chosen::{
     Detached, Instant, Listener, Signals, Sleep, Stream, Visitors, attach, connect, detach,
-    sleep_until, timeout, tune,
+    look_up, sleep_until, timeout, tune,
 };
+#[cfg(madsim)]
+pub use environment::Environment;

@@ -2,10 +2,11 @@
 //! tokio does not show.
 
 use crate::NetError;
-use socket2::{Domain, Protocol, SockRef, Socket, TcpKeepalive, Type};
+use crate::listen::listen_beside;
+use socket2::{SockRef, TcpKeepalive};
 use sordini_core::seam::ListenerId;
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, TcpStream};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, TcpStream, ToSocketAddrs};
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -19,7 +20,7 @@ const KEEPALIVE: (Duration, Duration) = (Duration::from_secs(60), Duration::from
 
 /// Addresses that are ours; nobody is answered yet. The kernel queues who connects meanwhile.
 pub struct Listeners {
-    bound: Vec<(ListenerId, TcpListener)>,
+    bound: Vec<(ListenerId, TcpListener, SocketAddr)>,
 }
 
 /// One of them, on the runtime.
@@ -39,8 +40,10 @@ impl Listeners {
     /// Takes the addresses; port 0 takes any free one. `backlog` is the number of connections that
     /// the kernel queues before they are accepted. Fails on the first address that cannot be had.
     pub fn bind(addrs: &[(ListenerId, SocketAddr)], backlog: u32) -> Result<Listeners, NetError> {
-        let bind = |&(id, addr): &(ListenerId, SocketAddr)| match bind(addr, backlog) {
-            Ok(listener) => Ok((id, listener)),
+        let all: Vec<SocketAddr> = addrs.iter().map(|(_, addr)| *addr).collect();
+        let bind = |&(id, addr): &(ListenerId, SocketAddr)| match listen_beside(addr, &all, backlog)
+        {
+            Ok((listener, bound)) => Ok((id, listener, bound)),
             Err(source) => Err(NetError::Bind { addr, remedy: remedy(&source), source }),
         };
         Ok(Listeners { bound: addrs.iter().map(bind).collect::<Result<_, _>>()? })
@@ -48,20 +51,23 @@ impl Listeners {
 
     /// The addresses, with the ports that were really taken.
     pub fn addrs(&self) -> io::Result<Vec<(ListenerId, SocketAddr)>> {
-        self.bound.iter().map(|(id, l)| Ok((*id, l.local_addr()?))).collect()
+        Ok(self.bound.iter().map(|(id, _, addr)| (*id, *addr)).collect())
     }
 
     /// Hands them to the current runtime.
     pub(crate) fn open(self) -> io::Result<Vec<(ListenerId, Listener)>> {
-        let open = |(id, l)| Ok((id, Listener(tokio::net::TcpListener::from_std(l)?)));
+        let open = |(id, l, _)| Ok((id, Listener(tokio::net::TcpListener::from_std(l)?)));
         self.bound.into_iter().map(open).collect()
     }
 }
 
 impl Listener {
-    /// Who is next in the kernel's queue.
+    /// Who is next in the kernel's queue. An IPv4 client of a wildcard gets its IPv4 address.
     pub fn poll_accept(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<(Stream, SocketAddr)>> {
-        self.0.poll_accept(cx)
+        self.0.poll_accept(cx).map_ok(|(stream, mut peer)| {
+            peer.set_ip(peer.ip().to_canonical());
+            (stream, peer)
+        })
     }
 }
 
@@ -121,14 +127,19 @@ pub(crate) fn attach(stream: Detached) -> io::Result<Stream> {
     Stream::from_std(stream)
 }
 
-/// Connects to `host:port`.
-pub(crate) async fn connect(
+/// Connects to one address.
+pub(crate) async fn connect(address: SocketAddr) -> io::Result<Stream> {
+    Stream::connect(address).await
+}
+
+/// Resolves `host:port` in the background, and gives the result to `done`.
+pub(crate) fn look_up(
     address: String,
-    patience: Duration,
-) -> io::Result<(Stream, SocketAddr)> {
-    let stream = tokio::time::timeout(patience, Stream::connect(address)).await??;
-    let peer = stream.peer_addr()?;
-    Ok((stream, peer))
+    done: impl FnOnce(io::Result<Vec<SocketAddr>>) + Send + 'static,
+) -> io::Result<()> {
+    // Not on the runtime's blocking pool, for which a shutdown would wait.
+    let work = move || done(address.to_socket_addrs().map(Iterator::collect));
+    std::thread::Builder::new().name("resolver".into()).spawn(work).map(drop)
 }
 
 /// Options of an accepted connection: small answers leave at once, and dead peers are noticed.
@@ -136,16 +147,6 @@ pub(crate) fn tune(stream: &Stream) -> io::Result<()> {
     stream.set_nodelay(true)?;
     let keepalive = TcpKeepalive::new().with_time(KEEPALIVE.0).with_interval(KEEPALIVE.1);
     SockRef::from(stream).set_tcp_keepalive(&keepalive)
-}
-
-fn bind(addr: SocketAddr, backlog: u32) -> io::Result<TcpListener> {
-    let socket = Socket::new(Domain::for_address(addr), Type::STREAM, Some(Protocol::TCP))?;
-    // A restarted broker must get its port back while connections of its last life linger.
-    socket.set_reuse_address(true)?;
-    socket.set_nonblocking(true)?;
-    socket.bind(&addr.into())?;
-    socket.listen(i32::try_from(backlog).unwrap_or(i32::MAX))?;
-    Ok(socket.into())
 }
 
 fn remedy(error: &io::Error) -> &'static str {

@@ -6,8 +6,9 @@
 //! as a socket: a write is taken in part and sent at once, now and then the buffer is full and room
 //! comes later, and a read brings less than there is. What remains untrue: a peer that does not
 //! read never fills the buffer for good, and our end closes both directions at once, when the
-//! connection is dropped. Real sockets are asked about these (`tests/loop.rs`, `tests/files.rs`).
+//! connection is dropped. Real sockets are asked about these (`tests/sockets`).
 
+use super::environment::{Descriptor, Environment};
 use crate::NetError;
 use bytes::{Buf, Bytes};
 use madsim::net::{TcpListener, TcpStream};
@@ -51,6 +52,7 @@ pub(crate) struct Stream {
     ahead: Bytes,
     /// Until then the buffer is full.
     full: Option<Pin<Box<Sleep>>>,
+    _descriptor: Descriptor,
 }
 
 /// There is only one runtime here.
@@ -90,10 +92,11 @@ impl Listeners {
 
 impl Listener {
     pub fn poll_accept(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<(Stream, SocketAddr)>> {
+        // As in Linux, this fails even if nobody waits.
+        let descriptor = Descriptor::open()?;
         let Poll::Ready((listener, guest)) = self.0.as_mut().poll(cx) else { return Poll::Pending };
         self.0 = Box::pin(accept(listener));
-        let stream = |inner| Stream { inner, ahead: Bytes::new(), full: None };
-        Poll::Ready(guest.map(|(inner, peer)| (stream(inner), peer)))
+        Poll::Ready(guest.map(|(inner, peer)| (Stream::new(inner, descriptor), peer)))
     }
 }
 
@@ -110,15 +113,37 @@ pub(crate) fn attach(stream: Detached) -> io::Result<Stream> {
     Ok(stream)
 }
 
-/// Connects to `host:port`.
-pub(crate) async fn connect(
+/// Connects to one address.
+pub(crate) async fn connect(address: SocketAddr) -> io::Result<Stream> {
+    let descriptor = Descriptor::open()?;
+    if Environment::with(|host| host.silent.contains(&address.ip())) {
+        std::future::pending::<()>().await;
+    }
+    Ok(Stream::new(TcpStream::connect(address).await?, descriptor))
+}
+
+/// Resolves `host:port` in the background, and gives the result to `done`.
+pub(crate) fn look_up(
     address: String,
-    patience: Duration,
-) -> io::Result<(Stream, SocketAddr)> {
-    let inner = madsim::time::timeout(patience, TcpStream::connect(address)).await;
-    let inner = inner.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
-    let peer = inner.peer_addr()?;
-    Ok((Stream { inner, ahead: Bytes::new(), full: None }, peer))
+    done: impl FnOnce(io::Result<Vec<SocketAddr>>) + Send + 'static,
+) -> io::Result<()> {
+    let (name, port) = address.rsplit_once(':').ok_or(io::ErrorKind::InvalidInput)?;
+    let (name, port) = (name.to_owned(), port.parse::<u16>().map_err(io::Error::other)?);
+    let time = Environment::with(|host| {
+        host.lookups += 1;
+        host.lookups_max = host.lookups_max.max(host.lookups);
+        host.lookup_time
+    });
+    drop(madsim::task::spawn(async move {
+        sleep(time).await;
+        let found = Environment::with(|host| {
+            host.lookups -= 1;
+            host.names.get(&name).cloned()
+        });
+        let found = found.ok_or_else(|| io::Error::other("the name is not known"));
+        done(found.map(|all| all.into_iter().map(|ip| SocketAddr::new(ip, port)).collect()));
+    }));
+    Ok(())
 }
 
 /// madsim has no delayed segments and no keepalive.
@@ -127,6 +152,10 @@ pub(crate) fn tune(stream: &Stream) -> io::Result<()> {
 }
 
 impl Stream {
+    fn new(inner: TcpStream, descriptor: Descriptor) -> Stream {
+        Stream { inner, ahead: Bytes::new(), full: None, _descriptor: descriptor }
+    }
+
     /// Whether a read would bring something.
     pub fn poll_read_ready(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         if self.ahead.is_empty() {

@@ -3,6 +3,8 @@
 //! The broker is the loop of this crate with an echo on it, on a node of its own. Its adapters are those of production down to
 //! `src/system`. Clients are tasks on other nodes.
 
+mod peers;
+
 use crate::echo::{Echo, Files, NoDisk, Seen, World};
 use madsim::net::{NetSim, TcpStream};
 use madsim::rand::{Rng, thread_rng};
@@ -20,6 +22,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf, split};
 
 /// Where the broker listens.
 pub const BROKER: &str = "10.0.0.1:9092";
+/// Its peer port, if it has peers.
+pub const PEER_PORT: &str = "10.0.0.1:9093";
 /// No story goes on for longer.
 const TIME_MAX: Duration = Duration::from_secs(600);
 
@@ -147,7 +151,11 @@ impl Stage {
         let addr: SocketAddr = BROKER.parse().unwrap();
         let node = self.node([10, 0, 0, 1]);
         let (waker, seen) = (LoopWaker::new(), echo.seen.clone());
-        let listeners = Listeners::bind(&[(ListenerId(0), addr)], 128).unwrap();
+        let mut ports = vec![(ListenerId(0), addr)];
+        if !options.peers.is_empty() {
+            ports.push((ListenerId::PEERS, PEER_PORT.parse().unwrap()));
+        }
+        let listeners = Listeners::bind(&ports, 128).unwrap();
         let answered = Answered::default();
         let mut machine = Told {
             echo,
@@ -315,7 +323,12 @@ pub enum Came {
 impl Client {
     /// Connects; none if nobody is there.
     pub async fn connect(stage: &Stage, name: String) -> Option<Client> {
-        match TcpStream::connect(BROKER).await {
+        Client::connect_to(stage, BROKER, name).await
+    }
+
+    /// The same for one of the broker's ports.
+    pub async fn connect_to(stage: &Stage, port: &str, name: String) -> Option<Client> {
+        match TcpStream::connect(port).await {
             Ok(stream) => {
                 let local = stream.local_addr().unwrap();
                 stage.note(format!("{name} connects from {local}"));

@@ -1,7 +1,6 @@
 //! What must hold although connections are spread over network threads.
 
-mod world;
-
+use crate::world::{Broker, Echo, Mode, echo, expect, file_part, frame, memory_part, pattern};
 use bytes::Bytes;
 use sordini_core::seam::{CloseReason, ConnId};
 use sordini_net::{Exit, NetError, Options, ReadReply};
@@ -10,14 +9,13 @@ use std::net::TcpStream;
 use std::sync::mpsc::channel;
 use std::thread;
 use std::time::Duration;
-use world::{Broker, Echo, echo, expect, file_part, frame, memory_part, options, pattern};
 
 /// More than the kernels of both ends hold.
 const FLOOD_BYTES: usize = 48 << 20;
 
 #[test]
 fn pipelined_frames_of_many_connections_keep_their_order() {
-    let broker = Broker::start(options());
+    let broker = Broker::start(Mode::Threaded.options());
     thread::scope(|scope| {
         for client in 0..12 {
             let lens = [3, 900, 20_000, 17, 70_000, 4096, 300_000].into_iter().cycle().skip(client);
@@ -56,7 +54,7 @@ fn write_until_blocked(stream: &mut TcpStream, bytes: &[u8]) -> usize {
 fn insatiable() -> Broker {
     let mut machine = Echo::new();
     machine.unsent_max = u64::MAX;
-    Broker::with(machine, options(), |_, _, _| panic!("no files here"))
+    Broker::with(machine, Mode::Threaded.options(), |_, _, _| panic!("no files here"))
 }
 
 #[test]
@@ -88,7 +86,7 @@ fn a_stalled_machine_stops_reading_but_not_writing() {
     let mut machine = Echo::new();
     let response = vec![9; FLOOD_BYTES];
     machine.file = vec![memory_part(&response)];
-    let broker = Broker::with(machine, options(), |_, _, _| panic!("no files here"));
+    let broker = Broker::with(machine, Mode::Threaded.options(), |_, _, _| panic!("no files here"));
     let (mut reader, mut flooder) = (broker.connect(), broker.connect());
     echo(&mut flooder, b"open");
     reader.write_all(&frame(b"f")).unwrap();
@@ -103,7 +101,8 @@ fn file_bytes_are_bounded_across_threads() {
     let mut machine = Echo::new();
     machine.file = vec![file_part(0, 200_000)];
     let (asked, reads) = channel();
-    let options = Options { file_chunk_bytes: 200_000, file_bytes_max: 200_000, ..options() };
+    let options =
+        Options { file_chunk_bytes: 200_000, file_bytes_max: 200_000, ..Mode::Threaded.options() };
     let broker = Broker::with(machine, options, move |_, len, reply: ReadReply| {
         asked.send((len, reply)).unwrap();
     });
@@ -122,7 +121,10 @@ fn file_bytes_are_bounded_across_threads() {
 
 #[test]
 fn the_idle_timeout_spares_a_connection_that_is_owed_a_response() {
-    let broker = Broker::start(Options { idle_max: Some(Duration::from_millis(300)), ..options() });
+    let broker = Broker::start(Options {
+        idle_max: Some(Duration::from_millis(300)),
+        ..Mode::Threaded.options()
+    });
     // If this thread stalls, the connection is closed as idle before it has asked.
     let ask = |_| {
         let mut stream = broker.connect();
@@ -142,7 +144,7 @@ fn with_queued_responses() -> (Broker, Vec<TcpStream>, Vec<u8>) {
     let mut machine = Echo::new();
     let mut response = pattern(1 << 20, 1).repeat(FLOOD_BYTES >> 20);
     machine.file = vec![memory_part(&response)];
-    let options = Options { linger: Duration::from_secs(60), ..options() };
+    let options = Options { linger: Duration::from_secs(60), ..Mode::Threaded.options() };
     let broker = Broker::with(machine, options, |_, _, _| panic!("no files here"));
     let mut streams: Vec<_> = (0..3).map(|_| broker.connect()).collect();
     for stream in &mut streams {
@@ -191,7 +193,7 @@ fn a_panic_on_a_network_thread_ends_the_loop_with_an_error() {
     }
     let mut machine = Echo::new();
     machine.file = vec![file_part(0, 1)];
-    let mut broker = Broker::with(machine, options(), |_, _, reply: ReadReply| {
+    let mut broker = Broker::with(machine, Mode::Threaded.options(), |_, _, reply: ReadReply| {
         reply(Ok(Bytes::from_owner(Faulty)));
     });
     let (mut stream, mut other) = (broker.connect(), broker.connect());
@@ -204,7 +206,8 @@ fn a_panic_on_a_network_thread_ends_the_loop_with_an_error() {
 
 #[test]
 fn a_connection_that_is_not_read_from_is_not_evicted_for_its_silence() {
-    let broker = Broker::start(Options { unfinished_bytes_max: 1 << 20, ..options() });
+    let broker =
+        Broker::start(Options { unfinished_bytes_max: 1 << 20, ..Mode::Threaded.options() });
     let sent = frame(&pattern(900_000, 1));
     let (mut paused, mut other) = (broker.connect(), broker.connect());
     paused.write_all(&sent[..700_000]).unwrap();

@@ -1,16 +1,13 @@
 //! Many connections at once; alone in its process, whose memory it measures.
 
-mod world;
-
+use crate::world::{Broker, Mode, echo, expect, frame};
 use sordini_net::Exit;
 use std::io::Write;
-use world::{Broker, echo, expect, frame, options};
 
-#[test]
-fn ten_thousand_connections_cost_little_at_rest_and_within_a_frame() {
+fn ten_thousand_connections_cost_little_at_rest_and_within_a_frame(mode: Mode) {
     // Both ends are in this process.
     let n = (files_max() / 2).saturating_sub(200).min(10_000);
-    let broker = Broker::start(options());
+    let broker = Broker::start(mode.options());
     echo(&mut broker.connect(), b"warm");
     let before = resident_bytes();
     let mut streams: Vec<_> = (0..n).map(|_| broker.connect()).collect();
@@ -61,3 +58,5 @@ fn statm(column: usize) -> usize {
     let pages = std::fs::read_to_string("/proc/self/statm").unwrap();
     pages.split_whitespace().nth(column).unwrap().parse::<usize>().unwrap() * 4096
 }
+
+in_both_modes!(alone ten_thousand_connections_cost_little_at_rest_and_within_a_frame);

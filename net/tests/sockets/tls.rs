@@ -1,7 +1,6 @@
 //! TLS, inline and on network threads.
 
-mod world;
-
+use crate::world::{Broker, Mode, frame, pattern};
 use rustls::crypto::CryptoProvider;
 use rustls::crypto::ring::sign::any_supported_type;
 use rustls::pki_types::pem::PemObject;
@@ -17,7 +16,6 @@ use std::net::TcpStream;
 use std::process::Command;
 use std::sync::{Arc, Mutex};
 use std::thread;
-use world::{Broker, frame, options, pattern};
 
 type Client = StreamOwned<ClientConnection, TcpStream>;
 
@@ -84,7 +82,7 @@ fn echo(client: &mut Client, payload: &[u8]) -> io::Result<()> {
 fn start(identity: &Arc<Identity>, network_threads: usize) -> (Broker, ServerTls) {
     let tls = ServerTls::new(identity.server());
     let listeners = [(ListenerId(0), tls.clone())].into();
-    (Broker::start(Options { tls: listeners, network_threads, ..options() }), tls)
+    (Broker::start(Options { tls: listeners, network_threads, ..Mode::Threaded.options() }), tls)
 }
 
 #[test]

@@ -7,16 +7,21 @@
 use bytes::{Bytes, BytesMut};
 use sordini_core::seam::{
     Body, CloseReason, Completion, ConnId, Disk, DiskOp, Event, Fact, FileName, FileSlice,
-    Generation, LogId, Machine, Mono, NetOp, Now, Offset, Outbox, Part, Wall,
+    Generation, Lane, LogId, Machine, Mono, NetOp, NodeId, Now, Offset, Outbox, Part, Wall,
 };
 use sordini_net::{Host, ReadReply};
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
 
 /// What a test may look at while the machine runs.
 #[derive(Debug, Default)]
 pub struct Seen {
     pub opened: usize,
+    /// The address of each that was opened, if it differs from the last.
+    pub hosts: Vec<IpAddr>,
+    /// Connections that were made to [`Echo::dials`].
+    pub dialled: usize,
     /// Most that were open at once.
     pub inside_max: usize,
     pub closed: Vec<(ConnId, CloseReason)>,
@@ -58,6 +63,9 @@ pub struct Echo {
     pub tick: Option<Mono>,
     /// Ends the process at the first frame that says so.
     pub fatal: &'static [u8],
+    /// A node to which it keeps one connection, as the core does.
+    pub dials: Option<NodeId>,
+    dialled: Option<ConnId>,
 }
 
 #[derive(Default)]
@@ -86,7 +94,13 @@ impl Echo {
             stopping: false,
             tick: None,
             fatal: b"fatal",
+            dials: None,
+            dialled: None,
         }
+    }
+
+    fn dial(&self, out: &mut Outbox) {
+        out.net.extend(self.dials.map(|node| NetOp::Dial { node, lane: Lane::Words }));
     }
 
     fn bytes(&mut self, conn: ConnId, bytes: BytesMut, out: &mut Outbox) {
@@ -169,11 +183,24 @@ impl Machine for Echo {
     fn step(&mut self, now: Now, event: Event, out: &mut Outbox) {
         self.seen.lock().unwrap().events += 1;
         match event {
-            Event::Boot => out.net.push(NetOp::Listen),
-            Event::Opened { conn, .. } => {
+            Event::Boot => {
+                out.net.push(NetOp::Listen);
+                self.dial(out);
+            }
+            Event::Dialled { conn: Some(conn), .. } => {
+                self.dialled = Some(conn);
+                self.seen.lock().unwrap().dialled += 1;
+            }
+            Event::Dialled { conn: None, .. } => self.tick = Some(now.mono.after_ms(100)),
+            Event::Closed { conn, .. } if self.dialled == Some(conn) => {
+                self.tick = Some(now.mono.after_ms(100));
+            }
+            Event::Opened { conn, peer, .. } => {
                 assert!(self.conns.insert(conn, State::default()).is_none(), "ids are new");
                 let mut seen = self.seen.lock().unwrap();
                 seen.opened += 1;
+                seen.hosts.push(peer.ip());
+                seen.hosts.dedup();
                 seen.inside_max = seen.inside_max.max(self.conns.len());
             }
             Event::Bytes { conn, bytes } => self.bytes(conn, bytes, out),
@@ -198,10 +225,10 @@ impl Machine for Echo {
             Event::Tick => {
                 assert!(self.tick.is_some_and(|at| at <= now.mono), "ticks come when asked for");
                 self.tick = None;
+                self.dial(out);
             }
             Event::Disk(_)
             | Event::Checked { .. }
-            | Event::Dialled { .. }
             | Event::Certified { .. }
             | Event::Keys { .. }
             | Event::Checkpoint

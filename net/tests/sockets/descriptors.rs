@@ -1,7 +1,6 @@
 //! No file descriptors left; alone in its process, whose limit it lowers.
 
-mod world;
-
+use crate::world::{Broker, Mode, echo, expect, frame};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use socket2::{Domain, Socket, Type};
 use std::fs::File;
@@ -9,11 +8,9 @@ use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
 use std::os::unix::fs::FileExt;
 use std::time::Duration;
-use world::{Broker, echo, expect, frame, options};
 
-#[test]
-fn who_cannot_be_accepted_waits_until_a_descriptor_is_free() {
-    let broker = Broker::start(options());
+fn who_cannot_be_accepted_waits_until_a_descriptor_is_free(mode: Mode) {
+    let broker = Broker::start(mode.options());
     let mut inside = broker.connect();
     echo(&mut inside, b"inside");
     let stat = File::open("/proc/self/stat").expect("a file");
@@ -75,3 +72,5 @@ fn cpu_ticks(stat: &File) -> u64 {
     let fields: Vec<_> = text.rsplit(") ").next().expect("a name").split(' ').collect();
     fields[11..13].iter().map(|n| n.parse::<u64>().expect("a number")).sum()
 }
+
+in_both_modes!(alone who_cannot_be_accepted_waits_until_a_descriptor_is_free);

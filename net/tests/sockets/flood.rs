@@ -1,19 +1,16 @@
 //! A load that never pauses; alone in its process, which gets a signal.
 
-mod world;
-
+use crate::world::{Broker, Mode, frame, pattern};
 use sordini_net::{Exit, Options};
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
-use world::{Broker, frame, options, pattern};
 
 /// An orderly end may take so long here.
 const GRACE: Duration = Duration::from_secs(1);
 
-#[test]
-fn sigterm_is_heard_under_a_load_that_never_pauses() {
-    let mut broker = Broker::start(Options { signals: true, grace: GRACE, ..options() });
+fn sigterm_is_heard_under_a_load_that_never_pauses(mode: Mode) {
+    let mut broker = Broker::start(Options { signals: true, grace: GRACE, ..mode.options() });
     let streams: Vec<_> = (0..4).map(|_| broker.connect()).collect();
     let threads: Vec<_> = streams.iter().flat_map(flood).collect();
     broker.wait("the flood", |seen| seen.sent > 64 << 20);
@@ -36,3 +33,5 @@ fn flood(stream: &TcpStream) -> [std::thread::JoinHandle<()>; 2] {
     });
     [writer, reader]
 }
+
+in_both_modes!(alone sigterm_is_heard_under_a_load_that_never_pauses);

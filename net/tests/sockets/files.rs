@@ -1,7 +1,8 @@
 //! File bytes between memory bytes, read when their turn to be sent comes.
 
-mod world;
-
+use crate::world::{
+    Broker, Echo, Mode, echo, expect, file_part, frame, memory_part, pattern, slice,
+};
 use bytes::Bytes;
 use sordini_core::seam::{CloseReason, DiskError, DiskErrorKind};
 use sordini_net::{Options, ReadReply};
@@ -9,7 +10,6 @@ use std::io::{Read, Write};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use world::{Broker, Echo, echo, expect, file_part, frame, memory_part, options, pattern, slice};
 
 /// Length of the made-up segment.
 const SEGMENT_BYTES: usize = 6 << 20;
@@ -36,30 +36,31 @@ fn machine(segment: &Bytes) -> (Echo, Vec<u8>) {
     (echo, want)
 }
 
-fn options_small_chunks() -> Options {
-    Options { file_chunk_bytes: 100_000, ..options() }
+fn options_small_chunks(mode: Mode) -> Options {
+    Options { file_chunk_bytes: 100_000, ..mode.options() }
 }
 
-#[test]
-fn file_and_memory_parts_leave_in_order_whoever_reads_them() {
+fn file_and_memory_parts_leave_in_order_whoever_reads_them(mode: Mode) {
     let segment = Bytes::from(pattern(SEGMENT_BYTES, 9));
     let (echo, want) = machine(&segment);
     let mut n = 0;
     let files = segment.clone();
-    let broker = Broker::with(echo, options_small_chunks(), move |slice, len, reply: ReadReply| {
-        n += 1;
-        // Batches do not end where chunks do: sometimes less comes, sometimes more, never beyond the slice.
-        let len = (len as usize * [1, 3, 2][n % 3] / 2).clamp(1, slice.len as usize);
-        let at = slice.at as usize;
-        let bytes = files.slice(at..at + len);
-        match n % 3 {
-            0 => reply(Ok(bytes)),
-            _ => drop(std::thread::spawn(move || {
-                std::thread::sleep(Duration::from_micros(300));
-                reply(Ok(bytes));
-            })),
-        }
-    });
+    let broker =
+        Broker::with(echo, options_small_chunks(mode), move |slice, len, reply: ReadReply| {
+            n += 1;
+            // Batches do not end where chunks do: sometimes less comes, sometimes more, never
+            // beyond the slice.
+            let len = (len as usize * [1, 3, 2][n % 3] / 2).clamp(1, slice.len as usize);
+            let at = slice.at as usize;
+            let bytes = files.slice(at..at + len);
+            match n % 3 {
+                0 => reply(Ok(bytes)),
+                _ => drop(std::thread::spawn(move || {
+                    std::thread::sleep(Duration::from_micros(300));
+                    reply(Ok(bytes));
+                })),
+            }
+        });
     let mut stream = broker.connect();
     for _ in 0..3 {
         stream.write_all(&frame(b"f")).unwrap();
@@ -69,18 +70,18 @@ fn file_and_memory_parts_leave_in_order_whoever_reads_them() {
     }
 }
 
-#[test]
-fn a_peer_that_does_not_read_holds_two_chunks_at_most() {
+fn a_peer_that_does_not_read_holds_two_chunks_at_most(mode: Mode) {
     let segment = Bytes::from(pattern(SEGMENT_BYTES, 9));
     let (mut echo, _) = machine(&segment);
     // More than both kernels take.
     echo.file = vec![file_part(0, 6 << 20); 6];
     let asked = Arc::new(AtomicUsize::new(0));
     let (files, count) = (segment.clone(), asked.clone());
-    let broker = Broker::with(echo, options_small_chunks(), move |slice, len, reply: ReadReply| {
-        count.fetch_add(len as usize, Ordering::Relaxed);
-        reply(Ok(files.slice(slice.at as usize..slice.at as usize + len as usize)));
-    });
+    let broker =
+        Broker::with(echo, options_small_chunks(mode), move |slice, len, reply: ReadReply| {
+            count.fetch_add(len as usize, Ordering::Relaxed);
+            reply(Ok(files.slice(slice.at as usize..slice.at as usize + len as usize)));
+        });
     let mut stream = broker.connect();
     stream.write_all(&frame(b"f")).unwrap();
     let mut last = 0;
@@ -104,14 +105,15 @@ fn a_peer_that_does_not_read_holds_two_chunks_at_most() {
     }
 }
 
-#[test]
-fn file_bytes_that_cannot_be_read_are_reported_and_close_the_connection() {
+fn file_bytes_that_cannot_be_read_are_reported_and_close_the_connection(mode: Mode) {
     for how in ["error", "dropped", "nothing", "too much"] {
         let segment = Bytes::from(pattern(SEGMENT_BYTES, 9));
         let (machine, want) = machine(&segment);
         let files = segment.clone();
-        let broker =
-            Broker::with(machine, options_small_chunks(), move |slice, len, reply: ReadReply| {
+        let broker = Broker::with(
+            machine,
+            options_small_chunks(mode),
+            move |slice, len, reply: ReadReply| {
                 let at = slice.at as usize;
                 if at < 1_001_000 {
                     return reply(Ok(files.slice(at..at + len as usize)));
@@ -125,7 +127,8 @@ fn file_bytes_that_cannot_be_read_are_reported_and_close_the_connection() {
                     "nothing" => reply(Ok(Bytes::new())),
                     _ => reply(Ok(files.slice(at..at + slice.len as usize + 1))),
                 }
-            });
+            },
+        );
         let mut stream = broker.connect();
         stream.write_all(&frame(b"f")).unwrap();
         let mut got = Vec::new();
@@ -141,13 +144,12 @@ fn file_bytes_that_cannot_be_read_are_reported_and_close_the_connection() {
     }
 }
 
-#[test]
-fn an_answer_that_comes_after_the_connection_is_gone_is_dropped() {
+fn an_answer_that_comes_after_the_connection_is_gone_is_dropped(mode: Mode) {
     let segment = Bytes::from(pattern(SEGMENT_BYTES, 9));
     let (machine, _) = machine(&segment);
     let late: Arc<Mutex<Vec<ReadReply>>> = Arc::default();
     let kept = late.clone();
-    let broker = Broker::with(machine, options(), move |_, _, reply| {
+    let broker = Broker::with(machine, mode.options(), move |_, _, reply| {
         kept.lock().unwrap().push(reply);
     });
     let mut stream = broker.connect();
@@ -161,12 +163,11 @@ fn an_answer_that_comes_after_the_connection_is_gone_is_dropped() {
     echo(&mut broker.connect(), b"the others go on");
 }
 
-#[test]
-fn the_head_of_a_response_leaves_with_its_first_chunk() {
+fn the_head_of_a_response_leaves_with_its_first_chunk(mode: Mode) {
     let segment = Bytes::from(pattern(SEGMENT_BYTES, 9));
     let (machine, want) = machine(&segment);
     let (asked, reads) = std::sync::mpsc::channel();
-    let broker = Broker::with(machine, options(), move |slice, len, reply: ReadReply| {
+    let broker = Broker::with(machine, mode.options(), move |slice, len, reply: ReadReply| {
         asked.send((slice.at as usize, len as usize, reply)).unwrap();
     });
     let mut stream = broker.connect();
@@ -182,3 +183,11 @@ fn the_head_of_a_response_leaves_with_its_first_chunk() {
     assert_eq!(next, at + len);
     expect(&mut stream, &want[..4 + len]);
 }
+
+in_both_modes!(
+    file_and_memory_parts_leave_in_order_whoever_reads_them,
+    a_peer_that_does_not_read_holds_two_chunks_at_most,
+    file_bytes_that_cannot_be_read_are_reported_and_close_the_connection,
+    an_answer_that_comes_after_the_connection_is_gone_is_dropped,
+    the_head_of_a_response_leaves_with_its_first_chunk,
+);

@@ -1,18 +1,15 @@
 //! The loop over real sockets.
 
-mod world;
-
+use crate::world::{Broker, Echo, Mode, echo, expect, frame, pattern};
 use socket2::SockRef;
 use sordini_core::seam::{CloseReason, ConnId, ListenerId, Mono};
 use sordini_net::{Exit, Listeners, NetError, Options};
 use std::io::{ErrorKind, Read, Write};
 use std::net::{Shutdown, TcpStream};
 use std::time::Duration;
-use world::{Broker, Echo, echo, expect, frame, options, pattern};
 
-#[test]
-fn frames_of_all_lengths_come_back_whole_in_pieces_of_any_size() {
-    let broker = Broker::start(options());
+fn frames_of_all_lengths_come_back_whole_in_pieces_of_any_size(mode: Mode) {
+    let broker = Broker::start(mode.options());
     let mut stream = broker.connect();
     for len in [0, 1, 100, 4096, 65_531, 65_532, 65_533, 300_000, 1 << 20, 5 << 20] {
         let payload = pattern(len, len as u64);
@@ -29,9 +26,8 @@ fn frames_of_all_lengths_come_back_whole_in_pieces_of_any_size() {
     assert_eq!(broker.stop().unwrap(), Exit::Drained);
 }
 
-#[test]
-fn large_frames_arrive_in_one_allocation() {
-    let broker = Broker::start(options());
+fn large_frames_arrive_in_one_allocation(mode: Mode) {
+    let broker = Broker::start(mode.options());
     let mut stream = broker.connect();
     for seed in 0..20 {
         echo(&mut stream, &pattern((1 << 20) + 77 * seed as usize, seed));
@@ -42,11 +38,10 @@ fn large_frames_arrive_in_one_allocation() {
     assert!(seen.piece_max <= 256 << 10, "one read took {} bytes", seen.piece_max);
 }
 
-#[test]
-fn a_connection_at_rest_holds_no_memory_of_its_last_frame() {
+fn a_connection_at_rest_holds_no_memory_of_its_last_frame(mode: Mode) {
     // On two threads, one connection could be served before the other has let go of its response.
-    let network_threads = options().network_threads.min(1);
-    let broker = Broker::start(Options { network_threads, ..options() });
+    let network_threads = mode.options().network_threads.min(1);
+    let broker = Broker::start(Options { network_threads, ..mode.options() });
     let (mut large, mut other) = (broker.connect(), broker.connect());
     // First through the shared buffer, then straight, whole and in the middle of a frame; each length twice.
     for len in [40_000, 60_000, 200_000, 1 << 20, 3 << 20, 100_000, 33_000, 65_532] {
@@ -60,9 +55,8 @@ fn a_connection_at_rest_holds_no_memory_of_its_last_frame() {
     assert_eq!(seen.pinned, 0, "frames whose memory was still held");
 }
 
-#[test]
-fn a_peer_that_does_not_read_owes_a_bounded_amount_and_gets_all_in_the_end() {
-    let broker = Broker::start(options());
+fn a_peer_that_does_not_read_owes_a_bounded_amount_and_gets_all_in_the_end(mode: Mode) {
+    let broker = Broker::start(mode.options());
     let stream = broker.connect();
     let sent: Vec<u8> = (0..512).flat_map(|i| frame(&pattern(64 << 10, i))).collect();
     let mut writer = stream.try_clone().unwrap();
@@ -82,9 +76,8 @@ fn a_peer_that_does_not_read_owes_a_bounded_amount_and_gets_all_in_the_end() {
     assert!(most <= (1 << 20) + (256 << 10) + (64 << 10), "{most} bytes were owed");
 }
 
-#[test]
-fn a_greedy_peer_does_not_starve_its_neighbours() {
-    let broker = Broker::start(options());
+fn a_greedy_peer_does_not_starve_its_neighbours(mode: Mode) {
+    let broker = Broker::start(mode.options());
     let greedy = broker.connect();
     let mut writer = greedy.try_clone().unwrap();
     let mut reader = greedy.try_clone().unwrap();
@@ -106,9 +99,8 @@ fn a_greedy_peer_does_not_starve_its_neighbours() {
     reader.join().unwrap();
 }
 
-#[test]
-fn silence_half_a_frame_and_a_reset_harm_nobody_else() {
-    let broker = Broker::start(options());
+fn silence_half_a_frame_and_a_reset_harm_nobody_else(mode: Mode) {
+    let broker = Broker::start(mode.options());
     let _silent = broker.connect();
     let mut half = broker.connect();
     half.write_all(&frame(&pattern(1 << 20, 3))[..1000]).unwrap();
@@ -125,11 +117,10 @@ fn silence_half_a_frame_and_a_reset_harm_nobody_else() {
     expect(&mut half, &frame(&pattern(1 << 20, 3)));
 }
 
-#[test]
-fn a_refused_frame_closes_after_the_answers_before_it() {
+fn a_refused_frame_closes_after_the_answers_before_it(mode: Mode) {
     let mut machine = Echo::new();
     machine.frame_max = 1 << 20;
-    let broker = Broker::with(machine, options(), |_, _, _| panic!("no files here"));
+    let broker = Broker::with(machine, mode.options(), |_, _, _| panic!("no files here"));
     let mut stream = broker.connect();
     let mut sent = frame(&pattern(500_000, 1));
     let good = sent.clone();
@@ -146,12 +137,11 @@ fn a_refused_frame_closes_after_the_answers_before_it() {
     assert_eq!(why, CloseReason::Refused("frame too long".into()));
 }
 
-#[test]
-fn a_closing_peer_that_never_reads_is_given_up() {
+fn a_closing_peer_that_never_reads_is_given_up(mode: Mode) {
     let mut machine = Echo::new();
     machine.frame_max = 1 << 20;
     machine.unsent_max = 64 << 20;
-    let options = Options { linger: Duration::from_millis(50), ..options() };
+    let options = Options { linger: Duration::from_millis(50), ..mode.options() };
     let broker = Broker::with(machine, options, |_, _, _| panic!("no files here"));
     let mut stream = broker.connect();
     // More than both kernels hold, so that some of it stays queued.
@@ -161,9 +151,8 @@ fn a_closing_peer_that_never_reads_is_given_up() {
     broker.wait("the end", |seen| seen.closed.len() == 1);
 }
 
-#[test]
-fn beyond_the_limit_nobody_is_let_in_until_somebody_leaves() {
-    let broker = Broker::start(Options { connections_max: 2, ..options() });
+fn beyond_the_limit_nobody_is_let_in_until_somebody_leaves(mode: Mode) {
+    let broker = Broker::start(Options { connections_max: 2, ..mode.options() });
     let (mut a, mut b) = (broker.connect(), broker.connect());
     echo(&mut a, b"a");
     echo(&mut b, b"b");
@@ -178,9 +167,8 @@ fn beyond_the_limit_nobody_is_let_in_until_somebody_leaves() {
     expect(&mut c, &frame(b"c"));
 }
 
-#[test]
-fn beyond_the_limit_of_one_address_a_connection_is_closed_at_once() {
-    let broker = Broker::start(Options { connections_per_ip_max: 1, ..options() });
+fn beyond_the_limit_of_one_address_a_connection_is_closed_at_once(mode: Mode) {
+    let broker = Broker::start(Options { connections_per_ip_max: 1, ..mode.options() });
     let mut a = broker.connect();
     echo(&mut a, b"a");
     assert!(matches!(broker.connect().read(&mut [0; 1]), Ok(0) | Err(_)));
@@ -192,10 +180,9 @@ fn beyond_the_limit_of_one_address_a_connection_is_closed_at_once() {
 }
 
 /// That active and waiting connections stay open is tested in virtual time, in `madsim.rs`.
-#[test]
-fn who_says_nothing_and_is_owed_nothing_is_closed_after_a_while() {
+fn who_says_nothing_and_is_owed_nothing_is_closed_after_a_while(mode: Mode) {
     let idle = Duration::from_millis(300);
-    let broker = Broker::start(Options { idle_max: Some(idle), ..options() });
+    let broker = Broker::start(Options { idle_max: Some(idle), ..mode.options() });
     let (mut silent, mut half) = (broker.connect(), broker.connect());
     half.write_all(&frame(&pattern(100_000, 1))[..1000]).unwrap();
     broker.wait("both to be closed", |seen| seen.closed.len() == 2);
@@ -206,14 +193,13 @@ fn who_says_nothing_and_is_owed_nothing_is_closed_after_a_while() {
     assert!(closed.iter().all(|(_, why)| *why == CloseReason::Idle), "{closed:?}");
 }
 
-#[test]
-fn a_peer_that_takes_nothing_of_its_answers_is_closed_too() {
+fn a_peer_that_takes_nothing_of_its_answers_is_closed_too(mode: Mode) {
     let mut machine = Echo::new();
     machine.unsent_max = 64 << 20;
     let options = Options {
         idle_max: Some(Duration::from_secs(1)),
         linger: Duration::from_millis(50),
-        ..options()
+        ..mode.options()
     };
     let broker = Broker::with(machine, options, |_, _, _| panic!("no files here"));
     // More than both kernels hold, so that some of it stays queued.
@@ -225,9 +211,8 @@ fn a_peer_that_takes_nothing_of_its_answers_is_closed_too() {
     assert_eq!(broker.seen.lock().unwrap().closed[0].1, CloseReason::Idle);
 }
 
-#[test]
-fn unfinished_requests_of_all_together_are_bounded_and_the_longest_silent_one_goes() {
-    let broker = Broker::start(Options { unfinished_bytes_max: 3 << 20, ..options() });
+fn unfinished_requests_of_all_together_are_bounded_and_the_longest_silent_one_goes(mode: Mode) {
+    let broker = Broker::start(Options { unfinished_bytes_max: 3 << 20, ..mode.options() });
     let sent = frame(&pattern(2 << 20, 1));
     let (head, tail) = sent.split_at(1 << 20);
     // Each has said all of its first part before the next begins; then the first says a little more.
@@ -253,18 +238,16 @@ fn unfinished_requests_of_all_together_are_bounded_and_the_longest_silent_one_go
     echo(&mut broker.connect(), b"and for others");
 }
 
-#[test]
-fn an_address_in_use_is_refused_by_name_and_with_the_remedy() {
-    let broker = Broker::start(options());
+fn an_address_in_use_is_refused_by_name_and_with_the_remedy(mode: Mode) {
+    let broker = Broker::start(mode.options());
     let error = Listeners::bind(&[(ListenerId(0), broker.addr)], 16).err().expect("it is in use");
     let text = error.to_string();
     assert!(text.contains(&broker.addr.to_string()), "{text}");
     assert!(text.contains("in use") && text.contains("choose another port"), "{text}");
 }
 
-#[test]
-fn what_was_answered_before_the_end_still_arrives() {
-    let broker = Broker::start(options());
+fn what_was_answered_before_the_end_still_arrives(mode: Mode) {
+    let broker = Broker::start(mode.options());
     let mut stream = broker.connect();
     let sent = frame(&pattern(8 << 20, 5));
     stream.write_all(&sent).unwrap();
@@ -277,9 +260,8 @@ fn what_was_answered_before_the_end_still_arrives() {
     assert!(matches!(reader.join().unwrap(), Ok(0) | Err(_)));
 }
 
-#[test]
-fn sigterm_ends_the_loop_in_order() {
-    let mut broker = Broker::start(Options { signals: true, ..options() });
+fn sigterm_ends_the_loop_in_order(mode: Mode) {
+    let mut broker = Broker::start(Options { signals: true, ..mode.options() });
     echo(&mut broker.connect(), b"up");
     let pid = std::process::id().to_string();
     assert!(std::process::Command::new("kill").args(["-TERM", &pid]).status().unwrap().success());
@@ -287,9 +269,8 @@ fn sigterm_ends_the_loop_in_order() {
     assert!(TcpStream::connect(broker.addr).is_err(), "the port is free again");
 }
 
-#[test]
-fn an_end_that_never_comes_is_cut_short() {
-    let broker = Broker::start(Options { grace: Duration::from_millis(50), ..options() });
+fn an_end_that_never_comes_is_cut_short(mode: Mode) {
+    let broker = Broker::start(Options { grace: Duration::from_millis(50), ..mode.options() });
     let mut stream = broker.connect();
     stream.write_all(&frame(b"half")[..6]).unwrap();
     // The machine of this test waits for the other half.
@@ -297,9 +278,8 @@ fn an_end_that_never_comes_is_cut_short() {
     assert_eq!(broker.stop().unwrap(), Exit::GraceOver);
 }
 
-#[test]
-fn on_a_fatal_fact_nothing_more_is_sent() {
-    let mut broker = Broker::start(options());
+fn on_a_fatal_fact_nothing_more_is_sent(mode: Mode) {
+    let mut broker = Broker::start(mode.options());
     let mut stream = broker.connect();
     let mut sent = frame(b"an answer of the same turn");
     sent.extend(frame(b"fatal"));
@@ -311,18 +291,16 @@ fn on_a_fatal_fact_nothing_more_is_sent() {
     }
 }
 
-#[test]
-fn the_machine_is_woken_at_its_deadline() {
+fn the_machine_is_woken_at_its_deadline(mode: Mode) {
     let mut machine = Echo::new();
     machine.tick = Some(Mono(30_000_000));
-    let broker = Broker::with(machine, options(), |_, _, _| panic!("no files here"));
+    let broker = Broker::with(machine, mode.options(), |_, _, _| panic!("no files here"));
     // The boot and the tick; the machine checks that the tick is not early.
     broker.wait("the tick", |seen| seen.events == 2);
 }
 
-#[test]
-fn only_a_connection_that_is_alone_makes_the_loop_idle() {
-    let broker = Broker::start(options());
+fn only_a_connection_that_is_alone_makes_the_loop_idle(mode: Mode) {
+    let broker = Broker::start(mode.options());
     let (mut a, mut b) = (broker.connect(), broker.connect());
     echo(&mut a, b"a");
     echo(&mut b, b"b");
@@ -336,8 +314,31 @@ fn only_a_connection_that_is_alone_makes_the_loop_idle() {
         echo(&mut a, b"a");
     }
     let now = broker.seen.lock().unwrap().idle;
-    match options().network_threads {
+    match mode.options().network_threads {
         0 => assert!(now > idle + 5, "one is alone"),
         _ => assert_eq!(now, 0, "with network threads, the loop never syncs"),
     }
 }
+
+in_both_modes!(
+    frames_of_all_lengths_come_back_whole_in_pieces_of_any_size,
+    large_frames_arrive_in_one_allocation,
+    a_connection_at_rest_holds_no_memory_of_its_last_frame,
+    a_peer_that_does_not_read_owes_a_bounded_amount_and_gets_all_in_the_end,
+    a_greedy_peer_does_not_starve_its_neighbours,
+    silence_half_a_frame_and_a_reset_harm_nobody_else,
+    a_refused_frame_closes_after_the_answers_before_it,
+    a_closing_peer_that_never_reads_is_given_up,
+    beyond_the_limit_nobody_is_let_in_until_somebody_leaves,
+    beyond_the_limit_of_one_address_a_connection_is_closed_at_once,
+    who_says_nothing_and_is_owed_nothing_is_closed_after_a_while,
+    a_peer_that_takes_nothing_of_its_answers_is_closed_too,
+    unfinished_requests_of_all_together_are_bounded_and_the_longest_silent_one_goes,
+    an_address_in_use_is_refused_by_name_and_with_the_remedy,
+    what_was_answered_before_the_end_still_arrives,
+    an_end_that_never_comes_is_cut_short,
+    on_a_fatal_fact_nothing_more_is_sent,
+    the_machine_is_woken_at_its_deadline,
+    only_a_connection_that_is_alone_makes_the_loop_idle,
+);
+in_both_modes!(alone sigterm_ends_the_loop_in_order);

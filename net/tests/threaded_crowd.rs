@@ -1,4 +1,0 @@
-//! The tests of `crowd.rs`, with network threads.
-
-#[path = "crowd.rs"]
-mod tests;

@@ -1,4 +1,0 @@
-//! The tests of `descriptors.rs`, with network threads.
-
-#[path = "descriptors.rs"]
-mod tests;

@@ -1,4 +1,0 @@
-//! The tests of `files.rs`, with network threads.
-
-#[path = "files.rs"]
-mod tests;

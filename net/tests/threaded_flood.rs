@@ -1,4 +1,0 @@
-//! The tests of `flood.rs`, with network threads.
-
-#[path = "flood.rs"]
-mod tests;
