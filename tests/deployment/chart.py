@@ -3,6 +3,7 @@
 import base64
 import json
 import re
+import socket
 import subprocess
 from pathlib import Path
 from typing import Any
@@ -21,6 +22,51 @@ def render(values: dict[str, Any]) -> subprocess.CompletedProcess[str]:
     return subprocess.run(command, input=given, capture_output=True, text=True)
 
 
+class Ipv6Network:
+    """Gives every pod the address ::1, and ports of its own in place of the chart's."""
+
+    def __init__(self, hosts: list[str], ports: list[int]) -> None:
+        self.reservations = {(host, port): self.reserve() for host in hosts for port in ports}
+
+    @staticmethod
+    def reserve() -> socket.socket:
+        """Holds a port that a broker can still bind."""
+        held = socket.socket(socket.AF_INET6)
+        held.bind(("::", 0))
+        held.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        return held
+
+    def port(self, host: str, port: int) -> int:
+        return int(self.reservations[host, port].getsockname()[1])
+
+    def close(self) -> None:
+        for held in self.reservations.values():
+            held.close()
+
+
+class Ipv6Pod(Container):
+    """A pod that is reached only over IPv6. Its wildcard addresses stay as they were rendered."""
+
+    network: Ipv6Network
+
+    @property
+    def address(self) -> str:
+        return "[::1]"
+
+    def local(self, text: str) -> str:
+        for host, port in self.network.reservations:
+            text = text.replace(f"{host}:{port}", f"[::1]:{self.network.port(host, port)}")
+
+        def own(found: re.Match[str]) -> str:
+            return f"{found[1]}:{self.network.port(self.host, int(found[2]))}"
+
+        wildcard = re.compile(r"(://|0\.0\.0\.0):(\d+)")
+        return wildcard.sub(own, text) if wildcard.search(text) else super().local(text)
+
+    def status(self, port: int, path: str, token: str = "") -> int:
+        return super().status(self.network.port(self.host, port), path, token)
+
+
 class Release:
     """The rendered objects, and the Secrets that exist beside them."""
 
@@ -37,6 +83,7 @@ class Release:
             self.secrets[secret["metadata"]["name"]] = data | secret.get("stringData", {})
         name, service = self.set["metadata"]["name"], self.set["spec"]["serviceName"]
         self.names = [f"{name}-{index}" for index in range(self.set["spec"]["replicas"])]
+        self.ipv6: Ipv6Network | None = None
         self.hosts = network(
             [f"{pod}.{service}.{NAMESPACE}.svc.cluster.local" for pod in self.names]
         )
@@ -52,7 +99,17 @@ class Release:
             secret = volumes[mount["name"]].get("secret")
             mounts[mount["mountPath"]] = self.secrets[secret["secretName"]] if secret else {}
         home, host = directory / self.names[index], list(self.hosts)[index]
-        return Container(home, self.hosts, host, self.container["command"], self.env(index), mounts)
+        command, env = self.container["command"], self.env(index)
+        if self.ipv6 is None:
+            return Container(home, self.hosts, host, command, env, mounts)
+        pod = Ipv6Pod(home, self.hosts, host, command, env, mounts)
+        pod.network = self.ipv6
+        return pod
+
+    def use_ipv6(self) -> Ipv6Network:
+        ports = [one["containerPort"] for one in self.container["ports"]]
+        self.ipv6 = Ipv6Network(list(self.hosts), ports)
+        return self.ipv6
 
     def env(self, index: int) -> dict[str, str]:
         fields = {

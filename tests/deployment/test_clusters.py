@@ -101,6 +101,26 @@ class Clusters(unittest.TestCase):
         statuses = [pods[0].status(http, path, token) for path in ("/metrics", "/subjects")]
         self.assertEqual(statuses, [200, 403])
 
+    def test_chart_works_on_ipv6(self) -> None:
+        release = Release({})
+        try:
+            self.addCleanup(release.use_ipv6().close)
+        except OSError as error:
+            self.skipTest(f"no IPv6 here: {error}")
+        self.roll(release, self.install(release))
+
+    def test_chart_keeps_tags_digests_and_large_numbers_and_scales_to_zero(self) -> None:
+        digest = "sha256:" + "0a" * 32
+        image = {"repository": "sordini", "tag": "1.10", "digest": digest}
+        numbers = {"log.retention.ms": 2**63 - 1, "log.retention.bytes": 2**53 - 1}
+        release = Release({"image": image, "config": numbers})
+        self.assertEqual(release.container["image"], f"sordini:1.10@{digest}")
+        env = release.env(0)
+        rendered = [env["KAFKA_LOG_RETENTION_MS"], env["KAFKA_LOG_RETENTION_BYTES"]]
+        self.assertEqual(rendered, [str(number) for number in numbers.values()])
+        stopped = Release({"replicas": 0})
+        self.assertEqual((stopped.names, stopped.template), ([], Release({}).template))
+
     def test_chart_holds_back_a_pod_while_another_is_down(self) -> None:
         release = Release({"safeStopSeconds": 2, "tls": {"secret": "certificate"}})
         release.secrets["certificate"] = self.tls_secret(release)
@@ -172,6 +192,9 @@ class Clusters(unittest.TestCase):
             ({"config": {"log": {"retention": 1}}}, "expected one value"),
             ({"sasl": {"mechanisms": ["PLAIN"]}}, "needs clientSecret"),
             ({"replicas": 2}, "no more than replicas"),
+            ({"image": {"repository": "sordini", "tag": 1.10}}, "image.tag: quote it"),
+            ({"image": {"repository": "sordini", "digest": "latest"}}, "expected sha256:"),
+            ({"config": {"log.retention.ms": 2**53 + 1}}, "log.retention.ms: quote it"),
             ({"founders": 1}, "no node can join"),
             ({"antiAffinity": "none"}, "expected required or preferred"),
         ]:

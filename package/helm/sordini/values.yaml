@@ -3,12 +3,14 @@
 image:
   # Required: where you have pushed the image that the Containerfile builds.
   repository: ""
-  # The default is the chart's appVersion.
+  # The default is the chart's appVersion. Quote it: YAML reads 1.10 as the number 1.1.
   tag: ""
+  # Such as sha256:0123...; it pins the image whatever the tag points to.
+  digest: ""
   pullPolicy: IfNotPresent
   pullSecrets: []
 
-# The number of nodes. Their IDs are the pod ordinals, from 0.
+# The number of nodes. Their IDs are the pod ordinals, from 0. With 0, the cluster is stopped.
 replicas: 3
 # How many of them form the cluster; the others join it. Never change this after the installation.
 founders: 3

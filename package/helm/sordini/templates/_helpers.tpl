@@ -20,11 +20,24 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{ include "sordini.name" . }}-nodes.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
 {{- end }}
 
+{{- define "sordini.image" -}}
+{{- $image := .Values.image -}}
+{{- $digest := $image.digest | default "" | toString -}}
+{{- if kindIs "float64" $image.tag -}}
+{{- fail "image.tag: quote it, since YAML has read it as a number and may have changed it" -}}
+{{- else if and $digest (not (regexMatch "^[a-z0-9]+:[0-9a-f]{32,}$" $digest)) -}}
+{{- fail "image.digest: expected sha256: and 64 hexadecimal digits" -}}
+{{- end -}}
+{{ required "set image.repository to your image" $image.repository }}:
+{{- $image.tag | default .Chart.AppVersion }}{{ with $digest }}@{{ . }}{{ end }}
+{{- end }}
+
 {{- define "sordini.voters" -}}
 {{- $founders := int .Values.founders -}}
-{{- if or (lt $founders 1) (lt (int .Values.replicas) $founders) -}}
-{{- fail "founders: expected at least 1, and no more than replicas" -}}
-{{- else if and (eq $founders 1) (gt (int .Values.replicas) 1) -}}
+{{- $replicas := int .Values.replicas -}}
+{{- if or (lt $founders 1) (and (ne $replicas 0) (lt $replicas $founders)) -}}
+{{- fail "founders: expected at least 1, and no more than replicas unless that is 0" -}}
+{{- else if and (eq $founders 1) (gt $replicas 1) -}}
 {{- fail "founders: 1 is a single broker, which no node can join" -}}
 {{- end -}}
 {{- range $id := until $founders -}}
@@ -83,6 +96,13 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
     {{- fail (printf "config: the chart sets %s itself" $key) -}}
   {{- else if or (kindIs "map" $value) (kindIs "slice" $value) -}}
     {{- fail (printf "config.%s: expected one value; with --set, write dots as \\." $key) -}}
+  {{- else if kindIs "float64" $value -}}
+    {{- /* A values file has only floats, which are exact below 2^53. */ -}}
+    {{- if eq $value (float64 "9223372036854775807") -}}
+      {{- $value = "9223372036854775807" -}}
+    {{- else if ge (maxf $value (mulf $value -1)) (float64 "9007199254740992") -}}
+      {{- fail (printf "config.%s: quote it, since Helm rounds a number this large" $key) -}}
+    {{- end -}}
   {{- end -}}
   {{- /* As JSON, since Helm would print a large number with an exponent. */ -}}
   {{- $_ := set $own $key (ternary $value (toJson $value) (kindIs "string" $value)) -}}

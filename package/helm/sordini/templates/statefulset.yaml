@@ -53,10 +53,9 @@ spec:
           {{- end }}
       containers:
         - name: sordini
-          {{- $image := required "set image.repository to your image" .Values.image.repository }}
-          image: "{{ $image }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
+          image: {{ include "sordini.image" . | quote }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
-          # Nothing here depends on `replicas`, so scaling restarts no pod.
+          # Nothing here depends on `replicas`, so scaling restarts no pod. 0.0.0.0 serves IPv6 too.
           command:
             - sh
             - -c
@@ -102,7 +101,7 @@ spec:
           envFrom:
             - secretRef: {name: {{ . | quote }}}
           {{- end }}
-          # The HTTP port opens once the pod's own name resolves, which the node awaits for 2 min.
+          # A pod that joins opens its HTTP port once a member has responded.
           startupProbe:
             httpGet: {path: /health, port: http}
             periodSeconds: 2
