@@ -37,6 +37,7 @@ mod import;
 mod kafka_habits;
 mod kill;
 mod layers;
+mod listeners;
 mod manual;
 mod members;
 mod metrics;

@@ -1,7 +1,8 @@
 //! Divides the process's file descriptors between files and connections.
 //!
 //! Failing to open a file is fatal, since a write may depend on it, while a client can wait. So
-//! connections get what the disk and a reserve leave, regardless of `max.connections`.
+//! connections get what the disk and a reserve leave, regardless of `max.connections`. Of that, the
+//! network keeps a part for the other nodes.
 
 use anyhow::{Result, bail};
 use sordini_core::config::broker::BrokerConfig;
@@ -39,10 +40,13 @@ pub fn connections_max(
         );
     }
     let (others, left) = (others + reserved, left.saturating_sub(reserved).max(CONNECTIONS_MIN));
-    if u64::from(config.connections.broker.open) > left {
+    let peers = sordini_net::peer_descriptors(config.addresses.len()) as u64;
+    let clients = left.saturating_sub(peers).max(CONNECTIONS_MIN);
+    if u64::from(config.connections.broker.open) > clients {
+        let peers = if peers > 0 { format!(" and {peers} for other nodes") } else { String::new() };
         let why = format!(
-            "connections are limited to {left} by the open-file limit of {limit}, of which \
-             {others} are reserved for files; raise the hard limit with ulimit -Hn, or \
+            "connections are limited to {clients} by the open-file limit of {limit}, of which \
+             {others} are reserved for files{peers}; raise the hard limit with ulimit -Hn, or \
              LimitNOFILE= in systemd"
         );
         // Warn only if the key was set explicitly.

@@ -14,7 +14,9 @@ pub use join::join;
 use crate::certificates::Certificates;
 use crate::config::membership::{SERVERS, Servers};
 use crate::config::peers::Peers;
-use crate::resolve;
+use crate::server::BACKLOG;
+use crate::startup_signals::StartupSignals;
+use crate::{listen, own_address};
 use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
 use rustls::{ServerConnection, StreamOwned};
@@ -32,7 +34,6 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
-use tokio::signal::unix::{SignalKind, signal};
 
 /// The file in the data directory that holds the roster.
 const FILE: &str = ".peers";
@@ -134,6 +135,7 @@ pub fn discover(
     (node, cluster_id): (NodeId, Option<String>),
     data: &Path,
     certificates: &Certificates,
+    signals: &StartupSignals,
 ) -> Result<Peers> {
     let own = servers.own.to_string();
     let stored = Roster::load(data).map(|stored| stored.nodes);
@@ -143,16 +145,16 @@ pub fn discover(
     let nodes = others.map(|(id, address)| (address, id)).chain([(own, Some(node.0))]).collect();
     let mut roster = Roster { node: node.0, cluster_id, nodes };
     if !roster.is_complete() {
-        let address = resolve(&servers.listen)?;
-        let listener = TcpListener::bind(address).with_context(|| {
+        let address = own_address::wait(&servers.listen, signals)?;
+        let (listener, _) = listen(address, BACKLOG).with_context(|| {
             format!("cannot listen for other nodes on {address}; free that port or choose another")
         })?;
-        listener.set_nonblocking(true)?;
         let (response, is_done) = (roster.encode(), AtomicBool::new(false));
         let tls = certificates.tls().remove(&ListenerId::PEERS);
         thread::scope(|scope| {
             scope.spawn(|| serve(&listener, tls.as_ref(), &response, &is_done));
-            let asked = complete(&mut roster, &servers.others, certificates.peers().as_ref());
+            let asked =
+                complete(&mut roster, &servers.others, certificates.peers().as_ref(), signals);
             is_done.store(true, Ordering::Relaxed);
             asked.with_context(|| format!("in {SERVERS}"))
         })?;
@@ -164,8 +166,12 @@ pub fn discover(
 }
 
 /// Asks the others, round after round, until the roster is complete.
-fn complete(roster: &mut Roster, others: &[Address], tls: Option<&ClientTls>) -> Result<()> {
-    let mut pause = pause()?;
+fn complete(
+    roster: &mut Roster,
+    others: &[Address],
+    tls: Option<&ClientTls>,
+    signals: &StartupSignals,
+) -> Result<()> {
     let (mut logged, mut logged_at) = (String::new(), Instant::now());
     loop {
         let responses: Vec<Result<Roster>> = thread::scope(|scope| {
@@ -190,34 +196,8 @@ fn complete(roster: &mut Roster, others: &[Address], tls: Option<&ClientTls>) ->
             );
             (logged, logged_at) = (missing, Instant::now());
         }
-        pause()?;
+        signals.pause(RETRY)?;
     }
-}
-
-/// The pause between rounds. The first process of a container ignores signals that it does not
-/// handle, so there the pause fails on SIGTERM or SIGINT.
-fn pause() -> Result<impl FnMut() -> Result<()>> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let mut signals = None;
-    if std::process::id() == 1 {
-        let _within = runtime.enter();
-        signals = Some((signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?));
-    }
-    Ok(move || {
-        runtime.block_on(async {
-            let sleep = tokio::time::sleep(RETRY);
-            let Some((terminate, interrupt)) = &mut signals else {
-                sleep.await;
-                return Ok(());
-            };
-            tokio::select! {
-                () = sleep => return Ok(()),
-                _ = terminate.recv() => {}
-                _ = interrupt.recv() => {}
-            }
-            bail!("stopped while waiting for the other nodes")
-        })
-    })
 }
 
 fn ask(to: &Address, tls: Option<&ClientTls>) -> Result<Roster> {
@@ -275,6 +255,8 @@ fn respond(stream: TcpStream, tls: Option<ServerTls>, response: &[u8]) -> Result
 }
 
 fn with_timeouts(stream: TcpStream) -> Result<TcpStream> {
+    // Outside Linux, an accepted socket inherits this from its listener.
+    stream.set_nonblocking(false)?;
     stream.set_read_timeout(Some(TIMEOUT))?;
     stream.set_write_timeout(Some(TIMEOUT))?;
     Ok(stream)

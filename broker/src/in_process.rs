@@ -1,13 +1,15 @@
 //! Connections from inside the process, which bypass the listeners and TLS.
 
+use crate::inter_broker::InterBroker;
 use crate::server::Setup;
-use sordini_client::Security;
 use sordini_client::connection::Connector;
+use sordini_client::{Address, Connection, Security};
 use sordini_core::seam::ListenerId;
 use sordini_net::LoopWaker;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, TcpStream};
 use std::sync::Arc;
+use std::time::Duration;
 
 /// Connects to a node of a test broker, or to any that is running, as if through a listener and
 /// from a host.
@@ -24,6 +26,8 @@ pub(crate) struct InProcess {
     listener: ListenerId,
     host: IpAddr,
     login: Option<Security>,
+    /// The way to other nodes, with the login for it if that is not the client's own.
+    inter_broker: Option<(InterBroker, Option<Security>)>,
 }
 
 impl InProcess {
@@ -36,6 +40,7 @@ impl InProcess {
             listener: ListenerId::OWN,
             host: Ipv4Addr::LOCALHOST.into(),
             login: None,
+            inter_broker: None,
         }
     }
 
@@ -47,6 +52,11 @@ impl InProcess {
     /// Makes the connections authenticate.
     pub fn with_login(self, login: Security) -> InProcess {
         InProcess { login: Some(login), ..self }
+    }
+
+    /// Makes clients prefer the inter-broker listener of other nodes, with `login` if it is given.
+    pub fn with_inter_broker(self, listener: InterBroker, login: Option<Security>) -> InProcess {
+        InProcess { inter_broker: Some((listener, login)), ..self }
     }
 }
 
@@ -65,5 +75,20 @@ impl Connector for InProcess {
     fn of_node(&self, node: i32) -> Option<Box<dyn Connector>> {
         self.router.as_ref()?;
         Some(Box::new(InProcess { node: Some(node), ..self.clone() }))
+    }
+
+    fn open_remote(
+        &self,
+        node: i32,
+        address: &Address,
+        security: &Security,
+        wait: Duration,
+    ) -> anyhow::Result<Connection> {
+        match &self.inter_broker {
+            Some((listener, login)) => {
+                listener.open(node, login.as_ref().unwrap_or(security), (address, security), wait)
+            }
+            None => Connection::open(address, security, wait),
+        }
     }
 }

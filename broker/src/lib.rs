@@ -25,6 +25,7 @@ mod discovery;
 mod handle;
 mod host;
 mod in_process;
+mod inter_broker;
 mod jwks;
 mod local_cluster;
 mod memory;
@@ -37,6 +38,7 @@ pub mod readiness;
 mod recording;
 pub mod report;
 mod server;
+mod startup_signals;
 mod storage;
 #[cfg(feature = "testing")]
 pub mod testing;
@@ -50,6 +52,7 @@ pub use local_cluster::LocalCluster;
 pub use monitor::Monitor;
 pub use server::{Bound, Server};
 pub use sordini_client as client;
+pub use sordini_net::listen;
 pub use topics::parse_topic;
 
 use anyhow::{Context, Result};

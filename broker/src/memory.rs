@@ -53,6 +53,11 @@ impl MemoryBudget {
         self.0 / 8
     }
 
+    /// Requests that have arrived in part, with room for one more of the largest size.
+    pub fn unfinished_bytes(self, request_bytes_max: u32) -> u64 {
+        self.0 / 4 + u64::from(request_bytes_max)
+    }
+
     /// The cleaner's table of keys.
     pub fn dedupe_bytes(self) -> u64 {
         self.0 / 4

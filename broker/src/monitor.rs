@@ -2,6 +2,7 @@
 
 use crate::certificates::Certificates;
 use crate::in_process::InProcess;
+use crate::inter_broker::InterBroker;
 use crate::readiness::StatusCell;
 use crate::report::ReportChannel;
 use crate::server::Setup;
@@ -37,14 +38,20 @@ pub struct Monitor {
 impl Monitor {
     pub(crate) fn new(setup: &Setup) -> Monitor {
         let config = &setup.config;
-        let connector = Arc::new(InProcess::new(setup).via(ListenerId::OWN, SERVICE_HOST));
+        let mut connector = InProcess::new(setup).via(ListenerId::OWN, SERVICE_HOST);
+        let inner = InterBroker::of(setup).filter(|one| one.keeps_certificate_principals(config));
+        let has_open_route = inner.as_ref().is_some_and(|one| one.protocol == Protocol::default());
+        if let Some(inner) = inner {
+            connector = connector.with_inter_broker(inner, None);
+        }
         // In-process clients are told the addresses of the first listener.
         let first = config.listeners.first();
         let protocol = first.and_then(|first| Protocol::of_listener(&first.name, &config.given));
         Monitor {
-            local: LocalBroker { connector, node: config.node_id.0 },
+            local: LocalBroker { connector: Arc::new(connector), node: config.node_id.0 },
             needs_security: !setup.options.peers.is_empty()
                 && setup.router.is_none()
+                && !has_open_route
                 && protocol.is_some_and(|protocol| protocol != Protocol::default()),
             users: Users::new(setup),
             reports: setup.reports.clone(),

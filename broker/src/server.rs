@@ -16,6 +16,7 @@ use crate::monitor::Monitor;
 use crate::readiness::{Gate, Status, StatusCell};
 use crate::recording::RecordingFile;
 use crate::report::{ReportChannel, Reporting};
+use crate::startup_signals::StartupSignals;
 use crate::{Broker, checkpoint_request, descriptors, jwks, network_threads};
 use crate::{own_address, resolve, storage};
 use anyhow::{Context, Result};
@@ -38,9 +39,6 @@ use tempfile::TempDir;
 /// The listen backlog.
 pub(crate) const BACKLOG: u32 = 4096;
 
-/// Memory for partial requests of all connections; raised so that four maximal requests fit.
-const UNFINISHED_BYTES_MAX: u64 = 256 << 20;
-
 /// What a forced shutdown can lose.
 const LOST: &str = "acknowledged records are safe, except those of topics with flush=relaxed that \
                     were not yet on disk";
@@ -50,6 +48,7 @@ pub struct Bound {
     pub(crate) setup: Setup,
     pub(crate) listeners: Listeners,
     temporary: Option<TempDir>,
+    signals: StartupSignals,
 }
 
 /// Everything about a broker that does not depend on its disk.
@@ -77,6 +76,11 @@ impl Bound {
     /// `listeners` are the configured ports, if the caller has bound them already.
     pub(crate) fn new(mut builder: Builder, listeners: Option<Listeners>) -> Result<Bound> {
         let started = Instant::now();
+        let waker = LoopWaker::new();
+        let signals = match builder.handles_signals {
+            true => StartupSignals::watch(waker.clone())?,
+            false => StartupSignals::default(),
+        };
         let temporary = builder.temporary_dir()?;
         let (file, overrides) = (builder.config_file.as_deref(), &builder.overrides);
         let mut given = Properties::read(file, overrides, &builder.layout)?;
@@ -92,16 +96,17 @@ impl Bound {
             Membership::Named(peers) => Some(peers.clone()),
             Membership::Listed(servers) => {
                 let own = (settings.node, config.cluster_id);
-                Some(discovery::discover(servers, own, &settings.data, &certificates)?)
+                Some(discovery::discover(servers, own, &settings.data, &certificates, &signals)?)
             }
             Membership::Joining(join) => {
                 let own = (settings.node, config.cluster_id.as_deref());
-                let (cluster, peers) = discovery::join(join, own, &settings.data, &certificates)?;
+                let (cluster, peers) =
+                    discovery::join(join, own, &settings.data, &certificates, &signals)?;
                 joined = Some(cluster);
                 Some(peers)
             }
         };
-        let listeners = listeners.map_or_else(|| bind(&settings), Ok)?;
+        let listeners = listeners.map_or_else(|| bind(&settings, &signals), Ok)?;
         let bound = listeners.addrs()?.into_iter().filter(|(id, _)| *id != ListenerId::PEERS);
         let addresses: Vec<SocketAddr> = bound.map(|(_, address)| address).collect();
         let mut config = settings.config(&addresses).map_err(|why| given.locate(why))?;
@@ -123,14 +128,13 @@ impl Bound {
             peer_hosts: certificates.peer_hosts(),
             peer_tls: certificates.peers(),
             tls: certificates.tls(),
-            unfinished_bytes_max: UNFINISHED_BYTES_MAX.max(4 * u64::from(config.request_bytes_max)),
+            unfinished_bytes_max: memory.unfinished_bytes(config.request_bytes_max),
             // A timeout of zero would close connections before their first request.
             idle_max: config.connections_idle_ms_max.map(|ms| Duration::from_millis(ms.max(1))),
             signals: builder.handles_signals,
             grace: builder.shutdown_timeout.unwrap_or(defaults.grace),
             ..defaults
         };
-        let waker = LoopWaker::new();
         let setup = Setup {
             is_secured: config.authorizer.is_some() || !is_open,
             roster: roster.filter(|_| !matches!(settings.membership, Membership::Named(_))),
@@ -147,7 +151,7 @@ impl Bound {
             status: StatusCell::default(),
             router: None,
         };
-        Ok(Bound { setup, listeners, temporary })
+        Ok(Bound { setup, listeners, temporary, signals })
     }
 
     /// Whether a listener uses SASL, so that the broker has [users](crate::users).
@@ -280,8 +284,8 @@ impl Server {
     /// `on_ready` is called when the broker is first [ready](Status), or with the error of creating
     /// the initial topics. It may run on the event loop, so it must not wait for the broker.
     pub fn run(self, on_ready: impl FnOnce(Result<()>) + Send + 'static) -> Result<()> {
-        let Server { disk, bound: Bound { setup, listeners, temporary: _temporary }, reports } =
-            self;
+        let Server { disk, bound, reports } = self;
+        let Bound { setup, listeners, temporary: _temporary, signals: _signals } = bound;
         let mut host = DiskHost::new(disk, setup.started);
         let (gate, log) = (setup.gate(on_ready), ClusterLog::new(setup.options.peers.clone()));
         host.refetch = jwks::follow(&setup.config, &setup.waker)?;
@@ -326,10 +330,11 @@ impl Server {
     }
 }
 
-fn bind(settings: &Settings) -> Result<Listeners> {
+fn bind(settings: &Settings, signals: &StartupSignals) -> Result<Listeners> {
     let clients = settings.listen.iter().zip(0..).map(|(one, n)| (ListenerId(n), &one.address));
     // First, since the client listeners may have the same host name.
-    let peers = settings.membership.port(settings.node).map(own_address::wait).transpose()?;
+    let peers =
+        settings.peer_port().map(|address| own_address::wait(&address, signals)).transpose()?;
     let clients = clients.map(|(id, address)| Ok((id, resolve(address)?)));
     let all = clients.chain(peers.map(|address| Ok((ListenerId::PEERS, address))));
     Ok(Listeners::bind(&all.collect::<Result<Vec<_>>>()?, BACKLOG)?)

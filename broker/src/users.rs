@@ -1,11 +1,12 @@
 //! The broker's users, for services that act in their name.
 //!
 //! A service logs in with its caller's credentials, as a Kafka client would: inside the process on
-//! this node, and through the same listener on the others. So the brokers enforce ACLs and quotas
-//! themselves, and the service cannot do more than its caller.
+//! this node, and through the inter-broker listener or the same one on the others. So the brokers
+//! enforce ACLs and quotas themselves, and the service cannot do more than its caller.
 
 use crate::certificates::{Certificates, HTTP};
 use crate::in_process::InProcess;
+use crate::inter_broker::InterBroker;
 use crate::report::ReportChannel;
 use crate::server::Setup;
 use anyhow::{Context, Result};
@@ -33,6 +34,7 @@ pub struct Users {
     methods: Vec<(ListenerId, Mechanism)>,
     node: i32,
     has_remote_nodes: bool,
+    inter_broker: Option<InterBroker>,
     connector: InProcess,
     reports: Arc<ReportChannel>,
     certificates: Arc<Certificates>,
@@ -68,6 +70,7 @@ impl Users {
             methods: methods.collect(),
             node: setup.config.node_id.0,
             has_remote_nodes: !setup.options.peers.is_empty() && setup.router.is_none(),
+            inter_broker: InterBroker::of(setup),
             connector: InProcess::new(setup),
             reports: setup.reports.clone(),
             certificates: setup.certificates.clone(),
@@ -88,14 +91,11 @@ impl Users {
         host: IpAddr,
         trust: &Security,
     ) -> Result<Option<User>> {
-        for (listener, mechanism) in self.methods_for(credentials)? {
-            let tls = match trust.tls() {
-                _ if !self.has_remote_nodes || !self.certificates.has(listener) => None,
-                Some(tls) => Some(tls.clone()),
-                None => self.certificates.client(listener)?,
-            };
-            let security = Security::sasl(tls, mechanism, credentials.clone());
-            let connector = self.connector.clone().via(listener, host).with_login(security.clone());
+        let methods = self.methods_for(credentials)?;
+        for &(listener, mechanism) in &methods {
+            let security = self.security((listener, mechanism), credentials, trust)?;
+            let mut connector =
+                self.connector.clone().via(listener, host).with_login(security.clone());
             match Connection::local(&connector, LOGIN_TIMEOUT) {
                 Err(error) if error.is::<AuthenticationFailed>() => continue,
                 connected => connected.context("the broker does not accept logins yet")?,
@@ -104,6 +104,14 @@ impl Users {
                 Credentials::Password { user, .. } => Some((user.clone(), None)),
                 Credentials::Token(token) => self.subject(listener, token)?,
             };
+            if let Some(inner) = &self.inter_broker
+                && let Some(method) = inner_method(inner, &methods, listener, &security)
+                && self.is_same_user(credentials, [listener, inner.listener])?
+                // Without usable TLS settings for it, the caller's listener remains.
+                && let Ok(login) = self.security(method, credentials, trust)
+            {
+                connector = connector.with_inter_broker(inner.clone(), Some(login));
+            }
             let (node, reports) = (self.node, self.reports.clone());
             return Ok(identity.map(|(name, until)| User {
                 principal: Principal::user(name),
@@ -116,6 +124,28 @@ impl Users {
             }));
         }
         Ok(None)
+    }
+
+    /// The settings with which to log in to a listener of another node.
+    fn security(
+        &self,
+        (listener, mechanism): (ListenerId, Mechanism),
+        credentials: &Credentials,
+        trust: &Security,
+    ) -> Result<Security> {
+        let tls = match trust.tls() {
+            _ if !self.has_remote_nodes || !self.certificates.has(listener) => None,
+            Some(tls) => Some(tls.clone()),
+            None => self.certificates.client(listener)?,
+        };
+        Ok(Security::sasl(tls, mechanism, credentials.clone()))
+    }
+
+    /// Whether two listeners take the credentials for the same user. Each has its rules for tokens.
+    fn is_same_user(&self, credentials: &Credentials, listeners: [ListenerId; 2]) -> Result<bool> {
+        let Credentials::Token(token) = credentials else { return Ok(true) };
+        let name = |listener| anyhow::Ok(self.subject(listener, token)?.map(|(name, _)| name));
+        Ok(name(listeners[0])? == name(listeners[1])?)
     }
 
     /// Where the credentials may be valid. Trying every mechanism would log failed logins.
@@ -151,6 +181,21 @@ impl Users {
             Some((bearer.user, Some(bearer.until.0)))
         })
     }
+}
+
+/// Which of `methods` a user who has logged in to `listener` with `login` uses on the inter-broker
+/// listener. Credentials are never sent with less protection than in that login.
+fn inner_method(
+    inner: &InterBroker,
+    methods: &[(ListenerId, Mechanism)],
+    listener: ListenerId,
+    login: &Security,
+) -> Option<(ListenerId, Mechanism)> {
+    let is_protected =
+        |one| inner.protocol.tls || login.tls().is_none() && login.mechanism() == Some(one);
+    let usable = methods.iter().filter(|(id, one)| *id == inner.listener && is_protected(*one));
+    let best = usable.min_by_key(|(_, one)| login.mechanism() != Some(*one));
+    best.copied().filter(|_| listener != inner.listener)
 }
 
 impl User {

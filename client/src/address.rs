@@ -3,9 +3,12 @@
 use anyhow::{Context, Result, anyhow, ensure};
 use std::fmt;
 use std::io;
-use std::net::{TcpStream, ToSocketAddrs};
+use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
 use std::str::FromStr;
 use std::time::Duration;
+
+/// How long each of a name's addresses is tried at first.
+const FIRST_ATTEMPT: Duration = Duration::from_secs(1);
 
 /// A host name or IP address, and a port.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -82,18 +85,12 @@ impl Address {
                 self.host
             )
         })?;
-        let mut last = None;
-        for number in numbers {
-            match TcpStream::connect_timeout(&number, wait) {
-                Ok(stream) => {
-                    stream.set_nodelay(true)?;
-                    return Ok(stream);
-                }
-                Err(error) => last = Some(error),
-            }
-        }
-        let error = last.ok_or_else(|| anyhow!("{:?} resolves to no IP address", self.host))?;
-        Err(self.unreachable(error))
+        let connected = connect_any(numbers.collect(), wait, TcpStream::connect_timeout);
+        let stream = connected
+            .ok_or_else(|| anyhow!("{:?} resolves to no IP address", self.host))?
+            .map_err(|error| self.unreachable(error))?;
+        stream.set_nodelay(true)?;
+        Ok(stream)
     }
 
     fn unreachable(&self, error: io::Error) -> anyhow::Error {
@@ -112,9 +109,50 @@ impl Address {
     }
 }
 
+/// The first connection, or the last error. Several addresses are tried briefly first, so that a
+/// silent one does not use up the caller's time.
+fn connect_any<T>(
+    mut addresses: Vec<SocketAddr>,
+    wait: Duration,
+    mut connect: impl FnMut(&SocketAddr, Duration) -> io::Result<T>,
+) -> Option<io::Result<T>> {
+    let brief = (addresses.len() > 1 && wait > FIRST_ATTEMPT).then_some(FIRST_ATTEMPT);
+    let mut last = None;
+    for wait in brief.into_iter().chain([wait]) {
+        for address in std::mem::take(&mut addresses) {
+            match connect(&address, wait) {
+                Ok(connected) => return Some(Ok(connected)),
+                Err(error) => {
+                    addresses.extend((error.kind() == io::ErrorKind::TimedOut).then_some(address));
+                    last = Some(Err(error));
+                }
+            }
+        }
+    }
+    last
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_silent_address_delays_the_next_one_briefly_and_a_slow_one_gets_its_time() {
+        // The port is the number of seconds that an address takes to respond.
+        let attempts = |ports: [u16; 2]| {
+            let addresses = ports.map(|port| SocketAddr::from(([127, 0, 0, 1], port))).to_vec();
+            let mut all = Vec::new();
+            let connected = connect_any(addresses, Duration::from_secs(10), |at, wait| {
+                all.push((at.port(), wait.as_secs()));
+                let is_in_time = u64::from(at.port()) <= wait.as_secs();
+                is_in_time.then_some(()).ok_or(io::ErrorKind::TimedOut.into())
+            });
+            connected.unwrap().unwrap();
+            all
+        };
+        assert_eq!(attempts([99, 1]), [(99, 1), (1, 1)]);
+        assert_eq!(attempts([5, 99]), [(5, 1), (99, 1), (5, 10)]);
+    }
 
     #[test]
     fn addresses_are_read_as_they_are_shown() {

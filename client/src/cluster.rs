@@ -258,9 +258,13 @@ impl Cluster {
                     .context(format!("node {node} is no longer in the cluster's metadata"))
             })?;
             let connector = self.bootstrap.connector(node);
-            let opened = match &connector {
-                Some(connector) => Connection::local(&**connector, self.response_timeout),
-                None => Connection::open(address, &self.config.security, self.response_timeout),
+            let (security, wait) = (&self.config.security, self.response_timeout);
+            let opened = match (&connector, &self.bootstrap) {
+                (Some(connector), _) => Connection::local(&**connector, wait),
+                (None, Bootstrap::Local(local)) => {
+                    local.connector.open_remote(node, address, security, wait)
+                }
+                (None, Bootstrap::Servers(_)) => Connection::open(address, security, wait),
             };
             let mut opened = opened.map_err(|error| {
                 // Then the address is not the cause.
@@ -309,15 +313,15 @@ impl Cluster {
         let response = self.entry.call(&request)?;
         check_code(response.error_code, None, || "read the cluster's metadata".into())?;
         self.controller = response.controller_id;
-        self.brokers.clear();
+        let before = std::mem::take(&mut self.brokers);
         for broker in &response.brokers {
             let port = u16::try_from(broker.port).unwrap_or_default();
             self.brokers.insert(broker.node_id, Address { host: broker.host.to_string(), port });
         }
         // Drop connections to brokers whose address has changed.
         let (brokers, bootstrap) = (&self.brokers, &self.bootstrap);
-        self.open.retain(|node, link| {
-            bootstrap.connector(*node).is_some() || brokers.get(node) == Some(link.address())
+        self.open.retain(|node, _| {
+            bootstrap.connector(*node).is_some() || brokers.get(node) == before.get(node)
         });
         Ok(response)
     }

@@ -50,6 +50,18 @@ pub trait Connector: Send + Sync {
     fn of_node(&self, _node: i32) -> Option<Box<dyn Connector>> {
         None
     }
+
+    /// Connects to a node in another process, which Metadata names at `address`. The broker may
+    /// know a better address.
+    fn open_remote(
+        &self,
+        _node: i32,
+        address: &Address,
+        security: &Security,
+        wait: Duration,
+    ) -> Result<Connection> {
+        Connection::open(address, security, wait)
+    }
 }
 
 impl<F: Fn() -> io::Result<TcpStream> + Send + Sync> Connector for F {

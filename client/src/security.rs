@@ -87,6 +87,11 @@ impl Security {
         self.tls.as_ref()
     }
 
+    /// The SASL mechanism, if any.
+    pub fn mechanism(&self) -> Option<Mechanism> {
+        self.login.as_ref().map(|(mechanism, _)| *mechanism)
+    }
+
     /// Whether it has neither TLS nor SASL.
     pub fn is_plaintext(&self) -> bool {
         self.tls.is_none() && self.login.is_none()

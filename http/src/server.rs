@@ -32,7 +32,7 @@ use tokio::sync::oneshot;
 /// The server's threads yield to the event loop.
 const NICENESS: i32 = 5;
 /// The listen backlog.
-const BACKLOG: i32 = 4096;
+const BACKLOG: u32 = 4096;
 /// The fewest and the most connections; without the REST proxy, nothing waits for long.
 const CONNECTIONS_MIN: usize = 64;
 const CONNECTIONS_MAX: usize = 8192;
@@ -101,13 +101,10 @@ impl HttpServer {
             let token = config.token.as_deref().or(config.metrics_token.as_deref());
             crate::auth::check(address, token, harm, "set --http-token TEXT")?;
         }
-        let listener = TcpListener::bind(address);
-        let listener =
-            listener.with_context(|| format!("cannot listen on {address} for --http"))?;
-        listener.set_nonblocking(true)?;
-        socket2::SockRef::from(&listener).listen(BACKLOG)?;
+        let (listener, address) = sordini_broker::listen(address, BACKLOG)
+            .with_context(|| format!("cannot listen on {address} for --http"))?;
         let connections_max = connections_max(raise_open_files_limit(), config.rest);
-        Ok(HttpServer { address: listener.local_addr()?, listener, config, connections_max })
+        Ok(HttpServer { address, listener, config, connections_max })
     }
 
     /// The bound address.

@@ -5,6 +5,7 @@
 
 use super::membership::list;
 use super::properties::{Blame, ConfigError};
+use super::protocols;
 use crate::certificates::{HTTP, PEERS};
 use anyhow::{Result, anyhow, bail, ensure};
 use sordini_client::Address;
@@ -75,7 +76,11 @@ pub fn advertised(
     let mut all = for_clients(KEY, value, given)?;
     match (&mut all[..], listeners) {
         // With one listener, the name is unambiguous.
-        ([one], [] | [_]) => one.name = listeners.first().map_or("PLAINTEXT", |l| &l.name).into(),
+        ([one], [listener]) => {
+            protocols::check_stand_in(given, &one.name, listener)
+                .map_err(|why| anyhow!("{KEY}={value}: {why}"))?;
+            one.name.clone_from(&listener.name);
+        }
         (_, listeners) => {
             let is_there =
                 |announced: &Listener| listeners.iter().any(|l| l.name == announced.name);
@@ -203,7 +208,10 @@ mod tests {
     fn what_cannot_be_obeyed_is_refused_with_the_reason() {
         let invalid = |pairs: &[(&str, &str)]| {
             let keys = given(pairs);
-            let announced = listen(&keys, None).and_then(|listeners| {
+            let announced = listen(&keys, None).and_then(|mut listeners| {
+                if listeners.is_empty() {
+                    listeners.push(Listener::plain("h:1".parse()?));
+                }
                 reject_unknown_listeners(&keys, &listeners).map_err(|invalid| invalid.error)?;
                 advertised(&keys, &listeners)
             });

@@ -61,7 +61,7 @@ impl Join {
         let via = overrides.join.clone();
         if let Some(peers) = &overrides.peers {
             let own = peers.own(node)?.clone();
-            return Ok(Join { listen: own.clone(), own, via });
+            return Ok(Join { listen: bind_address(keys, &own), own, via });
         }
         let port = client.port.checked_add(PEER_PORT_OFFSET).filter(|_| client.port > 0);
         let derived = Address { host: client.host.clone(), port: port.unwrap_or(0) };
@@ -137,12 +137,12 @@ impl Membership {
     }
 
     /// Where this node listens for the others.
-    pub fn port(&self, node: NodeId) -> Option<&Address> {
+    pub fn port(&self, keys: &Keys, node: NodeId) -> Option<Address> {
         match self {
             Membership::Alone => None,
-            Membership::Named(peers) => peers.own(node).ok(),
-            Membership::Listed(servers) => Some(&servers.listen),
-            Membership::Joining(join) => Some(&join.listen),
+            Membership::Named(peers) => peers.own(node).ok().map(|own| bind_address(keys, own)),
+            Membership::Listed(servers) => Some(servers.listen.clone()),
+            Membership::Joining(join) => Some(join.listen.clone()),
         }
     }
 
@@ -157,6 +157,14 @@ impl Membership {
             Membership::Joining(join) => join.via.iter().collect(),
         }
     }
+}
+
+/// The address to bind for a node that the others dial at `own`: its controller listener. One with
+/// another port is not meant for that list of nodes, unless it is advertised with the same.
+fn bind_address(keys: &Keys, own: &Address) -> Address {
+    let has_port = |key| listeners::of_controller(keys, key).is_some_and(|at| at.port == own.port);
+    let is_meant = has_port("listeners") || has_port("advertised.listeners");
+    listeners::of_controller(keys, "listeners").filter(|_| is_meant).unwrap_or_else(|| own.clone())
 }
 
 /// The elements of a list; none if the key is not given.
@@ -287,6 +295,23 @@ mod tests {
         let foreign = read(&format!("{SERVERS}=127.0.0.1:1 listeners=C://:2"));
         assert!(foreign.unwrap_err().contains("none of these"));
         assert!(read(&format!("{SERVERS}=a:1,A:1")).unwrap_err().contains("twice"));
+    }
+
+    #[test]
+    fn the_controller_listener_is_bound_as_written() {
+        let own = "kafka-2:9093".parse().unwrap();
+        let bound = |listeners: &str, advertised: &str| {
+            let pairs = [
+                ("controller.listener.names", "C"),
+                ("listeners", listeners),
+                ("advertised.listeners", advertised),
+            ];
+            bind_address(&pairs.map(|(key, value)| (key.into(), value.into())).into(), &own)
+        };
+        assert_eq!(bound("A://:1,C://:9093", "").to_string(), "0.0.0.0:9093");
+        assert_eq!(bound("C://[::1]:9093", "").to_string(), "[::1]:9093");
+        assert_eq!(bound("C://:7", "C://kafka-2:9093").to_string(), "0.0.0.0:7");
+        assert_eq!([bound("A://:1", ""), bound("C://:7", "")], [own.clone(), own.clone()]);
     }
 
     #[test]

@@ -5,6 +5,7 @@ pub(crate) mod membership;
 pub(crate) mod peers;
 mod ports;
 mod properties;
+mod protocols;
 mod providers;
 mod settings;
 

@@ -4,11 +4,12 @@ use super::listeners::{self, Listener};
 use super::membership::{self, Join, Membership, SERVERS, VOTERS, list};
 use super::ports::{self, Port};
 use super::properties::{Blame, ConfigError, Keys, Overrides};
+use super::protocols;
 use crate::certificates::{Certificates, HTTP, PEERS, PeerTls};
 use crate::{network_threads, resolve};
 use anyhow::{Context, Result, anyhow, ensure};
 use rustls::pki_types::ServerName;
-use sordini_client::error_chain;
+use sordini_client::{Address, error_chain};
 use sordini_core::config::broker::BrokerConfig;
 use sordini_core::config::listener::{Protocol, own_key};
 use sordini_core::config::table;
@@ -73,10 +74,13 @@ impl Settings {
             }
             membership => membership?,
         };
+        let mapped = protocols::read_map(given)?;
         let mut listen = listeners::listen(given, overrides.listen.as_ref()).blame("listeners")?;
         if listen.is_empty() {
             let default = || LISTEN.parse().expect("an address");
-            listen.push(Listener::plain(overrides.listen.clone().unwrap_or_else(default)));
+            let mut listener = Listener::plain(overrides.listen.clone().unwrap_or_else(default));
+            listener.protocol = mapped.get(&listener.name).copied().unwrap_or_default();
+            listen.push(listener);
         }
         listeners::reject_unknown_listeners(given, &listen)?;
         let advertised = match &overrides.advertise {
@@ -90,7 +94,10 @@ impl Settings {
                     );
                     Ok(vec![Listener { address: address.clone(), ..listen[0].clone() }])
                 });
-                announced.with_context(|| format!("--advertise {address}")).blame("")?
+                let announced = announced.with_context(|| format!("--advertise {address}"));
+                let announced = announced.blame("")?;
+                protocols::check_overridden(given, &listen[0])?;
+                announced
             }
             None => listeners::advertised(given, &listen).blame("advertised.listeners")?,
         };
@@ -101,6 +108,7 @@ impl Settings {
         }
         let peer_tls = if membership == Membership::Alone { None } else { ports::peer_tls(given)? };
         let (given, https) = (given.clone(), overrides.https);
+        let has_other_tls = peer_tls.is_some() || https;
         let mut settings = Settings {
             given,
             advertised,
@@ -116,6 +124,7 @@ impl Settings {
         let more = [
             overridden,
             settings.inapplicable(),
+            protocols::unused(&settings.given, &settings.listen, has_other_tls),
             settings.unreplicated(),
             settings.cancelled(),
             settings.unusable(),
@@ -225,12 +234,13 @@ impl Settings {
             all.push((CORDONED.into(), why));
         }
         let controller = listeners::of_controller(&self.given, "listeners");
-        if let Some((asked, bound)) = controller.zip(self.membership.port(self.node))
+        if let Some((asked, bound)) = controller.zip(self.peer_port())
             && asked.port != bound.port
         {
             let why = format!(
                 "The controller listener's port {} is not opened: the peer port is {bound}, this \
-                 node's address in the list of nodes. Use the same port in both.",
+                 node's address in the list of nodes. Use the same port in both, or add that \
+                 address to advertised.listeners if it is forwarded to the listener.",
                 asked.port
             );
             all.push(("listeners".into(), why));
@@ -312,8 +322,13 @@ impl Settings {
     /// The client listeners in their order, then the peer port.
     pub fn ports(&self) -> Vec<Port> {
         let clients = self.listen.iter().map(|listener| Port::of_clients(listener, &self.given));
-        let peers = self.membership.port(self.node);
-        clients.chain(peers.map(|at| Port::of_peers(at, self.peer_tls.is_some()))).collect()
+        let peers = self.peer_port();
+        clients.chain(peers.map(|at| Port::of_peers(&at, self.peer_tls.is_some()))).collect()
+    }
+
+    /// The address that the peer port binds.
+    pub fn peer_port(&self) -> Option<Address> {
+        self.membership.port(&self.given, self.node)
     }
 
     /// Whether a listener has an explicitly advertised host.

@@ -3,10 +3,11 @@
 //! The node then dials them all and introduces itself, and the controller registers it with its
 //! address. The list is stored in the data directory, so a restart needs no particular node.
 
-use super::{REMINDER, Roster, exchange, pause};
+use super::{REMINDER, RETRY, Roster, exchange};
 use crate::certificates::Certificates;
 use crate::config::membership::Join;
 use crate::config::peers::Peers;
+use crate::startup_signals::StartupSignals;
 use anyhow::{Result, bail, ensure};
 use sordini_client::Address;
 use sordini_core::metadata::FeatureLevel;
@@ -22,6 +23,7 @@ pub fn join(
     (node, configured): (NodeId, Option<&str>),
     data: &Path,
     certificates: &Certificates,
+    signals: &StartupSignals,
 ) -> Result<(String, Peers)> {
     let tls = certificates.peers();
     let stored = Roster::load(data).filter(|stored| stored.node == node.0).and_then(|stored| {
@@ -30,7 +32,7 @@ pub fn join(
     });
     let (cluster, mut nodes) = match stored {
         None => {
-            let (via, cluster, invitation) = wait(join, tls.as_ref())?;
+            let (via, cluster, invitation) = wait(join, tls.as_ref(), signals)?;
             let is_empty = !data.join("journal").exists();
             check(join, node, is_empty, &invitation)?;
             tracing::info!("joining cluster {cluster} through {via} as {}@{}", node.0, join.own);
@@ -92,7 +94,11 @@ fn check(join: &Join, node: NodeId, is_empty: bool, invitation: &Invitation) -> 
     Ok(())
 }
 
-fn wait<'a>(join: &'a Join, tls: Option<&ClientTls>) -> Result<(&'a Address, String, Invitation)> {
+fn wait<'a>(
+    join: &'a Join,
+    tls: Option<&ClientTls>,
+    signals: &StartupSignals,
+) -> Result<(&'a Address, String, Invitation)> {
     let hint = match tls {
         Some(_) => format!(
             ", and the cluster must accept this node's certificate: run `sordini cluster allow {}`",
@@ -100,7 +106,7 @@ fn wait<'a>(join: &'a Join, tls: Option<&ClientTls>) -> Result<(&'a Address, Str
         ),
         None => String::new(),
     };
-    let (mut pause, mut logged_at) = (pause()?, None::<Instant>);
+    let mut logged_at = None::<Instant>;
     loop {
         match ask_any(join, tls) {
             Ok(found) => return Ok(found),
@@ -113,7 +119,7 @@ fn wait<'a>(join: &'a Join, tls: Option<&ClientTls>) -> Result<(&'a Address, Str
                 logged_at = Some(Instant::now());
             }
         }
-        pause()?;
+        signals.pause(RETRY)?;
     }
 }
 
