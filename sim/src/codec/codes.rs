@@ -1,10 +1,7 @@
 //! Which error codes an API may answer with. By hand, from Kafka's documents; never UNKNOWN_SERVER_ERROR (-1), which
 //! says that a broker did not know what to say, but where Kafka itself has nothing better.
 
-/// Largest code of Kafka 4.3.
-const LARGEST: i16 = 133;
-
-/// Codes of the APIs that are served, by key. 0 is always legal.
+/// Codes of the APIs that are served, by key, besides 0.
 const LEGAL: &[(i16, &[i16])] = &[
     // Produce: corrupt, unknown topic, leader, time, size, acks, timestamp, policy, sequence,
     // transaction, storage, codec, record.
@@ -39,6 +36,8 @@ const LEGAL: &[(i16, &[i16])] = &[
     (15, &[14, 15, 16, 24, 30, 69]),
     // ListGroups.
     (16, &[14, 15, 16, 30]),
+    // SaslHandshake: the mechanism, the state of the connection.
+    (17, &[33, 34]),
     // ApiVersions.
     (18, &[35, 42]),
     // CreateTopics.
@@ -79,6 +78,8 @@ const LEGAL: &[(i16, &[i16])] = &[
     (34, &[3, 9, 17, 31, 56, 57]),
     // DescribeLogDirs.
     (35, &[3, 31, 42, 56, 57]),
+    // SaslAuthenticate: the state of the connection, the credentials.
+    (36, &[34, 58]),
     // CreatePartitions.
     (37, &[3, 7, 17, 29, 37, 38, 39, 41, 42, 44, 56, 89]),
     // The delegation token APIs. An owner without a type is -1, as in Kafka.
@@ -127,11 +128,25 @@ const LEGAL: &[(i16, &[i16])] = &[
     (75, &[3, 5, 17, 29, 42, 100]),
 ];
 
-/// Whether an API may answer with this code.
+/// Whether an API may answer with this code. An API without a row has no legal answer.
 pub fn is_legal(key: i16, code: i16) -> bool {
-    code == 0
-        || match LEGAL.binary_search_by_key(&key, |row| row.0) {
-            Ok(row) => LEGAL[row].1.contains(&code),
-            Err(_) => (-1..=LARGEST).contains(&code),
-        }
+    let row = LEGAL.binary_search_by_key(&key, |row| row.0);
+    row.is_ok_and(|row| code == 0 || LEGAL[row].1.contains(&code))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn exactly_the_served_apis_have_a_row() {
+        let served: Vec<i16> = sordini_core::api::TABLE.iter().map(|row| row.key).collect();
+        assert_eq!(LEGAL.iter().map(|row| row.0).collect::<Vec<_>>(), served);
+    }
+
+    #[test]
+    fn a_code_is_legal_only_if_its_row_has_it() {
+        assert!(is_legal(36, 0) && is_legal(36, 58) && !is_legal(36, 33) && !is_legal(17, -1));
+        assert!(!is_legal(52, 0) && !is_legal(52, 6), "Vote has no row");
+    }
 }
