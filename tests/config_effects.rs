@@ -3,9 +3,10 @@
 use crate::certificates::{block, make_certificates};
 use crate::configured::{Node, alter, bash, command, connect};
 use crate::process::{DEADLINE, until};
-use crate::shell::{scratch, text};
+use crate::shell::{Shell, scratch, text};
 use crate::wire::Wire;
 use socket2::{Domain, Socket, Type};
+use sordini_core::config::table::{self, Fate};
 use sordini_wire::message::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
 use sordini_wire::message::describe_configs::*;
 use std::io::{Read, Write};
@@ -232,6 +233,31 @@ fn a_full_listener_waits_until_its_limit_is_raised() {
     alter(&mut admin, "1", KEY, Some("2")).expect("accepted");
     second.wait_at_most(DEADLINE).expect("a timeout");
     assert_eq!(second.receive::<ApiVersionsResponse>(0).expect("a response").error_code, 0);
+}
+
+/// A level is only passed on to a library, which could ignore it.
+#[test]
+fn each_obeyed_compression_level_changes_the_stored_size() {
+    let dir = scratch();
+    let shell = Shell::new(dir.path());
+    let line: String = (0..3000_u64).map(|n| format!("order {} ", n * n % 997)).collect();
+    let codecs = ["gzip", "lz4", "zstd"];
+    for (codec, level) in codecs.into_iter().flat_map(|codec| [(codec, 1), (codec, 9)]) {
+        shell.ok(&format!(
+            "topic create {codec}{level} --config compression.type={codec} \
+             --config compression.{codec}.level={level}"
+        ));
+        shell.fed(&format!("produce {codec}{level}"), &line);
+    }
+    shell.broker.stop();
+    for codec in codecs {
+        let size = |level| {
+            let segment = dir.path().join(format!("{codec}{level}-0/{:020}.log", 0));
+            std::fs::metadata(segment).expect("a segment").len()
+        };
+        let row = table::topic(&format!("compression.{codec}.level")).expect("a row");
+        assert_eq!(size(1) != size(9), row.fate == Fate::Obeyed, "{codec}");
+    }
 }
 
 #[test]

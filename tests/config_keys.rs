@@ -1,11 +1,13 @@
 //! Every broker key of Kafka has a fate, and `sordini config check` shows it.
 
+mod readers;
+
 use crate::certificates::{AUTHORIZER, make_certificates, path};
 use crate::configured::Node;
 use crate::shell::{root, scratch, sordini, text};
 use sordini_core::config::broker::BrokerConfig;
 use sordini_core::config::fate::{Verdict, is_critical};
-use sordini_core::config::table::{self, BROKER_TABLES, Check, Fate, Row, TOPIC, Type};
+use sordini_core::config::table::{self, BROKER_TABLES, Check, Fate, Row, Type};
 use std::collections::BTreeMap;
 use std::fs;
 
@@ -125,6 +127,14 @@ fn given_keys() -> impl Iterator<Item = &'static Row> {
 }
 
 #[test]
+fn a_key_without_effect_is_accepted_and_not_called_obeyed() {
+    for key in ["compression.lz4.level", "log.roll.jitter.ms", "log.segment.delete.delay.ms"] {
+        let (exit, row) = checked(&format!("{key}=12\n"), key);
+        assert!(exit == Some(0) && row.starts_with("irrelevant"), "{key}: {row}");
+    }
+}
+
+#[test]
 fn a_decommission_in_a_file_is_refused() {
     let (exit, row) = checked("broker.decommission=true\n", "broker.decommission");
     assert!(exit == Some(1) && row.contains("sordini cluster decommission"), "{row}");
@@ -152,13 +162,13 @@ fn another(row: &Row) -> String {
             let n: i64 = default.parse().expect("a number");
             (if n > 1 { n - 1 } else { n + 1 }).to_string()
         }
-        (.., Check::OneOf(all) | Check::Each(all)) => all[1].into(),
+        (.., Check::OneOf(all) | Check::Each(all)) => all[usize::from(all[1] != default)].into(),
         _ => "other".into(),
     }
 }
 
-/// The typed configuration of a broker with an authorizer and every SASL feature.
-fn typed(more: Option<(&str, &str)>) -> BrokerConfig {
+/// A broker with an authorizer and every SASL feature.
+fn configured(more: Option<(&str, &str)>) -> BrokerConfig {
     let base = [
         ("listeners", "A://:1"),
         ("listener.security.protocol.map", "A:SASL_SSL"),
@@ -167,47 +177,12 @@ fn typed(more: Option<(&str, &str)>) -> BrokerConfig {
         AUTHORIZER.split_once('=').expect("a pair"),
     ];
     let pairs = base.into_iter().chain(more).map(|(key, value)| (key.into(), value.into()));
-    let config = BrokerConfig::new(pairs.collect()).unwrap_or_else(|error| panic!("{error}"));
-    BrokerConfig { given: BTreeMap::new(), ..config }
+    BrokerConfig::new(pairs.collect()).unwrap_or_else(|error| panic!("{error}"))
 }
 
-/// Keys that the program or the running node reads, by their beginning, and a test of the effect.
-const READ_ELSEWHERE: &[(&str, &str)] = &[
-    ("config.providers", "tests/config_effects.rs"),
-    ("controller.listener.names", "tests/config_cluster.rs"),
-    ("controller.quorum.", "tests/config_cluster.rs"),
-    ("dead.broker.", "tests/resizing.rs"),
-    ("follower.replication.", "sim/tests/stories/reassignments.rs"),
-    ("inter.broker.listener.name", "tests/config_cluster.rs"),
-    ("leader.replication.", "sim/tests/stories/reassignments.rs"),
-    ("log.cleaner.", "core/src/shard/tests/compaction.rs"),
-    ("log.scrub.", "scenarios/cluster/damage.toml"),
-    ("peer.join.hosts", "tests/resizing.rs"),
-    ("process.roles", "tests/config_cluster.rs"),
-    ("producer.id.expiration.ms", "core/src/shard/tests/settings.rs"),
-    ("reassignment.", "sim/tests/stories/reassignments.rs"),
-    ("security.inter.broker.protocol", "tests/cluster.rs"),
-    ("ssl.endpoint.", "tests/config_cluster.rs"),
-    ("ssl.", "tests/config_effects.rs"),
-];
-
-#[test]
-fn every_obeyed_key_has_an_effect() {
-    let (plain, mut idle) = (typed(None), Vec::new());
-    for row in given_keys() {
-        let is_topic_default = TOPIC.iter().flat_map(|key| key.sources).any(|s| s.0 == row.name);
-        let prefix = if row.name == "sasl.jaas.config" { "listener.name.a.plain." } else { "" };
-        let key = format!("{prefix}{}", row.name);
-        if is_topic_default || typed(Some((&key, &another(row)))) != plain {
-            continue;
-        }
-        let test = READ_ELSEWHERE.iter().find(|(prefix, _)| row.name.starts_with(prefix));
-        let test = test.map(|(_, file)| fs::read_to_string(root().join(file)).expect(file));
-        if !test.is_some_and(|test| test.contains(row.name)) {
-            idle.push(row.name);
-        }
-    }
-    assert!(idle.is_empty(), "no effect is shown of {idle:?}");
+/// The typed part of its configuration.
+fn typed(more: Option<(&str, &str)>) -> BrokerConfig {
+    BrokerConfig { given: BTreeMap::new(), ..configured(more) }
 }
 
 #[test]

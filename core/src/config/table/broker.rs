@@ -68,7 +68,7 @@ pub const BROKER: &[Row] = &[
     row("compression.gzip.level", Int, Some("-1"), GzipLevel, ClusterWide, "",
         "Default for the topic key compression.gzip.level."),
     row("compression.lz4.level", Int, Some("9"), Range(1, 17), ClusterWide, "",
-        "Default for the topic key compression.lz4.level, which has no effect."),
+        "The broker's lz4 encoder has a single level.").irrelevant(),
     row("compression.type", String, Some("producer"), OneOf(CODECS), ClusterWide, "",
         "Default for the topic key compression.type."),
     row("compression.zstd.level", Int, Some("3"), Range(-131_072, 22), ClusterWide, "",

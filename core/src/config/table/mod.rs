@@ -102,7 +102,7 @@ pub enum Mode {
     ClusterWide,
 }
 
-/// What follows from a broker key. Unless it is obeyed, [`Row::doc`] gives the reason.
+/// What follows from a key. Unless it is obeyed, [`Row::doc`] gives the reason.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fate {
     /// It takes effect.
@@ -152,7 +152,7 @@ pub struct Row {
     pub nasty: &'static str,
     /// What it does.
     pub doc: &'static str,
-    /// For a broker's key, what follows from it.
+    /// What follows from the key.
     pub fate: Fate,
 }
 

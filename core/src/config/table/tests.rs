@@ -27,10 +27,11 @@ fn no_key_is_in_two_tables_of_the_broker() {
 }
 
 #[test]
-fn a_topics_sources_are_obeyed_keys_of_the_broker_with_the_same_default() {
+fn a_topics_sources_are_keys_of_the_broker_with_the_same_default_and_fate() {
     for row in TOPIC {
         for (key, factor) in row.sources {
-            let source = BROKER.iter().find(|b| b.name == *key).expect("an obeyed key");
+            let source = BROKER.iter().find(|b| b.name == *key).expect("a broker key");
+            assert_eq!(source.fate, row.fate, "{} through {key}", row.name);
             let Some(default) = source.default else { continue };
             let scaled = match source.parse(default).unwrap() {
                 Value::Number(n) => (n * factor).to_string(),
