@@ -1,4 +1,7 @@
-//! The procedure of docs/rolling-upgrades.md. `feature.level.max=1` stands in for the old release.
+//! The procedure of docs/rolling-upgrades.md. Here `feature.level.max=1` stands in for the old
+//! release; [`two_builds`] runs a real one.
+
+mod two_builds;
 
 use crate::formats::contents;
 use crate::process::until;

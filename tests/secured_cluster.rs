@@ -2,18 +2,21 @@
 
 use crate::broker::Broker;
 use crate::certificates::{AUTHORIZER, make_certificates, path, write_config};
+use crate::cluster::PROGRAM;
 use crate::ports::reserve;
 use crate::process::DEADLINE;
 use crate::shell::{scratch, sordini, text};
 use sordini_client::{ClientConfig, Cluster, Security};
 use std::net::SocketAddr;
-use std::path::Path;
-use std::process::Output;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Output};
 
 /// The cluster; its nodes are killed when it is dropped.
 pub struct SecuredCluster {
     nodes: [Option<Broker>; 3],
     listen: [SocketAddr; 3],
+    /// The build that nodes are started with.
+    pub program: PathBuf,
     common: Vec<String>,
     client_config: String,
     dir: tempfile::TempDir,
@@ -22,6 +25,14 @@ pub struct SecuredCluster {
 impl SecuredCluster {
     /// Founds a cluster. `more` gives the further arguments from the directory and a node id.
     pub fn found(more: impl Fn(&Path, usize) -> Vec<String> + Sync) -> SecuredCluster {
+        SecuredCluster::found_with(PROGRAM.into(), more)
+    }
+
+    /// The same with another build of the program.
+    pub fn found_with(
+        program: PathBuf,
+        more: impl Fn(&Path, usize) -> Vec<String> + Sync,
+    ) -> SecuredCluster {
         let dir = scratch();
         make_certificates(dir.path());
         let peers = [1, 2, 3].map(|id| format!("{id}@{}", reserve())).join(",");
@@ -34,7 +45,7 @@ impl SecuredCluster {
         }
         let client_config = write_config(dir.path(), "client.properties", 3);
         let (nodes, listen) = ([None, None, None], [(); 3].map(|()| reserve()));
-        let mut cluster = SecuredCluster { nodes, listen, common, client_config, dir };
+        let mut cluster = SecuredCluster { nodes, listen, program, common, client_config, dir };
         cluster.nodes = std::thread::scope(|scope| {
             let (cluster, more) = (&cluster, &more);
             let start = |id| scope.spawn(move || cluster.spawn(id, &more(cluster.dir(), id)));
@@ -55,7 +66,8 @@ impl SecuredCluster {
     fn spawn(&self, id: usize, more: &[String]) -> Broker {
         let args = self.arguments(id, more);
         let args: Vec<&str> = args.iter().map(String::as_str).collect();
-        Broker::start_at(&self.listen[id - 1].to_string(), &self.dir().join(id.to_string()), &args)
+        let (listen, data) = (self.listen[id - 1].to_string(), self.dir().join(id.to_string()));
+        Broker::start_by(Command::new(&self.program), &listen, &data, &args)
     }
 
     /// Stops a node in order, if it runs.
