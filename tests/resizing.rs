@@ -1,13 +1,14 @@
 //! Nodes join and leave running clusters, by the commands of docs/resizing.md.
 
 use crate::certificates::{AUTHORIZER, block, make_certificates};
-use crate::cluster::free_ports;
+use crate::cluster::{PROGRAM, free_ports};
 use crate::configured::{Node, alter, bash, command, connect};
 use crate::process::until;
 use crate::shell::{scratch, text};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::path::Path;
+use std::process::{Command, Stdio};
 
 const ADMIN: &str = "security.protocol=SASL_SSL\nssl.truststore.location=DIR/authority.pem\n\
     sasl.mechanism=PLAIN\nsasl.jaas.config=Plain required username=\"admin\" password=\"a\";\n";
@@ -221,5 +222,53 @@ fn a_cordoned_node_gets_nothing_and_a_dead_one_is_replaced() {
     let [_one, _two, three, _four] = nodes;
     drop(three);
     until("new replicas", || site.holders("t") == [1, 2, 4]);
+    site.has_records(3);
+}
+
+#[test]
+fn a_cancelled_decommission_ends_its_command_and_restores_the_internal_topics() {
+    let scratch = scratch();
+    let site = Site { dir: scratch.path(), ports: free_ports(), keys: "" };
+    let peers = [1, 2, 3].map(|node| format!("{node}@{}", site.peer(node))).join(",");
+    let config = "offsets.topic.num.partitions=3\n";
+    let start = |node| site.launch(node, config, &format!("--node {node} --peers {peers}"));
+    let mut nodes = [1, 2, 3].map(|node| Some(start(node)));
+    nodes.iter_mut().flatten().for_each(|node| drop(node.ready()));
+    site.run("topic create t --partitions 3 --replicas 2");
+    site.write();
+    site.run("consume t --group g --from beginning --count 3");
+
+    // Node 1 is the controller. Node 2 dies in the middle.
+    for (node, dies) in [(1, false), (2, true)] {
+        // At one byte per second, the node's copy of this topic keeps it from leaving.
+        site.run(&format!("topic create slow{node} --partitions 3 --replicas 2"));
+        for partition in [0, 1, 2].repeat(3) {
+            let produce = format!("produce slow{node} --partition {partition}");
+            site.attempt(&produce, &"x".repeat(500_000)).expect("it is written");
+        }
+        let brokers = [1, 2, 3].map(|node| site.client(node)).join(",");
+        let words = format!("cluster decommission {node} --throttle 1 --broker {brokers}");
+        let mut waiting = Command::new(PROGRAM);
+        let mut waiting = waiting
+            .args(words.split(' '))
+            .stdout(Stdio::null())
+            .stderr(Stdio::piped())
+            .spawn()
+            .expect("it starts");
+        until("smaller internal topics", || site.holders("__consumer_offsets").len() == 2);
+        drop(nodes[node - 1].take_if(|_| dies));
+
+        let said = site.run(&format!("cluster decommission {node} --cancel"));
+        assert_eq!(said, format!("node {node} stays in the cluster\n"));
+        until("the end of the command", || waiting.try_wait().expect("it is there").is_some());
+        let waited = waiting.wait_with_output().expect("it has ended");
+        let why = text(&waited.stderr);
+        assert!(!waited.status.success() && why.contains("was cancelled"), "{why}");
+
+        let addr = nodes[node - 1].get_or_insert_with(|| start(node)).ready()[0];
+        alter(&mut connect(addr), "", "reassignment.throttled.rate", None).expect("deleted");
+        site.settles_on(&[1, 2, 3]);
+        assert_eq!(site.holders("__consumer_offsets"), [1, 2, 3]);
+    }
     site.has_records(3);
 }

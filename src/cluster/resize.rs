@@ -65,7 +65,7 @@ pub struct RebalanceArgs {
 pub struct DecommissionArgs {
     /// ID of the node, which may be running or dead
     node: i32,
-    /// Keep the node after all; reassignments that have begun continue
+    /// Keep the node after all; reassignments that were planned continue
     #[arg(long, conflicts_with_all = ["dry_run", "throttle", "no_wait"])]
     cancel: bool,
     #[command(flatten)]
@@ -121,7 +121,16 @@ pub fn decommission(args: &DecommissionArgs) -> Result<()> {
     };
     if args.cancel {
         mark(&mut cluster, DELETE, false)?;
-        return Ok(print(&format!("node {id} stays in the cluster\n"))?);
+        print(&format!("node {id} stays in the cluster\n"))?;
+        let moving = cluster.with_retries(timeout, survey::reassignments).unwrap_or_default();
+        if !moving.is_empty() {
+            eprintln!(
+                "still being reassigned: {}. Afterwards, `sordini cluster rebalance` gives the \
+                 node its share again",
+                count(moving.len() as u64, "partition")
+            );
+        }
+        return Ok(());
     }
     mark(&mut cluster, SET, true)?;
     for partition in &mut survey.partitions {

@@ -5,6 +5,7 @@
 //! A null or empty list of keys asks for all; unknown keys are left out. A topic shows every key that it can have; a
 //! broker every key that is known; the default of all brokers only what is set on it. Refused per resource: an
 //! illegal or unknown topic name, another broker, a group without a name, an unknown kind (INVALID_REQUEST).
+//! Of another broker, `broker.decommission` can be asked for alone.
 
 use super::alter_configs::permit;
 use super::refusal::Refusal;
@@ -13,9 +14,10 @@ use crate::config::group::{self, GroupRow};
 use crate::config::lookup::{Layer, Synonym};
 use crate::config::table::{self, Mode, Row, Type};
 use crate::metadata::draft::Admin;
+use crate::metadata::members::nodes::DECOMMISSION;
 use crate::metadata::settings::node_of;
 use crate::metadata::topics::check_name;
-use crate::metadata::{Resource, ResourceKind, json_keys};
+use crate::metadata::{NodeId, Resource, ResourceKind, json_keys};
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,
@@ -123,6 +125,7 @@ fn describe(admin: &Admin<'_>, asked: &DescribeConfigsResource) -> Result<Vec<En
         Some(ResourceKind::Broker) if name.is_empty() => Ok(of_cluster(admin)),
         Some(ResourceKind::Broker) => match node_of(name) {
             None => Err(not_a_number()),
+            Some(node) if asks_for_decommission(admin, asked) => decommission_of(admin, node),
             Some(node) if node != admin.node() => Err(expected(" or empty string,")),
             Some(_) => Ok(of_broker(admin)),
         },
@@ -140,6 +143,26 @@ fn describe(admin: &Admin<'_>, asked: &DescribeConfigsResource) -> Result<Vec<En
         }
         None => Err(Refusal::invalid(format!("unknown resource type {}", asked.resource_type))),
     }
+}
+
+/// Any node of a cluster tells this key of another, since a node that is leaving may be dead.
+fn asks_for_decommission(admin: &Admin<'_>, asked: &DescribeConfigsResource) -> bool {
+    matches!(asked.configuration_keys.as_deref(), Some([key]) if key.as_str() == DECOMMISSION)
+        && !admin.metadata().nodes().is_empty()
+}
+
+fn decommission_of(admin: &Admin<'_>, node: NodeId) -> Result<Vec<Entry>, Refusal> {
+    let metadata = admin.metadata();
+    if !metadata.nodes().contains_key(&node) {
+        return Err(Refusal::invalid(format!("node {} does not belong to the cluster", node.0)));
+    }
+    let row = table::broker(DECOMMISSION).expect("the key has a row");
+    let set = metadata.configs(&Resource::broker(Some(node))).get(DECOMMISSION);
+    let layers = [(set.map(String::as_str), Layer::Broker), (row.default, Layer::Default)];
+    let synonyms = layers.into_iter().filter_map(|(value, layer)| {
+        Some(Synonym { name: DECOMMISSION.into(), value: Some(value?.into()), layer })
+    });
+    Ok(vec![broker_entry(row, set.map(String::as_str).or(row.default), synonyms.collect())])
 }
 
 /// What a topic shows. Kafka's tools see Kafka's keys; ours appear where they are set or asked for by name.

@@ -100,6 +100,7 @@ impl Controller {
         change: impl FnOnce(&mut Admin<'_>) -> R,
     ) -> (R, Need) {
         replicas.note_read(ctx, LogId::METADATA);
+        let change = |admin: &mut Admin<'_>| admin.widening_after_cancellation(change);
         let (answer, drafted, _) = self.lend_metadata(replicas, env, ctx, true, change);
         if !drafted.is_empty() {
             replicas.append_metadata(env, ctx.now, &drafted);

@@ -5,6 +5,7 @@
 //! What is wanted is stored in the metadata, so a new controller continues where the last stopped.
 
 use super::Controller;
+use super::internal_topics::INTERNAL_REPLICAS;
 use crate::config::lookup::Lookup;
 use crate::config::throttle::MOVE_RATE;
 use crate::env::{Env, TurnContext};
@@ -201,6 +202,23 @@ impl Admin<'_> {
             // The rest follows with the next plan, since this one changes the metadata.
             self.put_move(record);
         }
+    }
+
+    /// Makes a change. If it cancels a decommission, the internal topics that were shrinking to the
+    /// remaining nodes grow again. That is in the same batch, so it survives the controller.
+    pub(super) fn widening_after_cancellation<R>(
+        &mut self,
+        change: impl FnOnce(&mut Self) -> R,
+    ) -> R {
+        let mut leaving = self.nodes.clone();
+        leaving.retain(|node| self.metadata().is_leaving(*node));
+        let result = change(self);
+        let metadata = self.metadata();
+        let stays = |node| metadata.nodes().contains_key(&node) && !metadata.is_leaving(node);
+        if leaving.into_iter().any(stays) {
+            self.widen_internal_topics(INTERNAL_REPLICAS);
+        }
+        result
     }
 
     /// After nodes have joined: the internal topics get so many replicas.

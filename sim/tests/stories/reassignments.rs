@@ -6,6 +6,7 @@ use sordini_core::metadata::{NodeId, Partition, Resource};
 use sordini_log::StorageConfig;
 use sordini_log::journal::JournalConfig;
 use sordini_wire::message::alter_partition_reassignments::*;
+use sordini_wire::message::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
 use sordini_wire::message::incremental_alter_configs::*;
 use sordini_wire::message::produce::ProduceResponse;
 
@@ -204,4 +205,25 @@ fn a_reassignment_that_a_decommissioning_needs_cannot_be_cancelled() {
     trio.start(&[1]);
     trio.run(20_000);
     assert!(!trio.node(0).expect("it runs").metadata().nodes().contains_key(&NodeId(2)));
+}
+
+/// The swarm decommissions only clusters of four or more nodes, whose internal topics never shrink.
+#[test]
+fn internal_topics_grow_again_when_a_decommission_is_cancelled() {
+    const INTERNAL: &str = "__transaction_state";
+    let mut trio = cluster(&[("slow", &[2])]);
+    let request = FindCoordinatorRequest { key: "id".into(), key_type: 1, ..Default::default() };
+    let _: FindCoordinatorResponse = trio.ask(0, &request, 1);
+    let leaving = || Resource::broker(Some(NodeId(2)));
+    set(&mut trio, Resource::broker(None), MOVE_RATE, 1000);
+    set(&mut trio, leaving(), "broker.decommission", true);
+    trio.run(5000);
+    assert_eq!(partition(&trio, INTERNAL).replicas.len(), 2);
+
+    // Neither the node nor the controller is there to see the cancellation through.
+    trio.kill(&[2]);
+    set(&mut trio, leaving(), "broker.decommission", false);
+    trio.kill(&[0, 1]);
+    trio.start(&[0, 1, 2]);
+    assert_eq!(partition(&trio, INTERNAL).replicas.len(), 3);
 }

@@ -2,9 +2,11 @@
 
 use anyhow::Result;
 use sordini_client::{Cluster, RETRY_BACKOFF, check_code};
-use sordini_core::metadata::NodeId;
+use sordini_core::metadata::members::nodes::DECOMMISSION;
 use sordini_core::metadata::placement::planner::{self, Layout, Node, Role, Scope};
 use sordini_core::metadata::topics::METADATA_TOPIC;
+use sordini_core::metadata::{NodeId, ResourceKind};
+use sordini_wire::message::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
 use sordini_wire::message::describe_log_dirs::{DescribeLogDirsRequest, DescribeLogDirsResponse};
 use sordini_wire::message::describe_quorum::{
     DescribeQuorumPartition, DescribeQuorumRequest, DescribeQuorumTopic,
@@ -150,6 +152,21 @@ pub fn registered(cluster: &mut Cluster) -> Result<BTreeSet<NodeId>> {
         nodes.extend(replicas.map(|replica| NodeId(replica.replica_id)));
     }
     Ok(nodes)
+}
+
+/// Whether a node belongs to the cluster and is not being decommissioned. False if the controller
+/// does not tell: the caller lacks DescribeConfigs, or it runs an earlier release.
+pub fn stays(cluster: &mut Cluster, node: NodeId) -> Result<bool> {
+    let resources = vec![DescribeConfigsResource {
+        resource_type: ResourceKind::Broker.code(),
+        resource_name: node.0.to_string().into(),
+        configuration_keys: Some(vec![DECOMMISSION.into()]),
+        ..Default::default()
+    }];
+    let request = DescribeConfigsRequest { resources, ..Default::default() };
+    let results = cluster.call_controller(&request)?.results;
+    let mut configs = results.iter().flat_map(|result| &result.configs);
+    Ok(configs.any(|config| config.value.as_deref() == Some("false")))
 }
 
 /// The targets of the reassignments in progress.

@@ -15,6 +15,8 @@ const POLL: Duration = Duration::from_millis(250);
 const LINE_EVERY: Duration = Duration::from_secs(10);
 /// After so long without a finished partition, the command says what it may be waiting for.
 const HINT_AFTER: Duration = Duration::from_secs(60);
+/// A cancellation is believed after so many polls: a former controller may lack the decommission.
+const CANCELLED_POLLS: u32 = 8;
 
 /// Waits until these reassignments have ended. Fails if any has ended elsewhere.
 pub fn until_moved(cluster: &mut Cluster, timeout: Duration, moves: &[Move]) -> Result<()> {
@@ -37,17 +39,28 @@ pub fn until_moved(cluster: &mut Cluster, timeout: Duration, moves: &[Move]) -> 
     Ok(())
 }
 
-/// Waits until a node has lost its replicas, and is unregistered.
+/// Waits until a node has lost its replicas, and is unregistered. Fails if that is cancelled.
 pub fn until_removed(
     cluster: &mut Cluster,
     timeout: Duration,
     node: NodeId,
     total: usize,
 ) -> Result<()> {
+    let mut polls_staying = 0;
     watch(cluster, timeout, total, |cluster| {
+        polls_staying = if survey::stays(cluster, node)? { polls_staying + 1 } else { 0 };
+        if polls_staying == CANCELLED_POLLS {
+            return Ok(None);
+        }
         let left = replicas(cluster)?.values().filter(|all| all.contains(&node)).count();
         Ok((left > 0 || survey::registered(cluster)?.contains(&node)).then_some(left))
-    })
+    })?;
+    ensure!(
+        polls_staying < CANCELLED_POLLS,
+        "the decommissioning was cancelled, and node {} stays in the cluster",
+        node.0
+    );
+    Ok(())
 }
 
 /// The replicas of all partitions, according to the controller.
