@@ -67,6 +67,14 @@ impl Node {
         self.log()
     }
 
+    /// SIGTERM, and its successful exit.
+    pub fn stop(mut self) {
+        let pid = self.child.id().to_string();
+        assert!(Command::new("kill").args(["-TERM", &pid]).status().expect("kill").success());
+        until("the exit", || self.child.try_wait().expect("seen").is_some());
+        assert!(self.child.wait().expect("it has ended").success(), "{}", self.log());
+    }
+
     /// Whether it has written its ready file.
     pub fn is_ready(&self) -> bool {
         self.home.join("ready").exists()

@@ -26,7 +26,7 @@ use crate::seam::{DiskError, DiskErrorKind, DiskResult, Job};
 use sordini_log::clean::{
     Aborted, CleanPoint, Cleaned, Cleaning, NewestOffsets, Output, Plan, Step,
 };
-use sordini_log::disk::{DiskOk, OpKind};
+use sordini_log::disk::{DiskOk, Found, OpKind};
 use sordini_log::segment::Segment;
 use sordini_log::span::Spans;
 use sordini_log::{Epoch, Generation, LogId, Mono, Offset};
@@ -66,6 +66,9 @@ struct LogState {
     /// cleaning or a repair may leave parts that are ahead of the stored clean point.
     exact: Option<CleanPoint>,
     warned_at: Option<Mono>,
+    /// A cleaning has failed on bytes that may lie below the log start. Those are never marked or
+    /// repaired, so the next one must not read them.
+    skips_trimmed: bool,
 }
 
 /// A cleaning under way.
@@ -232,7 +235,8 @@ impl Maintenance {
         let needs_repair = faulty.touches(Offset(0), segments[choice.segments].base)
             || partition.lacks().is_some();
         if needs_repair && partition.replicated.is_shared() {
-            let why = "it has corrupt records; waiting for their repair from another replica";
+            let why = "it has corrupt records; waiting for their repair from another replica. \
+                If none has them, see \"No intact replica\" in docs/recovery.md";
             self.warn_uncleanable(replicas, ctx, log, why);
             return false;
         }
@@ -256,6 +260,10 @@ impl Maintenance {
         for one in partition.transactions.aborted.between(start, until) {
             aborted.add(one.producer_id, one.first, one.marker);
         }
+        let first = sources[0].0.name();
+        let skips = self.compactor.logs.get(&log).is_some_and(|state| state.skips_trimmed);
+        let find_start = skips.then(|| replicas.storage().old_piece(log, start, 1)).flatten();
+        let find_start = find_start.filter(|(_, segment, ..)| *segment == first);
         let plan = Plan {
             dir: replicas.storage().dir(log).clone(),
             config: log_config(&partition.config),
@@ -273,7 +281,7 @@ impl Maintenance {
         };
         let (epoch, partition) = (partition.epoch(), (partition.topic, partition.index));
         let mut cleaning = Cleaning::new(plan);
-        let step = cleaning.go_on();
+        let step = find_start.map_or_else(|| cleaning.go_on(), |(.., op)| Step::Disk(vec![op]));
         self.compactor.number += 1;
         self.compactor.work = Some(ActiveCleaning {
             log,
@@ -335,8 +343,8 @@ impl Maintenance {
                 Step::Done(cleaned) => {
                     let (log, point) = (work.log, cleaned.point);
                     let is_complete = work.decided.is_none_or(|d| d.through == point.through);
-                    self.compactor.logs.entry(log).or_default().exact =
-                        is_complete.then_some(point);
+                    let state = self.compactor.logs.entry(log).or_default();
+                    (state.exact, state.skips_trimmed) = (is_complete.then_some(point), false);
                     self.compactor.work = None;
                     self.compactor.look_at = Some(ctx.now.mono);
                     return replicas.finish_rewrite(log, cleaned);
@@ -385,6 +393,7 @@ impl Maintenance {
         work.outstanding -= 1;
         let step = match result {
             Ok(DiskOk::Bytes(bytes)) => work.cleaning.read(bytes),
+            Ok(DiskOk::Found(Found::Range { at, base, .. })) => work.cleaning.skip_to(at, base),
             Ok(_) if work.outstanding > 0 => return,
             Ok(_) => work.cleaning.go_on(),
             Err(error) => return self.fail_cleaning(replicas, env, ctx, error),
@@ -470,6 +479,9 @@ impl Maintenance {
         } else if let Some((segment, from)) = place
             && let Some(until) = replicas.storage().segment_end(log, segment)
         {
+            if from < replicas.storage().start(log) {
+                self.compactor.logs.entry(log).or_default().skips_trimmed = true;
+            }
             let log = (log, replicas.storage().generation(log));
             let suspicion = Suspicion { log, segment, from, until, bytes: u64::from(u32::MAX) };
             replicas.suspect(env, ctx, suspicion, error);

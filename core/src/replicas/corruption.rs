@@ -217,6 +217,9 @@ impl Replicas {
                 ", or give up all records before offset {to}: sordini topic trim {topic} -p {index} \
                  --before {to} --execute"
             );
+        } else if log != LogId::METADATA {
+            warning +=
+                ", or give those records up as \"No intact replica\" in docs/recovery.md says";
         }
         Some(warning)
     }

@@ -128,6 +128,8 @@ pub struct Cleaning {
     source: usize,
     /// How far it was read, bytes, and the offset of the batch that comes then.
     at: (u64, Offset),
+    /// The same for where the first source is read from, if that is not its beginning.
+    first_at: Option<(u64, Offset)>,
     /// Bytes that are read next; more than usual if a batch is longer.
     piece_bytes: u64,
     new: NewSegments,
@@ -153,6 +155,7 @@ impl Cleaning {
             pass,
             source: 0,
             at: (0, Offset(0)),
+            first_at: None,
             piece_bytes,
             new,
             run_ends: false,
@@ -162,6 +165,14 @@ impl Cleaning {
         };
         cleaning.enter(0);
         cleaning
+    }
+
+    /// Before the first step: drops the first source's bytes before the batch `base` at byte `at`
+    /// without reading them. They must lie below the log start.
+    pub fn skip_to(&mut self, at: u64, base: Offset) -> Step {
+        self.first_at = Some((at, base));
+        self.enter(0);
+        self.go_on()
     }
 
     /// What it needs next.
@@ -323,7 +334,8 @@ impl Cleaning {
     /// Goes to the beginning of a source.
     fn enter(&mut self, source: usize) {
         self.source = source;
-        self.at = (0, self.source().map_or(Offset(0), |source| source.base));
+        let beginning = (0, self.source().map_or(Offset(0), |source| source.base));
+        self.at = self.first_at.filter(|_| source == 0).unwrap_or(beginning);
     }
 
     fn file(&self, file: LogFile) -> FileName {
