@@ -26,7 +26,7 @@ pub struct CheckArgs {
 /// Runs the command. Damage is an error; remarks are not.
 pub fn run(args: &CheckArgs) -> Result<()> {
     let dir = &args.dir;
-    if crate::backup::cluster::manifest::Manifest::is_in(dir) {
+    if crate::backup::cluster::is_backup(dir) {
         return crate::backup::cluster::check(dir);
     }
     let _lock = hold(dir)?;

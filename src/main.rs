@@ -13,7 +13,6 @@
 //! | [`dump`], [`check`] | a data directory, printed and verified |
 //! | [`backup`] | a running broker's data, copied, and put back |
 //! | [`mod@import`] | what a stopped Kafka node has, into a data directory |
-//! | [`resting`] | a data directory without a broker, changed from outside |
 //! | [`private`] | file modes of what those commands write |
 //! | [`sim`] | the simulator: scenarios, swarms, replays |
 //! | [`health`] | whether a broker answers |
@@ -48,7 +47,6 @@ mod missing;
 mod output;
 mod private;
 mod produce;
-mod resting;
 mod serve;
 #[cfg(feature = "sim")]
 mod sim;

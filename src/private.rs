@@ -15,7 +15,7 @@ const WITHHELD: u32 = 0o027;
 
 /// Keeps everything that this process creates from now on from other users.
 pub fn restrict_umask() {
-    let withheld = Mode::from_raw_mode(WITHHELD);
+    let withheld = Mode::WGRP | Mode::RWXO;
     umask(umask(withheld) | withheld);
 }
 

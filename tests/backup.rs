@@ -3,6 +3,7 @@
 mod cluster;
 mod integrity;
 mod losses;
+mod neighbours;
 
 use crate::broker::Broker;
 use crate::shell::{Shell, scratch, sordini, text};

@@ -1,6 +1,8 @@
 //! `sordini import`: log directories as a Kafka node leaves them, and what becomes of them. The
 //! directories are made here, by the formats that Kafka documents.
 
+mod replicas;
+
 use crate::broker::Broker;
 use crate::shell::{Shell, scratch, sordini, text};
 use sordini_wire::batch::{Batch, BatchBuilder};
@@ -197,8 +199,15 @@ fn only_a_log_directory_of_kafkas_is_taken() {
         text(&out.stderr)
     );
     let kafka = kafka(dir.path());
-    let foreign = import(&kafka, &kafka, &[]);
+    let foreign = import(&kafka, dir.path(), &[]);
     assert!(text(&foreign.stderr).contains("not Sordini's"), "{}", text(&foreign.stderr));
+    let before = contents(&kafka);
+    std::os::unix::fs::symlink(&kafka, dir.path().join("link")).expect("linked");
+    for data in [kafka.clone(), kafka.join("new/data"), dir.path().join("link/data")] {
+        let said = text(&import(&kafka, &data, &[]).stderr);
+        assert!(said.contains("is within the source"), "{said}");
+    }
+    assert!(contents(&kafka) == before && !kafka.join("new").exists());
 }
 
 #[test]
@@ -219,6 +228,32 @@ fn a_directory_in_use_gets_more_topics_and_those_of_zookeepers_days_have_no_sett
     assert_eq!(shell.ok("consume own"), "mine\n");
     assert_eq!(shell.ok("consume orders -p 1 --from -1"), "109\n");
     assert!(shell.ok("group describe readers").contains("107"));
+}
+
+#[test]
+fn a_directory_that_is_in_the_way_is_not_removed() {
+    let dir = scratch();
+    let (kafka, data) = (kafka(dir.path()), dir.path().join("data"));
+    Shell::new(&data).broker.stop();
+    segment(&data.join("orders-1"), 0, &[batch(Codec::None, 0, 1)]);
+    let before = contents(&data.join("orders-1"));
+    let said = text(&import(&kafka, &data, &[]).stderr);
+    assert!(said.contains("orders-1 is in the way"), "{said}");
+    assert!(contents(&data.join("orders-1")) == before);
+}
+
+#[test]
+fn a_failed_import_into_a_directory_in_use_can_be_repeated() {
+    let dir = scratch();
+    let (kafka, data) = (kafka(dir.path()), dir.path().join("data"));
+    Shell::new(&data).broker.stop();
+    fs::remove_dir_all(kafka.join("orders-1")).expect("removed");
+    assert!(!import(&kafka, &data, &[]).status.success());
+    // What a killed run leaves.
+    segment(&data.join("orders-0"), 2, &[batch(Codec::None, 2, 1)]);
+    let out = import(&kafka, &data, &["--skip-damaged"]);
+    assert!(out.status.success(), "{}", text(&out.stderr));
+    assert_eq!(Shell::new(&data).ok("consume orders -p 0 -c 3 --format %o,"), "2,3,4,");
 }
 
 /// Adds records to the metadata log of [`kafka`].

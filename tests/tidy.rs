@@ -130,6 +130,9 @@ fn the_core_knows_no_clock_file_socket_thread_or_chance() {
         "eprintln!",
     ];
     absent("core", &words);
+    // The simulator runs the tools too. Their workers belong to the caller.
+    let shared: Vec<_> = words.into_iter().filter(|word| !word.ends_with("Mutex")).collect();
+    absent("backup", &shared);
     let words = ["HashMap", "HashSet", "Instant::now", "SystemTime", "tokio", "std::net::Tcp"];
     absent("sim/src", &words);
     absent("sim/disk", &words);
@@ -193,7 +196,7 @@ fn only_the_allocator_allows_unsafe_code() {
 
 #[test]
 fn nothing_is_left_half_done() {
-    for folder in ["core", "net", "disk", "sim", "client", "broker", "http", "src"] {
+    for folder in ["core", "net", "disk", "sim", "client", "broker", "http", "backup", "src"] {
         absent(folder, &["todo!(", "unimplemented!(", "dbg!("]);
     }
 }
@@ -210,6 +213,7 @@ fn only_the_composition_knows_both_net_and_disk() {
             "core",
             &["sordini-wire", "sordini-raft", "sordini-log", "sordini-mutant", "sordini-marks"],
         ),
+        ("backup", &["sordini-core", "sordini-log", "sordini-wire", "sordini-mutant"]),
         ("net", &["sordini-core"]),
         ("disk", &["sordini-log", "sordini-wire"]),
         ("client", &["sordini-core", "sordini-wire"]),
@@ -236,6 +240,7 @@ fn only_the_composition_knows_both_net_and_disk() {
                 "sordini-mutant",
                 "sordini-marks",
                 "sordini-sim-disk",
+                "sordini-backup",
             ],
         ),
         ("sim/disk", &["sordini-log", "sordini-wire"]),
@@ -253,7 +258,7 @@ fn only_the_composition_knows_both_net_and_disk() {
 
 #[test]
 fn libraries_have_no_command_line_and_leave_output_and_exit_to_the_program() {
-    for member in ["client", "broker", "http"] {
+    for member in ["client", "broker", "http", "backup"] {
         let manifest = read(format!("{member}/Cargo.toml"));
         assert!(!manifest.contains("clap"), "only src/ parses arguments, not {member}");
         absent(member, &["print!(", "println!(", "stdout()", "stderr()"]);
@@ -284,7 +289,9 @@ fn the_library_page_shows_the_example_that_ci_runs() {
 
 #[test]
 fn every_file_begins_by_saying_what_it_is_for() {
-    for folder in ["core", "net", "disk", "sim", "client", "broker", "http", "src", "tests"] {
+    for folder in
+        ["core", "net", "disk", "sim", "client", "broker", "http", "backup", "src", "tests"]
+    {
         for (path, text) in sources(folder) {
             let shown = path.display();
             assert!(
@@ -426,7 +433,7 @@ fn every_mutant_has_a_row_and_a_place_and_is_in_no_ordinary_build() {
         rows.filter_map(|row| Some(row.split_once('"')?.0.to_owned())).collect()
     };
     let mut places = BTreeSet::new();
-    for (path, text) in sources("core") {
+    for (path, text) in [sources("core"), sources("backup")].concat() {
         if !path.starts_with("core/mutant") {
             let found = text.split("mutant!(").skip(1).filter_map(|t| t.split_once(','));
             places.extend(found.map(|(id, _)| id.trim().to_owned()));

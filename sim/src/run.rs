@@ -104,6 +104,7 @@ fn live(world: &mut World, watch: Watch) -> Result<(), Failure> {
     }
     world.now = world.now.max(span);
     world.check_availability()?;
+    let fork = world.fork_for_tool();
     world.heal();
     let within = world.scenario.checks.converged_within;
     if world.scenario.is_drawn && world.scenario.cluster && world.ledger.tally.acked == 0 {
@@ -111,6 +112,7 @@ fn live(world: &mut World, watch: Watch) -> Result<(), Failure> {
     }
     world.run_until(within, "converged", "convergence", World::is_converged)?;
     world.audit()?;
+    world.check_tool(fork)?;
     is_meaningful(world)
 }
 

@@ -13,5 +13,6 @@ mod scenarios;
 mod storage;
 mod stories;
 mod swarm;
+mod tools;
 mod watchdog;
 mod world;

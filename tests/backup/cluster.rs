@@ -275,3 +275,35 @@ fn the_last_directory_founds_a_cluster_that_refuses_the_old_replicas() {
     assert!(next.producer_id > open.producer_id + 1_000_000, "{next:?}");
     until("the new transaction", || trio.ok("consume credit --committed") == "kept\nnew\n");
 }
+
+#[test]
+fn a_restore_takes_what_is_damaged_from_the_other_directory() {
+    let (dir, trio) = (scratch(), Trio::new());
+    let nodes = trio.start(dir.path(), [1, 2, 3]);
+    trio.ok("topic create t --replicas 3");
+    // Large batches go straight to their segment, so the journal cannot repair them.
+    let lines = ["a", "b"].map(|letter| letter.repeat(700_000) + "\n");
+    lines.iter().for_each(|line| drop(trio.fed("produce t", line)));
+    let segment = |node: &str| dir.path().join(node).join("t-0/00000000000000000000.log");
+    let is_written = |node| fs::metadata(segment(node)).is_ok_and(|file| file.len() > 1_400_000);
+    until("all replicas to be written", || ["1", "2", "3"].into_iter().all(is_written));
+    // A clean stop ends with a checkpoint, which makes the journal's copy obsolete.
+    nodes.into_iter().for_each(Broker::stop);
+    for (node, at) in [("1", 5_000), ("2", 1_000_000)] {
+        let mut bytes = fs::read(segment(node)).expect("read");
+        bytes[at] ^= 1;
+        fs::write(segment(node), bytes).expect("written");
+    }
+    let alone = run("restore", &dir.path().join("1"), &dir.path().join("alone"), &[]);
+    assert!(text(&alone.stderr).contains("--skip-damaged"), "{}", text(&alone.stderr));
+    for (first, second) in [("1", "3"), ("3", "1"), ("1", "2")] {
+        let [new, second] = [&format!("{first}-{second}"), second].map(|n| dir.path().join(n));
+        ok(&run("restore", &dir.path().join(first), &new, &[second.to_str().expect("UTF-8")]));
+        let copied = fs::read_dir(new.join("t-0")).expect("listed").flatten();
+        let logs = copied.filter(|file| file.path().extension().is_some_and(|kind| kind == "log"));
+        let mut logs: Vec<PathBuf> = logs.map(|file| file.path()).collect();
+        logs.sort_unstable();
+        let bytes: Vec<u8> = logs.iter().flat_map(|log| fs::read(log).expect("read")).collect();
+        assert!(bytes == fs::read(segment("3")).expect("read"), "{}", new.display());
+    }
+}

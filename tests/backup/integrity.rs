@@ -8,7 +8,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Returns what the command prints.
-fn back_up(shell: &Shell, data: &Path, backup: &Path, is_remote: bool) -> String {
+pub fn back_up(shell: &Shell, data: &Path, backup: &Path, is_remote: bool) -> String {
     match is_remote {
         true => shell.ok(&format!("backup {}", backup.display())),
         false => ok(&run("backup", backup, data, &[])),
@@ -16,7 +16,7 @@ fn back_up(shell: &Shell, data: &Path, backup: &Path, is_remote: bool) -> String
 }
 
 /// A broker on a restored copy of a backup, and its directory.
-fn restored(backup: &Path, name: &str) -> (Shell, PathBuf) {
+pub fn restored(backup: &Path, name: &str) -> (Shell, PathBuf) {
     let data = backup.with_file_name(name);
     check(backup);
     ok(&run("restore", backup, &data, &[]));
@@ -129,6 +129,10 @@ fn only_files_of_a_backup_are_removed_from_it() {
             backup.join("monday/00000000000000000000.log"),
             backup.join("week-1/notes.txt"),
             backup.join("metadata-notes.txt"),
+            // These are named like a backup's.
+            backup.join("saved-0/00000000000000000000.log"),
+            backup.join("AAECAwQFBgcICQoLDA0ODw-0/00000000000000000000.1.log"),
+            backup.join("metadata-2026.log"),
             t.join("notes.txt"),
         ];
         for file in &foreign {

@@ -1,11 +1,13 @@
 //! `sordini restore` keeps transactions and groups consistent, and lists what it leaves out.
 
+use super::cluster::partition_dir;
 use super::{check, hasty, ok, run};
 use crate::process::until;
 use crate::shell::{Shell, scratch, sordini, text};
 use sordini_client::producer::Transaction;
 use sordini_client::time::now_ms;
 use sordini_client::{Cluster, Producer, ProducerConfig, Record, Result};
+use sordini_wire::batch::walk;
 use std::fs;
 use std::time::Duration;
 
@@ -139,4 +141,33 @@ fn the_directory_of_a_killed_broker_is_restored_with_its_journal() {
     ok(&run("restore", &data, &new, &[]));
     let restored = Shell::new(&new);
     assert!(restored.ok("consume t") == lines.concat() && restored.ok("consume u") == lines[1]);
+}
+
+#[test]
+fn a_damaged_abort_marker_commits_nothing() {
+    let dir = scratch();
+    let (data, new) = (dir.path().join("data"), dir.path().join("new"));
+    let shell = Shell::new(&data);
+    shell.ok("topic create debit");
+    shell.ok("topic create credit");
+    let cluster = &mut connect(&shell.broker.addr.to_string());
+    // The producer's next epoch aborts it.
+    transfer(cluster, "aborted", None).expect("written");
+    for value in ["next", "last"] {
+        transfer(cluster, value, None).and_then(|t| t.commit(cluster)).expect("committed");
+    }
+    until("the markers", || shell.ok("consume debit --committed") == "next\nlast\n");
+    shell.ok(&format!("backup {}", data.with_file_name("backup").display()));
+    let segment = partition_dir(&data.with_file_name("backup"), "debit");
+    let segment = segment.join("00000000000000000000.1.log");
+    let mut bytes = fs::read(&segment).expect("read");
+    let marker = walk(&bytes).nth(1).expect("a marker").expect("intact").position;
+    bytes[marker + 30] ^= 1;
+    fs::write(&segment, bytes).expect("written");
+    let said = ok(&run("restore", &data.with_file_name("backup"), &new, &["--skip-damaged"]));
+    assert!(said.contains("at offset 0 was aborted, since missing data hides"), "{said}");
+    check(&new);
+    let restored = Shell::new(&new);
+    assert_eq!(restored.ok("consume debit --committed"), "next\nlast\n");
+    assert_eq!(restored.ok("consume debit"), "aborted\nnext\nlast\n");
 }

@@ -297,6 +297,11 @@ pub const MUTANTS: &[Mutant] = &[
         known_from: "found while this broker was written",
     },
     Mutant {
+        id: "I01",
+        change: "an import compares replicas by their last segment, and takes the shorter one",
+        known_from: "Sordini 119bbe5",
+    },
+    Mutant {
         id: "K01",
         change: "producer state is lost on restart",
         known_from: "Redpanda #3039; KAFKA-5829",

@@ -124,6 +124,7 @@ pub const OF_THE_RUN: &[(&str, &str)] = &[
     (ELECTIONS, "leadership stays stable during the availability check"),
     (METADATA_TRUE, "every healthy node eventually reports the actual leaders and ISRs"),
     (CONVERGED, "after all faults end, every operation completes in time"),
+    (RESTORED, "a restore or import has what was committed, no more, and harms no other file"),
     ("harness", "the run acknowledges some work, and its faults have a target"),
 ];
 
@@ -136,6 +137,9 @@ pub const AVAILABLE: &str = "available";
 pub const ELECTIONS: &str = "few_elections";
 /// The check that compares Metadata with the replicas afterwards.
 pub const METADATA_TRUE: &str = "metadata_true";
+
+/// The check of a scenario's backup, restore or import.
+pub const RESTORED: &str = "restored_whole";
 
 /// Which checks a scenario wants.
 #[derive(Clone, Debug)]
@@ -187,7 +191,8 @@ impl Wanted {
 pub fn idle(looks: &AllLooks, only_clusters: bool) -> Vec<&'static str> {
     let applies = |runs| runs == Runs::All || only_clusters && runs == Runs::Clusters;
     let is_excluded = |name| EXCLUSIONS.iter().any(|e| applies(e.runs) && e.names.contains(&name));
-    let inline = ["answered_in_time", "disk_remembers", AVAILABLE, ELECTIONS, METADATA_TRUE];
+    let inline =
+        ["answered_in_time", "disk_remembers", AVAILABLE, ELECTIONS, METADATA_TRUE, RESTORED];
     let names = CHECKS.iter().map(|check| check.name).chain(inline);
     let is_idle = |name| looks.get(name).is_none_or(|looks: &Looks| looks.judged == 0);
     names.filter(|name| !is_excluded(*name) && is_idle(*name)).collect()

@@ -28,6 +28,7 @@ fn text(seed: u64) -> String {
     let focus = Focus::draw(&mut chance, shape);
     let Shape { nodes, founders, replicas, span_s, .. } = *shape;
     let mut out = format!("title = \"swarm seed {seed}\"\nspan = \"{span_s}s\"\n");
+    out += &super::Tool::draw(seed, shape);
     if shape.is_cluster() {
         let _ = writeln!(out, "cluster = true\nnodes = {nodes}");
         let _ = writeln!(out, "founders = {founders}\nreplicas = {replicas}");

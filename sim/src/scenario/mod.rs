@@ -36,11 +36,13 @@ mod focus;
 mod params;
 mod shape;
 mod sizes;
+mod tool;
 
 pub use draw::draw;
 pub use file_system::FileSystems;
 pub use params::{BadInput, Parameter, Params, Source, show};
 pub use shape::{EXCLUSIONS, Exclusion, FIRST_CLUSTER, Runs};
+pub use tool::Tool;
 
 use crate::check;
 use crate::fault;
@@ -102,6 +104,8 @@ pub struct Scenario {
     pub checks: check::Wanted,
     /// What the first broker's disk holds when a run begins, if anything.
     pub image: Option<Arc<Image>>,
+    /// The backup, restore or import that follows the safety phase.
+    pub tool: Option<Tool>,
     /// Whether the swarm drew it.
     pub is_drawn: bool,
     /// What is valid but probably not meant, with its line.
@@ -275,6 +279,7 @@ impl Scenario {
             faults,
             checks: check::Wanted::read(root)?,
             image: None,
+            tool: Tool::read(root, nodes, cluster)?,
             is_drawn: false,
             warnings,
         })

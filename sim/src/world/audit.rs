@@ -29,7 +29,7 @@ const TRIES_MAX: u32 = 1000;
 pub(super) const PATIENCE: u64 = 60 * SECOND;
 
 /// The check that fails when nobody answers the auditor though its connection is gone.
-const CLOSED: &str = "auditor_heard";
+pub(super) const CLOSED: &str = "auditor_heard";
 
 /// What has come for the auditor.
 #[derive(Clone, Debug, Default)]

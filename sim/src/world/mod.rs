@@ -17,6 +17,7 @@
 //! | `old_disks` | nodes that start on an old copy of their disk, or on another node's |
 //! | `owed` | answers that come too late |
 //! | `availability` | a healed majority must serve while all other faults stay |
+//! | `backup` | backup, restore and import on a fork, and a broker on their result |
 //! | `held` | what the data directory holds that a run began on |
 //! | `audit` | an auditor who reads everything through the wire |
 //! | `rest` | everybody leaves, and what is left is written down |
@@ -36,6 +37,7 @@
 
 mod audit;
 mod availability;
+mod backup;
 pub mod client;
 mod death;
 mod disk;

@@ -60,7 +60,7 @@ impl World {
         logs
     }
 
-    fn is_level(&self) -> bool {
+    pub(super) fn is_level(&self) -> bool {
         let is_level = |replicas: &Replicas<'_>| {
             let end = replicas[0].1.end();
             replicas.iter().all(|(_, p)| p.end() == end && p.high_watermark() == end)
@@ -133,7 +133,7 @@ fn has_unread_hole(node: &Node, log: LogId) -> bool {
 }
 
 /// The batches as they were written: damage that nobody has read yet does not count.
-fn batches(node: &Node, log: LogId, start: Offset) -> Result<Vec<Batch>, String> {
+pub(super) fn batches(node: &Node, log: LogId, start: Offset) -> Result<Vec<Batch>, String> {
     let storage = node.shard.node().storage();
     let mut all = Vec::new();
     for segment in storage.segments(log).iter().filter(|s| s.bytes > 0 && s.next > start) {

@@ -1,0 +1,208 @@
+//! Reads the batches of a source partition in order, and verifies each.
+
+use super::kafka::{KafkaLog, KafkaSegment};
+use crate::disk::{Disk, File, Mode};
+use crate::host::Course;
+use anyhow::{Context, Result, ensure};
+use sordini_wire::batch::{BatchView, walk};
+use std::io::{self, ErrorKind};
+use std::ops::ControlFlow;
+use std::sync::atomic::Ordering::Relaxed;
+
+/// How much is read at a time, but for a larger batch.
+const PIECE_BYTES: usize = 4 << 20;
+
+/// Where a batch was found.
+#[derive(Clone, Copy)]
+pub struct Origin<'a> {
+    /// Its segment.
+    pub segment: &'a KafkaSegment,
+    /// Its position in the file.
+    pub position: u64,
+    /// Whether something before it, and after the previous intact batch, could not be read.
+    pub follows_damage: bool,
+}
+
+/// What could not be read.
+#[derive(Debug, Default)]
+pub struct Damage {
+    /// A line for each place.
+    pub places: Vec<String>,
+    /// If there is damage after the last intact batch, the bytes that follow that batch.
+    pub tail_bytes: Option<u64>,
+}
+
+/// Takes a batch, and says whether more are wanted.
+pub type Take<'t, 'a> = dyn FnMut(&BatchView<'_>, Origin<'a>) -> Result<ControlFlow<()>> + 't;
+
+/// Gives `take` every intact batch until it breaks. Returns what could not be read up to there.
+pub fn read<'a>(
+    disk: &dyn Disk,
+    log: &'a KafkaLog,
+    course: &Course,
+    take: &mut Take<'_, 'a>,
+) -> Result<Damage> {
+    let mut reader =
+        Reader { log, course, next: 0, due: None, damage: Vec::new(), passed: 0, unread: 0 };
+    let mut until = None;
+    let following = log.segments.iter().skip(1).map(|next| Some(next.base)).chain([None]);
+    for (segment, following) in log.segments.iter().zip(following) {
+        if following.is_some_and(|base| base <= log.first()) {
+            course.done.fetch_add(segment.bytes, Relaxed);
+        } else if let ControlFlow::Break(offset) = reader.segment(disk, segment, take)? {
+            until = Some(offset);
+            break;
+        }
+    }
+    let is_torn = until.is_none() && (reader.follows_damage(u64::MAX) || log.torn.is_some());
+    let mut places = reader.damage;
+    for lost in log.lost.iter().filter(|lost| until.is_none_or(|until| lost.start < until)) {
+        let (path, last) = (log.path.display(), lost.end - 1);
+        places.push(format!("{path}: offsets {} to {last} are lost", lost.start));
+    }
+    places.extend(log.torn.clone().filter(|_| until.is_none()));
+    Ok(Damage { places, tail_bytes: is_torn.then_some(reader.unread) })
+}
+
+struct Reader<'a, 'c> {
+    log: &'a KafkaLog,
+    course: &'c Course,
+    /// The offset after the last intact batch.
+    next: u64,
+    /// The offset at which the run of the previous batch goes on, unless damage hides it.
+    due: Option<u64>,
+    damage: Vec<String>,
+    /// How many of those places precede the last intact batch.
+    passed: usize,
+    /// The bytes after the last intact batch, in the segments so far.
+    unread: u64,
+}
+
+impl<'a> Reader<'a, '_> {
+    /// Breaks with the base offset of the batch at which `take` does.
+    fn segment(
+        &mut self,
+        disk: &dyn Disk,
+        from: &'a KafkaSegment,
+        take: &mut Take<'_, 'a>,
+    ) -> Result<ControlFlow<u64>> {
+        self.unread += from.bytes - from.position;
+        let file = match disk.open(&from.path, Mode::Read) {
+            Err(error) if error.kind() == ErrorKind::NotFound => None,
+            file => Some(file.with_context(|| format!("cannot read {}", from.path.display()))?),
+        };
+        if file.is_none() && from.unwritten.is_empty() {
+            return Ok(self.damaged(from, "the file is missing"));
+        }
+        let (mut bytes, mut at, mut wanted) = (Vec::new(), from.position, PIECE_BYTES);
+        let known = self.damage.len();
+        while at < from.bytes {
+            ensure!(!self.course.is_over.load(Relaxed), "cancelled");
+            bytes.resize(wanted.min((from.bytes - at) as usize), 0);
+            if let Err(error) = fill(file.as_deref(), from, at, &mut bytes) {
+                return Ok(self.damaged(from, &format!("from byte {at} on: {error}")));
+            }
+            let mut batches = walk(&bytes);
+            let mut place = at;
+            for placed in batches.by_ref() {
+                let batch = match placed {
+                    Ok(placed) => placed.batch,
+                    Err(error) => {
+                        return Ok(self.damaged(from, &format!("from byte {place} on: {error}")));
+                    }
+                };
+                let (base, position) = (batch.base_offset() as u64, place);
+                place += batch.size() as u64;
+                if from.is_excerpt && batch.next_offset() as u64 <= from.base {
+                    continue;
+                }
+                if let Some(what) = self.wrong(&batch, from, position) {
+                    let _ = self.damaged(from, &format!("the batch at byte {position}: {what}"));
+                    continue;
+                }
+                let follows_damage = self.follows_damage(base);
+                if take(&batch, Origin { segment: from, position, follows_damage })?.is_break() {
+                    return Ok(ControlFlow::Break(base));
+                }
+                self.next = batch.next_offset() as u64;
+                (self.passed, self.unread) = (self.damage.len(), from.bytes - place);
+                // What follows was truncated from the log, but not from the file.
+                if from.next.is_some_and(|next| self.next >= next) {
+                    self.course.done.fetch_add(from.bytes - at, Relaxed);
+                    return Ok(ControlFlow::Continue(()));
+                }
+            }
+            let done = batches.position();
+            if done == 0 && at + bytes.len() as u64 == from.bytes {
+                // A file that was made longer in advance ends with zeroes.
+                if bytes.iter().any(|byte| *byte != 0) {
+                    return Ok(self.damaged(from, &format!("truncated at byte {at}")));
+                }
+                break;
+            }
+            self.course.done.fetch_add(done as u64, Relaxed);
+            at += done as u64;
+            wanted = if done == 0 { 2 * wanted } else { PIECE_BYTES };
+        }
+        Ok(match from.next.filter(|_| self.damage.len() == known) {
+            Some(next) => self.damaged(from, &format!("ends at offset {}, not {next}", self.next)),
+            None => ControlFlow::Continue(()),
+        })
+    }
+
+    /// Whether there is damage between the last intact batch and an offset.
+    fn follows_damage(&self, offset: u64) -> bool {
+        let mut lost = self.log.lost.iter();
+        self.damage.len() > self.passed
+            || self.next < offset && lost.any(|lost| lost.start < offset && self.next < lost.end)
+    }
+
+    fn damaged(&mut self, from: &KafkaSegment, what: &str) -> ControlFlow<u64> {
+        self.damage.push(format!("{}: {what}", from.path.display()));
+        ControlFlow::Continue(())
+    }
+
+    /// Why the batch at byte `place` cannot be taken.
+    fn wrong(&mut self, batch: &BatchView<'_>, from: &KafkaSegment, place: u64) -> Option<String> {
+        let run = from.runs[..from.runs.partition_point(|run| run.position <= place)].last();
+        let previous = self.due.take();
+        let due = run.and_then(|run| if run.position == place { Some(run.base) } else { previous });
+        if let Err(error) = batch.check_crc() {
+            return Some(error.to_string());
+        }
+        self.due = due.and_then(|due| due.checked_add_signed(batch.last_offset_delta() as i64 + 1));
+        let (base, epoch) = (batch.base_offset(), batch.partition_leader_epoch());
+        if let Some(due) = due.filter(|due| *due != base as u64) {
+            return Some(format!("got base offset {base}, expected {due}"));
+        }
+        if let Some(run) = run.filter(|run| run.epoch != epoch) {
+            return Some(format!("got leader epoch {epoch}, expected {}", run.epoch));
+        }
+        let next = batch.next_offset();
+        if base < self.next as i64 || next <= base {
+            return Some(format!("got offsets {base} to {next}, expected {}", self.next));
+        }
+        let end = from.next.filter(|end| next as u64 > *end)?;
+        Some(format!("got offsets {base} to {next}, but the file ends at offset {end}"))
+    }
+}
+
+/// The bytes of a segment from `at` on. Those that neither file nor journal has are zeroes.
+fn fill(
+    file: Option<&dyn File>,
+    segment: &KafkaSegment,
+    at: u64,
+    bytes: &mut [u8],
+) -> io::Result<()> {
+    let done = file.map_or(Ok(0), |file| file.read_at(bytes, at))?;
+    bytes[done..].fill(0);
+    for (position, patch) in &segment.unwritten {
+        let (from, to) = (at.max(*position), position + patch.len() as u64);
+        let to = to.min(at + bytes.len() as u64);
+        if from < to {
+            let within = |base: u64| (from - base) as usize..(to - base) as usize;
+            bytes[within(at)].copy_from_slice(&patch[within(*position)]);
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,283 @@
+//! Restore: a new data directory out of a backup or the directories of surviving nodes,
+//! as of their end or an earlier point.
+//!
+//! Each log is copied up to that point, and what a broker knows beside it is made of its records
+//! again, as for records that come from Kafka ([`crate::import`]). The result is a single broker.
+//! If the source was a cluster it gets a new cluster ID, so that no old replica can join it.
+
+mod directory;
+mod rewind;
+
+pub use rewind::Point;
+
+use crate::cluster::manifest::Manifest;
+use crate::host::Host;
+use crate::import::kafka::{KafkaLog, Source};
+use crate::import::log::Cut;
+use crate::import::metadata::{KafkaTopic, Replicas};
+use crate::import::settings::NOT_CARRIED;
+use crate::import::{Order, Report, TRANSACTION_TOPIC, Target, apply, new_id, take};
+use crate::text::names;
+use anyhow::{Context, Result, bail, ensure};
+use directory::{Directory, Replica};
+use sordini_core::metadata::{Metadata, MetadataRecord, Resource, ResourceKind, TopicId};
+use sordini_core::seam::NodeId;
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+/// More producer IDs than a cluster gives out between a backup and its restore.
+const PRODUCER_IDS_SKIPPED: i64 = 1 << 40;
+
+/// What is restored.
+struct Found {
+    metadata: Metadata,
+    logs: BTreeMap<(TopicId, u32), KafkaLog>,
+    node: Option<NodeId>,
+    origin: Origin,
+    /// Only its locks and notes are set.
+    source: Source,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Origin {
+    /// One instant of a single broker. Its coordinators can end the open transactions.
+    Broker,
+    /// A backup over the network. No transaction that is open in it had committed.
+    Backup,
+    /// Replicas, each with its own lag.
+    Nodes,
+}
+
+/// Restores a backup, the directory of a stopped broker, or those of a cluster's surviving nodes.
+pub fn run(host: &dyn Host, dirs: &[PathBuf], point: &Point, target: &Target) -> Result<Report> {
+    let found = match dirs {
+        [dir] if Manifest::is_in(host.disk(), dir) => backup(host, dir)?,
+        dirs => directories(host, dirs)?,
+    };
+    let (origin, node) = (found.origin, found.node.unwrap_or(NodeId(1)));
+    let is_clustered = origin == Origin::Nodes || !found.metadata.nodes().is_empty();
+    let mut source = source(host, found, is_clustered)?;
+    if let Some((topic, index)) = point.offsets.keys().find(|p| !source.logs.contains_key(p)) {
+        bail!("--offset {topic}-{index}: the backup has no such partition");
+    }
+    let is_rewound = point.time_ms.is_some() || !point.offsets.is_empty();
+    let mut cuts = match origin {
+        Origin::Broker if !is_rewound => None,
+        Origin::Backup if !is_rewound => Some(BTreeMap::new()),
+        _ => Some(rewind::plan(host, &mut source, point, is_clustered)?),
+    };
+    // Their state is of another instant than the partitions, whose transactions are all ended.
+    let coordinators = source.logs.iter().filter(|((topic, _), _)| topic == TRANSACTION_TOPIC);
+    if let Some(cuts) = cuts.as_mut().filter(|_| coordinators.clone().next().is_some()) {
+        let emptied = Cut { end: Some(0), ..Cut::default() };
+        cuts.extend(coordinators.map(|(place, _)| (place.clone(), emptied.clone())));
+        source.notes.push(
+            "transactional IDs were reset: each gets a new producer ID when its producer restarts"
+                .into(),
+        );
+    }
+    take(host, source, &Order { sources: dirs, args: target, node, cuts })
+}
+
+fn backup(host: &dyn Host, dir: &Path) -> Result<Found> {
+    let (lock, manifest) = Manifest::open(host.disk(), dir)?;
+    let snapshot = manifest.snapshot(host.disk(), dir)?;
+    let mut source = Source { locks: lock.into_iter().collect(), ..Source::default() };
+    let taken = host.show_time(manifest.taken_ms);
+    source.notes.push(format!("the backup was taken at {taken}; nothing later is restored"));
+    source.notes.extend(snapshot.omissions());
+    let mut logs = BTreeMap::new();
+    for log in &manifest.logs {
+        logs.insert((log.id()?, log.partition), log.source(dir));
+    }
+    let metadata = snapshot.metadata;
+    let alone = metadata.topics().next().map(|topic| topic.partitions[0].replicas[0]);
+    let node = metadata.nodes().keys().next().copied().or(alone);
+    Ok(Found { metadata, logs, node, origin: Origin::Backup, source })
+}
+
+/// The newest metadata, and the most complete replica of each partition.
+fn directories(host: &dyn Host, paths: &[PathBuf]) -> Result<Found> {
+    let (mut source, mut dirs) = (Source::default(), Vec::<Directory>::new());
+    for path in paths {
+        ensure!(
+            host.disk().is_dir(&path.join("checkpoint")),
+            "{} is not a backup: it has no checkpoint directory",
+            path.display()
+        );
+        let dir = Directory::read(host, path)?;
+        let id = dir.metadata.cluster_id();
+        ensure!(id.is_some(), "{} is empty: its broker never had any metadata", path.display());
+        ensure!(
+            dirs.iter().all(|first| first.is_clustered && first.metadata.cluster_id() == id),
+            "{} is not a node of the same cluster as the preceding directories",
+            path.display()
+        );
+        dirs.push(dir);
+    }
+    let newest = dirs.iter().max_by_key(|dir| dir.reach).context("no directory")?;
+    let (metadata, node, is_clustered) =
+        (newest.metadata.clone(), dirs[0].node, newest.is_clustered);
+    let given: Vec<NodeId> = dirs.iter().filter_map(|dir| dir.node).collect();
+    let mut all: BTreeMap<(TopicId, u32), Vec<Replica>> = BTreeMap::new();
+    for dir in dirs {
+        source.locks.extend(dir.lock);
+        dir.replicas.into_iter().for_each(|(key, one)| all.entry(key).or_default().push(one));
+    }
+    let mut best = BTreeMap::new();
+    for (key, mut replicas) in all {
+        replicas.sort_by_key(|replica| Reverse(replica.reach));
+        let mut first = replicas.remove(0);
+        first.log.others = replicas.into_iter().map(|replica| replica.log).collect();
+        best.insert(key, first);
+    }
+    if is_clustered {
+        source.notes.extend(losses(&metadata, &best, &given));
+    }
+    let logs = best.into_iter().map(|(key, replica)| (key, replica.log)).collect();
+    let origin = if is_clustered { Origin::Nodes } else { Origin::Broker };
+    Ok(Found { metadata, logs, node, origin, source })
+}
+
+/// What the nodes that were not given may have had.
+fn losses(
+    metadata: &Metadata,
+    replicas: &BTreeMap<(TopicId, u32), Replica>,
+    given: &[NodeId],
+) -> Vec<String> {
+    let (mut notes, mut tails) = (Vec::new(), Vec::new());
+    for topic in metadata.topics() {
+        let (mut absent, mut learners, mut ends) = (Vec::new(), Vec::new(), Vec::new());
+        for (index, partition) in (0..).zip(&topic.partitions) {
+            let others = partition.replicas.iter().filter(|node| !given.contains(node)).count();
+            match replicas.get(&(topic.id, index)) {
+                None => absent.push(format!("{}-{index}", topic.name)),
+                Some(replica) if replica.is_learner => {
+                    learners.push(format!("{}-{index} at offset {}", topic.name, replica.log.end));
+                }
+                // An acknowledged record is on a majority of the replicas.
+                Some(replica) if others > partition.replicas.len() / 2 => {
+                    ends.push(format!("{index}={}", replica.log.end));
+                }
+                Some(_) => {}
+            }
+        }
+        if !absent.is_empty() {
+            let absent = names(absent);
+            notes.push(format!("LOST, since no given node had a replica; now empty: {absent}"));
+        }
+        if !learners.is_empty() {
+            let learners = names(learners);
+            notes.push(format!("INCOMPLETE, since the replica was still being copied: {learners}"));
+        }
+        match ends.is_empty() {
+            true => {}
+            false if topic.internal() => tails.push(format!("\n    {}", topic.name)),
+            false => tails.push(format!("\n    {}: {}", topic.name, names(ends))),
+        }
+    }
+    if !tails.is_empty() {
+        notes.push(format!(
+            "other nodes may have acknowledged records, offset commits and parts of transactions \
+             after these ends (partition=offset), and topics or configs that are unknown here:{}",
+            tails.concat()
+        ));
+    }
+    notes.push(
+        "uncommitted tails are kept: the last records of a partition may never have been \
+         acknowledged"
+            .into(),
+    );
+    notes
+}
+
+/// The topics as if they came from elsewhere, and the rest of the metadata.
+fn source(host: &dyn Host, found: Found, is_clustered: bool) -> Result<Source> {
+    let Found { metadata, mut logs, mut source, origin, .. } = found;
+    for topic in metadata.topics() {
+        let mut known = KafkaTopic {
+            id: topic.id,
+            partitions: topic.partitions.len() as u32,
+            settings: metadata.configs(&Resource::topic(&topic.name)).clone(),
+            replicas: BTreeMap::new(),
+            sorts_json_keys: metadata.sorts_json_keys(topic.id),
+        };
+        for (index, partition) in (0..).zip(&topic.partitions) {
+            let is_moving = !partition.target.is_empty();
+            let nodes = if is_moving { &partition.target } else { &partition.replicas };
+            let nodes = nodes.iter().map(|node| node.0).collect();
+            known.replicas.insert(index, Replicas { nodes, ..Replicas::default() });
+            // The notes name the partitions that no surviving node had.
+            let log = logs.remove(&(topic.id, index));
+            let Some(mut log) = log.or((origin == Origin::Nodes).then(KafkaLog::default)) else {
+                continue;
+            };
+            let decided = partition.compaction.point.through.0;
+            let others = log.others.iter_mut().map(|other| &mut other.compacted_through);
+            others.chain([&mut log.compacted_through]).for_each(|own| *own = decided.max(*own));
+            source.logs.insert((topic.name.to_string(), index), log);
+        }
+        source.topics.insert(topic.name.to_string(), known);
+    }
+    let old = metadata.cluster_id().context("the metadata have no cluster ID")?;
+    let id = if is_clustered { new_id(host)?.to_string() } else { old.to_owned() };
+    if is_clustered {
+        source.notes.push(format!(
+            "the cluster ID was {old} and is now {id}: change cluster.id if it is configured, and \
+             restart all clients. Other nodes must join with empty data directories"
+        ));
+    }
+    source.rest = Some(without_topics(host, &metadata, id, &mut source.notes)?);
+    Ok(source)
+}
+
+/// The configs, ACLs, quotas and users, in a cluster of no nodes.
+fn without_topics(
+    host: &dyn Host,
+    old: &Metadata,
+    id: String,
+    notes: &mut Vec<String>,
+) -> Result<Metadata> {
+    // Producers of the old cluster may still be running, and so may those of an earlier restore.
+    let next = (old.producer_id_next() + PRODUCER_IDS_SKIPPED).max(host.now_ms() * 1000);
+    let mut records =
+        vec![MetadataRecord::ClusterId { id }, MetadataRecord::ProducerIdBlock { next }];
+    let kinds = [ResourceKind::Broker, ResourceKind::Group, ResourceKind::ClientMetrics];
+    let resources = kinds.into_iter().flat_map(|kind| old.configured(kind));
+    // The new cluster must not dial the nodes of the old one.
+    let is_address_book = |r: &Resource| r.kind == ResourceKind::Broker && r.name == "<peers>";
+    for resource in resources.filter(|resource| !is_address_book(resource)) {
+        for (key, value) in old.configs(resource).clone() {
+            if NOT_CARRIED.contains(&key.as_str()) {
+                notes.push(match resource.name.as_str() {
+                    "" => format!("the cluster-wide config {key} was skipped"),
+                    node => format!("the config {key} of node {node} was skipped"),
+                });
+                continue;
+            }
+            records.push(MetadataRecord::ConfigSet { resource: resource.clone(), key, value });
+        }
+    }
+    records.extend(old.acls().iter().map(|acl| MetadataRecord::AclAdded { acl }));
+    for (entity, limits) in old.quotas() {
+        for (limit, amount) in limits.clone() {
+            records.push(MetadataRecord::QuotaSet { entity: entity.clone(), limit, amount });
+        }
+    }
+    for (name, credentials) in old.users() {
+        for (hash, credential) in credentials.clone() {
+            records.push(MetadataRecord::UserSet { name: name.clone(), hash, credential });
+        }
+    }
+    // The new logs get IDs that the source never had, so that its backups cannot mistake them.
+    let (topic, log) = (new_id(host)?, old.log_next());
+    records.extend([
+        MetadataRecord::TopicCreated { topic, name: "restore".into() },
+        MetadataRecord::PartitionCreated { topic, partition: 0, log, replicas: vec![NodeId(1)] },
+        MetadataRecord::TopicDeleted { topic },
+    ]);
+    let mut metadata = Metadata::new();
+    records.into_iter().try_for_each(|record| apply(&mut metadata, record))?;
+    Ok(metadata)
+}

@@ -1,0 +1,215 @@
+//! The files of one log, copied while a broker writes to them.
+//!
+//! A segment only grows, so what a checkpoint vouches for never changes. One that goes loses its
+//! name first and its bytes afterwards: whoever has read it and still finds the name has read all.
+
+use super::Known;
+use crate::disk::{Disk, File, Mode};
+use crate::owned::{INDEXES, OWNER, segment_of};
+use anyhow::{Context, Result, bail, ensure};
+use sordini_log::checkpoint::SavedLog;
+use sordini_log::{Segment, directory_owner};
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, ErrorKind};
+use std::path::Path;
+
+/// How much is copied at a time.
+const PIECE_BYTES: usize = 1 << 20;
+/// So many bytes tell whether a file is still the one that was copied before.
+const PROOF_BYTES: u64 = 4096;
+/// This much is also compared from a segment's last indexed batch on. With the default index
+/// interval, that includes the header and CRC of every later batch.
+const HEADERS_BYTES: u64 = 16 << 10;
+
+/// What became of a log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Copied {
+    /// The backup has all that the checkpoint names.
+    Whole,
+    /// Files have gone meanwhile: a later checkpoint does not name them.
+    Gone,
+}
+
+/// How a broker's log relates to one in the backup.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Likeness {
+    /// The segments that both have begin with the same batches.
+    Same,
+    /// The broker has deleted a file that was to be compared.
+    Unknown,
+    /// It is another partition or another history, or the backup's files are damaged.
+    Different,
+}
+
+/// A log on its way into the backup.
+pub struct Copy<'a> {
+    /// The disk that has both directories.
+    pub disk: &'a dyn Disk,
+    /// Its directory.
+    pub from: &'a Path,
+    /// The one in the backup.
+    pub to: &'a Path,
+    /// What the checkpoint says of it.
+    pub log: &'a SavedLog,
+}
+
+impl Copy<'_> {
+    /// Copies what the backup does not have. `tell` hears of every piece.
+    pub fn run(&self, known: &mut Known, tell: &mut dyn FnMut(u64)) -> Result<Copied> {
+        let (disk, owner) = (self.disk, self.to.join(OWNER));
+        disk.create_dirs(self.to)?;
+        let text = directory_owner::encode(&self.log.dir, &self.log.topic_id);
+        if disk.read_text(&owner)?.is_none_or(|known| known != text) {
+            disk.write_synced(&owner, text.as_bytes())?;
+        }
+        let mut copied = Copied::Whole;
+        for segment in &self.log.segments {
+            let has = known.entry((self.log.dir.log, segment.name())).or_insert(0);
+            let path = self.to.join(format!("{}.log", segment.name()));
+            if *has == segment.bytes && disk.exists(&path) {
+                continue;
+            }
+            match self.segment(segment, *has, tell)? {
+                Copied::Whole => *has = segment.bytes,
+                Copied::Gone => copied = Copied::Gone,
+            }
+        }
+        disk.sync(self.to)?;
+        Ok(copied)
+    }
+
+    fn segment(&self, segment: &Segment, has: u64, tell: &mut dyn FnMut(u64)) -> Result<Copied> {
+        let (disk, name) = (self.disk, format!("{}.log", segment.name()));
+        let (from, to) = (self.from.join(&name), self.to.join(&name));
+        let source = match disk.open(&from, Mode::Read) {
+            Err(error) if error.kind() == ErrorKind::NotFound && segment.bytes > 0 => {
+                return Ok(Copied::Gone);
+            }
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Copied::Whole),
+            source => source.with_context(|| format!("cannot open {}", from.display()))?,
+        };
+        let named = || format!("cannot write {}", to.display());
+        let mut target = match disk.open(&to, Mode::Update) {
+            Err(error) if error.kind() == ErrorKind::NotFound => disk.create(&to)?,
+            target => target.with_context(named)?,
+        };
+        let front = has.saturating_sub(PROOF_BYTES);
+        let [mut old, mut new] = [vec![0; (has - front) as usize], vec![0; (has - front) as usize]];
+        let is_there = target.read_exact_at(&mut old, front).is_ok();
+        let is_same = source.read_exact_at(&mut new, front).is_ok() && old == new;
+        if has > segment.bytes || !(is_there && is_same) {
+            if !is_named(disk, &*source, &from) {
+                return Ok(Copied::Gone);
+            }
+            bail!("{} differs from the previous backup: back up to a new directory", to.display());
+        }
+        // A file with another name, as after `cp -al`, is replaced by a copy.
+        let is_shared = target.stat().with_context(named)?.links > 1;
+        let replacement = self.to.join(format!("{name}-new"));
+        if is_shared {
+            target = disk.create(&replacement)?;
+        }
+        let mut at = if is_shared { 0 } else { has };
+        // An interrupted backup may have written more.
+        target.set_len(at).with_context(named)?;
+        let mut piece = vec![0; PIECE_BYTES.min((segment.bytes - at) as usize)];
+        while at < segment.bytes {
+            let piece = &mut piece[..PIECE_BYTES.min((segment.bytes - at) as usize)];
+            if source.read_exact_at(piece, at).is_err() {
+                ensure!(!is_named(disk, &*source, &from), "cannot read {} at {at}", from.display());
+                return Ok(Copied::Gone);
+            }
+            target.write_at(piece, at).with_context(named)?;
+            at += piece.len() as u64;
+            tell(at.saturating_sub(has).min(piece.len() as u64));
+        }
+        if !is_named(disk, &*source, &from) {
+            return Ok(Copied::Gone);
+        }
+        target.sync().with_context(named)?;
+        if is_shared {
+            disk.move_file(&replacement, &to)?;
+        }
+        self.beside(segment)?;
+        Ok(Copied::Whole)
+    }
+
+    /// The files beside a segment. A broker makes them again where they are missing or short, and
+    /// that takes time.
+    fn beside(&self, segment: &Segment) -> Result<()> {
+        for kind in INDEXES {
+            let name = format!("{}.{kind}", segment.name());
+            if let Ok(bytes) = self.disk.read(&self.from.join(&name)) {
+                let new = self.to.join(format!("{name}-new"));
+                self.disk.write(&new, &bytes)?;
+                self.disk.move_file(&new, &self.to.join(&name))?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Compares the broker's `log` in `from` with the backup's `old` in `to`, by the last batches of
+/// each segment that both have.
+pub fn compare(
+    disk: &dyn Disk,
+    log: &SavedLog,
+    from: &Path,
+    old: &SavedLog,
+    to: &Path,
+) -> Result<Likeness> {
+    if (log.topic_id, log.partition) != (old.topic_id, old.partition) {
+        return Ok(Likeness::Different);
+    }
+    let lengths: BTreeMap<_, _> = log.segments.iter().map(|s| (s.name(), s.bytes)).collect();
+    let mut likeness = Likeness::Same;
+    for segment in old.segments.iter().filter(|segment| segment.bytes > 0) {
+        let Some(bytes) = lengths.get(&segment.name()) else { continue };
+        let name = format!("{}.log", segment.name());
+        let (from, to) = (from.join(&name), to.join(&name));
+        let kept = disk.open(&to, Mode::Read).and_then(|file| last_batches(&*file, segment));
+        let Some(kept) = kept.ok().filter(|_| *bytes >= segment.bytes) else {
+            return Ok(Likeness::Different);
+        };
+        let source = match disk.open(&from, Mode::Read) {
+            Err(error) if error.kind() == ErrorKind::NotFound => {
+                likeness = Likeness::Unknown;
+                continue;
+            }
+            source => source.with_context(|| format!("cannot open {}", from.display()))?,
+        };
+        let found = last_batches(&*source, segment);
+        if !is_named(disk, &*source, &from) {
+            likeness = Likeness::Unknown;
+        } else if found.with_context(|| format!("cannot read {}", from.display()))? != kept {
+            return Ok(Likeness::Different);
+        }
+    }
+    Ok(likeness)
+}
+
+/// The bytes of a file in which `segment` has its last headers, and its last bytes.
+fn last_batches(file: &dyn File, segment: &Segment) -> io::Result<[Vec<u8>; 2]> {
+    let read = |back: u64, most: u64| {
+        let back = back.min(segment.bytes);
+        let mut bytes = vec![0; back.min(most) as usize];
+        file.read_exact_at(&mut bytes, segment.bytes - back).map(|()| bytes)
+    };
+    Ok([read(segment.unindexed_bytes.into(), HEADERS_BYTES)?, read(PROOF_BYTES, PROOF_BYTES)?])
+}
+
+/// Whether the file still has its name.
+fn is_named(disk: &dyn Disk, file: &dyn File, path: &Path) -> bool {
+    matches!((file.stat(), disk.stat(path)), (Ok(own), Ok(named)) if own.id == named.id)
+}
+
+/// Removes the files of segments that a log no longer has, and unfinished replacements.
+pub fn prune(disk: &dyn Disk, dir: &Path, log: &SavedLog) -> Result<()> {
+    let known: BTreeSet<String> = log.segments.iter().map(|s| s.name().to_string()).collect();
+    for name in disk.names(dir)? {
+        if segment_of(&name).is_some_and(|of| !known.contains(of) || name.ends_with("-new")) {
+            disk.remove(&dir.join(name))?;
+        }
+    }
+    Ok(())
+}

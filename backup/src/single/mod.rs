@@ -1,0 +1,221 @@
+//! Backs up a running broker into a directory that is a data directory itself.
+//!
+//! A checkpoint says all that a broker knows at one instant, and names files that only grow or go.
+//! So it is enough to have the broker take one, to copy what it names, and then to put it into the
+//! backup: until that is done, the backup says what it said before. Files that go while they are
+//! copied (retention, compaction) are noticed, and the next checkpoint names others.
+//!
+//! The journal is not copied. The backup has one in which nothing was ever written.
+//!
+//! A cluster is backed up over the network instead ([`crate::cluster`]).
+
+mod files;
+mod places;
+
+use crate::disk::{Disk, Lock, Mode};
+use crate::host::{Host, Total};
+use crate::resting::{Resting, metadata_of, read_journal};
+use crate::{CHECKPOINT_REQUEST, LOCK_FILE, owned, workers};
+use anyhow::{Context, Result, bail, ensure};
+use files::{Copied, Copy};
+use places::Places;
+use sordini_log::checkpoint::{Checkpoint, SavedLog};
+use sordini_log::{GroupSeq, LogDir, LogId, SegmentName};
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::ErrorKind;
+use std::path::Path;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+/// How long a broker may take to hear that a checkpoint is wanted.
+const HEARD_WITHIN: Duration = Duration::from_secs(30);
+/// How often it is looked whether there is one.
+const LOOK: Duration = Duration::from_millis(10);
+/// So often files may go while they are copied. Each time less is left to copy.
+const PASSES_MAX: u32 = 20;
+
+/// What a backup has done.
+#[derive(Clone, Debug)]
+pub struct Report {
+    /// The number of partitions in it.
+    pub partitions: u64,
+    /// The bytes that this run has added.
+    pub new_bytes: u64,
+}
+
+/// What a backup has durably, by log and name: so many bytes.
+type Known = BTreeMap<(LogId, SegmentName), u64>;
+
+/// Creates or updates the backup in `dir` of the broker that runs in `data`.
+pub fn run(host: &dyn Host, data: &Path, dir: &Path) -> Result<Report> {
+    let disk = host.disk();
+    refuse_stopped(disk, data)?;
+    let untouched = read_journal(disk, dir)?.iter().all(|(_, b)| b.iter().all(|byte| *byte == 0));
+    ensure!(
+        untouched,
+        "a broker has run in {}, so it is no longer a backup: choose another directory",
+        dir.display()
+    );
+    let mut backup = Resting::open(host, dir)?;
+    prune(disk, dir, &backup.checkpoint)?;
+    let mut known = Known::new();
+    for log in &backup.checkpoint.logs {
+        known.extend(log.segments.iter().map(|s| ((log.dir.log, s.name()), s.bytes)));
+    }
+    let mut places = Places::new(disk, dir, &backup.checkpoint)?;
+    let first = number(host, data)?;
+    let (mut copied, mut pass) = (0_u64, 0);
+    let checkpoint = loop {
+        pass += 1;
+        let mut checkpoint = next_checkpoint(host, data)?;
+        refuse_strangers(&checkpoint, &backup, dir)?;
+        let sources: Vec<LogDir> = checkpoint.logs.iter().map(|log| log.dir.clone()).collect();
+        let mut is_whole = true;
+        for log in &mut checkpoint.logs {
+            is_whole &= places.assign(log, data, &mut known)? == Copied::Whole;
+        }
+        let missing = |log: &SavedLog| -> u64 {
+            let known = |name| known.get(&(log.dir.log, name)).copied().unwrap_or(0);
+            log.segments.iter().map(|s| s.bytes.saturating_sub(known(s.name()))).sum()
+        };
+        let bytes = checkpoint.logs.iter().map(missing).sum();
+        ensure!(
+            backup.free() > bytes,
+            "{} has {} free, but {} are needed",
+            dir.display(),
+            host.show_size(backup.free()),
+            host.show_size(bytes)
+        );
+        let made = backup.checkpoint.logs.iter().chain(&checkpoint.logs).filter(|log| log.made);
+        owned::note(disk, dir, made.map(|log| log.dir.name.to_string()))?;
+        let job = vec![(&mut known, &mut is_whole, &mut copied)];
+        workers::run(host, job, Total::Bytes(bytes), |host, (known, is_whole, copied), course| {
+            for (log, from) in checkpoint.logs.iter().zip(&sources).filter(|(log, _)| log.made) {
+                let (from, to) = (&data.join(&*from.name), &dir.join(&*log.dir.name));
+                let mut tell = |more| {
+                    *copied += more;
+                    course.done.fetch_add(more, Relaxed);
+                };
+                let copy = Copy { disk: host.disk(), from, to, log };
+                *is_whole &= copy.run(known, &mut tell)? == Copied::Whole;
+            }
+            Ok(())
+        })?;
+        // The first may have been under way when this command began, and lack what came before.
+        if is_whole && checkpoint.number >= first + 2 {
+            break checkpoint;
+        }
+        ensure!(pass < PASSES_MAX, "the broker removes files faster than they can be copied");
+    };
+    disk.sync(dir)?;
+    backup.checkpoint = Checkpoint {
+        number: backup.checkpoint.number,
+        from: GroupSeq(1),
+        skip: 0,
+        removals: Vec::new(),
+        ..checkpoint
+    };
+    backup.checkpoint.logs.iter_mut().for_each(|log| log.replaced.clear());
+    // Twice: then nothing needs what only the backup before had.
+    backup.replace()?;
+    backup.replace()?;
+    prune(disk, dir, &backup.checkpoint)?;
+    Ok(Report { partitions: backup.checkpoint.logs.len() as u64 - 1, new_bytes: copied })
+}
+
+/// What a stopped broker has can simply be copied.
+fn refuse_stopped(disk: &dyn Disk, data: &Path) -> Result<()> {
+    match disk.lock(&data.join(LOCK_FILE), Lock::Shared) {
+        Err(error) if error.kind() == ErrorKind::WouldBlock => Ok(()),
+        Err(error) => Err(error).context(format!(
+            "{} is not a data directory: pass the broker's with --data, or back up a cluster with \
+             --broker",
+            data.display()
+        )),
+        Ok(_) => bail!(
+            "no broker is running in {}: copy the whole directory with `cp -r`, or start the \
+             broker",
+            data.display()
+        ),
+    }
+}
+
+fn refuse_strangers(checkpoint: &Checkpoint, backup: &Resting<'_>, dir: &Path) -> Result<()> {
+    let metadata = metadata_of(checkpoint)?;
+    ensure!(
+        metadata.nodes().is_empty(),
+        "a cluster node cannot be backed up through its data directory: back up the whole cluster \
+         with --broker HOST:PORT instead of --data"
+    );
+    ensure!(
+        backup.is_new || backup.metadata.cluster_id() == metadata.cluster_id(),
+        "{} is the backup of another cluster",
+        dir.display()
+    );
+    Ok(())
+}
+
+/// The number of the broker's last checkpoint; 0 if there is none.
+fn number(host: &dyn Host, data: &Path) -> Result<u64> {
+    Ok(current(host, data)?.map_or(0, |checkpoint| checkpoint.number))
+}
+
+/// The broker's last checkpoint.
+fn current(host: &dyn Host, data: &Path) -> Result<Option<Checkpoint>> {
+    let disk = host.disk();
+    let [path, before] = ["current", "previous"].map(|name| data.join("checkpoint").join(name));
+    loop {
+        match disk.read(&path) {
+            // While it is replaced, there is none for a moment.
+            Err(error) if error.kind() == ErrorKind::NotFound && disk.exists(&before) => {
+                refuse_stopped(disk, data)?;
+                host.sleep(LOOK);
+            }
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+            read => {
+                let bytes = read.with_context(|| format!("cannot read {}", path.display()))?;
+                return Ok(Some(Checkpoint::decode(bytes.into())?));
+            }
+        }
+    }
+}
+
+/// Has the broker take a checkpoint, and waits for it as long as the broker lives.
+fn next_checkpoint(host: &dyn Host, data: &Path) -> Result<Checkpoint> {
+    let (disk, before) = (host.disk(), number(host, data)?);
+    let wish = data.join(CHECKPOINT_REQUEST);
+    match disk.open(&wish, Mode::Create) {
+        // Another backup has asked too.
+        Err(error) if error.kind() == ErrorKind::AlreadyExists => {}
+        created => _ = created.with_context(|| format!("cannot create {}", wish.display()))?,
+    }
+    let asked = host.elapsed();
+    while disk.exists(&wish) {
+        refuse_stopped(disk, data)?;
+        if host.elapsed() - asked > HEARD_WITHIN {
+            let _ = disk.remove(&wish);
+            bail!("the broker in {} does not respond; is it an older version?", data.display());
+        }
+        host.sleep(LOOK);
+    }
+    loop {
+        if let Some(checkpoint) = current(host, data)?.filter(|found| found.number > before) {
+            return Ok(checkpoint);
+        }
+        refuse_stopped(disk, data)?;
+        host.sleep(LOOK);
+    }
+}
+
+/// Removes what earlier and interrupted backups have left. Other files and directories stay.
+fn prune(disk: &dyn Disk, dir: &Path, backup: &Checkpoint) -> Result<()> {
+    let mut needed = BTreeSet::new();
+    for log in backup.logs.iter().filter(|log| log.made) {
+        needed.insert(&*log.dir.name);
+        let path = dir.join(&*log.dir.name);
+        if disk.is_dir(&path) {
+            files::prune(disk, &path, log)?;
+        }
+    }
+    owned::prune(disk, dir, &|name| needed.contains(name))
+}

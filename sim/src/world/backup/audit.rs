@@ -1,0 +1,320 @@
+//! Compares what a broker serves from a restored directory with what the cluster has served.
+
+use super::failure;
+use crate::check::Looks;
+use crate::failure::Failure;
+use crate::ledger::RecordId;
+use crate::load::wire;
+use crate::world::World;
+use crate::world::audit::{CLOSED, PATIENCE};
+use bytes::Bytes;
+use sordini_backup::import::{OFFSETS_TOPIC, TRANSACTION_TOPIC};
+use sordini_core::metadata::TopicId;
+use sordini_core::partition::{Partition, marker_of};
+use sordini_log::LogId;
+use sordini_wire::batch::{Batch, Marker, split};
+use sordini_wire::error::ErrorCode;
+use sordini_wire::message::Message;
+use sordini_wire::message::fetch::{FetchRequest, FetchResponse, PartitionData};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A topic and a partition index.
+pub type Key = (TopicId, i32);
+/// All partitions, as a consumer has read them.
+pub type Logs = BTreeMap<Key, Log>;
+
+/// How often a fetch may fail in a row.
+const TRIES_MAX: u32 = 1000;
+
+/// What a copy must have that is begun now.
+#[derive(Clone, Default)]
+pub struct Promise {
+    /// The highest start offset and high watermark of each partition.
+    offsets: BTreeMap<Key, (u64, u64)>,
+    /// The ledger's acknowledged records, by topic name and partition index.
+    acknowledged: BTreeMap<(String, i32), Vec<(u64, RecordId)>>,
+    /// Whether a node has metadata that may never be committed, such as a topic's deletion.
+    has_uncommitted_metadata: bool,
+}
+
+/// A partition.
+#[derive(Default)]
+pub struct Log {
+    pub name: String,
+    /// Some replica has deleted the records below.
+    start: u64,
+    /// Some replica may have compacted those below.
+    compacted: u64,
+    records: BTreeMap<u64, Record>,
+}
+
+#[derive(Debug)]
+struct Record {
+    /// Its key, value and timestamp.
+    content: (Option<Bytes>, Option<Bytes>, i64),
+    /// Whether `read_committed` gets it, and the offset that has decided that; `None` while its
+    /// transaction is open.
+    outcome: Option<(bool, u64)>,
+}
+
+/// Why a result may differ from what was promised.
+#[derive(Default)]
+pub struct Excuses {
+    /// The directory of a partition that was damaged beyond repair.
+    pub lossy: Option<String>,
+    /// Whether the source has records that may never have been committed.
+    pub has_uncommitted: bool,
+}
+
+fn replicas(world: &World) -> impl Iterator<Item = (Key, u64, &Partition)> {
+    world.nodes.iter().map(|node| node.shard.node()).flat_map(|node| {
+        let start = |p: &Partition| p.start().max(node.storage().start(p.log)).0;
+        node.partitions().values().map(move |p| ((p.topic, p.index), start(p), p))
+    })
+}
+
+/// The offset up to which any replica may have compacted a partition.
+pub fn decided_compaction(world: &World, (id, index): Key) -> u64 {
+    let topics = world.nodes.iter().filter_map(|n| n.shard.node().metadata().topic_by_id(id));
+    let points =
+        topics.filter_map(|topic| Some(topic.partition(index)?.compaction.point.through.0));
+    points.max().unwrap_or(0)
+}
+
+impl Promise {
+    pub fn of(world: &World) -> Promise {
+        let mut promise = Promise::default();
+        for (key, start, partition) in replicas(world) {
+            let known = promise.offsets.entry(key).or_default();
+            *known = (known.0.max(start), known.1.max(partition.high_watermark().0));
+            let is_ahead = partition.end() > partition.high_watermark();
+            promise.has_uncommitted_metadata |= partition.log == LogId::METADATA && is_ahead;
+        }
+        for (id, sent) in world.ledger.sent() {
+            let Some(offset) = sent.sure() else { continue };
+            let name = world.ledger.topics[usize::from(sent.part.topic.0)].name.clone();
+            let all = promise.acknowledged.entry((name, sent.part.partition)).or_default();
+            all.push((offset as u64, id));
+        }
+        promise
+    }
+
+    /// The offset below which a partition was committed or acknowledged.
+    fn end(&self, key: Key, log: &Log) -> u64 {
+        // A name may have had other topics.
+        let is_here = |(offset, id): &&(u64, RecordId)| {
+            let value = log.records.get(offset).and_then(|record| record.content.1.as_ref());
+            value.and_then(|value| RecordId::of(value)) == Some(*id)
+        };
+        let acknowledged = self.acknowledged.get(&(log.name.clone(), key.1)).into_iter().flatten();
+        let committed = self.offsets.get(&key).map_or(0, |(_, end)| *end);
+        acknowledged.filter(is_here).map(|(offset, _)| offset + 1).fold(committed, u64::max)
+    }
+
+    /// Checks a restored broker's logs against the later state of the original ones.
+    pub fn check(
+        &self,
+        (original, restored): (&Logs, &Logs),
+        excuses: &Excuses,
+        looks: &mut Looks,
+    ) -> Result<(), Failure> {
+        for (key @ (id, index), log) in original {
+            let (name, end) = (format!("{}-{index}", log.name), self.end(*key, log));
+            let Some(copy) = restored.get(key) else {
+                if end == 0
+                    || looks.excuses(excuses.has_uncommitted && self.has_uncommitted_metadata)
+                {
+                    continue;
+                }
+                return Err(failure(format!("{name} is missing")));
+            };
+            let is_its = |dir: &String| {
+                // A name that was taken has got a number, and may have been shortened for it.
+                let numbered = dir.rsplit_once('.').filter(|(_, end)| end.parse::<u64>().is_ok());
+                let is_numbered = numbered.is_some_and(|(stem, _)| name.starts_with(stem));
+                *dir == name || is_numbered || *dir == format!("{id}-{index}")
+            };
+            let is_lossy = looks.excuses(excuses.lossy.as_ref().is_some_and(is_its));
+            let start = self.offsets.get(key).map_or(0, |(start, _)| *start).max(log.start);
+            // A restore appends to the committed offsets.
+            let is_exact = !excuses.has_uncommitted && log.name != OFFSETS_TOPIC;
+            let trusted = if is_exact { u64::MAX } else { end };
+            let lacks = if is_lossy { Ok(()) } else { log.is_within(copy, start, end) };
+            lacks
+                .and_then(|()| copy.is_true_to(log, trusted))
+                .map_err(|what| failure(format!("{name}: {what}")))?;
+        }
+        Ok(())
+    }
+}
+
+impl Log {
+    /// Whether `copy` has its records and committed transactions between these offsets.
+    fn is_within(&self, copy: &Log, start: u64, end: u64) -> Result<(), String> {
+        let mut keys = BTreeSet::new();
+        for (offset, record) in self.records.range(start..).rev() {
+            let (key, value, _) = &record.content;
+            let is_latest = key.as_ref().is_some_and(|key| keys.insert(key)) && value.is_some();
+            let is_visible = record.outcome.is_some_and(|(is_visible, _)| is_visible);
+            if *offset >= end || *offset < self.compacted && !(is_latest && is_visible) {
+                continue;
+            }
+            let Some(found) = copy.records.get(offset) else {
+                return Err(format!("offset {offset} is missing; {end} were committed"));
+            };
+            let was_committed = is_visible && record.outcome.is_some_and(|(_, at)| at < end);
+            if was_committed && !found.outcome.is_some_and(|(is_visible, _)| is_visible) {
+                return Err(format!("the record at offset {offset} is no longer committed"));
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether it has only the records of `original` below an offset, and commits no aborted one.
+    fn is_true_to(&self, original: &Log, end: u64) -> Result<(), String> {
+        for (offset, record) in self.records.range(..end) {
+            let Some(known) = original.records.get(offset) else {
+                if *offset >= original.start.max(original.compacted) {
+                    return Err(format!("offset {offset} has a record that was never there"));
+                }
+                continue;
+            };
+            if known.content != record.content {
+                return Err(format!("offset {offset} has another record"));
+            }
+            let was_aborted = known.outcome.is_some_and(|(is_visible, at)| !is_visible && at < end);
+            if was_aborted && record.outcome.is_some_and(|(is_visible, _)| is_visible) {
+                return Err(format!("the aborted record at offset {offset} is committed"));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Reads every partition that has a leader, but those of the transaction coordinators.
+pub fn read(world: &mut World) -> Result<Logs, Failure> {
+    world.run_until(PATIENCE, "liveness", "the election of all leaders", World::is_led)?;
+    let metadata = world.nodes[world.home(0) as usize].shard.node().metadata().clone();
+    let mut logs = Logs::new();
+    for topic in metadata.topics().filter(|topic| &*topic.name != TRANSACTION_TOPIC) {
+        for (index, partition) in (0..).zip(&topic.partitions) {
+            let mut reader = Reader::default();
+            reader.read(world, &topic.name, index, partition.log)?;
+            logs.insert((topic.id, index), Log { name: topic.name.to_string(), ..reader.log });
+        }
+    }
+    for (key, start, _) in replicas(world) {
+        if let Some(log) = logs.get_mut(&key) {
+            (log.start, log.compacted) = (log.start.max(start), decided_compaction(world, key));
+        }
+    }
+    Ok(logs)
+}
+
+/// A consumer that reads committed records as far as it can, and then the rest.
+#[derive(Default)]
+struct Reader {
+    log: Log,
+    next: u64,
+    /// The offsets of each producer's open transaction.
+    open: BTreeMap<i64, Vec<u64>>,
+    /// The offsets that responses to `read_committed` have called aborted or not.
+    verdicts: BTreeMap<u64, bool>,
+}
+
+impl Reader {
+    fn read(
+        &mut self,
+        world: &mut World,
+        topic: &str,
+        index: i32,
+        log: LogId,
+    ) -> Result<(), Failure> {
+        let (mut isolation_level, mut tries) = (1, 0);
+        while tries < TRIES_MAX {
+            world.run_until(PATIENCE, "liveness", "an election", |w| w.leader(log).is_some())?;
+            let leader = world.leader(log).expect("it was waited for");
+            let (node, partition) = (leader.id, &leader.shard.node().partitions()[&log]);
+            self.next = self.next.max(partition.start().0);
+            if self.next >= partition.end().0 {
+                return self.agrees().map_err(|what| failure(format!("{topic}-{index}: {what}")));
+            }
+            let request = wire::fetch(topic, index, self.next as i64, 1 << 20, 1);
+            let conn = world.connect(None, node);
+            let request = FetchRequest { isolation_level, ..request };
+            let response = world.ask(conn, &request, 12, FetchRequest::API_KEY);
+            world.hang_up(conn);
+            tries += 1;
+            let response: FetchResponse = match response {
+                Err(failure) if failure.check == CLOSED => continue,
+                response => wire::decoded(&mut response?, 12)?,
+            };
+            let Some(data) = response.responses.first().and_then(|t| t.partitions.first()) else {
+                continue;
+            };
+            let before = self.next;
+            self.take(data, isolation_level == 1)?;
+            if self.next > before {
+                tries = 0;
+            } else if data.error_code == ErrorCode::NONE.0 {
+                isolation_level = 0;
+            }
+        }
+        Err(failure(format!("{topic}-{index} cannot be read at offset {}", self.next)))
+    }
+
+    fn take(&mut self, data: &PartitionData, is_committed: bool) -> Result<(), Failure> {
+        let bytes = data.records.as_ref().and_then(|records| records.contiguous());
+        let Some(bytes) = bytes.filter(|bytes| !bytes.is_empty()) else { return Ok(()) };
+        let mut aborted: Vec<_> = data.aborted_transactions.iter().flatten().collect();
+        for batch in split(bytes).map_err(|error| failure(error.to_string()))? {
+            batch.check_crc().map_err(|error| failure(error.to_string()))?;
+            let (producer, base) = (batch.producer_id(), batch.base_offset());
+            let is_its = |id: i64, first: i64| id == producer && first < batch.next_offset();
+            if let Some((marker, _)) = marker_of(&batch) {
+                aborted.retain(|one| !is_its(one.producer_id, one.first_offset));
+                for offset in self.open.remove(&producer).unwrap_or_default() {
+                    let record = self.log.records.get_mut(&offset).expect("it was read");
+                    record.outcome = Some((marker == Marker::Commit, base as u64));
+                }
+            } else if !batch.attributes().control() {
+                let is_aborted =
+                    aborted.iter().any(|one| is_its(one.producer_id, one.first_offset));
+                self.take_records(&batch, is_committed.then_some(is_aborted));
+            }
+            self.next = self.next.max(batch.next_offset() as u64);
+        }
+        Ok(())
+    }
+
+    fn take_records(&mut self, batch: &Batch, is_aborted: Option<bool>) {
+        let is_transactional = batch.attributes().transactional();
+        // A topic that checks only headers may have batches that cannot be opened.
+        for record in batch.records(1 << 24).into_iter().flatten().map_while(Result::ok) {
+            let offset = record.offset as u64;
+            if offset < self.next {
+                continue;
+            }
+            let content = (record.key, record.value, record.timestamp);
+            let outcome = (!is_transactional).then_some((true, offset));
+            self.log.records.insert(offset, Record { content, outcome });
+            if is_transactional {
+                self.open.entry(batch.producer_id()).or_default().push(offset);
+                self.verdicts.extend(is_aborted.map(|is_aborted| (offset, is_aborted)));
+            }
+        }
+    }
+
+    /// Whether the broker's list of aborted transactions says what the markers do.
+    fn agrees(&self) -> Result<(), String> {
+        for (offset, is_aborted) in &self.verdicts {
+            if self.log.records[offset]
+                .outcome
+                .is_some_and(|(is_visible, _)| is_visible == *is_aborted)
+            {
+                return Err(format!("read_committed contradicts the marker of offset {offset}"));
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,345 @@
+//! The machine on which the tools run. Its clock and network are those of a world, which goes on
+//! while a tool waits, sends a request or reads a running broker's directory.
+
+use super::disk::{Files, read_at};
+use crate::chance::Chance;
+use crate::failure::Failure;
+use crate::heap::{MS, Nanos, SECOND};
+use crate::load::wire;
+use crate::world::audit::CLOSED;
+use crate::world::{Death, World};
+use anyhow::{Result, anyhow, ensure};
+use sordini_backup::cluster::{Cluster, Connection, Transient};
+use sordini_backup::disk::{Disk, File, Guard, Lock, Mode, Stat};
+use sordini_backup::host::{Claim, Course, Host, Job, Total};
+use sordini_backup::{CHECKPOINT_REQUEST, FORMAT_FILE, INCOMPLETE};
+use sordini_wire::error::ErrorCode;
+use sordini_wire::message::Message;
+use sordini_wire::message::fetch::{FetchRequest, FetchResponse};
+use sordini_wire::message::list_offsets::{ListOffsetsRequest, ListOffsetsResponse};
+use sordini_wire::message::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
+use sordini_wire::primitive::Str;
+use std::cell::{Cell, RefCell};
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+/// Where the data directory of a running single broker is mounted.
+pub const LIVE: &str = "/live";
+/// A tool that is still waiting after so long hangs.
+const PATIENCE: Nanos = 120 * SECOND;
+/// One response in so many is lost.
+const LOSS_ONE_IN: u64 = 40;
+
+/// The host of the tools.
+pub struct Machine<'a> {
+    pub world: RefCell<&'a mut World>,
+    pub files: Files,
+    pub chance: RefCell<Chance>,
+    /// What went wrong in the world while a tool ran.
+    pub failure: RefCell<Option<Failure>>,
+    /// The number of requests after which a node is killed.
+    pub kill_after: Cell<Option<u64>>,
+    /// The number after which the tool is, perhaps while it has paused commits.
+    pub die_after: Cell<Option<u64>>,
+    deadline: Nanos,
+}
+
+impl<'a> Machine<'a> {
+    pub fn new(world: &'a mut World, files: Files, chance: Chance) -> Machine<'a> {
+        let (deadline, chance) = (world.now + PATIENCE, RefCell::new(chance));
+        let (world, failure) = (RefCell::new(world), RefCell::default());
+        let (kill_after, die_after) = (Cell::default(), Cell::default());
+        Machine { world, files, chance, failure, kill_after, die_after, deadline }
+    }
+
+    pub fn odds(&self, n: u64, m: u64) -> bool {
+        self.chance.borrow_mut().odds(n, m)
+    }
+
+    pub fn below(&self, bound: u64) -> u64 {
+        self.chance.borrow_mut().below(bound)
+    }
+
+    /// Lets the world go on.
+    pub fn pass(&self, time: Nanos) {
+        let world = &mut **self.world.borrow_mut();
+        let end = world.now + time;
+        while self.failure.borrow().is_none() && world.next().is_some_and(|(at, _)| at <= end) {
+            if let Err(failure) = world.step() {
+                self.fail(failure);
+            }
+        }
+        world.now = world.now.max(end);
+        if end > self.deadline {
+            self.fail(super::failure("the tool is still waiting for the brokers"));
+        }
+    }
+
+    fn fail(&self, failure: Failure) {
+        self.failure.borrow_mut().get_or_insert(failure);
+        self.files.kill();
+    }
+
+    /// The path within the running broker's directory, if it leads there.
+    fn live<'p>(&self, path: &'p Path) -> Option<&'p str> {
+        path.to_str()?.strip_prefix(LIVE)?.strip_prefix('/')
+    }
+
+    fn read_live(&self, path: &str) -> io::Result<Live> {
+        self.pass(self.below(MS / 4));
+        self.files.stat(Path::new("/"))?;
+        let bytes = self.world.borrow().nodes[0].platter.content(path);
+        Ok(Live(bytes.ok_or(ErrorKind::NotFound)?))
+    }
+
+    fn call<Q: Message, A: Message>(&self, node: i32, request: &Q, version: i16) -> Result<A> {
+        self.files.stat(Path::new("/"))?;
+        let world = &mut **self.world.borrow_mut();
+        let node = if world.scenario.cluster { node as u32 } else { 0 };
+        if is_due(&self.die_after) {
+            self.files.kill();
+        }
+        if is_due(&self.kill_after) && world.down(node, Death::Kill) {
+            world.boot(node);
+        }
+        if !world.nodes[node as usize].listening {
+            return Err(Transient(anyhow!("node {node} refuses connections")).into());
+        }
+        let conn = world.connect(None, node);
+        let response = world.ask(conn, request, version, Q::API_KEY);
+        world.hang_up(conn);
+        match response.and_then(|mut body| wire::decoded(&mut body, version)) {
+            Ok(response) if !self.odds(1, LOSS_ONE_IN) => Ok(response),
+            Err(failure) if failure.check != CLOSED => {
+                self.fail(failure);
+                Err(anyhow!("the world has failed"))
+            }
+            _ => Err(Transient(anyhow!("node {node} closed the connection")).into()),
+        }
+    }
+
+    fn call_all<Q: Message, A: Message>(&self, all: Vec<(i32, Q)>, version: i16) -> Result<Vec<A>> {
+        let responses: Vec<_> = all.iter().map(|(to, one)| self.call(*to, one, version)).collect();
+        responses.into_iter().collect()
+    }
+}
+
+/// Counts a request.
+fn is_due(after: &Cell<Option<u64>>) -> bool {
+    after.replace(after.get().and_then(|left| left.checked_sub(1))) == Some(0)
+}
+
+impl Host for Machine<'_> {
+    fn disk(&self) -> &dyn Disk {
+        self
+    }
+
+    /// As the real disk opens a data directory.
+    fn claim(&self, dir: &Path) -> Result<Box<dyn Claim + '_>> {
+        if self.stat(dir).is_err() {
+            self.create_dir(dir)?;
+        }
+        ensure!(self.stat(&dir.join(INCOMPLETE)).is_err(), "{} is incomplete", dir.display());
+        if self.stat(&dir.join(FORMAT_FILE)).is_err() {
+            let is_empty = self.list(dir)?.iter().all(|name| name.starts_with('.'));
+            ensure!(is_empty, "{} is not Sordini's", dir.display());
+            self.open(&dir.join(FORMAT_FILE), Mode::Create)?;
+        }
+        self.sync_dir(dir.parent().expect("no tool works in the root"))?;
+        self.sync_dir(dir)?;
+        Ok(Box::new(Claimed))
+    }
+
+    fn hold(&self, dir: &Path) -> Result<Option<Guard>> {
+        ensure!(self.stat(&dir.join(INCOMPLETE)).is_err(), "{} is incomplete", dir.display());
+        Ok(None)
+    }
+
+    fn now_ms(&self) -> i64 {
+        self.world.borrow().wall_ms()
+    }
+
+    fn elapsed(&self) -> Duration {
+        Duration::from_nanos(self.world.borrow().now)
+    }
+
+    fn sleep(&self, time: Duration) {
+        self.pass(time.as_nanos() as Nanos);
+    }
+
+    fn random(&self) -> Result<[u8; 16]> {
+        Ok(std::array::from_fn(|_| self.below(256) as u8))
+    }
+
+    fn run(&self, jobs: usize, _: Total, job: &Job<'_>) -> Result<()> {
+        let (mut left, course): (Vec<usize>, _) = ((0..jobs).collect(), Course::default());
+        while !left.is_empty() {
+            let next = self.below(left.len() as u64) as usize;
+            job(self, left.swap_remove(next), &course)?;
+        }
+        Ok(())
+    }
+
+    fn defer_interrupts(&self) {}
+
+    fn connect(&self, _: &str, port: u16) -> Result<Box<dyn Connection + '_>> {
+        Ok(Box::new(Client { machine: self, node: port.into() }))
+    }
+
+    fn refusal(&self, code: ErrorCode, operation: String) -> anyhow::Error {
+        anyhow!("cannot {operation}: {}", code.name())
+    }
+
+    fn warn(&self, line: &str) {
+        super::tell(&mut self.world.borrow_mut(), || line.to_owned());
+    }
+
+    fn show_time(&self, ms: i64) -> String {
+        format!("{ms} ms")
+    }
+
+    fn show_size(&self, bytes: u64) -> String {
+        format!("{bytes} B")
+    }
+}
+
+/// The simulated file system has no size and no format numbers.
+struct Claimed;
+
+impl Claim for Claimed {
+    fn free(&mut self) -> u64 {
+        1 << 40
+    }
+
+    fn raise_format(&mut self) -> Result<()> {
+        Ok(())
+    }
+}
+
+impl Disk for Machine<'_> {
+    fn stat(&self, path: &Path) -> io::Result<Stat> {
+        self.live(path).map_or_else(|| self.files.stat(path), |live| self.read_live(live)?.stat())
+    }
+
+    fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
+        self.files.list(dir)
+    }
+
+    fn canonical(&self, path: &Path) -> io::Result<PathBuf> {
+        self.files.canonical(path)
+    }
+
+    fn open(&self, path: &Path, mode: Mode) -> io::Result<Box<dyn File + '_>> {
+        match self.live(path) {
+            None => self.files.open(path, mode),
+            Some(CHECKPOINT_REQUEST) => {
+                self.world.borrow_mut().want_checkpoint(0);
+                Ok(Box::new(Live(Vec::new())))
+            }
+            Some(_) if mode != Mode::Read => Err(ErrorKind::ReadOnlyFilesystem.into()),
+            Some(live) => Ok(Box::new(self.read_live(live)?)),
+        }
+    }
+
+    fn create_dir(&self, path: &Path) -> io::Result<()> {
+        self.files.create_dir(path)
+    }
+
+    fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
+        self.files.rename(from, to)
+    }
+
+    fn remove_file(&self, path: &Path) -> io::Result<()> {
+        self.files.remove_file(path)
+    }
+
+    fn remove_dir(&self, path: &Path) -> io::Result<()> {
+        self.files.remove_dir(path)
+    }
+
+    fn sync_dir(&self, dir: &Path) -> io::Result<()> {
+        self.files.sync_dir(dir)
+    }
+
+    fn lock(&self, path: &Path, kind: Lock) -> io::Result<Guard> {
+        match self.live(path) {
+            Some(_) => self.files.stat(Path::new("/")).and(Err(ErrorKind::WouldBlock.into())),
+            None => self.files.lock(path, kind),
+        }
+    }
+}
+
+/// A file of the running broker, as it was when it was opened.
+struct Live(Vec<u8>);
+
+impl File for Live {
+    fn read_at(&self, bytes: &mut [u8], at: u64) -> io::Result<usize> {
+        Ok(read_at(&self.0, bytes, at))
+    }
+
+    fn write_at(&self, _: &[u8], _: u64) -> io::Result<()> {
+        Err(ErrorKind::ReadOnlyFilesystem.into())
+    }
+
+    fn set_len(&self, _: u64) -> io::Result<()> {
+        Err(ErrorKind::ReadOnlyFilesystem.into())
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        Ok(())
+    }
+
+    fn stat(&self) -> io::Result<Stat> {
+        Ok(Stat { len: self.0.len() as u64, id: (1, 0), links: 1, ..Stat::default() })
+    }
+}
+
+/// A client of the world's brokers. A node's port is its ID.
+pub struct Client<'m, 'a> {
+    pub machine: &'m Machine<'a>,
+    /// The node that it is connected to.
+    pub node: i32,
+}
+
+impl Cluster for Client<'_, '_> {
+    fn metadata(&mut self, topics: Vec<Str>) -> Result<MetadataResponse> {
+        let topic = |name| MetadataRequestTopic { name: Some(name), ..Default::default() };
+        let topics = Some(topics.into_iter().map(topic).collect());
+        let request =
+            MetadataRequest { topics, allow_auto_topic_creation: false, ..Default::default() };
+        let mut response: MetadataResponse = self.machine.call(self.node, &request, 12)?;
+        response.brokers.iter_mut().for_each(|broker| broker.port = broker.node_id);
+        Ok(response)
+    }
+
+    fn fetch_from_controller(&mut self, request: &FetchRequest) -> Result<FetchResponse> {
+        let controller = self.metadata(Vec::new())?.controller_id;
+        self.machine.call(if controller < 0 { self.node } else { controller }, request, 17)
+    }
+
+    fn fetch(&mut self, requests: Vec<(i32, FetchRequest)>) -> Result<Vec<FetchResponse>> {
+        self.machine.call_all(requests, 17)
+    }
+
+    fn list_offsets(
+        &mut self,
+        requests: Vec<(i32, ListOffsetsRequest)>,
+    ) -> Result<Vec<ListOffsetsResponse>> {
+        self.machine.call_all(requests, 7)
+    }
+
+    /// Each request has a connection of its own.
+    fn disconnect(&mut self, _: i32) {}
+
+    fn reconnect(&mut self) {
+        let members: Vec<u32> = self.machine.world.borrow().members().map(|node| node.id).collect();
+        self.node = *self.machine.chance.borrow_mut().pick(&members) as i32;
+    }
+}
+
+impl Connection for Client<'_, '_> {
+    fn fetch(&mut self, request: &FetchRequest) -> Result<FetchResponse> {
+        self.machine.call(self.node, request, 17)
+    }
+}

@@ -1,0 +1,335 @@
+//! Backup, restore and import: the code of the real tools, on a fork of the world.
+//!
+//! The fork begins where the safety phase ends, with its lagging replicas and open transactions.
+//! A tool is killed, loses power or meets an I/O error, and is run again. Its source may be
+//! damaged, and its directories hold foreign files and hard links. A new broker then starts on the
+//! result, and must serve what the ledger and the cluster had when the copy began.
+
+mod audit;
+mod disk;
+mod host;
+mod sources;
+
+use super::audit::PATIENCE;
+use super::{Actor, Kind, World};
+use crate::chance::{Chance, Entity, Purpose};
+use crate::check::RESTORED;
+use crate::failure::Failure;
+use crate::heap::MS;
+use crate::image::{Held, Image};
+use crate::platter::Base;
+use crate::scenario::{Scenario, Tool};
+use audit::{Excuses, Logs, Promise};
+use disk::{Contents, Files, Mishap, Trap};
+use host::{Client, LIVE, Machine};
+use sordini_backup::disk::Disk;
+use sordini_backup::import::{self, Target};
+use sordini_backup::restore::{self, Point};
+use sordini_backup::{FORMAT_FILE, INCOMPLETE, cluster, single};
+use sources::Sources;
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The new data directory.
+const TARGET: &str = "/new";
+/// A directory that looks like a log's, and is the operator's.
+const FOREIGN: &str = "saved-1";
+/// The broker that starts on the result.
+const RESTORED_BROKER: &str = r#"
+title = "a restored broker"
+[storage]
+size = "tiny"
+[broker]
+"log.retention.ms" = -1
+"#;
+
+fn failure(what: impl Into<String>) -> Failure {
+    Failure::new(RESTORED, what.into())
+}
+
+fn tell(world: &mut World, line: impl FnOnce() -> String) {
+    world.tell_as(Kind::Note, Actor::World, line);
+}
+
+impl World {
+    /// The fork for the scenario's tool, if it has one.
+    pub fn fork_for_tool(&self) -> Option<World> {
+        self.scenario.tool.map(|_| self.clone())
+    }
+
+    /// Runs the tool on that fork. After a failure this world is the fork, with its story.
+    pub fn check_tool(&mut self, fork: Option<World>) -> Result<(), Failure> {
+        let (Some(mut fork), Some(tool)) = (fork, self.scenario.tool) else { return Ok(()) };
+        let mut chance = Chance::of(self.seed, Entity::Fault(u32::MAX), Purpose::Effect);
+        let folding = if chance.odds(1, 4) { vec!["backup", "new"] } else { Vec::new() };
+        let files = Files::new(folding, self.wall_ms());
+        let machine = Machine::new(&mut fork, files, chance);
+        if let Err(failure) = (Trial { machine, tool, kept: Vec::new() }).run() {
+            *self = fork;
+            return Err(failure);
+        }
+        self.looks.insert(RESTORED, fork.looks.get(RESTORED).copied().unwrap_or_default());
+        Ok(())
+    }
+
+    /// Whether a fault has destroyed data, or may keep a broker from writing any.
+    fn is_beyond_tools(&self) -> bool {
+        let is_harmed = |node: &super::Node| {
+            let platter = &node.platter;
+            !platter.is_sound() || platter.may_lie() || platter.counts.bites > 0 || node.ruined
+        };
+        self.scenario.pace.disk_bytes < 1 << 30 || self.nodes.iter().any(is_harmed)
+    }
+}
+
+/// A tool, and the restore or import that it ends with.
+struct Trial<'a> {
+    machine: Machine<'a>,
+    tool: Tool,
+    /// Directories that no tool may change, with their files.
+    kept: Vec<(PathBuf, Contents)>,
+}
+
+impl Trial<'_> {
+    fn world<T>(&self, act: impl FnOnce(&mut World) -> T) -> T {
+        act(&mut self.machine.world.borrow_mut())
+    }
+
+    fn run(mut self) -> Result<(), Failure> {
+        if self.world(|world| world.is_beyond_tools()) {
+            self.world(|world| world.looks.entry(RESTORED).or_default().excuses(true));
+            return Ok(());
+        }
+        // An unclean election takes back what was committed.
+        let is_unclean = self.world(|world| world.scenario.text.contains("unclean"));
+        let mut promise = self.world(|world| Promise::of(world));
+        self.world(World::heal);
+        let is_level = match self.tool {
+            Tool::Import => true,
+            Tool::Restore => is_unclean || self.machine.odds(1, 3),
+            Tool::Backup | Tool::BackupData => is_unclean,
+        };
+        if is_level {
+            self.converge()?;
+            promise = self.world(|world| Promise::of(world));
+        }
+        if self.machine.odds(1, 2) {
+            self.machine.files.put(&Path::new(TARGET).join(FORMAT_FILE), Vec::new());
+            self.plant(Path::new(TARGET));
+        }
+        let sources = match self.tool {
+            Tool::Import => self.machine.lay_out_as_kafka()?,
+            Tool::Restore => self.machine.copy_nodes(is_level),
+            Tool::Backup | Tool::BackupData => self.back_up(&mut promise, !is_level)?,
+        };
+        self.converge()?;
+        let original = self.world(audit::read)?;
+        let Some(excuses) = self.restore(sources, &original)? else { return Ok(()) };
+        for (dir, before) in &self.kept {
+            let now = self.machine.files.contents(dir);
+            if let Some(file) =
+                before.keys().chain(now.keys()).find(|f| before.get(*f) != now.get(*f))
+            {
+                return Err(failure(format!("a tool has changed {}", dir.join(file).display())));
+            }
+        }
+        let restored = self.serve()?;
+        self.world(|world| {
+            promise.check(
+                (&original, &restored),
+                &excuses,
+                world.looks.entry(RESTORED).or_default(),
+            )
+        })
+    }
+
+    /// Clients finish, and all replicas catch up.
+    fn converge(&self) -> Result<(), Failure> {
+        self.world(|world| {
+            world.clients.iter_mut().for_each(|client| client.making = false);
+            let within = world.scenario.checks.converged_within;
+            world.run_until(within, "converged", "convergence", World::is_converged)?;
+            world.lively = false;
+            world.run_until(PATIENCE, "liveness", "the catch-up of all replicas", World::is_level)
+        })
+    }
+
+    /// Nothing in a directory may change from now on.
+    fn keep(&mut self, dir: PathBuf) {
+        self.machine.files.sync();
+        let contents = self.machine.files.contents(&dir);
+        self.kept.push((dir, contents));
+    }
+
+    fn plant(&mut self, dir: &Path) {
+        let foreign = dir.join(FOREIGN);
+        self.machine.files.put(&foreign.join(format!("{:020}.log", 0)), b"mine".to_vec());
+        self.keep(foreign);
+    }
+
+    /// Runs a tool once, perhaps into a mishap. Returns its error, and whether that is explained.
+    fn attempt(
+        &self,
+        may_fail: bool,
+        tool: &dyn Fn() -> anyhow::Result<()>,
+    ) -> Result<Option<(String, bool)>, Failure> {
+        let Machine { files, chance, .. } = &self.machine;
+        let trap = {
+            let chance = &mut *chance.borrow_mut();
+            let after = *chance.pick(&[
+                "",
+                "",
+                "updating",
+                "incomplete",
+                ".log",
+                "journal",
+                "checkpoint/",
+                "metadata-",
+            ]);
+            let changes = if after.is_empty() { chance.exponential(40) } else { chance.below(14) };
+            let mishaps = [Mishap::Error, Mishap::Kill, Mishap::PowerLoss, Mishap::PowerLoss];
+            (may_fail && chance.odds(2, 3)).then(|| Trap {
+                mishap: *chance.pick(&mishaps),
+                after,
+                changes,
+            })
+        };
+        files.arm(trap);
+        let may_die = may_fail && self.machine.odds(1, 4);
+        self.machine.die_after.set(may_die.then(|| self.machine.below(20)));
+        let error = tool().err().map(|error| format!("{error:#}"));
+        let mishap = files.disarm();
+        self.machine.failure.take().map_or(Ok(()), Err)?;
+        if mishap == Some(Mishap::PowerLoss) || error.is_none() && self.machine.odds(2, 3) {
+            files.crash(&mut chance.borrow_mut());
+        }
+        self.world(|world| {
+            tell(world, || format!("a tool meets {mishap:?}, and fails with {error:?}"))
+        });
+        Ok(error.map(|error| (error, mishap.is_some())))
+    }
+
+    /// Takes a few backups into one directory. `promise` becomes that of the last complete one.
+    fn back_up(&mut self, promise: &mut Promise, is_loaded: bool) -> Result<Sources, Failure> {
+        self.world(|world| {
+            world.ledger.fleet.operator = Some(u32::MAX); // its restarts are faults
+            world.clients.iter_mut().for_each(|client| client.making = is_loaded);
+            let serves =
+                |world: &World| world.members().all(|node| node.listening) && world.is_led();
+            world.run_until(PATIENCE, "liveness", "the election of all leaders", serves)
+        })?;
+        let has_target = self.machine.files.stat(Path::new(TARGET)).is_ok();
+        let dir = &PathBuf::from(match has_target && self.machine.odds(1, 2) {
+            true => "/new/backup-2026-12-28",
+            false => "/backup",
+        });
+        let is_cluster = self.world(|world| world.scenario.cluster);
+        if is_cluster && is_loaded && self.machine.odds(1, 4) {
+            self.machine.kill_after.set(Some(self.machine.below(40)));
+        }
+        let (runs, mut has_backup) = (1 + self.machine.below(4), false);
+        for run in 0.. {
+            let now = self.world(|world| Promise::of(world));
+            match self.attempt(run < runs, &|| self.back_up_once(dir))? {
+                None => {
+                    *promise = now;
+                    if !std::mem::replace(&mut has_backup, true) {
+                        self.plant(dir);
+                    }
+                    if self.machine.odds(1, 3) {
+                        let snapshot = PathBuf::from(format!("/snapshot-{run}"));
+                        self.machine.files.link_all(dir, &snapshot);
+                        self.keep(snapshot);
+                    }
+                }
+                Some((_, true)) => {}
+                Some((error, false)) => return Err(failure(format!("a backup failed: {error}"))),
+            }
+            if has_backup && run + 1 >= runs {
+                break;
+            }
+            self.machine.pass(self.machine.below(200 * MS));
+        }
+        self.machine.kill_after.set(None);
+        let mut segments = self.machine.segments(dir, &|_| false);
+        segments.retain(|segment| segment.partition != FOREIGN);
+        Ok(Sources { dirs: vec![dir.clone()], segments })
+    }
+
+    fn back_up_once(&self, dir: &Path) -> anyhow::Result<()> {
+        if self.tool == Tool::BackupData {
+            return single::run(&self.machine, Path::new(LIVE), dir).map(drop);
+        }
+        let mut client = Client { machine: &self.machine, node: 0 };
+        cluster::Cluster::reconnect(&mut client);
+        cluster::run(&self.machine, &mut client, dir, Duration::from_secs(30)).map(drop)
+    }
+
+    /// Restores or imports until the target is complete, and does what the errors advise. `None`
+    /// if there is nothing to restore.
+    fn restore(&mut self, sources: Sources, original: &Logs) -> Result<Option<Excuses>, Failure> {
+        let Sources { mut dirs, segments } = sources;
+        let damage = self.machine.odds(2, 3).then(|| self.machine.damage(&segments)).flatten();
+        let harmful = damage.filter(|(segment, _)| !segment.has_twin);
+        dirs.iter().for_each(|dir| self.keep(dir.clone()));
+        let node = Some(Scenario::parse("", RESTORED_BROKER).expect("a scenario").broker.node_id);
+        let mut target =
+            Target { data: TARGET.into(), node, keep_expired: true, ..Target::default() };
+        let mut mishaps = self.machine.below(3);
+        loop {
+            let tool = || match self.tool {
+                Tool::Import => import::run(&self.machine, &dirs, &target).map(drop),
+                _ => restore::run(&self.machine, &dirs, &Point::default(), &target).map(drop),
+            };
+            let Some((error, is_explained)) = self.attempt(mishaps > 0, &tool)? else { break };
+            let has = |name| self.machine.files.stat(&target.data.join(name)).is_ok();
+            let empty = dirs
+                .iter()
+                .position(|dir| error.starts_with(&format!("{} is empty", dir.display())));
+            if has("checkpoint/current") && !has(INCOMPLETE) {
+                break; // a broker would start from it, so it must be complete
+            } else if is_explained {
+                mishaps -= 1;
+            } else if error.contains("--skip-damaged") && harmful.is_some() && !target.skip_damaged
+            {
+                target.skip_damaged = true;
+            } else if let Some(at) = empty.filter(|_| dirs.len() > 1) {
+                dirs.remove(at);
+            } else if original.is_empty() {
+                return Ok(None);
+            } else {
+                return Err(failure(format!("{:?} failed: {error}", self.tool)));
+            }
+        }
+        // Of a missing file of Kafka's only a gap is left, which is listed but is no error.
+        let is_lossy =
+            |is_removed: bool| target.skip_damaged || is_removed && self.tool == Tool::Import;
+        let lossy = harmful.filter(|(_, is_removed)| is_lossy(*is_removed));
+        Ok(Some(Excuses {
+            lossy: lossy.map(|(segment, _)| segment.partition.clone()),
+            has_uncommitted: matches!(self.tool, Tool::Restore | Tool::Import),
+        }))
+    }
+
+    /// Starts a broker on the target, and reads everything.
+    fn serve(&self) -> Result<Logs, Failure> {
+        let (mut dirs, mut files) = (BTreeSet::new(), Vec::new());
+        for (path, bytes) in self.machine.files.contents(Path::new(TARGET)) {
+            let path = path.to_str().expect("UTF-8").to_owned();
+            if let Some((dir, _)) =
+                path.split_once('/').filter(|(dir, _)| !dir.starts_with("backup-"))
+            {
+                dirs.insert(dir.to_owned());
+                files.push((path, bytes as Arc<dyn Base>));
+            }
+        }
+        let (seed, wall_ms) = self.world(|world| (world.seed, world.wall_ms()));
+        let image = Image { dirs: dirs.into_iter().collect(), files, wall_ms, held: Held::new() };
+        let scenario = Scenario::parse("", RESTORED_BROKER).and_then(|s| s.on(Arc::new(image)));
+        let mut world = World::new(seed, Arc::new(scenario.expect("a scenario")));
+        let logs = world.recover().and_then(|()| audit::read(&mut world));
+        logs.map_err(|found| failure(format!("the restored broker: {found}")))
+    }
+}
