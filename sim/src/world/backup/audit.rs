@@ -81,6 +81,12 @@ pub fn decided_compaction(world: &World, (id, index): Key) -> u64 {
     points.max().unwrap_or(0)
 }
 
+/// A number that grows whenever records are deleted or compacted.
+pub fn removed(world: &World) -> u128 {
+    let one = |(key, start, _)| u128::from(start) + u128::from(decided_compaction(world, key));
+    replicas(world).map(one).sum()
+}
+
 impl Promise {
     pub fn of(world: &World) -> Promise {
         let mut promise = Promise::default();

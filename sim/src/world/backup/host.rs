@@ -42,6 +42,8 @@ pub struct Machine<'a> {
     pub kill_after: Cell<Option<u64>>,
     /// The number after which the tool is, perhaps while it has paused commits.
     pub die_after: Cell<Option<u64>>,
+    /// When clients stop beginning operations.
+    pub load_until: Cell<Nanos>,
     deadline: Nanos,
 }
 
@@ -50,7 +52,8 @@ impl<'a> Machine<'a> {
         let (deadline, chance) = (world.now + PATIENCE, RefCell::new(chance));
         let (world, failure) = (RefCell::new(world), RefCell::default());
         let (kill_after, die_after) = (Cell::default(), Cell::default());
-        Machine { world, files, chance, failure, kill_after, die_after, deadline }
+        let load_until = Cell::new(Nanos::MAX);
+        Machine { world, files, chance, failure, kill_after, die_after, load_until, deadline }
     }
 
     pub fn odds(&self, n: u64, m: u64) -> bool {
@@ -71,6 +74,9 @@ impl<'a> Machine<'a> {
             }
         }
         world.now = world.now.max(end);
+        if end > self.load_until.get() {
+            world.clients.iter_mut().for_each(|client| client.making = false);
+        }
         if end > self.deadline {
             self.fail(super::failure("the tool is still waiting for the brokers"));
         }
@@ -94,6 +100,7 @@ impl<'a> Machine<'a> {
     }
 
     fn call<Q: Message, A: Message>(&self, node: i32, request: &Q, version: i16) -> Result<A> {
+        self.pass(0);
         self.files.stat(Path::new("/"))?;
         let world = &mut **self.world.borrow_mut();
         let node = if world.scenario.cluster { node as u32 } else { 0 };

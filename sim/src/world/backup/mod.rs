@@ -15,7 +15,7 @@ use super::{Actor, Kind, World};
 use crate::chance::{Chance, Entity, Purpose};
 use crate::check::RESTORED;
 use crate::failure::Failure;
-use crate::heap::MS;
+use crate::heap::{MS, Nanos, SECOND};
 use crate::image::{Held, Image};
 use crate::platter::Base;
 use crate::scenario::{Scenario, Tool};
@@ -36,6 +36,8 @@ use std::time::Duration;
 const TARGET: &str = "/new";
 /// A directory that looks like a log's, and is the operator's.
 const FOREIGN: &str = "saved-1";
+/// How long clients work during backups. Their retention and compaction may outrun any backup.
+const LOAD: Nanos = 2 * SECOND;
 /// The broker that starts on the result.
 const RESTORED_BROKER: &str = r#"
 title = "a restored broker"
@@ -220,6 +222,7 @@ impl Trial<'_> {
                 |world: &World| world.members().all(|node| node.listening) && world.is_led();
             world.run_until(PATIENCE, "liveness", "the election of all leaders", serves)
         })?;
+        self.machine.load_until.set(self.world(|world| world.now) + LOAD);
         let has_target = self.machine.files.stat(Path::new(TARGET)).is_ok();
         let dir = &PathBuf::from(match has_target && self.machine.odds(1, 2) {
             true => "/new/backup-2026-12-28",
@@ -231,7 +234,12 @@ impl Trial<'_> {
         }
         let (runs, mut has_backup) = (1 + self.machine.below(4), false);
         for run in 0.. {
-            let now = self.world(|world| Promise::of(world));
+            let (now, removed) = self.world(|world| (Promise::of(world), audit::removed(world)));
+            let is_outrun = |machine: &Machine<'_>, error: &str| {
+                error.contains("faster than they can be copied")
+                    && machine.world.borrow().now < machine.load_until.get() + 10 * LOAD
+                    && audit::removed(&machine.world.borrow()) != removed
+            };
             match self.attempt(run < runs, &|| self.back_up_once(dir))? {
                 None => {
                     *promise = now;
@@ -244,8 +252,9 @@ impl Trial<'_> {
                         self.keep(snapshot);
                     }
                 }
-                Some((_, true)) => {}
-                Some((error, false)) => return Err(failure(format!("a backup failed: {error}"))),
+                Some((error, is_explained)) if is_explained || is_outrun(&self.machine, &error) => {
+                }
+                Some((error, _)) => return Err(failure(format!("a backup failed: {error}"))),
             }
             if has_backup && run + 1 >= runs {
                 break;
