@@ -151,7 +151,7 @@ fn a_journal_group_is_read_back_as_written_inline_and_by_the_thread() {
 
 #[test]
 fn an_inline_write_is_answered_through_the_queue_and_wakes_the_loop() {
-    let mut rig = Rig::new(Options::default());
+    let mut rig = Rig::new(Options { inline_bytes_max: 64 << 10, ..Options::default() });
     rig.ok(OpKind::MakeDir { dir: DirName::Journal });
     while rig.woken.try_recv().is_ok() {}
     rig.submit(vec![group(0, 0, 1, 1), group(0, 4096, 1, 1)], true);
