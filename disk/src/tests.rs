@@ -398,6 +398,9 @@ fn a_directory_that_is_not_ours_is_refused_and_left_alone() {
         let e = open(dir.path()).to_string();
         assert!(e.contains("expected \"format "), "{e}");
     }
+    if !cfg!(target_os = "linux") {
+        return;
+    }
     let e = open(Path::new("/sys/nowhere")); // nobody makes directories there, root neither
     assert!(matches!(e, OpenError::Permission { .. }), "{e}");
     let e = open(Path::new("/proc/nowhere"));
