@@ -249,6 +249,12 @@ impl Reader {
     /// Room for `count` elements of type `T`, each of at least `min_len` bytes on the wire:
     /// compares with what remains and charges the budget.
     pub fn room<T>(&mut self, count: usize, min_len: usize) -> Result<Vec<T>, DecodeError> {
+        self.admit(count, min_len, size_of::<T>())?;
+        Ok(Vec::with_capacity(count))
+    }
+
+    /// The checks of `room`, compiled once instead of for each of 170 element types.
+    fn admit(&mut self, count: usize, min_len: usize, size: usize) -> Result<(), DecodeError> {
         let remain = self.remaining();
         let fit = remain / min_len.max(1);
         if count > fit {
@@ -259,8 +265,7 @@ impl Reader {
         self.items_left = left.checked_sub(count).ok_or_else(many)?;
         let repeats_left = self.repeats_left.checked_sub(count.saturating_mul(self.long_names));
         self.repeats_left = repeats_left.ok_or_else(|| self.error(Problem::LongNames { count }))?;
-        self.charge(count.saturating_mul(size_of::<T>()))?;
-        Ok(Vec::with_capacity(count))
+        self.charge(count.saturating_mul(size))
     }
 
     /// Reads an array item, whose strings enclose nothing that follows it.

@@ -53,18 +53,18 @@ impl UnknownTags {
     #[inline]
     pub fn read(
         r: &mut Reader,
-        known: impl FnMut(&mut Reader, u32) -> Result<bool, DecodeError>,
+        mut known: impl FnMut(&mut Reader, u32) -> Result<bool, DecodeError>,
     ) -> Result<UnknownTags, DecodeError> {
         match r.uvarint()? {
             0 => Ok(UnknownTags(None)),
-            count => UnknownTags::read_some(r, count, known),
+            count => UnknownTags::read_some(r, count, &mut known),
         }
     }
 
     fn read_some(
         r: &mut Reader,
         count: u32,
-        mut known: impl FnMut(&mut Reader, u32) -> Result<bool, DecodeError>,
+        known: &mut dyn FnMut(&mut Reader, u32) -> Result<bool, DecodeError>,
     ) -> Result<UnknownTags, DecodeError> {
         let mut unknown = Vec::new();
         for _ in 0..count {
