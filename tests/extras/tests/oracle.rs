@@ -4,6 +4,10 @@
 //! never see bytes that may be wrong, since it takes capacities from the wire; here it sees only
 //! what we generated.
 
+#[allow(dead_code)]
+#[path = "../../../core/wire/tests/messages/generate.rs"]
+mod generate;
+
 use crate::generate::Generator;
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::messages as theirs;

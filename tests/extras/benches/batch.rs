@@ -1,5 +1,5 @@
 //! What a broker pays per batch, beside what the machine itself costs: run with
-//! `cargo bench -p sordini-wire --bench batch`.
+//! `cargo bench -p sordini-extras --features benches --bench batch`.
 
 use std::hint::black_box;
 

@@ -1,7 +1,8 @@
 //! What the wire costs: a small Produce request read, its answer written, a large Fetch answer
 //! written; each beside a copy of the same bytes.
 //!
-//! `cargo bench -p sordini-wire --bench decode`; in a hurry, add `-- --quick`.
+//! `cargo bench -p sordini-extras --features benches --bench decode`;
+//! in a hurry, add `-- --quick`.
 
 use bytes::Bytes;
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};

@@ -12,7 +12,7 @@ use std::hint::black_box;
 use std::sync::Arc;
 
 fn calm(c: &mut Criterion) {
-    let text = include_str!("../../scenarios/load/calm.toml");
+    let text = include_str!("../../../scenarios/load/calm.toml");
     let scenario = Arc::new(Scenario::parse("calm.toml", text).expect("a scenario"));
     let once = || run(&scenario, 0, Watch::default());
     let events = once().report.events;

@@ -1,7 +1,7 @@
 //! What the journal costs on the loop's thread: `put` and `flush`, as bytes per second, beside a
 //! copy of the same bytes in the same run; and the recovery of a full ring.
 //!
-//! `cargo bench -p sordini-log --bench journal`
+//! `cargo bench -p sordini-extras --features benches --bench journal`
 
 use bytes::Bytes;
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
