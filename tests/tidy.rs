@@ -172,7 +172,10 @@ fn only_the_program_reads_configuration_files() {
 #[test]
 fn checks_read_ledgers_and_accounts_but_never_the_broker() {
     let may = [
-        ("sordini_", ["core::snapshot::", "log::{LogId, Offset}", "log::span::Span"].as_slice()),
+        (
+            "sordini_",
+            ["btree::", "core::snapshot::", "log::{LogId, Offset}", "log::span::Span"].as_slice(),
+        ),
         ("crate::", &["ledger::", "scenario::", "failure::", "heap::"]),
     ];
     for (path, text) in sources("sim/src/check") {
@@ -206,6 +209,7 @@ fn only_the_composition_knows_both_net_and_disk() {
     let allowed: BTreeMap<&str, &[&str]> = BTreeMap::from([
         ("core/mutant", [].as_slice()),
         ("core/marks", &[]),
+        ("core/btree", &[]),
         ("core/wire", &["sordini-mutant"]),
         ("core/raft", &["sordini-mutant"]),
         ("core/log", &["sordini-wire", "sordini-mutant", "sordini-marks"]),
@@ -251,7 +255,8 @@ fn only_the_composition_knows_both_net_and_disk() {
         for name in
             known.into_iter().flat_map(toml::Table::keys).filter(|n| n.starts_with("sordini-"))
         {
-            assert!(may.contains(&name.as_str()), "{member} must not know {name}");
+            let is_basic = name == "sordini-btree" && !may.is_empty();
+            assert!(is_basic || may.contains(&name.as_str()), "{member} must not know {name}");
         }
     }
 }

@@ -28,13 +28,13 @@ use crate::snapshot::Snapshot;
 use crate::waits::{Served, Wait};
 use bytes::Bytes;
 use entry::{Dismissal, Entered};
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::{LogId, Room, StorageConfig};
 use sordini_marks::{Mark, MarkCounts};
 use sordini_wire::api::{ApiKey, request_header_version};
 use sordini_wire::message::Message;
 use sordini_wire::message::header::RequestHeader;
 use sordini_wire::primitive::{Reader, Str};
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// How long a request waits that nobody can decide about, ms, and how often it is tried.

@@ -6,9 +6,9 @@
 
 use crate::node::Node;
 use crate::partition::Partition;
+use sordini_btree::BTreeMap;
 use sordini_log::span::Span;
 use sordini_log::{Holdings, LogId, Offset};
-use std::collections::BTreeMap;
 
 /// See the module.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -14,9 +14,10 @@ use crate::offsets::Lookup;
 use crate::response::Reply;
 use crate::response::Response;
 use crate::response::produce::Produce;
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::{LogId, Mono, Offset};
 use sordini_mutant::mutant;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 /// What a handler made of a request.
 #[derive(Debug)]

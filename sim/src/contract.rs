@@ -10,13 +10,13 @@ pub use outside::{SharedBench, check_shared};
 
 use bytes::Bytes;
 use smallvec::SmallVec;
+use sordini_btree::BTreeMap;
 use sordini_log::disk::{
     BLOCK_BYTES, Block, Completion, Data, DirEntry, DirName, DiskErrorKind, DiskOk, DiskOp,
     DiskResult, Done, FileName, LogFile, OpKind,
 };
 use sordini_log::names::NAME_MAX;
 use sordini_log::{GroupSeq, LogDir, LogId, Offset};
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// A disk under test, with an empty data directory at first.

@@ -10,7 +10,7 @@ use crate::heap::SECOND;
 use crate::ledger::Tally;
 use crate::platter::{Fate, Fates, Platter, Unsynced};
 use crate::world::{Death, World, WorldEvent};
-use std::collections::BTreeSet;
+use sordini_btree::BTreeSet;
 use std::fmt;
 
 /// Something with one disk that can be forked and cut off from power.

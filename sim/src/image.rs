@@ -12,7 +12,7 @@ use crate::ledger::View;
 use crate::platter::Base;
 use crate::scenario::{BadInput, Scenario};
 use crate::world::World;
-use std::collections::BTreeMap;
+use sordini_btree::BTreeMap;
 use std::sync::Arc;
 
 /// What a reader found in topics that nobody in the run writes to, by name and partition.

@@ -25,9 +25,9 @@ use relaxed::{Lives, Relaxed};
 
 use crate::failure::Failure;
 use crate::heap::Nanos;
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_core::snapshot::Snapshot;
 use sordini_log::StorageConfig;
-use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::ops::Range;
 

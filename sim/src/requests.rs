@@ -8,6 +8,7 @@
 //! loads of a swarm really send, which [`Said`] writes down.
 
 use bytes::Bytes;
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_wire::api::{ApiKey, request_header_version};
 use sordini_wire::message::MESSAGES;
 use sordini_wire::message::Message;
@@ -15,7 +16,6 @@ use sordini_wire::message::header::RequestHeader;
 use sordini_wire::primitive::{Reader, Records, Uuid};
 use sordini_wire::table::UnknownTags;
 use sordini_wire::table::visit::{FieldName, Visitor};
-use std::collections::{BTreeMap, BTreeSet};
 
 /// The fields of one request.
 #[derive(Clone, Copy, Debug)]

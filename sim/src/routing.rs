@@ -6,12 +6,12 @@
 use crate::failure::Failure;
 use crate::heap::Nanos;
 use crate::load::{Ask, Asked, wire};
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_wire::message::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
 use sordini_wire::message::metadata::MetadataResponse;
 use sordini_wire::message::{self as api, Message};
 use sordini_wire::primitive::Reader;
 use std::any::Any;
-use std::collections::{BTreeMap, BTreeSet};
 
 /// FindCoordinator's key types.
 const GROUP: i8 = 0;

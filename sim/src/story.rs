@@ -2,11 +2,11 @@
 
 use crate::ledger::Topic;
 use crate::storage::ledger::JournalEntry;
+use sordini_btree::BTreeMap;
 use sordini_core::node::Node;
 use sordini_core::seam::{CloseReason, Event, Fact, Lane, NetOp};
 use sordini_log::LogId;
 use sordini_log::disk::{DiskOk, DiskOp, DiskResult, Done, Found, OpKind, Query};
-use std::collections::BTreeMap;
 
 /// The partitions of one node's logs, as its facts announced them.
 #[derive(Clone, Debug, Default)]

@@ -31,9 +31,10 @@ use crate::time::Wall;
 use crate::writer::{Stale, Writer};
 use bytes::Bytes;
 use smallvec::SmallVec;
+use sordini_btree::BTreeSet;
 use sordini_mutant::mutant;
 use sordini_wire::batch::Batch;
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 /// A log of this shard.
 #[derive(Clone, Debug)]

@@ -76,7 +76,7 @@ impl Spans {
 mod tests {
     use super::*;
     use proptest::prelude::*;
-    use std::collections::BTreeSet;
+    use sordini_btree::BTreeSet;
 
     proptest! {
         /// The same as a set of single offsets, and as few ranges as that set needs.

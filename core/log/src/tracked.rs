@@ -2,7 +2,7 @@
 //! visit the idle ones.
 
 use crate::id::LogId;
-use std::collections::{BTreeMap, BTreeSet, btree_map};
+use sordini_btree::{BTreeMap, BTreeSet, btree_map};
 use std::ops::Deref;
 
 /// Reads go to the map. Every mutable access marks its entry as dirty.

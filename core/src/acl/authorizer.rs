@@ -119,7 +119,7 @@ impl Authorizer {
         let host = asker.host.map(|host| host.to_canonical());
         let lists: Vec<_> =
             [asker.principal, &EVERYBODY].into_iter().filter_map(|who| acls.of.get(who)).collect();
-        let has = |grants: &BTreeSet<Grant>, allows: bool| {
+        let has = |grants: &sordini_btree::BTreeSet<Grant>, allows: bool| {
             let of = |grant: &&Grant| {
                 grant.operation == operation || grant.operation == Operation::Every
             };

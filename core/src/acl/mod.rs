@@ -17,8 +17,8 @@ use crate::auth::Principal;
 pub use authorizer::{Asker, Authorizer};
 use patterns::Patterns;
 pub use rights::{Asks, Denials, Rights};
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_wire::primitive::Str;
-use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 macro_rules! numbered {

@@ -1,7 +1,7 @@
 //! Something for each pattern of names, found by the names that it covers.
 
 use super::{ANY, Kind, Pattern};
-use std::collections::BTreeMap;
+use sordini_btree::BTreeMap;
 use std::ops::Bound;
 
 /// Values by pattern; a pattern without one is absent.

@@ -9,10 +9,10 @@ use crate::env::{Env, TurnContext};
 use crate::metadata::{FeatureLevel, LevelRange, batch_level};
 use crate::peers::frame::{Frame, Handshake, Levels};
 use crate::seam::Fact;
+use sordini_btree::BTreeSet;
 use sordini_log::LogId;
 use sordini_raft::NodeId;
 use sordini_wire::batch::{self, Batch};
-use std::collections::BTreeSet;
 
 /// The frame that tells a peer this node's levels.
 pub(super) fn offer(env: &Env) -> Frame {

@@ -15,9 +15,9 @@ use crate::metadata::{FeatureLevel, Metadata};
 use crate::peers::frame::{Directory, Frame, Hello, Invitation, Membership, Profile};
 use crate::replicas::Replicas;
 use crate::seam::PeerAddresses;
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::Offset;
 use sordini_raft::NodeId;
-use std::collections::{BTreeMap, BTreeSet};
 
 /// A guest that is not registered is dropped after so many ticks of silence.
 const GUEST_TICKS: u16 = 100;

@@ -23,10 +23,10 @@ use crate::replicas::Replicas;
 use crate::seam::Lane;
 use fencing::Conflict;
 use membership::Acquaintances;
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::{GroupSeq, Room};
 use sordini_raft::NodeId;
 use sordini_raft::consensus::{Configuration, ReplicaId};
-use std::collections::{BTreeMap, BTreeSet};
 
 /// Ticks that admission waits for a peer that cannot be dialled.
 const DOWN_TICKS: u16 = 3;

@@ -13,10 +13,10 @@ use crate::metadata::MetadataRecord;
 use crate::metadata::draft::Admin;
 use crate::metadata::settings::AlterError;
 use crate::quota::{Amount, Entity, Limit, Name};
+use sordini_btree::BTreeMap;
 use sordini_wire::message::alter_client_quotas::{
     AlterClientQuotasRequest, AlterClientQuotasResponse, EntityData, EntryData, EntryResult, OpData,
 };
-use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 /// The answer to a request.

@@ -10,11 +10,11 @@ use crate::acl::{CLUSTER, Kind, Operation};
 use crate::metadata::draft::Admin;
 use crate::metadata::settings::Settings;
 use crate::metadata::{Resource, ResourceKind};
+use sordini_btree::BTreeMap;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::alter_configs::{
     AlterConfigsRequest, AlterConfigsResource, AlterConfigsResourceResponse, AlterConfigsResponse,
 };
-use std::collections::BTreeMap;
 
 /// The answer to a request.
 pub fn answer(admin: &mut Admin<'_>, request: &AlterConfigsRequest) -> AlterConfigsResponse {
@@ -96,7 +96,7 @@ pub fn check_keys<'a>(
         let words = format!("Null value not supported for : {}", null.join(", "));
         return Err(Refusal::invalid(words));
     }
-    let mut seen = std::collections::BTreeSet::new();
+    let mut seen = sordini_btree::BTreeSet::new();
     for key in keys {
         if !seen.insert(key) {
             return Err(Refusal::invalid("Error due to duplicate config keys"));

@@ -6,13 +6,13 @@
 
 use crate::acl::Operation;
 use crate::metadata::draft::Admin;
+use sordini_btree::BTreeMap;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::alter_replica_log_dirs::{
     AlterReplicaLogDirPartitionResult, AlterReplicaLogDirTopicResult, AlterReplicaLogDirsRequest,
     AlterReplicaLogDirsResponse,
 };
 use sordini_wire::primitive::Str;
-use std::collections::BTreeMap;
 
 /// The response to a request.
 pub fn answer(

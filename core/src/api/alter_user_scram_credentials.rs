@@ -10,12 +10,12 @@ use crate::auth::confidence::Confidence;
 use crate::auth::scram::{Credential, Hash, ITERATIONS_MIN};
 use crate::metadata::MetadataRecord;
 use crate::metadata::draft::Admin;
+use sordini_btree::BTreeMap;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::alter_user_scram_credentials::{
     AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse,
     AlterUserScramCredentialsResult, ScramCredentialDeletion, ScramCredentialUpsertion,
 };
-use std::collections::BTreeMap;
 
 /// The API key.
 pub const KEY: i16 = 51;

@@ -9,12 +9,12 @@
 use super::refusal::Refusal;
 use crate::acl::{Kind, Operation};
 use crate::metadata::draft::Admin;
+use sordini_btree::BTreeMap;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::create_partitions::{
     CreatePartitionsRequest, CreatePartitionsResponse, CreatePartitionsTopic,
     CreatePartitionsTopicResult,
 };
-use std::collections::BTreeMap;
 
 /// The first version whose clients understand that they ask for too much.
 const STRICT: i16 = 3;

@@ -15,13 +15,14 @@ use crate::acl::{Kind, Operation};
 use crate::config::lookup::Layer;
 use crate::config::table;
 use crate::metadata::draft::Admin;
+use crate::metadata::settings::Settings;
 use crate::metadata::topics::{NEW_PARTITIONS_MAX, Placement, Size, TopicError};
+use sordini_btree::BTreeMap;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::create_topics::{
     CreatableTopic, CreatableTopicConfig, CreatableTopicConfigs, CreatableTopicResult,
     CreateTopicsRequest, CreateTopicsResponse,
 };
-use std::collections::BTreeMap;
 
 /// The first version whose clients understand that they ask for too much.
 const STRICT: i16 = 6;
@@ -108,7 +109,7 @@ fn create(
 }
 
 /// What the topic shall have set; of a key that comes twice the last one.
-fn settings(topic: &CreatableTopic) -> Result<BTreeMap<String, String>, Refusal> {
+fn settings(topic: &CreatableTopic) -> Result<Settings, Refusal> {
     let null = topic.configs.iter().filter(|c| c.value.is_none());
     let null: Vec<&str> = null.map(|c| c.name.as_str()).collect();
     if !null.is_empty() {
@@ -146,7 +147,7 @@ fn place(admin: &Admin<'_>, topic: &CreatableTopic) -> Result<Placement, Refusal
 }
 
 /// The configs of the new topic, each as it was said (KIP-525).
-fn describe(admin: &Admin<'_>, set: &BTreeMap<String, String>) -> Vec<CreatableTopicConfigs> {
+fn describe(admin: &Admin<'_>, set: &Settings) -> Vec<CreatableTopicConfigs> {
     let shown = table::TOPIC.iter().filter(|row| !row.ours() || set.contains_key(row.name));
     let config = |row: &table::Row| {
         let (value, layer): (String, Layer) = admin.lookup().topic(row, set);

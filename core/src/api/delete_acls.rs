@@ -13,12 +13,12 @@ use crate::acl::filter::{Filter, pattern_code, permission_code};
 use crate::acl::{Acl, Operation};
 use crate::metadata::MetadataRecord;
 use crate::metadata::draft::Admin;
+use sordini_btree::BTreeMap;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::delete_acls::{
     DeleteAclsFilter, DeleteAclsFilterResult, DeleteAclsMatchingAcl, DeleteAclsRequest,
     DeleteAclsResponse,
 };
-use std::collections::BTreeMap;
 
 /// A request may compare its filters with all ACLs so often, and so many times besides.
 const SCANS_MAX: usize = 16;

@@ -10,6 +10,7 @@ use crate::metadata::{TopicRef, is_internal};
 use crate::node::{Node, TurnContext};
 use crate::partition_answers::{PartDone, PartOp, PartitionAnswers};
 use crate::waits::Served;
+use sordini_btree::BTreeMap;
 use sordini_log::Offset;
 use sordini_mutant::mutant;
 use sordini_wire::error::ErrorCode;
@@ -18,7 +19,6 @@ use sordini_wire::message::delete_records::{
     DeleteRecordsResponse, DeleteRecordsTopicResult,
 };
 use sordini_wire::primitive::Str;
-use std::collections::BTreeMap;
 
 /// Serves a request.
 pub fn handle(

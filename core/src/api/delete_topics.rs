@@ -11,12 +11,12 @@ use super::refusal::Refusal;
 use crate::acl::{Kind, Operation};
 use crate::metadata::TopicId;
 use crate::metadata::draft::Admin;
+use sordini_btree::BTreeMap;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::delete_topics::{
     DeletableTopicResult, DeleteTopicState, DeleteTopicsRequest, DeleteTopicsResponse,
 };
 use sordini_wire::primitive::Str;
-use std::collections::BTreeMap;
 
 /// The first version whose clients understand that they ask for too much.
 const STRICT: i16 = 5;

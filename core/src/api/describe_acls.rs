@@ -9,12 +9,12 @@ use super::refusal::Refusal;
 use crate::acl::filter::{Filter, pattern_code, permission_code};
 use crate::acl::{Acl, Operation, Pattern};
 use crate::metadata::draft::Admin;
+use sordini_btree::BTreeMap;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::describe_acls::{
     AclDescription, DescribeAclsRequest, DescribeAclsResource, DescribeAclsResponse,
 };
 use sordini_wire::primitive::Str;
-use std::collections::BTreeMap;
 
 /// The answer to a request.
 pub fn answer(admin: &Admin<'_>, request: &DescribeAclsRequest) -> DescribeAclsResponse {

@@ -10,13 +10,13 @@ use super::refusal::Refusal;
 use crate::acl::Operation;
 use crate::metadata::draft::Admin;
 use crate::quota::{Amount, Entity, Limit, Name};
+use sordini_btree::BTreeMap;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::describe_client_quotas::{
     ComponentData, DescribeClientQuotasRequest, DescribeClientQuotasResponse, EntityData,
     EntryData, ValueData,
 };
 use sordini_wire::primitive::Str;
-use std::collections::BTreeMap;
 
 /// In a filter: this name, those without a name, and whatever there is.
 const EXACT: i8 = 0;

@@ -24,7 +24,7 @@ use sordini_wire::message::describe_configs::{
     DescribeConfigsResponse, DescribeConfigsResult, DescribeConfigsSynonym,
 };
 use sordini_wire::primitive::Str;
-use std::collections::BTreeSet;
+use sordini_btree::BTreeSet;
 
 /// Keys that one request may describe, beside those of all topics.
 const ENTRIES_MIN: usize = 20_000;

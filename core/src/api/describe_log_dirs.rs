@@ -8,12 +8,12 @@
 use crate::acl::Operation;
 use crate::metadata::Topic;
 use crate::metadata::draft::Admin;
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::describe_log_dirs::{
     DescribeLogDirsPartition, DescribeLogDirsRequest, DescribeLogDirsResponse,
     DescribeLogDirsResult, DescribeLogDirsTopic,
 };
-use std::collections::{BTreeMap, BTreeSet};
 
 /// The answer to a request.
 pub fn answer(admin: &Admin<'_>, request: &DescribeLogDirsRequest) -> DescribeLogDirsResponse {

@@ -9,13 +9,13 @@ use crate::metadata::TopicRef;
 use crate::metadata::topics::check_name;
 use crate::node::{Node, TurnContext};
 use crate::waits::Served;
+use sordini_btree::BTreeSet;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::describe_producers::{
     DescribeProducersRequest, DescribeProducersResponse, PartitionResponse, ProducerState,
     TopicResponse,
 };
 use sordini_wire::primitive::Str;
-use std::collections::BTreeSet;
 
 /// Serves a request.
 pub fn handle(

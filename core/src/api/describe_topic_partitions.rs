@@ -10,13 +10,13 @@ use crate::acl::{Kind, Operation};
 use crate::metadata::draft::Admin;
 use crate::metadata::topics::check_name;
 use crate::metadata::{Partition, Topic, is_internal};
+use sordini_btree::BTreeSet;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::describe_topic_partitions::{
     Cursor, DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse,
     DescribeTopicPartitionsResponsePartition, DescribeTopicPartitionsResponseTopic,
 };
 use sordini_wire::primitive::Str;
-use std::collections::BTreeSet;
 
 /// The answer to a request.
 pub fn answer(

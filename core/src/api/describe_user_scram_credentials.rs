@@ -7,13 +7,13 @@ use super::refusal::Refusal;
 use crate::acl::Operation;
 use crate::auth::scram::{Credential, Hash};
 use crate::metadata::draft::Admin;
+use sordini_btree::BTreeMap;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::describe_user_scram_credentials::{
     CredentialInfo, DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse,
     DescribeUserScramCredentialsResult,
 };
 use sordini_wire::primitive::Str;
-use std::collections::BTreeMap;
 
 /// The answer to a request.
 pub fn answer(

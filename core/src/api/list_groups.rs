@@ -13,10 +13,10 @@ use crate::base::Call;
 use crate::group::describe::Listed;
 use crate::node::{Node, TurnContext};
 use crate::waits::Served;
+use sordini_btree::BTreeSet;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::list_groups::{ListGroupsRequest, ListGroupsResponse, ListedGroup};
 use sordini_wire::primitive::Str;
-use std::collections::BTreeSet;
 
 /// Serves a request.
 pub fn handle(

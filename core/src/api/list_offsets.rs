@@ -19,13 +19,13 @@ use crate::offsets::Search;
 pub use crate::offsets::Shape;
 use crate::response::read_error_code;
 use crate::waits::Served;
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::{Latest, TimeQuery};
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::list_offsets::{
     ListOffsetsPartition, ListOffsetsPartitionResponse, ListOffsetsRequest,
 };
 use sordini_wire::primitive::Str;
-use std::collections::{BTreeMap, BTreeSet};
 
 /// The replica id of a request that any replica serves.
 const DEBUGGING: i32 = -2;

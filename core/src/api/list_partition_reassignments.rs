@@ -4,12 +4,12 @@ use super::refusal::Refusal;
 use crate::acl::Operation;
 use crate::metadata::draft::Admin;
 use crate::metadata::{NodeId, Partition};
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_wire::message::list_partition_reassignments::{
     ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse,
     OngoingPartitionReassignment, OngoingTopicReassignment,
 };
 use sordini_wire::primitive::Str;
-use std::collections::{BTreeMap, BTreeSet};
 
 /// The answer to a request.
 pub fn answer(

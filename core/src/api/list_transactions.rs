@@ -10,12 +10,12 @@ use crate::pattern::{Pattern, Work};
 use crate::txn::Status;
 use crate::txn::saved::Saved;
 use crate::waits::Served;
+use sordini_btree::BTreeSet;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::list_transactions::{
     ListTransactionsRequest, ListTransactionsResponse, TransactionState,
 };
 use sordini_wire::primitive::Str;
-use std::collections::BTreeSet;
 
 /// Most bytes of memory that a pattern may take.
 const PATTERN_BYTES_MAX: usize = 1 << 20;

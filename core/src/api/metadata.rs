@@ -17,6 +17,7 @@ use crate::metadata::topics::{Size, TopicError, check_name};
 use crate::metadata::{Metadata, NodeId, Partition, Topic, TopicId, is_internal};
 use crate::node::{Node, TurnContext};
 use crate::waits::Served;
+use sordini_btree::BTreeSet;
 use sordini_log::Epoch;
 use sordini_mutant::mutant;
 use sordini_wire::error::ErrorCode;
@@ -25,7 +26,6 @@ use sordini_wire::message::metadata::{
     MetadataResponsePartition, MetadataResponseTopic,
 };
 use sordini_wire::primitive::Str;
-use std::collections::BTreeSet;
 
 /// Nobody asked what may be done.
 pub const NOT_ASKED: i32 = i32::MIN;

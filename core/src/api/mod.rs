@@ -74,12 +74,12 @@ use crate::node::{Node, TurnContext};
 use crate::response::Response;
 use crate::waits::Served;
 use bytes::Bytes;
+use sordini_btree::BTreeSet;
 use sordini_log::{LogId, Mono, Room};
 use sordini_wire::api::{ApiKey, request_header_version};
 use sordini_wire::message::Message;
 use sordini_wire::message::header::RequestHeader;
 use sordini_wire::primitive::Reader;
-use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 /// An API that is served.

@@ -15,6 +15,7 @@ use crate::group::saved::Saved;
 use crate::metadata::{Metadata, TopicId};
 use crate::node::{Node, TurnContext};
 use crate::waits::Served;
+use sordini_btree::BTreeSet;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics, OffsetFetchResponse,
@@ -22,7 +23,6 @@ use sordini_wire::message::offset_fetch::{
     OffsetFetchResponseTopic, OffsetFetchResponseTopics,
 };
 use sordini_wire::primitive::{Str, Uuid};
-use std::collections::BTreeSet;
 
 /// Versions from this one on ask for several groups.
 const SEVERAL: i16 = 8;

@@ -33,6 +33,7 @@ use crate::response::produce::{
 };
 use crate::txn::Producer;
 use crate::waits::{Served, Wait};
+use sordini_btree::BTreeMap;
 use sordini_log::{Now, Room};
 use sordini_marks::Mark;
 use sordini_wire::batch::Batch;
@@ -42,7 +43,6 @@ use sordini_wire::message::produce::{
     LeaderIdAndEpoch, NodeEndpoint, PartitionProduceData, ProduceRequest,
 };
 use sordini_wire::primitive::{Str, Uuid};
-use std::collections::BTreeMap;
 
 /// How long a request is held for leadership transfers, ms.
 const TRANSFER_WAIT_MS: u64 = 5000;

@@ -15,12 +15,12 @@ use crate::metadata::draft::Admin;
 use crate::metadata::{FeatureLevel, LevelRange, NodeId};
 use crate::node::{Node, TurnContext};
 use crate::waits::Served;
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::LogId;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::update_features::{
     FeatureUpdateKey, UpdatableFeatureResult, UpdateFeaturesRequest, UpdateFeaturesResponse,
 };
-use std::collections::{BTreeMap, BTreeSet};
 
 const UPGRADE: i8 = 1;
 const UNSAFE_DOWNGRADE: i8 = 3;

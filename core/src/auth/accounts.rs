@@ -17,9 +17,9 @@ use hmac::{Hmac, KeyInit, Mac};
 use rand_chacha::ChaCha8Rng;
 use rand_core::{Rng, SeedableRng};
 use sha2::Sha256;
+use sordini_btree::BTreeMap;
 use sordini_log::Wall;
 use sordini_wire::primitive::Str;
-use std::collections::BTreeMap;
 use subtle::ConstantTimeEq;
 
 /// The stream of a node's chance that is used here and nowhere else.

@@ -1,7 +1,7 @@
 //! A pass over a large map in slices, so that no turn of the event loop grows with the map.
 
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::Mono;
-use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{self, Excluded, Unbounded};
 
 /// The pause between two slices, ms. Requests are served meanwhile.

@@ -11,9 +11,9 @@ use crate::peers::frame::Frame;
 use crate::replicas::Replicas;
 use crate::response::Reply;
 use bytes::Bytes;
+use sordini_btree::BTreeMap;
 use sordini_log::{LogId, Mono};
 use sordini_raft::NodeId;
-use std::collections::BTreeMap;
 
 /// How long the controller may take over a client's request, ms.
 const FORWARDED_MS: u64 = 30_000;

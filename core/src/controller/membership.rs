@@ -17,11 +17,11 @@ use crate::partition;
 use crate::peers::frame::{Frame, Loss};
 use crate::replicas::Replicas;
 use crate::seam::Fact;
+use sordini_btree::BTreeMap;
 use sordini_log::{LogId, Offset};
 use sordini_raft::NodeId;
 use sordini_raft::consensus::{Follower, ReplicaId};
 use std::cell::LazyCell;
-use std::collections::BTreeMap;
 
 /// A learner becomes a voter once it lacks at most this many records.
 const READY_RECORDS: u64 = 1000;

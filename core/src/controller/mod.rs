@@ -21,9 +21,9 @@ use crate::metadata::Metadata;
 use forwarding::Forwarding;
 use membership::Reassignments;
 use resizing::Resizing;
+use sordini_btree::BTreeMap;
 use sordini_log::{Mono, Offset};
 use sordini_raft::NodeId;
-use std::collections::BTreeMap;
 use std::ops::Range;
 use unclean::UncleanElections;
 

@@ -14,8 +14,8 @@ use crate::metadata::placement::planner::{self, Layout, Node, Role, Scope};
 use crate::metadata::{Admin, FeatureLevel, MetadataRecord, NodeId, Partition, Resource, Topic};
 use crate::replicas::Replicas;
 use crate::seam::Fact;
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::{LogId, Mono, Offset};
-use std::collections::{BTreeMap, BTreeSet};
 
 /// How often a drain is planned again without a change of the metadata: leaders come and go.
 const REPLAN_MS: u64 = 2000;

@@ -12,10 +12,10 @@ use crate::metadata::{Admin, FeatureLevel, Metadata, PartitionId, ResourceKind};
 use crate::peers::frame::{Frame, LogPosition, Unclean, UncleanStep};
 use crate::replicas::Replicas;
 use crate::seam::Fact;
+use sordini_btree::BTreeMap;
 use sordini_log::{LogId, Mono, Offset};
 use sordini_raft::NodeId;
 use sordini_raft::consensus::ReplicaId;
-use std::collections::BTreeMap;
 
 const KEY: &str = "unclean.leader.election.enable";
 /// How long a node repeats an operator's request to the controller, ms.

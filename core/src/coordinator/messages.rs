@@ -17,12 +17,13 @@ use crate::replicas::Replicas;
 use crate::txn::messages::{End, Join, Message, Place};
 use crate::txn::{OWN_EPOCHS, Producer, Refusal, Transactions, Turn};
 use rand_core::Rng;
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::{LogId, Mono};
 use sordini_marks::Mark;
 use sordini_mutant::mutant;
 use sordini_raft::NodeId;
 use sordini_wire::primitive::Str;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 /// A message that goes astray and is not lost comes so late at most, ms.
 const LATE_MS_MAX: u64 = 2000;

@@ -15,11 +15,11 @@ use crate::replicas::Replicas;
 use crate::seam::Fact;
 use crate::txn::Producer;
 use crate::txn::outcomes::{Outcome, Question};
+use sordini_btree::BTreeSet;
 use sordini_log::{LogId, Mono};
 use sordini_mutant::mutant;
 use sordini_raft::NodeId;
 use sordini_wire::primitive::Str;
-use std::collections::BTreeSet;
 
 /// Interval between checks of a transaction that its coordinator has verified, ms.
 const RECHECK_MS: u64 = 10_000;

@@ -4,9 +4,9 @@
 use crate::base::Needs;
 use crate::env::Env;
 use crate::replicas::Replicas;
+use sordini_btree::BTreeMap;
 use sordini_log::LogId;
 use sordini_mutant::mutant;
-use std::collections::BTreeMap;
 
 /// See the module.
 #[derive(Clone, Debug)]

@@ -14,11 +14,11 @@ use crate::replicas::Replicas;
 use crate::replicas::reader::{LogReader, Piece};
 use crate::seam::{DiskResult, Fact};
 use crate::txn::Producer;
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::{Epoch, LogId, Mono, Now, Offset};
 use sordini_mutant::mutant;
 use sordini_raft::consensus::FENCED_EPOCHS;
 use sordini_wire::batch::Batch;
-use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 
 /// Bytes of batches that one step replays: about a millisecond of work.

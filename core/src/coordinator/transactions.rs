@@ -17,10 +17,10 @@ use crate::txn::messages::{End, Marker};
 use crate::txn::saved::Saved;
 use crate::txn::{OWN_EPOCHS, Producer, Refusal, Status, Transactions, Turn};
 use rand_core::Rng;
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::{LogId, Mono, Offset};
 use sordini_wire::batch::Batch;
 use sordini_wire::primitive::Str;
-use std::collections::{BTreeMap, BTreeSet};
 
 /// Most bytes that a batch of our own opens to.
 const REPLAY_BYTES_MAX: usize = 64 << 20;

@@ -2,10 +2,10 @@
 
 use crate::base::RequestId;
 use crate::seam::{DiskOp, Done};
+use sordini_btree::BTreeMap;
 use sordini_log::disk::OpKind;
 use sordini_log::{Epoch, Generation, LogId, Offset, SegmentName};
 use sordini_raft::consensus::ReplicaId;
-use std::collections::BTreeMap;
 
 /// The owner of a disk operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

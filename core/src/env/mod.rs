@@ -29,10 +29,10 @@ use caps::CapWatch;
 use disk_tasks::DiskTasks;
 use rand_chacha::ChaCha8Rng;
 use rand_core::SeedableRng;
+use sordini_btree::BTreeMap;
 use sordini_log::{GroupSeq, LogId};
 use sordini_raft::NodeId;
 use sordini_raft::consensus::ReplicaId;
-use std::collections::BTreeMap;
 
 /// Where the node is in its life.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -5,8 +5,8 @@
 //! however many the session has.
 
 use super::{Target, TopicKey};
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::LogId;
-use std::collections::{BTreeMap, BTreeSet};
 
 /// What a client was last told of a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -10,8 +10,8 @@ use super::partitions::{IdleIndex, Partitions};
 use super::{Target, TopicKey};
 use crate::auth::Principal;
 use crate::base::RequestId;
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::{LogId, Mono, Offset};
-use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 /// A session is safe for as long after its beginning, and after each use from all that are not larger, ms (Kafka's

@@ -1,8 +1,8 @@
 //! The groups that have committed offsets for each topic, so that deleting a topic visits no others.
 
 use super::saved::{Change, Saved};
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_wire::primitive::Str;
-use std::collections::{BTreeMap, BTreeSet};
 
 /// Group ids by topic name.
 #[derive(Clone, Debug, Default)]

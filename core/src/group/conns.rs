@@ -2,8 +2,8 @@
 //! even that.
 
 use crate::base::ConnId;
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_wire::primitive::Str;
-use std::collections::{BTreeMap, BTreeSet};
 
 /// Groups and their member ids, by connection; one without any is absent.
 #[derive(Clone, Debug, Default)]

@@ -44,11 +44,11 @@ use pending::Pending;
 use rand_chacha::ChaCha8Rng;
 use saved::{Change, Record, Saved};
 use settings::GroupSettings;
+use sordini_btree::BTreeMap;
 use sordini_log::{Mono, Now};
 use sordini_wire::message::join_group::JoinGroupResponse;
 use sordini_wire::message::sync_group::SyncGroupResponse;
 use sordini_wire::primitive::{Bytes, Str};
-use std::collections::BTreeMap;
 use std::net::IpAddr;
 use timers::{Timer, Timers};
 

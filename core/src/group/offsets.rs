@@ -4,9 +4,9 @@ use super::consumer::show;
 use super::saved::{Change, ENTRY_BYTES, Saved};
 use super::{Group, Groups, Members, Refusal, Turn};
 use crate::metadata::Metadata;
+use sordini_btree::BTreeSet;
 use sordini_wire::primitive::{Str, Uuid};
 use sordini_wire::record::group::OffsetCommitValue;
-use std::collections::BTreeSet;
 
 /// Who commits, as the request says.
 #[derive(Clone, Copy, Debug)]

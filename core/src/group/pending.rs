@@ -10,10 +10,10 @@ use super::offsets::{Commit, Committer};
 use super::saved::{Change, ENTRY_BYTES};
 use super::{Groups, Refusal, Turn};
 use crate::txn::Producer;
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_mutant::mutant;
 use sordini_wire::primitive::{Bytes, Str};
 use sordini_wire::record::group::OffsetCommitValue;
-use std::collections::{BTreeMap, BTreeSet};
 
 /// A group, and a partition that it reads.
 type Key = (Str, Str, i32);

@@ -2,6 +2,7 @@
 
 use super::consumer::saved as consumer;
 pub use crate::base::Record;
+use sordini_btree::BTreeMap;
 use sordini_wire::message::Message;
 use sordini_wire::primitive::{Bytes, Str};
 use sordini_wire::record::group::{
@@ -9,7 +10,6 @@ use sordini_wire::record::group::{
     OffsetCommitKey, OffsetCommitValue,
 };
 use sordini_wire::record::{RecordKey, write_versioned};
-use std::collections::BTreeMap;
 
 /// Version of a committed offset that may have a time of its own to expire at.
 const EXPIRES: i16 = 1;

@@ -11,6 +11,7 @@ use crate::config::group_coordinator::GroupSettings;
 use crate::metadata::{Fold, Metadata, MetadataRecord, TopicId};
 use rand_chacha::ChaCha8Rng;
 use rand_core::SeedableRng;
+use sordini_btree::BTreeMap;
 use sordini_log::{Mono, Now, Offset, Wall};
 use sordini_wire::message::heartbeat::HeartbeatRequest;
 use sordini_wire::message::join_group::{
@@ -19,7 +20,6 @@ use sordini_wire::message::join_group::{
 use sordini_wire::message::leave_group::MemberIdentity;
 use sordini_wire::message::sync_group::{SyncGroupRequest, SyncGroupRequestAssignment};
 use sordini_wire::primitive::{Bytes, Str, Uuid};
-use std::collections::BTreeMap;
 
 /// Session timeout of the members, ms.
 const SESSION: i32 = 10_000;

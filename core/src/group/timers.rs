@@ -1,8 +1,8 @@
 //! Everything that groups wait for, in the order of its time.
 
+use sordini_btree::BTreeSet;
 use sordini_log::Mono;
 use sordini_wire::primitive::Str;
-use std::collections::BTreeSet;
 
 /// What is due at a time.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

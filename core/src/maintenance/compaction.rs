@@ -23,6 +23,7 @@ use crate::metadata::TopicId;
 use crate::partition::log_config;
 use crate::replicas::Replicas;
 use crate::seam::{DiskError, DiskErrorKind, DiskResult, Job};
+use sordini_btree::BTreeMap;
 use sordini_log::clean::{
     Aborted, CleanPoint, Cleaned, Cleaning, NewestOffsets, Output, Plan, Step,
 };
@@ -32,7 +33,6 @@ use sordini_log::span::Spans;
 use sordini_log::{Epoch, Generation, LogId, Mono, Offset};
 use sordini_raft::consensus::ReplicaId;
 use space::Pause;
-use std::collections::BTreeMap;
 use survey::{Choice, Survey};
 
 /// How soon the logs are checked after a coordinator's log has rolled, ms.

@@ -2,8 +2,8 @@
 //! partitions for them. It is derived from the rest of the metadata, and is not stored.
 
 use super::{Metadata, MetadataRecord, NodeId, Partition, PartitionId, TopicId};
+use sordini_btree::BTreeMap;
 use sordini_log::LogId;
-use std::collections::BTreeMap;
 
 /// See the module.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

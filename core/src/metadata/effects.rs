@@ -7,9 +7,9 @@ use super::TopicId;
 use super::{Fold, Metadata, MetadataRecord, RecordError, Resource, ResourceKind, Topic};
 use crate::config::broker::BrokerConfig;
 use crate::config::topic::TopicConfig;
+use sordini_btree::BTreeMap;
 use sordini_log::{LogDir, LogId, Offset};
 use sordini_raft::consensus::Configuration;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// What a node does on its storage because of a change.

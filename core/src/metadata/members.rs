@@ -105,7 +105,7 @@ pub fn voter_count(nodes: usize) -> usize {
 
 impl Metadata {
     /// The nodes of the cluster; none if its only broker has always been alone.
-    pub fn nodes(&self) -> &std::collections::BTreeMap<NodeId, Member> {
+    pub fn nodes(&self) -> &sordini_btree::BTreeMap<NodeId, Member> {
         &self.nodes
     }
 

@@ -37,13 +37,14 @@ pub(crate) use section_cache::SectionCache;
 
 use crate::acl::Acls;
 use crate::quota::Quotas;
+use settings::Settings;
+use sordini_btree::BTreeMap;
 use sordini_log::clean::CleanPoint;
 use sordini_log::{LogDir, LogId, Offset};
 use sordini_mutant::mutant;
 pub use sordini_raft::NodeId;
 use sordini_raft::consensus::Configuration;
 use sordini_wire::primitive::Uuid;
-use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 use users::Users;
@@ -255,7 +256,7 @@ pub struct Metadata {
     /// clusters that are older than the rule.
     alike: BTreeMap<String, Arc<str>>,
     /// What was set, by resource and key; a resource without any is absent.
-    configs: BTreeMap<Resource, BTreeMap<String, String>>,
+    configs: BTreeMap<Resource, Settings>,
     /// Who may do what.
     acls: Acls,
     /// Users with passwords.
@@ -328,8 +329,8 @@ impl Metadata {
     }
 
     /// What was set on a resource.
-    pub fn configs(&self, resource: &Resource) -> &BTreeMap<String, String> {
-        static NONE: BTreeMap<String, String> = BTreeMap::new();
+    pub fn configs(&self, resource: &Resource) -> &Settings {
+        static NONE: Settings = Settings::new();
         self.configs.get(resource).unwrap_or(&NONE)
     }
 
@@ -386,7 +387,7 @@ impl Metadata {
     pub fn invariants(&self) {
         assert_eq!(self.topics.len(), self.names.len());
         assert_eq!(self.changing, self.find_changing());
-        let mut logs = std::collections::BTreeSet::new();
+        let mut logs = sordini_btree::BTreeSet::new();
         for (name, id) in &self.names {
             let topic = &self.topics[id];
             assert!(topic.id == *id && topic.name == *name);

@@ -54,7 +54,7 @@ impl<'a> Sites<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::collections::{BTreeMap, BTreeSet};
+    use sordini_btree::{BTreeMap, BTreeSet};
 
     /// Partitions with three replicas on nodes in these racks.
     fn place(racks: &[Option<&'static str>], partitions: usize) -> Vec<Vec<NodeId>> {

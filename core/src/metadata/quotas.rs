@@ -4,7 +4,7 @@ use super::records::{Reader, put_str};
 use super::{Metadata, RecordError};
 use crate::quota::{Amount, Entity, Limit, Name, Quotas};
 use bytes::{BufMut, BytesMut};
-use std::collections::BTreeMap;
+use sordini_btree::BTreeMap;
 
 /// A part of an entity that is not there, the default, and a name that follows.
 const ABSENT: u8 = 0;

@@ -24,6 +24,7 @@
 
 use super::quotas::put_quotas;
 use super::records::{Reader, put_acl, put_compaction, put_nodes, put_resource, put_str, put_text};
+use super::settings::Settings;
 use super::users::{Users, put_users};
 use super::{
     Committed, Compaction, Member, Metadata, MetadataRecord, NodeId, Partition, RecordError,
@@ -35,7 +36,6 @@ use bytes::{BufMut, Bytes, BytesMut};
 use sordini_log::checkpoint::Section;
 use sordini_log::format::section;
 use sordini_log::{LogId, Offset};
-use std::collections::BTreeMap;
 
 /// The newest version of the section.
 const VERSION: u16 = 2;
@@ -227,7 +227,7 @@ pub(super) fn put_partition(out: &mut BytesMut, partition: &Partition) {
     put_compaction(out, &partition.compaction);
 }
 
-pub(super) fn put_configs(out: &mut BytesMut, resource: &Resource, set: &BTreeMap<String, String>) {
+pub(super) fn put_configs(out: &mut BytesMut, resource: &Resource, set: &Settings) {
     put_resource(out, resource);
     out.put_u32(set.len() as u32);
     for (key, value) in set {
@@ -236,9 +236,9 @@ pub(super) fn put_configs(out: &mut BytesMut, resource: &Resource, set: &BTreeMa
     }
 }
 
-fn load_configs(r: &mut Reader<'_>) -> Result<(Resource, BTreeMap<String, String>), RecordError> {
+fn load_configs(r: &mut Reader<'_>) -> Result<(Resource, Settings), RecordError> {
     let resource = r.resource()?;
-    let mut set = BTreeMap::new();
+    let mut set = Settings::new();
     for _ in 0..r.u32("number of configs")? {
         let key = r.str("config key")?;
         set.insert(key, r.text("config value")?);

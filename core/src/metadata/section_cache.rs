@@ -3,9 +3,9 @@
 use super::save::{put_configs, put_partition, put_topic};
 use super::{Committed, Metadata, MetadataRecord, PartitionId, Resource, Topic};
 use bytes::{BufMut, BytesMut};
+use sordini_btree::BTreeSet;
 use sordini_log::checkpoint::{Chunk, ChunkCache, Section};
 use sordini_log::format::section;
-use std::collections::BTreeSet;
 use std::ops::{Bound, RangeBounds};
 
 /// The index under which a topic's own fields precede its partitions.

@@ -19,7 +19,7 @@ use sordini_log::{Epoch, Mono, Now};
 use sordini_raft::consensus::{Configuration, ReplicaId};
 use sordini_wire::batch::BatchBuilder;
 use sordini_wire::codec::Codec;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 struct Empty;

@@ -4,11 +4,11 @@
 
 use super::draft::Admin;
 use super::placement::Sites;
-use super::settings::REPLICATION_FACTOR;
+use super::settings::{REPLICATION_FACTOR, Settings};
 use super::{MetadataRecord, NodeId, Resource, Topic, TopicId};
 use crate::config::lookup::Lookup;
 use crate::config::topic::{self, SettingsError};
-use std::collections::{BTreeMap, BTreeSet};
+use sordini_btree::{BTreeMap, BTreeSet};
 
 /// Partitions that one request may create: they become one batch of the metadata log.
 pub const NEW_PARTITIONS_MAX: usize = 10_000;
@@ -216,8 +216,8 @@ impl Admin<'_> {
     }
 
     /// Whether a new topic may have these settings.
-    pub fn check_new_settings(&self, set: &BTreeMap<String, String>) -> Result<(), TopicError> {
-        self.check_level(&BTreeMap::new(), set)?;
+    pub fn check_new_settings(&self, set: &Settings) -> Result<(), TopicError> {
+        self.check_level(&Settings::new(), set)?;
         Ok(topic::check(self.lookup(), set)?)
     }
 
@@ -324,7 +324,7 @@ impl Admin<'_> {
     pub fn check_new_topic(
         &self,
         name: &str,
-        set: &BTreeMap<String, String>,
+        set: &Settings,
         placement: &Placement,
     ) -> Result<(), TopicError> {
         let setting = |(key, value): (&String, &String)| name.len() + key.len() + value.len();
@@ -413,12 +413,7 @@ impl Admin<'_> {
     }
 
     /// Creates a topic that was checked.
-    pub fn create_topic(
-        &mut self,
-        name: &str,
-        set: BTreeMap<String, String>,
-        placement: Placement,
-    ) -> TopicId {
+    pub fn create_topic(&mut self, name: &str, set: Settings, placement: Placement) -> TopicId {
         let id = self.draft.topic_id();
         self.draft.put(MetadataRecord::TopicCreated { topic: id, name: name.to_owned() });
         for (key, value) in set {

@@ -4,7 +4,7 @@ use super::records::{Reader, put_str};
 use super::{Metadata, RecordError};
 use crate::auth::scram::{Credential, Hash};
 use bytes::{BufMut, BytesMut};
-use std::collections::BTreeMap;
+use sordini_btree::BTreeMap;
 
 /// What is known of each user's passwords; nobody is there without any.
 pub type Users = BTreeMap<String, BTreeMap<Hash, Credential>>;

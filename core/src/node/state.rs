@@ -13,11 +13,11 @@ use crate::metadata::{Committed, Metadata, TopicRef};
 use crate::partition::Partition;
 use crate::peers::Peers;
 use crate::replicas::Replicas;
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::{Epoch, LogId, Now, Offset, Room, Storage};
 use sordini_raft::NodeId;
 use sordini_wire::batch::Batch;
 use sordini_wire::primitive::Str;
-use std::collections::{BTreeMap, BTreeSet};
 
 impl Node {
     /// The users of the configuration, and the keys that sign tokens.

@@ -7,11 +7,12 @@
 //! decided in `core/src/replicas/aborted_index.rs`.
 
 use super::marker_of;
+use sordini_btree::BTreeMap;
 use sordini_log::segment::Segment;
 use sordini_log::{Offset, SegmentName};
 use sordini_mutant::mutant;
 use sordini_wire::batch::{Batch, Marker};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 /// Bytes of a transaction in a file.
 const ENTRY_BYTES: usize = 34;

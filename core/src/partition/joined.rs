@@ -5,8 +5,8 @@
 
 use crate::txn::messages::Join;
 use crate::txn::{Producer, Refusal};
+use sordini_btree::BTreeMap;
 use sordini_log::{Mono, Offset};
-use std::collections::BTreeMap;
 
 /// After so long without an answer the coordinator is asked again, ms.
 pub const ASK_AGAIN_MS: u64 = 200;

@@ -3,11 +3,11 @@
 use super::Partition;
 use super::isr::Isr;
 use super::joined::Joined;
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::{Epoch, Mono, Offset};
 use sordini_mutant::mutant;
 use sordini_raft::NodeId;
 use sordini_raft::consensus::ReplicaId;
-use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 /// One leadership of one log.

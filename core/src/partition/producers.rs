@@ -7,9 +7,10 @@
 
 use crate::limits::PRODUCER_BATCHES;
 use smallvec::SmallVec;
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::{Offset, Wall};
 use sordini_mutant::mutant;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 /// Producer fields of a batch, as its header carries them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

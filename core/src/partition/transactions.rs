@@ -5,8 +5,9 @@
 //! records itself.
 
 use super::aborted::{Aborted, AbortedList};
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::Offset;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 /// A transaction whose marker may not be committed yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,7 +33,7 @@ pub struct Transactions {
 impl Transactions {
     /// A producer has appended to its transaction.
     pub fn wrote(&mut self, producer_id: i64, base: Offset) {
-        if let std::collections::btree_map::Entry::Vacant(entry) = self.open.entry(producer_id) {
+        if let sordini_btree::btree_map::Entry::Vacant(entry) = self.open.entry(producer_id) {
             entry.insert(base);
             self.firsts.insert(base);
         }

@@ -5,9 +5,9 @@ use super::frame::{Frame, Profile};
 use crate::base::ConnId;
 use crate::seam::{NetOp, PeerAddresses};
 use bytes::Bytes;
+use sordini_btree::BTreeSet;
 use sordini_log::Mono;
 use sordini_raft::NodeId;
-use std::collections::BTreeSet;
 
 /// What the network has been told, and is still to be told.
 #[derive(Clone, Debug, Default)]

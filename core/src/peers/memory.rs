@@ -8,9 +8,9 @@
 //! restored from copies that were taken one after the other must be able to start.
 
 use super::history::Position;
+use sordini_btree::BTreeMap;
 use sordini_raft::NodeId;
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
 
 /// Processes that are remembered of one directory.
 const PROCESSES_MAX: usize = 4;

@@ -25,12 +25,12 @@ use liveness::Liveness;
 use membership::Book;
 use memory::Memory;
 use smallvec::SmallVec;
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::Mono;
 use sordini_raft::NodeId;
 use sordini_raft::consensus::Configuration;
 use sordini_wire::frame::{FrameError, FrameSplitter};
 use status::Condition;
-use std::collections::{BTreeMap, BTreeSet};
 
 /// How long a node rests before it dials again, ms.
 const REDIAL_MS: u64 = 100;

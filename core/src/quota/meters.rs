@@ -5,8 +5,8 @@
 //! average over a window comes to, without its samples.
 
 use super::{Account, Entity, Limit};
+use sordini_btree::BTreeMap;
 use sordini_log::Mono;
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// Longer than anybody is held back, in seconds.

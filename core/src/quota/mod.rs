@@ -9,7 +9,7 @@ pub mod meters;
 
 pub use meters::{Meters, Purse};
 
-use std::collections::BTreeMap;
+use sordini_btree::BTreeMap;
 use std::fmt;
 
 macro_rules! limits {

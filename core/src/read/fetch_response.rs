@@ -12,6 +12,7 @@ use crate::replicas::Replicas;
 use crate::response::{Response, read_error_code};
 use crate::seam::Part;
 use crate::waits::Served;
+use sordini_btree::BTreeMap;
 use sordini_log::Offset;
 use sordini_wire::batch::BatchView;
 use sordini_wire::error::ErrorCode;
@@ -20,7 +21,6 @@ use sordini_wire::message::fetch::{
     NodeEndpoint, PartitionData,
 };
 use sordini_wire::primitive::{Records, Str, Uuid};
-use std::collections::BTreeMap;
 
 /// Versions from this one on name the leader where the client knows another one.
 const NAMES_LEADER: i16 = 16;

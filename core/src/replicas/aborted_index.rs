@@ -13,10 +13,10 @@ use super::reader::{LogReader, Piece};
 use crate::env::{Env, Ticket, TurnContext};
 use crate::partition::aborted::{AbortedFile, Addition, Scan};
 use crate::seam::{DiskResult, Fact};
+use sordini_btree::BTreeMap;
 use sordini_log::disk::{Data, DirName, DiskOk, FileName, LogFile, OpKind};
 use sordini_log::{Generation, LogId, Offset};
 use sordini_marks::Mark;
-use std::collections::BTreeMap;
 
 /// The task in progress on the index files of each log.
 #[derive(Clone, Debug, Default)]

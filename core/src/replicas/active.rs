@@ -1,8 +1,8 @@
 //! The logs that get ticks. The others are quiescent ([`super::quiescence`]).
 
 use crate::base::scan::Scan;
+use sordini_btree::BTreeMap;
 use sordini_log::LogId;
-use std::collections::BTreeMap;
 
 /// Idle ticks after which a log becomes quiescent.
 pub(super) const IDLE_TICKS: u16 = 10;
@@ -106,7 +106,7 @@ impl ActiveLogs {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::collections::BTreeSet;
+    use sordini_btree::BTreeSet;
 
     #[test]
     fn a_few_elections_get_every_tick_beside_many_logs_with_a_leader() {

@@ -18,11 +18,12 @@ use crate::txn::messages::{End, Marker};
 use crate::validation::Unfit;
 use crate::waits::Wait;
 use bytes::Bytes;
+use sordini_btree::BTreeMap;
 use sordini_log::{Epoch, LogId, Mono, Now, Offset, Room};
 use sordini_marks::Mark;
 use sordini_wire::batch::{Batch, BatchBuilder, HEADER_SIZE, NO_SEQUENCE};
 use sordini_wire::codec::Codec;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 /// Pause between two counts of all producers, ms. Replication and expiry change the number too.
 const COUNT_MS: u64 = 1000;

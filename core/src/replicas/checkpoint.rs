@@ -4,10 +4,10 @@ use super::Replicas;
 use crate::env::{Env, TurnContext};
 use crate::metadata::SectionCache;
 use bytes::Bytes;
+use sordini_btree::BTreeSet;
 use sordini_log::checkpoint::{Chunk, ChunkCache};
 use sordini_log::format::section;
 use sordini_log::{LogId, Section};
-use std::collections::BTreeSet;
 
 /// What the last checkpoint has encoded.
 #[derive(Clone, Debug, Default)]

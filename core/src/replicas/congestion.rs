@@ -7,9 +7,9 @@
 use super::Replicas;
 use super::events::Inbound;
 use crate::env::Env;
+use sordini_btree::BTreeMap;
 use sordini_log::{LogId, Room};
 use sordini_raft::consensus::{ReplicaId, Span};
-use std::collections::BTreeMap;
 
 /// A connection for records is congested when its heartbeat takes more ticks than this.
 const CONGESTED_TICKS: u16 = 8;

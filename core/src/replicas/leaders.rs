@@ -11,10 +11,10 @@ use crate::partition::Partition;
 use crate::partition::isr::{Isr, Progress};
 use crate::peers::frame::{Frame, Hello, LeaderReport};
 use crate::seam::Lane;
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::{Epoch, LogId, Mono};
 use sordini_raft::NodeId;
 use sordini_raft::consensus::{Cause, FENCED_EPOCHS};
-use std::collections::{BTreeMap, BTreeSet};
 
 /// Reports through a relay are repeated every so many ticks: a lost one goes unnoticed there.
 const RELAY_TICKS: u64 = 50;

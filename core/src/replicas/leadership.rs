@@ -7,9 +7,9 @@ use crate::metadata::is_internal;
 use crate::partition::leadership::Leadership;
 use crate::partition_answers::PartDone;
 use crate::seam::Fact;
+use sordini_btree::BTreeSet;
 use sordini_log::{LogId, Offset};
 use sordini_raft::NodeId;
-use std::collections::BTreeSet;
 
 impl Replicas {
     /// A follower of a log that this node leads, in this rack, with all records up to `end`.

@@ -6,12 +6,12 @@ use crate::env::Env;
 use crate::metadata::draft::Drafted;
 use crate::metadata::{Effect, MetadataRecord, RecordError};
 use crate::peers::history::History;
+use sordini_btree::BTreeSet;
 use sordini_log::{GroupSeq, LogId, Now, Offset};
 use sordini_raft::consensus::{Cause, Configuration};
 use sordini_wire::batch::BatchBuilder;
 use sordini_wire::codec::Codec;
 use sordini_wire::primitive::Str;
-use std::collections::BTreeSet;
 
 impl Replicas {
     /// Appends proposed records to the metadata log, as one batch.

@@ -46,11 +46,11 @@ use quiescence::NodeWatch;
 use read_index::Confirming;
 use reader::LogReader;
 use snapshots::Snapshots;
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::{Epoch, LogId, Mono, Note, Offset, Storage, StorageConfig, Tracked};
 use sordini_marks::MarkCounts;
 use sordini_raft::NodeId;
 use sordini_raft::consensus::{Message, ReplicaId};
-use std::collections::{BTreeMap, BTreeSet};
 use throttle::Throttle;
 use transfer::Transfers;
 

@@ -6,10 +6,10 @@ use crate::metadata::{Committed, FeatureLevel, Metadata, MetadataRecord, batch_l
 use crate::partition::hard_state::Kept;
 use crate::peers::history::History;
 use crate::seam::Fact;
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::format::section;
 use sordini_log::{LogId, Recovered, Replayed};
 use sordini_raft::NodeId;
-use std::collections::{BTreeMap, BTreeSet};
 
 /// Part of the message with which another node's directory is refused.
 pub const OTHER_NODE: &str = "the data directory belongs to node";

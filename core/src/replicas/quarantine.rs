@@ -10,10 +10,10 @@ use crate::metadata::{Metadata, Partition, PartitionId};
 use crate::partition::Saved;
 use crate::partition::hard_state::Kept;
 use crate::seam::Fact;
+use sordini_btree::BTreeMap;
 use sordini_log::LogId;
 use sordini_marks::Mark;
 use sordini_raft::consensus::{Configuration, HardState, ReplicaId};
-use std::collections::BTreeMap;
 
 /// A sole voter whose hard state is unreadable skips so many epochs, which it may have led.
 const SKIPPED_EPOCHS: u32 = 64;

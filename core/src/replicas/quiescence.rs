@@ -13,10 +13,10 @@ use crate::base::ConnId;
 use crate::base::scan::Scan;
 use crate::env::Env;
 use crate::peers::frame::Frame;
+use sordini_btree::BTreeMap;
 use sordini_log::{LogId, Mono, Offset};
 use sordini_marks::Mark;
 use sordini_raft::NodeId;
-use std::collections::BTreeMap;
 
 /// The nodes that are reachable, and the pass that tells the logs of a change.
 #[derive(Clone, Debug, Default)]

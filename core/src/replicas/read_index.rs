@@ -11,9 +11,9 @@ use crate::base::{Need, Needs};
 use crate::env::{Env, LeaderRead, TurnContext};
 use crate::partition::Partition;
 use crate::peers::frame::Frame;
+use sordini_btree::BTreeSet;
 use sordini_log::{LogId, Offset};
 use sordini_raft::NodeId;
-use std::collections::BTreeSet;
 
 /// The logs that may have a round in flight.
 pub type Confirming = BTreeSet<LogId>;

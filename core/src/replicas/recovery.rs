@@ -21,12 +21,12 @@ use crate::partition::{About, Partition, Saved, log_config};
 use crate::peers::history::History;
 use crate::peers::memory::Beginning;
 use rand_core::Rng;
+use sordini_btree::BTreeMap;
 use sordini_log::format::section;
 use sordini_log::{LogDir, LogId, Offset, Recovered, Replayed, Section, Wall};
 use sordini_mutant::mutant;
 use sordini_raft::consensus::ReplicaId;
 use sordini_wire::batch::Batch;
-use std::collections::BTreeMap;
 
 /// Name of the metadata log's directory, and its topic id, as in Kafka.
 const METADATA_DIR: &str = "__cluster_metadata-0";

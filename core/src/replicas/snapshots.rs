@@ -19,10 +19,10 @@ use crate::partition::{Partition, Saved};
 use crate::peers::frame::Frame;
 use crate::seam::Fact;
 use bytes::{Bytes, BytesMut};
+use sordini_btree::BTreeMap;
 use sordini_log::{Epoch, LogId, Mono, Now, Offset, Room};
 use sordini_raft::NodeId;
 use sordini_raft::consensus::{Append, ReplicaId};
-use std::collections::BTreeMap;
 
 /// A chunk is requested again after this long, ms.
 const RETRY_MS: u64 = 500;

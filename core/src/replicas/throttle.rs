@@ -10,10 +10,11 @@ use crate::config::throttle::{self, FOLLOWER_RATE, LEADER_RATE, MOVE_RATE};
 use crate::env::{Env, TurnContext};
 use crate::metadata::Resource;
 use crate::peers::frame::{Frame, Membership};
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::{LogId, Mono, Offset};
 use sordini_raft::NodeId;
 use sordini_raft::consensus::{Body, Follower, Message, ReplicaId, Span};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 /// An unused budget grows for at most this long, ms.
 const BURST_MS: u64 = 250;

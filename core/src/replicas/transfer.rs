@@ -14,11 +14,12 @@ use crate::env::{Env, Stage, TurnContext};
 use crate::partition::Partition;
 use crate::partition::replica::TICK_MS;
 use crate::peers::frame::Frame;
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::{LogId, Mono};
 use sordini_marks::Mark;
 use sordini_raft::NodeId;
 use sordini_raft::consensus::{Cause, Follower, ReplicaId};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 /// How long each of the two phases may take with fast disks, ms.
 const PHASE_MS: u64 = 500;

@@ -25,6 +25,7 @@ use crate::seam::{
     Job, Machine, Mono, NetOp, Now, Outbox, Part, Wall,
 };
 use bytes::{Bytes, BytesMut};
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::StorageConfig;
 use sordini_log::disk::{Data, DirEntry, DiskOk, FileName, OpKind, ReadAt};
 use sordini_log::segment::locate;
@@ -42,7 +43,7 @@ use sordini_wire::message::produce::{
     PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData,
 };
 use sordini_wire::primitive::{Reader, Records, Writer};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 const PRODUCE: i16 = 9;
 const FETCH: i16 = 12;
@@ -141,7 +142,7 @@ fn shard(seed: u8) -> Shard {
 }
 
 fn shard_within(limits: Limits, seed: u8) -> Shard {
-    let config = BrokerConfig::new(BTreeMap::new()).expect("nothing is given");
+    let config = BrokerConfig::new(Default::default()).expect("nothing is given");
     Shard::new(config, limits, StorageConfig::default(), [seed; 32])
 }
 

@@ -31,10 +31,10 @@ use messages::Place;
 use outcomes::Decisions;
 use saved::{NONE, Saved};
 use settings::TransactionSettings;
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::{Mono, Now, Offset, Wall};
 use sordini_mutant::mutant;
 use sordini_wire::primitive::{Bytes, Str};
-use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::ops::Range;
 

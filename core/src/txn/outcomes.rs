@@ -6,8 +6,8 @@
 use super::messages::{End, Marker, Place};
 use super::saved::Saved;
 use super::{OWN_EPOCHS, Producer, Status, Transactions};
+use sordini_btree::BTreeMap;
 use sordini_wire::primitive::Str;
-use std::collections::BTreeMap;
 
 /// A transactional id's earlier markers are forgotten when there are more than this.
 const MARKERS_MAX: usize = 4096;

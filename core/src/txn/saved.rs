@@ -2,12 +2,12 @@
 
 use super::{Producer, Status};
 use crate::base::Record;
+use sordini_btree::BTreeSet;
 use sordini_wire::primitive::{Bytes, Str};
 use sordini_wire::record::RecordKey;
 use sordini_wire::record::transaction::{
     PartitionsSchema, TransactionLogKey, TransactionLogValue, TransactionRecordKey,
 };
-use std::collections::BTreeSet;
 
 /// No producer id, no epoch, no time.
 pub const NONE: i16 = -1;

@@ -138,7 +138,7 @@ mod tests {
             draw(Entity::Operation(1, 1), Purpose::Content),
             draw(Entity::Operation(2, 0), Purpose::Content),
         ];
-        let distinct: std::collections::BTreeSet<u64> = all.into_iter().collect();
+        let distinct: sordini_btree::BTreeSet<u64> = all.into_iter().collect();
         assert_eq!(distinct.len(), all.len());
     }
 

@@ -2,7 +2,7 @@
 
 use super::{Check, Looks};
 use crate::ledger::{Ledger, Views};
-use std::collections::BTreeMap;
+use sordini_btree::BTreeMap;
 
 /// Its row.
 pub const ROW: Check = Check {

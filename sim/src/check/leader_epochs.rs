@@ -7,7 +7,7 @@
 use super::{Check, Looks};
 use crate::ledger::epochs::EpochEnd;
 use crate::ledger::{Ledger, Part, Place, View, Views};
-use std::collections::BTreeMap;
+use sordini_btree::BTreeMap;
 
 /// Its row.
 pub const ROW: Check = Check {

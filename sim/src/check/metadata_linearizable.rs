@@ -9,7 +9,7 @@
 use super::{Check, Looks};
 use crate::ledger::admin::{Act, Name, Op, Told};
 use crate::ledger::{Ledger, Views};
-use std::collections::{BTreeMap, BTreeSet};
+use sordini_btree::{BTreeMap, BTreeSet};
 
 /// Its row.
 pub const ROW: Check = Check {

@@ -29,7 +29,7 @@ use crate::failure::Failure;
 use crate::heap::{Nanos, SECOND};
 use crate::ledger::{Ledger, Sent, Views};
 use crate::scenario::{BadInput, EXCLUSIONS, Params, Runs};
-use std::collections::BTreeMap;
+use sordini_btree::BTreeMap;
 
 /// A check.
 pub struct Check {

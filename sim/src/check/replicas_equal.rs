@@ -5,7 +5,7 @@
 use super::{Check, Looks};
 use crate::ledger::replicas::ReplicaState;
 use crate::ledger::{Ledger, Views};
-use std::collections::BTreeMap;
+use sordini_btree::BTreeMap;
 use std::fmt::Debug;
 
 /// Its row.

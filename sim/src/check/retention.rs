@@ -9,7 +9,7 @@
 
 use super::{Check, Looks};
 use crate::ledger::{Extent, Ledger, Part, RecordId, Sent, View, Views};
-use std::collections::BTreeMap;
+use sordini_btree::BTreeMap;
 
 /// Its row.
 pub const ROW: Check = Check {

@@ -9,7 +9,7 @@ mod retention;
 use super::{CHECKS, Check, Looks};
 use crate::ledger::relaxed::Death;
 use crate::ledger::{Ledger, Part, Place, RecordId, TopicNo, View, Views};
-use std::collections::BTreeMap;
+use sordini_btree::BTreeMap;
 
 const PART: Part = Part { topic: TopicNo(0), partition: 0 };
 

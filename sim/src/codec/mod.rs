@@ -10,7 +10,7 @@ mod table;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use sordini_btree::BTreeMap;
 use std::fmt;
 use std::sync::LazyLock;
 

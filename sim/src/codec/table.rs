@@ -1,7 +1,7 @@
 //! From the table of fields to programs, one for each version of each message.
 
 use super::{Program, Step};
-use std::collections::BTreeMap;
+use sordini_btree::BTreeMap;
 use std::ops::RangeInclusive;
 
 const TABLE: &str = include_str!("../../data/responses.txt");

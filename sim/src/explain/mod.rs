@@ -9,7 +9,7 @@ use crate::failure::Failure;
 use crate::scenario::Scenario;
 use crate::world::stands::{Role, Stand};
 use crate::world::{Actor, Kind, Line};
-use std::collections::BTreeSet;
+use sordini_btree::BTreeSet;
 use std::fmt::Write;
 
 /// Styles, drawing and controls; the data go where it says `DATA`.

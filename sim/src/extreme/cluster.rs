@@ -3,6 +3,7 @@
 use crate::failure::Failure;
 use crate::platter::Platter;
 use bytes::{BufMut, Bytes, BytesMut};
+use sordini_btree::BTreeMap;
 use sordini_core::config::broker::BrokerConfig;
 use sordini_core::limits::Limits;
 use sordini_core::node::{Node, Stage};
@@ -10,7 +11,7 @@ use sordini_core::seam::{self, Adapters, Body, CloseReason, ConnId, Event, Fact,
 use sordini_core::seam::{ListenerId, Machine, NetOp, NodeId, Outbox, Part};
 use sordini_core::shard::Shard;
 use sordini_log::{Mono, Now, StorageConfig, Wall};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::net::{Ipv4Addr, SocketAddr};
 
 /// Events between two steps of the clock. Without latency, an exchange may never end by itself.
@@ -26,7 +27,7 @@ pub type Stopwatch = fn() -> u64;
 #[derive(Clone, Debug)]
 pub struct Setup {
     pub nodes: usize,
-    pub settings: BTreeMap<String, String>,
+    pub settings: std::collections::BTreeMap<String, String>,
     pub limits: Limits,
     pub storage: StorageConfig,
 }

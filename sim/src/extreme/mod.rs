@@ -21,6 +21,7 @@ use actor::{Actor, Response};
 use cluster::{Cluster, Received, Setup};
 use generate::{Generator, LONGEST_STRING};
 use ordinary::Ordinary;
+use sordini_btree::BTreeMap;
 use sordini_core::acl::{Kind, authorizer};
 use sordini_core::api::{Row, TABLE};
 use sordini_core::limits::Limits;
@@ -29,7 +30,6 @@ use sordini_core::node::transactions::TRANSACTION_TOPIC;
 use sordini_core::seam::{ConnId, ListenerId};
 use sordini_log::StorageConfig;
 use sordini_wire::primitive::Uuid;
-use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 /// Requests between two restarts.

@@ -16,7 +16,7 @@ use crate::heap::MS;
 use crate::platter::{NodeId, Platter, Role, Spot};
 use crate::scenario::{BadInput, Parameter, Params};
 use crate::world::World;
-use std::collections::BTreeSet;
+use sordini_btree::BTreeSet;
 
 /// Names of what can be struck.
 pub const ROLES: &[&str] = &["journal", "segment", "index", "checkpoint", "any", "owner"];

@@ -6,7 +6,7 @@
 
 use super::propagation::Propagation;
 use super::{Extent, Ledger, Part, Retention, TopicNo};
-use std::collections::BTreeMap;
+use sordini_btree::BTreeMap;
 
 /// A value; none is what the broker says for topics that say nothing.
 pub type Value = Option<&'static str>;

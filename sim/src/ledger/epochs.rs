@@ -5,7 +5,7 @@
 
 use super::{Known, Ledger, Part};
 use crate::failure::Failure;
-use std::collections::{BTreeMap, BTreeSet};
+use sordini_btree::{BTreeMap, BTreeSet};
 
 /// A question for the end of an epoch, and its answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,8 +1,9 @@
 //! The operator's side of a cluster: its peer list, and the commands that wait to be carried out.
 
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_core::config::broker::BrokerConfig;
 use sordini_core::seam::NodeId;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 /// What the operator does to a node's machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -6,7 +6,7 @@
 use super::{Ledger, Part};
 use crate::failure::Failure;
 use crate::heap::Nanos;
-use std::collections::BTreeMap;
+use sordini_btree::BTreeMap;
 
 /// Kafka's name of the log that holds groups.
 const LOG: &str = "__consumer_offsets";

@@ -7,7 +7,7 @@
 use super::admin::Name;
 use super::{Ledger, Part, TopicNo};
 use crate::failure::Failure;
-use std::collections::BTreeMap;
+use sordini_btree::BTreeMap;
 
 /// A topic's id, as it goes over the wire.
 pub type Id = [u8; 16];

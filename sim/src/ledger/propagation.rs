@@ -3,7 +3,7 @@
 //! As in Kafka, a broker answers from the metadata that it has applied. A response is therefore
 //! judged against every state since the oldest change that some serving node still lacked.
 
-use std::collections::BTreeMap;
+use sordini_btree::BTreeMap;
 
 /// Metadata changes in log order. Times are wall clock, ms.
 #[derive(Clone, Debug, Default)]

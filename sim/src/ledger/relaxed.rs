@@ -8,7 +8,7 @@
 
 use super::{Ledger, Part, RecordId, Sent, TopicNo};
 use crate::heap::Nanos;
-use std::collections::BTreeMap;
+use sordini_btree::BTreeMap;
 
 /// An acknowledgement that waited for no sync.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

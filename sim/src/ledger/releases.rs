@@ -1,6 +1,6 @@
 //! Which release is installed on each machine, and what clients know of the feature level.
 
-use std::collections::{BTreeMap, BTreeSet};
+use sordini_btree::{BTreeMap, BTreeSet};
 
 /// The installed releases. A machine starts with what `feature.level.max` says.
 #[derive(Clone, Debug, Default)]

@@ -1,7 +1,7 @@
 //! What each replica of a log holds once the cluster is at rest.
 
 use bytes::Bytes;
-use std::collections::BTreeMap;
+use sordini_btree::BTreeMap;
 
 /// One replica. Records that some replica has deleted or compacted are left out of `batches` and
 /// `aborted`, since replicas do that at their own pace.

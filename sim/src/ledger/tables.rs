@@ -3,7 +3,7 @@
 //! Each key has one client that writes it, and that knows what it may come to: the value of its
 //! last committed record, or one whose transaction may have been committed.
 
-use std::collections::BTreeSet;
+use sordini_btree::BTreeSet;
 
 /// The number of a value; `None` where a key has none.
 pub type Value = Option<u32>;

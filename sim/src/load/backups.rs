@@ -6,6 +6,7 @@ use super::{Ask, Asked, ClientContext, Load, Outcome, Row, no_parameters, wire};
 use crate::failure::Failure;
 use crate::routing::Destination;
 use crate::scenario::{BadInput, Params};
+use sordini_btree::BTreeMap;
 use sordini_core::api::fetch::backup::{self, Coordinator, PAUSE, SNAPSHOT};
 use sordini_core::metadata::Metadata;
 use sordini_wire::batch::Batch;
@@ -13,7 +14,6 @@ use sordini_wire::error::ErrorCode;
 use sordini_wire::message::fetch::{FetchResponse, PartitionData};
 use sordini_wire::message::metadata::{MetadataRequest, MetadataResponse};
 use sordini_wire::primitive::Reader;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Its row.

@@ -2,10 +2,10 @@
 
 use crate::failure::Failure;
 use bytes::Bytes;
+use sordini_btree::BTreeSet;
 use sordini_wire::batch::{Batch, Marker, split};
 use sordini_wire::message::fetch::PartitionData;
 use sordini_wire::primitive::Records;
-use std::collections::BTreeSet;
 
 /// A value: whose it is, and of which transaction.
 pub fn value(client: u32, number: u32) -> [u8; 8] {

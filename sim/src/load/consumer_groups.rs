@@ -17,6 +17,7 @@ use crate::heap::{MS, Nanos, SECOND};
 use crate::ledger::Part;
 use crate::ledger::groups::GroupPart;
 use crate::scenario::{BadInput, Params};
+use sordini_btree::BTreeMap;
 use sordini_wire::message::Message;
 use sordini_wire::message::consumer_group_heartbeat::{
     ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, TopicPartitions,
@@ -30,7 +31,6 @@ use sordini_wire::message::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics, OffsetFetchResponse,
 };
 use sordini_wire::primitive::{Reader, Str, Uuid};
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Its row.

@@ -20,6 +20,7 @@ use crate::failure::Failure;
 use crate::heap::{MS, Nanos, SECOND};
 use crate::ledger::groups::TRANSACTIONS;
 use crate::scenario::{BadInput, Params};
+use sordini_btree::BTreeMap;
 use sordini_wire::batch::BatchBuilder;
 use sordini_wire::codec::Codec;
 use sordini_wire::message::Message;
@@ -41,7 +42,6 @@ use sordini_wire::message::txn_offset_commit::{
     TxnOffsetCommitResponse,
 };
 use sordini_wire::primitive::{Reader, Str, Uuid};
-use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 

@@ -13,6 +13,7 @@ use crate::failure::Failure;
 use crate::heap::{MS, Nanos, SECOND};
 use crate::ledger::{Ledger, Part, TopicNo};
 use crate::scenario::{BadInput, Params};
+use sordini_btree::BTreeMap;
 use sordini_wire::message::Message;
 use sordini_wire::message::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
 use sordini_wire::message::heartbeat::{HeartbeatRequest, HeartbeatResponse};
@@ -31,7 +32,6 @@ use sordini_wire::message::sync_group::{
     SyncGroupRequest, SyncGroupRequestAssignment, SyncGroupResponse,
 };
 use sordini_wire::primitive::{Bytes, Reader, Str};
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Its row.

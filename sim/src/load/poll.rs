@@ -15,13 +15,13 @@ use crate::heap::{MS, Nanos};
 use crate::ledger::{Known, Ledger, Part, Place, TopicNo};
 use crate::routing::Destination;
 use crate::scenario::{BadInput, Params};
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_wire::message::Message;
 use sordini_wire::message::fetch::{
     FetchPartition, FetchRequest, FetchResponse, FetchTopic, ForgottenTopic, PartitionData,
 };
 use sordini_wire::message::list_offsets::{ListOffsetsRequest, ListOffsetsResponse};
 use sordini_wire::primitive::{Reader, Str};
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// Its row.

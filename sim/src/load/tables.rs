@@ -21,6 +21,7 @@ use crate::heap::{MS, Nanos, SECOND};
 use crate::ledger::groups::TRANSACTIONS;
 use crate::ledger::tables::{KeyRead, Value};
 use crate::scenario::{BadInput, Params};
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_wire::batch::{BatchBuilder, split};
 use sordini_wire::codec::Codec;
 use sordini_wire::message::Message;
@@ -33,7 +34,6 @@ use sordini_wire::message::find_coordinator::{FindCoordinatorRequest, FindCoordi
 use sordini_wire::message::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
 use sordini_wire::message::produce::ProduceRequest;
 use sordini_wire::primitive::{Reader, Records, Str, Uuid};
-use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 

@@ -31,6 +31,7 @@ use crate::failure::Failure;
 use crate::heap::{MS, Nanos, SECOND};
 use crate::ledger::groups::TRANSACTIONS;
 use crate::scenario::{BadInput, Params};
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_wire::batch::BatchBuilder;
 use sordini_wire::codec::Codec;
 use sordini_wire::message::Message;
@@ -45,7 +46,6 @@ use sordini_wire::message::list_offsets::{ListOffsetsRequest, ListOffsetsRespons
 use sordini_wire::message::produce::ProduceRequest;
 use sordini_wire::primitive::{Reader, Str, Uuid};
 use state::{End, Transaction, Write};
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// Its row.

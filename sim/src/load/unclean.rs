@@ -14,6 +14,7 @@ use super::{Ask, Asked, ClientContext, Load, Outcome, Row, wire};
 use crate::chance::Chance;
 use crate::failure::Failure;
 use crate::scenario::{BadInput, Params};
+use sordini_btree::BTreeMap;
 use sordini_wire::batch::{BatchBuilder, split};
 use sordini_wire::codec::Codec;
 use sordini_wire::message::create_topics::{CreatableTopicConfig, CreateTopicsResponse};
@@ -23,7 +24,6 @@ use sordini_wire::message::elect_leaders::{
 use sordini_wire::message::fetch::PartitionData;
 use sordini_wire::message::metadata::MetadataResponse;
 use sordini_wire::primitive::{Reader, Records, Str, Uuid};
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Its row.

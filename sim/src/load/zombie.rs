@@ -243,7 +243,7 @@ mod tests {
     use super::*;
     use crate::ledger::TopicNo;
     use crate::ledger::relaxed::Death;
-    use std::collections::BTreeMap;
+    use sordini_btree::BTreeMap;
 
     const PART: Part = Part { topic: TopicNo(0), partition: 0 };
 

@@ -3,7 +3,7 @@
 use super::{Plan, Progress, outcome};
 use crate::chance::Chance;
 use crate::heap::{MS, Nanos};
-use std::collections::BTreeSet;
+use sordini_btree::BTreeSet;
 use toml::Table;
 
 /// So few operations are left when blows are aimed at the moments after them.

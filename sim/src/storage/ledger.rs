@@ -6,8 +6,9 @@
 
 use crate::digest::Digest;
 use bytes::Bytes;
+use sordini_btree::BTreeMap;
 use sordini_log::{GroupSeq, LogDir, LogId, Offset};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 /// A batch as it was appended.
 #[derive(Clone, Debug, PartialEq, Eq)]

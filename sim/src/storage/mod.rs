@@ -16,6 +16,7 @@ use crate::story;
 use bytes::Bytes;
 use ledger::{Appended, JournalEntry, Ledger, LogStates, fold, fold_until};
 use load::Load;
+use sordini_btree::BTreeMap;
 use sordini_log::disk::Found;
 use sordini_log::disk::{
     Completion, Disk, DiskError, DiskErrorKind, DiskOk, DiskOp, Done, Lane, OpKind,
@@ -25,7 +26,6 @@ use sordini_log::storage::{
     Note, Read, Recovered, Replayed, Room, Section, Storage, StorageConfig,
 };
 use sordini_log::{Generation, GroupSeq, LogId, Mono, Now, Offset, SegmentName, Wall};
-use std::collections::BTreeMap;
 
 /// What the checks expect beyond what always holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -12,6 +12,7 @@ use crate::load::Asked;
 use crate::load::wire::{self, Names};
 use crate::marks::Mark;
 use bytes::{Bytes, BytesMut};
+use sordini_btree::BTreeSet;
 use sordini_core::partition::Partition;
 use sordini_core::seam::{ConnId, Fact};
 use sordini_wire::frame::FrameSplitter;
@@ -20,7 +21,6 @@ use sordini_wire::message::fetch::FetchRequest;
 use sordini_wire::message::list_offsets::{ListOffsetsRequest, ListOffsetsResponse};
 use sordini_wire::message::metadata::{MetadataRequest, MetadataResponse};
 use sordini_wire::primitive::Reader;
-use std::collections::BTreeSet;
 
 /// So often is the same asked for: each time something else may have changed under the auditor's hands, but not for ever.
 const TRIES_MAX: u32 = 1000;

@@ -13,12 +13,12 @@ use crate::chance::{Chance, Entity, Purpose};
 use crate::check::{AVAILABLE, ELECTIONS};
 use crate::failure::Failure;
 use crate::heap::{MS, Nanos, SECOND};
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_core::metadata::Partition;
 use sordini_core::metadata::members::directory;
 use sordini_core::seam::{Fact, NodeId};
 use sordini_log::{LogId, Room};
 use sordini_raft::consensus::{Configuration, FENCED_EPOCHS, Replica, ReplicaId};
-use std::collections::{BTreeMap, BTreeSet};
 
 /// Leaders that one log may have during the check, beside those of returning preferred replicas.
 const ELECTIONS_MAX: u64 = 6;

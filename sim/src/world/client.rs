@@ -13,6 +13,7 @@ use crate::ledger::{Ledger, TopicNo};
 use crate::load::{Ask, Asked, ClientContext, Load, Outcome, Spec, wire};
 use crate::routing::{Destination, Routes};
 use bytes::{Bytes, BytesMut};
+use sordini_btree::BTreeMap;
 use sordini_core::seam::ConnId;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::frame::FrameSplitter;
@@ -21,7 +22,7 @@ use sordini_wire::message::create_topics::{CreateTopicsRequest, CreateTopicsResp
 use sordini_wire::message::fetch::FetchRequest;
 use sordini_wire::message::metadata::{MetadataRequest, MetadataResponse};
 use sordini_wire::primitive::Reader;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::fmt;
 
 /// Longest time that a client waits before it connects again, but for a millisecond.

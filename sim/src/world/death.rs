@@ -7,9 +7,9 @@ use crate::heap::MS;
 use crate::ledger::relaxed;
 use crate::marks::Mark;
 use crate::platter::{Fate, Unsynced};
+use sordini_btree::BTreeMap;
 use sordini_core::seam::Event;
 use sordini_log::LogId;
-use std::collections::BTreeMap;
 
 /// How a process ends.
 pub enum Death<'a> {

@@ -7,9 +7,9 @@ use crate::failure::Failure;
 use crate::image::Held;
 use crate::ledger::{Part, TopicNo, Views};
 use crate::load::wire;
+use sordini_btree::BTreeMap;
 use sordini_wire::message::Message;
 use sordini_wire::message::metadata::{MetadataRequest, MetadataResponse};
-use std::collections::BTreeMap;
 
 /// The node that stands on the image.
 pub(super) const NODE: u32 = 0;

@@ -7,12 +7,12 @@
 use super::World;
 use crate::failure::Failure;
 use bytes::Bytes;
+use sordini_btree::BTreeSet;
 use sordini_core::metadata::{FeatureLevel, NodeId};
 use sordini_core::peers::frame::{EXTENSION, Frame};
 use sordini_log::format::section;
 use sordini_log::{LogId, Recovered, Replayed};
 use sordini_wire::batch::{self, Batch};
-use std::collections::BTreeSet;
 
 const CHECK: &str = "levels_kept";
 /// The handshake frame that offers levels, which that release skips.

@@ -81,13 +81,13 @@ use crate::marks::Marks;
 use crate::progress::Progress;
 use crate::requests::Said;
 use crate::scenario::Scenario;
+use sordini_btree::BTreeMap;
 use sordini_core::config::broker::BrokerConfig;
 use sordini_core::seam::{ConnId, Fact, NetOp};
 use sordini_log::LogId;
 use sordini_log::disk::Lane;
 use sordini_log::journal::JournalConfig;
 use sordini_marks::MarkCounts;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Something to come. Small and without data: what it needs waits where it belongs.

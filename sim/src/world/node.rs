@@ -14,6 +14,7 @@ use crate::ledger::Ledger;
 use crate::link::Piece;
 use crate::platter::{Platter, Role};
 use crate::scenario::Scenario;
+use sordini_btree::BTreeMap;
 use sordini_core::limits::EVENTS_PER_TURN_MAX;
 use sordini_core::node::fencing::{CONFLICT, UNSUPPORTED_LEVEL};
 use sordini_core::peers::memory::OLDER_COPY;
@@ -23,7 +24,6 @@ use sordini_core::seam::{
 use sordini_core::shard::Shard;
 use sordini_log::disk::Lane;
 use sordini_log::{LogId, Offset, Room};
-use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 

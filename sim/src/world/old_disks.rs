@@ -5,11 +5,11 @@ use super::node::shard;
 use super::{Death, Node, World};
 use crate::failure::Failure;
 use crate::platter::{Fate, Platter, Unsynced};
+use sordini_btree::BTreeMap;
 use sordini_core::node::owner::OTHER_NODE;
 use sordini_core::seam::{Event, Fact, Machine, NodeId, Outbox};
 use sordini_log::disk::{Disk, DiskOp, Lane, OpKind};
 use sordini_log::{Mono, Now, Wall};
-use std::collections::BTreeMap;
 
 const CHECK: &str = "wrong_disk_refused";
 

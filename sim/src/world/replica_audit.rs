@@ -4,11 +4,11 @@ use super::audit::PATIENCE;
 use super::{Node, World};
 use crate::failure::Failure;
 use crate::ledger::replicas::ReplicaState;
+use sordini_btree::BTreeMap;
 use sordini_core::partition::Partition;
 use sordini_log::disk::{FileName, LogFile};
 use sordini_log::{LogId, Offset};
 use sordini_wire::batch::{Batch, split, walk};
-use std::collections::BTreeMap;
 
 type Replicas<'a> = Vec<(&'a Node, &'a Partition)>;
 

@@ -10,12 +10,12 @@ mod horizons;
 use super::{Node, World};
 use crate::failure::Failure;
 use crate::load::unclean;
+use sordini_btree::BTreeMap;
 use sordini_core::partition::Partition;
 use sordini_log::LogId;
 use sordini_raft::consensus::{
     Configuration, Epoch, FENCED_EPOCHS, HardState, Offset, Replica, ReplicaId,
 };
-use std::collections::BTreeMap;
 
 /// The check that fails, and what it found.
 type Broken = (&'static str, String);

@@ -5,12 +5,12 @@ use super::World;
 use super::audit::PATIENCE;
 use crate::failure::Failure;
 use crate::load::operator::{Setting, alteration};
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_core::metadata::members::nodes::PeerEntry;
 use sordini_core::metadata::{FeatureLevel, Metadata, Resource};
 use sordini_core::seam::NodeId;
 use sordini_log::{LogId, Offset};
 use sordini_wire::api::ApiKey;
-use std::collections::{BTreeMap, BTreeSet};
 
 const CHECK: &str = "cordon_obeyed";
 

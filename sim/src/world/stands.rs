@@ -3,9 +3,9 @@
 
 use super::World;
 use super::trace::{Actor, Kind};
+use sordini_btree::BTreeMap;
 use sordini_core::node::Node;
 use sordini_log::LogId;
-use std::collections::BTreeMap;
 use std::fmt;
 
 /// What there was to tell last, by node and log.

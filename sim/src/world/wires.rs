@@ -9,10 +9,11 @@ use super::{World, WorldEvent};
 use crate::heap::{MS, Nanos};
 use crate::story;
 use bytes::BytesMut;
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_core::seam::{
     Body, CloseReason, ConnId, Event, Hidden, Lane, ListenerId, NodeId, Part,
 };
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::net::{Ipv4Addr, SocketAddr};
 
 /// Numbers of wires' ends begin here: those of links are far below.

@@ -6,7 +6,7 @@
 use super::Section;
 use crate::id::LogId;
 use bytes::Bytes;
-use std::collections::{BTreeMap, BTreeSet};
+use sordini_btree::{BTreeMap, BTreeSet};
 use std::ops::Bound::{self, Excluded, Included, Unbounded};
 
 /// The most logs in a chunk. One change encodes its whole chunk again.

@@ -6,9 +6,9 @@
 //! earlier release dropped.
 
 use crate::segment::OPENED_BYTES_MAX;
+use sordini_btree::BTreeMap;
 use sordini_wire::batch::{Batch, BatchBuilder, correct_max_timestamp};
 use sordini_wire::codec::Codec;
-use std::collections::BTreeMap;
 use std::ops::Range;
 
 /// The most offsets that one batch covers.

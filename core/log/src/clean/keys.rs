@@ -143,7 +143,7 @@ impl Slot {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::collections::BTreeMap;
+    use sordini_btree::BTreeMap;
 
     #[test]
     fn it_knows_what_a_map_knows() {

@@ -10,13 +10,13 @@ use crate::disk::{DiskError, DiskErrorKind};
 use crate::id::Offset;
 use crate::segment::OPENED_BYTES_MAX;
 use bytes::Bytes;
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_mutant::mutant;
 use sordini_wire::batch::{
     Batch, BatchBuilder, Marker, NO_SEQUENCE, RecordView, Retained, correct_max_timestamp,
     split_prefix,
 };
 use sordini_wire::codec::Codec;
-use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 

@@ -4,10 +4,10 @@ use crate::disk::Data;
 use crate::id::LogId;
 use crate::segment::Head;
 use proptest::prelude::*;
+use sordini_btree::BTreeMap;
 use sordini_wire::batch::split;
 use sordini_wire::batch::{Batch, BatchBuilder, Marker, walk};
 use sordini_wire::codec::Codec;
-use std::collections::BTreeMap;
 
 /// What a log is made of: a batch of one producer, or the end of its transaction.
 #[derive(Clone, Debug)]

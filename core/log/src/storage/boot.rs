@@ -48,9 +48,10 @@ use crate::journal::{Finding, Journal, JournalConfig, JournalError, JournalImage
 use crate::time::Now;
 use bytes::Bytes;
 use smallvec::SmallVec;
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_marks::{Mark, MarkCounts};
 use sordini_mutant::mutant;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 /// Recovery, from an unknown data directory to logs in memory.
 #[derive(Clone, Debug)]

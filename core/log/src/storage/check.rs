@@ -13,8 +13,8 @@ use crate::journal::recover;
 use crate::segment::{INDEX_ENTRY_BYTES, IndexEntry, Segment, TIME_ENTRY_BYTES, TimeEntry};
 use crate::time::Wall;
 use bytes::Bytes;
+use sordini_btree::BTreeMap;
 use sordini_wire::batch::walk;
-use std::collections::BTreeMap;
 
 /// How much of a segment is read at a time, but for a larger batch.
 const PIECE_BYTES: u64 = 4 << 20;

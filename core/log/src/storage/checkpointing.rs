@@ -22,8 +22,8 @@ use crate::tracked::Tracked;
 use crate::writer::DirectoryState;
 use bytes::Bytes;
 use smallvec::SmallVec;
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_mutant::mutant;
-use std::collections::{BTreeMap, BTreeSet};
 
 /// Where the checkpoint is.
 #[derive(Clone, Debug, Default)]

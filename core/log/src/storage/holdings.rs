@@ -4,7 +4,7 @@ use super::Storage;
 use crate::disk::{DirName, FileName, LogFile};
 use crate::id::SegmentName;
 use crate::segment::Segment;
-use std::collections::BTreeMap;
+use sordini_btree::BTreeMap;
 
 /// What the storage holds.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -20,8 +20,9 @@ use crate::log::Log;
 use crate::segment::Segment;
 use crate::time::Now;
 use smallvec::SmallVec;
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_marks::Mark;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 /// Logs whose segments lack something.
 #[derive(Clone, Debug, Default)]

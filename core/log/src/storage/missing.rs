@@ -7,7 +7,7 @@ use super::{Note, Storage};
 use crate::disk::{DirEntry, LogFile};
 use crate::id::{LogId, Offset, SegmentName};
 use crate::log::Expected;
-use std::collections::BTreeMap;
+use sordini_btree::BTreeMap;
 
 impl Storage {
     /// Reports the segments that a listing lacks or shows too short.

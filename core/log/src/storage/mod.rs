@@ -65,11 +65,12 @@ use reindex::Reindex;
 use remove::Removals;
 use room::Space;
 use routing::Held;
+use sordini_btree::BTreeSet;
 use sordini_marks::MarkCounts;
 use sordini_mutant::mutant;
 use sordini_wire::batch::Batch;
 use spellings::Spellings;
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use sweep::Sweep;
 use write::Writes;
 

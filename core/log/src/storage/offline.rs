@@ -10,7 +10,7 @@ use crate::segment::Segment;
 use crate::span::Spans;
 use crate::time::Wall;
 use bytes::Bytes;
-use std::collections::BTreeMap;
+use sordini_btree::BTreeMap;
 
 /// Where the records of a log are after the journal's replay.
 #[derive(Clone, Debug)]

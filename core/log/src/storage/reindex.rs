@@ -14,7 +14,8 @@ use crate::log::Log;
 use crate::segment::{INDEX_ENTRY_BYTES, Segment, TIME_ENTRY_BYTES};
 use crate::tracked::Tracked;
 use smallvec::SmallVec;
-use std::collections::{BTreeMap, VecDeque};
+use sordini_btree::BTreeMap;
+use std::collections::VecDeque;
 
 /// Segments whose indexes are to be made again.
 #[derive(Clone, Debug, Default)]

@@ -23,7 +23,7 @@ use crate::disk::{
     RemovalStep,
 };
 use crate::id::{LogDir, LogId};
-use std::collections::{BTreeMap, BTreeSet};
+use sordini_btree::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// Deleted logs of which something may be left on disk.

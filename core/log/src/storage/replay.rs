@@ -18,9 +18,9 @@ use crate::tail::Tail;
 use crate::time::Wall;
 use crate::writer::{DirectoryOwner, DirectoryState, Stale};
 use bytes::BytesMut;
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_mutant::mutant;
 use sordini_wire::batch::Batch;
-use std::collections::{BTreeMap, BTreeSet};
 
 /// What recovery built.
 #[derive(Clone, Debug)]

@@ -9,8 +9,8 @@ use super::Storage;
 use crate::id::{GroupSeq, LogId};
 use crate::log::Log;
 use crate::writer::{DirectoryOwner, DirectoryState};
+use sordini_btree::BTreeSet;
 use sordini_marks::Mark;
-use std::collections::BTreeSet;
 
 /// A log needs this fraction of `straight_bytes_min` for a direct write ...
 const LOG_SHARE: u64 = 4;

@@ -5,8 +5,8 @@
 //! agree. The journal and the checkpoint store each log's directory name, so the choice is final.
 
 use crate::id::{LogDir, LogId};
+use sordini_btree::BTreeSet;
 use std::cmp::Ordering;
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The directories of live logs, and of deleted ones until they are renamed.

@@ -20,7 +20,7 @@ use crate::segment::Segment;
 use crate::time::{Mono, Now};
 use crate::tracked::Tracked;
 use crate::writer::{DirectoryOwner, DirectoryState, Stale};
-use std::collections::{BTreeMap, BTreeSet};
+use sordini_btree::{BTreeMap, BTreeSet};
 
 /// Where the sweep is.
 #[derive(Clone, Debug, Default)]

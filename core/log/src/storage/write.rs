@@ -18,8 +18,9 @@ use crate::storage::Note;
 use crate::time::{Mono, Now};
 use crate::tracked::Tracked;
 use crate::writer::{DirectoryOwner, DirectoryState, Progress};
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_marks::Mark;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 /// The queues of logs that want to be written.
 #[derive(Clone, Debug, Default)]

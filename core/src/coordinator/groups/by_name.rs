@@ -20,10 +20,10 @@ use crate::peers::frame::Frame;
 use crate::replicas::Replicas;
 use crate::response::Response;
 use crate::waits::{Served, Wait};
+use sordini_btree::BTreeMap;
 use sordini_log::{LogId, Mono, Offset};
 use sordini_raft::NodeId;
 use sordini_raft::consensus::ReplicaId;
-use std::collections::BTreeMap;
 
 /// How often a round is repeated, ms. A message may be lost, or a log's tail truncated.
 const REPEAT_MS: u64 = 100;

@@ -7,12 +7,12 @@ use crate::group::consumer::Consumers;
 use crate::group::timers::Timer;
 use crate::group::{Client, Draft, Groups, Leaves, Members, Refusal, Reply, Turn};
 use rand_core::Rng;
+use sordini_btree::BTreeSet;
 use sordini_log::Mono;
 use sordini_wire::message::join_group::{
     JoinGroupRequest, JoinGroupRequestProtocol, JoinGroupResponse, JoinGroupResponseMember,
 };
 use sordini_wire::primitive::{Bytes, STRING_BYTES_MAX, Str, Uuid};
-use std::collections::BTreeSet;
 
 /// From this version on, whoever comes without an id is told one and comes again (KIP-394).
 pub const ID_REQUIRED: i16 = 4;

@@ -21,11 +21,11 @@ use super::saved::Change;
 use super::timers::Timer;
 use super::{Answer, Draft, Leaves, Refusal, Reply};
 use crate::base::{Call, ConnId};
+use sordini_btree::BTreeMap;
 use sordini_log::Mono;
 use sordini_mutant::mutant;
 use sordini_wire::primitive::{Bytes, Str};
 use sordini_wire::record::group::{GroupMetadataValue, MemberMetadata};
-use std::collections::BTreeMap;
 
 /// What a member takes in a record beside its texts and what the protocol wants to know, bytes.
 const MEMBER_BYTES: usize = 32;

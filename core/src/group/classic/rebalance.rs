@@ -3,9 +3,9 @@
 use super::{Classic, FirstMembers, Joining, Phase};
 use crate::group::timers::Timer;
 use crate::group::{Draft, Leaves, Refusal, Reply};
+use sordini_btree::BTreeMap;
 use sordini_mutant::mutant;
 use sordini_wire::primitive::{Bytes, Str};
-use std::collections::BTreeMap;
 
 impl Classic {
     /// Something has changed: all members must join again, if they are not about to.

@@ -2,11 +2,11 @@
 
 use super::{Classic, Member, Phase};
 use crate::group::describe::Described;
+use sordini_btree::BTreeSet;
 use sordini_wire::message::Message;
 use sordini_wire::message::describe_groups::DescribedGroupMember;
 use sordini_wire::primitive::{Bytes, Reader, Str};
 use sordini_wire::record::group::subscription::ConsumerProtocolSubscription;
-use std::collections::BTreeSet;
 
 /// The protocol type of those who read topics.
 pub(super) const CONSUMERS: &str = "consumer";

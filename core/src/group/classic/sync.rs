@@ -4,12 +4,12 @@ use super::{Classic, Phase};
 use crate::base::Call;
 use crate::group::timers::Timer;
 use crate::group::{Draft, Groups, Leaves, Members, Refusal, Reply, Turn};
+use sordini_btree::BTreeMap;
 use sordini_mutant::mutant;
 use sordini_wire::message::heartbeat::HeartbeatRequest;
 use sordini_wire::message::leave_group::MemberIdentity;
 use sordini_wire::message::sync_group::{SyncGroupRequest, SyncGroupResponse};
 use sordini_wire::primitive::{Bytes, Str};
-use std::collections::BTreeMap;
 
 impl Groups {
     /// A member wants its part of the assignment, and the leader brings it. The answer may have to

@@ -10,6 +10,7 @@ use super::{Consumers, Member, check_size, common_protocols, is_classic, plain};
 use crate::base::Call;
 use crate::group::classic::{ID_REQUIRED, new_id};
 use crate::group::{Client, Draft, Leaves, Refusal, Reply};
+use sordini_btree::BTreeSet;
 use sordini_wire::message::consumer_group_heartbeat::TopicPartitions;
 use sordini_wire::message::heartbeat::HeartbeatRequest;
 use sordini_wire::message::join_group::{JoinGroupRequest, JoinGroupResponse};
@@ -21,7 +22,6 @@ use sordini_wire::record::group::subscription::{
 };
 use sordini_wire::record::group::{ClassicMemberMetadata, ClassicProtocol};
 use sordini_wire::record::write_versioned;
-use std::collections::BTreeSet;
 
 /// The protocol type of those who read topics.
 const CONSUMERS: &str = "consumer";

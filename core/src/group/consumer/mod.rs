@@ -34,11 +34,11 @@ use super::offsets::{Commit, Committer};
 use super::timers::Timer;
 use super::{Change as GroupChange, Draft, Refusal, Turn};
 use saved::{Change, HeldParts, Saved, member_size};
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::{Mono, Offset};
 use sordini_mutant::mutant;
 use sordini_wire::primitive::{Str, Uuid};
 use sordini_wire::record::group::ConsumerGroupMemberMetadataValue;
-use std::collections::{BTreeMap, BTreeSet};
 
 /// Memory of a member beside its strings and partitions, in bytes.
 const MEMBER_MEMORY: usize = 750;
@@ -293,7 +293,7 @@ fn check_size(
 fn common_protocols<'a>(members: impl Iterator<Item = &'a Member>) -> Option<BTreeSet<&'a Str>> {
     let classics = members.filter_map(|said| said.classic_member_metadata.as_ref());
     let names = classics.map(|c| c.supported_protocols.iter().map(|p| &p.name).collect());
-    names.reduce(|common: BTreeSet<&Str>, names| &common & &names)
+    names.reduce(|common: BTreeSet<&Str>, names| common.intersection(&names).copied().collect())
 }
 
 /// Forgets what the log says of a member.

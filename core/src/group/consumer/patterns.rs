@@ -9,10 +9,11 @@ use crate::acl::{Kind, Operation, Rights};
 use crate::group::{Draft, Refusal};
 use crate::metadata::Metadata;
 use crate::pattern::{Pattern, Work};
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::{Mono, Offset};
 use sordini_wire::primitive::Str;
 use sordini_wire::record::group::ConsumerGroupRegularExpressionValue;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 /// The longest expression, bytes.
 const PATTERN_BYTES_MAX: usize = 4096;

@@ -5,6 +5,7 @@
 //! large the group is.
 
 use crate::base::Record;
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_wire::primitive::{Bytes, Str, Uuid};
 use sordini_wire::record::RecordKey;
 use sordini_wire::record::group::{
@@ -16,7 +17,6 @@ use sordini_wire::record::group::{
     ConsumerGroupTargetAssignmentMetadataKey, ConsumerGroupTargetAssignmentMetadataValue,
     GroupRecordKey, TopicPartition, TopicPartitions,
 };
-use std::collections::{BTreeMap, BTreeSet};
 
 /// Memory of a name or a partition in a collection, beside the name's bytes.
 const ITEM_BYTES: usize = 48;

@@ -5,11 +5,11 @@ use super::saved::{Progress, Saved};
 use super::target::{preferred, wanted_by_any};
 use super::{Member, is_classic, patterns, plain};
 use crate::metadata::Metadata;
+use sordini_btree::BTreeSet;
 use sordini_wire::message::consumer_group_describe::{
     self as describe, Assignment, DescribedGroup, TopicPartitions,
 };
 use sordini_wire::primitive::{Str, Uuid};
-use std::collections::BTreeSet;
 
 /// Its type, as Kafka calls it.
 pub const KIND: &str = "consumer";

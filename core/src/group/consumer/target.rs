@@ -5,11 +5,11 @@ use super::saved::{Change, Saved};
 use super::{Consumers, Member, patterns, put};
 use crate::group::Draft;
 use crate::metadata::Metadata;
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_wire::primitive::{Str, Uuid};
 use sordini_wire::record::group::{
     ConsumerGroupMetadataValue, ConsumerGroupTargetAssignmentMetadataValue,
 };
-use std::collections::{BTreeMap, BTreeSet};
 
 impl Consumers {
     /// Begins a new epoch if members want to read other topics, or the topics have changed; and

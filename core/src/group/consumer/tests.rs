@@ -8,6 +8,7 @@ use crate::group::offsets::{Commit, Committer};
 use crate::group::tests::{GROUP, Rig, member as classic};
 use crate::group::{Change as GroupChange, Client, Leaves, Refusal};
 use crate::metadata::{Fold, MetadataRecord, NodeId, Resource, ResourceKind, TopicId};
+use sordini_btree::BTreeMap;
 use sordini_log::Wall;
 use sordini_wire::message::consumer_group_heartbeat::{
     ConsumerGroupHeartbeatRequest, TopicPartitions,
@@ -20,7 +21,6 @@ use sordini_wire::record::group::subscription::{
     self, ConsumerProtocolAssignment, ConsumerProtocolSubscription, TopicPartition,
 };
 use sordini_wire::record::write_versioned;
-use std::collections::BTreeMap;
 
 /// Session timeout, and time to give partitions back, ms.
 const SESSION: u64 = 45_000;
@@ -45,7 +45,7 @@ fn static_consumer(id: &'static str, instance: &'static str) -> Consumer {
 
 impl Consumer {
     fn owned(&self) -> Vec<TopicPartitions> {
-        let topic = |(topic_id, parts): (&Uuid, &std::collections::BTreeSet<i32>)| {
+        let topic = |(topic_id, parts): (&Uuid, &sordini_btree::BTreeSet<i32>)| {
             let (topic_id, partitions) = (*topic_id, parts.iter().copied().collect());
             TopicPartitions { topic_id, partitions, ..Default::default() }
         };

@@ -6,7 +6,7 @@ use super::super::settings::elements;
 use super::super::topics::AssignmentError;
 use super::super::{Admin, FeatureLevel, Metadata, MetadataRecord, NodeId, Partition};
 use super::super::{Resource, ResourceKind, TopicId};
-use std::collections::BTreeSet;
+use sordini_btree::BTreeSet;
 
 /// The broker key that keeps new replicas off a node.
 pub const CORDONED: &str = "cordoned.log.dirs";

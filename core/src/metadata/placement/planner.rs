@@ -9,8 +9,8 @@ mod leaders;
 mod tests;
 
 use crate::metadata::NodeId;
+use sordini_btree::{BTreeMap, BTreeSet};
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
 
 /// Of so many partitions that could move, the one that best evens out its topic does.
 const CANDIDATES: usize = 32;

@@ -60,7 +60,10 @@ fn transactional_ids_expire_at_the_configured_interval() {
 fn stored_limits_that_admit_no_client_are_not_enforced() {
     let limits = |rate: &str| {
         let mut rig = Rig::new();
-        let set = BTreeMap::from([("max.connection.creation.rate".into(), rate.into())]);
+        let set = std::collections::BTreeMap::from([(
+            "max.connection.creation.rate".into(),
+            rate.into(),
+        )]);
         let mut out = Outbox::default();
         let ctx = &mut crate::shard::context(rig.now, &mut out);
         rig.shard.node.admin(ctx, |admin| admin.replace_settings(&Resource::broker(None), &set));
@@ -78,7 +81,8 @@ fn stored_settings_that_are_refused_now_are_reported_and_block_no_change() {
         ("principal.builder.class", "a.B"),
         ("ssl.cipher.suites", "TLS_AES_256_GCM_SHA384"),
     ];
-    let mut set: BTreeMap<String, String> = old.map(|(k, v)| (k.into(), v.into())).into();
+    let mut set: std::collections::BTreeMap<String, String> =
+        old.map(|(k, v)| (k.into(), v.into())).into();
     let resource = Resource::broker(Some(rig.shard.node.config().node_id));
     let mut out = Outbox::default();
     let ctx = &mut crate::shard::context(rig.now, &mut out);

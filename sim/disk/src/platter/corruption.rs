@@ -13,13 +13,13 @@ use super::image::{SECTOR_BYTES, Sector};
 use super::names::NodeId;
 use super::{Platter, Role};
 use bytes::Bytes;
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::LogId;
 use sordini_log::disk::{BLOCK_BYTES, DiskError, DiskErrorKind, FileName, LogFile, OpKind, ReadAt};
 use sordini_log::journal::Frame;
 use sordini_log::journal::block::{self, Found, Head};
 use sordini_wire::batch::walk;
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 

@@ -9,7 +9,7 @@ use super::Fate;
 use super::corruption::{Corruption, CorruptionHit, Shown};
 use super::image::{Base, Image, PAGE_BYTES, SECTOR_BYTES, Sector};
 use crate::digest::Digest;
-use std::collections::{BTreeMap, BTreeSet};
+use sordini_btree::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::{Arc, LazyLock};
 

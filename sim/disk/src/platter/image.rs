@@ -1,7 +1,7 @@
 //! The bytes of one simulated file: sparse pages, shared between forks until written, over a base that nobody writes to.
 
 use crate::digest::Digest;
-use std::collections::BTreeMap;
+use sordini_btree::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 

@@ -30,12 +30,13 @@ use bytes::Bytes;
 use file::File;
 use names::{Names, ROOT};
 use outside::Outside;
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::disk::{
     Completion, DirName, Disk, DiskError, DiskOk, DiskOp, FileName, Lane, OpKind,
 };
 use sordini_log::journal::block;
 use sordini_log::{LogDir, LogId};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 /// What becomes of something unsynced when the power fails.

@@ -4,7 +4,7 @@
 //! is synced; until then a crash decides about each change by itself, so a later one may survive
 //! an earlier one. (File systems with one metadata journal keep a prefix: that is one of these fates.)
 
-use std::collections::{BTreeMap, BTreeSet};
+use sordini_btree::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// Number of a file or directory; never reused.

@@ -4,8 +4,8 @@
 
 use super::Platter;
 use super::names::NodeId;
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::disk::{DiskError, is_shared};
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// What is not the broker's.

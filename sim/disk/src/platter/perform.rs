@@ -6,6 +6,7 @@ use super::file::File;
 use super::names::{NodeId, ROOT};
 use super::{Platter, Role};
 use bytes::Bytes;
+use sordini_btree::BTreeSet;
 use sordini_log::disk::{
     BLOCK_BYTES, Data, DirEntry, DirName, DiskError, DiskErrorKind, DiskOk, DiskResult, FileName,
     LogFile, OpKind, Query, ReadAt,
@@ -13,7 +14,6 @@ use sordini_log::disk::{
 use sordini_log::names::NAME_MAX;
 use sordini_log::segment::locate;
 use sordini_log::{LogDir, LogId, SegmentName};
-use std::collections::BTreeSet;
 
 impl Platter {
     /// Does `kind`; nothing of it is made durable unless `durable` (and no fault lies about it).

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::ledger::tables::{KeyRead, Value};
-use std::collections::BTreeSet;
+use sordini_btree::BTreeSet;
 
 /// A key that may have come to `may`, of which a reader found `found`.
 fn read(may: &[Value], found: Value, was_slow: bool) -> Vec<&'static str> {

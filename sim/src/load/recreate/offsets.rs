@@ -4,6 +4,7 @@ use crate::failure::Failure;
 use crate::ledger::admin::Name;
 use crate::ledger::incarnations::{Id, shared_name};
 use crate::load::{Ask, Asked, ClientContext, Outcome, wire};
+use sordini_btree::BTreeMap;
 use sordini_wire::message::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
     OffsetCommitResponse,
@@ -12,7 +13,6 @@ use sordini_wire::message::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestTopic, OffsetFetchResponse,
 };
 use sordini_wire::primitive::{Reader, Str};
-use std::collections::BTreeMap;
 
 /// The outcome, or an error code that says nothing of it.
 type Judged = Result<Result<Outcome, Option<i16>>, Failure>;

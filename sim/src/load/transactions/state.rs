@@ -4,7 +4,7 @@ use super::wrong;
 use crate::failure::Failure;
 use crate::heap::Nanos;
 use crate::load::Outcome;
-use std::collections::BTreeMap;
+use sordini_btree::BTreeMap;
 
 /// What is known of how a transaction ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -16,7 +16,7 @@ use sordini_wire::batch::{Batch, Marker, split};
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::Message;
 use sordini_wire::message::fetch::{FetchRequest, FetchResponse, PartitionData};
-use std::collections::{BTreeMap, BTreeSet};
+use sordini_btree::{BTreeMap, BTreeSet};
 
 /// A topic and a partition index.
 pub type Key = (TopicId, i32);

@@ -8,7 +8,7 @@ use crate::chance::Chance;
 use sordini_backup::disk::{Disk, File, Guard, Lock, Mode, Stat};
 use sordini_log::names::NAME_MAX;
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use sordini_btree::BTreeMap;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

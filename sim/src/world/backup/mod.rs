@@ -27,7 +27,7 @@ use sordini_backup::import::{self, Target};
 use sordini_backup::restore::{self, Point};
 use sordini_backup::{FORMAT_FILE, INCOMPLETE, cluster, single};
 use sources::Sources;
-use std::collections::BTreeSet;
+use sordini_btree::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;

@@ -12,7 +12,7 @@ use sordini_core::partition::marker_of;
 use sordini_log::LogId;
 use sordini_wire::batch::{Batch, BatchBuilder, Marker, walk};
 use sordini_wire::codec::Codec;
-use std::collections::BTreeMap;
+use sordini_btree::BTreeMap;
 use std::fmt::Write;
 use std::ops::Range;
 use std::path::{Path, PathBuf};

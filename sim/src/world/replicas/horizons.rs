@@ -5,10 +5,10 @@
 
 use super::Node;
 use crate::failure::Failure;
+use sordini_btree::BTreeMap;
 use sordini_log::clean::CleanPoint;
 use sordini_log::{LogId, Offset};
 use sordini_raft::consensus::ReplicaId;
-use std::collections::BTreeMap;
 
 /// What was seen of all compacted logs.
 #[derive(Clone, Debug, Default)]

@@ -6,7 +6,7 @@ use crate::journal::frame::Frame;
 use crate::journal::{Finding, JournalConfig, JournalImage};
 use crate::{GroupSeq, LogId, Offset};
 use proptest::prelude::*;
-use std::collections::BTreeMap;
+use sordini_btree::BTreeMap;
 
 /// What became of a sector that was being written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

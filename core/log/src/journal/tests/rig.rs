@@ -5,7 +5,7 @@ use crate::journal::frame::{BATCH_OUTSIDE_BYTES, Frame};
 use crate::journal::{Journal, JournalConfig, JournalError, JournalImage, recover};
 use crate::{Epoch, GroupSeq, LogId, Mono, Now, Offset};
 use bytes::Bytes;
-use std::collections::BTreeMap;
+use sordini_btree::BTreeMap;
 
 /// Content of every journal file.
 pub type Platter = BTreeMap<u32, Vec<u8>>;

@@ -2,7 +2,7 @@
 //! is lost, nothing is invented, and a second recovery finds the same.
 
 use super::*;
-use std::collections::BTreeMap;
+use sordini_btree::BTreeMap;
 
 const LEN: usize = 150;
 

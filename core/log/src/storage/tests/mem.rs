@@ -6,7 +6,7 @@ use crate::disk::{
 };
 use crate::segment::locate;
 use bytes::Bytes;
-use std::collections::BTreeMap;
+use sordini_btree::BTreeMap;
 
 type Names = BTreeMap<String, usize>;
 

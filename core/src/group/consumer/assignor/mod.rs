@@ -12,8 +12,8 @@ mod tests;
 
 use super::saved::Parts;
 pub use crate::config::consumer_groups::Assignor;
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_wire::primitive::{Str, Uuid};
-use std::collections::{BTreeMap, BTreeSet};
 
 impl Assignor {
     /// Deals out the partitions; one part for each member, in their order.

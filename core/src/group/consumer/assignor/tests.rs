@@ -3,8 +3,8 @@
 use super::{Assignor, Member, Task};
 use crate::group::consumer::saved::Parts;
 use proptest::prelude::*;
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_wire::primitive::{Str, Uuid};
-use std::collections::{BTreeMap, BTreeSet};
 
 fn topic(n: u8) -> Uuid {
     Uuid([n + 1; 16])

@@ -7,8 +7,8 @@
 
 use super::Task;
 use crate::group::consumer::saved::Parts;
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_wire::primitive::Uuid;
-use std::collections::{BTreeMap, BTreeSet};
 
 /// So often all heaps are looked at, at most.
 const ROUNDS_MAX: usize = 16;

@@ -5,8 +5,9 @@
 //! along a chain of nodes, so each change is an augmenting path.
 
 use super::State;
+use sordini_btree::{BTreeMap, BTreeSet};
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 /// Preferred leaderships by topic and node.
 type ByTopic = BTreeMap<(usize, usize), usize>;
