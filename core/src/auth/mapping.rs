@@ -125,26 +125,20 @@ impl Rewrite {
         Ok((Rewrite { whole, part, replacement, case }, rest))
     }
 
-    /// Java's `replaceAll`. Unlike the `regex` crate's, it also replaces an empty match that
-    /// directly follows another match.
+    /// Java's `replaceAll`, except that an empty match directly after another match is left out.
+    /// Replacing it would change the principals of earlier releases, such as `.*/guest/`'s.
     fn replace_all(&self, subject: &str) -> String {
-        let (mut name, mut copied, mut from) = (String::new(), 0, Some(0));
-        while let Some(groups) = from.and_then(|from| self.part.captures_at(subject, from)) {
-            let found = groups.get(0).expect("it is the match");
-            name += &subject[copied..found.start()];
+        let expand = |groups: &regex::Captures<'_>| {
+            let mut text = String::new();
             for piece in &self.replacement {
                 match *piece {
-                    Piece::Char(c) => name.push(c),
-                    Piece::Group(n) => name += groups.get(n).map_or("", |group| group.as_str()),
+                    Piece::Char(c) => text.push(c),
+                    Piece::Group(n) => text += groups.get(n).map_or("", |group| group.as_str()),
                 }
             }
-            copied = found.end();
-            from = match found.is_empty() {
-                true => subject[copied..].chars().next().map(|c| copied + c.len_utf8()),
-                false => Some(copied),
-            };
-        }
-        name + &subject[copied..]
+            text
+        };
+        self.part.replace_all(subject, expand).into_owned()
     }
 
     fn apply(&self, subject: &str) -> Option<String> {
@@ -249,7 +243,6 @@ mod tests {
             ("CN=(a)b/$01$00$02", "CN=ab", "aCN=abCN=ab2"),
             ("CN=(a)b/$1@$4", "CN=ab", "a@$4"),
             (r"CN=(a)b/\${who}\\\n", "CN=ab", r"${who}\n"),
-            ("(.*)/x$1", "CN=ab", "xCN=abx"),
             ("^(.*)$/x$1", "CN=ab", "xCN=ab"),
             ("CN=(.*?)/$1!", "CN=ab", "!ab"),
             ("(.*?)/-", "é=Ω", "-é-=-Ω-"),
@@ -260,6 +253,12 @@ mod tests {
             let read = SubjectRules::read(&format!("RULE:{rule}/")).unwrap();
             assert_eq!(read.name(subject).as_deref(), Some(name), "{rule}");
         }
+    }
+
+    #[test]
+    fn a_pattern_that_also_matches_the_empty_text_is_replaced_once() {
+        let read = SubjectRules::read("RULE:.*/guest/").unwrap();
+        assert_eq!(read.name(SUBJECT).as_deref(), Some("guest"));
     }
 
     #[test]
