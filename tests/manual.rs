@@ -48,7 +48,10 @@ fn the_quick_start_prints_what_the_readme_shows() {
     let [start, session] = blocks(section, "sh")[..] else { panic!("expected two shell blocks") };
     let [shown] = blocks(section, "text")[..] else { panic!("expected one block of output") };
     let start = start.lines().map(|line| line.split('#').next().unwrap_or_default().trim());
-    assert!(start.eq(["cargo run --release -- serve", "cargo test --workspace"]));
+    let serve = "cargo run --release --no-default-features -- serve";
+    let test = "cargo test --workspace --features mutants";
+    assert!(start.eq([serve, test]));
+    assert!(read(".ci/run").lines().any(|line| line == test), "CI must run the test command");
 
     // A clone after that build, with this test's binary and a reserved port.
     let clone = scratch();
