@@ -1,7 +1,7 @@
 //! `sordini import`, and the options and output that `sordini restore` shares with it.
 
 use crate::backup::System;
-use crate::output::{count, print, size};
+use crate::output::{count, print, size, visible};
 use anyhow::Result;
 use clap::Args;
 use sordini_backup::import::{self, Report, Target};
@@ -65,7 +65,9 @@ pub fn run(args: &ImportArgs) -> Result<()> {
 pub fn show(report: &Report, data: &Path) -> Result<()> {
     let list: String = match &report.notes[..] {
         [] => "Nothing was left out or changed.\n".into(),
-        notes => notes.iter().fold("Left out or changed:\n".into(), |all, n| all + "- " + n + "\n"),
+        notes => notes
+            .iter()
+            .fold("Left out or changed:\n".into(), |all, n| all + "- " + &visible(n) + "\n"),
     };
     Ok(print(&format!(
         "copied {} with {} ({}) to {}\nIt is the data directory of node {} in cluster {}.\n{list}",

@@ -3,7 +3,7 @@
 use super::System;
 use super::disk::Files;
 use crate::connect::BrokerArg;
-use crate::output::{count, print, size};
+use crate::output::{count, print, size, visible};
 use anyhow::{Result, ensure};
 use sordini_backup::cluster::{self, Report, Transient};
 use sordini_client::{Cluster, Connection, Request, Str, is_disconnected, is_retriable};
@@ -27,7 +27,11 @@ pub fn is_backup(dir: &Path) -> bool {
 /// Verifies the metadata and every batch.
 pub fn check(dir: &Path) -> Result<()> {
     let found = cluster::check(&System::default(), dir)?;
-    let text: String = found.damage.iter().map(|what| format!("DAMAGE  {what}\n")).collect();
+    let text: String = found
+        .damage
+        .iter()
+        .map(|what| format!("DAMAGE  {}\n", visible(&what.to_string())))
+        .collect();
     print(&format!(
         "{text}{}: backup of cluster {} at {}, {} ({})\n",
         dir.display(),

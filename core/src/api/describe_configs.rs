@@ -18,13 +18,13 @@ use crate::metadata::members::nodes::DECOMMISSION;
 use crate::metadata::settings::node_of;
 use crate::metadata::topics::check_name;
 use crate::metadata::{NodeId, Resource, ResourceKind, json_keys};
+use sordini_btree::BTreeSet;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,
     DescribeConfigsResponse, DescribeConfigsResult, DescribeConfigsSynonym,
 };
 use sordini_wire::primitive::Str;
-use sordini_btree::BTreeSet;
 
 /// Keys that one request may describe, beside those of all topics.
 const ENTRIES_MIN: usize = 20_000;

@@ -9,6 +9,7 @@ use crate::world::World;
 use crate::world::audit::{CLOSED, PATIENCE};
 use bytes::Bytes;
 use sordini_backup::import::{OFFSETS_TOPIC, TRANSACTION_TOPIC};
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_core::metadata::TopicId;
 use sordini_core::partition::{Partition, marker_of};
 use sordini_log::LogId;
@@ -16,7 +17,6 @@ use sordini_wire::batch::{Batch, Marker, split};
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::Message;
 use sordini_wire::message::fetch::{FetchRequest, FetchResponse, PartitionData};
-use sordini_btree::{BTreeMap, BTreeSet};
 
 /// A topic and a partition index.
 pub type Key = (TopicId, i32);

@@ -6,9 +6,9 @@
 
 use crate::chance::Chance;
 use sordini_backup::disk::{Disk, File, Guard, Lock, Mode, Stat};
+use sordini_btree::BTreeMap;
 use sordini_log::names::NAME_MAX;
 use std::cell::RefCell;
-use sordini_btree::BTreeMap;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
