@@ -28,6 +28,7 @@ pub(crate) fn errno(error: std::io::Error) -> Errno {
 /// holds then.
 pub fn raise_open_files_limit() -> u64 {
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
+    #[allow(clippy::unnecessary_min_or_max, reason = "only Linux has no cap")]
     let wanted = maximum.unwrap_or(u64::MAX).min(platform::OPEN_FILES_MAX);
     if current.is_some_and(|current| current < wanted) {
         let current = Some(wanted).filter(|wanted| *wanted < u64::MAX);

@@ -66,8 +66,8 @@ pub fn clear(disk: &dyn Disk, data: &Path) -> Result<()> {
     // Only a directory without a checkpoint or journal gets the mark.
     let is_checkpoint = |name: &str| checkpoint::NAMES.contains(&name);
     let is_journal = |name: &str| name == FIRST_JOURNAL || name == temporary(FIRST_JOURNAL);
-    let own: [(_, &dyn Fn(&str) -> bool); 2] =
-        [("checkpoint", &is_checkpoint), ("journal", &is_journal)];
+    type IsOurs<'a> = &'a dyn Fn(&str) -> bool;
+    let own: [(_, IsOurs<'_>); 2] = [("checkpoint", &is_checkpoint), ("journal", &is_journal)];
     for (name, is_ours) in own {
         let dir = data.join(name);
         owned::remove_dir(disk, &dir, is_ours)?;

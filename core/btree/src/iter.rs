@@ -180,8 +180,7 @@ macro_rules! projection {
             type Item = $item;
 
             fn next(&mut self) -> Option<$item> {
-                let Some(entry) = self.0.next() else { return None };
-                Some(entry.$half)
+                Some(self.0.next()?.$half)
             }
 
             fn size_hint(&self) -> (usize, Option<usize>) {
@@ -195,8 +194,7 @@ macro_rules! projection {
 
         impl<$($life,)? K, V> DoubleEndedIterator for $name<$($life,)? K, V> {
             fn next_back(&mut self) -> Option<$item> {
-                let Some(entry) = self.0.next_back() else { return None };
-                Some(entry.$half)
+                Some(self.0.next_back()?.$half)
             }
         }
     };

@@ -48,13 +48,15 @@ struct Versions<T> {
     durable: T,
 }
 
+type NameChanges = Vec<(String, Option<Inode>)>;
+
 #[derive(Default)]
 struct State {
     dirs: BTreeMap<Inode, Versions<Entries>>,
     files: BTreeMap<Inode, Versions<Arc<Vec<u8>>>>,
     links: BTreeMap<Inode, u64>,
     /// Atomic changes of a directory's names that are not durable yet.
-    unsynced: Vec<(Inode, Vec<(String, Option<Inode>)>)>,
+    unsynced: Vec<(Inode, NameChanges)>,
     /// The top directories below which case is ignored.
     folding: Vec<&'static str>,
     trap: Option<Trap>,
