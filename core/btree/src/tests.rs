@@ -45,7 +45,8 @@ fn the_map_behaves_like_the_standard_one() {
                 3 => assert_eq!(ours.pop_first(), theirs.pop_first()),
                 4 => assert_eq!(ours.pop_last(), theirs.pop_last()),
                 5 => {
-                    let keep = |k: &u32, _: &mut Value| !(other..key).contains(k) || k % 5 == 0;
+                    let keep =
+                        |k: &u32, _: &mut Value| !(other..key).contains(k) || k.is_multiple_of(5);
                     ours.retain(keep);
                     theirs.retain(keep);
                 }
