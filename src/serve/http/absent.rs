@@ -17,7 +17,7 @@ pub fn bind_for_development(_: &Address) -> Result<HttpServer> {
 pub enum HttpServer {}
 
 impl HttpServer {
-    pub fn descriptors(&self) -> usize {
+    pub fn descriptors(&self) -> u64 {
         match *self {}
     }
 
