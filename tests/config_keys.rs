@@ -1,5 +1,6 @@
 //! Every broker key of Kafka has a fate, and `sordini config check` shows it.
 
+mod defaults;
 mod readers;
 
 use crate::certificates::{AUTHORIZER, make_certificates, path};
@@ -182,7 +183,7 @@ fn configured(more: Option<(&str, &str)>) -> BrokerConfig {
 
 /// The typed part of its configuration.
 fn typed(more: Option<(&str, &str)>) -> BrokerConfig {
-    BrokerConfig { given: BTreeMap::new(), ..configured(more) }
+    BrokerConfig { given: BTreeMap::new(), derived_defaults: BTreeMap::new(), ..configured(more) }
 }
 
 #[test]

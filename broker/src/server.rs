@@ -23,11 +23,13 @@ use anyhow::{Context, Result};
 use sordini_client::LocalBroker;
 use sordini_core::Shard;
 use sordini_core::config::broker::BrokerConfig;
+use sordini_core::config::table;
 use sordini_core::limits::Limits;
 use sordini_core::seam::ListenerId;
 use sordini_core::trace::recording::{MachineSetup, Recorder};
 use sordini_disk::RealDisk;
 use sordini_net::{Exit, Listeners, LoopWaker, Options};
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Read;
 use std::net::SocketAddr;
@@ -199,6 +201,7 @@ impl Setup {
     /// The arguments of the core, as a recording stores them.
     pub fn machine_setup(&self, seed: [u8; 32]) -> MachineSetup {
         let config = &self.config;
+        let storage = storage::config(config, self.memory);
         MachineSetup {
             program: self.builder.recording.as_ref().map(|r| r.build.clone()).unwrap_or_default(),
             seed,
@@ -209,6 +212,7 @@ impl Setup {
             joins: config.joins,
             cluster_id: config.cluster_id.clone(),
             disk_bytes: config.disk_bytes,
+            derived_defaults: self.derived_defaults(storage.journal.bytes),
             limits: Limits {
                 request_bytes_max: config.request_bytes_max,
                 fetch_bytes_max: config.fetch_bytes_max,
@@ -217,14 +221,31 @@ impl Setup {
                 dedupe_bytes_max: self.memory.dedupe_bytes(),
                 ..Limits::default()
             },
-            storage: storage::config(config, self.memory),
+            storage,
         }
+    }
+
+    /// The core's derived defaults, and those that depend on this machine, for DescribeConfigs.
+    fn derived_defaults(&self, journal_bytes: u64) -> BTreeMap<String, String> {
+        const DEDUPE: &str = "log.cleaner.dedupe.buffer.size";
+        let dedupe_max = table::broker(DEDUPE).and_then(|row| row.default?.parse().ok());
+        let of_machine = [
+            ("journal.bytes", journal_bytes),
+            (DEDUPE, self.memory.dedupe_bytes().min(dedupe_max.expect("a number in the table"))),
+            ("memory.budget.bytes", self.memory.0),
+            (network_threads::KEY, self.options.network_threads as u64),
+        ];
+        let unset = of_machine.into_iter().filter(|(key, _)| !self.config.given.contains_key(*key));
+        let mut all = self.config.derived_defaults.clone();
+        all.extend(unset.map(|(key, value)| (key.to_owned(), value.to_string())));
+        all
     }
 
     /// A core that has not booted.
     pub fn shard(&self, machine: &MachineSetup) -> Shard {
+        let derived_defaults = machine.derived_defaults.clone();
         Shard::new(
-            self.config.clone(),
+            BrokerConfig { derived_defaults, ..self.config.clone() },
             machine.limits.clone(),
             machine.storage.clone(),
             machine.seed,

@@ -155,6 +155,20 @@ fn every_obeyed_key_has_an_effect() {
     assert!(idle.is_empty(), "nothing reads these; obey them or change their fate: {idle:#?}");
 }
 
+/// `BrokerConfig` is built once, at startup, so a key that changes it is not dynamic.
+#[test]
+fn no_dynamic_key_is_read_only_at_startup() {
+    // Their readers look at the metadata first, and fall back on these fields.
+    let is_fallback = |field: &Field| {
+        ["Capacity", "ConnectionLimits"].contains(&&*field.owner) || field.name == "is_cordoned"
+    };
+    let plain = format!("{:#?}", typed(None));
+    for row in super::given_keys().filter(|row| row.is_dynamic()) {
+        let set = format!("{:#?}", typed(Some((row.name, &another(row)))));
+        assert!(changed(&plain, &set).iter().all(is_fallback), "{}", row.name);
+    }
+}
+
 /// The converse, which also shows that the search can fail.
 #[test]
 fn an_irrelevant_key_has_no_reader() {

@@ -6,7 +6,9 @@ use super::read;
 use crate::shell::root;
 use sordini_core::api;
 use sordini_core::config::group::GROUP;
-use sordini_core::config::table::{BROKER_TABLES, Check, Fate, Mode, Row, Satisfied, TOPIC};
+use sordini_core::config::table::{
+    BROKER_TABLES, Check, DERIVED_DEFAULTS, Fate, Mode, Row, Satisfied, TOPIC,
+};
 use sordini_wire::api::APIS;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -52,7 +54,10 @@ fn description(doc: &str) -> String {
 }
 
 fn default(row: &Row) -> String {
-    row.default.map_or("unset".into(), code)
+    match DERIVED_DEFAULTS.contains(&row.name) {
+        true => "derived".into(),
+        false => row.default.map_or("unset".into(), code),
+    }
 }
 
 fn values(row: &Row) -> String {
@@ -89,16 +94,22 @@ fn group_keys() -> String {
     table(["key", "description", "broker default", "bounds"], rows)
 }
 
-fn obeyed_keys() -> String {
-    let rows = broker_keys().filter(|row| row.fate == Fate::Obeyed).map(|row| {
-        let update = match row.mode {
-            Mode::ReadOnly => "restart",
-            Mode::PerBroker => "per broker",
-            Mode::ClusterWide => "dynamic",
-        };
-        [code(row.name), description(row.doc), default(row), values(row), update.into()]
+/// Whether the row of a topic key already says everything about this broker key.
+fn repeats_topic_key(row: &Row) -> bool {
+    let is_same = |topic: &Row| {
+        topic.sources == [(row.name, 1)]
+            && (topic.default, topic.kind, topic.check) == (row.default, row.kind, row.check)
+    };
+    row.mode == Mode::ClusterWide && TOPIC.iter().any(is_same)
+}
+
+fn obeyed_keys(is_dynamic: bool) -> String {
+    let rows = broker_keys().filter(|row| row.fate == Fate::Obeyed && !repeats_topic_key(row));
+    let rows = rows.filter(|row| row.is_dynamic() == is_dynamic).map(|row| {
+        let scope = if row.mode == Mode::PerBroker { " (per broker)" } else { "" };
+        [code(row.name) + scope, description(row.doc), default(row), values(row)]
     });
-    table(["key", "description", "default", "values", "update"], rows)
+    table(["key", "description", "default", "values"], rows)
 }
 
 fn restricted_keys() -> String {
@@ -135,7 +146,8 @@ fn the_configuration_reference_matches_the_key_tables() {
     let sections = [
         ("topic keys", topic_keys()),
         ("group keys", group_keys()),
-        ("broker keys", obeyed_keys()),
+        ("dynamic keys", obeyed_keys(true)),
+        ("static keys", obeyed_keys(false)),
         ("restricted keys", restricted_keys()),
         ("warned keys", keys_without_effect(Fate::Warned)),
         ("irrelevant keys", keys_without_effect(Fate::Irrelevant)),

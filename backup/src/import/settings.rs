@@ -7,7 +7,7 @@ use crate::text::{count, names};
 use anyhow::{Context, Result};
 use sordini_core::config::broker::BrokerConfig;
 use sordini_core::config::fate::Verdict;
-use sordini_core::config::table::{self, Mode};
+use sordini_core::config::table;
 use sordini_core::config::{group, throttle};
 use sordini_core::metadata::settings::Settings;
 use sordini_core::metadata::{Metadata, MetadataRecord, Resource, ResourceKind, is_internal};
@@ -140,7 +140,7 @@ fn enter_broker(
 ) -> Result<()> {
     // Values may be passwords, so no note shows one.
     for (key, value) in settings {
-        let is_static = table::given(key).is_some_and(|row| row.mode == Mode::ReadOnly);
+        let is_static = table::given(key).is_some_and(|row| !row.is_dynamic());
         let fate = match BrokerConfig::judge(key, value) {
             _ if NOT_CARRIED.contains(&key.as_str()) => "was skipped".to_owned(),
             Err(_) => "is not supported and was skipped".to_owned(),

@@ -12,7 +12,7 @@ use super::refusal::Refusal;
 use crate::acl::Operation;
 use crate::config::group::{self, GroupRow};
 use crate::config::lookup::{Layer, Synonym};
-use crate::config::table::{self, Mode, Row, Type};
+use crate::config::table::{self, Row, Type};
 use crate::metadata::draft::Admin;
 use crate::metadata::members::nodes::DECOMMISSION;
 use crate::metadata::settings::node_of;
@@ -199,7 +199,7 @@ fn of_topic(admin: &Admin<'_>, asked: &DescribeConfigsResource) -> Vec<Entry> {
 fn broker_entry(row: &'static Row, said: Option<&str>, synonyms: Vec<Synonym>) -> Entry {
     let shown = |said: &str| row.parse(said).map_or(said.to_owned(), |value| value.to_string());
     let value = said.filter(|_| !row.sensitive()).map(shown);
-    let read_only = row.mode == Mode::ReadOnly;
+    let read_only = !row.is_dynamic();
     Entry { name: row.name.into(), value, kind: row.kind, read_only, synonyms, doc: row.doc }
 }
 

@@ -27,6 +27,9 @@ const TRANSACTIONAL_ID_CHECK: &str = "transaction.remove.expired.transaction.cle
 pub struct BrokerConfig {
     /// What was given, as it was given, by key.
     pub given: BTreeMap<String, String>,
+    /// Defaults that replace the table's on this node: see [`table::DERIVED_DEFAULTS`]. The
+    /// program adds those that depend on the machine.
+    pub derived_defaults: BTreeMap<String, String>,
     /// `node.id`.
     pub node_id: NodeId,
     /// All nodes of the cluster, this one among them; empty for one that is alone. The program says
@@ -61,7 +64,7 @@ pub struct BrokerConfig {
     pub replica_lag_ms: u64,
     /// `auto.leader.rebalance.enable`.
     pub rebalances_leaders: bool,
-    /// `leader.imbalance.check.interval.seconds` in ms, if it is given.
+    /// `leader.imbalance.check.interval.seconds` in ms.
     pub rebalance_interval_ms: Option<u64>,
     /// `controlled.shutdown.enable`.
     pub controlled_shutdown: bool,
@@ -265,20 +268,21 @@ impl BrokerConfig {
         let flag = |key: &str| value(key) == Some(Value::Boolean(true));
         let text = |key: &str| value(key).map(|v| v.to_string()).filter(|t| !t.is_empty());
         let small = |key: &str| u32::try_from(number(key)).unwrap_or(0);
-        let node = match number("broker.id") {
-            id if id >= 0 && !given.contains_key("node.id") => id,
-            _ => number("node.id"),
+        let mut derived_defaults = BTreeMap::new();
+        let mut derived = |key: &str, source: &str| {
+            let default = Some(number(source)).filter(|n| *n >= 0 && !given.contains_key(key));
+            derived_defaults.extend(default.map(|n| (key.to_owned(), n.to_string())));
+            default.unwrap_or_else(|| number(key))
         };
+        let node = derived("node.id", "broker.id");
+        let producer_check_ms = derived(PRODUCER_CHECK, "log.retention.check.interval.ms") as u64;
+        let rebalance_ms = number(REBALANCE_INTERVAL).min(i32::MAX.into()) as u64 * 1000;
         let endpoints = endpoints(text("advertised.listeners"), text("listeners"))?;
         let names = addresses("listeners", &text("listeners").unwrap_or_default())?;
         let listeners = names.iter().map(|(name, _)| ListenerConfig::new(name, &given));
         let listeners = listeners.collect::<Result<Vec<_>, _>>()?;
         let connections = ConnectionLimits::read(&listeners, |key| Some(given.get(key)?.as_str()));
         connections.check(listeners.len())?;
-        let producer_check = match given.contains_key(PRODUCER_CHECK) {
-            true => PRODUCER_CHECK,
-            false => "log.retention.check.interval.ms",
-        };
         let log_dir = dir(text("log.dirs").or(text("log.dir")))?;
         let cordoned = text(CORDONED).unwrap_or_default();
         if flag(DECOMMISSION) {
@@ -306,9 +310,7 @@ impl BrokerConfig {
             session_ms: number("broker.session.timeout.ms").max(0) as u64,
             replica_lag_ms: number("replica.lag.time.max.ms").max(0) as u64,
             rebalances_leaders: flag("auto.leader.rebalance.enable"),
-            rebalance_interval_ms: given
-                .contains_key(REBALANCE_INTERVAL)
-                .then(|| number(REBALANCE_INTERVAL).min(i32::MAX.into()) as u64 * 1000),
+            rebalance_interval_ms: Some(rebalance_ms),
             controlled_shutdown: flag("controlled.shutdown.enable"),
             reads_nearby: text("replica.selector.class").as_deref() == Some(RACK_SELECTOR),
             log_dir,
@@ -331,7 +333,7 @@ impl BrokerConfig {
             network_threads: value("num.network.threads").map(|_| small("num.network.threads")),
             memory_budget_bytes: value(MEMORY_BUDGET).map(|_| number(MEMORY_BUDGET) as u64),
             retention_check_ms: number("log.retention.check.interval.ms") as u64,
-            producer_check_ms: number(producer_check) as u64,
+            producer_check_ms,
             transactional_id_check_ms: number(TRANSACTIONAL_ID_CHECK) as u64,
             transactions: TransactionSettings {
                 timeout_ms_max: number("transaction.max.timeout.ms") as i32,
@@ -363,6 +365,7 @@ impl BrokerConfig {
             journal_bypass_bytes: number("journal.bypass.bytes") as u64,
             journal_bytes: number("journal.bytes") as u64,
             journal_file_bytes: small("journal.file.bytes"),
+            derived_defaults,
             given,
         })
     }

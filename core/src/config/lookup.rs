@@ -55,8 +55,9 @@ impl<'a> Lookup<'a> {
             Layer::Cluster => set(&Resource::broker(None)),
             Layer::Given => self.config.given.get(key).map(String::as_str),
             Layer::Default => {
+                let derived = self.config.derived_defaults.get(key).map(String::as_str);
                 let default = table::broker(key).and_then(|row| row.default);
-                self.metadata.founding_default(key).or(default)
+                self.metadata.founding_default(key).or(derived).or(default)
             }
             Layer::Topic | Layer::ClientMetrics | Layer::Group => None,
         }

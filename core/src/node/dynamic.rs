@@ -4,7 +4,7 @@ use crate::config::broker::BrokerConfig;
 use crate::config::connections::ConnectionLimits;
 use crate::config::fate::Verdict;
 use crate::config::lookup::Lookup;
-use crate::config::table::{self, Mode};
+use crate::config::table;
 use crate::env::Env;
 use crate::metadata::Resource;
 use crate::metadata::settings::{INSYNC, Settings};
@@ -72,9 +72,7 @@ impl DynamicSettings {
 /// Why a stored setting has no effect. Older releases stored some that are refused now.
 fn warning(key: &str, value: &str) -> Option<String> {
     const REMEDY: &str = "Delete it with kafka-configs --delete-config.";
-    // Tools have always been allowed to set the number of threads, which is fixed at startup.
-    let is_static = table::given(key)
-        .is_some_and(|row| row.mode == Mode::ReadOnly || row.name == "num.network.threads");
+    let is_static = table::given(key).is_some_and(|row| !row.is_dynamic());
     let why = match BrokerConfig::judge(key, value) {
         _ if is_static => format!("It is read from the configuration file only. {REMEDY}"),
         Ok(Verdict::Irrelevant(why) | Verdict::Warned(why)) => why.to_owned(),

@@ -62,6 +62,8 @@ pub struct MachineSetup {
     pub cluster_id: Option<String>,
     /// See [`BrokerConfig::disk_bytes`].
     pub disk_bytes: Option<u64>,
+    /// See [`BrokerConfig::derived_defaults`].
+    pub derived_defaults: BTreeMap<String, String>,
     /// Bounds.
     pub limits: Limits,
     /// Sizes of the storage.
@@ -79,6 +81,7 @@ impl MachineSetup {
         (config.members, config.roster) = (self.members.clone(), self.roster.clone());
         (config.addresses, config.joins) = (self.addresses.clone(), self.joins);
         (config.cluster_id, config.disk_bytes) = (self.cluster_id.clone(), self.disk_bytes);
+        config.derived_defaults.clone_from(&self.derived_defaults);
         Ok(Shard::new(config, self.limits.clone(), self.storage.clone(), self.seed))
     }
 }

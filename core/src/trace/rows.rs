@@ -403,6 +403,7 @@ fields!(MachineSetup {
     joins,
     cluster_id,
     disk_bytes,
+    derived_defaults,
     limits,
     storage
 });

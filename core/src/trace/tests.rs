@@ -224,6 +224,7 @@ fn birth() -> MachineSetup {
         joins: false,
         cluster_id: None,
         disk_bytes: None,
+        derived_defaults: Default::default(),
         limits: Limits::default(),
         storage: StorageConfig::default(),
     }

@@ -1,7 +1,7 @@
 //! The broker's keys that this broker obeys, and the defaults of all topic keys, sorted by name.
 
 use super::Check::{Any, Each, GzipLevel, Min, OneOf, Range};
-use super::Mode::{ClusterWide, PerBroker, ReadOnly};
+use super::Mode::{ClusterWide, PerBroker, ReadOnly, Startup};
 use super::Type::{Boolean, Double, Int, List, Long, Password, Short, String};
 use super::{Check, Fate, Mode, Row, Satisfied, Type};
 use crate::acl::authorizer::CLASS;
@@ -98,7 +98,7 @@ pub const BROKER: &[Row] = &[
     row("dead.broker.replacement.ms", Long, Some("-1"), Min(-1), ClusterWide, "",
         "Time in ms after which the controller moves the replicas of an unreachable node to other nodes; -1 means never."),
     row("default.replication.factor", Int, Some("1"), Any, ReadOnly, "",
-        "Replication factor of topics created without one. If unset, it is 3 in a cluster of three or more nodes, unless the cluster began as a single broker or with storage format 2."),
+        "Replication factor of topics created without one. If unset: 3 in a cluster of three or more nodes that began neither as a single broker nor with storage format 2; otherwise 1."),
     row("delete.topic.enable", Boolean, Some("true"), Any, ReadOnly, "false",
         "Whether topics can be deleted."),
     row("feature.level.max", Short, Some("32767"), Min(1), ReadOnly, "",
@@ -136,21 +136,21 @@ pub const BROKER: &[Row] = &[
     row("journal.bypass.bytes", Long, Some("262144"), Min(8192), ReadOnly, "8192",
         "Unsynced bytes of a partition from which its large batches bypass the journal and are written once; under load, a quarter is enough. A higher value writes more bytes with fewer syncs."),
     row("journal.bytes", Long, Some("201326592"), Min(4_194_304), ReadOnly, "4194304",
-        "Size in bytes of the journal, which holds writes until they reach their segments. A larger journal absorbs longer bursts and takes more time and memory to recover. If unset, at most half of memory.budget.bytes."),
+        "Size in bytes of the journal, which holds writes until they reach their segments. A larger journal absorbs longer bursts and takes more time and memory to recover. It is capped at an eighth of the file system, but has at least three files. If unset: 192 MiB, or half of memory.budget.bytes if that is less."),
     row("journal.file.bytes", Int, Some("16777216"), Min(1_048_576), ReadOnly, "1048576",
         "Size in bytes of each journal file after the first (4 MiB). A record batch that does not fit in one file is rejected, regardless of max.message.bytes."),
-    row("leader.imbalance.check.interval.seconds", Long, Some("300"), Min(1), ReadOnly, "1",
-        "Interval in seconds between automatic preferred leader elections. If unset, the check runs every second."),
+    row("leader.imbalance.check.interval.seconds", Long, Some("1"), Min(1), ReadOnly, "300",
+        "Interval in seconds between automatic preferred leader elections."),
     row("listener.security.protocol.map", String, Some("SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT"), Any, ReadOnly, "",
         "Security protocol of each listener, as NAME:PROTOCOL. A listener that is named after a protocol needs no entry."),
-    row("listeners", List, Some("PLAINTEXT://:9092"), Any, ReadOnly, "",
-        "Addresses on which the broker accepts connections, as NAME://HOST:PORT. If unset, the broker binds 127.0.0.1:9092."),
+    row("listeners", List, Some("PLAINTEXT://127.0.0.1:9092"), Any, ReadOnly, "",
+        "Addresses on which the broker accepts connections, as NAME://HOST:PORT."),
     row("log.batch.check", String, Some("records"), OneOf(&["records", "header"]), ClusterWide, "header",
         "Default for the topic key batch.check."),
     row("log.cleaner.backoff.ms", Long, Some("15000"), Min(0), ClusterWide, "1",
         "Interval in ms between checks for logs that need compaction."),
     row("log.cleaner.dedupe.buffer.size", Long, Some("134217728"), Any, ClusterWide, "1",
-        "Memory in bytes for the key map of a compaction, at about 45 bytes per key. A log with more new keys is compacted in several passes. If unset, at most a quarter of memory.budget.bytes."),
+        "Memory in bytes for the key map of a compaction, at about 45 bytes per key. A log with more new keys is compacted in several passes. If unset: 128 MiB, or a quarter of memory.budget.bytes if that is less."),
     row("log.cleaner.delete.retention.ms", Long, Some("86400000"), Min(0), ClusterWide, "",
         "Default for the topic key delete.retention.ms."),
     row("log.cleaner.enable", Boolean, Some("true"), Any, ReadOnly, "",
@@ -244,8 +244,8 @@ pub const BROKER: &[Row] = &[
     row("min.insync.replicas", Int, Some("1"), Min(1), ClusterWide, "",
         "Default for the topic key min.insync.replicas."),
     row("node.id", Int, Some("1"), Min(0), ReadOnly, "",
-        "ID of this node, unique within its cluster."),
-    row("num.network.threads", Int, None, Min(0), ClusterWide, "1",
+        "ID of this node, unique within its cluster. If unset: broker.id, or else 1."),
+    row("num.network.threads", Int, None, Min(0), Startup, "1",
         "Threads for sockets and TLS, shared by all listeners; at most 64 are started. With 0, the event loop does their work. If unset: 0 below four cores, otherwise half the cores, up to 8. A dynamic value is accepted, as in Kafka, but only causes a warning."),
     row("num.partitions", Int, Some("1"), Min(1), ReadOnly, "7",
         "Partition count of topics created without one."),
@@ -263,8 +263,8 @@ pub const BROKER: &[Row] = &[
         "With mTLS between nodes: hosts whose certificates the peer port accepts besides those of the cluster's nodes, so that they can join."),
     row("process.roles", List, None, Each(&["broker", "controller"]), ReadOnly, "",
         "Every node is both broker and controller; layouts with dedicated controllers are rejected."),
-    row("producer.id.expiration.check.interval.ms", Int, Some("600000"), Min(1), ReadOnly, "",
-        "Interval in ms between checks for expired producer IDs. If unset, they run with each retention check."),
+    row("producer.id.expiration.check.interval.ms", Int, Some("300000"), Min(1), ReadOnly, "",
+        "Interval in ms between checks for expired producer IDs. If unset: log.retention.check.interval.ms."),
     row("producer.id.expiration.ms", Int, Some("86400000"), Min(1), ClusterWide, "1",
         "Time in ms for which a partition keeps the state of an idle producer."),
     row("quota.window.num", Int, Some("11"), Min(1), ReadOnly, "1",

@@ -31,6 +31,18 @@ pub const RESIZING_KEYS: [&str; 6] = [
     "replication.factor",
 ];
 
+/// Keys whose default depends on other keys, the machine or the cluster. [`Row::doc`] gives the
+/// rule, and [`Lookup`](super::lookup::Lookup) the result.
+pub const DERIVED_DEFAULTS: [&str; 7] = [
+    "default.replication.factor",
+    "journal.bytes",
+    "log.cleaner.dedupe.buffer.size",
+    "memory.budget.bytes",
+    "node.id",
+    "num.network.threads",
+    "producer.id.expiration.check.interval.ms",
+];
+
 /// Type of a value, with Kafka's number for it in DescribeConfigs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Type {
@@ -100,6 +112,8 @@ pub enum Mode {
     PerBroker,
     /// IncrementalAlterConfigs on one broker or on the default of all.
     ClusterWide,
+    /// Only a restart. A dynamic value is stored with a warning, because Kafka's tools set one.
+    Startup,
 }
 
 /// What follows from a key. Unless it is obeyed, [`Row::doc`] gives the reason.
@@ -212,6 +226,11 @@ impl Row {
 
     const fn throttle(self) -> Row {
         Row { fate: Fate::Obeyed, check: Check::Min(0), ..self.dynamic() }
+    }
+
+    /// Whether the key can be changed without a restart.
+    pub fn is_dynamic(&self) -> bool {
+        matches!(self.mode, Mode::PerBroker | Mode::ClusterWide)
     }
 
     /// Whether values of this key are never shown.
