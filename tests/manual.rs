@@ -2,6 +2,7 @@
 //! the code.
 
 mod reference;
+mod secured;
 
 use crate::broker::Broker;
 use crate::shell::{root, scratch, text};
@@ -106,6 +107,8 @@ fn the_readme_links_every_page() {
 fn every_guarantee_names_checks_and_tests_that_exist() {
     let sources = [texts("sim/src", "rs"), texts("tests", "rs")].concat();
     let page = read("docs/guarantees.md");
+    let (page, _) =
+        page.split_once("\n## What the simulator does not check").expect("that section");
     let cells = page.lines().filter_map(|line| line.strip_suffix('|')?.rsplit('|').next());
     let names: Vec<&str> = cells.flat_map(|cell| cell.split('`').skip(1).step_by(2)).collect();
     assert!(!names.is_empty(), "the page has no table of checks");
