@@ -26,6 +26,8 @@ pub struct TopicConfig {
     pub segment_bytes: u32,
     /// `segment.ms`: a segment is closed when its first record is so old.
     pub segment_ms: u64,
+    /// `segment.jitter.ms`, for programs that read it. The broker does not.
+    pub segment_jitter_ms: u64,
     /// `segment.index.bytes`: largest size of a segment's index.
     pub segment_index_bytes: u32,
     /// `index.interval.bytes`: an index entry at most every so many bytes.
@@ -42,6 +44,10 @@ pub struct TopicConfig {
     pub insync_replicas_min: u32,
     /// `flush`: whether a reply waits for the disk.
     pub flush: Flush,
+    /// `flush.ms`, for programs that read it. The broker syncs every batch at once.
+    pub flush_ms: u64,
+    /// `file.delete.delay.ms`, for programs that read it. The broker does not.
+    pub file_delete_delay_ms: u64,
     /// `delete.retention.ms`: how long a tombstone stays after compaction.
     pub delete_retention_ms: u64,
     /// `min.compaction.lag.ms`: a record is not compacted away before.
@@ -69,8 +75,8 @@ pub enum Compression {
     Gzip(i32),
     /// snappy; it has no levels.
     Snappy,
-    /// lz4; the encoder has a single level.
-    Lz4,
+    /// lz4, with the configured level, which the encoder ignores.
+    Lz4(i32),
     /// zstd, with this level.
     Zstd(i32),
 }
@@ -142,7 +148,7 @@ impl TopicConfig {
                 "uncompressed" => Compression::Uncompressed,
                 "gzip" => Compression::Gzip(level("compression.gzip.level")),
                 "snappy" => Compression::Snappy,
-                "lz4" => Compression::Lz4,
+                "lz4" => Compression::Lz4(level("compression.lz4.level")),
                 "zstd" => Compression::Zstd(level("compression.zstd.level")),
                 _ => Compression::Producer,
             },
@@ -150,6 +156,7 @@ impl TopicConfig {
             retention_bytes: limit("retention.bytes"),
             segment_bytes: small("segment.bytes"),
             segment_ms: positive("segment.ms"),
+            segment_jitter_ms: positive("segment.jitter.ms"),
             segment_index_bytes: small("segment.index.bytes"),
             index_interval_bytes: small("index.interval.bytes"),
             message_bytes_max: small("max.message.bytes"),
@@ -164,6 +171,8 @@ impl TopicConfig {
                 "relaxed" => Flush::Relaxed,
                 _ => Flush::Durable,
             },
+            flush_ms: positive("flush.ms"),
+            file_delete_delay_ms: positive("file.delete.delay.ms"),
             delete_retention_ms: positive("delete.retention.ms"),
             compaction_lag_ms_min: positive("min.compaction.lag.ms"),
             compaction_lag_ms_max: positive("max.compaction.lag.ms"),

@@ -216,7 +216,7 @@ impl Partition {
             Compression::Uncompressed => Some((Codec::None, None)),
             Compression::Gzip(level) => Some((Codec::Gzip, Some(level))),
             Compression::Snappy => Some((Codec::Snappy, None)),
-            Compression::Lz4 => Some((Codec::Lz4, None)),
+            Compression::Lz4(level) => Some((Codec::Lz4, Some(level))),
             Compression::Zstd(level) => Some((Codec::Zstd, Some(level))),
         }
     }
