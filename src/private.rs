@@ -8,7 +8,7 @@ use rustix::process::umask;
 use std::fs::{self, Permissions};
 use std::io;
 use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
+use std::path::PathBuf;
 
 /// Write for the group, and everything for others.
 const WITHHELD: u32 = 0o027;
@@ -19,17 +19,16 @@ pub fn restrict_umask() {
     umask(umask(withheld) | withheld);
 }
 
-/// Takes the same permissions away from everything below a directory. Links are not followed.
-pub fn restrict_contents(dir: &Path) -> io::Result<()> {
-    for entry in fs::read_dir(dir)? {
-        let entry = entry?;
-        let metadata = entry.metadata()?;
+/// Takes the same permissions away from those of the paths that exist. Links are not followed.
+pub fn restrict(paths: &[PathBuf]) -> io::Result<()> {
+    for path in paths {
+        let metadata = match fs::symlink_metadata(path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
+            metadata => metadata?,
+        };
         let mode = metadata.permissions().mode();
         if mode & WITHHELD != 0 && !metadata.is_symlink() {
-            fs::set_permissions(entry.path(), Permissions::from_mode(mode & !WITHHELD))?;
-        }
-        if metadata.is_dir() {
-            restrict_contents(&entry.path())?;
+            fs::set_permissions(path, Permissions::from_mode(mode & !WITHHELD))?;
         }
     }
     Ok(())

@@ -64,6 +64,13 @@ fn backups_restored_copies_and_recordings_are_private() {
     }
     run("0", &["backup", &backup, "--data", &data]);
     assert_withheld(&backup, 0o027);
+    let foreign = ["notes.txt", "t-0/notes.txt"].map(|name| Path::new(&backup).join(name));
+    for path in &foreign {
+        fs::write(path, "the operator's").unwrap();
+        fs::set_permissions(path, fs::Permissions::from_mode(0o664)).unwrap();
+    }
+    run("0", &["backup", &backup, "--data", &data]);
+    assert_eq!(foreign.map(mode), [0o664; 2]);
 
     shell.broker.stop();
     assert_withheld(&data, 0o027);

@@ -8,7 +8,7 @@ mod system;
 pub use system::System;
 
 use crate::connect::BrokerArg;
-use crate::output::{count, print, size};
+use crate::output::{count, print, size, visible};
 use crate::private;
 use anyhow::Result;
 use clap::Args;
@@ -39,13 +39,13 @@ pub fn run(args: &BackupArgs) -> Result<()> {
     private::restrict_umask();
     let (partitions, new_bytes) = if args.cluster.is_given() {
         let report = cluster::run(dir, &args.cluster)?;
-        report.omissions.iter().for_each(|what| eprintln!("sordini: {what}"));
+        report.omissions.iter().for_each(|what| eprintln!("sordini: {}", visible(what)));
         (report.partitions, report.new_bytes)
     } else {
         let report = sordini_backup::single::run(&System::default(), &args.data, dir)?;
         // Earlier versions left files readable by everyone, and those are not written again. Some
         // file systems have no modes, which is no reason to fail.
-        if let Err(error) = private::restrict_contents(dir) {
+        if let Err(error) = private::restrict(&report.paths) {
             eprintln!("sordini: other users may be able to read {}: {error}", dir.display());
         }
         (report.partitions, report.new_bytes)

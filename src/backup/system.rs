@@ -3,7 +3,7 @@
 use super::cluster::{Client, classify};
 use super::disk::Files;
 use crate::interrupt;
-use crate::output::{Progress, size};
+use crate::output::{Progress, size, visible};
 use anyhow::{Context, Result, anyhow, ensure};
 use sordini_backup::cluster;
 use sordini_backup::disk::{Disk, Guard};
@@ -129,7 +129,7 @@ impl Host for System {
     }
 
     fn warn(&self, line: &str) {
-        eprintln!("{line}");
+        eprintln!("{}", visible(line));
     }
 
     fn show_time(&self, ms: i64) -> String {

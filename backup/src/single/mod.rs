@@ -15,7 +15,7 @@ mod places;
 use crate::disk::{Disk, Lock, Mode};
 use crate::host::{Host, Total};
 use crate::resting::{Resting, metadata_of, read_journal};
-use crate::{CHECKPOINT_REQUEST, LOCK_FILE, owned, workers};
+use crate::{CHECKPOINT_REQUEST, FORMAT_FILE, LOCK_FILE, owned, workers};
 use anyhow::{Context, Result, bail, ensure};
 use files::{Copied, Copy};
 use places::Places;
@@ -23,7 +23,7 @@ use sordini_log::checkpoint::{Checkpoint, SavedLog};
 use sordini_log::{GroupSeq, LogDir, LogId, SegmentName};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
@@ -41,6 +41,8 @@ pub struct Report {
     pub partitions: u64,
     /// The bytes that this run has added.
     pub new_bytes: u64,
+    /// The backup's own files and directories, without what else lies among them.
+    pub paths: Vec<PathBuf>,
 }
 
 /// What a backup has durably, by log and name: so many bytes.
@@ -105,7 +107,11 @@ pub fn run(host: &dyn Host, data: &Path, dir: &Path) -> Result<Report> {
         if is_whole && checkpoint.number >= first + 2 {
             break checkpoint;
         }
-        ensure!(pass < PASSES_MAX, "the broker removes files faster than they can be copied");
+        ensure!(
+            pass < PASSES_MAX,
+            "the broker removes files faster than they can be copied: raise retention.ms, \
+             retention.bytes or min.compaction.lag.ms"
+        );
     };
     disk.sync(dir)?;
     backup.checkpoint = Checkpoint {
@@ -120,7 +126,27 @@ pub fn run(host: &dyn Host, data: &Path, dir: &Path) -> Result<Report> {
     backup.replace()?;
     backup.replace()?;
     prune(disk, dir, &backup.checkpoint)?;
-    Ok(Report { partitions: backup.checkpoint.logs.len() as u64 - 1, new_bytes: copied })
+    let paths = own_paths(disk, dir, &backup.checkpoint)?;
+    Ok(Report { partitions: backup.checkpoint.logs.len() as u64 - 1, new_bytes: copied, paths })
+}
+
+fn own_paths(disk: &dyn Disk, dir: &Path, backup: &Checkpoint) -> Result<Vec<PathBuf>> {
+    let mut paths = vec![dir.join(FORMAT_FILE), dir.join(LOCK_FILE)];
+    let mut add = |name: &str, is_ours: &dyn Fn(&str) -> bool| -> Result<()> {
+        let dir = dir.join(name);
+        if disk.is_dir(&dir) {
+            let names = disk.names(&dir)?;
+            paths.extend(names.iter().filter(|name| is_ours(name)).map(|name| dir.join(name)));
+            paths.push(dir);
+        }
+        Ok(())
+    };
+    add("journal", &|name| name.ends_with(".journal"))?;
+    add("checkpoint", &|name| matches!(name, "current" | "previous"))?;
+    for log in backup.logs.iter().filter(|log| log.made) {
+        add(&log.dir.name, &owned::is_log_file)?;
+    }
+    Ok(paths)
 }
 
 /// What a stopped broker has can simply be copied.
