@@ -42,8 +42,6 @@ pub struct Machine<'a> {
     pub kill_after: Cell<Option<u64>>,
     /// The number after which the tool is, perhaps while it has paused commits.
     pub die_after: Cell<Option<u64>>,
-    /// When clients stop beginning operations.
-    pub load_until: Cell<Nanos>,
     deadline: Nanos,
 }
 
@@ -52,8 +50,7 @@ impl<'a> Machine<'a> {
         let (deadline, chance) = (world.now + PATIENCE, RefCell::new(chance));
         let (world, failure) = (RefCell::new(world), RefCell::default());
         let (kill_after, die_after) = (Cell::default(), Cell::default());
-        let load_until = Cell::new(Nanos::MAX);
-        Machine { world, files, chance, failure, kill_after, die_after, load_until, deadline }
+        Machine { world, files, chance, failure, kill_after, die_after, deadline }
     }
 
     pub fn odds(&self, n: u64, m: u64) -> bool {
@@ -74,9 +71,6 @@ impl<'a> Machine<'a> {
             }
         }
         world.now = world.now.max(end);
-        if end > self.load_until.get() {
-            world.clients.iter_mut().for_each(|client| client.making = false);
-        }
         if end > self.deadline {
             self.fail(super::failure("the tool is still waiting for the brokers"));
         }

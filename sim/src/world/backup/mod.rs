@@ -15,7 +15,7 @@ use super::{Actor, Kind, World};
 use crate::chance::{Chance, Entity, Purpose};
 use crate::check::RESTORED;
 use crate::failure::Failure;
-use crate::heap::{MS, Nanos, SECOND};
+use crate::heap::MS;
 use crate::image::{Held, Image};
 use crate::platter::Base;
 use crate::scenario::{Scenario, Tool};
@@ -36,8 +36,6 @@ use std::time::Duration;
 const TARGET: &str = "/new";
 /// A directory that looks like a log's, and is the operator's.
 const FOREIGN: &str = "saved-1";
-/// How long clients work during backups. Their retention and compaction may outrun any backup.
-const LOAD: Nanos = 2 * SECOND;
 /// The broker that starts on the result.
 const RESTORED_BROKER: &str = r#"
 title = "a restored broker"
@@ -222,7 +220,6 @@ impl Trial<'_> {
                 |world: &World| world.members().all(|node| node.listening) && world.is_led();
             world.run_until(PATIENCE, "liveness", "the election of all leaders", serves)
         })?;
-        self.machine.load_until.set(self.world(|world| world.now) + LOAD);
         let has_target = self.machine.files.stat(Path::new(TARGET)).is_ok();
         let dir = &PathBuf::from(match has_target && self.machine.odds(1, 2) {
             true => "/new/backup-2026-12-28",
@@ -235,10 +232,9 @@ impl Trial<'_> {
         let (runs, mut has_backup) = (1 + self.machine.below(4), false);
         for run in 0.. {
             let (now, removed) = self.world(|world| (Promise::of(world), audit::removed(world)));
-            let is_outrun = |machine: &Machine<'_>, error: &str| {
+            let is_outrun = |error: &str| {
                 error.contains("faster than they can be copied")
-                    && machine.world.borrow().now < machine.load_until.get() + 10 * LOAD
-                    && audit::removed(&machine.world.borrow()) != removed
+                    && self.world(|world| audit::removed(world)) != removed
             };
             match self.attempt(run < runs, &|| self.back_up_once(dir))? {
                 None => {
@@ -252,8 +248,11 @@ impl Trial<'_> {
                         self.keep(snapshot);
                     }
                 }
-                Some((error, is_explained)) if is_explained || is_outrun(&self.machine, &error) => {
-                }
+                Some((_, true)) => {}
+                // The operator stops the writers, and tries again.
+                Some((error, false)) if is_outrun(&error) => self.world(|world| {
+                    world.clients.iter_mut().for_each(|client| client.making = false);
+                }),
                 Some((error, _)) => return Err(failure(format!("a backup failed: {error}"))),
             }
             if has_backup && run + 1 >= runs {
