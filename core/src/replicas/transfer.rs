@@ -23,6 +23,9 @@ use std::collections::VecDeque;
 
 /// How long each of the two phases may take with fast disks, ms.
 const PHASE_MS: u64 = 500;
+/// Until the second phase ends, Metadata names a leader that has resigned, so that phase has
+/// a limit even with slow disks, ms.
+const ELECTION_MS_MAX: u64 = 3000;
 /// Pause after a transfer has timed out, ms: a necessary one, and one to the preferred replica.
 const RETRY_MS: u64 = 1000;
 const RETRY_PREFERRED_MS: u64 = 10_000;
@@ -367,7 +370,7 @@ impl Replicas {
 
     fn resign(&mut self, env: &Env, now: Mono, log: LogId, to: ReplicaId) -> Step {
         self.storage.marks.mark(Mark::LeaderResigned);
-        let due = self.phase_due(env, now, to);
+        let due = self.phase_due(env, now, to).min(now.after_ms(ELECTION_MS_MAX));
         let transfer = self.transfers.active.get_mut(&log).expect("it has begun");
         (transfer.to, transfer.has_resigned, transfer.due) = (to, true, due);
         Step { log, cause: Cause::Resign { to } }

@@ -63,6 +63,31 @@ fn a_stopping_leader_finishes_what_it_took_and_names_its_successor() {
 }
 
 #[test]
+fn metadata_soon_stops_naming_a_slow_leader_that_has_resigned() {
+    let mut trio = Trio::founded();
+    let old = trio.leader().expect("a leader");
+    let request = || encode(&produce("t", b"value", -1, 30_000), 12);
+    trio.stuck[old] = true;
+    trio.request(old, request());
+    trio.run(3500);
+    trio.stuck[old] = false;
+    trio.run(200);
+
+    // The next sync never ends, and the others cannot store their votes.
+    trio.stuck[old] = true;
+    trio.request(old, request());
+    trio.run(1000);
+    trio.stuck = [true; 3];
+    let has_resigned = (0..100).any(|_| {
+        trio.run(100);
+        trio.leader().is_none()
+    });
+    assert!(has_resigned);
+    trio.run(3500);
+    assert_eq!(described(&mut trio, old).0, -1);
+}
+
+#[test]
 fn requests_to_another_node_survive_the_controllers_shutdown() {
     let mut trio = Trio::founded();
     let taken = trio.send(0, create("taken", 1));

@@ -31,6 +31,8 @@ pub struct Trio {
     pub isolated: Option<usize>,
     /// A node that stores no records, because its disk is far below the reserve.
     pub starved: Option<usize>,
+    /// The nodes whose disks complete nothing.
+    pub stuck: [bool; 3],
     /// Broker settings beyond the usual ones.
     pub settings: Vec<(&'static str, &'static str)>,
     /// Storage settings in place of the smallest ones.
@@ -216,7 +218,9 @@ impl Trio {
             for _ in 0..2000 {
                 let Some((n, event)) = self.events.pop_front() else { break };
                 self.turn(n, event);
-                while let Some(completion) = self.disks[n].step(0) {
+                while !self.stuck[n]
+                    && let Some(completion) = self.disks[n].step(0)
+                {
                     self.turn(n, Event::Disk(completion));
                 }
             }
