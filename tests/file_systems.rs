@@ -74,6 +74,69 @@ fn foreign_files_outlive_their_topic_and_are_counted() {
 }
 
 #[test]
+fn new_partitions_leave_foreign_entries_with_their_names_whole() {
+    let data = scratch();
+    let at = |name: &str| data.path().join(name);
+    let segment = "00000000000000000000.log";
+    let broker = Broker::start(data.path(), &[]);
+    produce(&broker, "orders", "one\n");
+    broker.stop();
+    let plant = |suffix: &str| {
+        let copy = at(&format!("copy{suffix}-0"));
+        assert!(
+            Command::new("cp").arg("-r").arg(at("orders-0")).arg(copy).status().unwrap().success()
+        );
+        std::os::unix::fs::symlink("orders-0", at(&format!("link{suffix}-0"))).unwrap();
+        fs::write(at(&format!("file{suffix}-0")), "mine").unwrap();
+    };
+    let records = fs::read(at("orders-0").join(segment)).unwrap();
+    plant("");
+    let broker = Broker::start(data.path(), &[]);
+    plant("_late");
+    let kinds = ["copy", "link", "file"];
+    let topics = kinds.map(|kind| [kind.to_owned(), format!("{kind}_late")]).concat();
+    topics.iter().for_each(|topic| produce(&broker, topic, "two\n"));
+    broker.stop();
+
+    let broker = Broker::start(data.path(), &[]);
+    assert_eq!(consume(&broker, "orders"), "one\n");
+    topics.iter().for_each(|topic| assert_eq!(consume(&broker, topic), "two\n"));
+    broker.stop();
+    let displaced = |prefix| at(&names(data.path(), prefix)[0]);
+    for copy in [at("copy-0"), displaced("copy_late-0.")] {
+        assert_eq!(fs::read(copy.join(segment)).unwrap(), records);
+    }
+    for file in [at("file-0"), displaced("file_late-0.")] {
+        assert_eq!(fs::read(file).unwrap(), b"mine");
+    }
+}
+
+#[test]
+fn a_topic_is_recreated_in_a_directory_that_cannot_be_renamed() {
+    let (data, mut shell) = (scratch(), Command::new("unshare"));
+    let broker = Broker::start(data.path(), &[]);
+    produce(&broker, "t", "one\n");
+    broker.stop();
+    let (dir, mount) = (data.path().join("t-0"), "mount --bind \"$0\" \"$0\" && exec \"$@\"");
+    let probe =
+        Command::new("unshare").args(["-m", "sh", "-c", mount]).arg(&dir).arg("true").output();
+    if !probe.is_ok_and(|output| output.status.success()) {
+        return eprintln!("skipped: this needs root and unshare");
+    }
+    shell.args(["-m", "sh", "-c", mount]).arg(&dir).arg(PROGRAM);
+    let broker = Broker::start_by(shell, &reserve().to_string(), data.path(), &[]);
+    delete(&broker, "t");
+    until("the removal of its files", || names(&dir, "").is_empty());
+    produce(&broker, "t", "two\n");
+    broker.stop();
+
+    let broker = Broker::start(data.path(), &[]);
+    assert_eq!(consume(&broker, "t"), "two\n");
+    broker.stop();
+    assert_eq!(names(data.path(), "t-0"), ["t-0"]);
+}
+
+#[test]
 fn topics_that_differ_only_in_case_get_directories_that_differ_in_more() {
     let data = scratch();
     let broker = Broker::start(data.path(), &[]);

@@ -300,10 +300,8 @@ impl Files {
         let fail = |errno| failed("check the owner of", &log_dir.name, errno);
         let owner = self.owner(dir).map_err(fail)?;
         let Some(owner) = owner.filter(|owner| *owner != log_dir.log) else { return Ok(()) };
-        for entry in Dir::read_from(&self.root).map_err(fail)? {
-            if entry.map_err(fail)?.file_name().to_bytes() == log_dir.name.as_bytes() {
-                return Ok(());
-            }
+        if self.has_exactly(&log_dir.name).map_err(fail)? {
+            return Ok(());
         }
         let detail = format!(
             "cannot create {}: this file system ignores case, and {owner} has that directory. \
@@ -311,6 +309,16 @@ impl Files {
             log_dir.name
         );
         Err(refused(DiskErrorKind::Io, detail))
+    }
+
+    /// Whether the data directory has an entry with this very spelling.
+    pub(crate) fn has_exactly(&self, name: &str) -> Result<bool, Errno> {
+        for entry in Dir::read_from(&self.root)? {
+            if entry?.file_name().to_bytes() == name.as_bytes() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// A handle of a directory.
@@ -338,11 +346,12 @@ impl Files {
         }
     }
 
-    /// Whether a directory that bears the log's name belongs to another log.
+    /// Whether the entry with the log's name is a file, or another log's directory.
     pub(crate) fn is_foreign(&self, log_dir: &LogDir) -> Result<bool, Errno> {
         let dir = match self.open_dir(&DirName::Log(log_dir.clone())) {
             Ok(dir) => dir,
             Err(Errno::NOENT) => return Ok(false),
+            Err(Errno::NOTDIR) => return Ok(true),
             Err(errno) => return Err(errno),
         };
         Ok(self.owner(&dir)?.is_some_and(|log| log != log_dir.log))

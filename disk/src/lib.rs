@@ -27,6 +27,7 @@
 
 mod checked;
 mod data_directory;
+mod directories;
 mod error;
 mod files;
 mod links;

@@ -114,7 +114,13 @@ pub(crate) fn describe(
     let (kind, len) = match listed {
         FileType::Directory => (listed, 0),
         _ => match statat(dir, name, AtFlags::SYMLINK_NOFOLLOW) {
-            Ok(stat) => (FileType::from_raw_mode(stat.st_mode), stat.st_size as u64),
+            Ok(stat) => {
+                // A segment may have been moved to another disk, and linked.
+                let kind = FileType::from_raw_mode(stat.st_mode);
+                let target =
+                    (kind == FileType::Symlink).then(|| statat(dir, name, AtFlags::empty()));
+                (kind, target.and_then(Result::ok).unwrap_or(stat).st_size as u64)
+            }
             Err(Errno::NOENT) => return Ok(None),
             Err(errno) => return Err(errno),
         },

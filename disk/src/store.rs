@@ -1,12 +1,13 @@
 //! What the store lane does, and journal writes: one function per operation, each a few system
 //! calls.
 
+use crate::directories::{make_dir, rename_dir};
 use crate::error::{failed, lost, refused};
-use crate::files::{Files, Missing, Open, dir_path};
+use crate::files::{Files, Missing, Open};
 use crate::remove::{Removals, Started};
 use crate::transfer::{self, STAGED_BYTES_MIN};
 use crate::{links, os};
-use rustix::fs::{AtFlags, Mode, mkdirat, renameat, statat, unlinkat};
+use rustix::fs::{AtFlags, renameat, statat, unlinkat};
 use rustix::io::Errno;
 use sordini_log::disk::{
     Data, DirName, DiskError, DiskErrorKind, DiskOk, DiskResult, Done, FileName, LogFile,
@@ -216,27 +217,6 @@ fn rename(files: &Files, from: &FileName, to: &FileName) -> Result<(), DiskError
     Ok(())
 }
 
-fn rename_dir(files: &Files, from: &DirName, to: &DirName) -> Result<(), DiskError> {
-    let fail = |errno| failed(&format!("rename to {}", to.path()), &from.path(), errno);
-    let (source, target) = (dir_path(from).map_err(fail)?, dir_path(to).map_err(fail)?);
-    if let DirName::Log(dir) = from {
-        // The deletion of a topic may be repeated by recovery after its name was given to another
-        // one.
-        if files.is_foreign(dir).map_err(fail)? {
-            return Ok(());
-        }
-    }
-    let renamed = renameat(files.root(), source.as_str(), files.root(), target.as_str());
-    // After it: whoever opens a file under the old name meanwhile must not keep it.
-    if let DirName::Log(dir) | DirName::Deleted(dir) = from {
-        files.forget_log(dir.log);
-    }
-    match renamed {
-        Ok(()) | Err(Errno::NOENT) => Ok(()),
-        Err(errno) => Err(fail(errno)),
-    }
-}
-
 fn unlink(files: &Files, removals: &Removals, name: &FileName) -> Result<(), DiskError> {
     let path = name.path();
     if let FileName::Log(dir, _) = name
@@ -254,16 +234,6 @@ fn unlink(files: &Files, removals: &Removals, name: &FileName) -> Result<(), Dis
         }
         Err(Errno::NOENT) => Ok(()),
         Err(errno) => Err(failed("remove", &path, errno)),
-    }
-}
-
-fn make_dir(files: &Files, dir: &DirName) -> Result<(), DiskError> {
-    let fail = |errno| failed("create directory", &dir.path(), errno);
-    let path = dir_path(dir).map_err(fail)?;
-    match mkdirat(files.root(), path.as_str(), Mode::from_raw_mode(0o750)) {
-        Ok(()) => Ok(()),
-        Err(Errno::EXIST) => files.open_dir(dir).map(drop).map_err(fail),
-        Err(errno) => Err(fail(errno)),
     }
 }
 

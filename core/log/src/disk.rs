@@ -249,7 +249,8 @@ pub enum OpKind {
     RenameDir { from: DirName, to: DirName },
     /// Remove a file's name. A missing file is no error.
     Unlink { file: FileName },
-    /// Make a directory; one that is there already is no error.
+    /// Make a directory; one that is there already is no error. If a file or another log's
+    /// directory has exactly the name of a log's, that is renamed ([`LogDir::displaced_name`]).
     MakeDir { dir: DirName },
     /// Remove a directory with its log files ([`DirEntry::is_log_file`]).  A missing one
     /// is no error. If it holds anything else, it stays, and [`DiskOk::Entries`] lists that,

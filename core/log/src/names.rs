@@ -22,6 +22,11 @@ impl LogDir {
         LogDir { name: name.into(), log: self.log }
     }
 
+    /// The name for a foreign entry that is in the way of this directory.
+    pub fn displaced_name(&self, attempt: u32) -> String {
+        with_suffix(&self.name, &format!(".{}-displaced-{attempt}", self.log.0))
+    }
+
     /// The directory's name once the log is deleted.
     pub(crate) fn deleted_name(&self) -> String {
         let suffix = format!(".{}-delete", self.log.0);

@@ -21,6 +21,7 @@ const PROMISES: &[Promise] = &[
     ("hard links survive unlinking and removal", links_survive_removal),
     ("hard links survive truncation, overwriting and replacement", links_survive_changes),
     ("foreign entries survive their directory's removal", foreign_entries_survive),
+    ("what has the name of a new log is renamed", obstacles_are_renamed),
 ];
 
 /// Checks these promises, each on a new bench; panics at the first that is broken.
@@ -88,4 +89,16 @@ fn foreign_entries_survive(disk: &mut dyn SharedBench) {
     };
     assert_eq!(names(OpKind::RemoveDir { dir: gone.clone() }), foreign.map(|(name, _)| path(name)));
     assert_eq!(names(OpKind::List { dir: gone.clone() }), foreign.map(|(name, _)| name));
+}
+
+fn obstacles_are_renamed(disk: &mut dyn SharedBench) {
+    let segment = |dir: &LogDir| FileName::Log(dir.clone(), LogFile::Segment(Offset(0).into()));
+    let copy = log(disk, "saved-0", 7);
+    ok(disk, write(segment(&copy), 0, b"theirs", true));
+    disk.reopen();
+    let new = log(disk, "saved-0", 8);
+    ok(disk, write(segment(&new), 0, b"ours", true));
+    let copy = LogDir { name: new.displaced_name(1).into(), ..copy };
+    assert_eq!(read(disk, segment(&copy), 0, 9), b"theirs");
+    assert_eq!(read(disk, segment(&new), 0, 9), b"ours");
 }

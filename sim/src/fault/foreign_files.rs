@@ -30,6 +30,8 @@ const IN_ROOT: &[&[&str]] = &[
     &[".Trash-1000/"],
     &["photos.2024-delete/", "photos.2024-delete/1.jpg"],
     &["journal/.DS_Store"],
+    // Partitions that workloads and the probe create later.
+    &["shared-0-0", "shared-1-0", "shared-2-0", "availability-probe-0"],
 ];
 
 #[derive(Debug)]

@@ -108,6 +108,8 @@ struct Reading {
 pub(super) struct Restored {
     pub rebuilt: Rebuilt,
     pub checkpointing: Checkpointing,
+    /// The entries of the data directory.
+    pub names: BTreeSet<String>,
 }
 
 /// What the storage lends to its recovery.
@@ -317,7 +319,7 @@ impl Boot {
         rebuilt.removals.values_mut().for_each(|removal| removal.compare(&read.names));
         lent.journal.remember(lent.now.mono, rebuilt.wall);
         let checkpointing = Checkpointing::behind(number, current || place.is_some());
-        let restored = Box::new(Restored { rebuilt, checkpointing });
+        let restored = Box::new(Restored { rebuilt, checkpointing, names: read.names });
         let believed = place.and_then(|place| {
             let bytes = contents.into_iter().nth(place)??.ok()?;
             Some((&CHECKPOINTS[place], bytes))

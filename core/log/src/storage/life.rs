@@ -116,9 +116,12 @@ impl Storage {
         }
         self.logs = logs.into();
         self.removals = Removals::found(removals);
+        let mut foreign = restored.names;
         for dir in self.logs.values().map(|log| &log.dir).chain(self.removals.named()) {
             self.spellings.insert(dir);
+            foreign.remove(&*dir.name);
         }
+        foreign.iter().for_each(|name| self.spellings.insert_foreign(name));
         self.checkpointing = restored.checkpointing;
         // Marks go first: nothing may be decided before they are durable.
         for (log, spans) in marks {

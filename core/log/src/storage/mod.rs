@@ -231,6 +231,7 @@ impl Storage {
         assert!(!self.removals.contains(id), "{id} was deleted: ids are never reused");
         let is_unusable = dir.name.len() > NAME_MAX
             || mutant!(F03, self.spellings.clashes(&dir.name), false)
+            || self.spellings.is_foreign(&dir.name)
             || self.removals.is_stuck(&dir.name);
         let dir = if is_unusable { dir.unique() } else { dir };
         self.spellings.insert(&dir);

@@ -9,23 +9,35 @@ use sordini_btree::BTreeSet;
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-/// The directories of live logs, and of deleted ones until they are renamed.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Spellings(BTreeSet<(Folded, LogId)>);
+pub(super) struct Spellings {
+    /// The directories of live logs, and of deleted ones until they are renamed.
+    logs: BTreeSet<(Folded, LogId)>,
+    /// The other entries that the data directory had at startup.
+    foreign: BTreeSet<Folded>,
+}
 
 impl Spellings {
     pub fn insert(&mut self, dir: &LogDir) {
-        self.0.insert((Folded(dir.name.clone()), dir.log));
+        self.logs.insert((Folded(dir.name.clone()), dir.log));
     }
 
     pub fn remove(&mut self, name: &Arc<str>, log: LogId) {
-        self.0.remove(&(Folded(name.clone()), log));
+        self.logs.remove(&(Folded(name.clone()), log));
+    }
+
+    pub fn insert_foreign(&mut self, name: &str) {
+        self.foreign.insert(Folded(name.into()));
+    }
+
+    pub fn is_foreign(&self, name: &Arc<str>) -> bool {
+        self.foreign.contains(&Folded(name.clone()))
     }
 
     /// Whether a name in use differs from this one only in case.
     pub fn clashes(&self, name: &Arc<str>) -> bool {
         let key = |log| (Folded(name.clone()), LogId(log));
-        self.0.range(key(0)..=key(u64::MAX)).any(|(other, _)| other.0 != *name)
+        self.logs.range(key(0)..=key(u64::MAX)).any(|(other, _)| other.0 != *name)
     }
 }
 

@@ -257,6 +257,14 @@ impl Platter {
     fn make_dir(&mut self, dir: &DirName) -> DiskResult {
         let path = dir.path();
         check_length(&path)?;
+        if let DirName::Log(log) = dir
+            && self.is_foreign(dir)
+            && self.names.entries(ROOT).any(|(name, _)| name == path)
+        {
+            let mut targets = (1..).map(|attempt| log.displaced_name(attempt));
+            let target = targets.find(|name| self.names.find(name).is_none()).expect("endless");
+            self.names.rename(&path, &target);
+        }
         if self.names.find(&path).is_none() {
             let node = self.new_inode()?;
             if !self.names.link(&path, node, true) {
@@ -405,7 +413,10 @@ impl Platter {
     /// Whether a log's directory is another log's now.
     fn is_foreign(&self, dir: &DirName) -> bool {
         match dir {
-            DirName::Log(of) => self.owner(dir).is_some_and(|log| log != of.log),
+            DirName::Log(of) => {
+                self.names.find(&of.name).is_some_and(|node| !self.names.is_dir(node))
+                    || self.owner(dir).is_some_and(|log| log != of.log)
+            }
             _ => false,
         }
     }
