@@ -164,7 +164,18 @@ impl Membership {
 fn bind_address(keys: &Keys, own: &Address) -> Address {
     let has_port = |key| listeners::of_controller(keys, key).is_some_and(|at| at.port == own.port);
     let is_meant = has_port("listeners") || has_port("advertised.listeners");
+    // The peer port may be unauthenticated, so an empty host opens no more than the peers need.
+    let suffix = format!("://:{}", own.port);
+    if list(keys, "listeners").iter().any(|listener| listener.ends_with(&suffix)) && is_local(own) {
+        return own.clone();
+    }
     listeners::of_controller(keys, "listeners").filter(|_| is_meant).unwrap_or_else(|| own.clone())
+}
+
+/// Whether an address is this machine's, without asking DNS.
+fn is_local(address: &Address) -> bool {
+    let can_bind = |ip: IpAddr| UdpSocket::bind((ip, 0)).is_ok();
+    address.host == "localhost" || address.host.parse().is_ok_and(can_bind)
 }
 
 /// The elements of a list; none if the key is not given.
@@ -312,6 +323,15 @@ mod tests {
         assert_eq!(bound("C://[::1]:9093", "").to_string(), "[::1]:9093");
         assert_eq!(bound("C://:7", "C://kafka-2:9093").to_string(), "0.0.0.0:7");
         assert_eq!([bound("A://:1", ""), bound("C://:7", "")], [own.clone(), own.clone()]);
+    }
+
+    #[test]
+    fn an_empty_host_binds_only_the_listed_address_if_that_is_local() {
+        let pairs = [("controller.listener.names", "C"), ("listeners", "A://:1,C://:9093")];
+        let keys = pairs.map(|(key, value)| (key.into(), value.into())).into();
+        for own in ["127.0.0.1:9093", "localhost:9093"] {
+            assert_eq!(bind_address(&keys, &own.parse().unwrap()).to_string(), own);
+        }
     }
 
     #[test]
