@@ -205,6 +205,10 @@ fn add(args: &AddArgs) -> Result<()> {
         !things.is_empty(),
         "specify a resource: --topic, --group, --transactional-id or --cluster"
     );
+    if args.host != ANY && args.host.parse::<std::net::IpAddr>().is_err() {
+        let host = visible(&args.host);
+        eprintln!("sordini: warning: {host} is not an IP address, so this ACL matches no client");
+    }
     let creation = |thing: &Thing, operation: Operation| AclCreation {
         resource_type: thing.kind as i8,
         resource_name: thing.name.as_str().into(),

@@ -165,7 +165,10 @@ pub struct Acl {
 
 impl Grant {
     fn is_from(&self, host: Option<IpAddr>) -> bool {
-        self.host == ANY || host.is_some() && self.host.parse().ok() == host
+        let is_same = |host: IpAddr| {
+            self.host.parse().is_ok_and(|own: IpAddr| own.to_canonical() == host.to_canonical())
+        };
+        self.host == ANY || host.is_some_and(is_same)
     }
 }
 

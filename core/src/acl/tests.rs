@@ -67,16 +67,18 @@ fn whoever_may_read_or_write_may_see_and_who_may_not_read_may_still() {
 
 #[test]
 fn an_entry_may_speak_of_one_address() {
-    let mut acls = Acls::default();
-    let mut own = acl("User:alice", "a", Read, true);
-    own.grant.host = "10.0.0.1".into();
-    acls.add(&own);
-    let ask = |host: &str| {
-        let alice = Principal::user("alice");
-        let asker = Asker { host: host.parse().ok(), ..asker(&alice) };
-        Authorizer::default().allows(&acls, asker, Read, Kind::Topic, "a")
-    };
-    assert!(ask("10.0.0.1") && ask("::ffff:10.0.0.1") && !ask("10.0.0.2") && !ask("nowhere"));
+    for spelling in ["10.0.0.1", "::ffff:10.0.0.1"] {
+        let mut acls = Acls::default();
+        let mut own = acl("User:alice", "a", Read, true);
+        own.grant.host = spelling.into();
+        acls.add(&own);
+        let ask = |host: &str| {
+            let alice = Principal::user("alice");
+            let asker = Asker { host: host.parse().ok(), ..asker(&alice) };
+            Authorizer::default().allows(&acls, asker, Read, Kind::Topic, "a")
+        };
+        assert!(ask("10.0.0.1") && ask("::ffff:10.0.0.1") && !ask("10.0.0.2") && !ask("nowhere"));
+    }
 }
 
 #[test]
