@@ -1,7 +1,7 @@
 //! A full disk: whatever it refuses, once or for a while, the storage takes nothing new meanwhile, answers reads, goes
 //! on by itself once there is space, and loses nothing.
 
-use crate::common::tiny;
+use crate::common::{tiny, told_on_failure};
 use sordini_log::storage::Room;
 use sordini_sim::failure::Failure;
 use sordini_sim::platter::{Fate, Fault, Harm, Role, Verb};
@@ -141,15 +141,12 @@ fn a_disk_that_is_full_once_or_for_a_while_loses_nothing_and_ends_nobody() {
         for seed in 700..718 {
             for times in [1, 40] {
                 for late in [false, true] {
-                    let mut rig = Rig::new(seed, tiny(seed));
-                    rig.story = Some(Vec::new());
-                    let outcome =
-                        outlives(&mut rig, role, verb, times, late).unwrap_or_else(|mut f| {
-                            f.story = rig.story.take().unwrap_or_default();
-                            panic!(
-                                "seed {seed}, {verb:?} of {role:?} {times} times, late {late}: {f}"
-                            )
-                        });
+                    let outcome = told_on_failure(seed, |rig| {
+                        outlives(rig, role, verb, times, late)
+                    })
+                    .unwrap_or_else(|f| {
+                        panic!("seed {seed}, {verb:?} of {role:?} {times} times, late {late}: {f}")
+                    });
                     sum.struck += outcome.struck;
                     sum.read_only += outcome.read_only;
                     sum.reads += outcome.reads;

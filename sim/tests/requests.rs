@@ -3,13 +3,13 @@
 use sordini_sim::requests::{REQUESTS, Said, Values};
 use sordini_sim::scenario::Scenario;
 use sordini_sim::world::World;
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// What the clients of one load say, with every set of parameters that the first seeds draw.
-fn said(load: &'static str) -> Said {
+/// The fields that a load does not vary with any parameters that the first seeds draw.
+fn constant_fields(load: &'static str) -> Vec<String> {
     let row = sordini_sim::load::LOADS.iter().find(|row| row.name == load).expect("a load");
-    let mut all = Said::default();
+    let (mut all, mut constant) = (Said::default(), Vec::new());
     for seed in 0..12 {
         let mut chance = sordini_sim::chance::Chance::new(seed, 0);
         let own = (row.draw)(&mut chance);
@@ -32,28 +32,37 @@ fn said(load: &'static str) -> Said {
             known.seen.extend(values.seen);
             known.items_max = known.items_max.max(values.items_max);
         }
+        constant = unvaried(load, &all);
+        if constant.is_empty() {
+            break;
+        }
     }
-    all
+    constant
+}
+
+/// The fields that the table calls varied by a load, and that have had only one value.
+fn unvaried(load: &str, said: &Said) -> Vec<String> {
+    let mut wrong = Vec::new();
+    for request in REQUESTS {
+        let own = request.varied.iter().filter(|(by, _)| *by == load);
+        for field in own.flat_map(|(_, fields)| fields.split_whitespace()) {
+            let values = said.0.get(&(request.api, field.to_owned()));
+            let is_varied = values.is_some_and(|values| match values.items_max {
+                Some(most) => most > 1,
+                None => values.seen.len() > 1,
+            });
+            if !is_varied {
+                wrong.push(format!("{load} {} {field}: {values:?}", request.api));
+            }
+        }
+    }
+    wrong
 }
 
 #[test]
 fn what_the_table_calls_varied_is_varied_by_that_load() {
-    let mut heard: BTreeMap<&str, Said> = BTreeMap::new();
-    let mut wrong = Vec::new();
-    for request in REQUESTS {
-        for (load, fields) in request.varied {
-            let said = heard.entry(load).or_insert_with(|| said(load));
-            for field in fields.split_whitespace() {
-                let values = said.0.get(&(request.api, field.to_owned()));
-                let is_varied = values.is_some_and(|values| match values.items_max {
-                    Some(most) => most > 1,
-                    None => values.seen.len() > 1,
-                });
-                if !is_varied {
-                    wrong.push(format!("{load} {} {field}: {values:?}", request.api));
-                }
-            }
-        }
-    }
+    let varied = REQUESTS.iter().flat_map(|request| request.varied);
+    let loads: BTreeSet<&str> = varied.map(|(load, _)| *load).collect();
+    let wrong: Vec<String> = loads.into_iter().flat_map(constant_fields).collect();
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }

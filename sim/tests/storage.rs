@@ -3,7 +3,7 @@
 
 #![allow(clippy::disallowed_methods)] // a hunt is told its seeds by the environment
 
-use crate::common::tiny;
+use crate::common::{tiny, told_on_failure};
 use sordini_sim::chance::Chance;
 use sordini_sim::failure::Failure;
 use sordini_sim::platter::{Fate, Fault, Harm, Role, Verb};
@@ -103,14 +103,13 @@ fn no_error_of_the_disk_loses_what_was_acknowledged() {
     for seed in 500..506 {
         for nth in (0..400).step_by(3) {
             for (kind, harm) in [Harm::Io, Harm::Full, Harm::SyncFails].into_iter().enumerate() {
-                let mut rig = Rig::new(seed, tiny(seed));
-                rig.harmed = Harmed::Errors;
-                rig.platter.faults.push(Fault::nth(nth, harm));
-                rig.story = Some(Vec::new());
-                let fatal = lives_through(&mut rig, 3 * nth + 60).unwrap_or_else(|mut f| {
-                    f.story = rig.story.take().unwrap_or_default();
-                    panic!("seed {seed}, {harm:?} at operation {nth}: {f}")
-                });
+                let run = |rig: &mut Rig| {
+                    rig.harmed = Harmed::Errors;
+                    rig.platter.faults.push(Fault::nth(nth, harm));
+                    lives_through(rig, 3 * nth + 60)
+                };
+                let fatal = told_on_failure(seed, run)
+                    .unwrap_or_else(|f| panic!("seed {seed}, {harm:?} at operation {nth}: {f}"));
                 *(if fatal { &mut ended[kind] } else { &mut went_on[kind] }) += 1;
             }
         }

@@ -3,6 +3,8 @@
 use sordini_log::journal::JournalConfig;
 use sordini_log::storage::StorageConfig;
 use sordini_sim::chance::Chance;
+use sordini_sim::failure::Failure;
+use sordini_sim::storage::Rig;
 
 /// Sizes so small that the journal wraps, segments roll and the cache overflows within a hundred operations.
 pub fn tiny(seed: u64) -> StorageConfig {
@@ -30,4 +32,17 @@ pub fn tiny(seed: u64) -> StorageConfig {
         reserve_bytes: 0,
         retry_ms: 5,
     }
+}
+
+/// Runs on a new rig. An event log costs more than the run, so only a failure is repeated with one.
+pub fn told_on_failure<T>(
+    seed: u64,
+    run: impl Fn(&mut Rig) -> Result<T, Failure>,
+) -> Result<T, Failure> {
+    run(&mut Rig::new(seed, tiny(seed))).map_err(|failure| {
+        let mut rig = Rig::new(seed, tiny(seed));
+        rig.story = Some(Vec::new());
+        let _ = run(&mut rig);
+        Failure { story: rig.story.unwrap_or_default(), ..failure }
+    })
 }
