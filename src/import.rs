@@ -65,9 +65,11 @@ pub fn run(args: &ImportArgs) -> Result<()> {
 pub fn show(report: &Report, data: &Path) -> Result<()> {
     let list: String = match &report.notes[..] {
         [] => "Nothing was left out or changed.\n".into(),
-        notes => notes
-            .iter()
-            .fold("Left out or changed:\n".into(), |all, n| all + "- " + &visible(n) + "\n"),
+        notes => notes.iter().fold("Left out or changed:\n".into(), |all, note| {
+            // A note may go on in indented lines.
+            let lines: Vec<String> = note.split("\n    ").map(visible).collect();
+            all + "- " + &lines.join("\n    ") + "\n"
+        }),
     };
     Ok(print(&format!(
         "copied {} with {} ({}) to {}\nIt is the data directory of node {} in cluster {}.\n{list}",

@@ -203,7 +203,9 @@ fn only_a_log_directory_of_kafkas_is_taken() {
     assert!(text(&foreign.stderr).contains("not Sordini's"), "{}", text(&foreign.stderr));
     let before = contents(&kafka);
     std::os::unix::fs::symlink(&kafka, dir.path().join("link")).expect("linked");
-    for data in [kafka.clone(), kafka.join("new/data"), dir.path().join("link/data")] {
+    let roundabout =
+        dir.path().join("missing/..").join(kafka.file_name().expect("a name")).join("x");
+    for data in [kafka.clone(), kafka.join("new/data"), roundabout, dir.path().join("link/data")] {
         let said = text(&import(&kafka, &data, &[]).stderr);
         assert!(said.contains("is within the source"), "{said}");
     }

@@ -60,7 +60,7 @@ print_variables() {
         if (ENVIRON["SORDINI_LITERAL_VALUES"] == "true") gsub(/\\/, "&&", text)
         gsub(/\r\n/, "\n", text)
         rest = text; gsub(/\\\\/, "", rest)
-        if (rest ~ /\\[^\n =:#!nu]/) {
+        if (rest ~ /\\[^\n =:#!nu]/ || rest ~ /\\$/) {
             print "warning: a backslash in " name " starts an escape, as in a properties file;" \
                 " double it, or set SORDINI_LITERAL_VALUES=true" | "cat >&2"
         }

@@ -45,6 +45,19 @@ fn a_repeated_restore_keeps_the_backup_that_lies_in_its_target() {
 }
 
 #[test]
+fn the_mark_of_an_older_releases_unfinished_restore_stays() {
+    let dir = scratch();
+    let [data, backup, new] = ["data", "backup", "new"].map(|name| dir.path().join(name));
+    let shell = Shell::new(&data);
+    shell.fed("produce t", "one\n");
+    back_up(&shell, &data, &backup, true);
+    ok(&run("restore", &backup, &new, &[]));
+    fs::write(new.join(".incomplete"), "").expect("written");
+    let said = text(&run("restore", &backup, &new, &[]).stderr);
+    assert!(said.contains("of an older release") && new.join(".incomplete").exists(), "{said}");
+}
+
+#[test]
 fn partitions_that_have_lost_their_checkpoint_are_not_overwritten() {
     let dir = scratch();
     let (data, backup) = (dir.path().join("data"), dir.path().join("backup"));

@@ -12,15 +12,19 @@ use anyhow::{Context, Result, bail, ensure};
 use sordini_log::{LogDir, checkpoint, directory_owner};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 
 /// Sources are only read, so the target must not be one of them or lie in one.
 pub fn refuse_overlap(disk: &dyn Disk, sources: &[PathBuf], data: &Path) -> Result<()> {
-    let here = Path::new(".");
-    let Some(existing) = data.ancestors().chain([here]).find_map(|path| disk.canonical(path).ok())
-    else {
-        return Ok(());
-    };
+    // Missing directories are created one by one, so `..` leads back out of one.
+    let mut existing = disk.canonical(Path::new(".")).unwrap_or_default();
+    for part in data.components() {
+        existing = match (disk.canonical(&existing.join(part)), part) {
+            (Ok(path), _) => path,
+            (Err(_), Component::ParentDir) => existing.parent().unwrap_or(&existing).to_owned(),
+            (Err(_), _) => existing.join(part),
+        };
+    }
     let id = |path: &Path| disk.stat(path).ok().map(|stat| stat.id);
     let above: Vec<_> = existing.ancestors().filter_map(id).collect();
     match sources.iter().find(|source| id(source).is_some_and(|id| above.contains(&id))) {
@@ -60,6 +64,15 @@ pub fn clear(disk: &dyn Disk, data: &Path) -> Result<()> {
     };
     // That one may have finished just now.
     let Some(names) = owned::recorded(disk, data, INCOMPLETE)? else { return Ok(()) };
+    // The mark of older releases names nothing, and must keep a broker from starting.
+    let is_log = |name: &&String| names.is_empty() && disk.exists(&data.join(name).join(OWNER));
+    if let Some(name) = disk.names(data)?.iter().find(is_log) {
+        bail!(
+            "{} is in the way, after an unfinished import or restore of an older release: remove \
+             the partitions that it wrote, or choose another directory with --data",
+            data.join(name).display()
+        );
+    }
     for name in &names {
         owned::remove_log(disk, &data.join(name))?;
     }
