@@ -14,6 +14,8 @@
 //! The tools remove only directories that they have recorded as theirs, and never write to a file
 //! that has a second name.
 
+#![warn(missing_docs)]
+
 pub mod cluster;
 pub mod disk;
 pub mod host;

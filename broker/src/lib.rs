@@ -14,6 +14,8 @@
 //! With the feature `testing`, it also starts an in-memory broker that fails on demand. The broker
 //! logs through `tracing`.
 
+#![warn(missing_docs)]
+
 mod builder;
 mod certificates;
 mod checkpoint_request;

@@ -22,6 +22,8 @@
 //! Errors carry their context as a chain of causes. [`error_code`], [`is_retriable`] and
 //! [`is_disconnected`] classify them, and [`error_chain`] formats them.
 
+#![warn(missing_docs)]
+
 mod address;
 pub mod admin;
 mod cluster;
