@@ -21,7 +21,7 @@ use crate::auth::accounts::Accounts;
 use crate::base::ConnId;
 use crate::config::broker::BrokerConfig;
 use crate::controller::Controller;
-use crate::coordinator::Coordinators;
+use crate::coordinator::{Coordinators, LoadRead};
 use crate::env::Env;
 use crate::fetch::ReadError;
 use crate::limits::Limits;
@@ -133,21 +133,15 @@ impl Node {
                     self.replicas.on_aborted_index_loaded(&mut self.env, ctx, log);
                 }
             }
-            Ticket::Groups(index, log) => self.coordinators.on_groups_read(
-                &mut self.replicas,
-                &mut self.env,
-                ctx,
-                (index, log),
-                result,
-            ),
-            Ticket::Transactions(index, log) => self.coordinators.on_transactions_read(
+            Ticket::Load { topic, index, log } => self.coordinators.on_read(
                 &mut self.controller,
                 &mut self.replicas,
                 &mut self.env,
                 ctx,
-                (index, log),
-                result,
+                topic,
+                LoadRead { index, log, result },
             ),
+            Ticket::Groups(..) | Ticket::Transactions(..) => unreachable!("loads use `Load`"),
             Ticket::Follower(log, to) => {
                 self.replicas.on_follower_read(&mut self.env, ctx, (log, to), result)
             }
@@ -176,13 +170,7 @@ impl Node {
         self.report_lost_leaders(ctx);
         self.cluster_tick(ctx);
         self.replicas.count_producers(&self.env, ctx.now.mono);
-        self.coordinators.groups_tick(&mut self.replicas, &mut self.env, ctx);
-        self.coordinators.transactions_tick(
-            &mut self.controller,
-            &mut self.replicas,
-            &mut self.env,
-            ctx,
-        );
+        self.coordinators.tick(&mut self.controller, &mut self.replicas, &mut self.env, ctx);
         self.maintenance.tick(&mut self.replicas, &mut self.env, ctx);
     }
 
@@ -192,19 +180,7 @@ impl Node {
             self.receive(ctx, inbound);
         }
         self.reads.retry_fetches(&mut self.replicas, &mut self.env, ctx);
-        self.coordinators.groups_flush(&mut self.replicas, &mut self.env, ctx);
-        self.coordinators.transactions_flush(
-            &mut self.controller,
-            &mut self.replicas,
-            &mut self.env,
-            ctx,
-        );
-        self.coordinators.deliver_messages(
-            &mut self.controller,
-            &mut self.replicas,
-            &mut self.env,
-            ctx,
-        );
+        self.coordinators.flush(&mut self.controller, &mut self.replicas, &mut self.env, ctx);
         self.maintenance.compact(&mut self.controller, &mut self.replicas, &mut self.env, ctx);
         self.replicate(ctx);
         self.advance_transfers(ctx);
@@ -269,7 +245,7 @@ impl Node {
         self.replicas.want_checkpoint(&self.env);
         self.env.stage = Stage::Draining;
         self.reads.complete_idle_fetches(&mut self.replicas, &mut self.env, ctx);
-        self.coordinators.close_groups(&mut self.replicas, &mut self.env, ctx);
+        self.coordinators.drain(&mut self.controller, &mut self.replicas, &mut self.env, ctx);
     }
 
     /// Routes what the storage reports.

@@ -34,9 +34,9 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 /// The topic of committed offsets.
-pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
+pub const OFFSETS_TOPIC: &str = sordini_core::metadata::OFFSETS_TOPIC;
 /// The topic of the transaction coordinators.
-pub const TRANSACTION_TOPIC: &str = "__transaction_state";
+pub const TRANSACTION_TOPIC: &str = sordini_core::metadata::TRANSACTION_TOPIC;
 
 /// Room that is left on the disk.
 const SPARE_BYTES: u64 = 256 << 20;

@@ -16,10 +16,8 @@ use crate::acl::{Kind, Operation};
 use crate::base::{Call, ListenerId, Need, Needs};
 use crate::config::broker::Endpoint;
 use crate::metadata::NodeId;
+use crate::metadata::internal::{self, partition_of};
 use crate::metadata::topics::TopicError;
-use crate::node::coordinators::partition_of;
-use crate::node::groups::OFFSETS_TOPIC;
-use crate::node::transactions::TRANSACTION_TOPIC;
 use crate::node::{Node, TurnContext};
 use crate::partition::replica::TICK_MS;
 use crate::waits::Served;
@@ -30,10 +28,6 @@ use sordini_wire::message::find_coordinator::{
 };
 use sordini_wire::primitive::Str;
 
-/// Keys that name groups.
-const GROUP: i8 = 0;
-/// Keys that name transactional ids.
-const TRANSACTION: i8 = 1;
 /// Keys that name share partitions: there are none.
 const SHARE: i8 = 2;
 /// Versions from this one on ask for several keys.
@@ -48,18 +42,14 @@ pub fn handle(
     call: Call,
     request: FindCoordinatorRequest,
 ) -> Result<Served, Stop> {
-    let topic = match request.key_type {
-        GROUP => OFFSETS_TOPIC,
-        TRANSACTION => TRANSACTION_TOPIC,
-        _ => "",
-    };
+    let stored = internal::by_key_type(request.key_type);
+    let topic = stored.map_or("", |(topic, _)| topic);
     let denied = |node: &Node, key: &Str| {
-        let (kind, code) = match request.key_type {
-            GROUP => (Kind::Group, ErrorCode::GROUP_AUTHORIZATION_FAILED),
-            TRANSACTION => {
-                (Kind::TransactionalId, ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED)
-            }
-            _ => return None,
+        let (_, kind) = stored?;
+        let code = match kind {
+            Kind::Group => ErrorCode::GROUP_AUTHORIZATION_FAILED,
+            Kind::TransactionalId => ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
+            _ => ErrorCode::CLUSTER_AUTHORIZATION_FAILED,
         };
         let may_see = node.rights(ctx).may(Operation::Describe, kind, key);
         (!may_see).then(|| Refusal::new(code, code.message()))
@@ -83,8 +73,7 @@ pub fn handle(
     let (found, needs) = match request.key_type {
         // Nobody who may see none of them makes a topic for them.
         _ if may_none => (Ok(()), Needs::none()),
-        GROUP => made(node.offsets_topic(ctx)),
-        TRANSACTION => made(node.transaction_topic(ctx)),
+        _ if stored.is_some() => made(node.ensure_internal_topic(ctx, topic)),
         // Kafka has no words for a share partition that cannot be one.
         SHARE => (Err(Refusal::invalid("")), Needs::none()),
         _ => (Err(Refusal::invalid("expected key type 0 or 1")), Needs::none()),

@@ -1,27 +1,22 @@
-//! The internal topics of the coordinators.
+//! Creates the topics that the broker makes by itself: internal and auto-created ones.
 
 use super::Controller;
 use crate::base::Need;
 use crate::env::{Env, TurnContext};
 use crate::metadata::draft::Admin;
+use crate::metadata::internal::{self, Layout};
 use crate::metadata::topics::{Placement, Size, TopicError};
 use crate::replicas::Replicas;
 
 /// Replicas of the broker's own topics, if there are so many nodes.
 pub(super) const INTERNAL_REPLICAS: usize = 3;
 
-/// Kafka's name for the topic that holds groups.
-pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
-
-/// Kafka's name for the topic that holds transactions.
-pub const TRANSACTION_TOPIC: &str = "__transaction_state";
-
 impl Controller {
     /// Creates an internal topic if it is missing. A response that refers to it needs the result.
     ///
     /// # Errors
     /// If it cannot be created now.
-    fn internal_topic(
+    pub(crate) fn ensure_internal_topic(
         &mut self,
         replicas: &mut Replicas,
         env: &mut Env,
@@ -38,47 +33,16 @@ impl Controller {
             });
         made.map(|()| need)
     }
-
-    /// Creates `__consumer_offsets` if it is missing. A response that refers to it needs the
-    /// result.
-    ///
-    /// # Errors
-    /// If it cannot be created now.
-    pub(crate) fn offsets_topic(
-        &mut self,
-        replicas: &mut Replicas,
-        env: &mut Env,
-        ctx: &mut TurnContext<'_>,
-    ) -> Result<Need, TopicError> {
-        self.internal_topic(replicas, env, ctx, OFFSETS_TOPIC)
-    }
-
-    /// Creates `__transaction_state` if it is missing. A response that refers to it needs the
-    /// result.
-    ///
-    /// # Errors
-    /// If it cannot be created now.
-    pub(crate) fn transaction_topic(
-        &mut self,
-        replicas: &mut Replicas,
-        env: &mut Env,
-        ctx: &mut TurnContext<'_>,
-    ) -> Result<Need, TopicError> {
-        self.internal_topic(replicas, env, ctx, TRANSACTION_TOPIC)
-    }
 }
 
 impl Admin<'_> {
-    /// Creates `__consumer_offsets` or `__transaction_state` as the configuration says.
+    /// Creates an internal topic with the layout that its row takes from the configuration.
     ///
     /// # Errors
     /// If it cannot be created now.
     pub fn create_internal_topic(&mut self, name: &str) -> Result<(), TopicError> {
-        let (groups, transactions) = (&self.config.groups, &self.config.transactions);
-        let (partitions, segment_bytes) = match name == OFFSETS_TOPIC {
-            true => (groups.partitions, groups.segment_bytes),
-            false => (transactions.partitions, transactions.segment_bytes),
-        };
+        let row = internal::by_name(name).unwrap_or(&internal::TRANSACTIONS);
+        let Layout { partitions, segment_bytes } = (row.layout)(self.config);
         let set = [
             ("cleanup.policy", "compact".to_owned()),
             ("compression.type", "producer".to_owned()),
@@ -112,26 +76,5 @@ impl Admin<'_> {
         self.check_new_topic(name, &set, &placement)?;
         self.create_topic(name, set, placement);
         Ok(())
-    }
-}
-
-/// The partition of a key, as every Kafka client and tool computes it: Java's hash.
-pub fn partition_of(key: &str, partitions: usize) -> i32 {
-    let hash = key
-        .encode_utf16()
-        .fold(0i32, |hash, unit| hash.wrapping_mul(31).wrapping_add(i32::from(unit)));
-    // The smallest number has no positive counterpart; Kafka takes 0 for it.
-    hash.checked_abs().unwrap_or(0) % i32::try_from(partitions).expect("few enough for Kafka")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_key_lives_where_kafka_looks_for_it() {
-        assert_eq!(partition_of("", 50), 0);
-        assert_eq!(partition_of("billing", 50), 9);
-        assert_eq!(partition_of("polygenelubricants", 50), 0, "its hash is the smallest number");
     }
 }

@@ -7,19 +7,19 @@ mod by_name;
 
 use super::Coordinators;
 use super::expiry::Expiry;
+use super::kinds::{Kind, LoadRead};
 use super::runtime::{Absent, Loading, Runtime, StateMachine};
 use crate::acl::Rights;
 use crate::base::{Call, ConnId, Need, Needs};
-use crate::controller::internal_topics::{OFFSETS_TOPIC, partition_of};
 use crate::digest;
-use crate::env::{Cap, Env, Stage, Ticket, TurnContext};
+use crate::env::{Cap, Env, Stage, TurnContext};
 use crate::group::describe::Listed;
 use crate::group::{Answer, Groups, Leaves, Refusal, Reply, Turn};
 use crate::metadata::Metadata;
+use crate::metadata::internal::{OFFSETS, OFFSETS_TOPIC, partition_of};
 use crate::partition::marker_of;
 use crate::replicas::Replicas;
 use crate::response::group::{join_response, sync_response};
-use crate::seam::DiskResult;
 use crate::waits::{Served, Wait};
 use sordini_log::{LogId, Mono};
 use sordini_mutant::mutant;
@@ -34,6 +34,27 @@ const REPLAY_BYTES_MAX: usize = 64 << 20;
 const LATE_MS: u64 = 500;
 /// How long it has for that, ms.
 const CATCH_UP_MS: u64 = 1000;
+
+pub(super) const KIND: Kind = Kind {
+    topic: &OFFSETS,
+    start: |all, _, replicas, env, ctx| all.start_groups(replicas, env, ctx),
+    follow_leaderships: |all, _, replicas, env, ctx| {
+        all.follow_group_leaderships(replicas, env, ctx)
+    },
+    on_read: |all, _, replicas, env, ctx, read| all.on_groups_read(replicas, env, ctx, read),
+    tick: |all, _, replicas, env, ctx| all.groups_tick(replicas, env, ctx),
+    flush: |all, _, replicas, env, ctx| all.groups_flush(replicas, env, ctx),
+    drain: |all, _, replicas, env, ctx| all.close_groups(replicas, env, ctx),
+    age: |all, _, replicas, env, ctx, (_, wall)| {
+        for index in all.groups.runtime.indexes() {
+            all.with_groups(replicas, env, ctx, index, |groups, turn| groups.expire(turn, wall));
+        }
+    },
+    on_topics_deleted: Coordinators::delete_offsets_of_deleted_topics,
+    connection_closed: |all, conn| all.groups.closed(conn),
+    deadline: |all| all.groups.deadline(),
+    memory: |all| all.groups.runtime.memory(),
+};
 
 /// The coordinators of groups on this node.
 #[derive(Clone, Debug, Default)]
@@ -52,10 +73,6 @@ pub struct GroupCoordinators {
 impl StateMachine for Groups {
     const TOPIC: &'static str = OFFSETS_TOPIC;
     const LOSS: &'static str = "consumer groups may get stale committed offsets";
-
-    fn ticket(index: i32, log: LogId) -> Ticket {
-        Ticket::Groups(index, log)
-    }
 
     fn replay(&mut self, batch: &Batch) {
         let Ok(records) = batch.records(REPLAY_BYTES_MAX) else { return };
@@ -138,19 +155,14 @@ impl GroupCoordinators {
 
 impl Coordinators {
     /// The node serves: loads the group coordinators.
-    pub(crate) fn start_groups(
-        &mut self,
-        replicas: &mut Replicas,
-        env: &mut Env,
-        ctx: &mut TurnContext<'_>,
-    ) {
+    fn start_groups(&mut self, replicas: &mut Replicas, env: &mut Env, ctx: &mut TurnContext<'_>) {
         self.groups.expiry.begin_at(ctx.now.mono.after_ms(env.config.groups.retention_check_ms));
         self.follow_group_leaderships(replicas, env, ctx);
     }
 
     /// Topics were deleted: so are the offsets that groups committed for them. After a snapshot of
     /// the metadata, their `names` are not known.
-    pub(crate) fn delete_offsets_of_deleted_topics(
+    fn delete_offsets_of_deleted_topics(
         &mut self,
         replicas: &mut Replicas,
         env: &mut Env,
@@ -166,7 +178,7 @@ impl Coordinators {
     }
 
     /// Starts and stops group coordinators.
-    pub(super) fn follow_group_leaderships(
+    fn follow_group_leaderships(
         &mut self,
         replicas: &mut Replicas,
         env: &mut Env,
@@ -186,12 +198,7 @@ impl Coordinators {
     }
 
     /// Runs the timers of the groups, and continues loads.
-    pub(crate) fn groups_tick(
-        &mut self,
-        replicas: &mut Replicas,
-        env: &mut Env,
-        ctx: &mut TurnContext<'_>,
-    ) {
+    fn groups_tick(&mut self, replicas: &mut Replicas, env: &mut Env, ctx: &mut TurnContext<'_>) {
         let now = ctx.now.mono;
         if self.groups.deadline().is_none_or(|due| due > now) {
             return;
@@ -227,12 +234,7 @@ impl Coordinators {
     }
 
     /// End of a turn: removes the members of closed connections, and advances quorum reads.
-    pub(crate) fn groups_flush(
-        &mut self,
-        replicas: &mut Replicas,
-        env: &mut Env,
-        ctx: &mut TurnContext<'_>,
-    ) {
+    fn groups_flush(&mut self, replicas: &mut Replicas, env: &mut Env, ctx: &mut TurnContext<'_>) {
         for conn in std::mem::take(&mut self.groups.closed) {
             for index in self.groups.runtime.indexes() {
                 self.with_groups(replicas, env, ctx, index, |groups, turn| {
@@ -258,12 +260,7 @@ impl Coordinators {
     }
 
     /// The node stops: fails the requests that wait for other members.
-    pub(crate) fn close_groups(
-        &mut self,
-        replicas: &mut Replicas,
-        env: &mut Env,
-        ctx: &mut TurnContext<'_>,
-    ) {
+    fn close_groups(&mut self, replicas: &mut Replicas, env: &mut Env, ctx: &mut TurnContext<'_>) {
         for index in self.groups.runtime.indexes() {
             self.with_groups(replicas, env, ctx, index, |groups, turn| groups.close(turn));
         }
@@ -320,7 +317,7 @@ impl Coordinators {
     }
 
     /// Lends a loaded coordinator, and sends the responses that it completes.
-    pub(super) fn with_groups<R>(
+    fn with_groups<R>(
         &mut self,
         replicas: &mut Replicas,
         env: &mut Env,
@@ -411,13 +408,12 @@ impl Coordinators {
     }
 
     /// The disk has read a piece of a coordinator's log.
-    pub(crate) fn on_groups_read(
+    fn on_groups_read(
         &mut self,
         replicas: &mut Replicas,
         env: &mut Env,
         ctx: &mut TurnContext<'_>,
-        (index, log): (i32, LogId),
-        result: DiskResult,
+        LoadRead { index, log, result }: LoadRead,
     ) {
         let loading = self.groups.runtime.on_read(
             &mut self.barriers,
@@ -441,11 +437,6 @@ impl Coordinators {
         if loading == Loading::Finished {
             self.with_groups(replicas, env, ctx, index, |groups, turn| groups.open(turn));
         }
-    }
-
-    /// A client's connection has closed.
-    pub(crate) fn connection_closed(&mut self, conn: ConnId) {
-        self.groups.closed(conn);
     }
 }
 

@@ -5,6 +5,7 @@ mod barriers;
 pub(crate) mod commit_gate;
 mod expiry;
 pub(crate) mod groups;
+mod kinds;
 mod messages;
 mod orphans;
 mod outgoing;
@@ -12,13 +13,12 @@ mod queries;
 pub(crate) mod runtime;
 pub(crate) mod transactions;
 
-use crate::controller::Controller;
-use crate::env::{Env, TurnContext};
-use crate::replicas::Replicas;
+pub(crate) use kinds::LoadRead;
+
+use crate::env::Env;
 use barriers::Barriers;
 use groups::GroupCoordinators;
 use messages::MessageQueue;
-use sordini_log::{Mono, Wall};
 use sordini_wire::api::ApiKey;
 use transactions::TransactionCoordinators;
 
@@ -31,7 +31,7 @@ const ITEMS_PER_PARTITION: usize = 8;
 /// Array items in any request.
 const ITEMS_MAX: usize = 1_000_000;
 
-/// See the module.
+/// The coordinators of every kind in [`kinds::KINDS`], and what they share.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Coordinators {
     groups: GroupCoordinators,
@@ -50,32 +50,10 @@ impl Coordinators {
         &self.transactions
     }
 
-    /// Expires what would be due at these later times.
-    pub(crate) fn age_coordinators(
-        &mut self,
-        controller: &mut Controller,
-        replicas: &mut Replicas,
-        env: &mut Env,
-        ctx: &mut TurnContext<'_>,
-        until: Mono,
-        wall: Wall,
-    ) {
-        for index in self.groups.runtime.indexes() {
-            self.with_groups(replicas, env, ctx, index, |groups, turn| groups.expire(turn, wall));
-        }
-        for index in self.transactions.runtime.indexes() {
-            self.with_transactions(controller, replicas, env, ctx, index, |transactions, turn| {
-                transactions.time_out(turn, until);
-                transactions.expire(turn, wall);
-            });
-        }
-    }
-
     /// How many array items a request may have. It may name everything that exists, and beyond
     /// that as much as its API serves in some 30 ms.
     pub(crate) fn request_items_max(&self, env: &Env, key: i16) -> usize {
-        let (groups, transactions) = self.coordinator_memory();
-        let coordinated = ((groups + transactions) / ENTRY_BYTES_MIN) as usize;
+        let coordinated = (self.memory() / ENTRY_BYTES_MIN) as usize;
         // Deleted partitions count, since clients go on naming them.
         let partitions = ITEMS_PER_PARTITION.saturating_mul(env.metadata.log_next().0 as usize);
         let (users, nodes) = (env.metadata.users().len(), env.metadata.nodes().len().max(1));
@@ -96,25 +74,5 @@ impl Coordinators {
     /// What the group and the transaction coordinators count towards their caps, in bytes.
     pub(crate) fn coordinator_memory(&self) -> (u64, u64) {
         (self.groups.runtime.memory(), self.transactions.runtime.memory())
-    }
-
-    /// Starts and stops coordinators so that they match the partitions that this node leads.
-    pub(crate) fn follow_leaderships(
-        &mut self,
-        controller: &mut Controller,
-        replicas: &mut Replicas,
-        env: &mut Env,
-        ctx: &mut TurnContext<'_>,
-    ) {
-        self.follow_group_leaderships(replicas, env, ctx);
-        self.follow_transaction_leaderships(controller, replicas, env, ctx);
-    }
-
-    /// When a coordinator, or a delayed message, is due next.
-    pub(crate) fn deadline(&self) -> Option<Mono> {
-        [self.messages.deadline(), self.groups.deadline(), self.transactions.deadline()]
-            .into_iter()
-            .flatten()
-            .min()
     }
 }

@@ -6,8 +6,8 @@
 
 use super::Coordinators;
 use crate::base::Needs;
-use crate::controller::internal_topics::TRANSACTION_TOPIC;
 use crate::env::{Env, Stage, TurnContext};
+use crate::metadata::internal::TRANSACTION_TOPIC;
 use crate::partition::Partition;
 use crate::partition::leadership::Inquiry;
 use crate::peers::frame::{Frame, Query};

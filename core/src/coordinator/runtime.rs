@@ -7,9 +7,9 @@
 use super::barriers::{Barrier, Barriers};
 use crate::base::{Need, Record};
 use crate::caps::Budget;
-use crate::controller::internal_topics::partition_of;
 use crate::env::{Env, Ticket, TurnContext};
 use crate::metadata::Metadata;
+use crate::metadata::internal::partition_of;
 use crate::replicas::Replicas;
 use crate::replicas::reader::{LogReader, Piece};
 use crate::seam::{DiskResult, Fact};
@@ -36,7 +36,9 @@ pub trait StateMachine: Clone + Debug + Default {
     const LOSS: &'static str;
 
     /// The ticket for its disk reads.
-    fn ticket(index: i32, log: LogId) -> Ticket;
+    fn ticket(index: i32, log: LogId) -> Ticket {
+        Ticket::Load { topic: Self::TOPIC, index, log }
+    }
     /// Takes a batch of the log; what cannot be read is not ours.
     fn replay(&mut self, batch: &Batch);
     /// Some batches of the log are lost.

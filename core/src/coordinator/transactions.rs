@@ -2,16 +2,17 @@
 
 use super::Coordinators;
 use super::expiry::Expiry;
+use super::kinds::{Kind, LoadRead};
 use super::messages::waits_for_topics;
 use super::runtime::{Absent, Loading, Runtime, StateMachine};
 use crate::base::{Need, Needs};
 use crate::controller::Controller;
-use crate::controller::internal_topics::{OFFSETS_TOPIC, TRANSACTION_TOPIC};
-use crate::env::{Cap, Env, Stage, Ticket, TurnContext};
+use crate::env::{Cap, Env, Stage, TurnContext};
 use crate::metadata::Metadata;
+use crate::metadata::internal::{OFFSETS_TOPIC, TRANSACTION_TOPIC, TRANSACTIONS};
 use crate::partition::produce::Stale;
 use crate::replicas::Replicas;
-use crate::seam::{DiskResult, Fact};
+use crate::seam::Fact;
 use crate::txn::end::TELL_AGAIN_MS;
 use crate::txn::messages::{End, Marker};
 use crate::txn::saved::Saved;
@@ -24,6 +25,30 @@ use sordini_wire::primitive::Str;
 
 /// Most bytes that a batch of our own opens to.
 const REPLAY_BYTES_MAX: usize = 64 << 20;
+
+pub(super) const KIND: Kind = Kind {
+    topic: &TRANSACTIONS,
+    start: Coordinators::start_transactions,
+    follow_leaderships: Coordinators::follow_transaction_leaderships,
+    on_read: Coordinators::on_transactions_read,
+    tick: Coordinators::transactions_tick,
+    flush: Coordinators::transactions_flush,
+    // No request waits in this coordinator, and none of its state belongs to a connection.
+    drain: |_, _, _, _, _| {},
+    connection_closed: |_, _| {},
+    age: |all, controller, replicas, env, ctx, (until, wall)| {
+        for index in all.transactions.runtime.indexes() {
+            all.with_transactions(controller, replicas, env, ctx, index, |transactions, turn| {
+                transactions.time_out(turn, until);
+                transactions.expire(turn, wall);
+            });
+        }
+    },
+    // A deleted partition is noticed when its marker is sent.
+    on_topics_deleted: |_, _, _, _, _| {},
+    deadline: |all| all.transactions.deadline(),
+    memory: |all| all.transactions.runtime.memory(),
+};
 
 /// The coordinators of transactions on this node.
 #[derive(Clone, Debug, Default)]
@@ -61,10 +86,6 @@ impl TransactionCoordinators {
 impl StateMachine for Transactions {
     const TOPIC: &'static str = TRANSACTION_TOPIC;
     const LOSS: &'static str = "ongoing transactions may be forgotten";
-
-    fn ticket(index: i32, log: LogId) -> Ticket {
-        Ticket::Transactions(index, log)
-    }
 
     fn replay(&mut self, batch: &Batch) {
         let Ok(records) = batch.records(REPLAY_BYTES_MAX) else { return };
@@ -107,7 +128,7 @@ impl From<Absent> for Refusal {
 
 impl Coordinators {
     /// The node serves: loads the transaction coordinators.
-    pub(crate) fn start_transactions(
+    fn start_transactions(
         &mut self,
         controller: &mut Controller,
         replicas: &mut Replicas,
@@ -123,7 +144,7 @@ impl Coordinators {
     }
 
     /// Starts and stops transaction coordinators.
-    pub(super) fn follow_transaction_leaderships(
+    fn follow_transaction_leaderships(
         &mut self,
         controller: &mut Controller,
         replicas: &mut Replicas,
@@ -151,7 +172,7 @@ impl Coordinators {
     }
 
     /// Runs the timers of the transactions, and continues loads.
-    pub(crate) fn transactions_tick(
+    fn transactions_tick(
         &mut self,
         controller: &mut Controller,
         replicas: &mut Replicas,
@@ -190,7 +211,7 @@ impl Coordinators {
     }
 
     /// End of a turn: sends the markers of transactions whose decision is committed.
-    pub(crate) fn transactions_flush(
+    fn transactions_flush(
         &mut self,
         controller: &mut Controller,
         replicas: &mut Replicas,
@@ -325,7 +346,7 @@ impl Coordinators {
 
     /// Lends a loaded coordinator, and appends its records. `None` also if they were too large, and
     /// the change is undone.
-    pub(super) fn with_transactions<R>(
+    fn with_transactions<R>(
         &mut self,
         controller: &mut Controller,
         replicas: &mut Replicas,
@@ -414,14 +435,13 @@ impl Coordinators {
     }
 
     /// The disk has read a piece of a coordinator's log.
-    pub(crate) fn on_transactions_read(
+    fn on_transactions_read(
         &mut self,
         controller: &mut Controller,
         replicas: &mut Replicas,
         env: &mut Env,
         ctx: &mut TurnContext<'_>,
-        (index, log): (i32, LogId),
-        result: DiskResult,
+        LoadRead { index, log, result }: LoadRead,
     ) {
         let loading = self.transactions.runtime.on_read(
             &mut self.barriers,

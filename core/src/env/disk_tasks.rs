@@ -19,9 +19,11 @@ pub enum Ticket {
     Compaction(u64),
     /// The index of aborted transactions of a log.
     Aborted(LogId),
-    /// The load of this partition of `__consumer_offsets`.
+    /// The load of a coordinator from partition `index` of an internal topic.
+    Load { topic: &'static str, index: i32, log: LogId },
+    /// Replaced by `Load`, and never submitted.
     Groups(i32, LogId),
-    /// The load of this partition of `__transaction_state`.
+    /// Replaced by `Load`, and never submitted.
     Transactions(i32, LogId),
     /// Replication to this follower.
     Follower(LogId, ReplicaId),
@@ -78,12 +80,9 @@ impl DiskTasks {
     /// The number of the oldest operation that a client, a coordinator or a follower waits for.
     /// They wait for a repair too, since they cannot read past corrupt records.
     pub fn oldest_awaited(&self) -> Option<u64> {
-        use Ticket::{Follower, Groups, Repair, Request, Transactions};
+        use Ticket::{Follower, Load, Repair, Request};
         let is_awaited = |ticket: &Ticket| {
-            matches!(
-                ticket,
-                Request { .. } | Groups(..) | Transactions(..) | Follower(..) | Repair(_)
-            )
+            matches!(ticket, Request { .. } | Load { .. } | Follower(..) | Repair(_))
         };
         self.tasks.iter().find(|(_, (ticket, _))| is_awaited(ticket)).map(|(number, _)| *number)
     }

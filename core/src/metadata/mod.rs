@@ -10,6 +10,7 @@ mod committed;
 pub mod draft;
 pub mod effects;
 mod features;
+pub(crate) mod internal;
 pub mod json_keys;
 pub mod members;
 pub mod placement;
@@ -31,6 +32,7 @@ pub use draft::{Admin, Draft, Drafted, PartitionFacts};
 pub use effects::Effect;
 pub(crate) use features::batch_level;
 pub use features::{FeatureLevel, LevelRange};
+pub use internal::{OFFSETS_TOPIC, TRANSACTION_TOPIC, is_internal};
 pub use members::Member;
 pub use records::{MetadataRecord, RecordError};
 pub(crate) use section_cache::SectionCache;
@@ -220,11 +222,6 @@ impl Topic {
     pub fn dir(&self, index: usize) -> LogDir {
         LogDir { name: format!("{}-{index}", self.name).into(), log: self.partitions[index].log }
     }
-}
-
-/// Whether a topic of this name belongs to the broker itself.
-pub fn is_internal(name: &str) -> bool {
-    matches!(name, "__consumer_offsets" | "__transaction_state" | "__share_group_state")
 }
 
 /// A name with dots and underscores alike; none if it has neither.

@@ -7,8 +7,8 @@ pub mod cluster {
 
 /// What all coordinators share.
 pub mod coordinators {
-    pub use crate::controller::internal_topics::partition_of;
     pub use crate::coordinator::runtime::{Absent, Runtime as Coordinators, StateMachine as Fold};
+    pub use crate::metadata::internal::partition_of;
 }
 
 /// Corrupt records.
@@ -23,8 +23,8 @@ pub mod fencing {
 
 /// Group coordinators.
 pub mod groups {
-    pub use crate::controller::internal_topics::OFFSETS_TOPIC;
     pub use crate::coordinator::groups::GroupCoordinators;
+    pub use crate::metadata::internal::OFFSETS_TOPIC;
 }
 
 /// The owner of a data directory.
@@ -39,8 +39,8 @@ pub mod parts {
 
 /// Transaction coordinators.
 pub mod transactions {
-    pub use crate::controller::internal_topics::TRANSACTION_TOPIC;
     pub use crate::coordinator::transactions::TransactionCoordinators;
+    pub use crate::metadata::internal::TRANSACTION_TOPIC;
 }
 
 /// Batches that wait for validation.

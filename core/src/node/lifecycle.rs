@@ -38,7 +38,7 @@ impl Node {
                 self.replicas.end_segment(log);
             }
         }
-        self.coordinators.age_coordinators(
+        self.coordinators.age(
             &mut self.controller,
             &mut self.replicas,
             &mut self.env,
@@ -94,13 +94,7 @@ impl Node {
         self.env.stage = Stage::Serving;
         self.admission.record_missed_peers(&mut self.replicas, &self.env);
         self.maintenance.start(ctx.now.mono);
-        self.coordinators.start_groups(&mut self.replicas, &mut self.env, ctx);
-        self.coordinators.start_transactions(
-            &mut self.controller,
-            &mut self.replicas,
-            &mut self.env,
-            ctx,
-        );
+        self.coordinators.start(&mut self.controller, &mut self.replicas, &mut self.env, ctx);
     }
 
     /// A decommissioned node stops by itself. It may still lead partitions that it has left.

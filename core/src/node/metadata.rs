@@ -49,7 +49,7 @@ impl Node {
             );
         }
         if changes.deletes {
-            self.coordinators.delete_offsets_of_deleted_topics(
+            self.coordinators.on_topics_deleted(
                 &mut self.replicas,
                 &mut self.env,
                 ctx,

@@ -220,9 +220,18 @@ impl Node {
         self.coordinators.offsets_log(&self.replicas, &self.env, group)
     }
 
+    /// Creates an internal topic if it is missing.
+    pub(crate) fn ensure_internal_topic(
+        &mut self,
+        ctx: &mut TurnContext<'_>,
+        name: &str,
+    ) -> Result<Need, TopicError> {
+        self.controller.ensure_internal_topic(&mut self.replicas, &mut self.env, ctx, name)
+    }
+
     /// Creates `__consumer_offsets` if it is missing.
     pub fn offsets_topic(&mut self, ctx: &mut TurnContext<'_>) -> Result<Need, TopicError> {
-        self.controller.offsets_topic(&mut self.replicas, &mut self.env, ctx)
+        self.ensure_internal_topic(ctx, crate::metadata::OFFSETS_TOPIC)
     }
 
     /// A coordinator's response that is right only if the names in its request still mean `topics`.
@@ -340,7 +349,7 @@ impl Node {
 
     /// Creates `__transaction_state` if it is missing.
     pub fn transaction_topic(&mut self, ctx: &mut TurnContext<'_>) -> Result<Need, TopicError> {
-        self.controller.transaction_topic(&mut self.replicas, &mut self.env, ctx)
+        self.ensure_internal_topic(ctx, crate::metadata::TRANSACTION_TOPIC)
     }
 
     /// Makes sure that a producer id is available.

@@ -27,7 +27,7 @@ impl Replicas {
     /// The scope of a disk operation that is submitted now.
     fn scope_of(&self, ticket: Ticket) -> Scope {
         match ticket {
-            Ticket::Groups(_, log) | Ticket::Transactions(_, log) => {
+            Ticket::Load { log, .. } | Ticket::Groups(_, log) | Ticket::Transactions(_, log) => {
                 mutant!(R04, Scope::Leadership(log, self.partition(log).epoch()), Scope::Process)
             }
             Ticket::Follower(log, _) => {
