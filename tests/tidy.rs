@@ -323,7 +323,7 @@ fn every_api_has_a_row_and_a_file() {
         .expect("a folder")
         .flatten()
         .map(|e| e.file_name().to_string_lossy().trim_end_matches(".rs").to_string())
-        .filter(|n| !matches!(n.as_str(), "mod" | "refusal" | "transactions" | "tests"))
+        .filter(|n| !matches!(n.as_str(), "mod" | "refusal" | "row" | "serve" | "transactions"))
         .collect();
     assert_eq!(rows, files, "rows of the table and files of core/src/api");
 }
@@ -410,10 +410,9 @@ fn paths(
 #[test]
 fn every_field_of_a_request_is_varied_by_a_load_or_has_a_reason() {
     use sordini_sim::{load::LOADS, requests::REQUESTS};
-    let served: Vec<&str> = sordini_core::api::TABLE.iter().map(|row| row.name).collect();
-    let known: Vec<&str> = REQUESTS.iter().map(|request| request.api).collect();
-    assert_eq!(served, known, "APIs that are served, and those of sim/src/requests.rs");
-    for (row, request) in sordini_core::api::TABLE.iter().zip(REQUESTS) {
+    // That the two lists agree is checked at compile time.
+    let varied = sordini_core::api::TABLE.iter().filter(|row| row.no_workload.is_none());
+    for (row, request) in varied.zip(REQUESTS) {
         let name = format!("{}Request", row.name);
         let message = sordini_wire::message::MESSAGES.iter().find(|m| m.name == name);
         let mut fields = Vec::new();

@@ -5,7 +5,7 @@
 
 mod entry;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 mod throttle;
 
 use crate::api::{self, Head, Stop, api_versions};

@@ -5,10 +5,12 @@
 //! all others. So each has a place in [`REQUESTS`]: with the load that gives it different values
 //! (of a list: several items), or with the reason why none does. `tests/tidy.rs` holds the table
 //! complete against the tables of `sordini_wire`, and `sim/tests/requests.rs` against what the
-//! loads of a swarm really send, which [`Said`] writes down.
+//! loads of a swarm really send, which [`Said`] writes down. An API that no workload varies at all
+//! gives one reason, in its row of `api::TABLE`.
 
 use bytes::Bytes;
 use sordini_btree::{BTreeMap, BTreeSet};
+use sordini_core::api::TABLE;
 use sordini_wire::api::{ApiKey, request_header_version};
 use sordini_wire::message::MESSAGES;
 use sordini_wire::message::Message;
@@ -34,11 +36,28 @@ const ONE_TOPIC: &str = "the clients of a load share one topic";
 const ONE_NODE: &str = "the broker decides about replicas";
 const FOR_BROKERS: &str = "only brokers and administrators ask so";
 const NO_SECURITY: &str = "everybody may do everything here; the load rights looks at the rest";
-const NO_TOKENS: &str = "delegation tokens are not supported, so every request is rejected";
 const WORDS: &str = "words for people";
 const TESTED_BESIDE: &str = "recorded answers of Kafka test it";
 
-/// Every request that is served, in the order of `api::TABLE`.
+// A served API is listed here unless its row says why no workload varies it.
+const _: () = {
+    let (mut row, mut listed) = (0, 0);
+    while row < TABLE.len() {
+        if TABLE[row].no_workload.is_none() {
+            let name = TABLE[row].name.as_bytes();
+            assert!(
+                listed < REQUESTS.len()
+                    && name.eq_ignore_ascii_case(REQUESTS[listed].api.as_bytes()),
+                "REQUESTS must list the rows of api::TABLE that have no `no_workload`, in order"
+            );
+            listed += 1;
+        }
+        row += 1;
+    }
+    assert!(listed == REQUESTS.len(), "REQUESTS lists an API that is not served");
+};
+
+/// The requests that workloads vary, in the order of `api::TABLE`.
 #[rustfmt::skip]
 pub const REQUESTS: &[Request] = &[
     Request {
@@ -141,12 +160,6 @@ pub const REQUESTS: &[Request] = &[
         varied: &[],
         fixed: &[(TESTED_BESIDE, "groups"), (NO_SECURITY, "include_authorized_operations")],
     },
-    Request { api: "ListGroups", varied: &[], fixed: &[(TESTED_BESIDE, "states_filter types_filter")] },
-    Request {
-        api: "SaslHandshake",
-        varied: &[],
-        fixed: &[(TESTED_BESIDE, "mechanism")],
-    },
     Request {
         api: "ApiVersions",
         varied: &[],
@@ -200,12 +213,6 @@ pub const REQUESTS: &[Request] = &[
         fixed: &[],
     },
     Request {
-        api: "WriteTxnMarkers",
-        varied: &[],
-        fixed: &[(FOR_BROKERS, "markers markers.producer_id markers.producer_epoch markers.transaction_result markers.topics \
-                                markers.topics.name markers.topics.partition_indexes markers.coordinator_epoch markers.transaction_version")],
-    },
-    Request {
         api: "TxnOffsetCommit",
         varied: &[("exactly_once", "transactional_id group_id producer_id producer_epoch topics.name \
                                     topics.partitions.partition_index topics.partitions.committed_offset")],
@@ -214,23 +221,6 @@ pub const REQUESTS: &[Request] = &[
                              topics.partitions.committed_leader_epoch topics.partitions.committed_metadata"),
             ("a copier has one partition", "topics topics.partitions"),
         ],
-    },
-    Request {
-        api: "DescribeAcls",
-        varied: &[],
-        fixed: &[(TESTED_BESIDE, "resource_type_filter resource_name_filter pattern_type_filter principal_filter host_filter operation permission_type")],
-    },
-    Request {
-        api: "CreateAcls",
-        varied: &[],
-        fixed: &[(TESTED_BESIDE, "creations creations.resource_type creations.resource_name creations.resource_pattern_type creations.principal \
-                                  creations.host creations.operation creations.permission_type")],
-    },
-    Request {
-        api: "DeleteAcls",
-        varied: &[],
-        fixed: &[(TESTED_BESIDE, "filters filters.resource_type_filter filters.resource_name_filter filters.pattern_type_filter \
-                                  filters.principal_filter filters.host_filter filters.operation filters.permission_type")],
     },
     Request {
         api: "DescribeConfigs",
@@ -246,87 +236,21 @@ pub const REQUESTS: &[Request] = &[
         ],
     },
     Request {
-        api: "AlterReplicaLogDirs",
-        varied: &[],
-        fixed: &[(FOR_BROKERS, "dirs dirs.path dirs.topics dirs.topics.name \
-                                dirs.topics.partitions")],
-    },
-    Request {
         api: "DescribeLogDirs",
         varied: &[("look", "topics.partitions")],
         fixed: &[(ONE_TOPIC, "topics topics.topic")],
-    },
-    Request {
-        api: "SaslAuthenticate",
-        varied: &[],
-        fixed: &[(TESTED_BESIDE, "auth_bytes")],
     },
     Request {
         api: "CreatePartitions",
         varied: &[("topics", "topics topics.name topics.count timeout_ms validate_only")],
         fixed: &[(ONE_NODE, "topics.assignments topics.assignments.broker_ids")],
     },
-    Request {
-        api: "CreateDelegationToken",
-        varied: &[],
-        fixed: &[(NO_TOKENS, "owner_principal_type owner_principal_name max_lifetime_ms renewers \
-                              renewers.principal_type renewers.principal_name")],
-    },
-    Request {
-        api: "RenewDelegationToken",
-        varied: &[],
-        fixed: &[(NO_TOKENS, "hmac renew_period_ms")],
-    },
-    Request {
-        api: "ExpireDelegationToken",
-        varied: &[],
-        fixed: &[(NO_TOKENS, "hmac expiry_time_period_ms")],
-    },
-    Request {
-        api: "DescribeDelegationToken",
-        varied: &[],
-        fixed: &[(NO_TOKENS, "owners owners.principal_type owners.principal_name")],
-    },
-    Request { api: "DeleteGroups", varied: &[], fixed: &[(TESTED_BESIDE, "groups_names")] },
     Request { api: "ElectLeaders", varied: &[], fixed: &[(ONE_ELECTION, "election_type topic_partitions topic_partitions.topic topic_partitions.partitions timeout_ms")] },
     Request {
         api: "IncrementalAlterConfigs",
         varied: &[("configs", "resources.configs resources.configs.name resources.configs.config_operation resources.configs.value validate_only")],
         fixed: &[(ONE_TOPIC, "resources resources.resource_type resources.resource_name")],
     },
-    Request {
-        api: "AlterPartitionReassignments",
-        varied: &[],
-        fixed: &[(FOR_BROKERS, "timeout_ms allow_replication_factor_change topics topics.name topics.partitions topics.partitions.partition_index topics.partitions.replicas")],
-    },
-    Request { api: "ListPartitionReassignments", varied: &[], fixed: &[(FOR_BROKERS, "timeout_ms topics topics.name topics.partition_indexes")] },
-    Request {
-        api: "OffsetDelete",
-        varied: &[],
-        fixed: &[(TESTED_BESIDE, "group_id topics topics.name topics.partitions topics.partitions.partition_index")],
-    },
-    Request {
-        api: "DescribeClientQuotas",
-        varied: &[],
-        fixed: &[(TESTED_BESIDE, "components components.entity_type components.match_type components.r#match strict")],
-    },
-    Request {
-        api: "AlterClientQuotas",
-        varied: &[],
-        fixed: &[(TESTED_BESIDE, "entries entries.entity entries.entity.entity_type entries.entity.entity_name \
-                                  entries.ops entries.ops.key entries.ops.value entries.ops.remove validate_only")],
-    },
-    Request {
-        api: "DescribeUserScramCredentials",
-        varied: &[],
-        fixed: &[(TESTED_BESIDE, "users users.name")],
-    },
-    Request {
-        api: "AlterUserScramCredentials",
-        varied: &[],
-        fixed: &[(TESTED_BESIDE, "deletions deletions.name deletions.mechanism upsertions upsertions.name upsertions.mechanism upsertions.iterations upsertions.salt upsertions.salted_password")],
-    },
-    Request { api: "DescribeQuorum", varied: &[], fixed: &[(FOR_BROKERS, "topics topics.topic_name topics.partitions topics.partitions.partition_index")] },
     Request {
         api: "UpdateFeatures",
         varied: &[("features", "timeout_ms validate_only feature_updates feature_updates.feature \
@@ -338,18 +262,6 @@ pub const REQUESTS: &[Request] = &[
         api: "DescribeCluster",
         varied: &[("look", "include_cluster_authorized_operations endpoint_type include_fenced_brokers")],
         fixed: &[],
-    },
-    Request {
-        api: "DescribeProducers",
-        varied: &[],
-        fixed: &[(TESTED_BESIDE, "topics topics.name topics.partition_indexes")],
-    },
-    Request { api: "UnregisterBroker", varied: &[], fixed: &[(FOR_BROKERS, "broker_id")] },
-    Request { api: "DescribeTransactions", varied: &[], fixed: &[(TESTED_BESIDE, "transactional_ids")] },
-    Request {
-        api: "ListTransactions",
-        varied: &[],
-        fixed: &[(TESTED_BESIDE, "state_filters producer_id_filters duration_filter transactional_id_pattern")],
     },
     Request {
         api: "ConsumerGroupHeartbeat",
@@ -364,7 +276,6 @@ pub const REQUESTS: &[Request] = &[
         varied: &[],
         fixed: &[(TESTED_BESIDE, "group_ids"), (NO_SECURITY, "include_authorized_operations")],
     },
-    Request { api: "ListConfigResources", varied: &[], fixed: &[(FOR_BROKERS, "resource_types")] },
     Request {
         api: "DescribeTopicPartitions",
         varied: &[("look", "response_partition_limit cursor.partition_index")],

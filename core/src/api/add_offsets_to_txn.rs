@@ -48,3 +48,21 @@ pub fn handle(
         }
     }
 }
+
+#[cfg(test)]
+pub(super) mod acl_test {
+    use crate::shard::tests::acls::*;
+    use sordini_wire::message::add_offsets_to_txn::*;
+    use sordini_wire::primitive::Str;
+
+    pub fn cases() -> Vec<Case> {
+        let group = Str::from(GROUP);
+        let transaction = Str::from(TRANSACTION);
+        let request = AddOffsetsToTxnRequest {
+            transactional_id: transaction,
+            group_id: group,
+            ..Default::default()
+        };
+        vec![case(0, 3, TRANSACTION_DENIED, &request), case(1, 3, GROUP_DENIED, &request)]
+    }
+}

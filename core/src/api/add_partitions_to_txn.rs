@@ -154,3 +154,16 @@ fn shape(
     };
     topics.iter().map(topic).collect()
 }
+
+#[cfg(test)]
+pub(super) mod acl_test {
+    use crate::shard::tests::acls::*;
+
+    pub fn cases() -> Vec<Case> {
+        vec![
+            case(0, 3, TRANSACTION_DENIED, &add_partitions(0, 0)),
+            case(1, 3, TOPIC_DENIED, &add_partitions(0, 0)),
+            case(2, 5, CLUSTER_DENIED, &add_partitions(0, 0)),
+        ]
+    }
+}

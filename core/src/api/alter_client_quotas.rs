@@ -142,3 +142,22 @@ fn check(limit: Limit, amount: f64) -> Result<(), Refusal> {
         false => Ok(()),
     }
 }
+
+#[cfg(test)]
+pub(super) mod acl_test {
+    use crate::shard::tests::acls::*;
+    use sordini_wire::message::alter_client_quotas::*;
+
+    pub fn cases() -> Vec<Case> {
+        let part = EntityData {
+            entity_type: "user".into(),
+            entity_name: Some("mallory".into()),
+            ..Default::default()
+        };
+        let op = OpData { key: "producer_byte_rate".into(), value: 1e9, ..Default::default() };
+        let (entity, ops) = (vec![part], vec![op]);
+        let entries = vec![EntryData { entity, ops, ..Default::default() }];
+        let request = AlterClientQuotasRequest { entries, ..Default::default() };
+        vec![case(0, 1, CLUSTER_DENIED, &request)]
+    }
+}

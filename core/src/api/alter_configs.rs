@@ -121,3 +121,22 @@ fn alter(
     let new: Settings = asked.configs.iter().map(pair).collect();
     settle(admin, &resource, &new, validate_only)
 }
+
+#[cfg(test)]
+pub(super) mod acl_test {
+    use crate::shard::tests::acls::*;
+    use sordini_wire::message::alter_configs::*;
+
+    pub fn cases() -> Vec<Case> {
+        let request = |(resource_type, name, denial): (i8, &str, Denial)| {
+            let resource = AlterConfigsResource {
+                resource_type,
+                resource_name: name.into(),
+                ..Default::default()
+            };
+            (denial, AlterConfigsRequest { resources: vec![resource], ..Default::default() })
+        };
+        let all = RESOURCES.into_iter().map(request).enumerate();
+        all.map(|(acl, (denial, request))| case(acl, 2, denial, &request)).collect()
+    }
+}

@@ -86,3 +86,20 @@ fn move_one(
     }
     Ok(admin.move_partition((id, index), nodes)?)
 }
+
+#[cfg(test)]
+pub(super) mod acl_test {
+    use crate::shard::tests::acls::*;
+    use sordini_wire::message::alter_partition_reassignments::*;
+    use sordini_wire::primitive::Str;
+
+    pub fn cases() -> Vec<Case> {
+        let topic = Str::from(TOPIC);
+        let partitions =
+            vec![ReassignablePartition { replicas: Some(vec![1]), ..Default::default() }];
+        let topic = ReassignableTopic { name: topic, partitions, ..Default::default() };
+        let request =
+            AlterPartitionReassignmentsRequest { topics: vec![topic], ..Default::default() };
+        vec![case(0, 1, CLUSTER_DENIED, &request)]
+    }
+}

@@ -52,3 +52,19 @@ pub fn answer(
     });
     AlterReplicaLogDirsResponse { results: results.collect(), ..Default::default() }
 }
+
+#[cfg(test)]
+pub(super) mod acl_test {
+    use crate::shard::tests::acls::*;
+    use sordini_wire::message::alter_replica_log_dirs::*;
+    use sordini_wire::primitive::Str;
+
+    pub fn cases() -> Vec<Case> {
+        let topic = Str::from(TOPIC);
+        let topic =
+            AlterReplicaLogDirTopic { name: topic, partitions: vec![0], ..Default::default() };
+        let dirs = vec![AlterReplicaLogDir { topics: vec![topic], ..Default::default() }];
+        let request = AlterReplicaLogDirsRequest { dirs, ..Default::default() };
+        vec![case(0, 2, CLUSTER_DENIED, &request)]
+    }
+}

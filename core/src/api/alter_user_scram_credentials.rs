@@ -132,3 +132,24 @@ fn upsert(
     let credential = confidence.credential(make);
     Ok(MetadataRecord::UserSet { name: upsertion.name.to_string(), hash, credential })
 }
+
+#[cfg(test)]
+pub(super) mod acl_test {
+    use crate::auth::scram::{Hash, ITERATIONS_MIN};
+    use crate::shard::tests::acls::*;
+    use sordini_wire::message::alter_user_scram_credentials::*;
+
+    pub fn cases() -> Vec<Case> {
+        let salted_password = Hash::Sha256.salted("", b"", 1).into();
+        let upsertion = ScramCredentialUpsertion {
+            name: "mallory".into(),
+            mechanism: Hash::Sha256.code(),
+            iterations: ITERATIONS_MIN as i32,
+            salted_password,
+            ..Default::default()
+        };
+        let upsertions = vec![upsertion];
+        let request = AlterUserScramCredentialsRequest { upsertions, ..Default::default() };
+        vec![case(0, 0, CLUSTER_DENIED, &request)]
+    }
+}

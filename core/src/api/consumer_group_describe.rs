@@ -81,3 +81,15 @@ pub fn handle(
     let answer = ConsumerGroupDescribeResponse { groups, ..Default::default() };
     Ok(Served::after(needs, answer))
 }
+
+#[cfg(test)]
+pub(super) mod acl_test {
+    use crate::shard::tests::acls::*;
+    use sordini_wire::message::consumer_group_describe::*;
+
+    pub fn cases() -> Vec<Case> {
+        let group_ids = vec![NEW_GROUP.into()];
+        let request = ConsumerGroupDescribeRequest { group_ids, ..Default::default() };
+        vec![case(0, 1, GROUP_DENIED, &request), case(1, 1, TOPIC_DENIED, &request)]
+    }
+}

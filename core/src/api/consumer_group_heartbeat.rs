@@ -132,3 +132,12 @@ fn check(
         _ => Ok(()),
     }
 }
+
+#[cfg(test)]
+pub(super) mod acl_test {
+    use crate::shard::tests::acls::*;
+
+    pub fn cases() -> Vec<Case> {
+        vec![case(0, 1, GROUP_DENIED, &join("other")), case(1, 1, TOPIC_DENIED, &join("other"))]
+    }
+}

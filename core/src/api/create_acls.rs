@@ -82,3 +82,26 @@ pub fn acl(asked: &AclCreation) -> Result<Acl, Refusal> {
     let pattern = Pattern { kind, is_prefix, name };
     Ok(Acl { principal, pattern, grant: Grant { host: asked.host.to_string(), operation, allows } })
 }
+
+#[cfg(test)]
+pub(super) mod acl_test {
+    use crate::acl::ANY;
+    use crate::shard::tests::acls::*;
+    use sordini_wire::message::create_acls::*;
+    use sordini_wire::primitive::Str;
+
+    pub fn cases() -> Vec<Case> {
+        let topic = Str::from(TOPIC);
+        let entry = AclCreation {
+            resource_type: 2,
+            resource_name: topic,
+            principal: "User:mallory".into(),
+            host: ANY.into(),
+            operation: 3,
+            permission_type: 3,
+            ..Default::default()
+        };
+        let request = CreateAclsRequest { creations: vec![entry], ..Default::default() };
+        vec![case(0, 3, CLUSTER_DENIED, &request)]
+    }
+}

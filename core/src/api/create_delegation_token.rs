@@ -62,3 +62,18 @@ fn rejected(code: ErrorCode, owner: &Principal, requester: &Principal) -> Served
         ..Default::default()
     })
 }
+
+#[cfg(test)]
+pub(super) mod acl_test {
+    use crate::shard::tests::acls::*;
+    use sordini_wire::message::create_delegation_token::*;
+
+    pub fn cases() -> Vec<Case> {
+        let request = CreateDelegationTokenRequest {
+            owner_principal_type: Some("User".into()),
+            owner_principal_name: Some("root".into()),
+            ..Default::default()
+        };
+        vec![case(0, 3, Denial::Code(65), &request)]
+    }
+}

@@ -70,3 +70,23 @@ fn grow(
     }
     Ok(())
 }
+
+#[cfg(test)]
+pub(super) mod acl_test {
+    use crate::shard::tests::acls::*;
+    use sordini_wire::message::create_partitions::*;
+    use sordini_wire::primitive::Str;
+
+    pub fn cases() -> Vec<Case> {
+        let topic = Str::from(TOPIC);
+        let topic = CreatePartitionsTopic {
+            name: topic,
+            count: 2,
+            assignments: None,
+            ..Default::default()
+        };
+        let request =
+            CreatePartitionsRequest { topics: vec![topic], timeout_ms: 1000, ..Default::default() };
+        vec![case(0, 3, TOPIC_DENIED, &request)]
+    }
+}

@@ -169,3 +169,23 @@ fn refused(topic: &CreatableTopic, why: &Refusal) -> CreatableTopicResult {
         ..CreatableTopicResult::default()
     }
 }
+
+#[cfg(test)]
+pub(super) mod acl_test {
+    use crate::shard::tests::acls::*;
+    use sordini_wire::message::create_topics::*;
+
+    pub fn cases() -> Vec<Case> {
+        vec![case(0, 7, TOPIC_DENIED, &create("new")), case(1, 7, Denial::Done(29), &create("new"))]
+    }
+
+    fn create(topic: &str) -> CreateTopicsRequest {
+        let topic = CreatableTopic {
+            name: topic.into(),
+            num_partitions: 1,
+            replication_factor: 1,
+            ..Default::default()
+        };
+        CreateTopicsRequest { topics: vec![topic], timeout_ms: 1000, ..Default::default() }
+    }
+}

@@ -123,3 +123,24 @@ fn matching(Acl { principal, pattern, grant }: &Acl) -> DeleteAclsMatchingAcl {
         ..DeleteAclsMatchingAcl::default()
     }
 }
+
+#[cfg(test)]
+pub(super) mod acl_test {
+    use crate::shard::tests::acls::*;
+    use sordini_wire::message::delete_acls::*;
+
+    pub fn cases() -> Vec<Case> {
+        let filter = DeleteAclsFilter {
+            resource_type_filter: 1,
+            resource_name_filter: None,
+            pattern_type_filter: 1,
+            principal_filter: None,
+            host_filter: None,
+            operation: 1,
+            permission_type: 1,
+            ..Default::default()
+        };
+        let request = DeleteAclsRequest { filters: vec![filter], ..Default::default() };
+        vec![case(0, 3, CLUSTER_DENIED, &request)]
+    }
+}

@@ -43,3 +43,16 @@ pub fn handle(
     let answer = DeleteGroupsResponse { results, ..DeleteGroupsResponse::default() };
     Ok(Served::after(needs, answer))
 }
+
+#[cfg(test)]
+pub(super) mod acl_test {
+    use crate::shard::tests::acls::*;
+    use sordini_wire::message::delete_groups::*;
+    use sordini_wire::primitive::Str;
+
+    pub fn cases() -> Vec<Case> {
+        let group = Str::from(GROUP);
+        let request = DeleteGroupsRequest { groups_names: vec![group], ..Default::default() };
+        vec![case(0, 2, GROUP_DENIED, &request)]
+    }
+}

@@ -107,3 +107,20 @@ fn delete(
         _ => (result(-1, ErrorCode::OFFSET_OUT_OF_RANGE), None),
     }
 }
+
+#[cfg(test)]
+pub(super) mod acl_test {
+    use crate::shard::tests::acls::*;
+    use sordini_wire::message::delete_records::*;
+    use sordini_wire::primitive::Str;
+
+    pub fn cases() -> Vec<Case> {
+        let topic = Str::from(TOPIC);
+        let partition = DeleteRecordsPartition { offset: -1, ..Default::default() };
+        let partitions = vec![partition];
+        let topic = DeleteRecordsTopic { name: topic, partitions, ..Default::default() };
+        let request =
+            DeleteRecordsRequest { topics: vec![topic], timeout_ms: 1000, ..Default::default() };
+        vec![case(0, 2, TOPIC_DENIED, &request)]
+    }
+}

@@ -171,3 +171,18 @@ fn result(name: Option<Str>, id: TopicId, why: &Refusal) -> DeletableTopicResult
         ..DeletableTopicResult::default()
     }
 }
+
+#[cfg(test)]
+pub(super) mod acl_test {
+    use crate::shard::tests::acls::*;
+    use sordini_wire::message::delete_topics::*;
+    use sordini_wire::primitive::Str;
+
+    pub fn cases() -> Vec<Case> {
+        let topic = Str::from(TOPIC);
+        let topic = DeleteTopicState { name: Some(topic), ..Default::default() };
+        let request =
+            DeleteTopicsRequest { topics: vec![topic], timeout_ms: 1000, ..Default::default() };
+        vec![case(0, 6, TOPIC_DENIED, &request), case(1, 6, TOPIC_DENIED, &request)]
+    }
+}

@@ -81,3 +81,23 @@ fn resource((pattern, acls): (Pattern, Vec<Acl>)) -> DescribeAclsResource {
         ..DescribeAclsResource::default()
     }
 }
+
+#[cfg(test)]
+pub(super) mod acl_test {
+    use crate::shard::tests::acls::*;
+    use sordini_wire::message::describe_acls::*;
+
+    pub fn cases() -> Vec<Case> {
+        let request = DescribeAclsRequest {
+            resource_type_filter: 1,
+            resource_name_filter: None,
+            pattern_type_filter: 1,
+            principal_filter: None,
+            host_filter: None,
+            operation: 1,
+            permission_type: 1,
+            ..Default::default()
+        };
+        vec![case(0, 3, CLUSTER_DENIED, &request)]
+    }
+}

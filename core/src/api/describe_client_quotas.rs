@@ -113,3 +113,13 @@ fn part(kind: &'static str, name: &Name) -> EntityData {
 fn value(limit: Limit, amount: Amount) -> ValueData {
     ValueData { key: Str::of(limit.key()), value: amount.number(), ..Default::default() }
 }
+
+#[cfg(test)]
+pub(super) mod acl_test {
+    use crate::shard::tests::acls::*;
+    use sordini_wire::message::describe_client_quotas::*;
+
+    pub fn cases() -> Vec<Case> {
+        vec![case(0, 1, CLUSTER_DENIED, &DescribeClientQuotasRequest::default())]
+    }
+}

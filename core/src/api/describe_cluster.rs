@@ -89,3 +89,17 @@ fn refused(why: Refusal) -> DescribeClusterResponse {
         ..DescribeClusterResponse::default()
     }
 }
+
+#[cfg(test)]
+pub(super) mod acl_test {
+    use crate::shard::tests::acls::*;
+    use sordini_wire::message::describe_cluster::*;
+
+    pub fn cases() -> Vec<Case> {
+        let request = DescribeClusterRequest {
+            include_cluster_authorized_operations: true,
+            ..Default::default()
+        };
+        vec![case(0, 1, Denial::NoOperations, &request)]
+    }
+}

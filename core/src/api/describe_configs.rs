@@ -249,3 +249,26 @@ fn of_group(admin: &Admin<'_>, name: &str) -> Vec<Entry> {
     };
     group::GROUP.iter().map(entry).collect()
 }
+
+#[cfg(test)]
+pub(super) mod acl_test {
+    use crate::shard::tests::acls::*;
+    use sordini_wire::message::describe_configs::*;
+
+    pub fn cases() -> Vec<Case> {
+        let request = |(resource_type, name, denial): (i8, &str, Denial)| {
+            let configuration_keys = None;
+            let resource_name = name.into();
+            let resource = DescribeConfigsResource {
+                resource_type,
+                resource_name,
+                configuration_keys,
+                ..Default::default()
+            };
+            let resources = vec![resource];
+            (denial, DescribeConfigsRequest { resources, ..Default::default() })
+        };
+        let all = RESOURCES.into_iter().map(request).enumerate();
+        all.map(|(acl, (denial, request))| case(acl, 4, denial, &request)).collect()
+    }
+}

@@ -86,3 +86,16 @@ fn describe(
         }
     }
 }
+
+#[cfg(test)]
+pub(super) mod acl_test {
+    use crate::shard::tests::acls::*;
+    use sordini_wire::message::describe_groups::*;
+    use sordini_wire::primitive::Str;
+
+    pub fn cases() -> Vec<Case> {
+        let group = Str::from(GROUP);
+        let request = DescribeGroupsRequest { groups: vec![group], ..Default::default() };
+        vec![case(0, 5, GROUP_DENIED, &request)]
+    }
+}

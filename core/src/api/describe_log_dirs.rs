@@ -72,3 +72,14 @@ fn shown(
         ..DescribeLogDirsTopic::default()
     }
 }
+
+#[cfg(test)]
+pub(super) mod acl_test {
+    use crate::shard::tests::acls::*;
+    use sordini_wire::message::describe_log_dirs::*;
+
+    pub fn cases() -> Vec<Case> {
+        let request = DescribeLogDirsRequest { topics: None, ..Default::default() };
+        vec![case(0, 4, CLUSTER_DENIED, &request)]
+    }
+}

@@ -92,3 +92,17 @@ pub fn handle(
     }
     Ok(Served::after(needs, DescribeProducersResponse { topics, ..Default::default() }))
 }
+
+#[cfg(test)]
+pub(super) mod acl_test {
+    use crate::shard::tests::acls::*;
+    use sordini_wire::message::describe_producers::*;
+    use sordini_wire::primitive::Str;
+
+    pub fn cases() -> Vec<Case> {
+        let topic = Str::from(TOPIC);
+        let topic = TopicRequest { name: topic, partition_indexes: vec![0], ..Default::default() };
+        let request = DescribeProducersRequest { topics: vec![topic], ..Default::default() };
+        vec![case(0, 0, TOPIC_DENIED, &request)]
+    }
+}

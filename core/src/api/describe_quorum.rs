@@ -151,3 +151,13 @@ fn quorum(node: &Node, ctx: &TurnContext<'_>, wants_health: bool) -> QuorumParti
         ..QuorumPartition::default()
     }
 }
+
+#[cfg(test)]
+pub(super) mod acl_test {
+    use crate::shard::tests::acls::*;
+    use sordini_wire::message::describe_quorum::*;
+
+    pub fn cases() -> Vec<Case> {
+        vec![case(0, 2, CLUSTER_DENIED, &DescribeQuorumRequest::default())]
+    }
+}

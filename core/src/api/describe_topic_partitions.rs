@@ -175,3 +175,18 @@ fn refused(request: &DescribeTopicPartitionsRequest) -> DescribeTopicPartitionsR
         ..DescribeTopicPartitionsResponse::default()
     }
 }
+
+#[cfg(test)]
+pub(super) mod acl_test {
+    use crate::shard::tests::acls::*;
+    use sordini_wire::message::describe_topic_partitions::*;
+    use sordini_wire::primitive::Str;
+
+    pub fn cases() -> Vec<Case> {
+        let topic = Str::from(TOPIC);
+        let topic = TopicRequest { name: topic, ..Default::default() };
+        let named = DescribeTopicPartitionsRequest { topics: vec![topic], ..Default::default() };
+        let all = DescribeTopicPartitionsRequest::default();
+        vec![case(0, 0, TOPIC_DENIED, &named), case(0, 0, Denial::Nothing(TOPIC), &all)]
+    }
+}

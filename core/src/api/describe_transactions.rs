@@ -77,3 +77,17 @@ fn describe(
         ..Default::default()
     }
 }
+
+#[cfg(test)]
+pub(super) mod acl_test {
+    use crate::shard::tests::acls::*;
+    use sordini_wire::message::describe_transactions::*;
+    use sordini_wire::primitive::Str;
+
+    pub fn cases() -> Vec<Case> {
+        let transaction = Str::from(TRANSACTION);
+        let transactional_ids = vec![transaction];
+        let request = DescribeTransactionsRequest { transactional_ids, ..Default::default() };
+        vec![case(0, 0, TRANSACTION_DENIED, &request), case(1, 0, Denial::Nothing(TOPIC), &request)]
+    }
+}

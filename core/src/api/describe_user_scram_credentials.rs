@@ -75,3 +75,14 @@ fn refused(name: &str, code: ErrorCode, why: &str) -> DescribeUserScramCredentia
         ..Default::default()
     }
 }
+
+#[cfg(test)]
+pub(super) mod acl_test {
+    use crate::shard::tests::acls::*;
+    use sordini_wire::message::describe_user_scram_credentials::*;
+
+    pub fn cases() -> Vec<Case> {
+        let request = DescribeUserScramCredentialsRequest::default();
+        vec![case(0, 0, CLUSTER_DENIED, &request)]
+    }
+}

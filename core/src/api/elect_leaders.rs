@@ -162,3 +162,13 @@ fn check_unclean(admin: &Admin<'_>, partition: &Partition, is_named: bool) -> Re
     }
     Ok(())
 }
+
+#[cfg(test)]
+pub(super) mod acl_test {
+    use crate::shard::tests::acls::*;
+    use sordini_wire::message::elect_leaders::*;
+
+    pub fn cases() -> Vec<Case> {
+        vec![case(0, 2, CLUSTER_DENIED, &ElectLeadersRequest::default())]
+    }
+}

@@ -81,3 +81,17 @@ fn pass_commit_gate(node: &mut Node, ctx: &TurnContext<'_>) -> Result<(), Stop> 
 fn failed(code: ErrorCode) -> EndTxnResponse {
     EndTxnResponse { error_code: code.0, ..EndTxnResponse::default() }
 }
+
+#[cfg(test)]
+pub(super) mod acl_test {
+    use crate::shard::tests::acls::*;
+    use sordini_wire::message::end_txn::*;
+    use sordini_wire::primitive::Str;
+
+    pub fn cases() -> Vec<Case> {
+        let transaction = Str::from(TRANSACTION);
+        let transactional_id = transaction;
+        let request = EndTxnRequest { transactional_id, ..Default::default() };
+        vec![case(0, 4, TRANSACTION_DENIED, &request)]
+    }
+}

@@ -193,3 +193,13 @@ fn forgotten(request: &FetchRequest, by_id: bool) -> Vec<(TopicKey, i32)> {
     }
     forgotten
 }
+
+#[cfg(test)]
+pub(super) mod acl_test {
+    use crate::shard::tests::acls::*;
+    use crate::shard::tests::fetch;
+
+    pub fn cases() -> Vec<Case> {
+        vec![case(0, 12, TOPIC_DENIED, &fetch(TOPIC, 0))]
+    }
+}

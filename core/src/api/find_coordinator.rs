@@ -172,3 +172,26 @@ fn coordinator(home: Result<(NodeId, Endpoint), Refusal>, key: Str) -> Coordinat
         },
     }
 }
+
+#[cfg(test)]
+pub(super) mod acl_test {
+    use crate::shard::tests::acls::*;
+    use sordini_wire::message::find_coordinator::*;
+    use sordini_wire::primitive::Str;
+
+    pub fn cases() -> Vec<Case> {
+        let group = Str::from(GROUP);
+        let transaction = Str::from(TRANSACTION);
+        let find = |key: Str, key_type| FindCoordinatorRequest {
+            key: key.clone(),
+            key_type,
+            coordinator_keys: vec![key],
+            ..Default::default()
+        };
+        vec![
+            case(0, 2, GROUP_DENIED, &find(group.clone(), 0)),
+            case(0, 6, GROUP_DENIED, &find(group, 0)),
+            case(1, 6, TRANSACTION_DENIED, &find(transaction, 1)),
+        ]
+    }
+}

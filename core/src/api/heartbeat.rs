@@ -35,3 +35,16 @@ pub fn handle(
     let answer = HeartbeatResponse { error_code: code.0, ..HeartbeatResponse::default() };
     Ok(Served::now(answer))
 }
+
+#[cfg(test)]
+pub(super) mod acl_test {
+    use crate::shard::tests::acls::*;
+    use sordini_wire::message::heartbeat::*;
+    use sordini_wire::primitive::Str;
+
+    pub fn cases() -> Vec<Case> {
+        let group = Str::from(GROUP);
+        let request = HeartbeatRequest { group_id: group, ..Default::default() };
+        vec![case(0, 4, GROUP_DENIED, &request)]
+    }
+}

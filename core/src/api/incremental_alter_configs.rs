@@ -96,3 +96,23 @@ fn operate(
     }
     Ok(())
 }
+
+#[cfg(test)]
+pub(super) mod acl_test {
+    use crate::shard::tests::acls::*;
+    use sordini_wire::message::incremental_alter_configs::*;
+
+    pub fn cases() -> Vec<Case> {
+        let request = |(resource_type, name, denial): (i8, &str, Denial)| {
+            let resource = AlterConfigsResource {
+                resource_type,
+                resource_name: name.into(),
+                ..Default::default()
+            };
+            let resources = vec![resource];
+            (denial, IncrementalAlterConfigsRequest { resources, ..Default::default() })
+        };
+        let all = RESOURCES.into_iter().map(request).enumerate();
+        all.map(|(acl, (denial, request))| case(acl, 1, denial, &request)).collect()
+    }
+}

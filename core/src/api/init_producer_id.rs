@@ -96,3 +96,15 @@ fn refused(
     let timeout = allowed.contains(&request.transaction_timeout_ms);
     (!timeout).then_some(ErrorCode::INVALID_TRANSACTION_TIMEOUT)
 }
+
+#[cfg(test)]
+pub(super) mod acl_test {
+    use crate::shard::tests::acls::*;
+
+    pub fn cases() -> Vec<Case> {
+        vec![
+            case(0, 4, TRANSACTION_DENIED, &init(Some(TRANSACTION))),
+            case(1, 4, CLUSTER_DENIED, &init(None)),
+        ]
+    }
+}

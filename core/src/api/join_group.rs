@@ -50,3 +50,23 @@ pub fn handle(
     let refused = |why: Refusal| Served::now(join_error(call.version, member, why.into()));
     Ok(served.unwrap_or_else(refused))
 }
+
+#[cfg(test)]
+pub(super) mod acl_test {
+    use crate::shard::tests::acls::*;
+    use sordini_wire::message::join_group::*;
+    use sordini_wire::primitive::Str;
+
+    pub fn cases() -> Vec<Case> {
+        let group = Str::from(GROUP);
+        let request = JoinGroupRequest {
+            group_id: group,
+            session_timeout_ms: 10_000,
+            rebalance_timeout_ms: 10_000,
+            protocol_type: "consumer".into(),
+            protocols: vec![JoinGroupRequestProtocol::default()],
+            ..Default::default()
+        };
+        vec![case(0, 9, GROUP_DENIED, &request)]
+    }
+}

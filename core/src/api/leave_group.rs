@@ -60,3 +60,17 @@ pub fn handle(
     };
     Ok(Served::after(need, answer))
 }
+
+#[cfg(test)]
+pub(super) mod acl_test {
+    use crate::shard::tests::acls::*;
+    use sordini_wire::message::leave_group::*;
+    use sordini_wire::primitive::Str;
+
+    pub fn cases() -> Vec<Case> {
+        let group = Str::from(GROUP);
+        let members = vec![MemberIdentity::default()];
+        let request = LeaveGroupRequest { group_id: group, members, ..Default::default() };
+        vec![case(0, 5, GROUP_DENIED, &request)]
+    }
+}

@@ -52,3 +52,13 @@ fn names(admin: &Admin<'_>, kind: ResourceKind) -> Vec<Str> {
         }
     }
 }
+
+#[cfg(test)]
+pub(super) mod acl_test {
+    use crate::shard::tests::acls::*;
+    use sordini_wire::message::list_config_resources::*;
+
+    pub fn cases() -> Vec<Case> {
+        vec![case(0, 1, CLUSTER_DENIED, &ListConfigResourcesRequest::default())]
+    }
+}

@@ -56,3 +56,13 @@ pub fn handle(
     };
     Ok(Served::after(needs, answer))
 }
+
+#[cfg(test)]
+pub(super) mod acl_test {
+    use crate::shard::tests::acls::*;
+    use sordini_wire::message::list_groups::*;
+
+    pub fn cases() -> Vec<Case> {
+        vec![case(0, 5, Denial::Nothing(GROUP), &ListGroupsRequest::default())]
+    }
+}

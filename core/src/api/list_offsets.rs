@@ -180,3 +180,19 @@ fn ask(
     let generation = node.storage().generation(log);
     Ok(Search { log, generation, query, from: start, until, segment: None })
 }
+
+#[cfg(test)]
+pub(super) mod acl_test {
+    use crate::shard::tests::acls::*;
+    use sordini_wire::message::list_offsets::*;
+    use sordini_wire::primitive::Str;
+
+    pub fn cases() -> Vec<Case> {
+        let topic = Str::from(TOPIC);
+        let partition = ListOffsetsPartition { timestamp: -1, ..Default::default() };
+        let topic =
+            ListOffsetsTopic { name: topic, partitions: vec![partition], ..Default::default() };
+        let request = ListOffsetsRequest { topics: vec![topic], ..Default::default() };
+        vec![case(0, 7, TOPIC_DENIED, &request)]
+    }
+}

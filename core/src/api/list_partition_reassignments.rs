@@ -64,3 +64,13 @@ fn under_way(partition_index: i32, partition: &Partition) -> OngoingPartitionRea
         ..OngoingPartitionReassignment::default()
     }
 }
+
+#[cfg(test)]
+pub(super) mod acl_test {
+    use crate::shard::tests::acls::*;
+    use sordini_wire::message::list_partition_reassignments::*;
+
+    pub fn cases() -> Vec<Case> {
+        vec![case(0, 0, CLUSTER_DENIED, &ListPartitionReassignmentsRequest::default())]
+    }
+}

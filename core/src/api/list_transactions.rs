@@ -79,3 +79,13 @@ pub fn handle(
     };
     Ok(Served::after(needs, answer))
 }
+
+#[cfg(test)]
+pub(super) mod acl_test {
+    use crate::shard::tests::acls::*;
+    use sordini_wire::message::list_transactions::*;
+
+    pub fn cases() -> Vec<Case> {
+        vec![case(0, 1, Denial::Nothing(TRANSACTION), &ListTransactionsRequest::default())]
+    }
+}

@@ -365,3 +365,29 @@ fn broker(broker: Broker) -> MetadataResponseBroker {
         ..MetadataResponseBroker::default()
     }
 }
+
+#[cfg(test)]
+pub(super) mod acl_test {
+    use crate::shard::tests::acls::*;
+    use sordini_wire::message::metadata::*;
+
+    pub fn cases() -> Vec<Case> {
+        vec![
+            case(0, 12, TOPIC_DENIED, &metadata(Some(TOPIC))),
+            case(0, 12, Denial::Nothing(TOPIC), &metadata(None)),
+            case(1, 12, TOPIC_DENIED, &metadata(Some("new"))),
+            case(2, 10, Denial::NoOperations, &metadata(None)),
+        ]
+    }
+
+    fn metadata(name: Option<&str>) -> MetadataRequest {
+        let topic =
+            |name: &str| MetadataRequestTopic { name: Some(name.into()), ..Default::default() };
+        MetadataRequest {
+            topics: name.map(|name| vec![topic(name)]),
+            allow_auto_topic_creation: true,
+            include_cluster_authorized_operations: true,
+            ..Default::default()
+        }
+    }
+}

@@ -1,8 +1,9 @@
-//! The APIs, one row and one file each: bytes of a request in, an answer or a parked answer out.
+//! The APIs, one row and one file each: a request's bytes in, a response or a waiting one out.
 //!
-//! A file here is thin: it checks, calls the node and shapes the answer. Only this folder turns domain errors into
-//! Kafka's error codes. What [`TABLE`] lists is what ApiVersions advertises. All of it works,
-//! but the delegation token APIs only reject requests, as in Kafka's default configuration.
+//! A handler is thin: it checks, calls the components and builds the response. Only handlers and
+//! response builders turn domain errors into Kafka's error codes. ApiVersions advertises what
+//! [`TABLE`] lists. All of it works, but the delegation token APIs only reject requests, as in
+//! Kafka's default configuration.
 
 pub mod add_offsets_to_txn;
 pub mod add_partitions_to_txn;
@@ -57,8 +58,10 @@ pub mod offset_for_leader_epoch;
 pub mod produce;
 pub mod refusal;
 pub mod renew_delegation_token;
+mod row;
 pub mod sasl_authenticate;
 pub mod sasl_handshake;
+mod serve;
 pub mod sync_group;
 pub mod transactions;
 pub mod txn_offset_commit;
@@ -66,283 +69,416 @@ pub mod unregister_broker;
 pub mod update_features;
 pub mod write_txn_markers;
 
-use crate::acl::{Asks, Kind, Operation};
 pub use crate::base::Stop;
-use crate::base::{Call, Need, Needs, RequestId, Scarce};
-use crate::metadata::draft::Admin;
-use crate::node::{Node, TurnContext};
-use crate::response::Response;
-use crate::waits::Served;
+pub use row::{Row, Secrets};
+pub use serve::needs_controller;
+
+use crate::base::{Call, RequestId};
 use bytes::Bytes;
-use sordini_btree::BTreeSet;
-use sordini_log::{LogId, Mono, Room};
+use row::apis;
+use serve::{
+    administered, changed, changed_in_time, decoded, distinct, due, everywhere, wait_for_room,
+};
 use sordini_wire::api::{ApiKey, request_header_version};
 use sordini_wire::message::Message;
 use sordini_wire::message::header::RequestHeader;
 use sordini_wire::primitive::Reader;
-use std::ops::RangeInclusive;
 
-/// An API that is served.
-pub struct Row {
-    /// Kafka's API key.
-    pub key: i16,
-    /// Its name.
-    pub name: &'static str,
-    /// Versions that are served.
-    pub versions: RangeInclusive<i16>,
-    /// Versions that are advertised: the same, but for one kindness to librdkafka.
-    pub advertised: RangeInclusive<i16>,
-    /// What an asker needs for it, for each thing that the request names or that its answer tells
-    /// of. What is not here, the handler cannot be granted.
-    pub asks: Asks,
-    /// Decodes the body and serves it.
-    pub serve: fn(&mut Node, &mut TurnContext<'_>, Call, Reader) -> Result<Served, Stop>,
-}
+// Reasons why no workload of the simulator varies a request.
+const RECORDED: &str = "recorded responses of Kafka test it";
+const FOR_OPERATORS: &str = "only brokers and administrators send it";
+const NO_TOKENS: &str = "delegation tokens are not supported, so every request is rejected";
 
-/// Decodes a body, then hands it to its handler.
-fn decoded<M: Message>(
-    node: &mut Node,
-    ctx: &mut TurnContext<'_>,
-    call: Call,
-    mut body: Reader,
-    handle: fn(&mut Node, &mut TurnContext<'_>, Call, M) -> Result<Served, Stop>,
-) -> Result<Served, Stop> {
-    let request = M::decode(&mut body, call.version)?;
-    handle(node, ctx, call, request)
-}
-
-/// Decodes a body and lends its handler the committed metadata. If it finds something to change, it is
-/// asked again with those that will be.
-fn administered<M: Message, A: Into<Response>>(
-    node: &mut Node,
-    ctx: &mut TurnContext<'_>,
-    call: Call,
-    mut body: Reader,
-    answer: fn(&mut Admin<'_>, &M, i16) -> A,
-) -> Result<Served, Stop> {
-    let request = M::decode(&mut body, call.version)?;
-    if let Some(seen) = node.read_metadata(ctx, |admin| answer(admin, &request, call.version)) {
-        return Ok(Served::now(seen));
+// `row.rs` explains the columns. Versions are those of Kafka 4.3.
+apis! {
+    // Versions 0-2 are rejected, yet advertised: librdkafka looks for them (KAFKA-18659).
+    0 Produce in produce, versions 3..=13, advertised 0..=13 {
+        acls: [Write TransactionalId, Write Topic],
+        errors: [2, 3, 6, 7, 10, 18, 19, 20, 21, 29, 32, 42, 43, 44, 45, 46, 47, 48, 49, 53, 56,
+                 59, 74, 76, 87, 90, 100, 120],
+        secrets: none,
+        serve: decoded(produce::handle),
     }
-    needs_controller(node)?;
-    let (answer, need) = node.admin(ctx, |admin| answer(admin, &request, call.version));
-    Ok(Served::after(need, answer))
-}
-
-/// Decodes a body and lends its handler the metadata as they will be. The answer needs what the
-/// handler saw and changed to be committed. What changes them waits for room like records.
-fn changed<M: Message, A: Into<Response>>(
-    node: &mut Node,
-    ctx: &mut TurnContext<'_>,
-    call: Call,
-    mut body: Reader,
-    answer: fn(&mut Admin<'_>, &M, i16) -> A,
-) -> Result<Served, Stop> {
-    needs_controller(node)?;
-    wait_for_room(node, ctx)?;
-    let request = M::decode(&mut body, call.version)?;
-    let (answer, need) = node.admin(ctx, |admin| answer(admin, &request, call.version));
-    Ok(Served::after(everywhere(node, need), answer))
-}
-
-/// The same for requests that say how long they may take.
-fn changed_in_time<M: Message, A: Into<Response>>(
-    node: &mut Node,
-    ctx: &mut TurnContext<'_>,
-    call: Call,
-    mut body: Reader,
-    answer: fn(&mut Admin<'_>, &M, i16) -> A,
-    timeout_ms: fn(&M) -> i32,
-) -> Result<Served, Stop> {
-    needs_controller(node)?;
-    wait_for_room(node, ctx)?;
-    let request = M::decode(&mut body, call.version)?;
-    let (answer, need) = node.admin(ctx, |admin| answer(admin, &request, call.version));
-    let due = Some(due(ctx, timeout_ms(&request)));
-    Ok(Served::Answer { answer: answer.into(), needs: everywhere(node, need), due })
-}
-
-/// What an answer needs that tells of a change: it is committed, and all nodes know it.
-fn everywhere(node: &Node, committed: Need) -> Needs {
-    [committed].into_iter().chain(node.spread_everywhere()).collect()
-}
-
-/// The first item for each key. Repeating a short name must not repeat a long description.
-fn distinct<T, K: Ord>(mut items: Vec<T>, key: impl Fn(&T) -> K) -> Vec<T> {
-    if items.len() > 1 {
-        let mut seen = BTreeSet::new();
-        items.retain(|item| seen.insert(key(item)));
+    1 Fetch in fetch, versions 4..=18 {
+        acls: [Read Topic | ClusterAction Cluster],
+        errors: [1, 2, 3, 6, 29, 42, 43, 56, 70, 71, 74, 75, 78, 100, 103, 106],
+        secrets: none,
+        serve: decoded(fetch::handle),
     }
-    items
-}
-
-/// Only one node changes the metadata.
-pub fn needs_controller(node: &Node) -> Result<(), Stop> {
-    let is_open = node.is_controller() && !node.replicas().is_transferring(LogId::METADATA);
-    if is_open { Ok(()) } else { Err(Stop::Elsewhere) }
-}
-
-/// When a request's own time is up. What it waited for room counts.
-fn due(ctx: &TurnContext<'_>, timeout_ms: i32) -> Mono {
-    let left_ms = (timeout_ms.max(0) as u64).saturating_sub(ctx.request.stalled_ms);
-    ctx.now.mono.after_ms(left_ms.max(TIMEOUT_MS_MIN))
-}
-
-/// Least time that a request has, ms: where Kafka answers out of the page cache at once, a sync takes
-/// its time.
-const TIMEOUT_MS_MIN: u64 = 100;
-
-/// Has what is small and journalled wait while there is no room, but not for long: it finds a place in
-/// the end, and a journal that grows by that little is better than no answer.
-fn wait_for_room(node: &Node, ctx: &TurnContext<'_>) -> Result<(), Stop> {
-    match node.room() == Room::Full && ctx.request.stalled_ms < CHANGE_WAIT_MS {
-        true => Err(Stop::Stalled { scarce: Scarce::Room, wait_ms: CHANGE_WAIT_MS }),
-        false => Ok(()),
+    // As in Kafka, an unknown isolation level is -1.
+    2 ListOffsets in list_offsets, versions 1..=11 {
+        acls: [Describe Topic],
+        errors: [-1, 1, 3, 5, 6, 7, 29, 35, 42, 43, 56, 74, 75, 78],
+        secrets: none,
+        serve: decoded(list_offsets::handle),
+    }
+    // As in Kafka, a zero topic ID without a name is -1.
+    3 Metadata in metadata, versions 0..=13 {
+        acls: [Describe Topic, Create Cluster | Create Topic, Describe Cluster],
+        errors: [-1, 3, 5, 17, 29, 35, 36, 37, 38, 41, 42, 44, 56, 72, 100, 129],
+        secrets: none,
+        serve: decoded(metadata::handle),
+    }
+    8 OffsetCommit in offset_commit, versions 2..=10 {
+        acls: [Read Group, Read Topic],
+        errors: [3, 7, 12, 14, 15, 16, 22, 24, 25, 27, 28, 29, 30, 35, 42, 69, 82, 100, 110, 113],
+        secrets: none,
+        serve: decoded(offset_commit::handle),
+    }
+    9 OffsetFetch in offset_fetch, versions 1..=10 {
+        acls: [Describe Group, Describe Topic],
+        errors: [3, 14, 15, 16, 24, 25, 29, 30, 42, 69, 88, 100, 110, 113],
+        secrets: none,
+        serve: decoded(offset_fetch::handle),
+    }
+    10 FindCoordinator in find_coordinator, versions 0..=6 {
+        acls: [Describe Group, Describe TransactionalId],
+        errors: [14, 15, 24, 30, 42, 53],
+        secrets: none,
+        serve: decoded(find_coordinator::handle),
+    }
+    11 JoinGroup in join_group, versions 0..=9 {
+        acls: [Read Group],
+        errors: [14, 15, 16, 23, 24, 25, 26, 27, 30, 42, 79, 81, 82, 111],
+        secrets: none,
+        serve: decoded(join_group::handle),
+    }
+    12 Heartbeat in heartbeat, versions 0..=4 {
+        acls: [Read Group],
+        errors: [14, 15, 16, 22, 24, 25, 27, 30, 82],
+        secrets: none,
+        serve: decoded(heartbeat::handle),
+    }
+    13 LeaveGroup in leave_group, versions 0..=5 {
+        acls: [Read Group],
+        errors: [14, 15, 16, 24, 25, 30, 82],
+        secrets: none,
+        serve: decoded(leave_group::handle),
+    }
+    14 SyncGroup in sync_group, versions 0..=5 {
+        acls: [Read Group],
+        errors: [14, 15, 16, 22, 23, 24, 25, 27, 30, 81, 82],
+        secrets: none,
+        serve: decoded(sync_group::handle),
+    }
+    15 DescribeGroups in describe_groups, versions 0..=6 {
+        acls: [Describe Group],
+        errors: [14, 15, 16, 24, 30, 69],
+        secrets: none,
+        serve: decoded(describe_groups::handle),
+    }
+    16 ListGroups in list_groups, versions 0..=5 {
+        acls: [Describe Cluster | Describe Group],
+        errors: [14, 15, 16, 30],
+        secrets: none,
+        no_workload: RECORDED,
+        serve: decoded(list_groups::handle),
+    }
+    17 SaslHandshake in sasl_handshake, versions 0..=1 {
+        acls: [],
+        errors: [33, 34],
+        secrets: none,
+        no_workload: RECORDED,
+        serve: decoded(sasl_handshake::handle),
+    }
+    18 ApiVersions in api_versions, versions 0..=5 {
+        acls: [],
+        errors: [35, 42],
+        secrets: none,
+        serve: decoded(api_versions::handle),
+    }
+    19 CreateTopics in create_topics, versions 2..=7 {
+        acls: [Create Cluster | Create Topic, DescribeConfigs Topic],
+        errors: [7, 17, 29, 36, 37, 38, 39, 40, 41, 42, 44, 56, 89],
+        secrets: none,
+        serve: changed_in_time(create_topics::answer, |r| r.timeout_ms),
+    }
+    20 DeleteTopics in delete_topics, versions 1..=6 {
+        acls: [Delete Cluster | Describe Topic, Delete Cluster | Delete Topic],
+        errors: [3, 7, 17, 29, 41, 42, 56, 73, 89, 100],
+        secrets: none,
+        serve: changed_in_time(delete_topics::answer, |r| r.timeout_ms),
+    }
+    21 DeleteRecords in delete_records, versions 0..=2 {
+        acls: [Delete Topic],
+        errors: [1, 3, 6, 7, 17, 29, 44, 56],
+        secrets: none,
+        serve: decoded(delete_records::handle),
+    }
+    22 InitProducerId in init_producer_id, versions 0..=5 {
+        acls: [Write TransactionalId, IdempotentWrite Cluster | Write Topic],
+        errors: [7, 14, 15, 16, 31, 42, 47, 48, 49, 50, 51, 53, 56, 90, 120],
+        secrets: none,
+        serve: decoded(init_producer_id::handle),
+    }
+    23 OffsetForLeaderEpoch in offset_for_leader_epoch, versions 2..=4 {
+        acls: [ClusterAction Cluster | Describe Topic],
+        errors: [3, 5, 6, 29, 56, 74, 75],
+        secrets: none,
+        serve: decoded(offset_for_leader_epoch::handle),
+    }
+    24 AddPartitionsToTxn in add_partitions_to_txn, versions 0..=5 {
+        acls: [Write TransactionalId, Write Topic, ClusterAction Cluster],
+        errors: [3, 14, 15, 16, 29, 31, 42, 47, 48, 49, 51, 53, 55, 90, 120],
+        secrets: none,
+        serve: decoded(add_partitions_to_txn::handle),
+    }
+    25 AddOffsetsToTxn in add_offsets_to_txn, versions 0..=4 {
+        acls: [Write TransactionalId, Read Group],
+        errors: [14, 15, 16, 30, 42, 47, 48, 49, 51, 53, 90, 120],
+        secrets: none,
+        serve: decoded(add_offsets_to_txn::handle),
+    }
+    26 EndTxn in end_txn, versions 0..=5 {
+        acls: [Write TransactionalId],
+        errors: [14, 15, 16, 42, 47, 48, 49, 51, 53, 90, 120],
+        secrets: none,
+        serve: decoded(end_txn::handle),
+    }
+    27 WriteTxnMarkers in write_txn_markers, versions 1..=2 {
+        acls: [Alter Cluster | ClusterAction Cluster],
+        errors: [2, 3, 6, 7, 10, 18, 19, 20, 21, 31, 42, 43, 47, 52, 56],
+        secrets: none,
+        no_workload: FOR_OPERATORS,
+        serve: decoded(write_txn_markers::handle),
+    }
+    28 TxnOffsetCommit in txn_offset_commit, versions 0..=6 {
+        acls: [Write TransactionalId, Read Group, Read Topic],
+        errors: [3, 7, 12, 14, 15, 16, 22, 24, 25, 27, 28, 29, 30, 35, 42, 43, 47, 48, 49, 51, 53,
+                 69, 82, 90, 110, 113, 120],
+        secrets: none,
+        serve: decoded(txn_offset_commit::handle),
+    }
+    29 DescribeAcls in describe_acls, versions 1..=3 {
+        acls: [Describe Cluster],
+        errors: [31, 42, 44, 54],
+        secrets: none,
+        no_workload: RECORDED,
+        serve: administered(|a, r, _| describe_acls::answer(a, r)),
+    }
+    30 CreateAcls in create_acls, versions 1..=3 {
+        acls: [Alter Cluster],
+        errors: [31, 42, 44, 54],
+        secrets: none,
+        no_workload: RECORDED,
+        serve: changed(|a, r, _| create_acls::answer(a, r)),
+    }
+    31 DeleteAcls in delete_acls, versions 1..=3 {
+        acls: [Alter Cluster],
+        errors: [31, 42, 44, 54],
+        secrets: none,
+        no_workload: RECORDED,
+        serve: changed(|a, r, _| delete_acls::answer(a, r)),
+    }
+    32 DescribeConfigs in describe_configs, versions 1..=4 {
+        acls: [DescribeConfigs Topic, DescribeConfigs Cluster, DescribeConfigs Group],
+        errors: [3, 7, 17, 29, 30, 31, 35, 40, 41, 42, 44, 91],
+        secrets: none,
+        serve: administered(|a, r, _| describe_configs::answer(a, r)),
+    }
+    33 AlterConfigs in alter_configs, versions 0..=2 {
+        acls: [AlterConfigs Topic, AlterConfigs Cluster, AlterConfigs Group],
+        errors: [-1, 3, 7, 17, 29, 30, 31, 40, 41, 42, 44, 56, 91],
+        secrets: none,
+        serve: changed(|a, r, _| alter_configs::answer(a, r)),
+    }
+    34 AlterReplicaLogDirs in alter_replica_log_dirs, versions 1..=2 {
+        acls: [Alter Cluster],
+        errors: [3, 9, 17, 31, 56, 57],
+        secrets: none,
+        no_workload: FOR_OPERATORS,
+        serve: administered(|a, r, _| alter_replica_log_dirs::answer(a, r)),
+    }
+    35 DescribeLogDirs in describe_log_dirs, versions 1..=5 {
+        acls: [Describe Cluster],
+        errors: [3, 31, 42, 56, 57],
+        secrets: none,
+        serve: administered(|a, r, _| describe_log_dirs::answer(a, r)),
+    }
+    36 SaslAuthenticate in sasl_authenticate, versions 0..=2 {
+        acls: [],
+        errors: [34, 58],
+        secrets: (|r| vec![r.auth_bytes]),
+        no_workload: RECORDED,
+        serve: decoded(sasl_authenticate::handle),
+    }
+    37 CreatePartitions in create_partitions, versions 0..=3 {
+        acls: [Alter Topic],
+        errors: [3, 7, 17, 29, 37, 38, 39, 41, 42, 44, 56, 89],
+        secrets: none,
+        serve: changed_in_time(create_partitions::answer, |r| r.timeout_ms),
+    }
+    // As in Kafka, an owner without a principal type is -1.
+    38 CreateDelegationToken in create_delegation_token, versions 1..=3 {
+        acls: [CreateTokens User],
+        errors: [-1, 61, 64, 65, 67],
+        secrets: none,
+        no_workload: NO_TOKENS,
+        serve: decoded(create_delegation_token::handle),
+    }
+    39 RenewDelegationToken in renew_delegation_token, versions 1..=2 {
+        acls: [],
+        errors: [61, 64],
+        secrets: (|r| vec![r.hmac]),
+        no_workload: NO_TOKENS,
+        serve: decoded(renew_delegation_token::handle),
+    }
+    40 ExpireDelegationToken in expire_delegation_token, versions 1..=2 {
+        acls: [],
+        errors: [61, 64],
+        secrets: (|r| vec![r.hmac]),
+        no_workload: NO_TOKENS,
+        serve: decoded(expire_delegation_token::handle),
+    }
+    41 DescribeDelegationToken in describe_delegation_token, versions 1..=3 {
+        acls: [],
+        errors: [61, 64],
+        secrets: none,
+        no_workload: NO_TOKENS,
+        serve: decoded(describe_delegation_token::handle),
+    }
+    42 DeleteGroups in delete_groups, versions 0..=3 {
+        acls: [Delete Group],
+        errors: [14, 15, 16, 24, 30, 68, 69],
+        secrets: none,
+        no_workload: RECORDED,
+        serve: decoded(delete_groups::handle),
+    }
+    43 ElectLeaders in elect_leaders, versions 0..=2 {
+        acls: [Alter Cluster],
+        errors: [3, 31, 41, 42, 80, 83, 84],
+        secrets: none,
+        serve: decoded(elect_leaders::handle),
+    }
+    // As in Kafka, an unknown operation is -1.
+    44 IncrementalAlterConfigs in incremental_alter_configs, versions 0..=1 {
+        acls: [AlterConfigs Topic, AlterConfigs Cluster, AlterConfigs Group],
+        errors: [-1, 3, 7, 17, 29, 30, 31, 40, 41, 42, 44, 56, 91],
+        secrets: none,
+        serve: changed(|a, r, _| incremental_alter_configs::answer(a, r)),
+    }
+    45 AlterPartitionReassignments in alter_partition_reassignments, versions 0..=1 {
+        acls: [Alter Cluster],
+        errors: [3, 7, 31, 38, 39, 41, 42, 44, 85],
+        secrets: none,
+        no_workload: FOR_OPERATORS,
+        serve: changed_in_time(|a, r, _| alter_partition_reassignments::answer(a, r), |r| r.timeout_ms),
+    }
+    46 ListPartitionReassignments in list_partition_reassignments, versions 0..=0 {
+        acls: [Describe Cluster],
+        errors: [31, 42],
+        secrets: none,
+        no_workload: FOR_OPERATORS,
+        serve: administered(|a, r, _| list_partition_reassignments::answer(a, r)),
+    }
+    47 OffsetDelete in offset_delete, versions 0..=0 {
+        acls: [Delete Group, Read Topic],
+        errors: [3, 14, 15, 16, 24, 29, 30, 42, 68, 69, 86],
+        secrets: none,
+        no_workload: RECORDED,
+        serve: decoded(offset_delete::handle),
+    }
+    48 DescribeClientQuotas in describe_client_quotas, versions 0..=1 {
+        acls: [DescribeConfigs Cluster],
+        errors: [31, 35, 42],
+        secrets: none,
+        no_workload: RECORDED,
+        serve: administered(|a, r, _| describe_client_quotas::answer(a, r)),
+    }
+    49 AlterClientQuotas in alter_client_quotas, versions 0..=1 {
+        acls: [AlterConfigs Cluster],
+        errors: [31, 42, 44],
+        secrets: none,
+        no_workload: RECORDED,
+        serve: changed(|a, r, _| alter_client_quotas::answer(a, r)),
+    }
+    50 DescribeUserScramCredentials in describe_user_scram_credentials, versions 0..=0 {
+        acls: [Describe Cluster],
+        errors: [31, 91, 92],
+        secrets: none,
+        no_workload: RECORDED,
+        serve: administered(|a, r, _| describe_user_scram_credentials::answer(a, r)),
+    }
+    51 AlterUserScramCredentials in alter_user_scram_credentials, versions 0..=0 {
+        acls: [Alter Cluster],
+        errors: [31, 33, 44, 91, 92, 93],
+        secrets: (|r| r.upsertions.into_iter().map(|user| user.salted_password).collect()),
+        no_workload: RECORDED,
+        serve: changed(|a, r, _| alter_user_scram_credentials::answer(a, r)),
+    }
+    55 DescribeQuorum in describe_quorum, versions 0..=2 {
+        acls: [Describe Cluster],
+        errors: [3, 31, 41, 42],
+        secrets: none,
+        no_workload: FOR_OPERATORS,
+        serve: decoded(describe_quorum::handle),
+    }
+    57 UpdateFeatures in update_features, versions 0..=2 {
+        acls: [Alter Cluster],
+        errors: [7, 31, 41, 42, 95, 96],
+        secrets: none,
+        serve: decoded(update_features::handle),
+    }
+    60 DescribeCluster in describe_cluster, versions 0..=2 {
+        acls: [Describe Cluster],
+        errors: [35, 42, 114, 115],
+        secrets: none,
+        serve: decoded(describe_cluster::handle),
+    }
+    61 DescribeProducers in describe_producers, versions 0..=0 {
+        acls: [Read Topic],
+        errors: [3, 6, 17, 29, 42, 56],
+        secrets: none,
+        no_workload: RECORDED,
+        serve: decoded(describe_producers::handle),
+    }
+    64 UnregisterBroker in unregister_broker, versions 0..=0 {
+        acls: [Alter Cluster],
+        errors: [7, 31, 41, 42, 102],
+        secrets: none,
+        no_workload: FOR_OPERATORS,
+        serve: changed(|a, r, _| unregister_broker::answer(a, r)),
+    }
+    65 DescribeTransactions in describe_transactions, versions 0..=0 {
+        acls: [Describe TransactionalId, Describe Topic],
+        errors: [14, 15, 16, 42, 53, 105],
+        secrets: none,
+        no_workload: RECORDED,
+        serve: decoded(describe_transactions::handle),
+    }
+    66 ListTransactions in list_transactions, versions 0..=2 {
+        acls: [Describe TransactionalId],
+        errors: [14, 15, 16, 42, 128],
+        secrets: none,
+        no_workload: RECORDED,
+        serve: decoded(list_transactions::handle),
+    }
+    68 ConsumerGroupHeartbeat in consumer_group_heartbeat, versions 0..=1 {
+        acls: [Read Group, Describe Topic],
+        errors: [14, 15, 16, 24, 25, 29, 30, 35, 42, 69, 81, 82, 110, 111, 112, 128],
+        secrets: none,
+        serve: decoded(consumer_group_heartbeat::handle),
+    }
+    69 ConsumerGroupDescribe in consumer_group_describe, versions 0..=1 {
+        acls: [Describe Group, Describe Topic],
+        errors: [14, 15, 16, 24, 29, 30, 42, 69],
+        secrets: none,
+        serve: decoded(consumer_group_describe::handle),
+    }
+    74 ListConfigResources in list_config_resources, versions 0..=1 {
+        acls: [DescribeConfigs Cluster],
+        errors: [31, 35],
+        secrets: none,
+        no_workload: FOR_OPERATORS,
+        serve: administered(|a, r, v| list_config_resources::answer(a, r, v)),
+    }
+    75 DescribeTopicPartitions in describe_topic_partitions, versions 0..=0 {
+        acls: [Describe Topic],
+        errors: [3, 5, 17, 29, 42, 100],
+        secrets: none,
+        serve: administered(|a, r, _| describe_topic_partitions::answer(a, r)),
     }
 }
-
-/// How long a change of the metadata waits for room.
-const CHANGE_WAIT_MS: u64 = 5000;
-
-macro_rules! rows {
-    ($(
-        $key:literal $name:literal $versions:expr, $advertised:expr,
-        [$($($operation:ident $kind:ident)|+),*] => $how:ident $($handler:expr),+;
-    )*) => {
-        &[$(Row {
-            key: $key,
-            name: $name,
-            versions: $versions,
-            advertised: $advertised,
-            asks: &[$(&[$((Operation::$operation, Kind::$kind)),+]),*],
-            serve: |node, ctx, call, body| $how(node, ctx, call, body, $($handler),+),
-        }),*]
-    };
-}
-
-/// Every API that is served, by its key. Versions are those of Kafka 4.3, and in brackets stands
-/// what an asker needs: all of it, or where there is a `|`, one of several.
-pub const TABLE: &[Row] = rows! {
-    // Produce 0-2 are refused, yet listed: librdkafka looks for them (KAFKA-18659).
-    0 "Produce" 3..=13, 0..=13, [Write TransactionalId, Write Topic]
-        => decoded produce::handle;
-    1 "Fetch" 4..=18, 4..=18, [Read Topic | ClusterAction Cluster]
-        => decoded fetch::handle;
-    2 "ListOffsets" 1..=11, 1..=11, [Describe Topic]
-        => decoded list_offsets::handle;
-    3 "Metadata" 0..=13, 0..=13, [Describe Topic, Create Cluster | Create Topic, Describe Cluster]
-        => decoded metadata::handle;
-    8 "OffsetCommit" 2..=10, 2..=10, [Read Group, Read Topic]
-        => decoded offset_commit::handle;
-    9 "OffsetFetch" 1..=10, 1..=10, [Describe Group, Describe Topic]
-        => decoded offset_fetch::handle;
-    10 "FindCoordinator" 0..=6, 0..=6, [Describe Group, Describe TransactionalId]
-        => decoded find_coordinator::handle;
-    11 "JoinGroup" 0..=9, 0..=9, [Read Group]
-        => decoded join_group::handle;
-    12 "Heartbeat" 0..=4, 0..=4, [Read Group]
-        => decoded heartbeat::handle;
-    13 "LeaveGroup" 0..=5, 0..=5, [Read Group]
-        => decoded leave_group::handle;
-    14 "SyncGroup" 0..=5, 0..=5, [Read Group]
-        => decoded sync_group::handle;
-    15 "DescribeGroups" 0..=6, 0..=6, [Describe Group]
-        => decoded describe_groups::handle;
-    16 "ListGroups" 0..=5, 0..=5, [Describe Cluster | Describe Group]
-        => decoded list_groups::handle;
-    17 "SaslHandshake" 0..=1, 0..=1, []
-        => decoded sasl_handshake::handle;
-    18 "ApiVersions" 0..=5, 0..=5, []
-        => decoded api_versions::handle;
-    19 "CreateTopics" 2..=7, 2..=7, [Create Cluster | Create Topic, DescribeConfigs Topic]
-        => changed_in_time create_topics::answer, |r| r.timeout_ms;
-    20 "DeleteTopics" 1..=6, 1..=6, [Delete Cluster | Describe Topic, Delete Cluster | Delete Topic]
-        => changed_in_time delete_topics::answer, |r| r.timeout_ms;
-    21 "DeleteRecords" 0..=2, 0..=2, [Delete Topic]
-        => decoded delete_records::handle;
-    22 "InitProducerId" 0..=5, 0..=5, [Write TransactionalId, IdempotentWrite Cluster | Write Topic]
-        => decoded init_producer_id::handle;
-    23 "OffsetForLeaderEpoch" 2..=4, 2..=4, [ClusterAction Cluster | Describe Topic]
-        => decoded offset_for_leader_epoch::handle;
-    24 "AddPartitionsToTxn" 0..=5, 0..=5, [Write TransactionalId, Write Topic, ClusterAction Cluster]
-        => decoded add_partitions_to_txn::handle;
-    25 "AddOffsetsToTxn" 0..=4, 0..=4, [Write TransactionalId, Read Group]
-        => decoded add_offsets_to_txn::handle;
-    26 "EndTxn" 0..=5, 0..=5, [Write TransactionalId]
-        => decoded end_txn::handle;
-    27 "WriteTxnMarkers" 1..=2, 1..=2, [Alter Cluster | ClusterAction Cluster]
-        => decoded write_txn_markers::handle;
-    28 "TxnOffsetCommit" 0..=6, 0..=6, [Write TransactionalId, Read Group, Read Topic]
-        => decoded txn_offset_commit::handle;
-    29 "DescribeAcls" 1..=3, 1..=3, [Describe Cluster]
-        => administered |a, r, _| describe_acls::answer(a, r);
-    30 "CreateAcls" 1..=3, 1..=3, [Alter Cluster]
-        => changed |a, r, _| create_acls::answer(a, r);
-    31 "DeleteAcls" 1..=3, 1..=3, [Alter Cluster]
-        => changed |a, r, _| delete_acls::answer(a, r);
-    32 "DescribeConfigs" 1..=4, 1..=4, [DescribeConfigs Topic, DescribeConfigs Cluster, DescribeConfigs Group]
-        => administered |a, r, _| describe_configs::answer(a, r);
-    33 "AlterConfigs" 0..=2, 0..=2, [AlterConfigs Topic, AlterConfigs Cluster, AlterConfigs Group]
-        => changed |a, r, _| alter_configs::answer(a, r);
-    34 "AlterReplicaLogDirs" 1..=2, 1..=2, [Alter Cluster]
-        => administered |a, r, _| alter_replica_log_dirs::answer(a, r);
-    35 "DescribeLogDirs" 1..=5, 1..=5, [Describe Cluster]
-        => administered |a, r, _| describe_log_dirs::answer(a, r);
-    36 "SaslAuthenticate" 0..=2, 0..=2, []
-        => decoded sasl_authenticate::handle;
-    37 "CreatePartitions" 0..=3, 0..=3, [Alter Topic]
-        => changed_in_time create_partitions::answer, |r| r.timeout_ms;
-    38 "CreateDelegationToken" 1..=3, 1..=3, [CreateTokens User]
-        => decoded create_delegation_token::handle;
-    39 "RenewDelegationToken" 1..=2, 1..=2, []
-        => decoded renew_delegation_token::handle;
-    40 "ExpireDelegationToken" 1..=2, 1..=2, []
-        => decoded expire_delegation_token::handle;
-    41 "DescribeDelegationToken" 1..=3, 1..=3, []
-        => decoded describe_delegation_token::handle;
-    42 "DeleteGroups" 0..=3, 0..=3, [Delete Group]
-        => decoded delete_groups::handle;
-    43 "ElectLeaders" 0..=2, 0..=2, [Alter Cluster]
-        => decoded elect_leaders::handle;
-    44 "IncrementalAlterConfigs" 0..=1, 0..=1, [AlterConfigs Topic, AlterConfigs Cluster, AlterConfigs Group]
-        => changed |a, r, _| incremental_alter_configs::answer(a, r);
-    45 "AlterPartitionReassignments" 0..=1, 0..=1, [Alter Cluster]
-        => changed_in_time |a, r, _| alter_partition_reassignments::answer(a, r), |r| r.timeout_ms;
-    46 "ListPartitionReassignments" 0..=0, 0..=0, [Describe Cluster]
-        => administered |a, r, _| list_partition_reassignments::answer(a, r);
-    47 "OffsetDelete" 0..=0, 0..=0, [Delete Group, Read Topic]
-        => decoded offset_delete::handle;
-    48 "DescribeClientQuotas" 0..=1, 0..=1, [DescribeConfigs Cluster]
-        => administered |a, r, _| describe_client_quotas::answer(a, r);
-    49 "AlterClientQuotas" 0..=1, 0..=1, [AlterConfigs Cluster]
-        => changed |a, r, _| alter_client_quotas::answer(a, r);
-    50 "DescribeUserScramCredentials" 0..=0, 0..=0, [Describe Cluster]
-        => administered |a, r, _| describe_user_scram_credentials::answer(a, r);
-    51 "AlterUserScramCredentials" 0..=0, 0..=0, [Alter Cluster]
-        => changed |a, r, _| alter_user_scram_credentials::answer(a, r);
-    55 "DescribeQuorum" 0..=2, 0..=2, [Describe Cluster]
-        => decoded describe_quorum::handle;
-    57 "UpdateFeatures" 0..=2, 0..=2, [Alter Cluster]
-        => decoded update_features::handle;
-    60 "DescribeCluster" 0..=2, 0..=2, [Describe Cluster]
-        => decoded describe_cluster::handle;
-    61 "DescribeProducers" 0..=0, 0..=0, [Read Topic]
-        => decoded describe_producers::handle;
-    64 "UnregisterBroker" 0..=0, 0..=0, [Alter Cluster]
-        => changed |a, r, _| unregister_broker::answer(a, r);
-    65 "DescribeTransactions" 0..=0, 0..=0, [Describe TransactionalId, Describe Topic]
-        => decoded describe_transactions::handle;
-    66 "ListTransactions" 0..=2, 0..=2, [Describe TransactionalId]
-        => decoded list_transactions::handle;
-    68 "ConsumerGroupHeartbeat" 0..=1, 0..=1, [Read Group, Describe Topic]
-        => decoded consumer_group_heartbeat::handle;
-    69 "ConsumerGroupDescribe" 0..=1, 0..=1, [Describe Group, Describe Topic]
-        => decoded consumer_group_describe::handle;
-    74 "ListConfigResources" 0..=1, 0..=1, [DescribeConfigs Cluster]
-        => administered |a, r, v| list_config_resources::answer(a, r, v);
-    75 "DescribeTopicPartitions" 0..=0, 0..=0, [Describe Topic]
-        => administered |a, r, _| describe_topic_partitions::answer(a, r);
-};
 
 /// The row of an API, if it is served.
 pub fn row(key: i16) -> Option<&'static Row> {

@@ -162,3 +162,12 @@ pub(super) fn check(
         kept_ms: (retention_ms >= 0).then_some(retention_ms),
     })
 }
+
+#[cfg(test)]
+pub(super) mod acl_test {
+    use crate::shard::tests::acls::*;
+
+    pub fn cases() -> Vec<Case> {
+        vec![case(0, 9, GROUP_DENIED, &commit()), case(1, 9, TOPIC_DENIED, &commit())]
+    }
+}

@@ -83,3 +83,20 @@ pub fn handle(
 fn partitions(topic: &OffsetDeleteRequestTopic) -> impl Iterator<Item = (Str, i32)> {
     topic.partitions.iter().map(|partition| (topic.name.clone(), partition.partition_index))
 }
+
+#[cfg(test)]
+pub(super) mod acl_test {
+    use crate::shard::tests::acls::*;
+    use sordini_wire::message::offset_delete::*;
+    use sordini_wire::primitive::Str;
+
+    pub fn cases() -> Vec<Case> {
+        let topic = Str::from(TOPIC);
+        let group = Str::from(GROUP);
+        let partitions = vec![OffsetDeleteRequestPartition::default()];
+        let topic = OffsetDeleteRequestTopic { name: topic, partitions, ..Default::default() };
+        let topics = vec![topic];
+        let request = OffsetDeleteRequest { group_id: group, topics, ..Default::default() };
+        vec![case(0, 0, GROUP_DENIED, &request), case(1, 0, TOPIC_DENIED, &request)]
+    }
+}

@@ -289,3 +289,31 @@ fn nothing(partition_index: i32, code: ErrorCode) -> OffsetFetchResponsePartitio
         ..Default::default()
     }
 }
+
+#[cfg(test)]
+pub(super) mod acl_test {
+    use crate::shard::tests::acls::*;
+    use sordini_wire::message::offset_fetch::*;
+
+    pub fn cases() -> Vec<Case> {
+        vec![
+            case(0, 9, GROUP_DENIED, &offsets(false)),
+            case(1, 9, TOPIC_DENIED, &offsets(false)),
+            case(1, 9, Denial::Nothing(TOPIC), &offsets(true)),
+        ]
+    }
+
+    fn offsets(all: bool) -> OffsetFetchRequest {
+        let topic = OffsetFetchRequestTopics {
+            name: TOPIC.into(),
+            partition_indexes: vec![0],
+            ..Default::default()
+        };
+        let group = OffsetFetchRequestGroup {
+            group_id: GROUP.into(),
+            topics: (!all).then(|| vec![topic]),
+            ..Default::default()
+        };
+        OffsetFetchRequest { groups: vec![group], ..Default::default() }
+    }
+}

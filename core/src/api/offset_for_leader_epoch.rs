@@ -75,3 +75,18 @@ fn end_of(
     let found = partition.end_of(epoch, end);
     Ok(found.map(|(epoch, offset)| (epoch as i32, offset.min(end).wire())))
 }
+
+#[cfg(test)]
+pub(super) mod acl_test {
+    use crate::shard::tests::acls::*;
+    use sordini_wire::message::offset_for_leader_epoch::*;
+    use sordini_wire::primitive::Str;
+
+    pub fn cases() -> Vec<Case> {
+        let topic = Str::from(TOPIC);
+        let partitions = vec![OffsetForLeaderPartition::default()];
+        let topic = OffsetForLeaderTopic { topic, partitions, ..Default::default() };
+        let request = OffsetForLeaderEpochRequest { topics: vec![topic], ..Default::default() };
+        vec![case(0, 4, TOPIC_DENIED, &request)]
+    }
+}

@@ -363,3 +363,20 @@ fn append(
     let asker = Asker { id: call.id, slot };
     batch_result(node.run(ctx, PartOp::Append { log, batch, asker }), call.version)
 }
+
+#[cfg(test)]
+pub(super) mod acl_test {
+    use crate::shard::tests::acls::*;
+    use crate::shard::tests::{batch, produce};
+    use sordini_wire::codec::Codec;
+    use sordini_wire::primitive::Str;
+
+    pub fn cases() -> Vec<Case> {
+        let transaction = Str::from(TRANSACTION);
+        let by_name = produce(TOPIC, batch(Codec::None, 1, b"x"));
+        let transactional_id = Some(transaction);
+        let mut transactional = by_name.clone();
+        transactional.transactional_id = transactional_id;
+        vec![case(0, 9, TRANSACTION_DENIED, &transactional), case(1, 9, TOPIC_DENIED, &by_name)]
+    }
+}

@@ -44,3 +44,16 @@ pub fn handle(
     });
     Ok(served.unwrap_or_else(|why| Served::now(sync_error(why.into()))))
 }
+
+#[cfg(test)]
+pub(super) mod acl_test {
+    use crate::shard::tests::acls::*;
+    use sordini_wire::message::sync_group::*;
+    use sordini_wire::primitive::Str;
+
+    pub fn cases() -> Vec<Case> {
+        let group = Str::from(GROUP);
+        let request = SyncGroupRequest { group_id: group, ..Default::default() };
+        vec![case(0, 4, GROUP_DENIED, &request)]
+    }
+}

@@ -153,3 +153,29 @@ fn commit(
         Ok((Err(why), _)) | Err(why) => Err(why.into()),
     })
 }
+
+#[cfg(test)]
+pub(super) mod acl_test {
+    use crate::shard::tests::acls::*;
+    use sordini_wire::message::txn_offset_commit::*;
+    use sordini_wire::primitive::Str;
+
+    pub fn cases() -> Vec<Case> {
+        let topic = Str::from(TOPIC);
+        let group = Str::from(GROUP);
+        let transaction = Str::from(TRANSACTION);
+        let partitions = vec![TxnOffsetCommitRequestPartition::default()];
+        let topic = TxnOffsetCommitRequestTopic { name: topic, partitions, ..Default::default() };
+        let request = TxnOffsetCommitRequest {
+            transactional_id: transaction,
+            group_id: group,
+            topics: vec![topic],
+            ..Default::default()
+        };
+        vec![
+            case(0, 3, TRANSACTION_DENIED, &request),
+            case(1, 3, GROUP_DENIED, &request),
+            case(2, 3, TOPIC_DENIED, &request),
+        ]
+    }
+}

@@ -35,3 +35,13 @@ impl From<LeaveError> for Refusal {
         Refusal::new(code, why.to_string())
     }
 }
+
+#[cfg(test)]
+pub(super) mod acl_test {
+    use crate::shard::tests::acls::*;
+    use sordini_wire::message::unregister_broker::*;
+
+    pub fn cases() -> Vec<Case> {
+        vec![case(0, 0, CLUSTER_DENIED, &UnregisterBrokerRequest::default())]
+    }
+}

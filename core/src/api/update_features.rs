@@ -157,3 +157,13 @@ fn response(request: &UpdateFeaturesRequest, done: Result<(), Refusal>) -> Updat
         },
     }
 }
+
+#[cfg(test)]
+pub(super) mod acl_test {
+    use crate::shard::tests::acls::*;
+    use sordini_wire::message::update_features::*;
+
+    pub fn cases() -> Vec<Case> {
+        vec![case(0, 2, CLUSTER_DENIED, &UpdateFeaturesRequest::default())]
+    }
+}

@@ -73,3 +73,22 @@ pub fn handle(
     }
     Ok(Served::after(needs, WriteTxnMarkersResponse { markers, ..Default::default() }))
 }
+
+#[cfg(test)]
+pub(super) mod acl_test {
+    use crate::shard::tests::acls::*;
+    use sordini_wire::message::write_txn_markers::*;
+    use sordini_wire::primitive::Str;
+
+    pub fn cases() -> Vec<Case> {
+        let topic = Str::from(TOPIC);
+        let topic = WritableTxnMarkerTopic {
+            name: topic,
+            partition_indexes: vec![0],
+            ..Default::default()
+        };
+        let marker = WritableTxnMarker { topics: vec![topic], ..Default::default() };
+        let request = WriteTxnMarkersRequest { markers: vec![marker], ..Default::default() };
+        vec![case(0, 1, CLUSTER_DENIED, &request)]
+    }
+}

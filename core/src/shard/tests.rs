@@ -1,5 +1,6 @@
 //! A shard and the world around it, driven by hand: two that live the same are the same; what a topic takes.
 
+pub(crate) mod acls;
 mod admin;
 mod answers;
 mod compaction;
@@ -8,7 +9,6 @@ mod entry;
 mod limits;
 mod quotas;
 mod report;
-mod rights;
 mod scans;
 mod sequences;
 mod settings;
@@ -320,20 +320,20 @@ fn frame<M: Message>(request: &M, version: i16) -> BytesMut {
     BytesMut::from(&out.finish_joined()[..])
 }
 
-fn batch(codec: Codec, sequence: i32, value: &[u8]) -> Bytes {
+pub(crate) fn batch(codec: Codec, sequence: i32, value: &[u8]) -> Bytes {
     let mut builder = BatchBuilder::new(codec).producer(5, 0, sequence);
     builder.push(1_700_000_000_000, None, Some(value), &[]);
     builder.build()
 }
 
-fn produce(topic: &str, batch: Bytes) -> ProduceRequest {
+pub(crate) fn produce(topic: &str, batch: Bytes) -> ProduceRequest {
     let data = PartitionProduceData { records: Some(Records::from(batch)), ..Default::default() };
     let topic =
         TopicProduceData { name: topic.into(), partition_data: vec![data], ..Default::default() };
     ProduceRequest { acks: -1, timeout_ms: 1000, topic_data: vec![topic], ..Default::default() }
 }
 
-fn fetch(topic: &str, offset: i64) -> FetchRequest {
+pub(crate) fn fetch(topic: &str, offset: i64) -> FetchRequest {
     let partition =
         FetchPartition { fetch_offset: offset, partition_max_bytes: 1 << 20, ..Default::default() };
     let topic =

@@ -9,8 +9,8 @@
 //! in its row does not compile.
 
 pub mod recording;
+mod redact;
 mod rows;
-mod sieve;
 
 use bincode::config::{Configuration, standard};
 use bincode::de::read::Reader;

@@ -21,7 +21,7 @@
 //! A process that is killed leaves the front of a recording; a record that is not whole ends it. One that is whole and
 //! does not fit its CRC is damage.
 
-use super::sieve::{Piece, Sender, Stream};
+use super::redact::{Piece, Sender, Stream};
 use super::{BadTrace, Sink, VERSION, decode, encode};
 use crate::auth::confidence::Outcomes;
 use crate::base::{ConnId, ListenerId};

@@ -59,69 +59,16 @@ fn encoded(message: &impl Encodable, version: i16) -> Result<Bytes, String> {
 
 fn oracles() -> Vec<Oracle> {
     use sordini_wire::message::*;
-    oracles! {
-        header: RequestHeader ResponseHeader;
-        produce: ProduceRequest ProduceResponse;
-        fetch: FetchRequest FetchResponse;
-        list_offsets: ListOffsetsRequest ListOffsetsResponse;
-        metadata: MetadataRequest MetadataResponse;
-        api_versions: ApiVersionsRequest ApiVersionsResponse;
-        create_topics: CreateTopicsRequest CreateTopicsResponse;
-        delete_topics: DeleteTopicsRequest DeleteTopicsResponse;
-        delete_records: DeleteRecordsRequest DeleteRecordsResponse;
-        init_producer_id: InitProducerIdRequest InitProducerIdResponse;
-        offset_for_leader_epoch: OffsetForLeaderEpochRequest OffsetForLeaderEpochResponse;
-        describe_configs: DescribeConfigsRequest DescribeConfigsResponse;
-        alter_configs: AlterConfigsRequest AlterConfigsResponse;
-        incremental_alter_configs: IncrementalAlterConfigsRequest IncrementalAlterConfigsResponse;
-        alter_replica_log_dirs: AlterReplicaLogDirsRequest AlterReplicaLogDirsResponse;
-        describe_log_dirs: DescribeLogDirsRequest DescribeLogDirsResponse;
-        create_partitions: CreatePartitionsRequest CreatePartitionsResponse;
-        create_delegation_token: CreateDelegationTokenRequest CreateDelegationTokenResponse;
-        renew_delegation_token: RenewDelegationTokenRequest RenewDelegationTokenResponse;
-        expire_delegation_token: ExpireDelegationTokenRequest ExpireDelegationTokenResponse;
-        describe_delegation_token: DescribeDelegationTokenRequest DescribeDelegationTokenResponse;
-        elect_leaders: ElectLeadersRequest ElectLeadersResponse;
-        alter_partition_reassignments: AlterPartitionReassignmentsRequest AlterPartitionReassignmentsResponse;
-        list_partition_reassignments: ListPartitionReassignmentsRequest ListPartitionReassignmentsResponse;
-        describe_quorum: DescribeQuorumRequest DescribeQuorumResponse;
-        unregister_broker: UnregisterBrokerRequest UnregisterBrokerResponse;
-        update_features: UpdateFeaturesRequest UpdateFeaturesResponse;
-        describe_cluster: DescribeClusterRequest DescribeClusterResponse;
-        list_config_resources: ListConfigResourcesRequest ListConfigResourcesResponse;
-        describe_topic_partitions: DescribeTopicPartitionsRequest DescribeTopicPartitionsResponse;
-        find_coordinator: FindCoordinatorRequest FindCoordinatorResponse;
-        join_group: JoinGroupRequest JoinGroupResponse;
-        heartbeat: HeartbeatRequest HeartbeatResponse;
-        leave_group: LeaveGroupRequest LeaveGroupResponse;
-        sync_group: SyncGroupRequest SyncGroupResponse;
-        describe_groups: DescribeGroupsRequest DescribeGroupsResponse;
-        list_groups: ListGroupsRequest ListGroupsResponse;
-        delete_groups: DeleteGroupsRequest DeleteGroupsResponse;
-        describe_acls: DescribeAclsRequest DescribeAclsResponse;
-        create_acls: CreateAclsRequest CreateAclsResponse;
-        delete_acls: DeleteAclsRequest DeleteAclsResponse;
-        describe_client_quotas: DescribeClientQuotasRequest DescribeClientQuotasResponse;
-        alter_client_quotas: AlterClientQuotasRequest AlterClientQuotasResponse;
-        offset_delete: OffsetDeleteRequest OffsetDeleteResponse;
-        sasl_handshake: SaslHandshakeRequest SaslHandshakeResponse;
-        sasl_authenticate: SaslAuthenticateRequest SaslAuthenticateResponse;
-        describe_user_scram_credentials: DescribeUserScramCredentialsRequest DescribeUserScramCredentialsResponse;
-        alter_user_scram_credentials: AlterUserScramCredentialsRequest AlterUserScramCredentialsResponse;
-        offset_commit: OffsetCommitRequest OffsetCommitResponse;
-        offset_fetch: OffsetFetchRequest OffsetFetchResponse;
-        consumer_group_heartbeat: ConsumerGroupHeartbeatRequest ConsumerGroupHeartbeatResponse;
-        consumer_group_describe: ConsumerGroupDescribeRequest ConsumerGroupDescribeResponse;
-        add_partitions_to_txn: AddPartitionsToTxnRequest AddPartitionsToTxnResponse;
-        add_offsets_to_txn: AddOffsetsToTxnRequest AddOffsetsToTxnResponse;
-        end_txn: EndTxnRequest EndTxnResponse;
-        write_txn_markers: WriteTxnMarkersRequest WriteTxnMarkersResponse;
-        txn_offset_commit: TxnOffsetCommitRequest TxnOffsetCommitResponse;
-        describe_producers: DescribeProducersRequest DescribeProducersResponse;
-        describe_transactions: DescribeTransactionsRequest DescribeTransactionsResponse;
-        list_transactions: ListTransactionsRequest ListTransactionsResponse;
-        subscription: ConsumerProtocolAssignment ConsumerProtocolSubscription;
+    macro_rules! with_headers {
+        ($($Api:ident: $module:ident $Request:ident $Response:ident;)*) => {
+            oracles! {
+                header: RequestHeader ResponseHeader;
+                $($module: $Request $Response;)*
+                subscription: ConsumerProtocolAssignment ConsumerProtocolSubscription;
+            }
+        };
     }
+    sordini_wire::with_api_messages!(with_headers)
 }
 
 macro_rules! nested {

@@ -1,20 +1,14 @@
-//! What clients say in confidence, kept out of a recording.
+//! Redacts clients' secrets from a recording.
 //!
-//! Passwords, proofs and tokens are in requests of four APIs, and in old clients' bare frames.
-//! The machine gets such a frame in a piece of its own, and the recording gets it with zeros in
-//! their place. Whatever else clients say passes as it came. Of a peer's frames, only a forwarded
-//! request can have a secret.
+//! Passwords, proofs and tokens are in the requests whose row of `api::TABLE` names `secrets`, and
+//! in old clients' bare SASL frames. The machine gets such a frame in a piece of its own, and the
+//! recording gets it with zeros in their place. Everything else passes unchanged. Of a peer's
+//! frames, only a forwarded request can have a secret.
 
-use crate::api::{self, alter_user_scram_credentials, sasl_authenticate, sasl_handshake};
-use crate::base::{ConnId, RequestId};
+use crate::api::{self, sasl_handshake};
 use crate::peers::frame::{self, Frame};
 use bytes::{Bytes, BytesMut};
 use smallvec::SmallVec;
-use sordini_wire::message::Message;
-use sordini_wire::message::alter_user_scram_credentials::AlterUserScramCredentialsRequest;
-use sordini_wire::message::expire_delegation_token::ExpireDelegationTokenRequest;
-use sordini_wire::message::renew_delegation_token::RenewDelegationTokenRequest;
-use sordini_wire::message::sasl_authenticate::SaslAuthenticateRequest;
 
 /// What the next frame of a connection is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,11 +37,9 @@ pub(super) enum Stream {
     Head(SmallVec<[u8; 8]>),
     /// So many bytes are yet to come of one that anybody may see. After a `greeting`, the next one
     /// may be bare.
-    #[allow(missing_docs)] // as above
     Open { left: usize, greeting: bool },
-    /// So many are yet to come of one that is said in confidence, and has begun so.
-    #[allow(missing_docs)] // as above
-    Confided { head: SmallVec<[u8; 8]>, sender: Sender, left: usize, held: BytesMut },
+    /// A frame with secrets, which is `held` until its `left` bytes have arrived.
+    Secret { head: SmallVec<[u8; 8]>, sender: Sender, left: usize, held: BytesMut },
 }
 
 impl Default for Stream {
@@ -81,7 +73,7 @@ impl Stream {
                     };
                     if is_secret && left > 0 {
                         let head = std::mem::take(head);
-                        *self = Stream::Confided { head, sender, left, held: BytesMut::new() };
+                        *self = Stream::Secret { head, sender, left, held: BytesMut::new() };
                         if at > 0 {
                             break;
                         }
@@ -100,14 +92,14 @@ impl Stream {
                         }
                     }
                 }
-                Stream::Confided { head, sender, left, held } => {
+                Stream::Secret { head, sender, left, held } => {
                     let taken = (*left).min(bytes.len());
                     held.unsplit(bytes.split_to(taken));
                     *left -= taken;
                     if *left > 0 {
                         return None;
                     }
-                    let piece = confided(head.get(4..).unwrap_or_default(), held, *sender);
+                    let piece = redact(head.get(4..).unwrap_or_default(), held, *sender);
                     *self = Stream::default();
                     return Some(piece);
                 }
@@ -116,18 +108,18 @@ impl Stream {
         (at > 0).then(|| Piece { bytes: bytes.split_to(at), shown: None })
     }
 
-    /// Puts before `bytes` what is held: nobody wants to know any more.
+    /// The recording has ended: puts the held bytes back in front of `bytes`.
     pub fn release(self, bytes: &mut BytesMut) {
-        if let Stream::Confided { mut held, .. } = self {
+        if let Stream::Secret { mut held, .. } = self {
             held.unsplit(std::mem::take(bytes));
             *bytes = held;
         }
     }
 }
 
-/// The rest of a frame that began with `head`. What is no request tells nobody where its secrets
-/// are: the machine then refuses the zeros.
-fn confided(head: &[u8], held: &mut BytesMut, sender: Sender) -> Piece {
+/// The rest of a frame that began with `head`. If it cannot be decoded, its secrets cannot be
+/// located: the machine and the recording then both get zeros, which the machine rejects.
+fn redact(head: &[u8], held: &mut BytesMut, sender: Sender) -> Piece {
     let mut shown = BytesMut::zeroed(held.len());
     let mut bytes = held.split();
     if sender == Sender::Token {
@@ -149,13 +141,7 @@ fn confided(head: &[u8], held: &mut BytesMut, sender: Sender) -> Piece {
 }
 
 fn has_secrets(key: i16) -> bool {
-    matches!(
-        key,
-        sasl_authenticate::KEY
-            | alter_user_scram_credentials::KEY
-            | RenewDelegationTokenRequest::API_KEY
-            | ExpireDelegationTokenRequest::API_KEY
-    )
+    api::row(key).is_some_and(|row| row.secrets.is_some())
 }
 
 /// The secrets of the request that a peer has forwarded in this frame.
@@ -167,22 +153,9 @@ fn forwarded_secrets(frame: &Bytes) -> Option<Vec<Bytes>> {
     }
 }
 
-/// What a request says in confidence: slices of it.
+/// The secrets of a request, as slices of its frame.
 fn secrets(frame: &Bytes) -> Option<Vec<Bytes>> {
-    let id = RequestId { conn: ConnId(0), seq: 0 };
-    let key = api::peek(frame).ok()?.key;
-    if key == RenewDelegationTokenRequest::API_KEY {
-        return Some(vec![api::read::<RenewDelegationTokenRequest>(id, frame).ok()?.1.hmac]);
-    }
-    if key == ExpireDelegationTokenRequest::API_KEY {
-        return Some(vec![api::read::<ExpireDelegationTokenRequest>(id, frame).ok()?.1.hmac]);
-    }
-    if key == sasl_authenticate::KEY {
-        let (_, request) = api::read::<SaslAuthenticateRequest>(id, frame).ok()?;
-        return Some(vec![request.auth_bytes]);
-    }
-    let (_, request) = api::read::<AlterUserScramCredentialsRequest>(id, frame).ok()?;
-    Some(request.upsertions.into_iter().map(|user| user.salted_password).collect())
+    api::row(api::peek(frame).ok()?.key)?.secrets?(frame)
 }
 
 #[cfg(test)]
