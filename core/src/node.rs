@@ -74,22 +74,26 @@ impl Node {
 
     /// Puts changed dynamic broker settings into effect.
     pub fn apply_dynamic_settings(&mut self, out: &mut Outbox) {
-        self.settings.apply(&self.env, out);
+        self.settings.apply(&self.replicas.metadata, &self.env, out);
     }
 
     /// Starts recovery.
     pub fn boot(&mut self, ctx: &mut TurnContext<'_>) {
-        self.replicas.boot_storage(ctx);
+        self.replicas.store.boot(ctx);
     }
 
     /// A disk operation has completed.
     pub fn disk(&mut self, ctx: &mut TurnContext<'_>, completion: Completion) {
         let Done::Ticket(number) = completion.done else {
-            let notes = self.replicas.complete_storage_op(&mut self.env, ctx, completion);
+            let notes = self.replicas.store.complete(&mut self.env, ctx, completion);
             return self.handle_notes(ctx, notes);
         };
         let result = completion.result;
-        let Some(ticket) = self.replicas.complete_disk_task(&mut self.env, number, &result) else {
+        if let Err(error) = &result {
+            self.replicas.health.read_failed(error);
+        }
+        let Some(ticket) = self.replicas.disk_tasks.complete(&self.replicas.partitions, number)
+        else {
             return;
         };
         match ticket {
@@ -97,16 +101,16 @@ impl Node {
                 self.reads.on_request_read(&mut self.replicas, &mut self.env, ctx, id, slot, result)
             }
             Ticket::Damage(suspicion) => {
-                let Some(corrupt) =
-                    self.replicas.on_verified(&mut self.env, ctx, suspicion, result)
+                let Some(damage) = self.replicas.cold_reads().on_verified(ctx, suspicion, result)
                 else {
                     return;
                 };
+                let corrupt = self.replicas.mark_corrupt(ctx, damage);
                 if corrupt.is_replicated {
                     self.drive(ctx, corrupt.log);
                 }
                 if let Some(rest) = corrupt.rest {
-                    self.replicas.verify_range(&mut self.env, ctx, rest);
+                    self.replicas.cold_reads().verify_range(ctx, rest);
                 }
             }
             Ticket::Compaction(number) => self.maintenance.on_cleaning_io(
@@ -130,7 +134,8 @@ impl Node {
                 };
                 self.drive(ctx, log);
                 if lost.is_sole_voter {
-                    self.replicas.on_aborted_index_loaded(&mut self.env, ctx, log);
+                    self.replicas.load_aborted_index(ctx, log);
+                    self.env.waits.look_again(log);
                 }
             }
             Ticket::Load { topic, index, log } => self.coordinators.on_read(
@@ -164,19 +169,23 @@ impl Node {
 
     /// Runs the timers that are due.
     pub fn tick(&mut self, ctx: &mut TurnContext<'_>) {
-        let notes = self.replicas.tick_storage(&mut self.env, ctx);
+        let notes = self.replicas.store.tick(&mut self.env, ctx);
         self.handle_notes(ctx, notes);
         self.expire_requests(ctx);
         self.report_lost_leaders(ctx);
         self.cluster_tick(ctx);
-        self.replicas.count_producers(&self.env, ctx.now.mono);
+        self.replicas.producer_count.continue_count(
+            &self.replicas.partitions,
+            &self.env.limits,
+            ctx.now.mono,
+        );
         self.coordinators.tick(&mut self.controller, &mut self.replicas, &mut self.env, ctx);
         self.maintenance.tick(&mut self.replicas, &mut self.env, ctx);
     }
 
     /// End of a turn: completes what has become ready, replicates, and closes the commit batch.
     pub fn flush(&mut self, ctx: &mut TurnContext<'_>) {
-        while let Some(inbound) = self.replicas.next_deferred() {
+        while let Some(inbound) = self.replicas.congestion.next_deferred(&self.replicas.store) {
             self.receive(ctx, inbound);
         }
         self.reads.retry_fetches(&mut self.replicas, &mut self.env, ctx);
@@ -205,12 +214,12 @@ impl Node {
         while let Some(id) = self.env.waits.next_due(ctx.now.mono) {
             let (call, served) = match self.env.waits.take(id).expect("it is due") {
                 Wait::Answer { call, mut answer, .. } => {
-                    self.replicas.marks().mark(Mark::AnswerExpired);
+                    self.replicas.store.marks().mark(Mark::AnswerExpired);
                     answer.time_out();
                     (call, Served::now(answer))
                 }
                 Wait::Fetch(fetch) => {
-                    self.replicas.marks().mark(Mark::FetchExpired);
+                    self.replicas.store.marks().mark(Mark::FetchExpired);
                     (fetch.call, self.reads.fetch(&mut self.replicas, &mut self.env, ctx, *fetch))
                 }
                 Wait::Lookup(mut lookup) => {
@@ -221,7 +230,7 @@ impl Node {
                     )
                 }
                 Wait::Produce(produce) => {
-                    self.replicas.marks().mark(Mark::AnswerExpired);
+                    self.replicas.store.marks().mark(Mark::AnswerExpired);
                     (produce.call(), produce.time_out())
                 }
                 Wait::Members => unreachable!("the group says when its time is up"),
@@ -230,7 +239,7 @@ impl Node {
                     continue;
                 }
             };
-            self.replicas.complete_request(&mut self.env, call, served);
+            self.replicas.partitions.complete_request(&mut self.env.waits, call, served);
         }
     }
 
@@ -242,7 +251,7 @@ impl Node {
 
     /// Begins the last checkpoint, and responds to fetches with what there is.
     fn drain(&mut self, ctx: &mut TurnContext<'_>) {
-        self.replicas.want_checkpoint(&self.env);
+        self.replicas.checkpoints.request(self.env.stage);
         self.env.stage = Stage::Draining;
         self.reads.complete_idle_fetches(&mut self.replicas, &mut self.env, ctx);
         self.coordinators.drain(&mut self.controller, &mut self.replicas, &mut self.env, ctx);
@@ -264,7 +273,7 @@ impl Node {
                 }
                 Note::CheckpointDone => {
                     self.replicas.on_checkpoint();
-                    self.replicas.write_aborted_indexes(&mut self.env, ctx, |log| {
+                    self.replicas.write_aborted_indexes(&self.env, ctx, |log| {
                         self.maintenance.is_rewriting(log)
                     });
                 }
@@ -275,6 +284,6 @@ impl Node {
                 }
             }
         }
-        self.replicas.recycle_notes(notes);
+        self.replicas.store.recycle_notes(notes);
     }
 }

@@ -75,7 +75,7 @@ impl Shard {
             cached: (levels.cached_bytes, levels.unwritten_bytes),
             requests: self.requests().clone(),
             errors: node.env().waits.errors().clone(),
-            deleted: node.replicas().deleted_traffic(),
+            deleted: node.replicas().partitions.deleted_traffic(),
             refusals: self.refusals(),
             state_bytes: node.coordinator_memory(),
         }

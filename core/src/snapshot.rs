@@ -83,7 +83,7 @@ impl Snapshot {
         Snapshot {
             stalled: stalled + held,
             parked,
-            queued: node.replicas().queued_batches(),
+            queued: node.replicas().validation.batches(),
             reads: node.reads(),
             fetches,
             lookups,

@@ -96,13 +96,13 @@ impl Admission {
         hello: &Hello,
         directory: &Directory,
     ) -> Option<Conflict> {
-        if let (Some(own), Some(other)) = (env.metadata.cluster_id(), &hello.cluster)
+        if let (Some(own), Some(other)) = (replicas.metadata.cluster_id(), &hello.cluster)
             && own != other
         {
             return Some(Conflict::ClusterId { own: own.to_owned(), other: other.clone() });
         }
         // Log ids are assigned in order and topic ids at random.
-        let own = env.first_logs();
+        let own = replicas.metadata.first_logs();
         let differs = |(log, id): &(LogId, TopicId)| own.get(log).is_some_and(|own| own != id);
         let topics = directory.topics.iter().any(differs).then_some(Conflict::Metadata);
         lineage(replicas, env, hello, &directory.members).or(topics)
@@ -185,7 +185,7 @@ impl Admission {
         log: LogId,
         how: &'static str,
     ) {
-        let Some(partition) = replicas.partitions().get(&log) else { return };
+        let Some(partition) = replicas.partitions.get(&log) else { return };
         let has_quorum = partition.replicated.replica.has_quorum_without(from);
         let partition = format!("{}-{}", partition.name, partition.index);
         self.record_conflict(env, ctx, from, Conflict::Log { partition, how });
@@ -206,7 +206,7 @@ impl Admission {
         has_quorum: bool,
     ) {
         const HOW: &str = "its log contradicts this one";
-        let Some(partition) = replicas.partitions().get(&log) else { return };
+        let Some(partition) = replicas.partitions.get(&log) else { return };
         let is_backed = partition.replicated.replica.has_quorum_without(from);
         let partition = format!("{}-{}", partition.name, partition.index);
         match (has_quorum, is_backed) {
@@ -272,11 +272,11 @@ fn lineage(
     hello: &Hello,
     theirs: &Configuration,
 ) -> Option<Conflict> {
-    let ours = replicas.metadata_replicas();
+    let ours = replicas.partitions.metadata_replicas();
     if ours.version == 0 || theirs.version == 0 {
         return None;
     }
-    let me = ReplicaId { node: env.me(), life: replicas.directory_id() };
+    let me = ReplicaId { node: env.me(), life: replicas.partitions.directory_id() };
     let peer = ReplicaId { node: hello.node, life: hello.life };
     let is_related = ours.members().contains(&peer)
         || theirs.members().contains(&me)

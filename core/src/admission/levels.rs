@@ -6,7 +6,7 @@
 use super::Admission;
 use crate::base::ConnId;
 use crate::env::{Env, TurnContext};
-use crate::metadata::{FeatureLevel, LevelRange, batch_level};
+use crate::metadata::{Committed, FeatureLevel, LevelRange, Metadata, batch_level};
 use crate::peers::frame::{Frame, Handshake, Levels};
 use crate::seam::Fact;
 use sordini_btree::BTreeSet;
@@ -15,13 +15,14 @@ use sordini_raft::NodeId;
 use sordini_wire::batch::{self, Batch};
 
 /// The frame that tells a peer this node's levels.
-pub(super) fn offer(env: &Env) -> Frame {
-    let (supported, current) = (env.supported_levels(), env.metadata.feature_level());
+pub(super) fn offer(metadata: &Metadata, env: &Env) -> Frame {
+    let (supported, current) = (env.supported_levels(), metadata.feature_level());
     Frame::Handshake(Handshake::Levels(Levels { supported, current }))
 }
 
 /// Whether a peer of this cluster may connect with the levels that it offered. Rejects it if not.
 pub(super) fn check_peer(
+    metadata: &Metadata,
     env: &mut Env,
     ctx: &mut TurnContext<'_>,
     conn: ConnId,
@@ -30,10 +31,10 @@ pub(super) fn check_peer(
     let theirs = env.peers.offered_levels(conn);
     stop_if_unsupported(env, ctx, node, theirs);
     let own = env.supported_levels();
-    let Some(why) = mismatch(node, theirs.supported, own, env.metadata.feature_level()) else {
+    let Some(why) = mismatch(node, theirs.supported, own, metadata.feature_level()) else {
         return true;
     };
-    env.peers.send_handshake(node, &offer(env));
+    env.peers.send_handshake(node, &offer(metadata, env));
     env.peers.refuse(conn, why);
     // Otherwise it would still be sent what was meant for its previous process.
     env.peers.disconnect(node);
@@ -67,10 +68,10 @@ pub(super) fn stop_if_unsupported(env: &Env, ctx: &mut TurnContext<'_>, by: Node
 }
 
 /// The level was raised: tells all peers, and disconnects those that were rolled back meanwhile.
-pub(crate) fn enforce_level(env: &mut Env) {
-    let level = env.metadata.feature_level();
+pub(crate) fn enforce_level(metadata: &Metadata, env: &mut Env) {
+    let level = metadata.feature_level();
     for node in env.peers.nodes().collect::<Vec<_>>() {
-        env.peers.send_handshake(node, &offer(env));
+        env.peers.send_handshake(node, &offer(metadata, env));
         if env.peers.levels_of(node).is_some_and(|levels| !levels.contains(level)) {
             env.peers.disconnect(node);
         }
@@ -89,16 +90,21 @@ pub(crate) fn is_supported(env: &Env, frame: &Frame) -> bool {
 
 impl Admission {
     /// Warns once of each peer that is kept from the metadata log by a level that is not committed.
-    pub(super) fn warn_of_rollbacks(&mut self, env: &Env, ctx: &mut TurnContext<'_>) {
+    pub(super) fn warn_of_rollbacks(
+        &mut self,
+        metadata: &Committed<Metadata>,
+        env: &Env,
+        ctx: &mut TurnContext<'_>,
+    ) {
         let is_excluded =
-            |node: &NodeId| env.peers.is_alive(*node) && !env.can_read_metadata(*node);
+            |node: &NodeId| env.peers.is_alive(*node) && !env.can_read_metadata(metadata, *node);
         let excluded: BTreeSet<NodeId> = env.peers.nodes().filter(is_excluded).collect();
         for node in excluded.difference(&self.rolled_back) {
             ctx.facts.push(Fact::Warning(format!(
                 "node {} does not support feature level {}, which is being set, so it gets no \
                  metadata from this node: upgrade it",
                 node.0,
-                env.metadata.drafted_level()
+                metadata.drafted_level()
             )));
         }
         self.rolled_back = excluded;

@@ -52,8 +52,13 @@ impl Acquaintances {
     }
 
     /// The operator's address of a founder holds, since it may lead through a proxy.
-    fn address<'a>(&'a self, env: &'a Env, node: NodeId) -> Option<&'a str> {
-        let (given, entry) = (env.config.addresses.get(&node), env.metadata.peer_entry(node));
+    fn address<'a>(
+        &'a self,
+        metadata: &'a Metadata,
+        env: &'a Env,
+        node: NodeId,
+    ) -> Option<&'a str> {
+        let (given, entry) = (env.config.addresses.get(&node), metadata.peer_entry(node));
         let joins = env.config.joins || env.peers.profile(node).is_some_and(|p| p.joins);
         let recorded = match entry {
             Some(PeerEntry::Joined(address)) => Some(address),
@@ -65,8 +70,7 @@ impl Acquaintances {
     }
 
     /// Tells the connections and the network who the peers are.
-    fn update(&mut self, env: &mut Env) {
-        let metadata = &env.metadata;
+    fn update(&mut self, metadata: &Metadata, env: &mut Env) {
         let registered: BTreeSet<NodeId> = metadata.nodes().keys().copied().collect();
         for node in std::mem::replace(&mut self.registered, registered.clone()) {
             if !registered.contains(&node) && metadata.peer_entry(node).is_some() {
@@ -79,7 +83,9 @@ impl Acquaintances {
             configured.chain(joined).chain(self.guests.keys()).copied().collect();
         nodes.insert(env.me());
         self.announced.retain(|node, _| nodes.contains(node));
-        let known = nodes.iter().filter_map(|node| Some((*node, self.address(env, *node)?.into())));
+        let known = nodes
+            .iter()
+            .filter_map(|node| Some((*node, self.address(metadata, env, *node)?.into())));
         let lookup = Lookup { metadata, config: &env.config };
         let expected = lookup.broker("peer.join.hosts").map_or("", |(hosts, _)| hosts);
         let addresses = PeerAddresses {
@@ -94,21 +100,25 @@ impl Acquaintances {
 
 impl Admission {
     /// After recovery: the peers are those of the stored metadata, whether committed or not.
-    pub(crate) fn restore_peers(&mut self, env: &mut Env, proposed: &Metadata) {
+    pub(crate) fn restore_peers(
+        &mut self,
+        metadata: &Metadata,
+        env: &mut Env,
+        proposed: &Metadata,
+    ) {
         let known = &mut self.acquaintances;
-        for node in proposed.nodes().keys().filter(|node| !env.metadata.nodes().contains_key(node))
-        {
+        for node in proposed.nodes().keys().filter(|node| !metadata.nodes().contains_key(node)) {
             if let Some(PeerEntry::Joined(address)) = proposed.peer_entry(*node) {
                 known.invite(*node, GUEST_TICKS, proposed.end());
                 known.announced.insert(*node, address.to_owned());
             }
         }
-        known.update(env);
+        known.update(metadata, env);
     }
 
     /// Follows the metadata, and drops the guests that are gone.
-    pub(super) fn peers_tick(&mut self, env: &mut Env) {
-        let (known, metadata) = (&mut self.acquaintances, &env.metadata);
+    pub(super) fn peers_tick(&mut self, metadata: &Metadata, env: &mut Env) {
+        let known = &mut self.acquaintances;
         let before = known.guests.len();
         known.guests.retain(|node, guest| {
             let life = env.peers.hello(*node).filter(|_| env.peers.is_alive(*node)).map(|h| h.life);
@@ -121,7 +131,7 @@ impl Admission {
                 || known.registered.contains(node)
         });
         if known.guests.len() != before || known.seen != metadata.end() {
-            known.update(env);
+            known.update(metadata, env);
         }
     }
 
@@ -130,7 +140,7 @@ impl Admission {
         let known = &self.acquaintances;
         known.is_decommissioned
             || !known.registered.contains(&env.me())
-                && env.metadata.is_decommissioned(env.me(), replicas.directory_id())
+                && replicas.metadata.is_decommissioned(env.me(), replicas.partitions.directory_id())
     }
 
     /// Decides whether the sender of a hello may be a peer, and rejects it otherwise.
@@ -141,7 +151,7 @@ impl Admission {
         conn: ConnId,
         (hello, directory): (&Hello, &Directory),
     ) -> bool {
-        let (node, metadata) = (hello.node, &env.metadata);
+        let (node, metadata) = (hello.node, &replicas.metadata);
         let is_peer = env.peers.nodes().any(|peer| peer == node);
         let Some(profile) = env.peers.offered_profile(conn).cloned() else { return true };
         let is_ours = node != env.me() && profile.to == env.me();
@@ -165,9 +175,9 @@ impl Admission {
         if metadata.is_decommissioned(node, hello.life) {
             // The address of a node that has taken over the id must stay.
             if !metadata.nodes().contains_key(&node) {
-                self.meet(env, node, &profile, FAREWELL_TICKS);
+                self.meet(&replicas.metadata, env, node, &profile, FAREWELL_TICKS);
             }
-            let mut farewell = self.profile(env, node);
+            let mut farewell = self.profile(&replicas.metadata, env, node);
             if let Frame::Membership(Membership::Profile(profile)) = &mut farewell {
                 profile.decommissioned = Some(hello.life);
             }
@@ -177,7 +187,7 @@ impl Admission {
         }
         let may_join = profile.joins && metadata.feature_level() >= FeatureLevel::JOIN;
         if hello.members > 0 || may_join || env.config.members.contains(&node) {
-            self.meet(env, node, &profile, GUEST_TICKS);
+            self.meet(&replicas.metadata, env, node, &profile, GUEST_TICKS);
         } else if profile.joins {
             // It tries again, and by then this node may have caught up.
             env.peers.close(conn);
@@ -186,13 +196,20 @@ impl Admission {
         true
     }
 
-    fn meet(&mut self, env: &mut Env, node: NodeId, profile: &Profile, ticks: u16) {
+    fn meet(
+        &mut self,
+        metadata: &Metadata,
+        env: &mut Env,
+        node: NodeId,
+        profile: &Profile,
+        ticks: u16,
+    ) {
         let known = &mut self.acquaintances;
         known.invite(node, ticks, Offset(0));
         if !profile.address.is_empty() {
             known.announced.insert(node, profile.address.clone());
         }
-        known.update(env);
+        known.update(metadata, env);
     }
 
     /// Takes the profile of an accepted peer.
@@ -206,14 +223,16 @@ impl Admission {
         let known = &mut self.acquaintances;
         let is_meant = profile.to == env.me();
         known.is_decommissioned |=
-            is_meant && profile.decommissioned == Some(replicas.directory_id());
+            is_meant && profile.decommissioned == Some(replicas.partitions.directory_id());
         if !profile.address.is_empty() {
             known.announced.insert(from, profile.address.clone());
         }
-        let is_newer = profile.metadata_end > env.metadata.end();
+        let is_newer = profile.metadata_end > replicas.metadata.end();
         for (node, address) in profile.nodes.iter().filter(|(node, _)| *node != env.me()) {
-            let is_registered = env.metadata.nodes().contains_key(node);
-            if known.address(env, *node).is_none() && (is_newer || is_registered) {
+            let is_registered = replicas.metadata.nodes().contains_key(node);
+            if known.address(&replicas.metadata, env, *node).is_none()
+                && (is_newer || is_registered)
+            {
                 known.announced.insert(*node, address.clone());
             }
             let is_peer = env.peers.nodes().any(|peer| peer == *node);
@@ -221,12 +240,12 @@ impl Admission {
                 known.invite(*node, GUEST_TICKS, profile.metadata_end);
             }
         }
-        known.update(env);
+        known.update(&replicas.metadata, env);
     }
 
     /// What this node tells a peer after its hello.
-    pub(super) fn profile(&self, env: &Env, to: NodeId) -> Frame {
-        let (config, metadata) = (&env.config, &env.metadata);
+    pub(super) fn profile(&self, metadata: &Metadata, env: &Env, to: NodeId) -> Frame {
+        let config = &env.config;
         Frame::Membership(Membership::Profile(Box::new(Profile {
             to,
             address: config.addresses.get(&env.me()).cloned().unwrap_or_default(),
@@ -235,7 +254,7 @@ impl Admission {
             is_cordoned: config.is_cordoned,
             follower_rate: config.given.get(FOLLOWER_RATE).and_then(|rate| throttle::rate(rate)),
             metadata_end: metadata.end(),
-            nodes: registered_addresses(env),
+            nodes: registered_addresses(metadata, env),
             decommissioned: match metadata.peer_entry(to) {
                 Some(PeerEntry::Decommissioned(life)) => Some(life),
                 _ => None,
@@ -244,16 +263,16 @@ impl Admission {
     }
 
     /// Responds to a node that wants to join.
-    pub(crate) fn invite(&self, env: &mut Env, conn: ConnId) {
-        let nodes = registered_addresses(env);
+    pub(crate) fn invite(&self, metadata: &Metadata, env: &mut Env, conn: ConnId) {
+        let nodes = registered_addresses(metadata, env);
         // A former single broker has an id before it has registered itself.
-        let cluster = env.metadata.cluster_id().filter(|_| !nodes.is_empty()).map(str::to_owned);
-        let invitation = Invitation { cluster, level: env.metadata.feature_level(), nodes };
+        let cluster = metadata.cluster_id().filter(|_| !nodes.is_empty()).map(str::to_owned);
+        let invitation = Invitation { cluster, level: metadata.feature_level(), nodes };
         env.peers.respond(conn, &Frame::Membership(Membership::Invitation(invitation)));
     }
 }
 
-fn registered_addresses(env: &Env) -> Vec<(NodeId, String)> {
-    let nodes = env.metadata.nodes().keys();
+fn registered_addresses(metadata: &Metadata, env: &Env) -> Vec<(NodeId, String)> {
+    let nodes = metadata.nodes().keys();
     nodes.filter_map(|node| Some((*node, env.peers.address(*node)?.to_owned()))).collect()
 }

@@ -91,20 +91,20 @@ impl Admission {
         env: &Env,
         (to, lane): (NodeId, Lane),
     ) -> [Frame; 4] {
-        let mut topics: Vec<_> = env.first_logs().into_iter().collect();
+        let mut topics: Vec<_> = replicas.metadata.first_logs().into_iter().collect();
         if topics.len() > 2 * TOPIC_SAMPLE {
             topics.drain(TOPIC_SAMPLE..topics.len() - TOPIC_SAMPLE);
         }
         let directory = Directory {
             runs: self.history.runs.clone(),
             missed_receiver: self.history.missed.contains(&to),
-            members: replicas.metadata_replicas().clone(),
+            members: replicas.partitions.metadata_replicas().clone(),
             topics,
         };
         [
-            Frame::Hello(replicas.hello(env, lane)),
-            levels::offer(env),
-            self.profile(env, to),
+            Frame::Hello(hello(replicas, env, lane)),
+            levels::offer(&replicas.metadata, env),
+            self.profile(&replicas.metadata, env, to),
             Frame::Handshake(Handshake::Directory(directory)),
         ]
     }
@@ -176,7 +176,7 @@ impl Admission {
             sent.unwrap_or_else(|| Directory { runs: vec![hello.began], ..Directory::default() });
         if !self.check_membership(replicas, env, conn, (&hello, &directory))
             || !self.check_peer(replicas, env, ctx, conn, &hello, &directory)
-            || !levels::check_peer(env, ctx, conn, node)
+            || !levels::check_peer(&replicas.metadata, env, ctx, conn, node)
         {
             return false;
         }
@@ -192,7 +192,7 @@ impl Admission {
             self.accepted_by.insert(node);
         }
         if has_words {
-            replicas.reset_leaders(node);
+            replicas.leaders.reset(node);
             announce(replicas, env, node);
         }
         self.try_admission(replicas, env);
@@ -208,7 +208,8 @@ impl Admission {
         all: Vec<Position>,
     ) {
         for position in all {
-            let is_own = (position.node, position.life) == (env.me(), replicas.directory_id());
+            let is_own =
+                (position.node, position.life) == (env.me(), replicas.partitions.directory_id());
             if is_own && position.is_lost_in(&self.history.runs) {
                 return ctx.facts.push(self.stale(from, position.groups));
             }
@@ -225,10 +226,11 @@ impl Admission {
         ticks: u64,
     ) {
         self.age_conflicts();
-        self.warn_of_rollbacks(env, ctx);
-        self.peers_tick(env);
+        self.warn_of_rollbacks(&replicas.metadata, env, ctx);
+        self.peers_tick(&replicas.metadata, env);
         if !env.peers.is_admitted {
-            let is_quorum = replicas.metadata_replicas().is_quorum(|id| id.node == env.me());
+            let is_quorum =
+                replicas.partitions.metadata_replicas().is_quorum(|id| id.node == env.me());
             let counts = is_quorum || is_alone(env) || !self.accepted_by.is_empty();
             self.waited = self.waited.saturating_add(counts.into());
             if self.is_rejected() && self.waited >= SILENT_TICKS {
@@ -310,10 +312,14 @@ impl Admission {
     /// The voters of a new cluster, if this node is to name them and has met them all.
     pub(crate) fn founders(&self, replicas: &Replicas, env: &mut Env) -> Option<Configuration> {
         let is_first = env.config.members.iter().min() == Some(&env.me()) && !env.config.joins;
-        if !is_first || !env.peers.is_admitted || replicas.metadata_replicas().version > 0 {
+        if !is_first
+            || !env.peers.is_admitted
+            || replicas.partitions.metadata_replicas().version > 0
+        {
             return None;
         }
-        let mut voters = vec![ReplicaId { node: env.me(), life: replicas.directory_id() }];
+        let mut voters =
+            vec![ReplicaId { node: env.me(), life: replicas.partitions.directory_id() }];
         for node in env.peers.nodes() {
             let hello = env.peers.hello(node).filter(|hello| hello.members == 0)?;
             voters.push(ReplicaId { node, life: hello.life });
@@ -326,6 +332,20 @@ impl Admission {
     }
 }
 
+/// How this node introduces itself on a lane.
+pub(crate) fn hello(replicas: &Replicas, env: &Env, lane: Lane) -> Hello {
+    Hello {
+        node: env.me(),
+        life: replicas.partitions.directory_id(),
+        cluster: replicas.metadata.cluster_id().map(str::to_owned),
+        members: replicas.partitions.metadata_replicas().version,
+        endpoints: env.config.endpoints.clone(),
+        rack: env.config.rack.clone(),
+        has_words: lane == Lane::Words,
+        began: env.peers.memory.own,
+    }
+}
+
 fn is_alone(env: &Env) -> bool {
     env.peers.nodes().next().is_none()
 }
@@ -335,9 +355,9 @@ fn announce(replicas: &Replicas, env: &mut Env, to: NodeId) {
     env.peers.send_listeners(to);
     env.peers.send_accepted(to);
     env.peers.send_alive(to);
-    let members = replicas.metadata_replicas().clone();
+    let members = replicas.partitions.metadata_replicas().clone();
     if members.version > 0 {
         env.peers.say(to, &Frame::Members(members), &[]);
     }
-    replicas.announce_leaders(env, to);
+    replicas.leaders.announce(&mut env.peers, replicas.metadata.feature_level(), to);
 }

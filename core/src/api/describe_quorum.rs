@@ -94,7 +94,7 @@ fn health(data: Option<Bytes>) -> UnknownTags {
 
 fn condition(node: &Node, id: &ReplicaId) -> Option<Condition> {
     match id.node == node.me() {
-        true if node.is_clustered() => Some(node.replicas().condition()),
+        true if node.is_clustered() => Some(node.replicas().health.condition()),
         true => Some(Condition::Healthy),
         false => node.peers().condition(id.node),
     }

@@ -166,12 +166,12 @@ fn hold_for_transfer(
     timeout_ms: u64,
 ) -> Result<(), Stop> {
     let (replicas, wait_ms) = (node.replicas(), timeout_ms.min(TRANSFER_WAIT_MS));
-    if !replicas.has_transfers() || ctx.request.stalled_ms >= wait_ms {
+    if !replicas.transfers.is_active() || ctx.request.stalled_ms >= wait_ms {
         return Ok(());
     }
     let mut logs =
         places.iter().filter_map(|place| node.log_of(&place.topic(version), place.index));
-    match logs.find(|log| replicas.is_transferring(*log)) {
+    match logs.find(|log| replicas.transfers.has(*log)) {
         Some(log) => Err(Stop::Until { need: Need::Told { log }, wait_ms }),
         None => Ok(()),
     }

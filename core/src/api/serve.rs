@@ -89,7 +89,7 @@ pub(super) fn distinct<T, K: Ord>(mut items: Vec<T>, key: impl Fn(&T) -> K) -> V
 
 /// Only one node changes the metadata.
 pub fn needs_controller(node: &Node) -> Result<(), Stop> {
-    let is_open = node.is_controller() && !node.replicas().is_transferring(LogId::METADATA);
+    let is_open = node.is_controller() && !node.replicas().transfers.has(LogId::METADATA);
     if is_open { Ok(()) } else { Err(Stop::Elsewhere) }
 }
 

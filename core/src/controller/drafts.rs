@@ -49,16 +49,16 @@ impl PartitionFacts for Facts<'_> {
     }
 
     fn last_epoch(&self, log: LogId) -> Option<Epoch> {
-        self.replicas.last_epoch(log)
+        self.replicas.leaders.epoch(log).map(Epoch)
     }
 
     fn isr(&self, log: LogId) -> Option<&[NodeId]> {
-        self.replicas.isr(log)
+        self.replicas.leaders.isr(log)
     }
 
     fn condition(&self, node: NodeId) -> Option<Condition> {
         match node == self.config.node_id {
-            true => Some(self.replicas.condition()),
+            true => Some(self.replicas.health.condition()),
             false => self.peers.condition(node),
         }
     }
@@ -99,11 +99,11 @@ impl Controller {
         ctx: &mut TurnContext<'_>,
         change: impl FnOnce(&mut Admin<'_>) -> R,
     ) -> (R, Need) {
-        replicas.note_read(ctx, LogId::METADATA);
+        replicas.partitions.note_read(ctx, LogId::METADATA);
         let change = |admin: &mut Admin<'_>| admin.widening_after_cancellation(change);
         let (answer, drafted, _) = self.lend_metadata(replicas, env, ctx, true, change);
         if !drafted.is_empty() {
-            replicas.append_metadata(env, ctx.now, &drafted);
+            replicas.append_metadata(ctx.now, &drafted);
             assert_eq!(replicas.partition(LogId::METADATA).end(), self.proposed.end());
         }
         (answer, replicas.partition(LogId::METADATA).all_committed())
@@ -117,8 +117,8 @@ impl Controller {
         ctx: &TurnContext<'_>,
         read: impl FnOnce(&mut Admin<'_>) -> R,
     ) -> Option<R> {
-        let (answer, drafted, wants_change) = self.lend_metadata(replicas, env, ctx, false, read);
-        assert!(drafted.is_empty(), "who may only read has put something");
+        let (answer, _, wants_change) = self.lend_metadata(replicas, env, ctx, false, read);
+
         (!wants_change).then_some(answer)
     }
 
@@ -133,25 +133,25 @@ impl Controller {
         act: impl FnOnce(&mut Admin<'_>) -> R,
     ) -> (R, Drafted, bool) {
         let client = Client { user: &ctx.request.principal.name, id: &ctx.request.client.id };
-        let account = quota::account(env.metadata.quotas(), Limit::Mutations, client);
-        let is_cut_off = replicas.is_cut_off();
+        let account = quota::account(replicas.metadata.quotas(), Limit::Mutations, client);
+        let is_cut_off = replicas.health.is_cut_off();
         let (storage, peers, config) = (replicas.storage(), &env.peers, &env.config);
         let (batch_bytes_max, read_only) =
             (storage.batch_bytes_max(), storage.room() == Room::ReadOnly);
         // Proposed partitions have no replica yet.
-        let held = replicas.partitions().len() + env.metadata.tail().len();
+        let held = replicas.partitions.len() + replicas.metadata.tail().len();
         let facts = Facts { replicas, peers, config, is_cut_off };
-        let metadata = match may_change {
-            true => &mut self.proposed,
-            false => env.metadata.state_mut(),
+        let draft = match may_change {
+            true => Draft::new(&mut self.proposed, &mut env.rng, batch_bytes_max),
+            false => Draft::read_only(&replicas.metadata, &mut env.rng, batch_bytes_max),
         };
-        let nodes = match metadata.nodes() {
+        let nodes = match draft.metadata().nodes() {
             none if none.is_empty() => vec![config.node_id],
             nodes => nodes.keys().copied().collect(),
         };
         let window = config.quota_windows.mutations;
         let mut admin = Admin {
-            draft: Draft::new(metadata, &mut env.rng, batch_bytes_max),
+            draft,
             config,
             asker: ctx.asker(),
             mutations: env.meters.purse(ctx.now.mono, window, account),

@@ -23,7 +23,7 @@ impl Controller {
         ctx: &mut TurnContext<'_>,
         name: &str,
     ) -> Result<Need, TopicError> {
-        if env.metadata.topic(name).is_some() {
+        if replicas.metadata.topic(name).is_some() {
             return Ok(Need::Nothing);
         }
         let (made, need) =

@@ -67,18 +67,19 @@ impl Controller {
         ctx: &mut TurnContext<'_>,
         has_conflicts: bool,
     ) {
-        let end = env.metadata.end();
+        let end = replicas.metadata.end();
         if self.reassignments.seen != end {
-            self.reassignments.quarantined = replicas.quarantined(env);
+            self.reassignments.quarantined =
+                replicas.unclaimed.quarantined(&replicas.partitions, &replicas.metadata, env.me());
             self.reassignments.seen = end;
-            self.reassignments.goals.retain(|(log, _), _| env.metadata.is_changing(*log));
+            self.reassignments.goals.retain(|(log, _), _| replicas.metadata.is_changing(*log));
         }
         self.reassignments.round += 1;
         let (round, count) = (self.reassignments.round, env.limits.scan_items_max);
-        let Changing { queued, running } = env.metadata.changing_partitions();
+        let Changing { queued, running } = replicas.metadata.changing_partitions();
         let running = self.reassignments.running_reported.rotate(running, running_max(env));
         let queued = self.reassignments.reported.rotate(queued, count.min(QUEUED_REPORTS));
-        for (topic, index, log) in env.metadata.changing_among(running.iter().chain(&queued)) {
+        for (topic, index, log) in replicas.metadata.changing_among(running.iter().chain(&queued)) {
             self.report_progress(replicas, env, log);
             if round.is_multiple_of(WARNING_ROUNDS) {
                 ctx.facts.extend(replicas.blocked_copy(log).map(Fact::Warning));
@@ -87,7 +88,7 @@ impl Controller {
         }
         self.report_quarantined(replicas, env);
         replicas.retry_removals(env);
-        if replicas.is_controller() && !replicas.is_transferring(LogId::METADATA) {
+        if replicas.is_controller() && !replicas.transfers.has(LogId::METADATA) {
             resend_voters(replicas, env);
             self.propose_membership(replicas, env, ctx);
             self.propose_resizing(replicas, env, ctx);
@@ -100,7 +101,7 @@ impl Controller {
         let leads = |p: &&partition::Partition| {
             p.leads().is_some() || p.is_sole_voter() && p.replicated.replica.knows_committed()
         };
-        let Some(partition) = replicas.partitions().get(&log).filter(leads) else { return };
+        let Some(partition) = replicas.partitions.get(&log).filter(leads) else { return };
         let replica = &partition.replicated.replica;
         let Some(version) = replica.settled() else { return };
         let end = replica.log().end();
@@ -110,7 +111,8 @@ impl Controller {
                 return false;
             };
             let goal = *goals.entry((log, f.id)).or_insert(committed);
-            held >= goal.min(committed) && replicas.has_caught_up(env, log, f)
+            held >= goal.min(committed)
+                && replicas.throttle.has_caught_up(&replicas.partitions, &replicas.metadata, log, f)
         };
         let ready = replica.followers().iter().filter(is_ready).map(|f| f.id).collect();
         let progress = Progress { version, ready };
@@ -131,9 +133,10 @@ impl Controller {
         let mut records = self.newcomers(env, ctx);
         // A proposed reassignment is picked up once it is committed.
         let mut losses = std::mem::take(&mut self.reassignments.losses);
-        let Changing { queued, running } = env.metadata.changing_partitions();
-        let is_idle =
-            queued.is_empty() && running.is_empty() && !env.metadata.is_changing(LogId::METADATA);
+        let Changing { queued, running } = replicas.metadata.changing_partitions();
+        let is_idle = queued.is_empty()
+            && running.is_empty()
+            && !replicas.metadata.is_changing(LogId::METADATA);
         if records.is_empty() && !(is_idle && losses.is_empty()) {
             let Reassignments { considered, running_considered, progress, .. } =
                 &mut self.reassignments;

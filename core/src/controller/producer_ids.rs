@@ -49,12 +49,14 @@ impl Controller {
         to: NodeId,
     ) {
         if replicas
+            .partitions
             .leadership_mut(LogId::METADATA)
             .is_some_and(|led| led.id_blocks.iter().all(|(node, ..)| *node != to))
         {
             let ids = self.reserve_producer_ids(replicas, env, ctx);
             let end = replicas.partition(LogId::METADATA).end();
             replicas
+                .partitions
                 .leadership_mut(LogId::METADATA)
                 .expect("checked above")
                 .id_blocks
@@ -78,7 +80,7 @@ impl Controller {
         env: &mut Env,
         end: Offset,
     ) {
-        let Some(led) = replicas.leadership_mut(LogId::METADATA) else { return };
+        let Some(led) = replicas.partitions.leadership_mut(LogId::METADATA) else { return };
         let blocks: Vec<_> = led.id_blocks.extract_if(.., |(_, at, _)| *at <= end).collect();
         for (to, _, ids) in blocks {
             match to == env.me() {

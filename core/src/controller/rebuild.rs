@@ -19,7 +19,7 @@ impl Controller {
     /// Tells the controller of this node's quarantined replicas.
     pub(super) fn report_quarantined(&mut self, replicas: &Replicas, env: &mut Env) {
         for (place, log) in self.reassignments.quarantined.clone() {
-            if let Some(version) = replicas.quarantined_through(log) {
+            if let Some(version) = replicas.unclaimed.quarantined_through(log) {
                 self.report_loss(replicas, env, place, Loss::Own(version));
             }
         }
@@ -33,16 +33,17 @@ impl Controller {
         (topic, index): PartitionId,
         has_conflicts: bool,
     ) {
-        let partition = env.metadata.topic_by_id(topic).and_then(|topic| topic.partition(index));
+        let partition =
+            replicas.metadata.topic_by_id(topic).and_then(|topic| topic.partition(index));
         let Some(partition) = partition else { return };
-        let Some(own) = replicas.partitions().get(&partition.log) else { return };
+        let Some(own) = replicas.partitions.get(&partition.log) else { return };
         let (replica, version) = (&own.replicated.replica, partition.members.version);
         // The retired disk may hold the only good copy of what is damaged or diverged here.
         let is_sound = replicas.storage().faulty(own.log).is_empty()
             && own.lacks().is_none()
             && !has_conflicts;
         let is_current = replica.durable().configuration.version == version;
-        if env.metadata.survivor(partition) == Some(replica.me())
+        if replicas.metadata.survivor(partition) == Some(replica.me())
             && is_sound
             && mutant!(A05, is_current, false)
         {

@@ -176,7 +176,7 @@ pub(super) fn is_reachable(env: &Env, node: NodeId) -> bool {
 /// Whether a node can store records, as far as this one knows.
 pub(super) fn is_healthy(replicas: &Replicas, env: &Env, node: NodeId) -> bool {
     match node == env.me() {
-        true => !replicas.condition().is_impaired(),
+        true => !replicas.health.condition().is_impaired(),
         false => env.peers.condition(node).is_some_and(|condition| !condition.is_impaired()),
     }
 }

@@ -55,20 +55,19 @@ impl UncleanElections {
         survey
     }
 
-    fn refresh(&mut self, env: &Env, ctx: &mut TurnContext<'_>) {
-        if std::mem::replace(&mut self.seen, env.metadata.end()) == self.seen {
+    fn refresh(&mut self, metadata: &Metadata, env: &Env, ctx: &mut TurnContext<'_>) {
+        if std::mem::replace(&mut self.seen, metadata.end()) == self.seen {
             return;
         }
-        if !is_key_set(env) {
+        if !is_key_set(metadata, env) {
             return self.automatic.clear();
         }
-        let is_enabled = |name: &str| {
-            TopicConfig::resolve(&env.metadata, &env.config, name).unclean_leader_election
-        };
-        self.automatic = env.metadata.without_majority();
+        let is_enabled =
+            |name: &str| TopicConfig::resolve(metadata, &env.config, name).unclean_leader_election;
+        self.automatic = metadata.without_majority();
         self.automatic.retain(|(topic, _)| {
-            env.metadata.feature_level() >= FeatureLevel::UNCLEAN_ELECTION
-                && env.metadata.topic_by_id(*topic).is_some_and(|topic| is_enabled(&topic.name))
+            metadata.feature_level() >= FeatureLevel::UNCLEAN_ELECTION
+                && metadata.topic_by_id(*topic).is_some_and(|topic| is_enabled(&topic.name))
         });
         self.automatic.sort_unstable();
         if !std::mem::replace(&mut self.has_announced_key, true) {
@@ -83,10 +82,10 @@ impl UncleanElections {
 }
 
 /// Whether the key is true as a default, or on any topic.
-fn is_key_set(env: &Env) -> bool {
-    let topics = env.metadata.configured(ResourceKind::Topic);
-    let mut values = topics.filter_map(|topic| env.metadata.configs(topic).get(KEY));
-    TopicConfig::resolve(&env.metadata, &env.config, "").unclean_leader_election
+fn is_key_set(metadata: &Metadata, env: &Env) -> bool {
+    let topics = metadata.configured(ResourceKind::Topic);
+    let mut values = topics.filter_map(|topic| metadata.configs(topic).get(KEY));
+    TopicConfig::resolve(metadata, &env.config, "").unclean_leader_election
         || values.any(|value| value.trim().eq_ignore_ascii_case("true"))
 }
 
@@ -100,8 +99,8 @@ fn name_of(metadata: &Metadata, (topic, index): PartitionId) -> String {
 
 impl Controller {
     /// An operator has requested an unclean election from this node.
-    pub(crate) fn request_unclean(&mut self, env: &Env, now: Mono, place: PartitionId) {
-        if let Some(version) = version_of(&env.metadata, place) {
+    pub(crate) fn request_unclean(&mut self, metadata: &Metadata, now: Mono, place: PartitionId) {
+        if let Some(version) = version_of(metadata, place) {
             self.unclean.requests.insert(place, (version, now.after_ms(REQUEST_MS)));
         }
     }
@@ -113,9 +112,9 @@ impl Controller {
         env: &mut Env,
         ctx: &mut TurnContext<'_>,
     ) {
-        self.unclean.refresh(env, ctx);
+        self.unclean.refresh(&replicas.metadata, env, ctx);
         self.repeat_requests(replicas, env, ctx);
-        if !replicas.is_controller() || replicas.is_transferring(LogId::METADATA) {
+        if !replicas.is_controller() || replicas.transfers.has(LogId::METADATA) {
             return self.unclean.surveys.clear();
         }
         let (now, unclean) = (ctx.now.mono, &mut self.unclean);
@@ -123,7 +122,7 @@ impl Controller {
         let is_wanted = |place: &PartitionId| automatic.binary_search(place).is_ok();
         unclean.surveys.retain(|place, survey| now < survey.vouched_until || is_wanted(place));
         for place in &automatic {
-            if let Some(version) = version_of(&env.metadata, *place) {
+            if let Some(version) = version_of(&replicas.metadata, *place) {
                 unclean.survey(*place, version);
             }
         }
@@ -134,16 +133,16 @@ impl Controller {
 
     fn repeat_requests(&mut self, replicas: &Replicas, env: &mut Env, ctx: &mut TurnContext<'_>) {
         for (partition, (version, deadline)) in std::mem::take(&mut self.unclean.requests) {
-            let Some(known) = env.metadata.partition_at(partition) else { continue };
+            let Some(known) = replicas.metadata.partition_at(partition) else { continue };
             let is_up = |node| node == env.me() || env.peers.is_reachable(node);
-            if known.members.version != version || env.metadata.can_elect(known, is_up) {
+            if known.members.version != version || replicas.metadata.can_elect(known, is_up) {
                 continue;
             }
             if deadline <= ctx.now.mono {
                 ctx.facts.push(Fact::Warning(format!(
                     "{}: the unclean election has timed out. It needs a controller that reaches \
                      every running replica. Check `sordini cluster`, and request it again",
-                    name_of(&env.metadata, partition)
+                    name_of(&replicas.metadata, partition)
                 )));
                 continue;
             }
@@ -178,7 +177,7 @@ impl Controller {
         from: NodeId,
         message @ Unclean { partition, version, step }: Unclean,
     ) {
-        let known = env.metadata.partition_at(partition);
+        let known = replicas.metadata.partition_at(partition);
         let Some(known) = known.filter(|known| known.members.version == version) else { return };
         match step {
             UncleanStep::Request if replicas.is_controller() => {
@@ -186,7 +185,7 @@ impl Controller {
             }
             UncleanStep::Request => {}
             // A replica that has a leader does not respond, which holds up the election.
-            UncleanStep::Survey if replicas.has_leader(known.log) => {}
+            UncleanStep::Survey if replicas.partitions.has_leader(known.log) => {}
             UncleanStep::Survey => {
                 let step = UncleanStep::Position(replicas.position(known.log));
                 self.send_unclean(replicas, env, now, from, Unclean { step, ..message });

@@ -29,7 +29,7 @@ impl Coordinators {
         ctx: &mut TurnContext<'_>,
     ) -> (Vec<(LogId, bool)>, Needs) {
         let loaded = self.transactions.runtime.loaded();
-        loaded.clone().for_each(|(log, _)| replicas.note_read(ctx, log));
+        loaded.clone().for_each(|(log, _)| replicas.partitions.note_read(ctx, log));
         let needs = loaded.clone().map(|(log, _)| replicas.partition(log).all_committed());
         let is_committing = |all: &Transactions| {
             all.has_ending() && all.all().any(|(_, saved)| saved.status == Status::PrepareCommit)

@@ -184,12 +184,12 @@ impl Coordinators {
         env: &mut Env,
         ctx: &mut TurnContext<'_>,
     ) {
-        for index in self.groups.runtime.deposed(replicas, env) {
+        for index in self.groups.runtime.deposed(replicas) {
             self.with_groups(replicas, env, ctx, index, |groups, turn| groups.close(turn));
             self.groups.runtime.remove(index);
         }
         if env.stage == Stage::Serving {
-            for (index, led) in self.groups.runtime.unclaimed(replicas, env) {
+            for (index, led) in self.groups.runtime.unclaimed(replicas) {
                 let loading =
                     self.groups.runtime.start(&mut self.barriers, replicas, env, ctx, index, led);
                 self.open_groups_if_loaded(replicas, env, ctx, index, loading);
@@ -226,7 +226,7 @@ impl Coordinators {
         let GroupCoordinators { expiry, runtime, .. } = &mut self.groups;
         let (count, every_ms) = (env.limits.scan_items_max, env.config.groups.retention_check_ms);
         for (index, ids) in expiry.next(runtime, count, now, every_ms) {
-            let wall = replicas.wall(ctx.now);
+            let wall = replicas.store.wall(ctx.now);
             self.with_groups(replicas, env, ctx, index, |groups, turn| {
                 groups.expire_ids(turn, wall, ids)
             });
@@ -252,7 +252,7 @@ impl Coordinators {
         ctx: &mut TurnContext<'_>,
     ) -> (Vec<Listed>, Needs, bool) {
         let read = self.groups.runtime.loaded();
-        read.clone().for_each(|(log, _)| replicas.note_read(ctx, log));
+        read.clone().for_each(|(log, _)| replicas.partitions.note_read(ctx, log));
         let mut listed: Vec<Listed> = read.clone().flat_map(|(_, groups)| groups.list()).collect();
         listed.sort_by(|a, b| a.id.cmp(&b.id));
         let needs = read.map(|(log, _)| replicas.partition(log).all_committed()).collect();
@@ -278,7 +278,7 @@ impl Coordinators {
         group: &str,
         act: impl FnOnce(&mut Groups, &mut Turn<'_>) -> R,
     ) -> Result<(R, Need), Refusal> {
-        let index = self.read_group(replicas, env, ctx, group)?;
+        let index = self.read_group(replicas, ctx, group)?;
         self.with_groups(replicas, env, ctx, index, act).ok_or(Refusal::TooLarge)
     }
 
@@ -286,12 +286,11 @@ impl Coordinators {
     fn read_group(
         &mut self,
         replicas: &Replicas,
-        env: &Env,
         ctx: &mut TurnContext<'_>,
         group: &str,
     ) -> Result<i32, Refusal> {
-        let log = self.offsets_log(replicas, env, group)?;
-        replicas.note_read(ctx, log);
+        let log = self.offsets_log(replicas, group)?;
+        replicas.partitions.note_read(ctx, log);
         Ok(replicas.partition(log).index)
     }
 
@@ -308,7 +307,7 @@ impl Coordinators {
         group: &str,
         act: impl FnOnce(&mut Groups, &mut Turn<'_>),
     ) -> Result<Served, Refusal> {
-        let index = self.read_group(replicas, env, ctx, group)?;
+        let index = self.read_group(replicas, ctx, group)?;
         let ((), need, mut answers) =
             self.run_groups(replicas, env, ctx, index, act).ok_or(Refusal::TooLarge)?;
         let own = answers.extract_if(.., |answer| answer.call.id == call.id).next();
@@ -347,8 +346,8 @@ impl Coordinators {
             now: ctx.now,
             settings: &env.config.groups,
             chance: &mut env.rng,
-            topics: &env.metadata,
-            rights: Rights::of(&env.config, &env.metadata, ctx.asker()),
+            topics: &replicas.metadata,
+            rights: Rights::of(&env.config, &replicas.metadata, ctx.asker()),
             record_bytes_max,
             budget,
             records: Vec::new(),
@@ -371,8 +370,13 @@ impl Coordinators {
 
     /// The partition of `__consumer_offsets` that a group lives in, or will once the client's
     /// FindCoordinator has created the topic.
-    pub(crate) fn offsets_partition(&self, env: &Env, group: &str) -> (Str, i32) {
-        let topic = env.metadata.topic(OFFSETS_TOPIC);
+    pub(crate) fn offsets_partition(
+        &self,
+        replicas: &Replicas,
+        env: &Env,
+        group: &str,
+    ) -> (Str, i32) {
+        let topic = replicas.metadata.topic(OFFSETS_TOPIC);
         let count = topic.map_or(env.config.groups.partitions as usize, |t| t.partitions.len());
         (Str::of(OFFSETS_TOPIC), partition_of(group, count))
     }
@@ -384,10 +388,9 @@ impl Coordinators {
     pub(crate) fn offsets_log(
         &mut self,
         replicas: &Replicas,
-        env: &Env,
         group: &str,
     ) -> Result<LogId, Refusal> {
-        let index = self.groups.runtime.coordinator_of(replicas, env, group)?;
+        let index = self.groups.runtime.coordinator_of(replicas, group)?;
         Ok(self.groups.runtime.get_mut(index).expect("it was read").log)
     }
 
@@ -447,9 +450,13 @@ fn respond_to_members(replicas: &mut Replicas, env: &mut Env, need: Need, answer
         if env.waits.take(call.id).is_some() {
             let mut served = served(answer, need);
             if let Served::Answer { needs, .. } = &mut served {
-                needs.add(replicas.confirm_leadership(env, need.log()));
+                needs.add(replicas.read_index.confirm_leadership(
+                    &mut replicas.partitions,
+                    &mut env.peers,
+                    need.log(),
+                ));
             }
-            replicas.complete_request(env, call, served);
+            replicas.partitions.complete_request(&mut env.waits, call, served);
         }
     }
 }

@@ -92,7 +92,7 @@ impl Coordinators {
         if inherited.is_some_and(|writer| writer.epoch < producer.epoch) {
             return None;
         }
-        let joined = &mut replicas.leadership_mut(log)?.joined;
+        let joined = &mut replicas.partitions.leadership_mut(log)?.joined;
         let answer = joined.answer(producer);
         if answer.is_none() {
             let number = self.barriers.next_number();
@@ -151,11 +151,11 @@ impl Coordinators {
     }
 
     /// A metadata barrier was passed: partitions that are still missing need no marker.
-    pub(super) fn retry_unplaced_ends(&mut self, env: &Env) {
+    pub(super) fn retry_unplaced_ends(&mut self, replicas: &Replicas) {
         for (barrier, end) in std::mem::take(&mut self.messages.unplaced) {
             if !self.barriers.has_passed(barrier) {
                 self.messages.unplaced.push((barrier, end));
-            } else if env.log_at(&end.place).is_none() {
+            } else if replicas.metadata.log_at(&end.place).is_none() {
                 self.messages.sent.push_back(Message::Marked(end));
             } // otherwise the coordinator's next attempt finds the partition
         }
@@ -172,7 +172,7 @@ impl Coordinators {
     ) {
         let astray = env.limits.messages_astray;
         if astray > 0 && env.rng.next_u64().is_multiple_of(astray) {
-            replicas.marks().mark(Mark::MessageAstray);
+            replicas.store.marks().mark(Mark::MessageAstray);
             let fate = env.rng.next_u64();
             // One in three is lost, one comes late, and one comes in time and again.
             if !fate.is_multiple_of(3) {
@@ -187,7 +187,7 @@ impl Coordinators {
         match self.receiver(replicas, env, &message) {
             Receiver::Here => self.deliver(controller, replicas, env, ctx, message),
             Receiver::Node(node) => {
-                let frame = frame_for(env, node, message);
+                let frame = frame_for(replicas, env, node, message);
                 env.peers.route(node, frame);
             }
             Receiver::Missing(end) if mutant!(R10, false, true) => {
@@ -210,13 +210,13 @@ impl Coordinators {
         }
         let log = match message {
             Message::Join(Join { id, .. }) | Message::Marked(End { id, .. }) => {
-                transaction_log(env, id)
+                transaction_log(replicas, id)
             }
-            Message::Joined { join, .. } => env.log_at(&join.place),
-            Message::End(end) if env.log_at(&end.place).is_none() => {
+            Message::Joined { join, .. } => replicas.metadata.log_at(&join.place),
+            Message::End(end) if replicas.metadata.log_at(&end.place).is_none() => {
                 return Receiver::Missing(end.clone());
             }
-            Message::End(end) => env.log_at(&end.place),
+            Message::End(end) => replicas.metadata.log_at(&end.place),
         };
         match log.and_then(|log| replicas.leader_of(log)) {
             Some((node, _)) if node == env.me() => Receiver::Here,
@@ -237,8 +237,11 @@ impl Coordinators {
         match message {
             Message::Join(join) => self.messages.joins.push(join),
             Message::Joined { join, done } => {
-                if let Some(log) = led_log_at(replicas, env, &join.place)
-                    && replicas.leadership_mut(log).is_some_and(|led| led.joined.said(&join, done))
+                if let Some(log) = led_log_at(replicas, &join.place)
+                    && replicas
+                        .partitions
+                        .leadership_mut(log)
+                        .is_some_and(|led| led.joined.said(&join, done))
                 {
                     env.waits.told(log);
                 }
@@ -250,8 +253,8 @@ impl Coordinators {
 
     /// Another node asks about a log. Until the metadata here have that log, its marker could go to
     /// a deleted topic of the same name. So the request is dropped, and will be repeated.
-    pub(super) fn on_join(&mut self, env: &Env, join: Join, log: LogId) {
-        if env.metadata.has_seen(log) || !waits_for_topics() {
+    pub(super) fn on_join(&mut self, replicas: &Replicas, join: Join, log: LogId) {
+        if replicas.metadata.has_seen(log) || !waits_for_topics() {
             self.messages.joins.push(join);
         }
     }
@@ -306,9 +309,7 @@ impl Coordinators {
         refusal: Option<Refusal>,
     ) {
         let Join { id, producer, place, adds, .. } = &join;
-        if env.is_clustered()
-            && self.transactions.runtime.coordinator_of(replicas, env, id).is_err()
-        {
+        if env.is_clustered() && self.transactions.runtime.coordinator_of(replicas, id).is_err() {
             return; // it is another node's by now, which will be asked
         }
         ctx.request.reads.clear();
@@ -319,19 +320,22 @@ impl Coordinators {
         });
         let (mut needs, message) = match done {
             Ok(((), needs)) => {
-                let since = self.transaction_through(replicas, env, id);
+                let since = self.transaction_through(replicas, id);
                 (needs, Message::Joined { join, done: Ok(since) })
             }
             // The last one still ends, which takes a moment: then it is asked again.
-            Err(Refusal::Ending)
-                if let Some(need) = self.transaction_progress(replicas, env, id) =>
-            {
+            Err(Refusal::Ending) if let Some(need) = self.transaction_progress(replicas, id) => {
                 ctx.request.reads.clear();
                 (Needs::from(need), Message::Join(join))
             }
             Err(why) => (Needs::none(), Message::Joined { join, done: Err(why) }),
         };
-        replicas.confirm_reads(env, ctx, &mut needs);
+        replicas.read_index.confirm_reads(
+            &mut replicas.partitions,
+            &mut env.peers,
+            ctx,
+            &mut needs,
+        );
         self.messages.written.push(needs, Outgoing::Message(message));
     }
 
@@ -343,7 +347,7 @@ impl Coordinators {
         ctx: &mut TurnContext<'_>,
         end: End,
     ) {
-        let Some(log) = led_log_at(replicas, env, &end.place) else {
+        let Some(log) = led_log_at(replicas, &end.place) else {
             // It was deleted, with all that was in it; or another node leads it by now.
             if !env.is_clustered() {
                 self.messages.sent.push_back(Message::Marked(end));
@@ -360,7 +364,8 @@ impl Coordinators {
         }
         // Before KIP-890 a producer's transactions share an epoch, so this may be a delayed
         // duplicate of an earlier marker. Only the coordinator can tell.
-        let coordinator = transaction_log(env, &end.id).and_then(|log| replicas.leader_of(log));
+        let coordinator =
+            transaction_log(replicas, &end.id).and_then(|log| replicas.leader_of(log));
         let can_ask = !coordinator.is_some_and(|(node, _)| env.peers.predates_queries(node));
         match end.marker.producer == writer && can_ask {
             true => self.request_outcome(replicas, env, ctx, log, writer.id),
@@ -378,7 +383,7 @@ impl Coordinators {
         end: End,
     ) {
         let before = replicas.partition(log).end();
-        let done = replicas.append_end(env, ctx.now, log, &end);
+        let done = replicas.append_end(ctx.now, log, &end);
         if done == Err(Stale::Coordinator) {
             return; // it has been replaced, and will find out
         }
@@ -409,7 +414,11 @@ impl Coordinators {
         let mut needs = Needs::from(replicas.partition(log).all_committed());
         if !is_appended {
             // It could be open under a later leader.
-            needs.add(replicas.confirm_leadership(env, log));
+            needs.add(replicas.read_index.confirm_leadership(
+                &mut replicas.partitions,
+                &mut env.peers,
+                log,
+            ));
         }
         let needs = mutant!(R14, needs, Needs::none());
         self.messages.written.push(needs, Outgoing::Message(Message::Marked(end)));
@@ -422,23 +431,25 @@ pub(super) fn waits_for_topics() -> bool {
     mutant!(R10, true, false) && mutant!(R17, true, false)
 }
 
-fn frame_for(env: &Env, node: NodeId, message: Message) -> Frame {
+fn frame_for(replicas: &Replicas, env: &Env, node: NodeId, message: Message) -> Frame {
     match message {
-        Message::Join(join) if !env.peers.predates_queries(node) => match env.log_at(&join.place) {
-            Some(log) => Frame::Query(Query::Join(join, log)),
-            None => Frame::Transaction(Message::Join(join)),
-        },
+        Message::Join(join) if !env.peers.predates_queries(node) => {
+            match replicas.metadata.log_at(&join.place) {
+                Some(log) => Frame::Query(Query::Join(join, log)),
+                None => Frame::Transaction(Message::Join(join)),
+            }
+        }
         message => Frame::Transaction(message),
     }
 }
 
 /// The log of the coordinator of a transactional id.
-fn transaction_log(env: &Env, id: &str) -> Option<LogId> {
-    let partitions = &env.metadata.topic(TRANSACTION_TOPIC)?.partitions;
+fn transaction_log(replicas: &Replicas, id: &str) -> Option<LogId> {
+    let partitions = &replicas.metadata.topic(TRANSACTION_TOPIC)?.partitions;
     Some(partitions[partition_of(id, partitions.len()) as usize].log)
 }
 
 /// The log of a partition, if this node leads it.
-fn led_log_at(replicas: &Replicas, env: &Env, place: &Place) -> Option<LogId> {
-    env.log_at(place).filter(|log| replicas.leads(*log))
+fn led_log_at(replicas: &Replicas, place: &Place) -> Option<LogId> {
+    replicas.metadata.log_at(place).filter(|log| replicas.partitions.leads(*log))
 }

@@ -15,7 +15,7 @@ pub(crate) mod transactions;
 
 pub(crate) use kinds::LoadRead;
 
-use crate::env::Env;
+use crate::metadata::Metadata;
 use barriers::Barriers;
 use groups::GroupCoordinators;
 use messages::MessageQueue;
@@ -52,11 +52,11 @@ impl Coordinators {
 
     /// How many array items a request may have. It may name everything that exists, and beyond
     /// that as much as its API serves in some 30 ms.
-    pub(crate) fn request_items_max(&self, env: &Env, key: i16) -> usize {
+    pub(crate) fn request_items_max(&self, metadata: &Metadata, key: i16) -> usize {
         let coordinated = (self.memory() / ENTRY_BYTES_MIN) as usize;
         // Deleted partitions count, since clients go on naming them.
-        let partitions = ITEMS_PER_PARTITION.saturating_mul(env.metadata.log_next().0 as usize);
-        let (users, nodes) = (env.metadata.users().len(), env.metadata.nodes().len().max(1));
+        let partitions = ITEMS_PER_PARTITION.saturating_mul(metadata.log_next().0 as usize);
+        let (users, nodes) = (metadata.users().len(), metadata.nodes().len().max(1));
         let items = match ApiKey(key).api().map_or("", |api| api.name) {
             "JoinGroup" | "SyncGroup" | "LeaveGroup" => ITEMS_MAX,
             "Fetch" | "OffsetFetch" | "ConsumerGroupHeartbeat" => {

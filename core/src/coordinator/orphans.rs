@@ -52,7 +52,7 @@ impl Coordinators {
         producer_id: i64,
     ) -> Option<Producer> {
         let partition =
-            replicas.partitions().get(&log).filter(|_| env.is_clustered() && is_enabled())?;
+            replicas.partitions.get(&log).filter(|_| env.is_clustered() && is_enabled())?;
         let joined = &partition.leadership()?.joined;
         writer(partition, producer_id).filter(|writer| !joined.has(*writer))
     }
@@ -68,7 +68,7 @@ impl Coordinators {
             return;
         }
         let now = ctx.now.mono;
-        for (log, id) in replicas.open_transactions() {
+        for (log, id) in replicas.partitions.open_transactions() {
             if self.inquiry(replicas, env, now, log, id).is_some_and(|inquiry| inquiry.due <= now) {
                 self.request_outcome(replicas, env, ctx, log, id);
             }
@@ -85,8 +85,8 @@ impl Coordinators {
         id: i64,
     ) -> Option<&'r mut Inquiry> {
         let is_inherited = self.inherited_transaction(replicas, env, log, id).is_some();
-        let first = replicas.partitions().get(&log)?.transactions.first_of(id)?;
-        let inquiries = &mut replicas.leadership_mut(log)?.inquiries;
+        let first = replicas.partitions.get(&log)?.transactions.first_of(id)?;
+        let inquiries = &mut replicas.partitions.leadership_mut(log)?.inquiries;
         if inquiries.get(&id).is_none_or(|inquiry| inquiry.first != first) {
             let due = if is_inherited { now } else { now.after_ms(RECHECK_MS) };
             let (number, denied) = (self.barriers.next_number(), BTreeSet::new());
@@ -139,7 +139,11 @@ impl Coordinators {
         let mut needs = Needs::none();
         for log in logs {
             needs.add([replicas.partition(log).all_committed()]);
-            needs.add(replicas.confirm_leadership(env, log));
+            needs.add(replicas.read_index.confirm_leadership(
+                &mut replicas.partitions,
+                &mut env.peers,
+                log,
+            ));
         }
         self.messages.respond(needs, from, Query::OutcomeResponse(question, outcome));
     }
@@ -154,8 +158,8 @@ impl Coordinators {
         outcome: Outcome,
     ) {
         let Question { producer, place: place @ (topic, index), number } = question;
-        let coordinators = env.metadata.topic(TRANSACTION_TOPIC).map(|t| t.partitions.len());
-        let Some(log) = env.log_at(place) else { return };
+        let coordinators = replicas.metadata.topic(TRANSACTION_TOPIC).map(|t| t.partitions.len());
+        let Some(log) = replicas.metadata.log_at(place) else { return };
         let inquiry = self.inquiry(replicas, env, ctx.now.mono, log, producer.id);
         let Some(inquiry) = inquiry.filter(|inquiry| inquiry.number == *number) else { return };
         let (first, later) = (inquiry.first, ctx.now.mono.after_ms(RECHECK_MS));

@@ -50,8 +50,10 @@ impl<T> Outbound<T> {
             entries.extend(self.waiting.remove(&log).into_iter().flatten());
         }
         entries.sort_unstable_by_key(|entry| entry.number);
-        let is_void = |needs: &Needs| mutant!(R02, replicas.is_void(env, needs), false);
-        let unmet = |needs: &Needs| needs.iter().find(|need| !replicas.is_met(env, *need));
+        let is_void = |needs: &Needs| mutant!(R02, replicas.partitions.is_void(needs), false);
+        let unmet = |needs: &Needs| {
+            needs.iter().find(|need| !replicas.partitions.is_met(&env.waits, *need))
+        };
         debug_assert!(
             self.waiting.values().flatten().all(|e| is_void(&e.needs) || unmet(&e.needs).is_some()),
             "a need was met without a signal"

@@ -35,8 +35,11 @@ impl Coordinators {
     ) {
         match query {
             Query::MetadataEndRequest { number } if replicas.is_controller() => {
-                let needs: Needs =
-                    replicas.confirm_leadership(env, LogId::METADATA).into_iter().collect();
+                let needs: Needs = replicas
+                    .read_index
+                    .confirm_leadership(&mut replicas.partitions, &mut env.peers, LogId::METADATA)
+                    .into_iter()
+                    .collect();
                 let end = replicas.partition(LogId::METADATA).high_watermark();
                 self.messages.respond(needs, from, Query::MetadataEndResponse { number, end });
             }
@@ -50,7 +53,7 @@ impl Coordinators {
             Query::OutcomeResponse(question, outcome) => {
                 self.on_outcome(replicas, env, ctx, &question, outcome);
             }
-            Query::Join(join, log) => self.on_join(env, join, log),
+            Query::Join(join, log) => self.on_join(replicas, join, log),
         }
     }
 
@@ -61,8 +64,8 @@ impl Coordinators {
         env: &mut Env,
         ctx: &mut TurnContext<'_>,
     ) {
-        if self.barriers.advance(env.metadata.end()) {
-            self.retry_unplaced_ends(env);
+        if self.barriers.advance(replicas.metadata.end()) {
+            self.retry_unplaced_ends(replicas);
         }
         let Some(request) = self.barriers.next_request() else { return };
         let Some((controller, _)) = replicas.leader_of(LogId::METADATA) else { return };
@@ -75,7 +78,7 @@ impl Coordinators {
         );
         if env.peers.predates_queries(controller) && env.peers.is_heard(controller) {
             // The high watermark in its heartbeats is all that such a controller offers.
-            self.barriers.wait_for_heartbeats(request, replicas.known_metadata_end());
+            self.barriers.wait_for_heartbeats(request, replicas.metadata.known_end());
         }
     }
 }

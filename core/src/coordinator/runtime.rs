@@ -205,18 +205,18 @@ impl<C: StateMachine> Runtime<C> {
 
 impl<C: StateMachine> Runtime<C> {
     /// The partitions of a topic that this node leads, each with its log and since which epoch.
-    fn led_of(&self, replicas: &Replicas, env: &Env) -> BTreeMap<i32, (LogId, Epoch)> {
-        let topic = env.metadata.topic(C::TOPIC);
+    fn led_of(&self, replicas: &Replicas) -> BTreeMap<i32, (LogId, Epoch)> {
+        let topic = replicas.metadata.topic(C::TOPIC);
         let all = (0..).zip(topic.iter().flat_map(|topic| &topic.partitions).map(|p| p.log));
         let led = |(index, log): (i32, LogId)| {
-            Some((index, (log, replicas.partitions().get(&log)?.leads()?)))
+            Some((index, (log, replicas.partitions.get(&log)?.leads()?)))
         };
         all.filter_map(led).collect()
     }
 
     /// The coordinators whose leadership has ended.
-    pub(super) fn deposed(&self, replicas: &Replicas, env: &Env) -> Vec<i32> {
-        let led = self.led_of(replicas, env);
+    pub(super) fn deposed(&self, replicas: &Replicas) -> Vec<i32> {
+        let led = self.led_of(replicas);
         let all = self.all.iter();
         let gone = all.filter(|(index, c)| led.get(index) != Some(&(c.log, c.epoch)));
         gone.map(|(index, _)| *index).collect()
@@ -239,7 +239,7 @@ impl<C: StateMachine> Runtime<C> {
         at: Mono,
     ) {
         let load = Load {
-            reader: replicas.log_reader(log),
+            reader: LogReader::new(replicas.storage(), log),
             due: Some(at),
             damaged: None,
             barrier: None,
@@ -266,7 +266,7 @@ impl<C: StateMachine> Runtime<C> {
             return Loading::Idle;
         };
         let ticket = C::ticket(index, load.reader.log);
-        let piece = replicas.read_next(env, ctx, &mut load.reader, ticket);
+        let piece = replicas.cold_reads().read_next(ctx, &mut load.reader, ticket);
         self.replay_pieces(barriers, replicas, env, ctx, (index, coordinator), piece)
     }
 
@@ -286,7 +286,8 @@ impl<C: StateMachine> Runtime<C> {
         }
         let mut coordinator = self.all.remove(&index).expect("just seen");
         let load = coordinator.load.as_mut().expect("it is being read");
-        let piece = replicas.on_read(env, ctx, &mut load.reader, C::ticket(index, log), result);
+        let piece =
+            replicas.cold_reads().on_read(ctx, &mut load.reader, C::ticket(index, log), result);
         self.replay_pieces(barriers, replicas, env, ctx, (index, coordinator), piece)
     }
 
@@ -327,7 +328,7 @@ impl<C: StateMachine> Runtime<C> {
                         coordinator.state.replay(&batch);
                     }
                     if folded < STEP_BYTES {
-                        piece = replicas.read_next(env, ctx, &mut load.reader, ticket);
+                        piece = replicas.cold_reads().read_next(ctx, &mut load.reader, ticket);
                         continue;
                     }
                     load.due = Some(ctx.now.mono);
@@ -349,12 +350,13 @@ impl<C: StateMachine> Runtime<C> {
                     ctx.facts.push(Fact::Warning(format!(
                         "{topic}-{index}: records {from} to {to} cannot be read: {loss}"
                     )));
-                    piece = replicas.read_next(env, ctx, &mut load.reader, ticket);
+                    piece = replicas.cold_reads().read_next(ctx, &mut load.reader, ticket);
                     continue;
                 }
                 Piece::End
                     if self.waits_for_metadata(
                         barriers,
+                        replicas,
                         env,
                         &coordinator.state,
                         &mut load.barrier,
@@ -381,11 +383,12 @@ impl<C: StateMachine> Runtime<C> {
     fn waits_for_metadata(
         &self,
         barriers: &mut Barriers,
+        replicas: &Replicas,
         env: &Env,
         state: &C,
         barrier: &mut Option<Barrier>,
     ) -> bool {
-        if !env.is_clustered() || state.agrees_with(&env.metadata) {
+        if !env.is_clustered() || state.agrees_with(&replicas.metadata) {
             return false;
         }
         let barrier = *barrier.get_or_insert_with(|| barriers.create());
@@ -396,15 +399,10 @@ impl<C: StateMachine> Runtime<C> {
     ///
     /// # Errors
     /// If this node cannot serve the key now.
-    pub(super) fn coordinator_of(
-        &self,
-        replicas: &Replicas,
-        env: &Env,
-        key: &str,
-    ) -> Result<i32, Absent> {
-        let topic = env.metadata.topic(C::TOPIC).ok_or(Absent::Topic)?;
+    pub(super) fn coordinator_of(&self, replicas: &Replicas, key: &str) -> Result<i32, Absent> {
+        let topic = replicas.metadata.topic(C::TOPIC).ok_or(Absent::Topic)?;
         let index = partition_of(key, topic.partitions.len());
-        let is_moving = replicas.is_transferring(topic.partitions[index as usize].log);
+        let is_moving = replicas.transfers.has(topic.partitions[index as usize].log);
         match self.all.get(&index) {
             _ if is_moving => Err(Absent::Elsewhere),
             None => Err(Absent::Elsewhere),
@@ -445,7 +443,7 @@ impl<C: StateMachine> Runtime<C> {
             replicas.append_records(env, ctx.now, log, records, producer);
             self.roll_long_segment(replicas, env, ctx.now, index);
         }
-        let end = replicas.partitions().get(&log).map_or(Offset(0), |partition| partition.end());
+        let end = replicas.partitions.get(&log).map_or(Offset(0), |partition| partition.end());
         Ok(Need::Committed { log, epoch, end })
     }
 
@@ -455,7 +453,7 @@ impl<C: StateMachine> Runtime<C> {
         let bytes_min = env.limits.group_log_bytes_min;
         let coordinator = self.get_mut(index).expect("it has drafted");
         let (log, look_at) = (coordinator.log, coordinator.look_at.max(bytes_min));
-        if !replicas.partitions().contains_key(&log) {
+        if !replicas.partitions.contains_key(&log) {
             return;
         }
         let bytes = replicas.storage().segments(log).last().map_or(0, |segment| segment.bytes);
@@ -466,14 +464,14 @@ impl<C: StateMachine> Runtime<C> {
             coordinator.look_at = bytes_max.max(bytes + bytes / 4);
             if bytes > bytes_max {
                 coordinator.look_at = bytes_max;
-                replicas.roll_for_compaction(log, now.mono);
+                replicas.store.roll_for_compaction(log, now.mono);
             }
         }
     }
 
     /// The partitions that this node leads and that have no coordinator yet.
-    pub(super) fn unclaimed(&self, replicas: &Replicas, env: &Env) -> Vec<(i32, (LogId, Epoch))> {
-        let led = self.led_of(replicas, env).into_iter();
+    pub(super) fn unclaimed(&self, replicas: &Replicas) -> Vec<(i32, (LogId, Epoch))> {
+        let led = self.led_of(replicas).into_iter();
         led.filter(|(index, _)| !self.all.contains_key(index)).collect()
     }
 

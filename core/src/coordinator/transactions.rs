@@ -151,13 +151,13 @@ impl Coordinators {
         env: &mut Env,
         ctx: &mut TurnContext<'_>,
     ) {
-        for index in self.transactions.runtime.deposed(replicas, env) {
+        for index in self.transactions.runtime.deposed(replicas) {
             self.transactions.is_swept = false;
             self.transactions.ending.remove(&index);
             self.transactions.runtime.remove(index);
         }
         if env.stage == Stage::Serving {
-            for (index, led) in self.transactions.runtime.unclaimed(replicas, env) {
+            for (index, led) in self.transactions.runtime.unclaimed(replicas) {
                 let loading = self.transactions.runtime.start(
                     &mut self.barriers,
                     replicas,
@@ -203,7 +203,7 @@ impl Coordinators {
         let TransactionCoordinators { expiry, runtime, .. } = &mut self.transactions;
         let (count, every_ms) = (env.limits.scan_items_max, env.config.transactional_id_check_ms);
         for (index, ids) in expiry.next(runtime, count, now, every_ms) {
-            let wall = replicas.wall(ctx.now);
+            let wall = replicas.store.wall(ctx.now);
             self.with_transactions(controller, replicas, env, ctx, index, |all, turn| {
                 all.expire_ids(turn, wall, ids)
             });
@@ -223,7 +223,7 @@ impl Coordinators {
         }
         for index in self.transactions.ending.clone() {
             let Some(coordinator) = self.transactions.runtime.get_mut(index) else { continue };
-            let Some(partition) = replicas.partitions().get(&coordinator.log) else { continue };
+            let Some(partition) = replicas.partitions.get(&coordinator.log) else { continue };
             let (committed, epoch) = (partition.high_watermark(), partition.epoch().wire());
             let ends = self.with_transactions(
                 controller,
@@ -249,7 +249,7 @@ impl Coordinators {
         ctx: &mut TurnContext<'_>,
         end: &End,
     ) {
-        if let Ok(index) = self.transactions.runtime.coordinator_of(replicas, env, &end.id) {
+        if let Ok(index) = self.transactions.runtime.coordinator_of(replicas, &end.id) {
             self.with_transactions(controller, replicas, env, ctx, index, |transactions, turn| {
                 transactions.marked(turn, end)
             });
@@ -272,7 +272,7 @@ impl Coordinators {
             .map(|(_, saved)| (saved.producer.id, saved))
             .collect();
         let mut orphans = Vec::new();
-        for (log, partition) in replicas.partitions() {
+        for (log, partition) in replicas.partitions.iter() {
             let place = (Str::from(&*partition.name), partition.index);
             for id in partition.transactions.open() {
                 let saved = known.get(&id);
@@ -317,29 +317,24 @@ impl Coordinators {
         id: &str,
         act: impl FnOnce(&mut Transactions, &mut Turn<'_>) -> Result<R, Refusal>,
     ) -> Result<(R, Needs), Refusal> {
-        let index = self.transactions.runtime.coordinator_of(replicas, env, id)?;
+        let index = self.transactions.runtime.coordinator_of(replicas, id)?;
         let coordinator = self.transactions.runtime.get_mut(index).expect("it was found");
         let (log, shown) = (coordinator.log, coordinator.state.through(id));
         // A producer must not be fenced by an epoch bump that is never committed.
-        replicas.note_read_through(ctx, log, shown);
+        replicas.partitions.note_read_through(ctx, log, shown);
         let done = self
             .with_transactions(controller, replicas, env, ctx, index, act)
             .ok_or(Refusal::TooLarge)??;
-        let end = self.transaction_through(replicas, env, id);
+        let end = self.transaction_through(replicas, id);
         let saved = replicas.partition(log).committed_to(end);
         Ok((done, [saved, controller.producer_ids_need(replicas, env)].into_iter().collect()))
     }
 
     /// What a request for a busy transactional id waits for: the next commit in its log.
-    pub(crate) fn transaction_progress(
-        &mut self,
-        replicas: &Replicas,
-        env: &Env,
-        id: &str,
-    ) -> Option<Need> {
-        let index = self.transactions.runtime.coordinator_of(replicas, env, id).ok()?;
+    pub(crate) fn transaction_progress(&mut self, replicas: &Replicas, id: &str) -> Option<Need> {
+        let index = self.transactions.runtime.coordinator_of(replicas, id).ok()?;
         let log = self.transactions.runtime.get_mut(index)?.log;
-        let partition = replicas.partitions().get(&log)?;
+        let partition = replicas.partitions.get(&log)?;
         let end = partition.high_watermark().max(partition.end()).0 + 1;
         Some(partition.committed_to(Offset(end)))
     }
@@ -393,20 +388,15 @@ impl Coordinators {
         ctx: &mut TurnContext<'_>,
     ) -> (Vec<(&Str, &Saved)>, Needs) {
         let read = self.transactions.runtime.loaded();
-        read.clone().for_each(|(log, _)| replicas.note_read(ctx, log));
+        read.clone().for_each(|(log, _)| replicas.partitions.note_read(ctx, log));
         let mut listed: Vec<(&Str, &Saved)> = read.clone().flat_map(|(_, all)| all.all()).collect();
         listed.sort_by_key(|(id, _)| *id);
         (listed, read.map(|(log, _)| replicas.partition(log).all_committed()).collect())
     }
 
     /// The offset below which the log has all state of a transactional id.
-    pub(super) fn transaction_through(
-        &mut self,
-        replicas: &Replicas,
-        env: &Env,
-        id: &str,
-    ) -> Offset {
-        let index = self.transactions.runtime.coordinator_of(replicas, env, id).ok();
+    pub(super) fn transaction_through(&mut self, replicas: &Replicas, id: &str) -> Offset {
+        let index = self.transactions.runtime.coordinator_of(replicas, id).ok();
         let coordinator = index.and_then(|index| self.transactions.runtime.get_mut(index));
         coordinator.map_or(Offset(0), |coordinator| coordinator.state.through(id))
     }
@@ -424,8 +414,8 @@ impl Coordinators {
         marker: &Marker,
         coordinator_epoch: i32,
     ) -> Result<Need, Stale> {
-        replicas.note_read(ctx, log);
-        replicas.append_marker(env, ctx.now, log, marker, coordinator_epoch)?;
+        replicas.partitions.note_read(ctx, log);
+        replicas.append_marker(ctx.now, log, marker, coordinator_epoch)?;
         let partition = replicas.partition(log);
         let (need, index) = (partition.all_committed(), partition.index);
         if *partition.name == *OFFSETS_TOPIC {
@@ -465,8 +455,7 @@ impl Coordinators {
     ) {
         if loading == Loading::Finished {
             let log = self.transactions.runtime.get_mut(index).expect("it is loaded").log;
-            let end =
-                replicas.partitions().get(&log).map_or(Offset(0), |partition| partition.end());
+            let end = replicas.partitions.get(&log).map_or(Offset(0), |partition| partition.end());
             self.with_transactions(controller, replicas, env, ctx, index, |transactions, turn| {
                 transactions.open(turn, end)
             });

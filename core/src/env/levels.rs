@@ -1,7 +1,7 @@
 //! The feature levels that this node and its peers support.
 
 use super::Env;
-use crate::metadata::{FeatureLevel, LevelRange};
+use crate::metadata::{Committed, FeatureLevel, LevelRange, Metadata};
 use sordini_raft::NodeId;
 
 /// Part of the message with which a node stops on a level that it does not support.
@@ -30,9 +30,9 @@ impl Env {
     }
 
     /// Whether a peer can read all of this node's metadata log.
-    pub(crate) fn can_read_metadata(&self, node: NodeId) -> bool {
+    pub(crate) fn can_read_metadata(&self, metadata: &Committed<Metadata>, node: NodeId) -> bool {
         let max = self.levels_of(node).unwrap_or_default().max;
-        max >= FeatureLevel::LATEST || max >= self.metadata.drafted_level()
+        max >= FeatureLevel::LATEST || max >= metadata.drafted_level()
     }
 
     /// Why this node stops: `what` is at a higher level.

@@ -153,7 +153,7 @@ impl Maintenance {
         env: &mut Env,
         ctx: &mut TurnContext<'_>,
     ) {
-        if let Some(at) = replicas.take_rolled_at() {
+        if let Some(at) = replicas.store.take_rolled_at() {
             self.compactor.look_at =
                 self.compactor.look_at.map(|next| next.min(at.after_ms(HURRIED_MS)));
         }
@@ -179,7 +179,7 @@ impl Maintenance {
     }
 
     fn begin_survey(&mut self, replicas: &Replicas, env: &Env, now: Mono) {
-        let lookup = Lookup { metadata: &env.metadata, config: &env.config };
+        let lookup = Lookup { metadata: &replicas.metadata, config: &env.config };
         let enable = lookup.broker("log.cleaner.enable");
         let backoff_ms = u64::try_from(lookup.number("log.cleaner.backoff.ms")).unwrap_or(0);
         self.compactor.look_at = Some(now.after_ms(backoff_ms.max(1)));
@@ -199,17 +199,17 @@ impl Maintenance {
     ) {
         let Some((logs, others_wait)) = self.survey(replicas, env, ctx.now) else { return };
         let waits = others_wait || replicas.storage().has_cleaned();
-        let wall = replicas.wall(ctx.now);
+        let wall = replicas.store.wall(ctx.now);
         // Where one cannot begin, as in a damaged log, it is the next one's turn.
         let begins = logs.into_iter().any(|log| {
             // It may have changed since its slice was surveyed.
-            let Some((_, choice)) = self.assess(replicas, env, wall, log).choice else {
+            let Some((_, choice)) = self.assess(replicas, wall, log).choice else {
                 return false;
             };
             self.begin_cleaning(controller, replicas, env, ctx, &choice)
         });
         // No cleaning can begin before the next checkpoint.
-        replicas.request_checkpoint_if(!begins && waits);
+        replicas.checkpoints.request_if(!begins && waits);
     }
 
     /// Begins a cleaning. False if that is not possible now.
@@ -244,11 +244,11 @@ impl Maintenance {
         if !largest.is_some_and(|bytes| self.has_space_to_clean(replicas, ctx, log, bytes)) {
             return false;
         }
-        if !replicas.detach_aborted_index(env, ctx, log) {
+        if !replicas.detach_aborted_index(ctx, log) {
             return false;
         }
-        let Some(round) = replicas.begin_rewrite(log) else { return false };
-        let lookup = Lookup { metadata: &env.metadata, config: &env.config };
+        let Some(round) = replicas.store.begin_rewrite(log) else { return false };
+        let lookup = Lookup { metadata: &replicas.metadata, config: &env.config };
         let bytes_max = lookup.number(DEDUPE).max(0) as u64;
         let bytes_max = match lookup.broker(DEDUPE) {
             Some((_, Layer::Default)) => bytes_max.min(env.limits.dedupe_bytes_max),
@@ -338,7 +338,7 @@ impl Maintenance {
                     let (round, point) =
                         (replicas.storage().round(log), replicas.storage().clean_point(log));
                     let cleaned = Cleaned { round, sources, segments, point, mended };
-                    return replicas.finish_rewrite(log, cleaned);
+                    return replicas.store.finish_rewrite(log, cleaned);
                 }
                 Step::Done(cleaned) => {
                     let (log, point) = (work.log, cleaned.point);
@@ -347,7 +347,7 @@ impl Maintenance {
                     (state.exact, state.skips_trimmed) = (is_complete.then_some(point), false);
                     self.compactor.work = None;
                     self.compactor.look_at = Some(ctx.now.mono);
-                    return replicas.finish_rewrite(log, cleaned);
+                    return replicas.store.finish_rewrite(log, cleaned);
                 }
             };
         }
@@ -356,13 +356,13 @@ impl Maintenance {
     /// Submits disk operations of a cleaning, or holds them if it is throttled.
     fn submit_cleaning_io(
         &mut self,
-        replicas: &Replicas,
+        replicas: &mut Replicas,
         env: &mut Env,
         ctx: &mut TurnContext<'_>,
         ops: Vec<OpKind>,
     ) {
         let (number, now) = (self.compactor.number, ctx.now.mono);
-        let lookup = Lookup { metadata: &env.metadata, config: &env.config };
+        let lookup = Lookup { metadata: &replicas.metadata, config: &env.config };
         let bytes_per_second = lookup.double("log.cleaner.io.max.bytes.per.second");
         let work = self.compactor.work.as_mut().expect("a cleaning is under way");
         let at = work.moved.follow_at(bytes_per_second);
@@ -372,7 +372,7 @@ impl Maintenance {
         }
         (work.moved, work.outstanding) = (Moved::new(&ops, now), ops.len());
         for op in ops {
-            replicas.submit(env, ctx, op, Ticket::Compaction(number));
+            replicas.disk_tasks.submit(&replicas.partitions, ctx, op, Ticket::Compaction(number));
         }
     }
 
@@ -396,7 +396,7 @@ impl Maintenance {
             Ok(DiskOk::Found(Found::Range { at, base, .. })) => work.cleaning.skip_to(at, base),
             Ok(_) if work.outstanding > 0 => return,
             Ok(_) => work.cleaning.go_on(),
-            Err(error) => return self.fail_cleaning(replicas, env, ctx, error),
+            Err(error) => return self.fail_cleaning(replicas, ctx, error),
         };
         self.continue_cleaning(controller, replicas, env, ctx, step);
     }
@@ -417,7 +417,7 @@ impl Maintenance {
         let work = self.compactor.work.as_mut().expect("just seen");
         match output.and_then(|output| work.cleaning.worked(output)) {
             Ok(step) => self.continue_cleaning(controller, replicas, env, ctx, step),
-            Err(error) => self.fail_cleaning(replicas, env, ctx, error),
+            Err(error) => self.fail_cleaning(replicas, ctx, error),
         }
     }
 
@@ -430,7 +430,7 @@ impl Maintenance {
         number: u64,
     ) -> bool {
         if let Some(ActiveCleaning { log, generation, .. }) = self.compactor.work
-            && !(replicas.partitions().contains_key(&log)
+            && !(replicas.partitions.contains_key(&log)
                 && replicas.storage().generation(log) == generation)
         {
             self.abandon_cleaning(replicas, ctx);
@@ -454,21 +454,20 @@ impl Maintenance {
     pub(super) fn abandon_cleaning(&mut self, replicas: &mut Replicas, ctx: &mut TurnContext<'_>) {
         let ActiveCleaning { log, cleaning, .. } =
             self.compactor.work.take().expect("the caller has it");
-        replicas.abandon_rewrite(log, cleaning.give_up(), ctx.disk);
+        replicas.store.abandon_rewrite(log, cleaning.give_up(), ctx.disk);
     }
 
     /// Ends a cleaning after an error. Its files were never visible, and a later one starts again.
     fn fail_cleaning(
         &mut self,
         replicas: &mut Replicas,
-        env: &mut Env,
         ctx: &mut TurnContext<'_>,
         error: DiskError,
     ) {
         let ActiveCleaning { log, cleaning, .. } =
             self.compactor.work.take().expect("the caller has it");
         let place = cleaning.place();
-        replicas.abandon_rewrite(log, cleaning.give_up(), ctx.disk);
+        replicas.store.abandon_rewrite(log, cleaning.give_up(), ctx.disk);
         if error.kind == DiskErrorKind::Full {
             self.warn_uncleanable(
                 replicas,
@@ -484,7 +483,7 @@ impl Maintenance {
             }
             let log = (log, replicas.storage().generation(log));
             let suspicion = Suspicion { log, segment, from, until, bytes: u64::from(u32::MAX) };
-            replicas.suspect(env, ctx, suspicion, error);
+            replicas.cold_reads().suspect(ctx, suspicion, error);
         }
     }
 }

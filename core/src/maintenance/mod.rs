@@ -49,7 +49,7 @@ impl Maintenance {
 
     /// When any of the tasks is due next.
     pub(crate) fn deadline(&self, replicas: &Replicas, env: &Env) -> Option<Mono> {
-        let compactor = self.compactor.deadline(replicas.rolled_at());
+        let compactor = self.compactor.deadline(replicas.store.rolled_at());
         let deadlines = [Some(self.retention.deadline()), compactor, self.scrubber.deadline()];
         deadlines.into_iter().flatten().min().filter(|_| env.stage == Stage::Serving)
     }

@@ -103,7 +103,7 @@ impl Maintenance {
         };
         let segment = segments[place];
         if place + 1 == segments.len() {
-            replicas.end_segment(log);
+            replicas.store.end_segment(log);
         }
         let is_named = replicas.storage().checkpointed(log) >= segment.next;
         if !is_named || replicas.storage().needs_checkpoint(log) {
@@ -135,7 +135,7 @@ impl Maintenance {
         }
         if self.repairs.pending_request() == Some((log, at)) && self.is_repair_valid(replicas, ctx)
         {
-            self.write_repaired(replicas, env, ctx, batches);
+            self.write_repaired(replicas, ctx, batches);
         }
     }
 
@@ -151,13 +151,13 @@ impl Maintenance {
         let segment =
             *replicas.storage().segments(log).iter().find(holds).expect("it can be repaired");
         if !replicas.storage().has_room_for(ctx.now, segment.bytes)
-            || !replicas.detach_aborted_index(env, ctx, log)
+            || !replicas.detach_aborted_index(ctx, log)
         {
             return false;
         }
-        let Some(round) = replicas.begin_rewrite(log) else { return false };
+        let Some(round) = replicas.store.begin_rewrite(log) else { return false };
         let config = log_config(&replicas.partition(log).config);
-        let mut reader = replicas.log_reader(log);
+        let mut reader = LogReader::new(replicas.storage(), log);
         // The mark may lie in the hole in front of the segment.
         let next = segment.base.min(at).max(replicas.storage().start(log));
         reader.skip_to(next);
@@ -186,11 +186,11 @@ impl Maintenance {
         let Some(work) = &mut self.repairs.work else { return };
         if work.next >= work.segment.next {
             let ops = work.new.finish_all();
-            return self.write_repair(replicas, env, ctx, ops, true);
+            return self.write_repair(replicas, ctx, ops, true);
         }
         work.waits = Awaiting::Read;
         let (ticket, mut reader) = (Ticket::Repair(self.repairs.number), work.reader.clone());
-        let piece = replicas.read_next(env, ctx, &mut reader, ticket);
+        let piece = replicas.cold_reads().read_next(ctx, &mut reader, ticket);
         self.repair_piece(replicas, env, ctx, reader, piece);
     }
 
@@ -206,7 +206,7 @@ impl Maintenance {
         work.reader = reader;
         match piece {
             Piece::Asked => {}
-            Piece::Batches(batches) => self.write_repaired(replicas, env, ctx, batches),
+            Piece::Batches(batches) => self.write_repaired(replicas, ctx, batches),
             Piece::Lost { .. } => self.request_piece(replicas, env, ctx),
             Piece::Again => mutant!(
                 R13,
@@ -225,12 +225,12 @@ impl Maintenance {
         let (log, first, from, end) = (work.log.0, work.from, work.next, work.segment.next);
         let to =
             replicas.storage().faulty(log).first_from(from).map_or(end, |mark| mark.to.min(end));
-        let replica = &replicas.partitions()[&log].replicated.replica;
+        let replica = &replicas.partitions[&log].replicated.replica;
         let Some(span) = spans(replica.log(), from, to).first().copied() else {
             return self.abandon_repair(replicas, ctx);
         };
         let message = Message { epoch: replica.epoch(), body: Body::Ask { span, leads: false } };
-        let others = replicas.other_replicas(log).into_iter().filter(|id| *id != first);
+        let others = replicas.partitions.other_replicas(log).into_iter().filter(|id| *id != first);
         for id in others.chain([first]) {
             replicas.send_frame(env, log, id, message, &[]);
         }
@@ -240,7 +240,6 @@ impl Maintenance {
     fn write_repaired(
         &mut self,
         replicas: &mut Replicas,
-        env: &mut Env,
         ctx: &mut TurnContext<'_>,
         batches: Vec<Batch>,
     ) {
@@ -261,13 +260,12 @@ impl Maintenance {
         let mut bytes = BytesMut::new();
         batches.iter().for_each(|batch| bytes.extend_from_slice(batch.bytes()));
         let ops = work.new.write(&Bytes::from(bytes), work.segment.created);
-        self.write_repair(replicas, env, ctx, ops, false);
+        self.write_repair(replicas, ctx, ops, false);
     }
 
     fn write_repair(
         &mut self,
-        replicas: &Replicas,
-        env: &mut Env,
+        replicas: &mut Replicas,
         ctx: &mut TurnContext<'_>,
         ops: Vec<OpKind>,
         last: bool,
@@ -275,7 +273,8 @@ impl Maintenance {
         let ticket = Ticket::Repair(self.repairs.number);
         let work = self.repairs.work.as_mut().expect("the caller has it");
         work.waits = Awaiting::Written { left: ops.len(), last };
-        ops.into_iter().for_each(|op| replicas.submit(env, ctx, op, ticket));
+        ops.into_iter()
+            .for_each(|op| replicas.disk_tasks.submit(&replicas.partitions, ctx, op, ticket));
     }
 
     /// A disk operation of a repair has completed.
@@ -294,7 +293,8 @@ impl Maintenance {
         match &mut work.waits {
             Awaiting::Read => {
                 let mut reader = work.reader.clone();
-                let piece = replicas.on_read(env, ctx, &mut reader, Ticket::Repair(number), result);
+                let piece =
+                    replicas.cold_reads().on_read(ctx, &mut reader, Ticket::Repair(number), result);
                 self.repair_piece(replicas, env, ctx, reader, piece);
             }
             Awaiting::Answer(_) => {}
@@ -337,14 +337,14 @@ impl Maintenance {
             point,
             mended,
         };
-        replicas.finish_rewrite(log, cleaned);
-        replicas.request_checkpoint_if(true);
+        replicas.store.finish_rewrite(log, cleaned);
+        replicas.checkpoints.request_if(true);
     }
 
     /// Ends the repair, and removes its files.
     pub(crate) fn abandon_repair(&mut self, replicas: &mut Replicas, ctx: &mut TurnContext<'_>) {
         if let Some(Repair { log: (log, _), new, .. }) = self.repairs.work.take() {
-            replicas.abandon_rewrite(log, new.give_up(), ctx.disk);
+            replicas.store.abandon_rewrite(log, new.give_up(), ctx.disk);
         }
     }
 

@@ -41,18 +41,18 @@ impl Maintenance {
     ) {
         let (mono, count, config) = (ctx.now.mono, env.limits.scan_items_max, &env.config);
         let Retention { segments, producers } = &mut self.retention;
-        let logs = producers.next(replicas.partitions(), count, mono, config.producer_check_ms);
+        let logs = producers.next(&replicas.partitions, count, mono, config.producer_check_ms);
         if !logs.is_empty() {
-            let lookup = Lookup { metadata: &env.metadata, config };
+            let lookup = Lookup { metadata: &replicas.metadata, config };
             let expiry_ms = lookup.number("producer.id.expiration.ms");
             logs.into_iter().for_each(|log| replicas.expire_producers(log, ctx.now, expiry_ms));
         }
-        for log in segments.next(replicas.partitions(), count, mono, config.retention_check_ms) {
-            let now = replicas.wall(ctx.now);
-            if let Some(led) = replicas.leadership_mut(log) {
+        for log in segments.next(&replicas.partitions, count, mono, config.retention_check_ms) {
+            let now = replicas.store.wall(ctx.now);
+            if let Some(led) = replicas.partitions.leadership_mut(log) {
                 led.joined.expire(mono);
             }
-            if log != LogId::METADATA && replicas.leads(log) {
+            if log != LogId::METADATA && replicas.partitions.leads(log) {
                 self.apply_retention(replicas, log, now);
             }
         }
@@ -86,7 +86,7 @@ impl Maintenance {
         let start =
             expired(&segments, now, config.retention_ms, config.retention_bytes, high_watermark);
         if let Some(start) = start.filter(|s| *s > partition.start()) {
-            replicas.marks().mark(Mark::SegmentsExpired);
+            replicas.store.marks().mark(Mark::SegmentsExpired);
             replicas.trim(log, start);
         }
     }

@@ -8,6 +8,7 @@ use super::Maintenance;
 use crate::base::scan::Scan;
 use crate::config::lookup::Lookup;
 use crate::env::{Env, Stage, Suspicion, Ticket, TurnContext};
+use crate::metadata::Metadata;
 use crate::replicas::Replicas;
 use crate::replicas::reader::Located;
 use crate::seam::DiskResult;
@@ -42,14 +43,14 @@ pub(super) struct TotalSize {
 
 impl TotalSize {
     fn estimate(&mut self, replicas: &Replicas, count: usize) -> u64 {
-        for log in self.scan.rotate(replicas.partitions(), count) {
+        for log in self.scan.rotate(&replicas.partitions, count) {
             self.partial = (self.partial.0 + 1, self.partial.1 + replicas.storage().size(log));
         }
         if !self.scan.is_running() {
             self.bytes = Some(std::mem::take(&mut self.partial).1);
         }
         let (logs, bytes) = self.partial;
-        self.bytes.unwrap_or(bytes / logs.max(1) * replicas.partitions().len() as u64)
+        self.bytes.unwrap_or(bytes / logs.max(1) * replicas.partitions.len() as u64)
     }
 }
 
@@ -62,7 +63,12 @@ impl Scrubber {
 
 impl Maintenance {
     /// Verifies the next piece if it is time.
-    pub(super) fn scrub(&mut self, replicas: &Replicas, env: &mut Env, ctx: &mut TurnContext<'_>) {
+    pub(super) fn scrub(
+        &mut self,
+        replicas: &mut Replicas,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+    ) {
         let now = ctx.now.mono;
         if env.stage != Stage::Serving || self.scrubber.is_asked {
             return;
@@ -76,11 +82,11 @@ impl Maintenance {
                     Some(now.after_ms(self.scrub_pause(replicas, env, PIECE_BYTES)));
             }
         }
-        if scrub_interval_ms(env) == 0 {
+        if scrub_interval_ms(&replicas.metadata, env) == 0 {
             return self.scrubber.at = Some(now.after_ms(OFF_MS));
         }
         let Scrubber { log, next, .. } = self.scrubber;
-        let mut rest = replicas.partitions().range(log..).map(|(log, _)| *log);
+        let mut rest = replicas.partitions.range(log..).map(|(log, _)| *log);
         let piece = rest.by_ref().take(env.limits.scan_items_max).find_map(|at| {
             let from = if at == log { next } else { Offset(0) };
             replicas.storage().old_piece(at, from, PIECE_BYTES)
@@ -96,7 +102,7 @@ impl Maintenance {
         self.scrubber = Scrubber { log, next: from, at: None, is_asked: true };
         let (generation, bytes) = (replicas.storage().generation(log), u64::from(u32::MAX));
         let piece = Suspicion { log: (log, generation), segment, from, until, bytes };
-        replicas.read_cold(env, ctx, log, op, Ticket::Scrub(piece));
+        replicas.cold_reads().read_cold(ctx, log, op, Ticket::Scrub(piece));
     }
 
     /// The disk has located the batches of a piece.
@@ -109,13 +115,11 @@ impl Maintenance {
         result: DiskResult,
     ) {
         let (mut next, mut len) = (piece.until, PIECE_BYTES);
-        if let Ok(Located::Batches(slice)) = replicas.on_located(env, ctx, piece, result) {
+        if let Ok(Located::Batches(slice)) = replicas.cold_reads().on_located(ctx, piece, result) {
             (next, len) = (slice.next.min(piece.until), slice.len);
-            replicas.verify_range(
-                env,
-                ctx,
-                Suspicion { until: next, bytes: u64::from(len), ..piece },
-            );
+            replicas
+                .cold_reads()
+                .verify_range(ctx, Suspicion { until: next, bytes: u64::from(len), ..piece });
         }
         let at = Some(ctx.now.mono.after_ms(self.scrub_pause(replicas, env, len)));
         self.scrubber = Scrubber { next, at, is_asked: false, ..self.scrubber };
@@ -125,11 +129,11 @@ impl Maintenance {
     fn scrub_pause(&mut self, replicas: &Replicas, env: &Env, len: u32) -> u64 {
         let all = self.total_size.estimate(replicas, env.limits.scan_items_max);
         let share = f64::from(len) / all.max(u64::from(len)) as f64;
-        ((scrub_interval_ms(env) as f64 * share) as u64).max(PAUSE_MS)
+        ((scrub_interval_ms(&replicas.metadata, env) as f64 * share) as u64).max(PAUSE_MS)
     }
 }
 
-fn scrub_interval_ms(env: &Env) -> u64 {
-    let lookup = Lookup { metadata: &env.metadata, config: &env.config };
+fn scrub_interval_ms(metadata: &Metadata, env: &Env) -> u64 {
+    let lookup = Lookup { metadata, config: &env.config };
     lookup.number("log.scrub.interval.ms").max(0) as u64
 }

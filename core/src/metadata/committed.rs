@@ -42,11 +42,6 @@ impl<F: Fold + Clone> Committed<F> {
         &self.state
     }
 
-    /// The same, lent to whoever has the type of a writer and only reads.
-    pub(crate) fn state_mut(&mut self) -> &mut F {
-        &mut self.state
-    }
-
     /// What is not committed, each record at its offset.
     pub fn tail(&self) -> impl ExactSizeIterator<Item = &(Offset, F::Record)> {
         self.tail.iter()

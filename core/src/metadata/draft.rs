@@ -45,13 +45,20 @@ impl Drafted {
 #[derive(Debug)]
 #[must_use = "what was put must reach the metadata log"]
 pub struct Draft<'a> {
-    metadata: &'a mut Metadata,
+    state: State<'a>,
     chance: &'a mut ChaCha8Rng,
     drafted: Drafted,
     /// How many partitions were created.
     logs_created: usize,
     /// How many bytes of records the batch can take yet.
     bytes_left: usize,
+}
+
+/// The metadata of a draft.
+#[derive(Debug)]
+enum State<'a> {
+    Proposed(&'a mut Metadata),
+    Committed(&'a Metadata),
 }
 
 /// What a record is counted for beyond its strings: ids, lengths, and the frame that a batch puts around it.
@@ -67,9 +74,27 @@ impl<'a> Draft<'a> {
         chance: &'a mut ChaCha8Rng,
         batch_bytes_max: usize,
     ) -> Draft<'a> {
-        let drafted = Drafted { base: metadata.end(), ..Drafted::default() };
+        Draft::of(metadata.end(), State::Proposed(metadata), chance, batch_bytes_max)
+    }
+
+    /// Borrows committed metadata for a handler that may only read.
+    pub(crate) fn read_only(
+        metadata: &'a Metadata,
+        rng: &'a mut ChaCha8Rng,
+        batch_bytes_max: usize,
+    ) -> Draft<'a> {
+        Draft::of(metadata.end(), State::Committed(metadata), rng, batch_bytes_max)
+    }
+
+    fn of(
+        base: Offset,
+        state: State<'a>,
+        chance: &'a mut ChaCha8Rng,
+        batch_bytes_max: usize,
+    ) -> Draft<'a> {
+        let drafted = Drafted { base, ..Drafted::default() };
         let bytes_left = batch_bytes_max.saturating_sub(HEADER_SIZE);
-        Draft { metadata, chance, drafted, logs_created: 0, bytes_left }
+        Draft { state, chance, drafted, logs_created: 0, bytes_left }
     }
 
     /// Whether so many records with strings of so many bytes fit the batch beside what was put.
@@ -79,13 +104,19 @@ impl<'a> Draft<'a> {
 
     /// The state with everything put so far.
     pub fn metadata(&self) -> &Metadata {
-        self.metadata
+        match &self.state {
+            State::Proposed(metadata) => metadata,
+            State::Committed(metadata) => metadata,
+        }
     }
 
     /// Applies a record and remembers it for the log. It must fit the state: that is the caller's check.
     pub fn put(&mut self, record: MetadataRecord) {
-        let at = self.metadata.end();
-        self.metadata.apply(at, &record).expect("a handler puts only what fits the state it sees");
+        let State::Proposed(metadata) = &mut self.state else {
+            panic!("a handler that may only read has put {record:?}")
+        };
+        let at = metadata.end();
+        metadata.apply(at, &record).expect("a handler puts only what fits the state it sees");
         self.logs_created += usize::from(matches!(record, MetadataRecord::PartitionCreated { .. }));
         self.bytes_left = self.bytes_left.saturating_sub(record.encode().len() + BATCHED_BYTES);
         self.drafted.records.push(record);
@@ -102,7 +133,7 @@ impl<'a> Draft<'a> {
             let mut bytes = [0; 16];
             self.chance.fill_bytes(&mut bytes);
             match TopicId::from_random(bytes).map(TopicId::preserving_json_keys) {
-                Some(id) if self.metadata.topic_by_id(id).is_none() => return id,
+                Some(id) if self.metadata().topic_by_id(id).is_none() => return id,
                 _ => {}
             }
         }

@@ -14,6 +14,7 @@ pub(crate) mod internal;
 pub mod json_keys;
 pub mod members;
 pub mod placement;
+mod queries;
 mod quotas;
 pub mod records;
 mod save;

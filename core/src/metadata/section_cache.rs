@@ -137,7 +137,10 @@ mod tests {
     ) {
         cache.invalidate(metadata, &record);
         let at = metadata.end();
-        metadata.state_mut().apply(at, &record).unwrap();
+        metadata.drafted(at, record);
+        metadata.commit(sordini_log::Offset(at.0 + 1), |state, at, record| {
+            state.apply(at, record).unwrap()
+        });
     }
 
     #[test]

@@ -45,5 +45,5 @@ pub mod transactions {
 
 /// Batches that wait for validation.
 pub mod work {
-    pub use crate::replicas::append::ValidationQueue as Work;
+    pub use crate::replicas::ValidationQueue as Work;
 }

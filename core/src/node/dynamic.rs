@@ -6,8 +6,8 @@ use crate::config::fate::Verdict;
 use crate::config::lookup::Lookup;
 use crate::config::table::{self, Mode};
 use crate::env::Env;
-use crate::metadata::Resource;
 use crate::metadata::settings::{INSYNC, Settings};
+use crate::metadata::{Metadata, Resource};
 use crate::seam::{Fact, NetOp, Outbox};
 use sordini_log::Offset;
 
@@ -23,15 +23,15 @@ pub(super) struct DynamicSettings {
 
 impl DynamicSettings {
     /// Follows the committed metadata. Cheap if those have not changed.
-    pub fn apply(&mut self, env: &Env, out: &mut Outbox) {
-        let end = env.metadata.end();
+    pub fn apply(&mut self, metadata: &Metadata, env: &Env, out: &mut Outbox) {
+        let end = metadata.end();
         if self.end.replace(end) == Some(end) {
             return;
         }
         let resources = [Some(env.config.node_id), None].map(Resource::broker);
         let mut has_changed = false;
         for (resource, old) in resources.iter().zip(&mut self.settings) {
-            let new = env.metadata.configs(resource);
+            let new = metadata.configs(resource);
             if new != old {
                 let changed = new.iter().filter(|(key, value)| old.get(*key) != Some(*value));
                 let warnings = changed.filter_map(|(key, value)| warning(key, value));
@@ -40,7 +40,7 @@ impl DynamicSettings {
                 has_changed = true;
             }
         }
-        let lookup = Lookup { metadata: &env.metadata, config: &env.config };
+        let lookup = Lookup { metadata, config: &env.config };
         let value = |key: &str| lookup.broker(key).map(|(value, _)| value);
         // Founding stores this key unasked, so an operator expects the file to count.
         if let Some((given, stored)) = env.config.given.get(INSYNC).zip(value(INSYNC))

@@ -21,12 +21,12 @@ impl Node {
     /// transactional ids expire, and open transactions time out.
     pub fn age(&mut self, ctx: &mut TurnContext<'_>, by: Duration) {
         let by_ms = i64::try_from(by.as_millis()).unwrap_or(i64::MAX);
-        let wall = Wall(self.replicas.wall(ctx.now).0.saturating_add(by_ms));
+        let wall = Wall(self.replicas.store.wall(ctx.now).0.saturating_add(by_ms));
         let until = ctx.now.mono + by;
-        let logs: Vec<LogId> = self.replicas.partitions().keys().copied().collect();
+        let logs: Vec<LogId> = self.replicas.partitions.keys().copied().collect();
         for log in logs.into_iter().filter(|log| *log != LogId::METADATA) {
             // Followers learn the new log start offset from their leader.
-            if self.replicas.leads(log) {
+            if self.replicas.partitions.leads(log) {
                 self.maintenance.apply_retention(&mut self.replicas, log, wall);
             }
             // As in Kafka, the next append rolls an old segment, and the cleaner can then take it.
@@ -35,7 +35,7 @@ impl Node {
                 config.cleanup_compact && by.as_millis() >= log_config(config).segment_ms.into();
             let active = self.replicas.storage().segments(log).last();
             if is_due && active.is_some_and(|segment| segment.bytes > 0) {
-                self.replicas.end_segment(log);
+                self.replicas.store.end_segment(log);
             }
         }
         self.coordinators.age(
@@ -57,16 +57,20 @@ impl Node {
             Err(why) => return ctx.facts.push(Fact::Fatal(why)),
         };
         if self.env.is_clustered() {
-            self.admission.restore_peers(&mut self.env, &proposed);
+            self.admission.restore_peers(&self.replicas.metadata, &mut self.env, &proposed);
         }
         self.controller.set_proposed(proposed);
         self.admission.restore_history(history);
         let committed = self.replicas.partition(LogId::METADATA).high_watermark();
         let resumed = self.apply_metadata(ctx, committed);
-        if self.env.metadata.is_decommissioned(self.env.me(), self.replicas.directory_id()) {
+        if self
+            .replicas
+            .metadata
+            .is_decommissioned(self.env.me(), self.replicas.partitions.directory_id())
+        {
             return ctx.facts.push(Fact::Fatal(format!("{DECOMMISSIONED}. {REJOIN}")));
         }
-        self.replicas.marks().mark_if(Mark::ChangeResumed, resumed);
+        self.replicas.store.marks().mark_if(Mark::ChangeResumed, resumed);
         match self.env.is_clustered() {
             // Peers must not learn of this directory id before it is durable.
             true => self.replicas.metadata_applied(committed, true),
@@ -75,7 +79,7 @@ impl Node {
         self.env.stage = Stage::Starting(self.replicas.storage().open_seq());
         ctx.facts.push(Fact::Recovered {
             boot: found.boot,
-            logs: self.replicas.partitions().len() as u64,
+            logs: self.replicas.partitions.len() as u64,
             groups: found.groups,
             replayed_bytes: found.bytes,
         });
@@ -99,7 +103,7 @@ impl Node {
 
     /// A decommissioned node stops by itself. It may still lead partitions that it has left.
     pub(super) fn stop_if_decommissioned(&mut self, ctx: &mut TurnContext<'_>) {
-        if self.replicas.condition() != Condition::Stopping
+        if self.replicas.health.condition() != Condition::Stopping
             && self.admission.is_decommissioned(&self.replicas, &self.env)
         {
             ctx.facts.push(Fact::Warning(format!("{DECOMMISSIONED}, and stops. {REJOIN}")));
@@ -115,7 +119,7 @@ impl Node {
         {
             return self.drain(ctx);
         }
-        self.replicas.begin_shutdown(ctx.now.mono);
+        self.replicas.transfers.begin_shutdown(ctx.now.mono);
         // Peers must know at once that they should not transfer anything here.
         self.tick_at = ctx.now.mono;
         self.cluster_tick(ctx);

@@ -13,16 +13,17 @@ impl Node {
     /// The metadata log is committed up to `end`: applies its records to the logs and coordinators.
     /// Returns whether logs were created or deleted.
     pub(super) fn apply_metadata(&mut self, ctx: &mut TurnContext<'_>, end: Offset) -> bool {
-        let level = self.env.metadata.feature_level();
-        let changes = match self.replicas.commit_metadata(&mut self.env, end) {
-            Ok(changes) => changes,
-            Err(why) => {
-                ctx.facts.push(diverged_metadata(&why));
-                return false;
-            }
-        };
-        if self.env.metadata.feature_level() > level {
-            enforce_level(&mut self.env);
+        let level = self.replicas.metadata.feature_level();
+        let changes =
+            match self.replicas.metadata.commit(&self.env.config, &self.replicas.store, end) {
+                Ok(changes) => changes,
+                Err(why) => {
+                    ctx.facts.push(diverged_metadata(&why));
+                    return false;
+                }
+            };
+        if self.replicas.metadata.feature_level() > level {
+            enforce_level(&self.replicas.metadata, &mut self.env);
         }
         for effect in changes.effects {
             match effect {
@@ -31,7 +32,7 @@ impl Node {
                     self.apply_assignment(ctx, Assignment { dir, about, members, begins });
                 }
                 Effect::MetadataMembers => {
-                    let cause = Cause::Configure(self.env.metadata.members().clone());
+                    let cause = Cause::Configure(self.replicas.metadata.members().clone());
                     self.step(ctx, Step { log: LogId::METADATA, cause });
                 }
                 Effect::DeleteLog { log } => self.replicas.delete_log(&mut self.env, log, end),
@@ -39,7 +40,7 @@ impl Node {
             }
         }
         let has_changed = changes.assigns || changes.deletes;
-        self.replicas.metadata_applied(end.max(self.env.metadata.end()), has_changed);
+        self.replicas.metadata_applied(end.max(self.replicas.metadata.end()), has_changed);
         if has_changed {
             self.coordinators.follow_leaderships(
                 &mut self.controller,
@@ -68,7 +69,7 @@ impl Node {
 
     /// Takes the replica set of the metadata log, if this node is in it.
     pub(super) fn learn_voters(&mut self, ctx: &mut TurnContext<'_>, members: Configuration) {
-        let was_new = self.replicas.metadata_replicas().version == 0;
+        let was_new = self.replicas.partitions.metadata_replicas().version == 0;
         let is_member = members
             .members()
             .contains(&self.replicas.partition(LogId::METADATA).replicated.replica.me());

@@ -8,6 +8,7 @@ use crate::env::TurnContext;
 use crate::peers::frame::{Frame, Handshake, LeaderReport, Membership};
 use crate::replicas::events::Inbound;
 use crate::replicas::snapshots::Chunk;
+use crate::replicas::{ReadIndex, Replicas};
 use crate::seam::Fact;
 use bytes::BytesMut;
 use sordini_log::LogId;
@@ -23,7 +24,7 @@ impl Node {
     /// A connection between nodes has closed.
     pub fn peer_closed(&mut self, ctx: &mut TurnContext<'_>, conn: ConnId) {
         if let Some(from) = self.env.peers.speaker(conn) {
-            self.replicas.stop_snapshots_to(from);
+            self.replicas.snapshots.on_disconnect(from);
         }
         self.env.peers.closed(ctx.now.mono, conn);
         self.forget(conn);
@@ -45,7 +46,9 @@ impl Node {
             Frame::Log { log, lives, message, batches } => {
                 self.receive(ctx, Inbound { from, lives, log, message, batches });
             }
-            Frame::Membership(Membership::Throttling(to)) => self.replicas.on_throttling(from, to),
+            Frame::Membership(Membership::Throttling(to)) => {
+                self.replicas.throttle.on_throttling(self.replicas.health.ticks(), from, to)
+            }
             Frame::Membership(_) => {}
             Frame::Progress { log, progress } => self.controller.on_progress(log, progress),
             Frame::Status(status) => self.env.peers.status_received(from, status),
@@ -60,8 +63,12 @@ impl Node {
                 self.relayed(ctx, from, (origin, to), frame)
             }
             Frame::Declined { number } => self.controller.on_forward_declined(number),
-            Frame::LedVersion { log, version } => self.replicas.record_led_version(log, version),
-            Frame::Elect { log } => self.replicas.elect_preferred(log),
+            Frame::LedVersion { log, version } => {
+                self.replicas.leaders.record_led_version(log, version)
+            }
+            Frame::Elect { log } => {
+                self.replicas.transfers.elect_preferred(&self.replicas.partitions, log)
+            }
             Frame::WantMetadataEnd { round } => self.coordinators.on_metadata_end_request(
                 &self.replicas,
                 &mut self.env,
@@ -101,11 +108,12 @@ impl Node {
                 self.controller.propose_compaction(&mut self.replicas, &mut self.env, ctx, &record)
             }
             Frame::WantState { log, end, at } => {
-                self.replicas.on_snapshot_request(&mut self.env, ctx, from, log, (end, at))
+                self.replicas.on_snapshot_request(&mut self.env, ctx, log, (from, end, at))
             }
             Frame::State { log, end, at, len, bytes } => {
-                self.replicas.on_snapshot_chunk(
-                    &mut self.env,
+                self.replicas.snapshots.on_chunk(
+                    self.env.supported_levels(),
+                    &mut self.env.peers,
                     ctx,
                     from,
                     log,
@@ -113,13 +121,24 @@ impl Node {
                 );
             }
             Frame::Rests { log, epoch, end } => {
-                self.replicas.on_leader_quiescent(from, log, epoch, end)
+                let Replicas { nodes, partitions, active, .. } = &mut self.replicas;
+                nodes.on_leader_quiescent(partitions, active, from, (log, epoch, end));
             }
-            Frame::Confirm { log, epoch, round } => {
-                self.replicas.on_confirm(&mut self.env, from, (log, epoch, round))
-            }
+            Frame::Confirm { log, epoch, round } => ReadIndex::on_confirm(
+                &self.replicas.partitions,
+                &mut self.env.peers,
+                from,
+                (log, epoch, round),
+            ),
             Frame::Confirmed { log, epoch, round } => {
-                self.replicas.on_confirmed(&mut self.env, from, (log, epoch, round))
+                let Replicas { read_index, partitions, .. } = &mut self.replicas;
+                read_index.on_confirmed(
+                    partitions,
+                    &mut self.env.peers,
+                    &mut self.env.waits,
+                    from,
+                    (log, epoch, round),
+                )
             }
             Frame::Knows { end } => {
                 self.controller.on_metadata_applied(&mut self.env, ctx.now.mono, from, end)
@@ -180,7 +199,7 @@ impl Node {
             match (frame, self.env.peers.speaker(conn)) {
                 (Frame::Hello(hello), None) => self.env.peers.introduced(conn, hello),
                 (Frame::Membership(Membership::WantInvitation), None) => {
-                    self.admission.invite(&mut self.env, conn)
+                    self.admission.invite(&self.replicas.metadata, &mut self.env, conn)
                 }
                 (frame, Some(from)) => self.handle_frame(ctx, conn, from, frame),
                 (_, None) => {} // it was rejected, or has not said who it is
@@ -259,7 +278,7 @@ impl Node {
             Frame::Hello(hello) if hello.node == from => {
                 // The direct link may have overtaken it, with reports that it would erase.
                 if !self.env.peers.is_heard(from) {
-                    self.replicas.reset_leaders(from);
+                    self.replicas.leaders.reset(from);
                 }
                 self.env.peers.introduced_by_relay(hello);
             }
@@ -270,8 +289,12 @@ impl Node {
                 let warning = self.env.peers.listeners_received(from, all);
                 ctx.facts.extend(warning.map(Fact::Warning));
             }
-            Frame::LedVersion { log, version } => self.replicas.record_led_version(log, version),
-            Frame::Elect { log } => self.replicas.elect_preferred(log),
+            Frame::LedVersion { log, version } => {
+                self.replicas.leaders.record_led_version(log, version)
+            }
+            Frame::Elect { log } => {
+                self.replicas.transfers.elect_preferred(&self.replicas.partitions, log)
+            }
             Frame::Transaction(message) => self.coordinators.deliver(
                 &mut self.controller,
                 &mut self.replicas,
@@ -293,7 +316,8 @@ impl Node {
         at: (u32, u32),
         isr: Option<Vec<NodeId>>,
     ) {
-        if let Some(step) = self.replicas.record_leader_report(&self.env, of, at, isr) {
+        let Replicas { leaders, partitions, active, .. } = &mut self.replicas;
+        if let Some(step) = leaders.on_report(partitions, active, self.env.me(), of, at, isr) {
             self.step(ctx, step);
         }
     }

@@ -1,13 +1,16 @@
 //! Steps the replicas, and hands their events to the other components.
 //!
-//! [`Replicas`](crate::replicas::Replicas) never calls upward. It returns an event, which is
+//! [`Replicas`] never calls upward. It returns an event, which is
 //! handled here at once and depth first.
 
 use super::Node;
 use crate::admission::diverged_metadata;
+use crate::admission::hello;
 use crate::env::{Stage, TurnContext};
 use crate::partition::replica::TICK_MS;
 use crate::replicas::events::{Event, Inbound, Received, Step};
+use crate::replicas::{Replicas, Successors};
+use crate::seam::Lane;
 use sordini_log::{LogId, Mono};
 use sordini_raft::consensus::Cause;
 
@@ -34,21 +37,20 @@ impl Node {
             return;
         }
         self.tick_at = now.after_ms(TICK_MS);
-        let ticks = self.replicas.heartbeat(&mut self.env, ctx);
+        self.replicas.heartbeat(&mut self.env, ctx);
+        let ticks = self.replicas.health.ticks();
         self.admission.admission_tick(&mut self.replicas, &mut self.env, ctx, ticks);
         self.stop_if_decommissioned(ctx);
         if !self.env.peers.is_admitted {
             return;
         }
         self.detect_failures(ctx);
-        self.replicas.relays_tick(&mut self.env, ticks);
-        self.replicas.resign_superseded(&mut self.env);
-        self.replicas.congestion_tick(&self.env);
-        self.replicas.throttle_tick(&mut self.env, ctx);
-        self.replicas.resend_rounds(&mut self.env);
+        self.resend_tick(ctx, ticks);
         self.coordinators.barriers_tick(&mut self.replicas, &mut self.env, ctx);
         self.tick_replicas(ctx);
-        self.replicas.transfers_tick(&self.env, ctx);
+        let Replicas { transfers, partitions, health, active, .. } = &mut self.replicas;
+        let successors = Successors { partitions, peers: &self.env.peers, health };
+        transfers.tick(successors, active, &self.env.config, &self.env.limits, now);
         if ticks.is_multiple_of(ORPHANS_TICKS) {
             self.coordinators.orphans_tick(&mut self.replicas, &mut self.env, ctx);
         }
@@ -66,6 +68,18 @@ impl Node {
         self.controller.forwarding_tick(&self.replicas, &mut self.env, now);
     }
 
+    /// Sends what was delayed, and repeats what may have been lost.
+    fn resend_tick(&mut self, ctx: &mut TurnContext<'_>, ticks: u64) {
+        let hello = hello(&self.replicas, &self.env, Lane::Words);
+        let level = self.replicas.metadata.feature_level();
+        self.replicas.leaders.relays_tick(&mut self.env.peers, level, &hello, ticks);
+        self.replicas.leaders.resign_superseded(&mut self.env.peers, level);
+        self.replicas.congestion.tick(&self.env.peers);
+        self.replicas.throttle_tick(&mut self.env, ctx);
+        let Replicas { read_index, partitions, .. } = &mut self.replicas;
+        read_index.resend_rounds(partitions, &mut self.env.peers, ticks);
+    }
+
     /// Handles an election or a step-down of this node's replica, if there was one.
     pub(super) fn check_leadership(&mut self, ctx: &mut TurnContext<'_>, log: LogId) {
         if let Some(change) = self.replicas.update_leadership(&mut self.env, ctx, log) {
@@ -73,7 +87,7 @@ impl Node {
                 self.controller.resign();
             }
             if log == LogId::METADATA && change.is_leader {
-                match self.env.metadata.drafted_state() {
+                match self.replicas.metadata.drafted_state() {
                     Ok(drafted) => {
                         self.controller.set_proposed(drafted);
                         self.controller.register_cluster(&mut self.replicas, &mut self.env, ctx);
@@ -100,13 +114,14 @@ impl Node {
 
     /// Tells the replicas whose leader's node is lost. Returns whether there are any.
     pub(super) fn detect_failures(&mut self, ctx: &mut TurnContext<'_>) -> bool {
-        self.replicas.observe_nodes(&self.env, ctx.now.mono);
+        self.replicas.nodes.observe(&self.env.peers, ctx.now.mono);
         self.report_lost_leaders(ctx)
     }
 
     /// Continues that with the next slice of the replicas.
     pub(super) fn report_lost_leaders(&mut self, ctx: &mut TurnContext<'_>) -> bool {
-        let leaderless = self.replicas.wake_logs_of_changed_nodes(&self.env, ctx.now.mono);
+        let Replicas { nodes, partitions, active, store, .. } = &mut self.replicas;
+        let leaderless = nodes.wake_logs(partitions, active, store, &self.env.limits, ctx.now.mono);
         for log in &leaderless {
             self.step(ctx, Step { log: *log, cause: Cause::LeaderLost });
         }
@@ -115,11 +130,12 @@ impl Node {
 
     /// Advances the timers of the replicas that are not quiescent.
     fn tick_replicas(&mut self, ctx: &mut TurnContext<'_>) {
-        for log in self.replicas.logs_to_tick(&self.env) {
+        for log in self.replicas.active.due(&self.replicas.partitions, &self.env.peers) {
             if let Some(tick) = self.replicas.prepare_tick(&mut self.env, log) {
                 self.step(ctx, tick);
                 self.replicas.update_isr(&mut self.env, ctx.now.mono, log);
-                self.replicas.check_quiescence(&mut self.env, log);
+                let Replicas { active, partitions, store, .. } = &mut self.replicas;
+                active.check_quiescence(partitions, store, &mut self.env.peers, log);
             }
         }
     }
@@ -127,15 +143,18 @@ impl Node {
     /// Ends a repair that has timed out, and transfers the leaderships of incomplete replicas.
     fn repairs_tick(&mut self, ctx: &mut TurnContext<'_>) {
         if let Some((log, source)) = self.maintenance.timed_out_repair(&mut self.replicas, ctx) {
-            if let Some(step) = self.replicas.yield_to_source(log, source) {
+            if let Some(step) = self.replicas.partitions.yield_to_source(log, source) {
                 self.step(ctx, step);
             }
             self.maintenance.abandon_repair(&mut self.replicas, ctx);
         }
-        for log in self.replicas.incomplete_logs() {
-            if let Some(step) = self.replicas.hand_over_incomplete(&self.env, log) {
+        for log in self.replicas.partitions.incomplete_logs() {
+            let Replicas { snapshots, partitions, health, metadata, .. } = &mut self.replicas;
+            let (peers, is_serving) = (&self.env.peers, self.env.stage == Stage::Serving);
+            let successors = Successors { partitions, peers, health };
+            if let Some(step) = snapshots.hand_over_incomplete(successors, metadata, log) {
                 self.step(ctx, step);
-            } else if self.replicas.accept_incomplete(&self.env, ctx, log) {
+            } else if partitions.accept_incomplete(peers, ctx, log, is_serving) {
                 self.drive(ctx, log);
             }
         }
@@ -197,7 +216,7 @@ impl Node {
             Received::Applied => {
                 self.drive(ctx, log);
                 // A snapshot is applied even if it did not move the high watermark.
-                if self.env.metadata.newer().is_some() {
+                if self.replicas.metadata.newer().is_some() {
                     self.apply_metadata(
                         ctx,
                         self.replicas.partition(LogId::METADATA).high_watermark(),
@@ -215,7 +234,7 @@ impl Node {
         for log in self.replicas.take_appended() {
             if self
                 .replicas
-                .partitions()
+                .partitions
                 .get(&log)
                 .is_some_and(|partition| partition.replicated.has_news())
             {
@@ -226,16 +245,24 @@ impl Node {
 
     /// End of a turn: transfers begin, advance and end. A shutdown goes on once they are over.
     pub(super) fn advance_transfers(&mut self, ctx: &mut TurnContext<'_>) {
-        self.replicas.find_unsuited(&self.env, ctx.now.mono);
-        while let Some(step) = self.replicas.begin_urgent_transfers(&self.env, ctx.now.mono) {
+        let now = ctx.now.mono;
+        let Replicas { transfers, partitions, health, .. } = &mut self.replicas;
+        let successors = Successors { partitions, peers: &self.env.peers, health };
+        transfers.find_unsuited(successors, &self.env.limits, now);
+        loop {
+            let Replicas { transfers, partitions, health, active, store, .. } = &mut self.replicas;
+            let successors = Successors { partitions, peers: &self.env.peers, health };
+            let Some(step) = transfers.begin_urgent(successors, active, store, now) else { break };
             self.step(ctx, step);
         }
-        for (log, transfer) in self.replicas.active_transfers() {
-            if let Some(step) = self.replicas.advance_transfer(&mut self.env, ctx, log, transfer) {
+        for transfer in self.replicas.transfers.in_progress() {
+            if let Some(step) = self.replicas.advance_transfer(&mut self.env, now, transfer) {
                 self.step(ctx, step);
             }
         }
-        if self.replicas.has_handed_over(&self.env, ctx.now.mono) {
+        let Replicas { transfers, partitions, health, .. } = &self.replicas;
+        let successors = Successors { partitions, peers: &self.env.peers, health };
+        if self.env.stage == Stage::Serving && transfers.has_handed_over(successors, now) {
             self.drain(ctx);
         }
     }

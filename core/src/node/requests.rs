@@ -3,27 +3,29 @@
 use super::Node;
 use crate::acl::Rights;
 use crate::auth::accounts::Accounts;
+use crate::auth::confidence::Confidence;
 use crate::base::{Call, ConnId, Need, Needs, RequestId, Stop};
+use crate::config::broker::BrokerConfig;
 use crate::controller::forwarding::ForwardedRequest;
 use crate::env::{Env, TurnContext};
 use crate::fetch::session::{FetchSessions, SessionError, SessionRequest, SessionUse};
 use crate::fetch::{Fetch, Target};
 use crate::group::describe::Listed;
 use crate::group::{self, Groups};
-use crate::metadata::TopicId;
 use crate::metadata::draft::Admin;
 use crate::metadata::topics::TopicError;
+use crate::metadata::{Metadata, TopicId};
 use crate::offsets::{Lookup, Search, Shape};
 use crate::partition::produce::Stale;
 use crate::partition_answers::{PartDone, PartOp};
-use crate::quota::Account;
+use crate::quota::{Account, Meters, Quotas};
 use crate::response::{Reply, Response};
 use crate::seam::{DiskError, FileSlice, Lane};
 use crate::txn::messages::Marker;
 use crate::txn::saved::Saved;
 use crate::txn::{self, Producer, Transactions};
 use crate::validation::Unfit;
-use crate::waits::Served;
+use crate::waits::{Served, Waits};
 use bytes::Bytes;
 use sordini_log::clean::Output;
 use sordini_log::{Generation, LogId, Mono};
@@ -39,13 +41,20 @@ impl Node {
     }
 
     /// What authentication needs.
-    pub(crate) fn accounts_mut(&mut self) -> (&mut Accounts, &mut Env) {
-        (&mut self.accounts, &mut self.env)
+    pub(crate) fn accounts_mut(
+        &mut self,
+    ) -> (&mut Accounts, &mut Confidence, &BrokerConfig, &Metadata) {
+        (&mut self.accounts, &mut self.env.confidence, &self.env.config, &self.replicas.metadata)
+    }
+
+    /// For the shard, which charges requests and ready responses to the committed quotas.
+    pub(crate) fn quotas_mut(&mut self) -> (&Quotas, &mut Meters, &mut Waits) {
+        (self.replicas.metadata.quotas(), &mut self.env.meters, &mut self.env.waits)
     }
 
     /// The counters of rare states.
     pub(crate) fn marks(&mut self) -> &mut MarkCounts {
-        self.replicas.marks()
+        self.replicas.store.marks()
     }
 
     /// The incremental fetch sessions.
@@ -80,7 +89,7 @@ impl Node {
 
     /// Asks for a checkpoint soon.
     pub fn want_checkpoint(&mut self) {
-        self.replicas.want_checkpoint(&self.env)
+        self.replicas.checkpoints.request(self.env.stage)
     }
 
     /// The file system has been resized.
@@ -90,7 +99,7 @@ impl Node {
 
     /// Takes the result of a handler: the one place where a response is sent or begins to wait.
     pub fn settle(&mut self, call: Call, served: Served) {
-        self.replicas.complete_request(&mut self.env, call, served)
+        self.replicas.partitions.complete_request(&mut self.env.waits, call, served)
     }
 
     /// Lends the proposed metadata to `change`, and appends its records as one batch.
@@ -118,7 +127,14 @@ impl Node {
 
     /// Whether a partition that this node leads may take a batch of a producer.
     pub fn admits_producer(&mut self, ctx: &mut TurnContext<'_>, log: LogId, id: i64) -> bool {
-        self.replicas.admits_producer(&mut self.env, ctx, log, id)
+        self.replicas.producer_count.admits(
+            &self.replicas.partitions,
+            &self.env.config,
+            &self.env.limits,
+            ctx,
+            log,
+            id,
+        )
     }
 
     /// Takes the forwarded requests that are to be served here.
@@ -145,12 +161,21 @@ impl Node {
 
     /// Adds the confirmation of all noted reads to the needs of a response.
     pub fn confirm_reads(&mut self, ctx: &mut TurnContext<'_>, needs: &mut Needs) {
-        self.replicas.confirm_reads(&mut self.env, ctx, needs)
+        self.replicas.read_index.confirm_reads(
+            &mut self.replicas.partitions,
+            &mut self.env.peers,
+            ctx,
+            needs,
+        )
     }
 
     /// Requests a confirmation of this node's leadership.
     pub fn still_leads(&mut self, log: LogId) -> Option<Need> {
-        self.replicas.confirm_leadership(&mut self.env, log)
+        self.replicas.read_index.confirm_leadership(
+            &mut self.replicas.partitions,
+            &mut self.env.peers,
+            log,
+        )
     }
 
     /// The file part of a response could not be sent.
@@ -161,7 +186,7 @@ impl Node {
         slice: &FileSlice,
         error: DiskError,
     ) {
-        self.replicas.file_failed(&mut self.env, ctx, log, slice, error)
+        self.replicas.file_failed(ctx, log, slice, error)
     }
 
     /// Forwards a client's request to the controller; false if none can be reached.
@@ -217,7 +242,7 @@ impl Node {
 
     /// The log with the offsets of a group.
     pub fn offsets_log(&mut self, group: &str) -> Result<LogId, group::Refusal> {
-        self.coordinators.offsets_log(&self.replicas, &self.env, group)
+        self.coordinators.offsets_log(&self.replicas, group)
     }
 
     /// Creates an internal topic if it is missing.
@@ -260,7 +285,7 @@ impl Node {
 
     /// The ACLs of the principal of the current request.
     pub fn rights<'a>(&'a self, ctx: &'a TurnContext<'_>) -> Rights<'a> {
-        self.env.rights(ctx)
+        Rights::of(&self.env.config, &self.replicas.metadata, ctx.asker())
     }
 
     /// Whether a partition is part of a producer's transaction.
@@ -311,7 +336,7 @@ impl Node {
 
     /// What a request for a busy transactional id waits for: the next commit in its log.
     pub fn transaction_moves(&mut self, id: &str) -> Option<Need> {
-        self.coordinators.transaction_progress(&self.replicas, &self.env, id)
+        self.coordinators.transaction_progress(&self.replicas, id)
     }
 
     /// All transactional ids, sorted, and what a response that shows them needs.
@@ -359,13 +384,18 @@ impl Node {
 
     /// Has the leader of a log transfer it to the preferred replica.
     pub fn request_preferred(&mut self, log: LogId) {
-        self.replicas.request_preferred(&mut self.env, log)
+        self.replicas.transfers.request_preferred(
+            &self.replicas.partitions,
+            &self.replicas.leaders,
+            &mut self.env.peers,
+            log,
+        )
     }
 
     /// Begins an unclean election, for an operator who vouches that silent replicas are stopped.
     pub fn request_unclean(&mut self, ctx: &TurnContext<'_>, topic: &str, index: i32) {
-        if let Some(topic) = self.env.metadata.topic(topic).map(|topic| topic.id) {
-            self.controller.request_unclean(&self.env, ctx.now.mono, (topic, index));
+        if let Some(topic) = self.replicas.metadata.topic(topic).map(|topic| topic.id) {
+            self.controller.request_unclean(&self.replicas.metadata, ctx.now.mono, (topic, index));
         }
     }
 
@@ -399,7 +429,7 @@ impl Node {
         due: Option<Mono>,
     ) -> Served {
         self.reads.look_up(
-            &self.replicas,
+            &mut self.replicas,
             &mut self.env,
             ctx,
             Lookup::new(call, shape, searches, due),

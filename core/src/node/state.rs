@@ -42,7 +42,7 @@ impl Node {
 
     /// The committed metadata.
     pub fn metadata(&self) -> &Committed<Metadata> {
-        &self.env.metadata
+        &self.replicas.metadata
     }
 
     /// See [`Stage`].
@@ -67,7 +67,7 @@ impl Node {
 
     /// The partitions that have a replica here.
     pub fn partitions(&self) -> &BTreeMap<LogId, Partition> {
-        self.replicas.partitions()
+        &self.replicas.partitions
     }
 
     /// The group coordinators.
@@ -82,7 +82,7 @@ impl Node {
 
     /// How many disk operations of the components are in flight, but for verifications.
     pub fn reads(&self) -> usize {
-        self.env.disk_tasks.count()
+        self.replicas.disk_tasks.count()
     }
 
     pub(crate) fn env(&self) -> &Env {
@@ -95,7 +95,7 @@ impl Node {
 
     /// What a response needs that shows the log start offset; none if that is durable.
     pub fn started(&self, log: Option<LogId>) -> Option<Need> {
-        self.replicas.log_start_need(&self.env, log)
+        self.replicas.partitions.log_start_need(&self.env.waits, log)
     }
 
     /// Whether the node can stop: it owes no response, all acknowledged records are durable, and
@@ -116,7 +116,7 @@ impl Node {
 
     /// How many array items a request may have.
     pub fn request_items_max(&self, key: i16) -> usize {
-        self.coordinators.request_items_max(&self.env, key)
+        self.coordinators.request_items_max(&self.replicas.metadata, key)
     }
 
     /// What the group and the transaction coordinators count towards their caps, in bytes.
@@ -136,17 +136,17 @@ impl Node {
 
     /// Whether this node leads a log, and has everything that earlier leaders committed.
     pub fn leads(&self, log: LogId) -> bool {
-        self.replicas.leads(log)
+        self.replicas.partitions.leads(log)
     }
 
     /// Whether this node follows a known leader of a log, with complete producer state.
     pub fn follows(&self, log: LogId) -> bool {
-        self.replicas.follows(log)
+        self.replicas.partitions.follows(log)
     }
 
     /// A follower of a log that this node leads, in this rack, with all records up to `end`.
     pub fn follower_in(&self, log: LogId, rack: &str, end: Offset) -> Option<NodeId> {
-        self.replicas.follower_in(&self.env, log, rack, end)
+        self.replicas.partitions.follower_in(&self.env.peers, log, rack, end)
     }
 
     /// Whether this node leads the metadata log.
@@ -172,17 +172,17 @@ impl Node {
     /// The partition of `__consumer_offsets` that a group lives in, or will once the client's
     /// FindCoordinator has created the topic.
     pub fn offsets_partition(&self, group: &str) -> (Str, i32) {
-        self.coordinators.offsets_partition(&self.env, group)
+        self.coordinators.offsets_partition(&self.replicas, &self.env, group)
     }
 
     /// Whether this node should lead.
     pub fn condition(&self) -> Condition {
-        self.replicas.condition()
+        self.replicas.health.condition()
     }
 
     /// Whether this node has been without current metadata for a while.
     pub fn is_cut_off(&self) -> bool {
-        self.replicas.is_cut_off()
+        self.replicas.health.is_cut_off()
     }
 
     /// Whether a quorum of a log's replicas has free disk space, as far as this node knows.
@@ -197,12 +197,12 @@ impl Node {
 
     /// The size of the ISR of a log that this node leads.
     pub fn isr_len(&self, log: LogId) -> usize {
-        self.replicas.isr_len(log)
+        self.replicas.leaders.isr_len(log)
     }
 
     /// The id of this node's data directory.
     pub fn life(&self) -> u64 {
-        self.replicas.directory_id()
+        self.replicas.partitions.directory_id()
     }
 
     /// Whether no reassignment is in progress, and all replicas here are durable and intact.
@@ -212,17 +212,17 @@ impl Node {
 
     /// How many logs of removed replicas are kept, reset.
     pub fn left_logs(&self) -> usize {
-        self.replicas.left_logs(&self.env)
+        self.replicas.left_logs()
     }
 
     /// The log of a partition that a request names.
     pub fn log_of(&self, topic: &TopicRef<'_>, partition: i32) -> Option<LogId> {
-        self.env.log_of(topic, partition)
+        self.replicas.metadata.log_of(topic, partition)
     }
 
     /// The name of a topic that a request names; none for an unknown id.
     pub fn topic_name<'a>(&'a self, topic: &TopicRef<'a>) -> Option<&'a str> {
-        self.env.topic_name(topic)
+        self.replicas.metadata.topic_name(topic)
     }
 
     /// The partition of a log.
@@ -247,7 +247,7 @@ impl Node {
 
     /// Whether the workers' queue is full.
     pub fn workers_are_busy(&self) -> bool {
-        self.replicas.workers_are_busy(&self.env)
+        self.replicas.validation.is_full(&self.env.limits)
     }
 
     /// Whether a batch would have to wait for a worker.

@@ -12,6 +12,7 @@ pub mod listeners;
 mod liveness;
 mod membership;
 pub mod memory;
+mod replicas;
 pub mod status;
 
 use crate::base::{ConnId, ListenerId};

@@ -57,11 +57,16 @@ impl Reads {
         let look = self.read_partitions(replicas, env, &fetch.targets, &fetch.reads, fetch.options);
         fetch.reads = look.reads;
         fetch.outstanding = look.cold.len();
-        look.unread.into_iter().for_each(|log| replicas.load_aborted_index(env, ctx, log));
+        look.unread.into_iter().for_each(|log| replicas.load_aborted_index(ctx, log));
         if fetch.outstanding > 0 {
             for (slot, op) in look.cold {
                 let (log, _) = fetch.reads[slot].log.expect("only a log is located in");
-                replicas.read_cold(env, ctx, log, op, Ticket::Request { id: fetch.call.id, slot });
+                replicas.cold_reads().read_cold(
+                    ctx,
+                    log,
+                    op,
+                    Ticket::Request { id: fetch.call.id, slot },
+                );
             }
             return Served::Waits(Wait::Fetch(Box::new(fetch)));
         }
@@ -98,7 +103,6 @@ impl Reads {
     pub(super) fn on_fetch_read(
         &self,
         replicas: &mut Replicas,
-        env: &mut Env,
         ctx: &mut TurnContext<'_>,
         fetch: &mut Fetch,
         slot: usize,
@@ -117,7 +121,7 @@ impl Reads {
             until: read.high_watermark,
             bytes: allowed + SUSPECT_BYTES,
         };
-        read.outcome = match replicas.on_located(env, ctx, range, result) {
+        read.outcome = match replicas.cold_reads().on_located(ctx, range, result) {
             Ok(Located::Batches(slice)) => Outcome::Cold { slice, allowed },
             Ok(Located::Gap { next }) => {
                 read.gap_end = next;
@@ -148,10 +152,11 @@ impl Reads {
                 look.urgent = true;
                 continue;
             }
-            let Some(log) = env.log_of(&target.topic.as_ref(), target.partition) else {
+            let Some(log) = replicas.metadata.log_of(&target.topic.as_ref(), target.partition)
+            else {
                 let known = match target.topic {
                     TopicKey::Name(_) => true,
-                    TopicKey::Id(id) => env.metadata.topic_by_id(id).is_some(),
+                    TopicKey::Id(id) => replicas.metadata.topic_by_id(id).is_some(),
                 };
                 let why = match known {
                     // It may be too new for this node to have heard of it.
@@ -162,8 +167,8 @@ impl Reads {
                 look.reads.push(PartRead::unknown(why));
                 continue;
             };
-            let is_near = options.knows_followers && replicas.follows(log);
-            if !replicas.leads(log) && !is_near {
+            let is_near = options.knows_followers && replicas.partitions.follows(log);
+            if !replicas.partitions.leads(log) && !is_near {
                 look.reads.push(PartRead::unknown(ReadError::NotLeader));
                 continue;
             }
@@ -240,7 +245,7 @@ impl Reads {
             read.outcome = Outcome::Nearer(nearer);
             return (read, None, Behind::Nothing);
         }
-        let admitted = match replicas.leads(log) {
+        let admitted = match replicas.partitions.leads(log) {
             true => admit(partition, target),
             false => admit_to_follower(partition, target),
         };
@@ -269,7 +274,7 @@ impl Reads {
         let allowed = limit.unwrap_or(wanted.min(options.bytes_max));
         let [bytes_max, lent] = [allowed, lent_max].map(|n| u32::try_from(n).unwrap_or(u32::MAX));
         let (mut op, mut behind) = (None, Behind::Nothing);
-        let read_from = |from| replicas.read_lent(log, from, until, bytes_max, lent);
+        let read_from = |from| replicas.store.read_lent(log, from, until, bytes_max, lent);
         read.outcome = match gaps::skip(from, &mut read.gap_end, read_from) {
             Read::Empty => Outcome::Empty,
             Read::Faulty => mutant!(B23, Outcome::Error(ReadError::Storage), {
@@ -316,8 +321,8 @@ fn is_outdated(replicas: &Replicas, target: &Target, read: &PartRead) -> bool {
     let has_records = matches!(read.outcome, Outcome::Hot(_) | Outcome::Cold { .. });
     let Some(of @ (log, _)) = read.log.filter(|_| has_records) else { return false };
     let needed = read.aborted_start.max(Offset(target.offset.max(0) as u64));
-    !replicas.is_current(of)
-        || !replicas.partitions().contains_key(&log)
+    !replicas.store.is_current(of)
+        || !replicas.partitions.contains_key(&log)
         || replicas.aborted_start(log) > needed
 }
 

@@ -45,14 +45,20 @@ impl Reads {
         // An incremental response leaves out most partitions. Any other has them all.
         let is_full = !matches!(session, SessionUse::Incremental { .. });
         for (at, (target, read)) in targets.iter().zip(reads).enumerate() {
-            needs.add(replicas.log_start_need(env, read.log.map(|(log, _)| log)));
+            needs.add(replicas.partitions.log_start_need(&env.waits, read.log.map(|(log, _)| log)));
             let log = read.log.map(|(log, _)| log);
             if matches!(
                 read.outcome,
                 Outcome::Error(ReadError::OutOfRange) | Outcome::Diverging { .. }
             ) {
                 // The consumer will reset its position, which a replaced leader must not cause.
-                needs.add(log.and_then(|log| replicas.confirm_leadership(env, log)));
+                needs.add(log.and_then(|log| {
+                    replicas.read_index.confirm_leadership(
+                        &mut replicas.partitions,
+                        &mut env.peers,
+                        log,
+                    )
+                }));
             }
             let aborted = match options.read_committed {
                 true => aborted_in(replicas, target, &read),
@@ -62,13 +68,13 @@ impl Reads {
             let before = bytes;
             let mut data = partition_data(target, read, options, &mut files, &mut bytes);
             if let Some(log) = log.filter(|_| bytes > before) {
-                replicas.count_bytes_out(log, bytes - before);
+                replicas.partitions.count_bytes_out(log, bytes - before);
             }
             if let Some(told) = &mut data.aborted_transactions {
                 *told = aborted;
             }
             if call.version >= NAMES_LEADER && leads_elsewhere(data.error_code) {
-                let log = env.log_of(&target.topic.as_ref(), target.partition);
+                let log = replicas.metadata.log_of(&target.topic.as_ref(), target.partition);
                 if let Some((broker, epoch)) =
                     log.and_then(|l| replicas.leader_for(env, l, options.listener))
                 {
@@ -109,12 +115,12 @@ fn is_caught_up(
 ) -> bool {
     // A throttled fetch has checked neither offset nor epoch.
     let is_empty = matches!(read.outcome, Outcome::Empty) && !options.is_throttled;
-    let Some((log, _)) = read.log.filter(|of| is_empty && replicas.is_current(*of)) else {
+    let Some((log, _)) = read.log.filter(|of| is_empty && replicas.store.is_current(*of)) else {
         return false;
     };
     let until = if options.read_committed { read.last_stable_offset } else { read.high_watermark };
     // It may have moved while the disk read for other partitions.
-    replicas.partitions().get(&log).is_some_and(|now| {
+    replicas.partitions.get(&log).is_some_and(|now| {
         now.leads().is_some()
             && check_epoch(now, target.leader_epoch.max(-1)).is_ok()
             && target.offset >= until.wire()
@@ -133,7 +139,7 @@ fn aborted_in(replicas: &Replicas, target: &Target, read: &PartRead) -> Vec<Abor
         Outcome::Cold { slice, .. } => Some(slice.next),
         _ => None,
     };
-    let partition = read.log.and_then(|(log, _)| replicas.partitions().get(&log));
+    let partition = read.log.and_then(|(log, _)| replicas.partitions.get(&log));
     let Some((until, partition)) = until.zip(partition) else { return Vec::new() };
     let told = partition.transactions.aborted.between(Offset(target.offset.max(0) as u64), until);
     told.map(|aborted| AbortedTransaction {

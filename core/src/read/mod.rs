@@ -43,20 +43,20 @@ impl Reads {
         }
         let (call, served) = match env.waits.take(id).expect("just seen") {
             Wait::Fetch(mut fetch) => {
-                match self.on_fetch_read(replicas, env, ctx, &mut fetch, slot, result) {
+                match self.on_fetch_read(replicas, ctx, &mut fetch, slot, result) {
                     true => (fetch.call, self.fetch_located(replicas, env, ctx, *fetch)),
                     false => (fetch.call, Served::Waits(Wait::Fetch(fetch))),
                 }
             }
             Wait::Lookup(mut lookup) => {
-                match self.on_lookup_read(replicas, env, ctx, &mut lookup, slot, result) {
+                match self.on_lookup_read(replicas, ctx, &mut lookup, slot, result) {
                     true => (lookup.answers.call, self.lookup_response(replicas, env, *lookup)),
                     false => (lookup.answers.call, Served::Waits(Wait::Lookup(lookup))),
                 }
             }
             wait => unreachable!("nothing is read for {wait:?}"),
         };
-        replicas.complete_request(env, call, served);
+        replicas.partitions.complete_request(&mut env.waits, call, served);
     }
 
     /// Opens or continues the session of a fetch.
@@ -71,7 +71,7 @@ impl Reads {
         self.wake_sessions(env);
         debug_assert!(
             self.fetch_sessions.idle(request.id).all(|(log, high_watermark)| {
-                replicas.leads(log)
+                replicas.partitions.leads(log)
                     && replicas.partition(log).high_watermark().wire() == high_watermark
             }),
             "an idle partition has moved without a signal"
@@ -116,7 +116,7 @@ impl Reads {
         if let Some(Wait::Fetch(fetch)) = env.waits.take(id) {
             let call = fetch.call;
             let served = self.fetch(replicas, env, ctx, *fetch);
-            replicas.complete_request(env, call, served);
+            replicas.partitions.complete_request(&mut env.waits, call, served);
         }
     }
 

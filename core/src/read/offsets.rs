@@ -17,14 +17,14 @@ impl Reads {
     /// Starts the searches of a request, one per slot.
     pub(crate) fn look_up(
         &self,
-        replicas: &Replicas,
+        replicas: &mut Replicas,
         env: &mut Env,
         ctx: &mut TurnContext<'_>,
         mut lookup: Lookup,
     ) -> Served {
         let searches = lookup.searches.clone();
         for (slot, search) in searches.into_iter().enumerate() {
-            continue_search(replicas, env, ctx, &mut lookup, slot, search);
+            continue_search(replicas, ctx, &mut lookup, slot, search);
         }
         match lookup.answers.is_complete() {
             true => self.lookup_response(replicas, env, lookup),
@@ -36,7 +36,6 @@ impl Reads {
     pub(super) fn on_lookup_read(
         &self,
         replicas: &mut Replicas,
-        env: &mut Env,
         ctx: &mut TurnContext<'_>,
         lookup: &mut Lookup,
         slot: usize,
@@ -53,7 +52,7 @@ impl Reads {
                 if search.query.found(found) {
                     lookup.answers.fill(slot, Ok(response), None);
                 } else {
-                    continue_search(replicas, env, ctx, lookup, slot, search);
+                    continue_search(replicas, ctx, lookup, slot, search);
                 }
             }
             Ok(other) => panic!("a query returned {other:?}"),
@@ -63,7 +62,7 @@ impl Reads {
                     replicas.storage().stored_range(log, segment).unwrap_or_default();
                 let (log, bytes) = ((log, search.generation), u64::from(u32::MAX));
                 let range = Suspicion { log, segment, from, until, bytes };
-                let error = replicas.on_read_error(env, ctx, range, error);
+                let error = replicas.cold_reads().on_read_error(ctx, range, error);
                 lookup.answers.fill(slot, Err(error.into()), None);
             }
         }
@@ -75,7 +74,10 @@ impl Reads {
         let logs = lookup.logs();
         let (found, mut needs) = lookup.answers.finish();
         needs.add(lookup.shape.needs);
-        needs.add(logs.iter().filter_map(|log| replicas.log_start_need(env, Some(*log))));
+        needs.add(
+            logs.iter()
+                .filter_map(|log| replicas.partitions.log_start_need(&env.waits, Some(*log))),
+        );
         let mut found = found.into_iter().zip(logs);
         let mut response = ListOffsetsResponse::default();
         for (name, partitions) in lookup.shape.topics {
@@ -84,7 +86,7 @@ impl Reads {
                 topic.partitions.push(asked.ready.unwrap_or_else(|| {
                     let (found, log) = found.next().expect("a slot per search");
                     let epoch_of = |t: Timed| {
-                        let partition = replicas.partitions().get(&log)?;
+                        let partition = replicas.partitions.get(&log)?;
                         partition.epoch_of(t.offset)
                     };
                     let partition_index = asked.partition;
@@ -111,8 +113,7 @@ impl Reads {
 
 /// Continues a search, to its end or to the next segment that the disk must search.
 fn continue_search(
-    replicas: &Replicas,
-    env: &mut Env,
+    replicas: &mut Replicas,
     ctx: &mut TurnContext<'_>,
     lookup: &mut Lookup,
     slot: usize,
@@ -132,8 +133,7 @@ fn continue_search(
             };
             (search.query, search.from, search.segment) = (query, next, Some(segment));
             lookup.searches[slot] = search;
-            replicas.read_cold(
-                env,
+            replicas.cold_reads().read_cold(
                 ctx,
                 log,
                 op,

@@ -4,7 +4,7 @@ use super::Replicas;
 use super::events::{Assignment, Role};
 use crate::config::topic::TopicConfig;
 use crate::env::Env;
-use crate::metadata::members::{added_in, directory};
+use crate::metadata::members::added_in;
 use crate::partition::hard_state::Kept;
 use crate::partition::replica::Replicated;
 use crate::partition::{Partition, Saved, log_config};
@@ -12,42 +12,39 @@ use crate::partition_answers::PartDone;
 use crate::seam::Fact;
 use sordini_log::{Epoch, LogId, Now, Offset};
 use sordini_mutant::mutant;
-use sordini_raft::consensus::{Configuration, ReplicaId};
 
 impl Replicas {
     /// Deletes a log, as the metadata below `committed` say.
     pub(crate) fn delete_log(&mut self, env: &mut Env, log: LogId, committed: Offset) {
         self.remove_partition(env, log, &PartDone::Deleted);
         self.leaders.forget(log);
-        self.unclaimed.remove(&log);
+        self.unclaimed.take(log);
         if env.is_clustered() {
             // Another leader may have assigned the offsets that responses here wait for.
             self.end_leadership(env, log);
         }
         let deletion = self.partition(LogId::METADATA).committed_to(committed);
         env.waits.deleted(log, deletion);
-        if self.storage.contains(log) {
-            self.storage.delete(log);
+        if self.store.storage.contains(log) {
+            self.store.storage.delete(log);
         }
     }
 
     /// Drops a partition, with all that is kept for it in memory. Queued batches fail with `why`.
     fn remove_partition(&mut self, env: &mut Env, log: LogId, why: &PartDone) {
-        self.fail_queue(env, log, why);
+        self.validation.fail(&mut self.partitions, &mut env.waits, log, why);
         self.leading.remove(&log);
         self.active.forget(log);
-        self.confirming.remove(&log);
-        self.follower_reads.retain(|(of, _), _| *of != log);
+        self.read_index.forget(log);
+        self.follower_reads.forget(log);
         self.snapshots.forget(log);
-        if let Some(removed) = self.partitions.remove(&log) {
-            self.deleted_traffic.add(&removed.traffic);
-        }
+        self.partitions.remove(log);
     }
 
     /// Gives a log the new configuration of its topic.
     pub(crate) fn reconfigure(&mut self, log: LogId, config: TopicConfig) {
-        if self.storage.contains(log) {
-            self.storage.configure(log, log_config(&config));
+        if self.store.storage.contains(log) {
+            self.store.storage.configure(log, log_config(&config));
         }
         if let Some(partition) = self.partitions.get_mut(&log) {
             partition.configure(config);
@@ -60,19 +57,12 @@ impl Replicas {
             partition.replicated.is_hard_durable()
                 && partition.lacks().is_none()
                 && (!partition.replicated.is_shared()
-                    || self.storage.faulty(partition.log).is_empty())
+                    || self.store.storage.faulty(partition.log).is_empty())
         };
-        env.metadata.life_of(env.me()) == self.directory_id()
-            && env.metadata.changing().is_empty()
-            && self.quarantined(env).is_empty()
+        self.metadata.life_of(env.me()) == self.partitions.directory_id()
+            && self.metadata.changing().is_empty()
+            && self.unclaimed.quarantined(&self.partitions, &self.metadata, env.me()).is_empty()
             && self.partitions.values().all(is_kept)
-    }
-
-    /// The member of a replica set that is on this node's directory.
-    pub(super) fn own_replica(&self, env: &Env, members: &Configuration) -> Option<ReplicaId> {
-        let (me, life) = (env.me(), self.directory_id());
-        let is_own = |id: &ReplicaId| id.node == me && directory(id.life) == life;
-        members.members().into_iter().rfind(is_own)
     }
 
     /// Prepares this node for a new replica set. `None` if the change is to be ignored.
@@ -86,32 +76,37 @@ impl Replicas {
         let log = about.log;
         // After a crash, changes are applied again that the replica may already be past.
         let hard = self.partitions.get(&log).map(|partition| partition.replicated.replica.hard());
-        let hard = hard.or(self.unclaimed.get(&log).map(|saved| &saved.kept.hard));
+        let hard = hard.or(self.unclaimed.hard_state(log));
         if hard.is_some_and(|hard| hard.configuration.version > members.version) {
             return None;
         }
         // Messages about the change may be lost, and a quiescent log repeats nothing.
         if env.is_clustered() {
             self.active.wake(log);
-            self.transfers.displaced.insert(log);
+            self.transfers.note_displaced(log);
         }
-        let now = self.wall(now);
-        let me = self.own_replica(env, members);
-        if me.is_some_and(|me| self.is_quarantined(log, me)) {
+        let now = self.store.wall(now);
+        let me = self.partitions.own_replica(env.me(), members);
+        if me.is_some_and(|me| self.unclaimed.is_quarantined(log, me)) {
             return None;
         }
-        // A process that ended behind this may have left it.
-        let found = self.unclaimed.remove(&log).filter(|_| self.storage.contains(log));
+        // An earlier process may have created the log and crashed before it recorded that.
+        let found = self.unclaimed.take(log).filter(|_| self.store.storage.contains(log));
         let is_it = |saved: &Saved| match env.is_clustered() {
             true => !saved.kept.has_left(env.me()) && me.is_some_and(|m| m.life == saved.kept.life),
             // Without a hard state or records, its creation was interrupted.
-            false => saved.kept != Kept::default() || self.storage.size(log) > 0,
+            false => saved.kept != Kept::default() || self.store.storage.size(log) > 0,
         };
         if let Some(saved) = found.filter(is_it) {
             self.recover_partition(env, about.clone(), saved, now);
         }
         let held = self.partitions.get(&log).map(|partition| partition.replicated.replica.me());
-        Some(Role { held, assigned: me, is_discarded: self.is_discarded(log, members), now })
+        Some(Role {
+            held,
+            assigned: me,
+            is_discarded: self.partitions.is_discarded(log, members),
+            now,
+        })
     }
 
     /// Creates, replaces or removes this node's replica, once any that it has knows the new set.
@@ -127,7 +122,7 @@ impl Replicas {
             Role { held, assigned, is_discarded, now },
         ) = (assignment, role);
         let log = about.log;
-        let epoch = self.first_epoch(env, log, members.version);
+        let epoch = self.leaders.first_epoch(&self.partitions, &env.limits, log, members.version);
         match (held, assigned) {
             (Some(_), None) if !is_discarded => {
                 self.leave(env, log);
@@ -137,18 +132,18 @@ impl Replicas {
             (Some(_), _) => self.remove_replica(env, log),
             (None, _) => {}
         }
-        if self.storage.contains(log) {
+        if self.store.storage.contains(log) {
             self.reset_log(log);
         }
         let me = assigned?;
         let (topic, index) = (about.name.to_string(), about.index);
         let config = log_config(&about.config);
-        if self.storage.contains(log) {
-            self.storage.configure(log, config);
+        if self.store.storage.contains(log) {
+            self.store.storage.configure(log, config);
         } else {
-            self.storage.create(dir, about.topic.0, index as u32, config);
+            self.store.storage.create(dir, about.topic.0, index as u32, config);
         }
-        let storage = &mut self.storage;
+        let storage = &mut self.store.storage;
         // A snapshot of the metadata does not show that an unclean election started the log empty.
         let is_restarted = members.voters == [me] && added_in(me) == members.version;
         let partition = match begins || is_restarted {
@@ -173,8 +168,8 @@ impl Replicas {
     fn leave(&mut self, env: &mut Env, log: LogId) {
         let Some(partition) = self.partitions.get(&log) else { return };
         let replica = &partition.replicated.replica;
-        if replica.standing().leader == Some(replica.me()) || self.is_transferring(log) {
-            self.leaving.insert(log);
+        if replica.standing().leader == Some(replica.me()) || self.transfers.has(log) {
+            self.transfers.note_leaving(log);
         } else {
             self.remove_replica(env, log);
         }
@@ -184,43 +179,33 @@ impl Replicas {
     /// be assigned here again, and the storage never reuses an id.
     fn remove_replica(&mut self, env: &mut Env, log: LogId) {
         self.remove_partition(env, log, &PartDone::NotLeader);
-        self.leaving.remove(&log);
+        self.transfers.forget_leaving(log);
         self.end_leadership(env, log);
-        self.report_resignation(env, log);
+        self.leaders.report_resignation(&mut env.peers, self.metadata.feature_level(), log);
         self.reset_log(log);
     }
 
     /// How many logs of removed replicas are kept, reset.
-    pub(crate) fn left_logs(&self, env: &Env) -> usize {
-        let logs = env.metadata.topics().flat_map(|topic| &topic.partitions).map(|p| p.log);
+    pub(crate) fn left_logs(&self) -> usize {
+        let logs = self.metadata.topics().flat_map(|topic| &topic.partitions).map(|p| p.log);
         let is_left =
-            |log: &LogId| self.storage.contains(*log) && !self.partitions.contains_key(log);
-        logs.filter(is_left).filter(|log| self.storage.end(*log) == Offset(0)).count()
+            |log: &LogId| self.store.storage.contains(*log) && !self.partitions.contains_key(log);
+        logs.filter(is_left).filter(|log| self.store.storage.end(*log) == Offset(0)).count()
     }
 
     /// Resets a log that no replica has here. Segments, start offset, epochs, producers and the
     /// compaction point all go, so a replica that returns begins like one that was never here.
-    fn reset_log(&mut self, log: LogId) {
+    pub(super) fn reset_log(&mut self, log: LogId) {
         if mutant!(R07, false, true) {
-            self.storage.truncate(log, self.storage.start(log));
-        } else if self.storage.end(log) > Offset(0) {
-            self.storage.restart(log, Offset(0), Epoch(0), &Saved::empty_snapshot());
-        }
-    }
-
-    /// Resets the logs of replicas that were removed, if the last process did not get to it.
-    pub(super) fn reset_removed_logs(&mut self, env: &Env) {
-        let removed = self.unclaimed.iter().filter(|(_, saved)| saved.kept.has_left(env.me()));
-        let kept: Vec<LogId> = self.quarantined(env).into_iter().map(|(_, log)| log).collect();
-        let removed = removed.map(|(log, _)| *log).filter(|log| !kept.contains(log));
-        for log in removed.collect::<Vec<_>>() {
-            self.reset_log(log);
+            self.store.storage.truncate(log, self.store.storage.start(log));
+        } else if self.store.storage.end(log) > Offset(0) {
+            self.store.storage.restart(log, Offset(0), Epoch(0), &Saved::empty_snapshot());
         }
     }
 
     /// Removes the replicas that had to hand over their leadership first.
     pub(crate) fn retry_removals(&mut self, env: &mut Env) {
-        for log in std::mem::take(&mut self.leaving) {
+        for log in self.transfers.take_leaving() {
             self.leave(env, log);
         }
     }

@@ -1,44 +1,61 @@
-//! The sections of a checkpoint: all state that a start would otherwise replay from the journal.
+//! When a checkpoint is due, and its sections: all state that a start would otherwise replay from
+//! the journal.
 
-use super::Replicas;
-use crate::env::{Env, TurnContext};
-use crate::metadata::SectionCache;
+use super::partitions::Partitions;
+use crate::env::Stage;
 use bytes::Bytes;
 use sordini_btree::BTreeSet;
 use sordini_log::checkpoint::{Chunk, ChunkCache};
 use sordini_log::format::section;
-use sordini_log::{LogId, Section};
+use sordini_log::{LogId, Room, Section, Storage};
 
-/// What the last checkpoint has encoded.
+/// The request for the next checkpoint, and what the last one has encoded of the partitions.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Sections {
-    pub metadata: SectionCache,
-    partitions: ChunkCache,
-    /// The partitions that had changed.
-    pub changed: BTreeSet<LogId>,
+pub(crate) struct Checkpoints {
+    is_requested: bool,
+    encoded: ChunkCache,
+    /// The partitions that had changed before the last checkpoint.
+    changed: BTreeSet<LogId>,
 }
 
-impl Replicas {
-    /// Begins a checkpoint. Only what has changed since the last one is encoded.
-    pub(super) fn checkpoint(&mut self, env: &Env, ctx: &mut TurnContext<'_>) {
-        let mut chunks = self.sections.metadata.chunks(&env.metadata, env.limits.scan_items_max);
-        let Sections { partitions, changed, .. } = &mut self.sections;
-        *changed = self.partitions.take_dirty();
-        chunks.extend(partitions.refresh(&self.partitions, changed, |partition, out| {
+impl Checkpoints {
+    /// Asks for a checkpoint at the end of this turn.
+    pub fn request_if(&mut self, is_needed: bool) {
+        self.is_requested |= is_needed;
+    }
+
+    /// Asks for a checkpoint soon. Before recovery is over there is nothing to save.
+    pub fn request(&mut self, stage: Stage) {
+        self.request_if(stage == Stage::Serving);
+    }
+
+    /// Whether no checkpoint is due. A full disk needs none, since the journal has everything.
+    pub(super) fn is_saved(&self, storage: &Storage) -> bool {
+        let is_saving = self.is_requested || storage.is_checkpointing();
+        !is_saving || storage.room() == Room::ReadOnly
+    }
+
+    /// Takes the request, if a checkpoint can begin now.
+    pub(super) fn take_due(&mut self, storage: &Storage) -> bool {
+        let is_due = self.is_requested && !storage.is_checkpointing();
+        self.is_requested &= !is_due;
+        is_due
+    }
+
+    /// Adds the sections of all partitions. Only those that have changed are encoded again.
+    pub(super) fn encode(&mut self, partitions: &mut Partitions, chunks: &mut Vec<Chunk>) {
+        let partitions = partitions.tracked();
+        self.changed = partitions.take_dirty();
+        chunks.extend(self.encoded.refresh(partitions, &self.changed, |partition, out| {
             let mut bytes = Vec::new();
             partition.save(&mut bytes);
             Section::new(section::PARTITION, Some(partition.log), Bytes::from(bytes)).encode(out);
         }));
-        // Metadata that are not applied yet may still claim these logs.
-        let mut unclaimed = Vec::new();
-        for (log, saved) in &self.unclaimed {
-            let is_unclaimed = self.storage.contains(*log) && !self.partitions.contains_key(log);
-            if is_unclaimed && self.storage.start(*log) < self.storage.end(*log) {
-                unclaimed.push(Section::new(section::PARTITION, Some(*log), saved.save().into()));
-            }
-        }
-        chunks.push(Chunk::of(&unclaimed));
-        self.metadata_saved = env.metadata.end();
-        self.storage.checkpoint_encoded(ctx.now, chunks, ctx.disk);
+    }
+
+    /// The partitions that have changed since the checkpoint before the last one began.
+    pub(super) fn recently_changed(&self, partitions: &Partitions) -> Vec<LogId> {
+        let changed = self.changed.union(partitions.dirty()).copied();
+        changed.filter(|log| partitions.contains_key(log)).collect()
     }
 }

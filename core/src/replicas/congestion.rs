@@ -4,9 +4,9 @@
 //! A leader repeats an Append that is not acknowledged in time. On a slow link the repetitions would
 //! take all bandwidth, and a follower that dropped one would idle until the next.
 
-use super::Replicas;
 use super::events::Inbound;
-use crate::env::Env;
+use super::store::Store;
+use crate::peers::Peers;
 use sordini_btree::BTreeMap;
 use sordini_log::{LogId, Room};
 use sordini_raft::consensus::{ReplicaId, Span};
@@ -18,46 +18,50 @@ const DEFERRED_MAX: usize = 8;
 
 /// What this node remembers of congested links and of its own full journal.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Congestion {
+pub(crate) struct Congestion {
     /// The first offset of the last Append on a congested link, and the tick in which it left.
     queued: BTreeMap<(LogId, ReplicaId), (u64, u64)>,
     deferred: BTreeMap<LogId, Inbound>,
 }
 
-impl Replicas {
-    /// Whether the same records are still on their way to a follower. If not, they are from now on.
-    pub(super) fn is_queued(&mut self, env: &Env, log: LogId, to: ReplicaId, span: Span) -> bool {
-        let (delay, now) = (env.peers.records_delay(to.node), self.ticks);
+impl Congestion {
+    /// Whether the same records are still on their way to a follower. If not, they are from this
+    /// tick, `now`, on.
+    pub(super) fn is_queued(
+        &mut self,
+        peers: &Peers,
+        now: u64,
+        (log, to): (LogId, ReplicaId),
+        span: Span,
+    ) -> bool {
+        let delay = peers.records_delay(to.node);
         if delay <= CONGESTED_TICKS {
             return false;
         }
-        let queued = &mut self.congestion.queued;
         let is_same = |(from, at): &(u64, u64)| *from == span.from && now - at < delay.into();
-        if queued.get(&(log, to)).is_some_and(is_same) {
+        if self.queued.get(&(log, to)).is_some_and(is_same) {
             return true;
         }
-        queued.insert((log, to), (span.from, now));
+        self.queued.insert((log, to), (span.from, now));
         false
     }
 
     /// Keeps an Append until the journal has capacity, at most until the next tick.
     pub(super) fn defer(&mut self, inbound: Inbound) {
-        let deferred = &mut self.congestion.deferred;
-        if deferred.len() < DEFERRED_MAX {
-            deferred.insert(inbound.log, inbound);
+        if self.deferred.len() < DEFERRED_MAX {
+            self.deferred.insert(inbound.log, inbound);
         }
     }
 
     /// Forgets links that have recovered, and the Appends that still wait.
-    pub(crate) fn congestion_tick(&mut self, env: &Env) {
-        let (peers, congestion) = (&env.peers, &mut self.congestion);
-        congestion.queued.retain(|(_, to), _| peers.records_delay(to.node) > CONGESTED_TICKS);
-        congestion.deferred.clear();
+    pub fn tick(&mut self, peers: &Peers) {
+        self.queued.retain(|(_, to), _| peers.records_delay(to.node) > CONGESTED_TICKS);
+        self.deferred.clear();
     }
 
     /// Takes a deferred Append, if the journal has capacity again.
-    pub(crate) fn next_deferred(&mut self) -> Option<Inbound> {
-        let first = self.congestion.deferred.first_entry()?;
-        (self.storage.room() == Room::Free).then(|| first.remove())
+    pub fn next_deferred(&mut self, store: &Store) -> Option<Inbound> {
+        let first = self.deferred.first_entry()?;
+        (store.storage.room() == Room::Free).then(|| first.remove())
     }
 }

@@ -9,7 +9,9 @@
 
 use super::Replicas;
 use super::events::Corrupt;
-use crate::env::{Env, Suspicion, Ticket, TurnContext};
+use super::reader::ColdReads;
+use super::store::is_current;
+use crate::env::{Suspicion, Ticket, TurnContext};
 use crate::metadata::is_internal;
 use crate::partition::replica::spans;
 use crate::seam::{DiskError, DiskErrorKind, DiskResult, Fact, FileName, FileSlice};
@@ -19,44 +21,32 @@ use sordini_marks::Mark;
 use sordini_mutant::mutant;
 use sordini_raft::consensus::Cause;
 
-impl Replicas {
-    /// The file part of a response could not be sent.
-    pub(crate) fn file_failed(
-        &mut self,
-        env: &mut Env,
-        ctx: &mut TurnContext<'_>,
-        log: (LogId, Generation),
-        slice: &FileSlice,
-        error: DiskError,
-    ) {
-        self.health.read_failed(&error);
-        let FileName::Log(_, LogFile::Segment(segment)) = slice.file else { return };
-        let suspicion = Suspicion {
-            log,
-            segment,
-            from: slice.base,
-            until: slice.next,
-            // It may be the rest of a range, the first part of which was sent.
-            bytes: u64::from(u32::MAX),
-        };
-        self.suspect(env, ctx, suspicion, error);
-    }
+/// Records that have failed their verification.
+#[derive(Debug)]
+#[must_use]
+pub(crate) struct Damage {
+    log: LogId,
+    from: Offset,
+    to: Offset,
+    /// What remains to be verified.
+    rest: Option<Suspicion>,
+}
 
+impl ColdReads<'_> {
     /// A read has failed: verifies the range if its bytes may be corrupt.
     pub(crate) fn suspect(
         &mut self,
-        env: &mut Env,
         ctx: &mut TurnContext<'_>,
         suspicion: Suspicion,
         error: DiskError,
     ) {
         if error.kind == DiskErrorKind::NotFound {
-            return self.verify_range(env, ctx, suspicion);
+            return self.verify_range(ctx, suspicion);
         }
         ctx.facts.push(Fact::Warning(error.detail));
         match error.kind {
-            DiskErrorKind::Corrupt | DiskErrorKind::Io => self.verify_range(env, ctx, suspicion),
-            DiskErrorKind::Stale if self.is_current(suspicion.log) => {
+            DiskErrorKind::Corrupt | DiskErrorKind::Io => self.verify_range(ctx, suspicion),
+            DiskErrorKind::Stale if is_current(self.storage, suspicion.log) => {
                 self.storage.doubt(ctx.now, suspicion.log.0);
             }
             _ => {}
@@ -65,8 +55,7 @@ impl Replicas {
 
     /// Looks for corruption in the first `bytes` of a segment.
     pub(super) fn verify_segment(
-        &self,
-        env: &mut Env,
+        &mut self,
         ctx: &mut TurnContext<'_>,
         log: LogId,
         segment: SegmentName,
@@ -81,14 +70,13 @@ impl Replicas {
         // Marks on a single replica are final: only check that the file exists.
         let bytes = if partition.replicated.is_shared() { bytes } else { 0 };
         let log = (log, self.storage.generation(log));
-        self.verify_range(env, ctx, Suspicion { log, segment, from, until, bytes });
+        self.verify_range(ctx, Suspicion { log, segment, from, until, bytes });
     }
 
     /// A segment has no whole batch at `from`. A leader with another history may have truncated the
     /// log inside it, which nothing shows at the time if the batch is not cached.
     pub(super) fn look_for_split_batch(
         &mut self,
-        env: &mut Env,
         ctx: &mut TurnContext<'_>,
         log: LogId,
         segment: SegmentName,
@@ -102,22 +90,17 @@ impl Replicas {
             // The batch is located wherever it ends.
             *limit = Offset(u64::MAX);
             let log = (log, self.storage.generation(log));
-            self.submit(
-                env,
-                ctx,
-                op,
-                Ticket::Damage(Suspicion { log, segment, from, until, bytes: 1 }),
-            );
+            self.submit(ctx, op, Ticket::Damage(Suspicion { log, segment, from, until, bytes: 1 }));
         }
     }
 
-    /// Logs a missing segment file, and starts its repair if there are other replicas.
+    /// Logs a missing segment file. It counts as damage if other replicas can repair it.
     fn segment_not_found(
         &mut self,
         ctx: &mut TurnContext<'_>,
         log: LogId,
         segment: SegmentName,
-    ) -> Option<Corrupt> {
+    ) -> Option<Damage> {
         let partition = self.partitions.get(&log)?;
         let (from, to) = self.storage.stored_range(log, segment)?;
         let is_shared = partition.replicated.is_shared();
@@ -134,34 +117,28 @@ impl Replicas {
         }
         let to = to.min(self.storage.synced(log));
         let is_marked = self.storage.faulty(log).iter().any(|s| s.from <= from && to <= s.to);
-        (is_shared && from < to && !is_marked).then(|| self.mark_corrupt(ctx, log, from, to))
+        (is_shared && from < to && !is_marked).then_some(Damage { log, from, to, rest: None })
     }
 
     /// Verifies the batches of a range one by one.
-    pub(crate) fn verify_range(
-        &self,
-        env: &mut Env,
-        ctx: &mut TurnContext<'_>,
-        suspicion: Suspicion,
-    ) {
+    pub(crate) fn verify_range(&mut self, ctx: &mut TurnContext<'_>, suspicion: Suspicion) {
         let Suspicion { log: (log, _), segment, from, until, bytes } = suspicion;
-        if self.is_current(suspicion.log)
+        if is_current(self.storage, suspicion.log)
             && let Some(op) = self.storage.find_damage(log, segment, (from, until), bytes)
         {
-            self.read_cold(env, ctx, log, op, Ticket::Damage(suspicion));
+            self.read_cold(ctx, log, op, Ticket::Damage(suspicion));
         }
     }
 
     /// The verification of a range has completed.
     pub(crate) fn on_verified(
         &mut self,
-        env: &mut Env,
         ctx: &mut TurnContext<'_>,
         suspicion: Suspicion,
         result: DiskResult,
-    ) -> Option<Corrupt> {
+    ) -> Option<Damage> {
         let (log, _) = suspicion.log;
-        if !self.is_current(suspicion.log) {
+        if !is_current(self.storage, suspicion.log) {
             self.storage.marks.mark(Mark::SuspicionOutlived);
             return None;
         }
@@ -181,14 +158,14 @@ impl Replicas {
                 let (from, to) = (from.max(self.storage.start(log)), to.min(end));
                 if from < to {
                     let rest = Some(Suspicion { from: to, ..suspicion });
-                    return Some(Corrupt { rest, ..self.mark_corrupt(ctx, log, from, to) });
+                    return Some(Damage { log, from, to, rest });
                 }
             }
             Ok(_) => {
                 // The verification stopped at the end of the epoch.
-                let from = self.epoch_end(env, log, suspicion.from);
+                let from = self.epoch_end(log, suspicion.from);
                 if from < suspicion.until {
-                    self.verify_range(env, ctx, Suspicion { from, ..suspicion });
+                    self.verify_range(ctx, Suspicion { from, ..suspicion });
                 }
             }
             Err(e) if e.kind == DiskErrorKind::NotFound => {
@@ -198,6 +175,29 @@ impl Replicas {
         }
         None
     }
+}
+
+impl Replicas {
+    /// The file part of a response could not be sent.
+    pub(crate) fn file_failed(
+        &mut self,
+        ctx: &mut TurnContext<'_>,
+        log: (LogId, Generation),
+        slice: &FileSlice,
+        error: DiskError,
+    ) {
+        self.health.read_failed(&error);
+        let FileName::Log(_, LogFile::Segment(segment)) = slice.file else { return };
+        let suspicion = Suspicion {
+            log,
+            segment,
+            from: slice.base,
+            until: slice.next,
+            // It may be the rest of a range, the first part of which was sent.
+            bytes: u64::from(u32::MAX),
+        };
+        self.cold_reads().suspect(ctx, suspicion, error);
+    }
 
     /// The warning for a leader whose corrupt records keep a learner from catching up.
     pub(crate) fn blocked_copy(&self, log: LogId) -> Option<String> {
@@ -206,7 +206,7 @@ impl Replicas {
         let learners = &replica.hard().configuration.learners;
         let learners = replica.followers().iter().filter(|f| learners.contains(&f.id));
         let held = learners.map(|learner| learner.ack.held.unwrap_or(0)).min()?;
-        let lost = self.storage.faulty(log).iter().last().filter(|lost| lost.to.0 > held)?;
+        let lost = self.store.storage.faulty(log).iter().last().filter(|lost| lost.to.0 > held)?;
         let (topic, index, from, to) = (&partition.name, partition.index, lost.from, lost.to);
         let mut warning = format!(
             "{topic}-{index} cannot be copied to its new replicas: records {from} to {to} are \
@@ -224,28 +224,19 @@ impl Replicas {
         Some(warning)
     }
 
-    pub(crate) fn is_current(&self, (log, generation): (LogId, Generation)) -> bool {
-        self.storage.contains(log) && self.storage.generation(log) == generation
-    }
-
     /// Marks a range as corrupt. A replicated log asks the other replicas for it.
-    fn mark_corrupt(
-        &mut self,
-        ctx: &mut TurnContext<'_>,
-        log: LogId,
-        from: Offset,
-        to: Offset,
-    ) -> Corrupt {
-        self.storage.mark_faulty(log, from, to);
+    pub(crate) fn mark_corrupt(&mut self, ctx: &mut TurnContext<'_>, damage: Damage) -> Corrupt {
+        let Damage { log, from, to, rest } = damage;
+        self.store.storage.mark_faulty(log, from, to);
         ctx.facts.push(Fact::Faulty { log, from, to });
         let Some(partition) = self.partitions.get_mut(&log).filter(|p| p.replicated.is_shared())
         else {
-            return Corrupt { log, is_replicated: false, rest: None };
+            return Corrupt { log, is_replicated: false, rest };
         };
         for span in spans(partition.replicated.replica.log(), from, to) {
-            partition.step(Cause::Unreadable(span), &mut self.storage);
+            partition.step(Cause::Unreadable(span), &mut self.store.storage);
         }
         self.active.mark_appended(log);
-        Corrupt { log, is_replicated: true, rest: None }
+        Corrupt { log, is_replicated: true, rest }
     }
 }

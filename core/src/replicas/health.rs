@@ -3,14 +3,15 @@
 //! Everything is counted in ticks, so a paused process does not take its pause for a stall. For
 //! the disk and the workers a late tick counts as several, so a starved process notices in time.
 
-use super::Replicas;
 use crate::base::Condition;
-use crate::env::{Env, Stage, TurnContext};
+use crate::env::{Stage, TurnContext};
+use crate::partition::Partition;
 use crate::partition::replica::TICK_MS;
-use crate::response::Reply;
+use crate::peers::Peers;
 use crate::seam::{DiskError, DiskErrorKind, Fact};
-use sordini_log::{LogId, Mono, Room};
+use sordini_log::{LogId, Mono, Room, Storage};
 use sordini_mutant::mutant;
+use sordini_wire::batch::Batch;
 
 /// After so many ticks without a completion the disk, or the workers, count as stalled.
 const STALL_TICKS: u16 = 50;
@@ -26,6 +27,8 @@ const CUT_OFF_TICKS: u16 = 20;
 const PARTIAL_TICKS: u16 = 15;
 /// The longest sync that election timeouts allow for, in ticks.
 const SYNC_TICKS_MAX: u16 = 30;
+/// Interval between warnings about batches that are too large, ms.
+const WARNING_MS: u64 = 60_000;
 
 /// Counts the ticks for which something has been waiting in the same position.
 #[derive(Clone, Copy, Debug, Default)]
@@ -53,20 +56,36 @@ impl Stall {
     }
 }
 
+/// What the other parts of the node show in one tick.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Observation {
+    pub stage: Stage,
+    /// Whether a shutdown is transferring the leaderships.
+    pub is_stopping: bool,
+    /// The number of the oldest disk read that anything waits for.
+    pub oldest_read: Option<u64>,
+    /// Whether a worker has a batch.
+    pub is_validating: bool,
+    /// The end of the committed metadata, if it is behind the controller's or there is none.
+    pub stale_metadata_end: Option<u64>,
+}
+
 /// What this node knows of itself.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Health {
-    pub(super) condition: Condition,
+pub(crate) struct Health {
+    /// Counts the ticks of the cluster.
+    ticks: u64,
+    condition: Condition,
     /// Whether the disk or the workers hang. A full disk or a shutdown hides that in `condition`.
-    pub(super) is_stalled: bool,
+    is_stalled: bool,
     /// How long the last sync took, in ticks.
-    pub(super) sync_ticks: u16,
+    sync_ticks: u16,
     /// Counts the changes of [`Room`].
-    pub(super) room_changes: u64,
+    room_changes: u64,
     /// Counts the batches that workers have checked.
-    pub checked: u64,
+    checked: u64,
     /// When the next batch that is too large for the journal is logged.
-    pub(super) too_large_warning_at: Mono,
+    too_large_warning_at: Mono,
     /// Ticks for which the last read error still counts.
     read_error_ticks: u16,
     last_tick: Mono,
@@ -85,70 +104,125 @@ pub(super) struct Health {
 }
 
 impl Health {
-    /// A read of a log's file has failed.
+    /// This node's condition, as of the last tick.
+    pub fn condition(&self) -> Condition {
+        self.condition
+    }
+
+    /// The number of the current tick.
+    pub fn ticks(&self) -> u64 {
+        self.ticks
+    }
+
+    /// Whether this node has been without current metadata for a while.
+    pub fn is_cut_off(&self) -> bool {
+        self.metadata.ticks >= CUT_OFF_TICKS
+    }
+
+    pub(super) fn is_stalled(&self) -> bool {
+        self.is_stalled
+    }
+
+    pub(super) fn has_stalled_read(&self) -> bool {
+        self.reads.is_too_long()
+    }
+
+    pub(super) fn sync_ticks(&self) -> u16 {
+        self.sync_ticks
+    }
+
+    /// Whether some link of this node has been down for a while, though its other end is up.
+    pub(super) fn is_partially_connected(&self) -> bool {
+        mutant!(A06, self.links.ticks >= PARTIAL_TICKS, false)
+    }
+
+    /// Whether nothing about this node is a reason to transfer a leadership.
+    pub(super) fn is_fit_to_lead(&self) -> bool {
+        self.condition == Condition::Healthy && !self.is_partially_connected()
+    }
+
+    /// A disk operation of a component has failed.
     pub fn read_failed(&mut self, error: &DiskError) {
         if error.kind == DiskErrorKind::Io {
             let is_failing = self.read_errors.ticks >= STALL_TICKS;
             self.read_error_ticks = if is_failing { FAILING_TICKS } else { READ_ERROR_TICKS };
         }
     }
-}
 
-impl Replicas {
-    /// Assesses this node, once per tick.
-    fn health_tick(&mut self, env: &Env, ctx: &mut TurnContext<'_>) {
-        let oldest_read = env.disk_tasks.oldest_awaited();
-        let lags = !self.has_controller(env) || env.metadata.end().0 < self.metadata_committed;
-        let missing = env.peers.nodes().find(|node| env.is_missing_link(*node));
-        let (health, room) = (&mut self.health, self.storage.room());
-        let since = std::mem::replace(&mut health.last_tick, ctx.now.mono);
+    pub(super) fn on_room_changed(&mut self) {
+        self.room_changes += 1;
+    }
+
+    pub(super) fn on_batch_validated(&mut self) {
+        self.checked += 1;
+    }
+
+    /// A repair cannot go on before the next checkpoint is durable.
+    pub(super) fn await_checkpoint(&mut self) {
+        self.needs_checkpoint = true;
+    }
+
+    pub(super) fn on_checkpoint(&mut self) {
+        (self.needs_checkpoint, self.checkpoint) = (false, Stall::default());
+    }
+
+    /// Begins a tick, and assesses this node.
+    pub(super) fn tick(
+        &mut self,
+        storage: &Storage,
+        peers: &Peers,
+        ctx: &mut TurnContext<'_>,
+        seen: Observation,
+    ) {
+        self.ticks += 1;
+        let missing = peers.nodes().find(|node| peers.is_missing_link(*node));
+        let room = storage.room();
+        let since = std::mem::replace(&mut self.last_tick, ctx.now.mono);
         let skipped = (ctx.now.mono.ms_since(since) / TICK_MS).clamp(1, LATE_TICKS_MAX) as u16 - 1;
-        let Health { journal, backlog, reads, workers, .. } = health;
+        let Health { journal, backlog, reads, workers, .. } = self;
         for stall in [journal, backlog, reads, workers] {
             stall.skipped = stall.skipped.saturating_add(skipped);
         }
-        let unsynced = self.storage.has_unsynced_writes().then(|| self.storage.durable().0);
-        if let Some(ticks) = health.journal.observe(unsynced) {
-            health.sync_ticks = ticks.min(SYNC_TICKS_MAX);
+        let unsynced = storage.has_unsynced_writes().then(|| storage.durable().0);
+        if let Some(ticks) = self.journal.observe(unsynced) {
+            self.sync_ticks = ticks.min(SYNC_TICKS_MAX);
         } else if unsynced.is_none() {
-            health.sync_ticks = health.sync_ticks.saturating_sub(1);
+            self.sync_ticks = self.sync_ticks.saturating_sub(1);
         }
-        health.backlog.observe((room == Room::Full).then_some(health.room_changes));
-        health.checkpoint.observe(health.needs_checkpoint.then_some(0));
-        health.reads.observe(oldest_read);
-        health.workers.observe(self.validation.is_away().then_some(health.checked));
-        health.metadata.observe(lags.then(|| env.metadata.end().0));
-        health.links.observe(missing.map(|_| 0));
+        self.backlog.observe((room == Room::Full).then_some(self.room_changes));
+        self.checkpoint.observe(self.needs_checkpoint.then_some(0));
+        self.reads.observe(seen.oldest_read);
+        self.workers.observe(seen.is_validating.then_some(self.checked));
+        self.metadata.observe(seen.stale_metadata_end);
+        self.links.observe(missing.map(|_| 0));
         // Before admission no link is up, whichever peer is to blame.
-        health
-            .named_link
-            .observe(missing.filter(|_| env.peers.is_admitted).map(|node| node.0 as u64));
-        health.read_errors.observe((health.read_error_ticks > 0).then_some(0));
-        if health.read_errors.ticks == STALL_TICKS {
-            health.read_error_ticks = FAILING_TICKS;
+        self.named_link.observe(missing.filter(|_| peers.is_admitted).map(|node| node.0 as u64));
+        self.read_errors.observe((self.read_error_ticks > 0).then_some(0));
+        if self.read_errors.ticks == STALL_TICKS {
+            self.read_error_ticks = FAILING_TICKS;
         }
-        health.read_error_ticks = health.read_error_ticks.saturating_sub(1);
+        self.read_error_ticks = self.read_error_ticks.saturating_sub(1);
         let stalls = [
-            (health.read_errors, "a disk read"),
-            (health.journal, "a journal sync"),
-            (health.backlog, "a segment write"),
-            (health.checkpoint, "a checkpoint that a repair needs"),
-            (health.reads, "a disk read"),
-            (health.workers, "the validation of a batch"),
+            (self.read_errors, "a disk read"),
+            (self.journal, "a journal sync"),
+            (self.backlog, "a segment write"),
+            (self.checkpoint, "a checkpoint that a repair needs"),
+            (self.reads, "a disk read"),
+            (self.workers, "the validation of a batch"),
         ];
         let stall = stalls.into_iter().find(|(stall, _)| stall.is_too_long());
-        let condition = match env.stage {
+        let condition = match seen.stage {
             Stage::Draining => Condition::Stopping,
-            _ if self.transfers.is_stopping() => Condition::Stopping,
+            _ if seen.is_stopping => Condition::Stopping,
             Stage::Serving if mutant!(A01, false, true) => Condition::Healthy,
             _ if room == Room::ReadOnly => Condition::DiskFull,
             _ if stall.is_some() => Condition::Stalled,
-            Stage::Serving if health.metadata.ticks < CUT_OFF_TICKS => Condition::Healthy,
+            Stage::Serving if self.metadata.ticks < CUT_OFF_TICKS => Condition::Healthy,
             _ => Condition::Lagging,
         };
-        health.condition = condition;
+        self.condition = condition;
         let stall = stall.filter(|_| condition.is_impaired());
-        let was_stalled = std::mem::replace(&mut health.is_stalled, stall.is_some());
+        let was_stalled = std::mem::replace(&mut self.is_stalled, stall.is_some());
         if let Some((_, what)) = stall.filter(|_| !was_stalled) {
             ctx.facts.push(Fact::Warning(format!(
                 "{what} has not completed in {} s: leaderships move to healthy replicas. Check this node's \
@@ -156,7 +230,7 @@ impl Replicas {
                 u64::from(STALL_TICKS) * TICK_MS / 1000
             )));
         }
-        if let Some(node) = missing.filter(|_| health.named_link.ticks == PARTIAL_TICKS) {
+        if let Some(node) = missing.filter(|_| self.named_link.ticks == PARTIAL_TICKS) {
             ctx.facts.push(Fact::Warning(format!(
                 "the link to node {} is down or slow, though that node is up: leaderships move to \
                  better connected nodes. Check the network between the two",
@@ -165,62 +239,27 @@ impl Replicas {
         }
     }
 
-    /// A repair cannot go on before the next checkpoint is durable.
-    pub(crate) fn wait_for_checkpoint(&mut self) {
-        self.request_checkpoint_if(!self.storage.is_checkpointing());
-        self.health.needs_checkpoint = true;
-    }
-
-    /// A checkpoint is durable.
-    pub(crate) fn on_checkpoint(&mut self) {
-        (self.health.needs_checkpoint, self.health.checkpoint) = (false, Stall::default());
-        self.trim_metadata();
-    }
-
-    fn has_controller(&self, env: &Env) -> bool {
-        let leader = self.partition(LogId::METADATA).replicated.replica.standing().leader;
-        leader.is_some_and(|id| id.node == env.me() || env.peers.is_heard(id.node))
-    }
-
-    /// Whether some link of this node has been down for a while, though its other end is up.
-    pub(super) fn is_partially_connected(&self) -> bool {
-        mutant!(A06, self.health.links.ticks >= PARTIAL_TICKS, false)
-    }
-
-    /// Whether this node has been without current metadata for a while.
-    pub(crate) fn is_cut_off(&self) -> bool {
-        self.health.metadata.ticks >= CUT_OFF_TICKS
-    }
-
-    /// Whether a quorum of a log's replicas has free disk space, as far as this node knows.
-    pub(crate) fn has_space(&self, env: &Env, log: LogId) -> bool {
-        let is_full = |node| match node == env.me() {
-            true => self.storage.room() == Room::ReadOnly,
-            false => env.peers.condition(node) == Some(Condition::DiskFull),
-        };
-        let members = &self.partition(log).replicated.replica.hard().configuration;
-        members.is_quorum(|id| !is_full(id.node))
-    }
-
-    /// Closes the connections that wait for a stalled read: their clients would wait until their
-    /// own timeout before they look for the new leader.
-    pub(super) fn abandon_stalled_reads(&self, env: &mut Env) {
-        if !self.health.reads.is_too_long() {
+    /// Logs, at a limited rate, that a replica cannot store a batch of its leader.
+    pub(super) fn warn_too_large(
+        &mut self,
+        ctx: &mut TurnContext<'_>,
+        partition: &Partition,
+        batch: &Batch,
+    ) {
+        if ctx.now.mono < self.too_large_warning_at {
             return;
         }
-        for id in env.disk_tasks.requests() {
-            if env.waits.take(id).is_some() {
-                env.waits.respond(id, Reply::Close("the disk does not complete a read".into()));
-            }
-        }
-    }
-
-    /// Assesses this node's health and sends its heartbeats. Returns the number of this tick.
-    pub(crate) fn heartbeat(&mut self, env: &mut Env, ctx: &mut TurnContext<'_>) -> u64 {
-        self.ticks += 1;
-        self.health_tick(env, ctx);
-        env.peers.tick(ctx.now.mono, self.ticks, self.health.condition);
-        self.ticks
+        self.too_large_warning_at = ctx.now.mono.after_ms(WARNING_MS);
+        let bytes = batch.size();
+        ctx.facts.push(Fact::Warning(format!(
+            "{}-{}: the batch at offset {} has {bytes} bytes and does not fit in a journal file, \
+             so this replica cannot catch up. Restart the node with journal.file.bytes={} or more",
+            partition.name,
+            partition.index,
+            batch.base_offset(),
+            // Each block of the journal has a header.
+            (bytes + bytes / 16 + (64 << 10)).next_multiple_of(1 << 20),
+        )));
     }
 }
 

@@ -1,16 +1,15 @@
 //! Who leads which log, and with which ISR. Leaders report both to every node, through a relay
 //! where a link is broken, so that all nodes give clients the same answer.
 
-use super::Replicas;
+use super::active::ActiveLogs;
 use super::events::Step;
-use crate::base::{Condition, ListenerId};
-use crate::env::Env;
+use super::partitions::Partitions;
+use crate::base::Condition;
+use crate::limits::Limits;
 use crate::metadata::FeatureLevel;
-use crate::metadata::draft::Broker;
-use crate::partition::Partition;
 use crate::partition::isr::{Isr, Progress};
+use crate::peers::Peers;
 use crate::peers::frame::{Frame, Hello, LeaderReport};
-use crate::seam::Lane;
 use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::{Epoch, LogId, Mono};
 use sordini_raft::NodeId;
@@ -18,10 +17,12 @@ use sordini_raft::consensus::{Cause, FENCED_EPOCHS};
 
 /// Reports through a relay are repeated every so many ticks: a lost one goes unnoticed there.
 const RELAY_TICKS: u64 = 50;
+/// Each version of a replica set is assumed to have had fewer leader epochs than this.
+const EPOCHS_PER_VERSION: u64 = 1 << 12;
 
 /// The last report of each log's leader, this node's own included.
 #[derive(Clone, Debug, Default)]
-pub struct Leaders {
+pub(crate) struct Leaders {
     logs: BTreeMap<LogId, Known>,
     /// The relay through which each unreachable peer was last told.
     relays: BTreeMap<NodeId, NodeId>,
@@ -48,11 +49,7 @@ struct Known {
 impl Leaders {
     /// Who leads a log, and in which epoch. During a transfer that is still the old leader, which
     /// holds requests until it can name the new one.
-    pub fn of(
-        &self,
-        partitions: &BTreeMap<LogId, Partition>,
-        log: LogId,
-    ) -> Option<(NodeId, Epoch)> {
+    pub fn of(&self, partitions: &Partitions, log: LogId) -> Option<(NodeId, Epoch)> {
         let known = self.logs.get(&log);
         let standing = partitions.get(&log).map(|p| p.replicated.replica.standing());
         let standing = standing.filter(|s| known.is_none_or(|known| known.epoch <= s.epoch));
@@ -71,29 +68,52 @@ impl Leaders {
     }
 
     /// Whether a later version of the replica set than this has had a leader.
-    pub fn is_superseded(&self, log: LogId, version: u64) -> bool {
+    fn is_superseded(&self, log: LogId, version: u64) -> bool {
         self.logs.get(&log).is_some_and(|known| known.led_version > version)
     }
 
+    /// The first epoch of a log that begins, or continues after an unclean election, with this
+    /// version of its replica set. Clients ignore a leader whose epoch is below one that they have
+    /// seen, and the replicas that knew the highest one may be gone.
+    pub(super) fn first_epoch(
+        &self,
+        partitions: &Partitions,
+        limits: &Limits,
+        log: LogId,
+        version: u64,
+    ) -> u32 {
+        let own = partitions.get(&log).map(|partition| partition.epoch().0);
+        let reported = self.epoch(log);
+        // An election that is applied late must stay below the leader of a later one.
+        if let Some(later) = reported.filter(|_| version > 1 && self.is_superseded(log, version)) {
+            return epoch_above(limits, own, version).min(later.saturating_sub(FENCED_EPOCHS));
+        }
+        epoch_above(limits, own.max(reported), version)
+    }
+
     /// The frames of a report. An epoch that may follow an unclean election gets its version.
-    fn frames(&self, env: &Env, report: LeaderReport) -> impl Iterator<Item = Frame> + use<> {
+    fn frames(
+        &self,
+        level: FeatureLevel,
+        report: LeaderReport,
+    ) -> impl Iterator<Item = Frame> + use<> {
         let version = self.logs.get(&report.log).map_or(0, |known| known.led_version);
-        let is_possible = env.metadata.feature_level() >= FeatureLevel::UNCLEAN_ELECTION;
+        let is_possible = level >= FeatureLevel::UNCLEAN_ELECTION;
         let has_jumped = is_possible && version > 1 && report.epoch >= FENCED_EPOCHS;
         let led = has_jumped.then_some(Frame::LedVersion { log: report.log, version });
         led.into_iter().chain([Frame::Leader(report)])
     }
 
-    fn send(&self, env: &mut Env, to: NodeId, report: LeaderReport) {
-        if !env.peers.predates_queries(to) {
-            self.frames(env, report).for_each(|frame| env.peers.route(to, frame));
+    fn send(&self, peers: &mut Peers, level: FeatureLevel, to: NodeId, report: LeaderReport) {
+        if !peers.predates_queries(to) {
+            self.frames(level, report).for_each(|frame| peers.route(to, frame));
         } else if !report.isr.is_empty() {
-            env.peers.say(to, &Frame::Leads { log: report.log, epoch: report.epoch }, &[]);
+            peers.say(to, &Frame::Leads { log: report.log, epoch: report.epoch }, &[]);
         }
     }
 
     /// A log was deleted.
-    pub fn forget(&mut self, log: LogId) {
+    pub(super) fn forget(&mut self, log: LogId) {
         self.logs.remove(&log);
     }
 
@@ -126,73 +146,64 @@ impl Leaders {
         }
         true
     }
-}
-
-/// The report that ends an epoch, whatever was reported before.
-fn resignation(log: LogId, epoch: u32) -> LeaderReport {
-    LeaderReport { log, epoch, version: u32::MAX, isr: Vec::new() }
-}
-
-impl Replicas {
-    /// Who leads a log, as far as this node knows.
-    pub(crate) fn leader_of(&self, log: LogId) -> Option<(NodeId, Epoch)> {
-        self.leaders.of(&self.partitions, log)
-    }
-
-    /// The epoch of the last leader's report.
-    pub(crate) fn last_epoch(&self, log: LogId) -> Option<Epoch> {
-        self.leaders.epoch(log).map(Epoch)
-    }
 
     /// The size of the ISR of a log that this node leads.
-    pub(crate) fn isr_len(&self, log: LogId) -> usize {
-        self.leaders.isr(log).map_or(1, <[NodeId]>::len)
+    pub fn isr_len(&self, log: LogId) -> usize {
+        self.isr(log).map_or(1, <[NodeId]>::len)
     }
 
     /// Records a leader's report; `isr` is none if its release reports none. A resignation steps
     /// this node's replica.
-    pub(crate) fn record_leader_report(
+    pub fn on_report(
         &mut self,
-        env: &Env,
+        partitions: &Partitions,
+        active: &mut ActiveLogs,
+        me: NodeId,
         (from, log): (NodeId, LogId),
         (epoch, version): (u32, u32),
         isr: Option<Vec<NodeId>>,
     ) -> Option<Step> {
         let has_resigned = isr.as_ref().is_some_and(Vec::is_empty);
-        let (me, leaders) = (env.me(), &mut self.leaders);
-        let own = leaders.logs.get(&log).filter(|k| k.leader == Some(me)).map(|known| known.epoch);
-        if !leaders.record(from, log, (epoch, version), isr) {
+
+        let own = self.logs.get(&log).filter(|k| k.leader == Some(me)).map(|known| known.epoch);
+        if !self.record(from, log, (epoch, version), isr) {
             return None;
         }
-        leaders.superseded[0].extend(own.filter(|own| *own < epoch).map(|own| (log, own)));
-        let standing =
-            self.partitions.get(&log).filter(|_| has_resigned)?.replicated.replica.standing();
+        self.superseded[0].extend(own.filter(|own| *own < epoch).map(|own| (log, own)));
+        let standing = partitions.get(&log).filter(|_| has_resigned)?.replicated.replica.standing();
         let was_leader =
             standing.epoch == epoch && standing.leader.is_some_and(|id| id.node == from);
         was_leader.then(|| {
-            self.active.nudge(log);
-            self.active.classify(log, false);
+            active.nudge(log);
+            active.classify(log, false);
             Step { log, cause: Cause::LeaderLost }
         })
     }
 
     /// This version of a log's replica set has had a leader.
-    pub(crate) fn record_led_version(&mut self, log: LogId, version: u64) {
-        let known = self.leaders.logs.entry(log).or_default();
+    pub fn record_led_version(&mut self, log: LogId, version: u64) {
+        let known = self.logs.entry(log).or_default();
         known.led_version = known.led_version.max(version);
     }
 
-    /// Recomputes the ISR of a log that this node leads, and reports it if it is new.
-    pub(crate) fn update_isr(&mut self, env: &mut Env, now: Mono, log: LogId) {
-        let Some(partition) = self.partitions.get_mut(&log) else { return };
+    /// Recomputes the ISR of a log that this node leads, and reports it if it is new. A follower
+    /// may lag by `lag_ms`.
+    pub(super) fn update_isr(
+        &mut self,
+        partitions: &mut Partitions,
+        peers: &mut Peers,
+        level: FeatureLevel,
+        (now, lag_ms): (Mono, u64),
+        log: LogId,
+    ) {
+        let Some(partition) = partitions.get_mut(&log) else { return };
         let Some(mut isr) = partition.leadership_mut().map(|led| std::mem::take(&mut led.isr))
         else {
             return;
         };
-        let partition = self.partition(log);
         let (replica, epoch) = (&partition.replicated.replica, partition.epoch().0);
-        let is_new = self.leaders.epoch(log) != Some(epoch);
-        let inherited = self.leaders.isr(log);
+        let is_new = self.epoch(log) != Some(epoch);
+        let inherited = self.isr(log);
         let is_empty = replica.log().start() == replica.log().end() && !isr.has_begun();
         // An incoming voter is left out: while the old set is still needed, a full ISR would tell
         // the operator that another node may go.
@@ -200,72 +211,80 @@ impl Replicas {
         let voters = replica.followers().iter().filter(|f| members.voters.contains(&f.id));
         let progress = voters.map(|follower| Progress {
             follower,
-            is_alive: env.is_alive(follower.id),
-            is_stalled: env.peers.condition(follower.id.node) == Some(Condition::Stalled),
+            is_alive: peers.is_replica_alive(follower.id),
+            is_stalled: peers.condition(follower.id.node) == Some(Condition::Stalled),
             was_in_sync: inherited.map_or(is_empty, |isr| isr.contains(&follower.id.node)),
         });
-        let has_changed = isr.update(now, replica, env.config.replica_lag_ms, progress);
+        let has_changed = isr.update(now, replica, lag_ms, progress);
         let version = members.version;
-        let nodes = (has_changed || is_new).then(|| isr_nodes(env, &isr));
-        let partition = self.partitions.get_mut(&log).expect("as above");
+        let nodes = (has_changed || is_new).then(|| isr_nodes(peers.me(), &isr));
         partition.leadership_mut().expect("as above").isr = isr;
         if let Some(nodes) = nodes {
             if version > 1 {
                 self.record_led_version(log, version);
             }
-            self.report(env, log, epoch, nodes);
+            self.report(peers, level, log, epoch, nodes);
         }
     }
 
     /// Tells all nodes that this one has stopped leading a log, unless a successor has reported.
-    pub(super) fn report_resignation(&mut self, env: &mut Env, log: LogId) {
-        let known = self.leaders.logs.get(&log);
-        if let Some(known) = known.filter(|known| known.leader == Some(env.me())) {
-            self.report(env, log, known.epoch, Vec::new());
+    pub(super) fn report_resignation(
+        &mut self,
+        peers: &mut Peers,
+        level: FeatureLevel,
+        log: LogId,
+    ) {
+        let known = self.logs.get(&log);
+        if let Some(known) = known.filter(|known| known.leader == Some(peers.me())) {
+            self.report(peers, level, log, known.epoch, Vec::new());
         }
     }
 
-    fn report(&mut self, env: &mut Env, log: LogId, epoch: u32, isr: Vec<NodeId>) {
-        let known = self.leaders.logs.get(&log).filter(|known| known.epoch == epoch);
+    fn report(
+        &mut self,
+        peers: &mut Peers,
+        level: FeatureLevel,
+        log: LogId,
+        epoch: u32,
+        isr: Vec<NodeId>,
+    ) {
+        let known = self.logs.get(&log).filter(|known| known.epoch == epoch);
         let version = known.map_or(0, |known| known.version.wrapping_add(1));
-        let me = env.me();
-        if self.leaders.record(me, log, (epoch, version), Some(isr.clone())) {
-            self.leaders.logs.entry(log).or_default().own = Some(epoch);
-            self.broadcast(env, LeaderReport { log, epoch, version, isr });
+        let me = peers.me();
+        if self.record(me, log, (epoch, version), Some(isr.clone())) {
+            self.logs.entry(log).or_default().own = Some(epoch);
+            self.broadcast(peers, level, LeaderReport { log, epoch, version, isr });
         }
     }
 
     /// Resigns the epochs that successors have ended, for nodes that their reports did not reach.
     /// The delay keeps the others from showing no leader in between.
-    pub(crate) fn resign_superseded(&mut self, env: &mut Env) {
-        let [recent, due] = &mut self.leaders.superseded;
+    pub fn resign_superseded(&mut self, peers: &mut Peers, level: FeatureLevel) {
+        let [recent, due] = &mut self.superseded;
         for (log, epoch) in std::mem::replace(due, std::mem::take(recent)) {
-            self.broadcast(env, resignation(log, epoch));
+            self.broadcast(peers, level, resignation(log, epoch));
         }
     }
 
-    fn broadcast(&mut self, env: &mut Env, report: LeaderReport) {
-        for node in env.peers.nodes().collect::<Vec<_>>() {
-            self.leaders.relayed.extend(env.peers.relay_to(node).map(|_| node));
-            self.leaders.send(env, node, report.clone());
+    fn broadcast(&mut self, peers: &mut Peers, level: FeatureLevel, report: LeaderReport) {
+        for node in peers.nodes().collect::<Vec<_>>() {
+            self.relayed.extend(peers.relay_to(node).map(|_| node));
+            self.send(peers, level, node, report.clone());
         }
     }
 
     /// Tells a peer which logs this node leads. The way that it takes was not used before.
-    pub(crate) fn announce_leaders(&self, env: &mut Env, to: NodeId) {
-        for report in self.own_reports(env) {
-            match env.peers.predates_queries(to) {
-                true => self.leaders.send(env, to, report),
-                false => self
-                    .leaders
-                    .frames(env, report)
-                    .for_each(|frame| env.peers.say(to, &frame, &[])),
+    pub fn announce(&self, peers: &mut Peers, level: FeatureLevel, to: NodeId) {
+        for report in self.own_reports(peers.me()) {
+            match peers.predates_queries(to) {
+                true => self.send(peers, level, to, report),
+                false => self.frames(level, report).for_each(|frame| peers.say(to, &frame, &[])),
             }
         }
     }
 
-    fn own_reports(&self, env: &Env) -> Vec<LeaderReport> {
-        let own = self.leaders.logs.iter().filter(|(_, k)| k.leader == Some(env.me()));
+    fn own_reports(&self, me: NodeId) -> Vec<LeaderReport> {
+        let own = self.logs.iter().filter(|(_, k)| k.leader == Some(me));
         let report = |(log, known): (&LogId, &Known)| {
             let (epoch, version) = (known.epoch, known.version);
             Some(LeaderReport { log: *log, epoch, version, isr: known.isr.clone()? })
@@ -274,73 +293,52 @@ impl Replicas {
     }
 
     /// Repeats all reports to a peer whose route has changed, since some may have been lost.
-    pub(crate) fn relays_tick(&mut self, env: &mut Env, ticks: u64) {
+    pub fn relays_tick(
+        &mut self,
+        peers: &mut Peers,
+        level: FeatureLevel,
+        hello: &Hello,
+        ticks: u64,
+    ) {
         // A route may change and change back between two ticks.
-        let (me, relayed) = (env.me(), std::mem::take(&mut self.leaders.relayed));
-        for to in env.peers.nodes().collect::<Vec<_>>() {
-            let relay = env.peers.relay_to(to);
+        let (me, relayed) = (peers.me(), std::mem::take(&mut self.relayed));
+        for to in peers.nodes().collect::<Vec<_>>() {
+            let relay = peers.relay_to(to);
             let before = match relay {
-                Some(relay) => self.leaders.relays.insert(to, relay),
-                None => self.leaders.relays.remove(&to),
+                Some(relay) => self.relays.insert(to, relay),
+                None => self.relays.remove(&to),
             };
             if relay.is_some() && (relay != before || ticks.is_multiple_of(RELAY_TICKS)) {
-                if let Some(listeners) = env.peers.listeners_for(to) {
-                    env.peers.route(to, listeners);
+                if let Some(listeners) = peers.listeners_for(to) {
+                    peers.route(to, listeners);
                 }
-                env.peers.route(to, Frame::Hello(self.hello(env, Lane::Words)));
+                peers.route(to, Frame::Hello(hello.clone()));
             } else if relay.is_some() || before.is_none() && !relayed.contains(&to) {
                 continue;
             }
-            let given_up = self.leaders.logs.iter().filter(|(_, k)| k.leader != Some(me));
+            let given_up = self.logs.iter().filter(|(_, k)| k.leader != Some(me));
             let resigned = given_up.filter_map(|(log, known)| Some(resignation(*log, known.own?)));
-            let reports: Vec<_> = resigned.chain(self.own_reports(env)).collect();
-            reports.into_iter().for_each(|report| self.leaders.send(env, to, report));
+            let reports: Vec<_> = resigned.chain(self.own_reports(peers.me())).collect();
+            reports.into_iter().for_each(|report| self.send(peers, level, to, report));
         }
-    }
-
-    /// A peer has connected anew, and will report what it still leads.
-    pub(crate) fn reset_leaders(&mut self, node: NodeId) {
-        self.leaders.reset(node);
-    }
-
-    /// How this node introduces itself on a lane.
-    pub(crate) fn hello(&self, env: &Env, lane: Lane) -> Hello {
-        Hello {
-            node: env.me(),
-            life: self.directory_id(),
-            cluster: env.metadata.cluster_id().map(str::to_owned),
-            members: self.metadata_replicas().version,
-            endpoints: env.config.endpoints.clone(),
-            rack: env.config.rack.clone(),
-            has_words: lane == Lane::Words,
-            began: env.peers.memory.own,
-        }
-    }
-
-    /// Who leads a log and in which epoch, for a client that came through this listener.
-    pub(crate) fn leader_for(
-        &self,
-        env: &Env,
-        log: LogId,
-        listener: ListenerId,
-    ) -> Option<(Broker, Epoch)> {
-        let is_current = |(node, _): &(_, _)| *node != env.me() || self.leads(log);
-        let (node, epoch) = self.leader_of(log).filter(is_current)?;
-        let own = || Broker {
-            node,
-            endpoint: env.config.endpoint(listener).clone(),
-            rack: env.config.rack.clone(),
-        };
-        let broker = match node == env.me() {
-            true => Some(own()),
-            false => env.peers.broker(node, listener),
-        };
-        Some((broker?, epoch))
     }
 }
 
-fn isr_nodes(env: &Env, isr: &Isr) -> Vec<NodeId> {
-    [env.me()].into_iter().chain(isr.followers().map(|id| id.node)).collect()
+/// The report that ends an epoch, whatever was reported before.
+fn resignation(log: LogId, epoch: u32) -> LeaderReport {
+    LeaderReport { log, epoch, version: u32::MAX, isr: Vec::new() }
+}
+
+fn epoch_above(limits: &Limits, known: Option<u32>, version: u64) -> u32 {
+    let known = known.filter(|_| version > 1);
+    let above_known = known.map_or(0, |epoch| u64::from(epoch) + 2 * u64::from(FENCED_EPOCHS));
+    let assumed = u64::from(limits.first_leader_epoch) + (version - 1) * EPOCHS_PER_VERSION;
+    // Leader epochs are signed on the wire, and later elections need some too.
+    assumed.max(above_known).min(i32::MAX as u64 - u64::from(FENCED_EPOCHS)) as u32
+}
+
+fn isr_nodes(me: NodeId, isr: &Isr) -> Vec<NodeId> {
+    [me].into_iter().chain(isr.followers().map(|id| id.node)).collect()
 }
 
 #[cfg(test)]

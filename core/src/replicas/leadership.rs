@@ -1,33 +1,86 @@
-//! Election and step-down of the replicas of this node, and their leader-only state.
+//! Routes ticks, elections, transfers and step-downs between the parts of [`Replicas`].
 
 use super::Replicas;
-use super::events::LeaderChanged;
+use super::elections::{Elections, Timer};
+use super::events::{LeaderChanged, Step};
+use super::health::Observation;
+use super::successors::Successors;
+use super::transfer::{Advance, Transfer};
+use crate::base::ListenerId;
 use crate::env::{Env, TurnContext};
+use crate::metadata::draft::Broker;
 use crate::metadata::is_internal;
-use crate::partition::leadership::Leadership;
 use crate::partition_answers::PartDone;
 use crate::seam::Fact;
-use sordini_btree::BTreeSet;
-use sordini_log::{LogId, Offset};
+use rand_core::Rng;
+use sordini_log::{Epoch, LogId, Mono};
 use sordini_raft::NodeId;
+use sordini_raft::consensus::Cause;
 
 impl Replicas {
-    /// A follower of a log that this node leads, in this rack, with all records up to `end`.
-    pub(crate) fn follower_in(
-        &self,
-        env: &Env,
-        log: LogId,
-        rack: &str,
-        end: Offset,
-    ) -> Option<NodeId> {
-        let followers = self.partition(log).replicated.replica.followers();
-        let is_there = |node: NodeId| {
-            let hello = env.peers.hello(node).filter(|_| env.peers.is_alive(node));
-            hello.is_some_and(|hello| hello.rack.as_deref() == Some(rack))
+    /// Begins a tick: assesses this node's health and sends its heartbeats.
+    pub(crate) fn heartbeat(&mut self, env: &mut Env, ctx: &mut TurnContext<'_>) {
+        let controller = self.partition(LogId::METADATA).replicated.replica.standing().leader;
+        let is_heard =
+            controller.is_some_and(|id| id.node == env.peers.me() || env.peers.is_heard(id.node));
+        let end = self.metadata.end();
+        let seen = Observation {
+            stage: env.stage,
+            is_stopping: self.transfers.is_stopping(),
+            oldest_read: self.disk_tasks.oldest_awaited(),
+            is_validating: self.validation.is_away(),
+            stale_metadata_end: (!is_heard || end < self.metadata.known_end()).then_some(end.0),
         };
-        let there = followers.iter().filter(|follower| is_there(follower.id.node));
-        let able = there.filter(|follower| follower.ack.held >= Some(end.0));
-        able.max_by_key(|follower| follower.ack.held).map(|follower| follower.id.node)
+        self.health.tick(&self.store.storage, &env.peers, ctx, seen);
+        env.peers.tick(ctx.now.mono, self.health.ticks(), self.health.condition());
+    }
+
+    /// Sets the election timeout of a replica, and returns its tick if time passes for it.
+    pub(crate) fn prepare_tick(&mut self, env: &mut Env, log: LogId) -> Option<Step> {
+        let Replicas { partitions, health, transfers, leaders, .. } = self;
+        let successors = Successors { partitions, peers: &env.peers, health };
+        let elections = Elections { successors, transfers, leaders };
+        match elections.timer(log) {
+            Timer::Stopped => {
+                self.active.forget(log);
+                None
+            }
+            Timer::Paused => None,
+            Timer::Running(timing) => {
+                let partition = partitions.get_mut(&log).expect("it has a timer");
+                partition.replicated.replica.set_timing(timing);
+                Some(Step { log, cause: Cause::Tick { chance: env.rng.next_u32() } })
+            }
+        }
+    }
+
+    /// Recomputes the ISR of a log that this node leads, and reports it if it is new.
+    pub(crate) fn update_isr(&mut self, env: &mut Env, now: Mono, log: LogId) {
+        let (level, lag) = (self.metadata.feature_level(), (now, env.config.replica_lag_ms));
+        self.leaders.update_isr(&mut self.partitions, &mut env.peers, level, lag, log);
+    }
+
+    /// Advances or ends one transfer. Returns the leader's resignation once that is due.
+    pub(crate) fn advance_transfer(
+        &mut self,
+        env: &mut Env,
+        now: Mono,
+        transfer @ (log, _): (LogId, Transfer),
+    ) -> Option<Step> {
+        let Replicas { partitions, health, transfers, leaders, store, .. } = self;
+        let successors = Successors { partitions, peers: &env.peers, health };
+        match transfers.advance(successors, leaders, &env.waits, store, now, transfer) {
+            Advance::Waiting => None,
+            Advance::Resign(step) => Some(step),
+            Advance::Ended => {
+                if !partitions.leads(log) {
+                    leaders.report_resignation(&mut env.peers, self.metadata.feature_level(), log);
+                }
+                // The requests that were held go to this leader or to its successor.
+                env.waits.told(log);
+                None
+            }
+        }
     }
 
     /// Begins or ends this node's leadership of a log, if its replica's role has changed.
@@ -51,14 +104,18 @@ impl Replicas {
             None => {
                 self.leading.remove(&log);
                 // Followers would contest the election of the successor.
-                if !self.is_transferring(log) {
-                    self.report_resignation(env, log);
+                if !self.transfers.has(log) {
+                    self.leaders.report_resignation(
+                        &mut env.peers,
+                        self.metadata.feature_level(),
+                        log,
+                    );
                 }
             }
             Some(epoch) => {
                 self.leading.insert(log, epoch);
-                self.transfers.displaced.insert(log);
-                self.transactional.insert(log);
+                self.transfers.note_displaced(log);
+                self.partitions.note_transactional(log);
                 self.update_isr(env, ctx.now.mono, log);
             }
         }
@@ -71,12 +128,33 @@ impl Replicas {
 
     /// Whether this node has stopped leading a log and has not yet acted on it.
     pub(crate) fn is_deposed(&self, log: LogId) -> bool {
-        self.leading.contains_key(&log) && !self.leads(log)
+        self.leading.contains_key(&log) && !self.partitions.leads(log)
     }
 
-    /// The leader-only state of a log, if this node leads it.
-    pub(crate) fn leadership_mut(&mut self, log: LogId) -> Option<&mut Leadership> {
-        self.partitions.get_mut_unmarked(&log)?.leadership_mut()
+    /// Who leads a log, as far as this node knows.
+    pub(crate) fn leader_of(&self, log: LogId) -> Option<(NodeId, Epoch)> {
+        self.leaders.of(&self.partitions, log)
+    }
+
+    /// Who leads a log and in which epoch, for a client that came through this listener.
+    pub(crate) fn leader_for(
+        &self,
+        env: &Env,
+        log: LogId,
+        listener: ListenerId,
+    ) -> Option<(Broker, Epoch)> {
+        let is_current = |(node, _): &(_, _)| *node != env.me() || self.partitions.leads(log);
+        let (node, epoch) = self.leader_of(log).filter(is_current)?;
+        let own = || Broker {
+            node,
+            endpoint: env.config.endpoint(listener).clone(),
+            rack: env.config.rack.clone(),
+        };
+        let broker = match node == env.me() {
+            true => Some(own()),
+            false => env.peers.broker(node, listener),
+        };
+        Some((broker?, epoch))
     }
 
     /// This node no longer leads a log: fails everything that waited for that leadership.
@@ -85,26 +163,10 @@ impl Replicas {
         if log == LogId::METADATA {
             env.waits.end_propagation();
         }
-        self.fail_queue(env, log, &PartDone::NotLeader);
+        self.validation.fail(&mut self.partitions, &mut env.waits, log, &PartDone::NotLeader);
         env.waits.retry_stalled();
-        self.abandon_stalled_reads(env);
-    }
-
-    /// The open transactions in the logs that this node leads. Drops inquiries about any others.
-    pub(crate) fn open_transactions(&mut self) -> Vec<(LogId, i64)> {
-        let mut open = Vec::new();
-        self.transactional.retain(|log| {
-            let Some(partition) = self.partitions.get_mut_unmarked(log) else { return false };
-            let ids: BTreeSet<i64> = partition.transactions.open().collect();
-            let Some(led) = partition.leadership_mut() else { return false };
-            led.inquiries.retain(|id, _| ids.contains(id));
-            open.extend(ids.iter().map(|id| (*log, *id)));
-            !ids.is_empty()
-        });
-        debug_assert_eq!(open.len(), {
-            let led = self.partitions.values().filter(|partition| partition.leadership().is_some());
-            led.map(|partition| partition.transactions.open().count()).sum::<usize>()
-        });
-        open
+        if self.health.has_stalled_read() {
+            self.disk_tasks.abandon_requests(&mut env.waits);
+        }
     }
 }

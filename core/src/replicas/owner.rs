@@ -1,7 +1,6 @@
 //! Whose data directory this is. Checked after recovery has read it and before its first write.
 
-use super::Replicas;
-use crate::env::{Env, Stage, TurnContext};
+use crate::env::Env;
 use crate::metadata::{Committed, FeatureLevel, Metadata, MetadataRecord, batch_level};
 use crate::partition::hard_state::Kept;
 use crate::peers::history::History;
@@ -17,17 +16,9 @@ pub const OTHER_NODE: &str = "the data directory belongs to node";
 pub(super) const NEEDS_PEERS: &str =
     "the data directory belongs to a cluster node: pass the same --peers as before";
 
-impl Replicas {
-    /// Refuses a foreign directory. A fatal fact discards all disk operations of its turn, and this
-    /// runs in the turn that issues recovery's first writes.
-    pub(super) fn check_owner(&mut self, env: &Env, ctx: &mut TurnContext<'_>) {
-        if env.stage != Stage::Booting || self.is_owner_checked {
-            return;
-        }
-        let Some(found) = self.storage.recovering() else { return };
-        ctx.facts.extend(refusal(env, found).or_else(|| unsupported(env, found)).map(Fact::Fatal));
-        self.is_owner_checked = true;
-    }
+/// The fatal fact that refuses a foreign directory, or one of an unsupported feature level.
+pub(super) fn check_owner(env: &Env, found: &Recovered) -> Option<Fact> {
+    refusal(env, found).or_else(|| unsupported(env, found)).map(Fact::Fatal)
 }
 
 fn refusal(env: &Env, found: &Recovered) -> Option<String> {

@@ -4,17 +4,29 @@
 //! reads them, at most [`PIECE_BYTES`] or one batch at a time. A range that cannot be read is
 //! verified and marked ([`super::corruption`]).
 
-use super::Replicas;
-use crate::env::{Env, Suspicion, Ticket, TurnContext};
+use super::disk_tasks::DiskTasks;
+use super::partitions::Partitions;
+use super::store::is_current;
+use crate::env::{Suspicion, Ticket, TurnContext};
 use crate::fetch::ReadError;
+use crate::metadata::Metadata;
 use crate::seam::{DiskError, DiskErrorKind, DiskResult, FileSlice};
 use sordini_log::disk::{DiskOk, Found, OpKind};
-use sordini_log::{Generation, LogId, Offset, Read, SegmentName};
+use sordini_log::{Generation, LogId, Offset, Read, SegmentName, Storage};
 use sordini_raft::consensus::Span;
 use sordini_wire::batch::{self, Batch};
 
 /// About how many bytes are read at a time.
 const PIECE_BYTES: u32 = 1 << 20;
+
+/// Reads logs on behalf of any component ([`Replicas::cold_reads`](super::Replicas::cold_reads)).
+/// It submits disk operations and uses the cache. It changes no log and no partition.
+pub(crate) struct ColdReads<'a> {
+    pub(super) storage: &'a mut Storage,
+    pub(super) tasks: &'a mut DiskTasks,
+    pub(super) partitions: &'a Partitions,
+    pub(super) metadata: &'a Metadata,
+}
 
 /// How far a log was read.
 #[derive(Clone, Debug)]
@@ -39,14 +51,14 @@ enum Asked {
     Batches { segment: SegmentName, next: Offset },
 }
 
-/// What came of reading on.
+/// The result of reading the next piece of a log.
 #[derive(Clone, Debug)]
 pub enum Piece {
     /// The next batches.
     Batches(Vec<Batch>),
     /// A disk read is in flight; `on_read` takes its result.
     Asked,
-    /// It did not work, and may work in a moment.
+    /// The read has failed, and a retry may succeed.
     Again,
     /// These records are lost.
     Lost {
@@ -87,46 +99,33 @@ impl From<ColdError> for ReadError {
 }
 
 impl LogReader {
-    /// Offset of the next record.
-    pub fn next(&self) -> Offset {
-        self.next
-    }
-
-    /// Goes on there.
-    pub fn skip_to(&mut self, next: Offset) {
-        self.next = next;
-    }
-}
-
-impl Replicas {
-    /// Reads batches for a fetch, at most `lent_max` bytes of them from the cache.
-    pub(crate) fn read_lent(
-        &mut self,
-        log: LogId,
-        from: Offset,
-        until: Offset,
-        bytes_max: u32,
-        lent_max: u32,
-    ) -> Read {
-        self.storage.read_lent(log, from, until, bytes_max, lent_max)
-    }
-
     /// A reader at the start of a log.
-    pub(crate) fn log_reader(&self, log: LogId) -> LogReader {
-        let generation = self.storage.generation(log);
+    pub(crate) fn new(storage: &Storage, log: LogId) -> LogReader {
+        let generation = storage.generation(log);
         LogReader {
             log,
             generation,
-            next: self.storage.start(log),
+            next: storage.start(log),
             asked: None,
             piece_bytes: PIECE_BYTES,
         }
     }
 
+    /// Offset of the next record.
+    pub fn next(&self) -> Offset {
+        self.next
+    }
+
+    /// Continues reading at `next`.
+    pub fn skip_to(&mut self, next: Offset) {
+        self.next = next;
+    }
+}
+
+impl ColdReads<'_> {
     /// Reads the next piece of a log. A disk read completes under `ticket`.
     pub(crate) fn read_next(
         &mut self,
-        env: &mut Env,
         ctx: &mut TurnContext<'_>,
         reader: &mut LogReader,
         ticket: Ticket,
@@ -146,7 +145,7 @@ impl Replicas {
             }
             Read::Cold { segment, op } => {
                 reader.asked = Some(Asked::Place { segment });
-                self.read_cold(env, ctx, log, op, ticket);
+                self.read_cold(ctx, log, op, ticket);
                 Piece::Asked
             }
             Read::Faulty => {
@@ -162,7 +161,6 @@ impl Replicas {
     /// A disk read of a reader has completed.
     pub(crate) fn on_read(
         &mut self,
-        env: &mut Env,
         ctx: &mut TurnContext<'_>,
         reader: &mut LogReader,
         ticket: Ticket,
@@ -181,12 +179,12 @@ impl Replicas {
             bytes: u64::from(PIECE_BYTES),
         };
         let Asked::Batches { next, .. } = asked else {
-            let Ok(Located::Batches(slice)) = self.on_located(env, ctx, range, result) else {
+            let Ok(Located::Batches(slice)) = self.on_located(ctx, range, result) else {
                 return Piece::Again;
             };
             reader.asked = Some(Asked::Batches { segment, next: slice.next });
             let FileSlice { file, at, len, .. } = slice;
-            self.submit(env, ctx, OpKind::Read { file, at, len: u64::from(len) }, ticket);
+            self.submit(ctx, OpKind::Read { file, at, len: u64::from(len) }, ticket);
             return Piece::Asked;
         };
         let batches = result.and_then(|read| match read {
@@ -200,7 +198,7 @@ impl Replicas {
                 Piece::Batches(batches)
             }
             Err(error) => {
-                self.on_read_error(env, ctx, range, error);
+                self.on_read_error(ctx, range, error);
                 Piece::Again
             }
         }
@@ -212,19 +210,18 @@ impl Replicas {
     /// If there is nothing to read there. Whatever may be corrupt is being verified then.
     pub(crate) fn on_located(
         &mut self,
-        env: &mut Env,
         ctx: &mut TurnContext<'_>,
         range: Suspicion,
         result: DiskResult,
     ) -> Result<Located, ColdError> {
         let Suspicion { log: (log, _), segment, from, .. } = range;
-        if !self.is_current(range.log) {
+        if !is_current(self.storage, range.log) {
             return Err(ColdError::Moved);
         }
         let found = match result {
             Ok(DiskOk::Found(found)) => found,
             Ok(other) => panic!("a query returned {other:?}"),
-            Err(error) => return Err(self.on_read_error(env, ctx, range, error)),
+            Err(error) => return Err(self.on_read_error(ctx, range, error)),
         };
         match (self.storage.cold(log, segment, &found), found) {
             (Some((file, at, len)), Found::Range { base, next, .. }) => {
@@ -232,7 +229,7 @@ impl Replicas {
             }
             (_, Found::Gap { next }) => Ok(Located::Gap { next }),
             _ => {
-                self.look_for_split_batch(env, ctx, log, segment, from);
+                self.look_for_split_batch(ctx, log, segment, from);
                 Err(ColdError::Moved)
             }
         }
@@ -241,7 +238,6 @@ impl Replicas {
     /// A cold read has failed: has `range` verified if its bytes may be to blame.
     pub(crate) fn on_read_error(
         &mut self,
-        env: &mut Env,
         ctx: &mut TurnContext<'_>,
         range: Suspicion,
         error: DiskError,
@@ -252,15 +248,15 @@ impl Replicas {
             }
             kind => kind == DiskErrorKind::Stale,
         };
-        self.suspect(env, ctx, range, error);
+        self.suspect(ctx, range, error);
         if has_moved { ColdError::Moved } else { ColdError::Unreadable }
     }
 
     /// No checksum covers the epoch of a batch. In a replicated log the disk is told which one to
     /// expect, and reads no further than that epoch.
-    fn expect_epoch(&self, env: &Env, log: LogId, op: &mut OpKind) {
+    fn expect_epoch(&self, log: LogId, op: &mut OpKind) {
         if let Some((from, until, expected)) = op.batches_mut()
-            && let Some(span) = self.epoch_at(env, log, from)
+            && let Some(span) = self.epoch_at(log, from)
         {
             *until = Offset(span.to).min(*until);
             *expected = Some(span.epoch);
@@ -268,13 +264,13 @@ impl Replicas {
     }
 
     /// Where the epoch of an offset ends, if its batches are checked for it.
-    pub(super) fn epoch_end(&self, env: &Env, log: LogId, from: Offset) -> Offset {
-        self.epoch_at(env, log, from).map_or(Offset(u64::MAX), |span| Offset(span.to))
+    pub(super) fn epoch_end(&self, log: LogId, from: Offset) -> Offset {
+        self.epoch_at(log, from).map_or(Offset(u64::MAX), |span| Offset(span.to))
     }
 
     /// The epoch of an offset and its end, if all batches up to there must carry it. A compacted
     /// batch may reach into the next epoch.
-    fn epoch_at(&self, env: &Env, log: LogId, from: Offset) -> Option<Span> {
+    fn epoch_at(&self, log: LogId, from: Offset) -> Option<Span> {
         let partition = self.partitions.get(&log).filter(|p| p.replicated.is_shared())?;
         let replica = partition.replicated.replica.log();
         let segments = self.storage.segments(log);
@@ -283,22 +279,27 @@ impl Replicas {
         let is_rewritten = segment.is_some_and(|s| s.round > 0 || s.base > from);
         let is_compacted = from < self.storage.clean_point(log).through
             || is_rewritten
-                && from < env.compaction_of(partition.topic, partition.index).point.through;
+                && from
+                    < self.metadata.compaction_of(partition.topic, partition.index).point.through;
         let is_known = !is_compacted && from.0 < replica.end();
         is_known.then(|| replica.run(from.0))
     }
 
     /// Submits a query about a segment file. Every cold read begins here.
     pub(crate) fn read_cold(
-        &self,
-        env: &mut Env,
+        &mut self,
         ctx: &mut TurnContext<'_>,
         log: LogId,
         mut op: OpKind,
         ticket: Ticket,
     ) {
-        self.expect_epoch(env, log, &mut op);
-        self.submit(env, ctx, op, ticket);
+        self.expect_epoch(log, &mut op);
+        self.submit(ctx, op, ticket);
+    }
+
+    /// Submits any other disk operation.
+    pub(super) fn submit(&mut self, ctx: &mut TurnContext<'_>, op: OpKind, ticket: Ticket) {
+        self.tasks.submit(self.partitions, ctx, op, ticket);
     }
 }
 

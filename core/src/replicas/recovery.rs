@@ -11,10 +11,11 @@
 use super::Replicas;
 use super::events::Restored;
 use super::owner::{NEEDS_PEERS, other_cluster, other_node};
+use super::unclaimed::{Unclaimed, quarantine};
 use crate::config::topic::TopicConfig;
 use crate::env::{Env, TurnContext};
 use crate::metadata::members::{STAY_BITS, directory};
-use crate::metadata::{Committed, Fold, Metadata, MetadataRecord, TopicId};
+use crate::metadata::{Metadata, TopicId};
 use crate::partition::hard_state::Kept;
 use crate::partition::replica::{Replicated, is_shared};
 use crate::partition::{About, Partition, Saved, log_config};
@@ -26,15 +27,11 @@ use sordini_log::format::section;
 use sordini_log::{LogDir, LogId, Offset, Recovered, Replayed, Section, Wall};
 use sordini_mutant::mutant;
 use sordini_raft::consensus::ReplicaId;
-use sordini_wire::batch::Batch;
 
 /// Name of the metadata log's directory, and its topic id, as in Kafka.
 const METADATA_DIR: &str = "__cluster_metadata-0";
 const METADATA_NAME: &str = "__cluster_metadata";
 const METADATA_TOPIC: TopicId = TopicId([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1]);
-
-/// Most bytes that a batch of the metadata log opens to; they are ours and not compressed.
-const REPLAY_BYTES_MAX: usize = 64 * 1024 * 1024;
 
 impl Replicas {
     /// Replays what recovery has read into the metadata and the partitions.
@@ -47,15 +44,14 @@ impl Replicas {
         let mut saved = load(&found.sections)?;
         let metadata_section = found.sections.iter().find(|s| s.name == section::METADATA);
         if let Some(section) = metadata_section {
-            env.metadata =
-                Committed::load(section.version, &section.bytes).map_err(|e| refused(&e))?;
+            self.metadata.load(section)?;
         }
         if env.is_clustered() {
             let process = env.rng.next_u64();
             env.peers.memory.own = Beginning { process, groups: found.last.0 };
         }
         let producers_max = env.limits.producers_per_partition_max;
-        // Of what may be cut off it must be known what was before: in this journal, or later.
+        // A log that may be truncated, in this journal or later, must keep its undo information.
         for replay in &found.replay {
             if matches!(replay.what, Replayed::Truncate(_)) {
                 saved.entry(replay.log).or_default().may_be_cut = true;
@@ -73,7 +69,7 @@ impl Replicas {
                 Replayed::Stored { header, .. } => state.replay(header, replay.wall, producers_max),
                 Replayed::Batch { batch, .. } => {
                     if replay.log == LogId::METADATA {
-                        self.replay_metadata(env, batch)?;
+                        self.metadata.replay(batch)?;
                     }
                     state.replay(batch, replay.wall, producers_max);
                 }
@@ -89,7 +85,7 @@ impl Replicas {
                 Replayed::Lost { epoch, from, to } => state.lose(epoch.0, *from, *to),
                 Replayed::Truncate(to) => {
                     if replay.log == LogId::METADATA {
-                        env.metadata.cut(*to);
+                        self.metadata.truncate(*to);
                     }
                     state.truncate(*to);
                 }
@@ -97,7 +93,7 @@ impl Replicas {
                     state.restart(*start, previous.0);
                     if replay.log == LogId::METADATA {
                         let newer = Metadata::given(given).map_err(|e| refused(&e))?;
-                        env.metadata.go_on_with(newer);
+                        self.metadata.restart(newer);
                     } else {
                         let wrong = || refused(&format!("snapshot of {}", replay.log));
                         state.inherit(Saved::given(given).ok_or_else(wrong)?);
@@ -113,81 +109,27 @@ impl Replicas {
             saved.entry(log.dir.log).or_default().kept = kept.ok_or_else(wrong)?;
         }
         let known = saved.get(&LogId::METADATA).map_or(Offset(0), |saved| saved.kept.committed);
-        if env.metadata.newer().is_some_and(|newer| newer.end() <= known) {
-            env.metadata.catch_up(|metadata, newer| *metadata = newer);
-        }
-        let mut contradiction = Ok(());
-        env.metadata.commit(known, |metadata, at, record| {
-            if contradiction.is_ok() {
-                contradiction = metadata.apply(at, record);
-            }
-        });
-        contradiction.map_err(|e| refused(&e))?;
-        let proposed = env.metadata.drafted_state().map_err(|e| refused(&e))?;
+        self.metadata.commit_recovered(known).map_err(|e| refused(&e))?;
+        let proposed = self.metadata.drafted_state().map_err(|e| refused(&e))?;
         check_identity(env, &proposed)?;
-        let history = self.check_membership(env, &proposed, &mut saved)?;
-        self.quarantine(env, ctx, &proposed, &found.lost_hard_states, &mut saved);
-        if !self.storage.contains(LogId::METADATA) {
+        let is_new = !self.store.storage.contains(LogId::METADATA);
+        let history = check_membership(env, &proposed, &mut saved, is_new)?;
+        quarantine(
+            &mut self.store.storage,
+            env.me(),
+            ctx,
+            &proposed,
+            &found.lost_hard_states,
+            &mut saved,
+        );
+        if is_new {
             let dir = LogDir { name: METADATA_DIR.into(), log: LogId::METADATA };
             let config = log_config(&metadata_config(env));
-            self.storage.create(dir, METADATA_TOPIC.0, 0, config);
+            self.store.storage.create(dir, METADATA_TOPIC.0, 0, config);
         }
-        let now = self.wall(ctx.now);
+        let now = self.store.wall(ctx.now);
         self.recover_all(env, &proposed, saved, now)?;
         Ok(Restored { proposed, history })
-    }
-
-    /// Checks that the directory and the configuration agree on being part of a cluster. A new
-    /// directory gets a random id, which tells it from a lost one. Returns its history.
-    fn check_membership(
-        &self,
-        env: &mut Env,
-        proposed: &Metadata,
-        saved: &mut BTreeMap<LogId, Saved>,
-    ) -> Result<History, String> {
-        let is_new = !self.storage.contains(LogId::METADATA);
-        let kept = &mut saved.entry(LogId::METADATA).or_default().kept;
-        let mut history = History::default();
-        if env.is_clustered() {
-            history = History::decode(kept.history.clone()).unwrap_or_default();
-            history.node = env.me();
-            let is_member =
-                |node: &_| env.config.members.contains(node) || proposed.nodes().contains_key(node);
-            history.peers.retain(|peer| is_member(&peer.node));
-            history.begin(env.peers.memory.own);
-            kept.history = history.encode();
-        }
-        match (env.is_clustered(), is_new || kept.life > 0) {
-            (true, true) => {
-                if is_new {
-                    // Its upper bits; the lower ones are those of replicas.
-                    let drawn = mutant!(C20, env.rng.next_u64() | 1, 1);
-                    kept.life = drawn << STAY_BITS;
-                }
-                Ok(history)
-            }
-            // A former single broker founds a cluster with its data.
-            (true, false) => Ok(history),
-            (false, _) if kept.life > 0 || proposed.nodes().len() > 1 => Err(NEEDS_PEERS.into()),
-            (false, _) => Ok(history),
-        }
-    }
-
-    /// Replays a batch of the metadata log that is not known to be committed.
-    pub(super) fn replay_metadata(&self, env: &mut Env, batch: &Batch) -> Result<(), String> {
-        let base = Offset(batch.header().base_offset() as u64);
-        let records = batch.records(REPLAY_BYTES_MAX).map_err(|e| refused(&e))?;
-        for (i, record) in records.enumerate() {
-            let record = record.map_err(|e| refused(&e))?;
-            let value = record.value.ok_or_else(|| refused(&"a record without a value"))?;
-            let at = Offset(base.0 + i as u64);
-            // The checkpoint may have it already.
-            if at >= env.metadata.drafted_end() {
-                let record = MetadataRecord::decode(&value).map_err(|e| refused(&e))?;
-                env.metadata.drafted(at, record);
-            }
-        }
-        Ok(())
     }
 
     /// Restores the partitions of all logs that the committed metadata assign to this node. A sole
@@ -208,8 +150,8 @@ impl Replicas {
             index: 0,
             config: metadata_config(env),
         }];
-        for topic in env.metadata.topics() {
-            let config = TopicConfig::resolve(&env.metadata, &env.config, &topic.name);
+        for topic in self.metadata.topics() {
+            let config = TopicConfig::resolve(&self.metadata, &env.config, &topic.name);
             let own = (0..).zip(&topic.partitions);
             let own = own.filter(|(_, partition)| partition.members.members().iter().any(is_own));
             all.extend(own.map(|(index, partition)| About {
@@ -228,7 +170,7 @@ impl Replicas {
             {
                 continue;
             }
-            if !self.storage.contains(log) {
+            if !self.store.storage.contains(log) {
                 if proposed.topic_by_id(about.topic).is_none() && log != LogId::METADATA {
                     continue; // it was deleted, which is done again
                 }
@@ -240,8 +182,11 @@ impl Replicas {
             let saved = saved.remove(&log).unwrap_or_default();
             self.recover_partition(env, about, saved, now);
         }
-        self.unclaimed = saved;
-        self.reset_removed_logs(env);
+        self.unclaimed = Unclaimed::new(saved);
+        // The last process may have ended before it reset the logs of removed replicas.
+        for log in self.unclaimed.removed(&self.partitions, &self.metadata, env.me()) {
+            self.reset_log(log);
+        }
         Ok(())
     }
 
@@ -254,19 +199,56 @@ impl Replicas {
         now: Wall,
     ) {
         let log = about.log;
-        self.storage.configure(log, log_config(&about.config));
-        let replicated = Replicated::recover(env.me(), log, &mut saved, &mut self.storage);
+        self.store.storage.configure(log, log_config(&about.config));
+        let replicated = Replicated::recover(env.me(), log, &mut saved, &mut self.store.storage);
         let mut partition = Partition::recover(about, replicated, saved, now);
-        // A checkpoint names what a cleaning has left before anybody acts on it.
-        partition.transactions.trimmed(self.storage.clean_point(log).horizon);
-        if let Some(lost) = self.storage.faulty(log).iter().last() {
+        // A checkpoint records a cleaning before its horizon is applied to the partition.
+        partition.transactions.trimmed(self.store.storage.clean_point(log).horizon);
+        if let Some(lost) = self.store.storage.faulty(log).iter().last() {
             partition.doubt(lost.to);
         }
         if partition.replicated.is_shared() {
             self.active.wake(log);
         }
-        self.incomplete.extend(partition.lacks().map(|_| log));
+        if partition.lacks().is_some() {
+            self.partitions.note_incomplete(log);
+        }
         self.partitions.insert(log, partition);
+    }
+}
+
+/// Checks that the directory and the configuration agree on being part of a cluster. A new
+/// directory gets a random id, which tells it from a lost one. Returns its history.
+fn check_membership(
+    env: &mut Env,
+    proposed: &Metadata,
+    saved: &mut BTreeMap<LogId, Saved>,
+    is_new: bool,
+) -> Result<History, String> {
+    let kept = &mut saved.entry(LogId::METADATA).or_default().kept;
+    let mut history = History::default();
+    if env.is_clustered() {
+        history = History::decode(kept.history.clone()).unwrap_or_default();
+        history.node = env.me();
+        let is_member =
+            |node: &_| env.config.members.contains(node) || proposed.nodes().contains_key(node);
+        history.peers.retain(|peer| is_member(&peer.node));
+        history.begin(env.peers.memory.own);
+        kept.history = history.encode();
+    }
+    match (env.is_clustered(), is_new || kept.life > 0) {
+        (true, true) => {
+            if is_new {
+                // Its upper bits; the lower ones are those of replicas.
+                let drawn = mutant!(C20, env.rng.next_u64() | 1, 1);
+                kept.life = drawn << STAY_BITS;
+            }
+            Ok(history)
+        }
+        // A former single broker founds a cluster with its data.
+        (true, false) => Ok(history),
+        (false, _) if kept.life > 0 || proposed.nodes().len() > 1 => Err(NEEDS_PEERS.into()),
+        (false, _) => Ok(history),
     }
 }
 
@@ -307,7 +289,7 @@ fn load(sections: &[Section]) -> Result<BTreeMap<LogId, Saved>, String> {
 }
 
 /// Why the node will not start, and what to do.
-fn refused(what: &dyn std::fmt::Display) -> String {
+pub(super) fn refused(what: &dyn std::fmt::Display) -> String {
     format!(
         "the data directory cannot be trusted: {what}. No topic was changed. Keep a copy, run \
          `sordini check` on it, and restore it or start with an empty one"

@@ -2,21 +2,23 @@
 
 use super::Replicas;
 use super::events::{Event, Inbound, Received, Step};
-use super::reader::Piece;
-use crate::env::{Env, Ticket, TurnContext};
-use crate::metadata::{Metadata, MetadataRecord};
+use super::follower_reads::{FollowerReads, batches_to_send, limit_span, span_of};
+use super::reader::ColdReads;
+use super::snapshots::{Downloaded, IndexNeeded};
+use crate::base::Condition;
+use crate::env::{Env, TurnContext};
+use crate::metadata::MetadataRecord;
 use crate::partition::replica::Came;
 use crate::peers::frame::{Frame, Lives};
 use crate::seam::{DiskResult, Fact};
 use bytes::Bytes;
-use sordini_log::{LogId, Offset, Read, Room};
-use sordini_raft::consensus::{Body, Effect, Holding, Message, ReplicaId, Span};
+use sordini_log::{LogId, Now, Offset, Read, Room, Storage};
+use sordini_raft::NodeId;
+use sordini_raft::consensus::{Append, Body, Effect, Holding, Message, ReplicaId, Span};
 use sordini_wire::batch::{self, Batch};
 
 /// Bytes of batches that are sent to a follower at a time.
 const APPEND_BYTES: u32 = 1 << 20;
-/// Interval between warnings about batches that are too large, ms.
-const WARNING_MS: u64 = 60_000;
 
 impl Replicas {
     /// Validates a message of another replica and steps this node's. `awaited_repair` is where a
@@ -31,10 +33,10 @@ impl Replicas {
         let Inbound { from, lives, log, mut message, batches } = inbound;
         let Some(partition) = self.partitions.get(&log) else { return Received::Dropped };
         if partition.replicated.replica.me().life != lives.to {
-            return Received::Dropped; // this was said to a replica that was lost
+            return Received::Dropped; // it was sent to an earlier incarnation of this replica
         }
         if partition.replicated.replica.hard().configuration.version == 0 {
-            return Received::Dropped; // it has not heard yet that it is a member, and of whom else
+            return Received::Dropped; // the replica does not know its replica set yet
         }
         let sender = ReplicaId { node: from, life: lives.from };
         if let Err(how) = partition.replicated.replica.check(sender, &message) {
@@ -46,12 +48,14 @@ impl Replicas {
         }
         // The leader sends them again, as long as it takes.
         if !batches.is_empty() && !self.has_room_for(env, log, &message.body) {
-            if matches!((&message.body, self.storage.room()), (Body::Append(_), Room::Full)) {
-                self.defer(Inbound { from, lives, log, message, batches });
+            if matches!((&message.body, self.store.storage.room()), (Body::Append(_), Room::Full)) {
+                self.congestion.defer(Inbound { from, lives, log, message, batches });
             }
             return Received::Dropped;
         }
-        if let (Body::Append(append), Room::ReadOnly) = (&mut message.body, self.storage.room()) {
+        if let (Body::Append(append), Room::ReadOnly) =
+            (&mut message.body, self.store.storage.room())
+        {
             // Retention must free this disk too, though the replica is behind the new log start.
             append.floor = append.floor.min(partition.high_watermark().0);
         }
@@ -62,17 +66,17 @@ impl Replicas {
             return Received::Dropped;
         };
         if let Body::Append(append) = &mut message.body {
-            keep_what_fits(&mut batches, &mut append.span, self.storage.room_bytes());
+            keep_what_fits(&mut batches, &mut append.span, self.store.storage.room_bytes());
             let (own, span) = (partition.replicated.replica.log(), append.span);
             let same = own.agrees(Span { from: span.from.max(own.start()), ..span });
             keep_what_joins(&mut batches, &mut append.span, same);
             // The leader's journal files may be larger, or may have been.
-            let bytes_max = self.storage.batch_bytes_max();
+            let bytes_max = self.store.storage.batch_bytes_max();
             let is_too_large =
                 |batch: &Batch| batch.size() > bytes_max && batch.next_offset() as u64 > same;
             match batches.iter().position(is_too_large) {
                 Some(0) => {
-                    self.report_too_large(ctx, log, &batches[0]);
+                    self.health.warn_too_large(ctx, partition, &batches[0]);
                     return Received::Dropped;
                 }
                 Some(count) => {
@@ -86,21 +90,20 @@ impl Replicas {
         // or it would keep asking for the first segment.
         if let Body::Answer { span, holding: Holding::Have { to } } = &mut message.body
             && awaited_repair != Some((log, Offset(span.from)))
-            && let Some(mark) = self.storage.faulty(log).first_from(Offset(span.from))
+            && let Some(mark) = self.store.storage.faulty(log).first_from(Offset(span.from))
             && mark.from.0 > span.from
         {
             *to = mark.from.0.min(*to);
         }
         if let Body::Answer { span, holding: Holding::Have { to } } = message.body
-            && (self.storage.faulty(log).touches(Offset(span.from), Offset(to))
+            && (self.store.storage.faulty(log).touches(Offset(span.from), Offset(to))
                 || awaited_repair == Some((log, Offset(span.from))))
         {
             let from = ReplicaId { node: from, life: lives.from };
             return Received::Repair { from, span: Span { to, ..span }, batches };
         }
         if let (Body::Append(append), LogId::METADATA) = (&message.body, log) {
-            let known = &mut self.metadata_committed;
-            *known = append.high_watermark.max(*known);
+            self.metadata.learn_end(Offset(append.high_watermark));
         }
         let state = match &mut message.body {
             Body::Append(append) => self.snapshot_for(env, ctx.now, from, log, append),
@@ -113,7 +116,7 @@ impl Replicas {
         }
         if let Some(to) = partition.replicated.replica.truncation(&message)
             && let Read::Hot { batches, .. } =
-                self.storage.read(log, Offset(to), partition.end(), 1)
+                self.store.storage.read(log, Offset(to), partition.end(), 1)
             && let Some(Ok(batch)) = batches.into_iter().next().map(Batch::parse)
             && (batch.base_offset() as u64) < to
         {
@@ -121,40 +124,57 @@ impl Replicas {
         }
         let producers_max = env.limits.producers_per_partition_max;
         let came = Came { now: ctx.now, batches, producers_max, state };
-        let changed = partition.receive(sender, message, came, &mut self.storage);
+        let changed = partition.receive(sender, message, came, &mut self.store.storage);
         if log == LogId::METADATA {
-            if let Some(given) = changed.given {
-                let newer = Metadata::given(&given).expect("it was read when it came");
-                env.metadata.go_on_with(newer);
-            }
-            if let Some(to) = changed.cut {
-                env.metadata.cut(to);
-            }
-            for batch in &changed.appended {
-                if let Err(why) = self.replay_metadata(env, batch) {
-                    ctx.facts.push(Fact::Fatal(why));
-                }
-            }
+            self.metadata.follow(ctx, changed);
         }
         Received::Applied
     }
 
-    fn report_too_large(&mut self, ctx: &mut TurnContext<'_>, log: LogId, batch: &Batch) {
-        let next = &mut self.health.too_large_warning_at;
-        if ctx.now.mono < *next {
-            return;
+    /// The snapshot with which a log restarts to take an Append, if it needs one and has it.
+    fn snapshot_for(
+        &mut self,
+        env: &mut Env,
+        now: Now,
+        leader: NodeId,
+        log: LogId,
+        append: &mut Append,
+    ) -> Option<Bytes> {
+        let (partition, room) = (self.partitions.at(log), self.store.storage.room());
+        match self.snapshots.on_append(partition, &mut env.peers, room, now.mono, leader, append)? {
+            Downloaded::Restart(snapshot) => return Some(snapshot),
+            Downloaded::ProducerState(state) => {
+                let producers_max = env.limits.producers_per_partition_max;
+                let partition = self.partitions.get_mut(&log).expect("as above");
+                if partition.learn_again(*state, (now, producers_max), &mut self.store.storage) {
+                    self.snapshots.end_download(log);
+                    // Until the next checkpoint, a restart finds the incomplete state again.
+                    self.checkpoints.request(env.stage);
+                } else {
+                    self.snapshots.request_if_due(&mut env.peers, now.mono, leader, log);
+                }
+            }
         }
-        *next = ctx.now.mono.after_ms(WARNING_MS);
-        let (partition, bytes) = (self.partition(log), batch.size());
-        ctx.facts.push(Fact::Warning(format!(
-            "{}-{}: the batch at offset {} has {bytes} bytes and does not fit in a journal file, \
-             so this replica cannot catch up. Restart the node with journal.file.bytes={} or more",
-            partition.name,
-            partition.index,
-            batch.base_offset(),
-            // Each block of the journal has a header.
-            (bytes + bytes / 16 + (64 << 10)).next_multiple_of(1 << 20),
-        )));
+        None
+    }
+
+    /// Another replica requests a chunk of a snapshot.
+    pub(crate) fn on_snapshot_request(
+        &mut self,
+        env: &mut Env,
+        ctx: &mut TurnContext<'_>,
+        log: LogId,
+        request: (NodeId, Offset, u64),
+    ) {
+        let Replicas { partitions, active, snapshots, metadata, .. } = self;
+        let Some(partition) = partitions.get(&log) else { return };
+        // A follower asks again only as long as it gets Appends.
+        active.mark_appended(log);
+        if let Err(IndexNeeded) =
+            snapshots.on_request(partition, metadata, &env.limits, &mut env.peers, ctx, request)
+        {
+            self.load_aborted_index(ctx, log);
+        }
     }
 
     /// Whether the batches of a message can be stored. A full disk takes metadata, which deletes
@@ -164,13 +184,38 @@ impl Replicas {
         if self.is_finishing(env) && !env.waits.owes_responses() {
             return false;
         }
-        match self.storage.room() {
+        match self.store.storage.room() {
             Room::Free => true,
             Room::ReadOnly if matches!(body, Body::Append(_)) => {
-                log == LogId::METADATA || self.storage.has_reserve() && !self.has_space(env, log)
+                log == LogId::METADATA
+                    || self.store.storage.has_reserve() && !self.has_space(env, log)
             }
             Room::ReadOnly | Room::Full => false,
         }
+    }
+
+    /// Whether a quorum of a log's replicas has free disk space, as far as this node knows.
+    pub(crate) fn has_space(&self, env: &Env, log: LogId) -> bool {
+        let is_full = |node| match node == env.peers.me() {
+            true => self.store.storage.room() == Room::ReadOnly,
+            false => env.peers.condition(node) == Some(Condition::DiskFull),
+        };
+        let members = &self.partition(log).replicated.replica.hard().configuration;
+        members.is_quorum(|id| !is_full(id.node))
+    }
+
+    /// Refills the budgets of the replication throttles, and sends what has waited for them.
+    pub(crate) fn throttle_tick(&mut self, env: &mut Env, ctx: &mut TurnContext<'_>) {
+        let Replicas { throttle, metadata, follower_reads, health, .. } = self;
+        let now = (ctx.now.mono, health.ticks());
+        for flow @ (log, to) in
+            throttle.tick(metadata, &env.config, &env.peers, follower_reads, now)
+        {
+            if let Some(message) = self.throttle.take_held(&self.partitions, flow) {
+                self.send_to_replica(env, ctx, log, to, message);
+            }
+        }
+        self.throttle.announce_receivers(&mut env.peers);
     }
 
     /// Sends a message to another replica, with the batches that it refers to.
@@ -184,30 +229,43 @@ impl Replicas {
     ) {
         let mut lent = Vec::new();
         if let Some(mut span) = span_of(&message.body).filter(|span| span.from < span.to) {
+            let Replicas { congestion, throttle, partitions, metadata, .. } = self;
+            let (flow, now) = ((log, to), self.health.ticks());
             let allowed = match message.body {
-                Body::Append(_) if self.is_queued(env, log, to, span) => None,
-                Body::Append(_) => self.allowance(env, (log, to), (message, span), APPEND_BYTES),
+                Body::Append(_) if congestion.is_queued(&env.peers, now, flow, span) => None,
+                Body::Append(_) => throttle.allowance(
+                    partitions,
+                    metadata,
+                    now,
+                    flow,
+                    (message, span),
+                    APPEND_BYTES,
+                ),
                 _ => Some(APPEND_BYTES),
             };
             let Some(bytes_max) = allowed else { return };
             let Span { from, to: until, .. } = span;
-            let is_held = self.storage.start(log).0 <= from && until <= self.storage.end(log).0;
-            match self.storage.read(log, Offset(from), Offset(until), bytes_max) {
+            let is_held =
+                self.store.storage.start(log).0 <= from && until <= self.store.storage.end(log).0;
+            match self.store.storage.read(log, Offset(from), Offset(until), bytes_max) {
                 Read::Hot { batches, next } => {
                     span.to = next.0;
                     let parse = |bytes| Batch::parse(bytes).expect("the cache holds whole batches");
-                    lent =
-                        self.batches_to_send(log, batches.into_iter().map(parse).collect(), span);
+                    lent = batches_to_send(
+                        self.partition(log),
+                        batches.into_iter().map(parse).collect(),
+                        span,
+                    );
                 }
-                Read::Empty if is_held && self.is_hole(log, span) => {
-                    lent = self.batches_to_send(log, Vec::new(), span);
+                Read::Empty if is_held && is_hole(&self.store.storage, log, span) => {
+                    lent = batches_to_send(self.partition(log), Vec::new(), span);
                 }
                 // A compacted batch extends beyond the span.
                 Read::Empty if is_held => {
-                    return self.read_for_follower(env, ctx, (log, to), message, bytes_max);
+                    return self.read_for_follower(env, ctx, flow, message, bytes_max);
                 }
                 Read::Cold { .. } => {
-                    return self.read_for_follower(env, ctx, (log, to), message, bytes_max);
+                    return self.read_for_follower(env, ctx, flow, message, bytes_max);
                 }
                 // A repair response is useless without its batches.
                 Read::Faulty | Read::Empty if !matches!(message.body, Body::Append(_)) => return,
@@ -216,19 +274,6 @@ impl Replicas {
             limit_span(&mut message.body, span.to);
         }
         self.send_frame(env, log, to, message, &lent);
-    }
-
-    /// The bytes that carry `span` to another replica.
-    fn batches_to_send(&self, log: LogId, batches: Vec<Batch>, span: Span) -> Vec<Bytes> {
-        let batches = self.partition(log).for_replica(batches, span);
-        batches.into_iter().map(Batch::into_bytes).collect()
-    }
-
-    /// Whether compaction has left no segment that overlaps `span`.
-    fn is_hole(&self, log: LogId, span: Span) -> bool {
-        let segments = self.storage.segments(log);
-        let next = segments.get(segments.partition_point(|s| s.next.0 <= span.from));
-        next.is_some_and(|segment| segment.base.0 >= span.to)
     }
 
     /// Sends a message and its batches as one frame.
@@ -242,37 +287,44 @@ impl Replicas {
     ) {
         // This node must neither lead nor repair a peer that cannot read its log.
         let offers = matches!(message.body, Body::PreVote(_) | Body::Vote(_) | Body::Append(_));
-        if log == LogId::METADATA && (offers || !lent.is_empty()) && !env.can_read_metadata(to.node)
+        if log == LogId::METADATA
+            && (offers || !lent.is_empty())
+            && !env.can_read_metadata(&self.metadata, to.node)
         {
             return;
         }
         if let (Body::Append(append), false) = (&message.body, lent.is_empty()) {
-            self.count_sent((log, to), append.span, lent.iter().map(Bytes::len).sum());
+            self.throttle.count_sent(
+                &self.partitions,
+                self.health.ticks(),
+                (log, to),
+                append.span,
+                lent.iter().map(Bytes::len).sum(),
+            );
         }
         let from = self.partition(log).replicated.replica.me().life;
         let lives = Lives { from, to: to.life };
         env.peers.say(to.node, &Frame::Log { log, lives, message, batches: Bytes::new() }, lent);
     }
 
-    /// Reads records from a segment file for a follower.
+    fn follower_reads(&mut self) -> (&mut FollowerReads, ColdReads<'_>) {
+        let Replicas { follower_reads, store, disk_tasks: tasks, partitions, metadata, .. } = self;
+        (follower_reads, ColdReads { storage: &mut store.storage, tasks, partitions, metadata })
+    }
+
+    /// Sends a message once its records have been read from a segment file.
     fn read_for_follower(
         &mut self,
         env: &mut Env,
         ctx: &mut TurnContext<'_>,
-        (log, to): (LogId, ReplicaId),
+        flow @ (log, to): (LogId, ReplicaId),
         message: Message,
         bytes_max: u32,
     ) {
-        let span = span_of(&message.body).expect("it brings records");
-        if self.follower_reads.contains_key(&(log, to)) {
-            return; // it will be asked again
+        let (pending, mut reads) = self.follower_reads();
+        if let Some(ready) = pending.begin(&mut reads, ctx, flow, message, bytes_max) {
+            self.send_frame(env, log, to, ready.message, &ready.batches);
         }
-        let mut reader = self.log_reader(log);
-        reader.skip_to(Offset(span.from));
-        reader.piece_bytes = bytes_max;
-        let piece = self.read_next(env, ctx, &mut reader, Ticket::Follower(log, to));
-        self.follower_reads.insert((log, to), (reader, message));
-        self.send_follower_piece(env, log, to, piece);
     }
 
     /// A disk read for a follower has completed.
@@ -280,55 +332,20 @@ impl Replicas {
         &mut self,
         env: &mut Env,
         ctx: &mut TurnContext<'_>,
-        (log, to): (LogId, ReplicaId),
+        flow @ (log, to): (LogId, ReplicaId),
         result: DiskResult,
     ) {
-        let Some((mut reader, message)) = self.follower_reads.remove(&(log, to)) else { return };
-        if !self.storage.contains(log) {
-            return;
+        let (pending, mut reads) = self.follower_reads();
+        if let Some(ready) = pending.on_read(&mut reads, ctx, flow, result) {
+            self.send_frame(env, log, to, ready.message, &ready.batches);
         }
-        let piece = self.on_read(env, ctx, &mut reader, Ticket::Follower(log, to), result);
-        self.follower_reads.insert((log, to), (reader, message));
-        self.send_follower_piece(env, log, to, piece);
-    }
-
-    fn send_follower_piece(&mut self, env: &mut Env, log: LogId, to: ReplicaId, piece: Piece) {
-        if matches!(piece, Piece::Asked) {
-            return;
-        }
-        let Some((_, mut message)) = self.follower_reads.remove(&(log, to)) else { return };
-        let Some(partition) = self.partitions.get(&log) else { return };
-        let Some(mut span) = span_of(&message.body) else { return };
-        // An Append is valid only while its sender leads in that epoch.
-        let leads = partition.replicated.replica.serves() && partition.epoch().0 == message.epoch;
-        let stands = leads || !matches!(message.body, Body::Append(_));
-        let Piece::Batches(batches) = piece else { return };
-        span.to = span.to.min(batches.last().map_or(0, |last| last.next_offset() as u64));
-        // The log may have been trimmed or truncated during the read.
-        let own = partition.replicated.replica.log();
-        if !stands || span.from < own.start() || span.to <= span.from || own.agrees(span) < span.to
-        {
-            return;
-        }
-        // A mark made from a damaged header may end inside a batch. Splitting the batch there
-        // would hide its producer's sequence numbers from later replicas.
-        if let Body::Answer { span: requested, .. } = &mut message.body
-            && let Some(last) = batches.iter().rfind(|batch| (batch.base_offset() as u64) < span.to)
-            && i64::from(last.records_count()) == last.next_offset() - last.base_offset()
-        {
-            span.to = span.to.max(own.agrees(Span { to: last.next_offset() as u64, ..span }));
-            requested.to = requested.to.max(span.to);
-        }
-        let lent = self.batches_to_send(log, batches, span);
-        limit_span(&mut message.body, span.to);
-        self.send_frame(env, log, to, message, &lent);
     }
 
     /// Steps a replica. False if this node has none of that log.
     #[must_use]
     pub(crate) fn step(&mut self, Step { log, cause }: Step) -> bool {
         let partition = self.partitions.get_mut(&log);
-        partition.map(|partition| partition.step(cause, &mut self.storage)).is_some()
+        partition.map(|partition| partition.step(cause, &mut self.store.storage)).is_some()
     }
 
     /// Takes what the replica of a log has produced since the last call.
@@ -363,7 +380,7 @@ impl Replicas {
                         return Some(Event::MetadataCommitted(Offset(end)));
                     }
                     let partition = self.partitions.get_mut(&log).expect("it has produced this");
-                    partition.acted(Offset(end), false, &mut self.storage);
+                    partition.acted(Offset(end), false, &mut self.store.storage);
                     env.waits.committed(log, Offset(end));
                 }
                 Effect::GivenUp(start) => self.on_log_start(env, log, Offset(start)),
@@ -387,28 +404,22 @@ impl Replicas {
             partition.replicated.said = pending;
             env.waits.copied(log, |need| partition.holds(need));
         }
-        if env.is_clustered() {
-            self.complete_rounds(env, log);
+        if self.partitions.is_clustered() {
+            self.read_index.complete_rounds(
+                &mut self.partitions,
+                &mut env.peers,
+                &mut env.waits,
+                log,
+            );
         }
     }
 }
 
-/// The records that a message brings.
-fn span_of(body: &Body) -> Option<Span> {
-    match body {
-        Body::Append(append) => Some(append.span),
-        Body::Answer { span, holding: Holding::Have { to } } => Some(Span { to: *to, ..*span }),
-        _ => None,
-    }
-}
-
-/// Limits a message to the records below `to`.
-fn limit_span(body: &mut Body, to: u64) {
-    match body {
-        Body::Append(append) => append.span.to = to,
-        Body::Answer { holding, .. } => *holding = Holding::Have { to },
-        _ => unreachable!("{body:?} brings no records"),
-    }
+/// Whether compaction has left no segment that overlaps `span`.
+fn is_hole(storage: &Storage, log: LogId, span: Span) -> bool {
+    let segments = storage.segments(log);
+    let next = segments.get(segments.partition_point(|s| s.next.0 <= span.from));
+    next.is_some_and(|segment| segment.base.0 >= span.to)
 }
 
 /// Keeps the batches that fit, and at least one. The leader sends the others again.

@@ -1,59 +1,76 @@
-//! Decides when a response may be sent: once all its needs are met.
+//! Decides when a response may be sent: once the partitions meet all its needs.
 
-use super::Replicas;
+use super::disk_tasks::Scope;
+use super::partitions::Partitions;
 use crate::base::{Call, Need, Needs};
-use crate::env::Env;
+use crate::partition::queue::Asker;
+use crate::partition_answers::PartDone;
 use crate::response::Reply;
-use crate::waits::Served;
+use crate::waits::{Served, Wait, Waits};
 use sordini_log::LogId;
 use sordini_mutant::mutant;
 
-impl Replicas {
+impl Partitions {
     /// Takes the result of a handler: the one place where a response is sent or begins to wait.
-    pub(crate) fn complete_request(&self, env: &mut Env, call: Call, served: Served) {
+    pub fn complete_request(&self, waits: &mut Waits, call: Call, served: Served) {
         match served {
-            Served::Answer { answer, needs, .. }
-                if mutant!(R01, self.is_void(env, &needs), false) =>
-            {
-                env.waits.respond_deposed(call, answer);
+            Served::Answer { answer, needs, .. } if mutant!(R01, self.is_void(&needs), false) => {
+                waits.respond_deposed(call, answer);
             }
             Served::Answer { answer, needs, due } => {
                 let needs = needs.into_iter().map(|need| self.durable_need(need));
-                let missing: Needs = needs.filter(|need| !self.is_met(env, *need)).collect();
+                let missing: Needs = needs.filter(|need| !self.is_met(waits, *need)).collect();
                 match missing.is_empty() {
-                    true => env.waits.respond_with(call, &answer),
-                    false => env.waits.keep_answer(call, answer, missing, due),
+                    true => waits.respond_with(call, &answer),
+                    false => waits.keep_answer(call, answer, missing, due),
                 }
             }
-            Served::Silence => env.waits.respond(call.id, Reply::Silence),
-            Served::Close(why) => env.waits.respond(call.id, Reply::Close(why)),
-            Served::Waits(wait) => env.waits.keep(call.id, wait.due(), wait),
+            Served::Silence => waits.respond(call.id, Reply::Silence),
+            Served::Close(why) => waits.respond(call.id, Reply::Close(why)),
+            Served::Waits(wait) => waits.keep(call.id, wait.due(), wait),
+        }
+    }
+
+    /// Gives the result of a queued batch to its request, if that still waits.
+    pub(super) fn complete_batch(&self, waits: &mut Waits, requester: Asker, done: PartDone) {
+        let Some(Wait::Produce(produce)) = waits.get_mut(requester.id) else { return };
+        if produce.fill(requester.slot, done)
+            && let Some(Wait::Produce(produce)) = waits.take(requester.id)
+        {
+            self.complete_request(waits, produce.call(), produce.finish());
         }
     }
 
     /// The log of a need may have been deleted meanwhile. The response then waits for that commit.
     fn durable_need(&self, need: Need) -> Need {
-        match self.partitions.contains_key(&need.log()) {
+        match self.contains_key(&need.log()) {
             true => need,
-            false => self.partition(LogId::METADATA).all_committed(),
+            false => self.at(LogId::METADATA).all_committed(),
         }
     }
 
     /// Whether a need is met. One from an earlier step must first pass [`Self::is_void`].
-    pub(crate) fn is_met(&self, env: &Env, need: Need) -> bool {
+    pub fn is_met(&self, waits: &Waits, need: Need) -> bool {
         if let Need::Spread { end } = need {
-            return env.waits.is_propagated(end, self.partition(LogId::METADATA).high_watermark());
+            return waits.is_propagated(end, self.at(LogId::METADATA).high_watermark());
         }
-        let true_now =
-            self.partitions.get(&need.log()).is_none_or(|partition| partition.holds(need));
+        let true_now = self.get(&need.log()).is_none_or(|partition| partition.holds(need));
         mutant!(S01, true_now, true)
     }
 
+    /// Whether any of the needs belongs to a leadership that has ended, and so can never be met.
+    pub fn is_void(&self, needs: &Needs) -> bool {
+        // A single node loses a log only by a committed deletion, which meets all its needs.
+        let has_ended = |need: Need| {
+            need.epoch().is_some_and(|epoch| !Scope::Leadership(need.log(), epoch).is_live(self))
+        };
+        self.is_clustered() && needs.iter().any(has_ended)
+    }
+
     /// What a response needs that shows the log start offset; none if that is durable.
-    pub(crate) fn log_start_need(&self, env: &Env, log: Option<LogId>) -> Option<Need> {
-        // Elsewhere it is said that this node does not lead, which is true at once.
-        let partition =
-            self.partitions.get(&log?).filter(|partition| partition.leads().is_some())?;
-        Some(partition.started()).filter(|need| !self.is_met(env, *need))
+    pub fn log_start_need(&self, waits: &Waits, log: Option<LogId>) -> Option<Need> {
+        // A node that does not lead responds with an error, which depends on no log.
+        let partition = self.get(&log?).filter(|partition| partition.leads().is_some())?;
+        Some(partition.started()).filter(|need| !self.is_met(waits, *need))
     }
 }

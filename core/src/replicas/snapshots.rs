@@ -11,25 +11,29 @@
 //! A leader whose own state is incomplete sends none, and hands over to a voter with complete
 //! state. Only if no such voter is left does the partition go on with what there is.
 
-use super::Replicas;
-use crate::env::{Env, Stage, TurnContext};
-use crate::metadata::Metadata;
+use super::events::Step;
+use super::metadata_log::MetadataLog;
+use super::successors::Successors;
+use crate::env::TurnContext;
+use crate::limits::Limits;
 use crate::metadata::members::directory;
+use crate::metadata::{LevelRange, Metadata};
 use crate::partition::{Partition, Saved};
+use crate::peers::Peers;
 use crate::peers::frame::Frame;
 use crate::seam::Fact;
 use bytes::{Bytes, BytesMut};
 use sordini_btree::BTreeMap;
-use sordini_log::{Epoch, LogId, Mono, Now, Offset, Room};
+use sordini_log::{Epoch, LogId, Mono, Offset, Room};
 use sordini_raft::NodeId;
-use sordini_raft::consensus::{Append, ReplicaId};
+use sordini_raft::consensus::{Append, Cause, ReplicaId};
 
 /// A chunk is requested again after this long, ms.
 const RETRY_MS: u64 = 500;
 
 /// Snapshots on their way between replicas.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Snapshots {
+pub(crate) struct Snapshots {
     /// Those that other replicas fetch, with the offset of each.
     lent: BTreeMap<(LogId, NodeId), (Offset, Bytes)>,
     /// Those that this node fetches.
@@ -42,242 +46,244 @@ pub(super) struct Snapshots {
 /// A snapshot that is being fetched.
 #[derive(Clone, Debug, Default)]
 struct Download {
-    /// It is as of here.
+    /// The offset as of which the snapshot was taken.
     end: Offset,
-    /// Bytes that it will have; 0 before the first piece.
+    /// The size of the whole snapshot; 0 before the first chunk.
     len: u64,
-    /// Those that are here.
+    /// The chunks received so far.
     bytes: BytesMut,
-    /// When it was asked for last.
+    /// When a chunk was requested last.
     asked_at: Option<Mono>,
 }
 
 /// A chunk of a snapshot.
 #[derive(Debug)]
 pub(crate) struct Chunk {
-    /// The state is as of here.
+    /// The offset as of which the snapshot was taken.
     pub end: Offset,
-    /// Where in the state it lies.
+    /// The position of the chunk in the snapshot.
     pub at: u64,
-    /// Bytes of the whole state.
+    /// The size of the whole snapshot.
     pub len: u64,
-    /// Its own.
     pub bytes: Bytes,
 }
 
+/// A snapshot that has arrived completely, and what it is for.
+#[derive(Debug)]
+#[must_use]
+pub(super) enum Downloaded {
+    /// The log restarts with it, at the leader's log start offset.
+    Restart(Bytes),
+    /// It completes the replica's producer and transaction state.
+    ProducerState(Box<Saved>),
+}
+
+/// The requested snapshot cannot be made before the index of aborted transactions is loaded.
+#[derive(Debug)]
+pub(super) struct IndexNeeded;
+
 impl Download {
-    fn is_whole(&self) -> bool {
+    fn is_complete(&self) -> bool {
         self.len > 0 && self.bytes.len() as u64 == self.len
     }
 }
 
 impl Snapshots {
     /// A log is gone.
-    pub fn forget(&mut self, log: LogId) {
+    pub(super) fn forget(&mut self, log: LogId) {
         self.lent.retain(|(of, _), _| *of != log);
         self.downloads.remove(&log);
         self.lacking.retain(|(of, _), _| *of != log);
     }
 
-    /// The connection to a node has closed.
-    pub fn lost(&mut self, node: NodeId) {
+    /// The connection to a node has closed: drops the snapshots that it was fetching.
+    pub fn on_disconnect(&mut self, node: NodeId) {
         self.lent.retain(|(_, to), _| *to != node);
     }
-}
 
-impl Replicas {
-    /// The snapshot that a replica needs to take an Append from the leader's log start. While that
-    /// is still being fetched, the Append is reduced to a heartbeat.
-    pub(super) fn snapshot_for(
+    /// The snapshot that a replica needs before it takes an Append. While one for the leader's log
+    /// start is still being fetched, the Append is reduced to a heartbeat.
+    pub(super) fn on_append(
         &mut self,
-        env: &mut Env,
-        now: Now,
+        partition: &Partition,
+        peers: &mut Peers,
+        room: Room,
+        now: Mono,
         leader: NodeId,
-        log: LogId,
         append: &mut Append,
-    ) -> Option<Bytes> {
-        let partition = &self.partitions[&log];
-        if partition.replicated.replica.standing().leader.is_none_or(|id| id.node != leader)
-            && let Some(downloads) = self.snapshots.downloads.get_mut(&log)
+    ) -> Option<Downloaded> {
+        let (log, replica) = (partition.log, &partition.replicated.replica);
+        if replica.standing().leader.is_none_or(|id| id.node != leader)
+            && let Some(download) = self.downloads.get_mut(&log)
         {
-            downloads.asked_at = None; // a new leader must know before it picks a successor
+            download.asked_at = None; // a new leader must know before it picks a successor
         }
-        if partition.replicated.replica.continues(append) {
-            match partition.lacks() {
-                Some(_) => self.recover_producer_state(env, now, leader, log),
-                None => drop(self.snapshots.downloads.remove(&log)),
+        if replica.continues(append) {
+            if partition.lacks().is_none() {
+                self.end_download(log);
+                return None;
             }
-            return None;
+            let download = self.downloads.entry(log).or_default();
+            if !download.is_complete() {
+                self.request_if_due(peers, now, leader, log);
+                return None;
+            }
+            let state = Saved::given(&std::mem::take(download).bytes);
+            return Some(Downloaded::ProducerState(Box::new(
+                state.expect("it was read when it came"),
+            )));
         }
-        let snapshots = &mut self.snapshots;
         if !append.first {
             return None;
         }
-        let downloads = snapshots.downloads.entry(log).or_default();
-        if downloads.is_whole() && downloads.end.0 < append.span.from {
-            *downloads = Download::default(); // the leader has let go of more since
+        let download = self.downloads.entry(log).or_default();
+        if download.is_complete() && download.end.0 < append.span.from {
+            *download = Download::default(); // the leader's log start has moved beyond it
         }
         // A full disk takes a snapshot, which frees the space of the log that it replaces.
-        if downloads.is_whole() && self.storage.room() != Room::Full {
-            return snapshots.downloads.remove(&log).map(|downloads| downloads.bytes.freeze());
+        if download.is_complete() && room != Room::Full {
+            return self
+                .downloads
+                .remove(&log)
+                .map(|done| Downloaded::Restart(done.bytes.freeze()));
         }
         append.first = false;
-        let is_late = downloads.asked_at.is_none_or(|at| at.after_ms(RETRY_MS) <= now.mono);
-        if is_late && !downloads.is_whole() {
-            self.request_snapshot(env, now.mono, leader, log);
+        if !download.is_complete() {
+            self.request_if_due(peers, now, leader, log);
         }
         None
     }
 
-    /// Fetches a snapshot to complete this replica's producer and transaction state.
-    fn recover_producer_state(&mut self, env: &mut Env, now: Now, leader: NodeId, log: LogId) {
-        let downloads = self.snapshots.downloads.entry(log).or_default();
-        if downloads.is_whole() {
-            let given = std::mem::take(downloads);
-            let given = Saved::given(&given.bytes).expect("it was read when it came");
-            let producers_max = env.limits.producers_per_partition_max;
-            let partition = self.partitions.get_mut(&log).expect("the caller has it");
-            if partition.learn_again(given, (now, producers_max), &mut self.storage) {
-                self.snapshots.downloads.remove(&log);
-                // Until then, a restart finds the incomplete state again.
-                return self.want_checkpoint(env);
-            }
-        }
-        let downloads = self.snapshots.downloads.entry(log).or_default();
-        if downloads.asked_at.is_none_or(|at| at.after_ms(RETRY_MS) <= now.mono) {
-            self.request_snapshot(env, now.mono, leader, log);
+    /// A replica needs no snapshot any more.
+    pub(super) fn end_download(&mut self, log: LogId) {
+        self.downloads.remove(&log);
+    }
+
+    /// Requests the next chunk, unless a recent request may still be answered.
+    pub(super) fn request_if_due(
+        &mut self,
+        peers: &mut Peers,
+        now: Mono,
+        leader: NodeId,
+        log: LogId,
+    ) {
+        let download = self.downloads.entry(log).or_default();
+        if download.asked_at.is_none_or(|at| at.after_ms(RETRY_MS) <= now) {
+            self.request_chunk(peers, now, leader, log);
         }
     }
 
-    fn request_snapshot(&mut self, env: &mut Env, now: Mono, leader: NodeId, log: LogId) {
-        let downloads = self.snapshots.downloads.entry(log).or_default();
-        downloads.asked_at = Some(now);
-        let (end, at) = (downloads.end, downloads.bytes.len() as u64);
-        env.peers.say(leader, &Frame::WantState { log, end, at }, &[]);
+    fn request_chunk(&mut self, peers: &mut Peers, now: Mono, leader: NodeId, log: LogId) {
+        let download = self.downloads.entry(log).or_default();
+        download.asked_at = Some(now);
+        let (end, at) = (download.end, download.bytes.len() as u64);
+        peers.say(leader, &Frame::WantState { log, end, at }, &[]);
     }
 
     /// The other voters of a log that may have complete state, as far as its leader knows. One that
     /// is down counts until its directory is replaced.
-    pub(super) fn complete_voters(&self, env: &Env, log: LogId) -> impl Iterator<Item = ReplicaId> {
-        let partition = self.partition(log);
+    fn complete_voters(
+        &self,
+        partition: &Partition,
+        metadata: &Metadata,
+    ) -> impl Iterator<Item = ReplicaId> {
         let replica = &partition.replicated.replica;
         replica.hard().configuration.voters.iter().copied().filter(move |id| {
             *id != replica.me()
-                && directory(id.life) == env.metadata.life_of(id.node)
-                && self.snapshots.lacking.get(&(log, id.node)) != Some(&partition.epoch())
+                && directory(id.life) == metadata.life_of(id.node)
+                && self.lacking.get(&(partition.log, id.node)) != Some(&partition.epoch())
         })
     }
 
-    /// A sole voter has nobody to hand over to, so it goes on with its incomplete state unless a
-    /// learner with the lost records can become a voter. Returns whether it does.
-    pub(crate) fn accept_incomplete(
-        &mut self,
-        env: &Env,
-        ctx: &mut TurnContext<'_>,
+    /// The transfer of a log with incomplete state to a voter with complete state, if one is ready.
+    pub fn hand_over_incomplete(
+        &self,
+        successors: Successors<'_>,
+        metadata: &Metadata,
         log: LogId,
-    ) -> bool {
-        let Some(partition) = self.partitions.get_mut(&log) else { return false };
-        let Some(lacks) = partition.lacks() else { return false };
-        let mut learners = partition.replicated.replica.followers().iter();
-        // A lost list of aborted transactions can only come from another replica's snapshot.
-        let must_wait = partition.replicated.is_shared()
-            && partition.transactions.aborted.has_lost()
-            || learners.any(|f| env.is_present(f.id) && f.ack.held >= Some(lacks.0));
-        if must_wait || !partition.is_sole_voter() || env.stage != Stage::Serving {
-            return false;
-        }
-        partition.accept_incomplete();
-        ctx.facts.push(incomplete_state(partition));
-        true
+    ) -> Option<Step> {
+        let mut voters = self.complete_voters(successors.partitions.at(log), metadata);
+        let to = voters.find(|id| successors.may_take_over(log, *id))?;
+        Some(Step { log, cause: Cause::HandOver { to } })
     }
 
-    /// Another replica requests a chunk of the snapshot.
-    pub(crate) fn on_snapshot_request(
+    /// Another replica requests a chunk of the snapshot. Without a response it asks again.
+    pub(super) fn on_request(
         &mut self,
-        env: &mut Env,
+        partition: &Partition,
+        metadata: &MetadataLog,
+        limits: &Limits,
+        peers: &mut Peers,
         ctx: &mut TurnContext<'_>,
-        to: NodeId,
-        log: LogId,
-        (end, at): (Offset, u64),
-    ) {
-        let Some(partition) = self.partitions.get(&log) else { return };
-        let is_incomplete = partition.lacks().is_some();
+        (to, end, at): (NodeId, Offset, u64),
+    ) -> Result<(), IndexNeeded> {
+        let (log, is_incomplete) = (partition.log, partition.lacks().is_some());
         if is_incomplete {
-            self.snapshots.lacking.insert((log, to), partition.epoch());
+            self.lacking.insert((log, to), partition.epoch());
         }
-        // A follower asks again only as long as it gets appends.
-        self.active.mark_appended(log);
-        // It need not have committed anything itself: what is given was committed before. And it
-        // may need this very replica to commit.
+        // The leader need not have committed in its own epoch: the snapshot has only earlier
+        // commits, and the leader may need this very replica to commit.
         if !partition.replicated.replica.serves()
-            || is_incomplete && self.complete_voters(env, log).next().is_some()
+            || is_incomplete && self.complete_voters(partition, metadata).next().is_some()
         {
-            return;
+            return Ok(());
         }
-        let lent = &mut self.snapshots.lent;
-        let goes_on = |(of, bytes): &(Offset, Bytes)| *of == end && at < bytes.len() as u64;
-        let (end, at, bytes) = match lent.remove(&(log, to)).filter(goes_on) {
+        let continues = |(of, bytes): &(Offset, Bytes)| *of == end && at < bytes.len() as u64;
+        let (end, at, bytes) = match self.lent.remove(&(log, to)).filter(continues) {
             Some((end, bytes)) => (end, at as usize, bytes),
-            None if log == LogId::METADATA => (env.metadata.end(), 0, env.metadata.give()),
-            None if !self.partitions[&log].can_give() => return, // it asks again
-            None => match self.partitions[&log].give() {
-                Some((end, bytes)) => (end, 0, bytes),
-                None => return self.load_aborted_index(env, ctx, log), // it asks again
-            },
+            None if log == LogId::METADATA => (metadata.end(), 0, metadata.give()),
+            None if !partition.can_give() => return Ok(()),
+            None => partition.give().map(|(end, bytes)| (end, 0, bytes)).ok_or(IndexNeeded)?,
         };
-        let piece = bytes.slice(at..bytes.len().min(at + env.limits.state_piece_bytes));
+        let chunk = bytes.slice(at..bytes.len().min(at + limits.state_piece_bytes));
         let (at, len) = (at as u64, bytes.len() as u64);
-        if at + (piece.len() as u64) < len {
-            lent.insert((log, to), (end, bytes));
+        if at + (chunk.len() as u64) < len {
+            self.lent.insert((log, to), (end, bytes));
         } else if is_incomplete {
-            // From now on it has all that there is, and takes over.
-            self.snapshots.lacking.remove(&(log, to));
-            ctx.facts.push(incomplete_state(self.partition(log)));
+            // From now on the requester has all the state that is left, and can take over.
+            self.lacking.remove(&(log, to));
+            ctx.facts.push(incomplete_state(partition));
         }
-        env.peers.say(to, &Frame::State { log, end, at, len, bytes: Bytes::new() }, &[piece]);
+        peers.say(to, &Frame::State { log, end, at, len, bytes: Bytes::new() }, &[chunk]);
+        Ok(())
     }
 
     /// A chunk of the requested snapshot has arrived.
-    pub(crate) fn on_snapshot_chunk(
+    pub fn on_chunk(
         &mut self,
-        env: &mut Env,
+        supported: LevelRange,
+        peers: &mut Peers,
         ctx: &mut TurnContext<'_>,
         from: NodeId,
         log: LogId,
-        piece: Chunk,
+        chunk: Chunk,
     ) {
-        let Some(downloads) = self.snapshots.downloads.get_mut(&log) else { return };
-        let Chunk { end, at, len, bytes } = piece;
+        let Some(download) = self.downloads.get_mut(&log) else { return };
+        let Chunk { end, at, len, bytes } = chunk;
         if at == 0 {
-            *downloads = Download { end, len, ..Download::default() };
+            *download = Download { end, len, ..Download::default() };
         }
-        if (downloads.end, downloads.len, downloads.bytes.len() as u64) != (end, len, at) {
+        if (download.end, download.len, download.bytes.len() as u64) != (end, len, at) {
             return;
         }
-        downloads.bytes.extend_from_slice(&bytes);
-        if !downloads.is_whole() {
-            return self.request_snapshot(env, ctx.now.mono, from, log);
+        download.bytes.extend_from_slice(&bytes);
+        if !download.is_complete() {
+            return self.request_chunk(peers, ctx.now.mono, from, log);
         }
         let is_good = match log {
-            LogId::METADATA => Metadata::given(&downloads.bytes).is_ok_and(|given| {
-                given.end() == end && env.supported_levels().contains(given.feature_level())
-            }),
-            _ => Saved::given(&downloads.bytes).is_some_and(|given| given.end == end),
+            LogId::METADATA => Metadata::given(&download.bytes)
+                .is_ok_and(|given| given.end() == end && supported.contains(given.feature_level())),
+            _ => Saved::given(&download.bytes).is_some_and(|given| given.end == end),
         };
         if !is_good {
-            self.snapshots.downloads.remove(&log);
+            self.downloads.remove(&log);
             let what = format!("node {} sent an invalid snapshot of {log}", from.0);
             ctx.facts.push(Fact::Warning(what));
         }
     }
-
-    /// Drops the snapshots that a peer was fetching.
-    pub(crate) fn stop_snapshots_to(&mut self, node: NodeId) {
-        self.snapshots.lost(node);
-    }
 }
 
-fn incomplete_state(partition: &Partition) -> Fact {
+pub(super) fn incomplete_state(partition: &Partition) -> Fact {
     Fact::Warning(format!(
         "{}-{}: no replica has the complete state of producers and transactions: a retried batch \
          may be written twice, and records of an aborted transaction may be read",

@@ -4,11 +4,13 @@
 //! the same node tell each other, and each takes an equal share. Budgets are refilled once per
 //! tick, and a batch that exceeds one leaves a debt.
 
-use super::Replicas;
+use super::follower_reads::FollowerReads;
+use super::partitions::Partitions;
+use crate::config::broker::BrokerConfig;
 use crate::config::lookup::Lookup;
 use crate::config::throttle::{self, FOLLOWER_RATE, LEADER_RATE, MOVE_RATE};
-use crate::env::{Env, TurnContext};
-use crate::metadata::Resource;
+use crate::metadata::{Metadata, Resource};
+use crate::peers::Peers;
 use crate::peers::frame::{Frame, Membership};
 use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::{LogId, Mono, Offset};
@@ -61,7 +63,7 @@ struct Flow {
 
 /// The throttles of the logs that this node leads.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Throttle {
+pub(crate) struct Throttle {
     /// The end of the metadata from which the rates were read.
     seen: Offset,
     /// Bytes per second; empty without any throttle.
@@ -78,22 +80,22 @@ pub(super) struct Throttle {
 }
 
 impl Throttle {
-    fn read_rates(&mut self, env: &Env) {
-        let lookup = Lookup { metadata: &env.metadata, config: &env.config };
+    fn read_rates(&mut self, metadata: &Metadata, config: &BrokerConfig, peers: &Peers) {
+        let lookup = Lookup { metadata, config };
         let own = |key| throttle::rate(lookup.broker(key)?.0);
         let moves = own(MOVE_RATE);
         let mut rates = vec![(Limit::Leader, own(LEADER_RATE)), (Limit::MovesOut, moves)];
-        for node in env.peers.nodes() {
-            let set = |of| env.metadata.configs(&Resource::broker(of)).get(FOLLOWER_RATE);
+        for node in peers.nodes() {
+            let set = |of| metadata.configs(&Resource::broker(of)).get(FOLLOWER_RATE);
             let rate = match set(Some(node)).or(set(None)) {
                 Some(dynamic) => throttle::rate(dynamic),
-                None => env.peers.profile(node).and_then(|profile| profile.follower_rate),
+                None => peers.profile(node).and_then(|profile| profile.follower_rate),
             };
             rates.extend([(Limit::Follower(node), rate), (Limit::MovesIn(node), moves)]);
         }
         self.rates = rates.into_iter().filter_map(|(limit, rate)| Some((limit, rate?))).collect();
         self.budgets.retain(|limit, _| self.rates.contains_key(limit));
-        self.seen = env.metadata.end();
+        self.seen = metadata.end();
     }
 
     fn refill(&mut self, now: Mono) {
@@ -111,16 +113,20 @@ impl Throttle {
             self.budgets.entry(*limit).and_modify(|budget| *budget -= bytes);
         }
     }
-}
 
-impl Replicas {
     /// The limits on what this leader sends to a replica. A voter has none while it is in sync, or
     /// while commits wait for it.
-    fn limits(&self, env: &Env, log: LogId, to: ReplicaId) -> Vec<Limit> {
-        if self.throttle.rates.is_empty() || log == LogId::METADATA {
+    fn limits(
+        &self,
+        partitions: &Partitions,
+        metadata: &Metadata,
+        log: LogId,
+        to: ReplicaId,
+    ) -> Vec<Limit> {
+        if self.rates.is_empty() || log == LogId::METADATA {
             return Vec::new();
         }
-        let partition = self.partition(log);
+        let partition = partitions.at(log);
         let replica = &partition.replicated.replica;
         let members = &replica.hard().configuration;
         let is_in_sync = |id| {
@@ -133,35 +139,37 @@ impl Replicas {
             return Vec::new();
         }
         let (config, index) = (&partition.config, partition.index);
-        let known = env.metadata.topic_by_id(partition.topic).and_then(|t| t.partition(index));
+        let known = metadata.topic_by_id(partition.topic).and_then(|t| t.partition(index));
         let is_move = !is_voter && known.is_some_and(|known| !known.target.is_empty());
         let all = [
-            (Limit::Leader, config.throttled_leaders.contains(index, env.me())),
+            (Limit::Leader, config.throttled_leaders.contains(index, replica.me().node)),
             (Limit::Follower(to.node), config.throttled_followers.contains(index, to.node)),
             (Limit::MovesOut, is_move),
             (Limit::MovesIn(to.node), is_move),
         ];
-        let applies = |(limit, is): &(Limit, bool)| *is && self.throttle.rates.contains_key(limit);
+        let applies = |(limit, is): &(Limit, bool)| *is && self.rates.contains_key(limit);
         all.into_iter().filter(applies).map(|(limit, _)| limit).collect()
     }
 
-    /// How many of `bytes_max` an Append may carry now. If none, it is sent later or repeated.
+    /// How many of `bytes_max` an Append may carry in tick `now`. If none, it is sent later or
+    /// repeated.
     pub(super) fn allowance(
         &mut self,
-        env: &Env,
+        partitions: &Partitions,
+        metadata: &Metadata,
+        now: u64,
         (log, to): (LogId, ReplicaId),
         (message, span): (Message, Span),
         bytes_max: u32,
     ) -> Option<u32> {
-        let limits = self.limits(env, log, to);
+        let limits = self.limits(partitions, metadata, log, to);
         if limits.is_empty() {
             return Some(bytes_max);
         }
-        let (throttle, now) = (&mut self.throttle, self.ticks);
-        throttle.receivers.extend(limits.iter().filter_map(|limit| limit.receiver()));
-        let budgets = limits.iter().map(|limit| throttle.budgets.get(limit).copied().unwrap_or(0));
+        self.receivers.extend(limits.iter().filter_map(|limit| limit.receiver()));
+        let budgets = limits.iter().map(|limit| self.budgets.get(limit).copied().unwrap_or(0));
         let bytes = budgets.fold(i64::from(bytes_max), i64::min);
-        let flow = throttle.flows.entry((log, to)).or_default();
+        let flow = self.flows.entry((log, to)).or_default();
         flow.used_at = now;
         let is_repeat = |(from, at)| from == span.from && now - at < REPEAT_TICKS;
         if flow.reserved.is_some() || flow.sent.is_some_and(is_repeat) {
@@ -169,76 +177,102 @@ impl Replicas {
         }
         if bytes <= 0 || flow.held.is_some() {
             if flow.held.replace(message).is_none() {
-                throttle.queue.push_back((log, to));
+                self.queue.push_back((log, to));
             }
             return None;
         }
         flow.reserved = Some((bytes as u32, limits.clone()));
-        throttle.charge(&limits, bytes);
+        self.charge(&limits, bytes);
         Some(bytes as u32)
     }
 
     /// An Append with records leaves: settles what was reserved for it.
-    pub(super) fn count_sent(&mut self, (log, to): (LogId, ReplicaId), span: Span, bytes: usize) {
-        let Some(flow) = self.throttle.flows.get_mut(&(log, to)) else { return };
+    pub(super) fn count_sent(
+        &mut self,
+        partitions: &Partitions,
+        now: u64,
+        (log, to): (LogId, ReplicaId),
+        span: Span,
+        bytes: usize,
+    ) {
+        let Some(flow) = self.flows.get_mut(&(log, to)) else { return };
         let Some((reserved, limits)) = flow.reserved.take() else { return };
-        flow.sent = Some((span.from, self.ticks));
-        let committed = self.partitions.get(&log).map(|partition| partition.high_watermark().0);
+        flow.sent = Some((span.from, now));
+        let committed = partitions.get(&log).map(|partition| partition.high_watermark().0);
         if Some(span.to) >= committed {
             flow.level.get_or_insert(span.to);
         }
-        self.throttle.charge(&limits, bytes as i64 - i64::from(reserved));
+        self.charge(&limits, bytes as i64 - i64::from(reserved));
     }
 
     /// Whether a learner has outrun its throttle, if it has one. As a voter it has none.
-    pub(crate) fn has_caught_up(&self, env: &Env, log: LogId, follower: &Follower) -> bool {
-        let level = self.throttle.flows.get(&(log, follower.id)).and_then(|flow| flow.level);
-        let goal = level.unwrap_or(self.partition(log).high_watermark().0);
-        follower.ack.held >= Some(goal) || self.limits(env, log, follower.id).is_empty()
+    pub fn has_caught_up(
+        &self,
+        partitions: &Partitions,
+        metadata: &Metadata,
+        log: LogId,
+        follower: &Follower,
+    ) -> bool {
+        let level = self.flows.get(&(log, follower.id)).and_then(|flow| flow.level);
+        let goal = level.unwrap_or(partitions.at(log).high_watermark().0);
+        follower.ack.held >= Some(goal)
+            || self.limits(partitions, metadata, log, follower.id).is_empty()
     }
 
     /// Another leader has throttled records for these nodes.
-    pub(crate) fn on_throttling(&mut self, leader: NodeId, receivers: Vec<NodeId>) {
-        self.throttle.rivals.extend(receivers.into_iter().map(|to| ((to, leader), self.ticks)));
+    pub fn on_throttling(&mut self, now: u64, leader: NodeId, receivers: Vec<NodeId>) {
+        self.rivals.extend(receivers.into_iter().map(|to| ((to, leader), now)));
     }
 
-    /// Refills the budgets, and sends what has waited for them.
-    pub(crate) fn throttle_tick(&mut self, env: &mut Env, ctx: &mut TurnContext<'_>) {
-        let (throttle, now) = (&mut self.throttle, self.ticks);
-        if throttle.seen != env.metadata.end() || now.is_multiple_of(RATES_TICKS) {
-            throttle.read_rates(env);
+    /// Refills the budgets. Returns the flows with a held Append, longest waiting first.
+    pub(super) fn tick(
+        &mut self,
+        metadata: &Metadata,
+        config: &BrokerConfig,
+        peers: &Peers,
+        reads: &FollowerReads,
+        (mono, now): (Mono, u64),
+    ) -> VecDeque<(LogId, ReplicaId)> {
+        if self.seen != metadata.end() || now.is_multiple_of(RATES_TICKS) {
+            self.read_rates(metadata, config, peers);
         }
-        throttle.rivals.retain(|_, at| now - *at <= SHARE_TICKS);
-        throttle.refill(ctx.now.mono);
+        self.rivals.retain(|_, at| now - *at <= SHARE_TICKS);
+        self.refill(mono);
         let mut unused = Vec::new();
-        throttle.flows.retain(|key, flow| {
-            unused.extend(flow.reserved.take_if(|_| !self.follower_reads.contains_key(key)));
+        self.flows.retain(|key, flow| {
+            unused.extend(flow.reserved.take_if(|_| !reads.has(*key)));
             flow.held.is_some() || now - flow.used_at < IDLE_TICKS
         });
-        unused.iter().for_each(|(bytes, limits)| throttle.charge(limits, -i64::from(*bytes)));
-        for (log, to) in std::mem::take(&mut throttle.queue) {
-            let held = self.throttle.flows.get_mut(&(log, to)).and_then(|flow| flow.held.take());
-            if let Some(message) = held.filter(|message| self.is_still_due(log, to, message)) {
-                self.send_to_replica(env, ctx, log, to, message);
-            }
-        }
-        if !self.throttle.receivers.is_empty() {
-            let receivers = std::mem::take(&mut self.throttle.receivers).into_iter().collect();
-            env.peers.say_all(&Frame::Membership(Membership::Throttling(receivers)));
-        }
+        unused.iter().for_each(|(bytes, limits)| self.charge(limits, -i64::from(*bytes)));
+        std::mem::take(&mut self.queue)
     }
 
-    /// Whether a held Append is still what the leader would send.
-    fn is_still_due(&self, log: LogId, to: ReplicaId, message: &Message) -> bool {
-        let (Some(partition), Body::Append(append)) = (self.partitions.get(&log), &message.body)
-        else {
-            return false;
-        };
-        let replica = &partition.replicated.replica;
-        let is_next =
-            |f: &Follower| f.id == to && f.next.max(replica.log().start()) == append.span.from;
-        replica.speaks()
-            && replica.epoch() == message.epoch
-            && replica.followers().iter().any(is_next)
+    /// Takes the held Append of a flow, if the leader would still send it.
+    pub(super) fn take_held(
+        &mut self,
+        partitions: &Partitions,
+        (log, to): (LogId, ReplicaId),
+    ) -> Option<Message> {
+        let held = self.flows.get_mut(&(log, to))?.held.take();
+        held.filter(|message| is_still_due(partitions, log, to, message))
     }
+
+    /// Tells the other leaders with which of the followers' rates this one competes.
+    pub(super) fn announce_receivers(&mut self, peers: &mut Peers) {
+        if !self.receivers.is_empty() {
+            let receivers = std::mem::take(&mut self.receivers).into_iter().collect();
+            peers.say_all(&Frame::Membership(Membership::Throttling(receivers)));
+        }
+    }
+}
+
+/// Whether a held Append is still what the leader would send.
+fn is_still_due(partitions: &Partitions, log: LogId, to: ReplicaId, message: &Message) -> bool {
+    let (Some(partition), Body::Append(append)) = (partitions.get(&log), &message.body) else {
+        return false;
+    };
+    let replica = &partition.replicated.replica;
+    let is_next =
+        |f: &Follower| f.id == to && f.next.max(replica.log().start()) == append.span.from;
+    replica.speaks() && replica.epoch() == message.epoch && replica.followers().iter().any(is_next)
 }

@@ -16,7 +16,7 @@ impl Shard {
         match node.stage() {
             Stage::Booting | Stage::Starting(_) => Readiness::Recovering,
             Stage::Draining => Readiness::Stopping,
-            _ if node.replicas().condition() == Condition::Stopping => Readiness::Stopping,
+            _ if node.replicas().health.condition() == Condition::Stopping => Readiness::Stopping,
             Stage::Serving if !node.is_cut_off() => Readiness::Ready,
             Stage::Serving | Stage::Joining => waiting(node),
         }
@@ -36,7 +36,7 @@ impl Shard {
         let controller = node.leader_of(LogId::METADATA).filter(|(leader, _)| is_active(*leader));
         ClusterRow {
             condition: match node.is_clustered() {
-                true => node.replicas().condition(),
+                true => node.replicas().health.condition(),
                 false => Condition::Healthy,
             },
             readiness,
@@ -49,7 +49,7 @@ impl Shard {
 /// What a node without current metadata waits for.
 fn waiting(node: &Node) -> Readiness {
     let is_up = |peer: NodeId| peer == node.me() || node.peers().is_alive(peer);
-    let members = node.replicas().metadata_replicas();
+    let members = node.replicas().partitions.metadata_replicas();
     let missing = node.peers().nodes().filter(|peer| !is_up(*peer));
     let waiting = if members.version == 0 {
         Readiness::Forming(missing.collect())
@@ -86,7 +86,7 @@ pub(super) fn replication(
 fn row(node: &Node, topic: Arc<str>, index: i32, partition: &Partition) -> ReplicationRow {
     let log = partition.log;
     let is_alive = |peer: NodeId| peer == node.me() || node.peers().is_reachable(peer);
-    let reported = (node.leader_of(log), node.replicas().isr(log));
+    let reported = (node.leader_of(log), node.replicas().leaders.isr(log));
     let Led { leader, isr, replicas, .. } = Led::of(node.metadata(), partition, reported, is_alive);
     let led = node.leads(log).then(|| {
         let own = node.partition(log);

@@ -13,7 +13,6 @@ use crate::auth::accounts::{Exchange, Verdict};
 use crate::auth::entry::{Proof, Stage};
 use crate::auth::mechanism::Mechanism;
 use crate::base::{ConnId, RequestId};
-use crate::env::Env;
 use crate::seam::{Body, CloseReason, Fact, Now, Outbox};
 use bytes::{BufMut, Bytes, BytesMut};
 use sordini_log::Mono;
@@ -134,7 +133,7 @@ impl Shard {
             unreachable!("a token is taken only where one is expected");
         };
         let mechanism = exchange.mechanism();
-        let (accounts, Env { confidence, config, metadata, .. }) = self.node.accounts_mut();
+        let (accounts, confidence, config, metadata) = self.node.accounts_mut();
         let listener = (session.listener, config.sasl(session.listener));
         let listener = (listener.0, listener.1.expect("it asks who he is"));
         let judge = || accounts.judge(now.wall, listener, exchange, token, metadata);

@@ -6,7 +6,6 @@
 
 use super::{Shard, entry::Dismissal};
 use crate::base::{ConnId, ListenerId};
-use crate::env::Env;
 use crate::quota::answers::{tell, told};
 use crate::quota::meters::ms;
 use crate::quota::{Client, Limit, account, account_of_address};
@@ -32,12 +31,11 @@ impl Shard {
     /// Charges whoever asked for the answers that are about to leave.
     pub(super) fn charge(&mut self, now: Now) {
         let windows = self.node.config().quota_windows;
-        let Env { waits, meters, metadata, .. } = self.node.env_mut();
-        let (replies, quotas) = (waits.replies_mut(), metadata.quotas());
+        let (quotas, meters, waits) = self.node.quotas_mut();
         if quotas.is_empty() {
             return;
         }
-        for (id, reply) in replies {
+        for (id, reply) in waits.replies_mut() {
             let Some(session) = self.sessions.get_mut(&id.conn) else { continue };
             let Some((key, version, came)) = session.asked(id.seq) else { continue };
             if session.listener == ListenerId::OWN {
@@ -85,8 +83,7 @@ impl Shard {
     /// Charges the Produce requests of a connection that closes before their responses.
     pub(super) fn charge_unanswered(&mut self, now: Mono, conn: ConnId) {
         let window = self.node.config().quota_windows.requests;
-        let Env { meters, metadata, .. } = self.node.env_mut();
-        let quotas = metadata.quotas();
+        let (quotas, meters, _) = self.node.quotas_mut();
         let session = &self.sessions[&conn];
         let client = Client { user: &session.principal.name, id: &session.client_id };
         if session.listener != ListenerId::OWN
@@ -114,8 +111,8 @@ impl Shard {
     /// Holds a connection's first Produce request until its client has paid for what it sent on
     /// earlier ones. Returns whether it does.
     pub(super) fn inherit_debt(&mut self, now: Mono, conn: ConnId, frame: &Bytes) -> bool {
-        let Env { meters, metadata, config, .. } = self.node.env_mut();
-        let quotas = metadata.quotas();
+        let window = self.node.config().quota_windows.requests;
+        let (quotas, meters, _) = self.node.quotas_mut();
         if quotas.is_empty() {
             return false;
         }
@@ -131,7 +128,7 @@ impl Shard {
         session.has_produced = true;
         let client =
             Client { user: &session.principal.name, id: &header.client_id.unwrap_or_default() };
-        let window = config.quota_windows.requests;
+
         let owed = meters.purse(now, window, account(quotas, Limit::Produced, client)).owed();
         if owed.is_zero() {
             return false;
@@ -146,8 +143,7 @@ impl Shard {
     /// later.
     pub(super) fn count_connection(&mut self, now: Now, conn: ConnId) {
         let window = self.node.config().quota_windows.requests;
-        let Env { meters, metadata, .. } = self.node.env_mut();
-        let quotas = metadata.quotas();
+        let (quotas, meters, _) = self.node.quotas_mut();
         if quotas.is_empty() {
             return;
         }

@@ -78,7 +78,12 @@ impl Coordinators {
         if topics.is_empty() || !env.is_clustered() {
             return Served::after(needs, answer);
         }
-        replicas.confirm_reads(env, ctx, &mut needs);
+        replicas.read_index.confirm_reads(
+            &mut replicas.partitions,
+            &mut env.peers,
+            ctx,
+            &mut needs,
+        );
         let due = ctx.now.mono.after_ms(WAIT_MS);
         self.groups.by_name.next.push(Held { call, answer, needs, topics, due });
         Served::Waits(Wait::Members)
@@ -92,14 +97,16 @@ impl Coordinators {
             if round.ask_at <= now {
                 self.ask_voters(replicas, env, now, &mut round);
             }
-            let applied = env.metadata.end();
+            let applied = replicas.metadata.end();
             let is_applied = |id| round.ends.get(&id).is_some_and(|end| *end <= applied);
-            if !round.held.is_empty() && !replicas.metadata_replicas().is_quorum(is_applied) {
+            if !round.held.is_empty()
+                && !replicas.partitions.metadata_replicas().is_quorum(is_applied)
+            {
                 self.groups.by_name.round = Some(round);
                 return;
             }
             for held in round.held {
-                let exists = |id: &TopicId| env.metadata.topic_by_id(*id).is_some();
+                let exists = |id: &TopicId| replicas.metadata.topic_by_id(*id).is_some();
                 match held.topics.iter().all(exists) {
                     true => {
                         release(replicas, env, held.call, Served::after(held.needs, held.answer))
@@ -125,7 +132,8 @@ impl Coordinators {
     fn ask_voters(&mut self, replicas: &Replicas, env: &mut Env, now: Mono, round: &mut Round) {
         let mut next = std::mem::take(&mut self.groups.by_name.next);
         for all in [&mut round.held, &mut next] {
-            let is_over = |held: &mut Held| held.due <= now || replicas.is_void(env, &held.needs);
+            let is_over =
+                |held: &mut Held| held.due <= now || replicas.partitions.is_void(&held.needs);
             for held in all.extract_if(.., is_over).collect::<Vec<_>>() {
                 self.abandon(
                     replicas,
@@ -138,8 +146,8 @@ impl Coordinators {
         self.groups.by_name.next = next;
         round.ask_at = now.after_ms(REPEAT_MS);
         let frame = Frame::WantMetadataEnd { round: round.number };
-        for id in replicas.metadata_replicas().members() {
-            if id.node == env.me() && id.life == replicas.directory_id() {
+        for id in replicas.partitions.metadata_replicas().members() {
+            if id.node == env.me() && id.life == replicas.partitions.directory_id() {
                 round.ends.insert(id, replicas.partition(LogId::METADATA).end());
             } else if env.peers.predates_queries(id.node) {
                 // It would never respond, and commits must go on during a rolling upgrade.
@@ -180,6 +188,6 @@ impl Coordinators {
 fn release(replicas: &Replicas, env: &mut Env, call: Call, served: Served) {
     // The request may have gone with its connection.
     if env.waits.take(call.id).is_some() {
-        replicas.complete_request(env, call, served);
+        replicas.partitions.complete_request(&mut env.waits, call, served);
     }
 }

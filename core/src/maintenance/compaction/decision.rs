@@ -35,8 +35,8 @@ impl Maintenance {
         let work = self.compactor.work.as_ref().expect("it asks");
         let (log, (topic, partition), horizon_max) = (work.log, work.partition, work.horizon_max);
         let retention_ms = replicas.partition(log).config.delete_retention_ms;
-        let wall = replicas.wall(ctx.now);
-        let before = env.compaction_of(topic, partition);
+        let wall = replicas.store.wall(ctx.now);
+        let before = replicas.metadata.compaction_of(topic, partition);
         let mut compaction = before.go_on(through, wall.0, retention_ms);
         let cleaned =
             mutant!(R16, self.cleaned_by_all(replicas, log).max(before.point.horizon), through);
@@ -70,7 +70,7 @@ impl Maintenance {
         at: Mono,
     ) {
         let (topic, partition) = self.compactor.work.as_ref().expect("it waits").partition;
-        let decided = env.compaction_of(topic, partition).point;
+        let decided = replicas.metadata.compaction_of(topic, partition).point;
         if decided.through == through {
             let step = self.apply_decision(replicas, decided.horizon);
             self.continue_cleaning(controller, replicas, env, ctx, step);
@@ -107,7 +107,7 @@ impl Maintenance {
     fn others_are_as_clean(&self, replicas: &Replicas, log: LogId) -> bool {
         let own = replicas.storage().clean_point(log);
         let is_exact = self.compactor.logs.get(&log).is_some_and(|state| state.exact == Some(own));
-        replicas.other_replicas(log).into_iter().all(|id| {
+        replicas.partitions.other_replicas(log).into_iter().all(|id| {
             let other = self.reported_by(log, id);
             is_exact && other.through >= own.through && other.horizon >= own.horizon
         })
@@ -126,7 +126,8 @@ impl Maintenance {
         log: LogId,
         point: CleanPoint,
     ) {
-        if replicas.partitions().contains_key(&log) && replicas.other_replicas(log).contains(&from)
+        if replicas.partitions.contains_key(&log)
+            && replicas.partitions.other_replicas(log).contains(&from)
         {
             self.compactor.logs.entry(log).or_default().reported.insert(from, point);
         }
@@ -136,7 +137,7 @@ impl Maintenance {
     pub(super) fn prune_clean_points(&mut self, replicas: &Replicas, env: &Env) {
         let Compactor { logs, pruned, .. } = &mut self.compactor;
         for log in pruned.rotate(logs, env.limits.scan_items_max) {
-            let Some(partition) = replicas.partitions().get(&log) else {
+            let Some(partition) = replicas.partitions.get(&log) else {
                 logs.remove(&log);
                 continue;
             };

@@ -47,9 +47,9 @@ impl Maintenance {
             pause.progress_at = now;
             let is_due =
                 replicas.storage().needs_checkpoint(log) || replicas.storage().has_cleaned();
-            replicas.request_checkpoint_if(is_due && !replicas.storage().is_checkpointing());
+            replicas.checkpoints.request_if(is_due && !replicas.storage().is_checkpointing());
         } else if replicas.storage().has_room_for(ctx.now, bytes)
-            && let Some(round) = replicas.begin_rewrite(log)
+            && let Some(round) = replicas.store.begin_rewrite(log)
         {
             work.pause = None;
             let step = work.cleaning.begin_stage(round);

@@ -49,14 +49,14 @@ impl Maintenance {
         now: Now,
     ) -> Option<(Vec<LogId>, bool)> {
         let scan = &mut self.compactor.survey.scan;
-        let logs = scan.next(replicas.partitions(), env.limits.scan_items_max, now.mono)?;
-        let wall = replicas.wall(now);
+        let logs = scan.next(&replicas.partitions, env.limits.scan_items_max, now.mono)?;
+        let wall = replicas.store.wall(now);
         for log in logs {
-            let Finding { choice, waits, must_roll } = self.assess(replicas, env, wall, log);
+            let Finding { choice, waits, must_roll } = self.assess(replicas, wall, log);
             self.compactor.survey.found.extend(choice.map(|(dirt, _)| (dirt, log)));
             self.compactor.survey.waits |= waits;
             if must_roll {
-                replicas.end_segment(log);
+                replicas.store.end_segment(log);
             }
         }
         if self.compactor.survey.scan.is_running() {
@@ -68,9 +68,9 @@ impl Maintenance {
     }
 
     /// What can be cleaned of a log now.
-    pub(super) fn assess(&self, replicas: &Replicas, env: &Env, now: Wall, log: LogId) -> Finding {
+    pub(super) fn assess(&self, replicas: &Replicas, now: Wall, log: LogId) -> Finding {
         let mut finding = Finding::default();
-        let Some(partition) = replicas.partitions().get(&log) else { return finding };
+        let Some(partition) = replicas.partitions.get(&log) else { return finding };
         let is_ours = partition.config.cleanup_compact && log != LogId::METADATA;
         if !is_ours || replicas.storage().needs_checkpoint(log) || self.repairs.has(log) {
             return finding;
@@ -78,7 +78,7 @@ impl Maintenance {
         let segments = replicas.storage().segments(log);
         let clean = replicas.storage().clean_point(log).through.max(partition.start());
         let checkpointed = replicas.storage().checkpointed(log);
-        let compaction = env.compaction_of(partition.topic, partition.index);
+        let compaction = replicas.metadata.compaction_of(partition.topic, partition.index);
         let decided = compaction.point;
         if decided.through > clean {
             let count = segments.partition_point(|s| s.base < decided.through);
@@ -100,7 +100,7 @@ impl Maintenance {
             finding.waits = segments[..count].iter().any(|s| s.next > checkpointed);
             // Where it was decided a new one had begun.
             finding.must_roll = count == segments.len();
-        } else if replicas.leads(log) {
+        } else if replicas.partitions.leads(log) {
             let stable = mutant!(K07, partition.last_stable_offset(), partition.end());
             // A log that grows all the time always has some that the checkpoint does not name yet.
             let named = segments.partition_point(|s| s.next <= checkpointed);
