@@ -8,8 +8,8 @@ const LAYERS: [(&str, bool); 9] = [
     ("base caps counts digest limits pattern validation", true),
     ("acl auth config metadata quota seam", true),
     (
-        "env fetch group introduction offsets partition partition_answers peers response session \
-         txn waits",
+        "context fetch group introduction offsets partition partition_answers peers response \
+         session txn waits",
         true,
     ),
     ("replicas", false),

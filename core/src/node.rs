@@ -12,32 +12,46 @@ mod replication;
 mod requests;
 mod state;
 
-pub use crate::env::{RequestContext, Stage, Ticket, TurnContext};
+pub use crate::context::{RequestContext, Stage, Ticket, TurnContext};
 pub use crate::response::Reply;
 pub use compat::*;
 
 use crate::admission::Admission;
 use crate::auth::accounts::Accounts;
+use crate::auth::confidence::Confidence;
 use crate::base::ConnId;
 use crate::config::broker::BrokerConfig;
-use crate::controller::Controller;
-use crate::coordinator::{Coordinators, LoadRead};
-use crate::env::Env;
+use crate::context::Local;
+use crate::controller::{Controller, Drafting};
+use crate::coordinator::{Coordinators, Host, LoadRead};
 use crate::fetch::ReadError;
 use crate::limits::Limits;
 use crate::maintenance::Maintenance;
+use crate::peers::Peers;
+use crate::peers::listeners::Listeners;
+use crate::quota::Meters;
 use crate::read::Reads;
 use crate::replicas::Replicas;
 use crate::seam::{Completion, Done, Outbox};
-use crate::waits::{Served, Wait};
+use crate::waits::{Served, Wait, Waits};
 use dynamic::DynamicSettings;
+use rand_chacha::ChaCha8Rng;
+use rand_core::SeedableRng;
 use sordini_log::{LogId, Mono, Note, StorageConfig};
 use sordini_marks::Mark;
 
 /// One broker's state, but for the sessions of its clients.
 #[derive(Clone, Debug)]
 pub struct Node {
-    env: Env,
+    local: Local,
+    peers: Peers,
+    /// The requests that wait, and the responses that are ready.
+    waits: Waits,
+    rng: ChaCha8Rng,
+    /// How much of their quotas clients have used.
+    meters: Meters,
+    /// Results that depend on secrets, which a recording stores in place of those.
+    confidence: Confidence,
     replicas: Replicas,
     admission: Admission,
     controller: Controller,
@@ -58,10 +72,17 @@ impl Node {
         storage: StorageConfig,
         seed: [u8; 32],
     ) -> Node {
+        let others = config.members.iter().copied().filter(|node| *node != config.node_id);
+        let peers = Peers::new(config.node_id, others).with_roster(config.roster.clone());
         Node {
             replicas: Replicas::new(storage, !config.members.is_empty()),
             accounts: Accounts::new(&config, seed),
-            env: Env::new(config, limits, seed),
+            peers: peers.with_listeners(Listeners::of(&config)),
+            local: Local { config, limits, stage: Stage::Booting },
+            waits: Waits::default(),
+            rng: ChaCha8Rng::from_seed(seed),
+            meters: Meters::default(),
+            confidence: Confidence::default(),
             admission: Admission::default(),
             controller: Controller::new(),
             coordinators: Coordinators::default(),
@@ -72,9 +93,25 @@ impl Node {
         }
     }
 
+    /// Borrows the coordinators, and the components that their methods take.
+    pub(crate) fn lend_coordinators(
+        &mut self,
+    ) -> (&mut Coordinators, &mut Controller, &mut Replicas, Host<'_>) {
+        let Node { coordinators, controller, replicas, local, peers, waits, rng, .. } = self;
+        (coordinators, controller, replicas, Host { local, peers, waits, rng })
+    }
+
+    /// Borrows the controller, and what a proposal takes.
+    pub(crate) fn lend_controller(
+        &mut self,
+    ) -> (&mut Controller, &mut Replicas, &Local, &mut Peers, Drafting<'_>) {
+        let Node { controller, replicas, local, peers, rng, meters, confidence, .. } = self;
+        (controller, replicas, local, peers, Drafting { rng, meters, confidence })
+    }
+
     /// Puts changed dynamic broker settings into effect.
     pub fn apply_dynamic_settings(&mut self, out: &mut Outbox) {
-        self.settings.apply(&self.replicas.metadata, &self.env, out);
+        self.settings.apply(&self.replicas.metadata, &self.local, out);
     }
 
     /// Starts recovery.
@@ -85,7 +122,7 @@ impl Node {
     /// A disk operation has completed.
     pub fn disk(&mut self, ctx: &mut TurnContext<'_>, completion: Completion) {
         let Done::Ticket(number) = completion.done else {
-            let notes = self.replicas.store.complete(&mut self.env, ctx, completion);
+            let notes = self.replicas.store.complete(&self.local, ctx, completion);
             return self.handle_notes(ctx, notes);
         };
         let result = completion.result;
@@ -97,9 +134,14 @@ impl Node {
             return;
         };
         match ticket {
-            Ticket::Request { id, slot } => {
-                self.reads.on_request_read(&mut self.replicas, &mut self.env, ctx, id, slot, result)
-            }
+            Ticket::Request { id, slot } => self.reads.on_request_read(
+                &mut self.replicas,
+                &self.local,
+                &mut self.peers,
+                &mut self.waits,
+                ctx,
+                (id, slot, result),
+            ),
             Ticket::Damage(suspicion) => {
                 let Some(damage) = self.replicas.cold_reads().on_verified(ctx, suspicion, result)
                 else {
@@ -113,18 +155,21 @@ impl Node {
                     self.replicas.cold_reads().verify_range(ctx, rest);
                 }
             }
-            Ticket::Compaction(number) => self.maintenance.on_cleaning_io(
-                &mut self.controller,
-                &mut self.replicas,
-                &mut self.env,
-                ctx,
-                number,
-                result,
-            ),
+            Ticket::Compaction(number) => {
+                self.maintenance.on_cleaning_io(
+                    &mut self.replicas,
+                    &self.local,
+                    ctx,
+                    number,
+                    result,
+                );
+                self.propose_compaction(ctx);
+            }
             Ticket::Aborted(log) => {
                 let is_rewritten = self.maintenance.is_rewriting(log);
                 let Some(lost) = self.replicas.on_aborted_index_io(
-                    &mut self.env,
+                    &self.local,
+                    &mut self.waits,
                     ctx,
                     log,
                     is_rewritten,
@@ -135,31 +180,35 @@ impl Node {
                 self.drive(ctx, log);
                 if lost.is_sole_voter {
                     self.replicas.load_aborted_index(ctx, log);
-                    self.env.waits.look_again(log);
+                    self.waits.look_again(log);
                 }
             }
-            Ticket::Load { topic, index, log } => self.coordinators.on_read(
-                &mut self.controller,
-                &mut self.replicas,
-                &mut self.env,
-                ctx,
-                topic,
-                LoadRead { index, log, result },
-            ),
+            Ticket::Load { topic, index, log } => {
+                let (coordinators, controller, replicas, mut host) = self.lend_coordinators();
+                coordinators.on_read(
+                    controller,
+                    replicas,
+                    &mut host,
+                    ctx,
+                    topic,
+                    LoadRead { index, log, result },
+                )
+            }
             Ticket::Groups(..) | Ticket::Transactions(..) => unreachable!("loads use `Load`"),
             Ticket::Follower(log, to) => {
-                self.replicas.on_follower_read(&mut self.env, ctx, (log, to), result)
+                self.replicas.on_follower_read(&self.local, &mut self.peers, ctx, (log, to), result)
             }
             Ticket::Scrub(piece) => self.maintenance.on_scrub_located(
                 &mut self.replicas,
-                &mut self.env,
+                &self.local,
                 ctx,
                 piece,
                 result,
             ),
             Ticket::Repair(number) => self.maintenance.on_repair_io(
                 &mut self.replicas,
-                &mut self.env,
+                &self.local,
+                &mut self.peers,
                 ctx,
                 number,
                 result,
@@ -169,18 +218,19 @@ impl Node {
 
     /// Runs the timers that are due.
     pub fn tick(&mut self, ctx: &mut TurnContext<'_>) {
-        let notes = self.replicas.store.tick(&mut self.env, ctx);
+        let notes = self.replicas.store.tick(&self.local, ctx);
         self.handle_notes(ctx, notes);
         self.expire_requests(ctx);
         self.report_lost_leaders(ctx);
         self.cluster_tick(ctx);
         self.replicas.producer_count.continue_count(
             &self.replicas.partitions,
-            &self.env.limits,
+            &self.local.limits,
             ctx.now.mono,
         );
-        self.coordinators.tick(&mut self.controller, &mut self.replicas, &mut self.env, ctx);
-        self.maintenance.tick(&mut self.replicas, &mut self.env, ctx);
+        let (coordinators, controller, replicas, mut host) = self.lend_coordinators();
+        coordinators.tick(controller, replicas, &mut host, ctx);
+        self.maintenance.tick(&mut self.replicas, &self.local, ctx);
     }
 
     /// End of a turn: completes what has become ready, replicates, and closes the commit batch.
@@ -188,12 +238,20 @@ impl Node {
         while let Some(inbound) = self.replicas.congestion.next_deferred(&self.replicas.store) {
             self.receive(ctx, inbound);
         }
-        self.reads.retry_fetches(&mut self.replicas, &mut self.env, ctx);
-        self.coordinators.flush(&mut self.controller, &mut self.replicas, &mut self.env, ctx);
-        self.maintenance.compact(&mut self.controller, &mut self.replicas, &mut self.env, ctx);
+        self.reads.retry_fetches(
+            &mut self.replicas,
+            &self.local,
+            &mut self.peers,
+            &mut self.waits,
+            ctx,
+        );
+        let (coordinators, controller, replicas, mut host) = self.lend_coordinators();
+        coordinators.flush(controller, replicas, &mut host, ctx);
+        self.maintenance.compact(&mut self.replicas, &self.local, ctx);
+        self.propose_compaction(ctx);
         self.replicate(ctx);
         self.advance_transfers(ctx);
-        self.replicas.flush_storage(&self.env, ctx);
+        self.replicas.flush_storage(&self.local, &self.waits, ctx);
     }
 
     /// When the node wants a tick.
@@ -201,18 +259,18 @@ impl Node {
         let deadlines = [
             self.replicas.storage().deadline(),
             self.replicas.scan_deadline(),
-            self.env.waits.deadline(),
+            self.waits.deadline(),
             self.cluster_deadline(),
             self.coordinators.deadline(),
-            self.maintenance.deadline(&self.replicas, &self.env),
+            self.maintenance.deadline(&self.replicas, &self.local),
         ];
         deadlines.into_iter().flatten().min()
     }
 
     /// Completes the requests that have timed out. Their changes may still be committed.
     fn expire_requests(&mut self, ctx: &mut TurnContext<'_>) {
-        while let Some(id) = self.env.waits.next_due(ctx.now.mono) {
-            let (call, served) = match self.env.waits.take(id).expect("it is due") {
+        while let Some(id) = self.waits.next_due(ctx.now.mono) {
+            let (call, served) = match self.waits.take(id).expect("it is due") {
                 Wait::Answer { call, mut answer, .. } => {
                     self.replicas.store.marks().mark(Mark::AnswerExpired);
                     answer.time_out();
@@ -220,13 +278,14 @@ impl Node {
                 }
                 Wait::Fetch(fetch) => {
                     self.replicas.store.marks().mark(Mark::FetchExpired);
-                    (fetch.call, self.reads.fetch(&mut self.replicas, &mut self.env, ctx, *fetch))
+                    let Node { reads, replicas, local, peers, waits, .. } = self;
+                    (fetch.call, reads.fetch(replicas, local, peers, waits, ctx, *fetch))
                 }
                 Wait::Lookup(mut lookup) => {
                     lookup.answers.fill_rest(&Err(ReadError::TimedOut));
                     (
                         lookup.answers.call,
-                        self.reads.lookup_response(&self.replicas, &self.env, *lookup),
+                        self.reads.lookup_response(&self.replicas, &self.waits, *lookup),
                     )
                 }
                 Wait::Produce(produce) => {
@@ -235,50 +294,64 @@ impl Node {
                 }
                 Wait::Members => unreachable!("the group says when its time is up"),
                 Wait::Stalled(_) | Wait::Held(_) => {
-                    self.env.waits.stop_holding(id.conn);
+                    self.waits.stop_holding(id.conn);
                     continue;
                 }
             };
-            self.replicas.partitions.complete_request(&mut self.env.waits, call, served);
+            self.replicas.partitions.complete_request(&mut self.waits, call, served);
         }
     }
 
     /// A connection has closed: drops the requests that wait on it.
     pub fn forget(&mut self, conn: ConnId) {
-        self.env.waits.forget(conn);
+        self.waits.forget(conn);
         self.coordinators.connection_closed(conn);
     }
 
     /// Begins the last checkpoint, and responds to fetches with what there is.
     fn drain(&mut self, ctx: &mut TurnContext<'_>) {
-        self.replicas.checkpoints.request(self.env.stage);
-        self.env.stage = Stage::Draining;
-        self.reads.complete_idle_fetches(&mut self.replicas, &mut self.env, ctx);
-        self.coordinators.drain(&mut self.controller, &mut self.replicas, &mut self.env, ctx);
+        self.replicas.checkpoints.request(self.local.stage);
+        self.local.stage = Stage::Draining;
+        self.reads.complete_idle_fetches(
+            &mut self.replicas,
+            &self.local,
+            &mut self.peers,
+            &mut self.waits,
+            ctx,
+        );
+        let (coordinators, controller, replicas, mut host) = self.lend_coordinators();
+        coordinators.drain(controller, replicas, &mut host, ctx);
     }
 
     /// Routes what the storage reports.
     fn handle_notes(&mut self, ctx: &mut TurnContext<'_>, mut notes: Vec<Note>) {
+        self.peers.durable = self.replicas.storage().durable().0;
         for note in notes.drain(..) {
             match note {
                 Note::Recovered(found) => self.on_recovered(ctx, *found),
                 Note::Durable(through) => {
-                    if matches!(self.env.stage, Stage::Starting(batch) if batch <= through) {
+                    if matches!(self.local.stage, Stage::Starting(batch) if batch <= through) {
                         self.open(ctx);
                     }
-                    if self.admission.finish_admission(&self.replicas, &mut self.env, through) {
+                    if self.admission.finish_admission(&self.replicas, &mut self.peers, through) {
                         self.found_cluster(ctx);
                         self.check_leadership(ctx, LogId::METADATA);
                     }
                 }
                 Note::CheckpointDone => {
                     self.replicas.on_checkpoint();
-                    self.replicas.write_aborted_indexes(&self.env, ctx, |log| {
+                    self.replicas.write_aborted_indexes(&self.local, ctx, |log| {
                         self.maintenance.is_rewriting(log)
                     });
                 }
                 note => {
-                    if let Some(log) = self.replicas.on_note(&mut self.env, ctx, note) {
+                    if let Some(log) = self.replicas.on_note(
+                        &self.local,
+                        &mut self.peers,
+                        &mut self.waits,
+                        ctx,
+                        note,
+                    ) {
                         self.drive(ctx, log);
                     }
                 }

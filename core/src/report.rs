@@ -74,7 +74,7 @@ impl Shard {
             journal: (levels.journal_bytes, levels.journal_used),
             cached: (levels.cached_bytes, levels.unwritten_bytes),
             requests: self.requests().clone(),
-            errors: node.env().waits.errors().clone(),
+            errors: node.waits().errors().clone(),
             deleted: node.replicas().partitions.deleted_traffic(),
             refusals: self.refusals(),
             state_bytes: node.coordinator_memory(),

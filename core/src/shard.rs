@@ -14,10 +14,10 @@ use crate::auth::token::Keys;
 use crate::auth::{self, Principal};
 use crate::base::{Call, ConnId, ListenerId, Need, RequestId, Scarce};
 use crate::config::broker::BrokerConfig;
+use crate::context::RequestContext;
 use crate::controller::forwarding::ForwardedRequest;
 use crate::counts::{Refusals, Requests};
 use crate::digest;
-use crate::env::RequestContext;
 use crate::group::Client;
 use crate::limits::Limits;
 use crate::node::{Node, Stage, TurnContext};
@@ -100,7 +100,7 @@ impl Shard {
     /// Says what came of things that are said in confidence in the turn that follows, where a life
     /// is lived again.
     pub fn foretell(&mut self, outcomes: Outcomes) {
-        self.node.env_mut().confidence = Confidence::Foretold(outcomes);
+        *self.node.confidence_mut() = Confidence::Foretold(outcomes);
     }
 
     /// The node, to be looked at.
@@ -110,7 +110,7 @@ impl Shard {
 
     /// A number that two shards share if all that decides what follows is the same in both; see [`digest`].
     pub fn digest(&self) -> u64 {
-        let rng = &self.node.env().rng;
+        let rng = self.node.rng();
         digest::of(&(self, rng.get_seed(), rng.get_word_pos()))
     }
 
@@ -221,12 +221,12 @@ impl Shard {
                     marks.mark_if(Mark::WorkersBusy, scarce == Scarce::Workers);
                     let since = session.hold(frame, now.mono);
                     let due = Some(since.after_ms(wait_ms));
-                    self.node.env_mut().waits.keep(id, due, Wait::Stalled(scarce));
+                    self.node.waits_mut().keep(id, due, Wait::Stalled(scarce));
                     break;
                 }
                 Err(Stop::Until { need, wait_ms }) => {
                     let since = session.hold(frame, now.mono);
-                    self.node.env_mut().waits.hold(id, Some(since.after_ms(wait_ms)), need);
+                    self.node.waits_mut().hold(id, Some(since.after_ms(wait_ms)), need);
                     break;
                 }
                 Err(Stop::AtLeader(leader)) => {
@@ -256,7 +256,7 @@ impl Shard {
                     } else {
                         session.hold(frame, now.mono);
                         let need = Need::Told { log: LogId::METADATA };
-                        self.node.env_mut().waits.hold(
+                        self.node.waits_mut().hold(
                             id,
                             Some(now.mono.after_ms(LEADERLESS_MS)),
                             need,
@@ -283,7 +283,7 @@ impl Shard {
         let (sessions, requests) = (&mut self.sessions, &mut self.requests);
         let mut done = |key, since| requests.add(key, now.mono - since);
         let mut of_peers = Vec::new();
-        for (id, reply) in self.node.env_mut().waits.take_replies() {
+        for (id, reply) in self.node.waits_mut().take_replies() {
             let Some(session) = sessions.get_mut(&id.conn) else {
                 of_peers.push((id, reply));
                 continue;
@@ -341,27 +341,27 @@ impl Shard {
     fn serve_stalled(&mut self, now: Now, out: &mut Outbox) {
         self.node.take_up_held(&mut context(now, out));
         self.answer(now, out);
-        let waits = &mut self.node.env_mut().waits;
+        let waits = self.node.waits_mut();
         for conn in waits.take_timed_out().into_iter().chain(waits.again()) {
             self.serve(now, conn, out);
         }
-        while let Some(id) = self.node.env().waits.first_for(Scarce::Room)
+        while let Some(id) = self.node.waits().first_for(Scarce::Room)
             && self.node.room() != Room::Full
         {
             self.serve_again(now, id, Scarce::Room, out);
         }
         while !self.node.workers_are_busy() {
-            let Some(id) = self.node.env().waits.first_for(Scarce::Workers) else { break };
+            let Some(id) = self.node.waits().first_for(Scarce::Workers) else { break };
             self.serve_again(now, id, Scarce::Workers, out);
         }
     }
 
     /// Takes up the request that has waited longest.
     fn serve_again(&mut self, now: Now, id: RequestId, scarce: Scarce, out: &mut Outbox) {
-        self.node.env_mut().waits.take(id);
+        self.node.waits_mut().take(id);
         self.serve(now, id.conn, out);
         // One that found too little stays the first; a later one of its connection is the last.
-        self.node.env_mut().waits.stay_first(scarce, id);
+        self.node.waits_mut().stay_first(scarce, id);
     }
 
     /// Everything that follows from an event: answers, and who can go on because of them.
@@ -376,7 +376,7 @@ impl Shard {
             while let Some(conn) = self.ready.pop_first() {
                 let is_stalled = self.sessions.get(&conn).is_some_and(Session::is_stalled);
                 // One that waits for nothing any more is only held up by answers not taken.
-                if !is_stalled || !self.node.env().waits.has_stalled(conn) {
+                if !is_stalled || !self.node.waits().has_stalled(conn) {
                     self.serve(now, conn, out);
                 }
             }
@@ -550,7 +550,7 @@ impl Machine for Shard {
                     session.sent(bytes);
                     self.ready.insert(conn);
                 }
-                None => self.node.env_mut().peers.sent(conn, bytes),
+                None => self.node.peers_mut().sent(conn, bytes),
             },
             Event::Bytes { conn, bytes } => match self.sessions.get_mut(&conn) {
                 Some(session) => {
@@ -567,7 +567,7 @@ impl Machine for Shard {
         self.node.flush(&mut context(now, out));
         self.settle(now, out);
         if self.node.speaks_to_peers() {
-            self.node.env_mut().peers.flush(now.mono, out);
+            self.node.peers_mut().flush(now.mono, out);
         }
     }
 
@@ -583,7 +583,7 @@ impl Machine for Shard {
     }
 
     fn confided(&mut self) -> Outcomes {
-        self.node.env_mut().confidence.noted()
+        self.node.confidence_mut().noted()
     }
 
     fn expects_token(&self, conn: ConnId) -> bool {

@@ -79,7 +79,7 @@ impl Knowledge {
 impl Snapshot {
     /// A node's part of it.
     pub fn of(node: &Node) -> Snapshot {
-        let [parked, fetches, lookups, stalled, members, held] = node.env().waits.count();
+        let [parked, fetches, lookups, stalled, members, held] = node.waits().count();
         Snapshot {
             stalled: stalled + held,
             parked,

@@ -6,8 +6,9 @@
 
 use super::Admission;
 use crate::base::ConnId;
-use crate::env::{Env, TurnContext};
+use crate::context::{Local, TurnContext};
 use crate::metadata::{RecordError, TopicId};
+use crate::peers::Peers;
 use crate::peers::frame::{Directory, Frame, Handshake, Hello};
 use crate::peers::memory::OLDER_COPY;
 use crate::replicas::Replicas;
@@ -52,47 +53,47 @@ impl Admission {
     pub(super) fn check_peer(
         &mut self,
         replicas: &Replicas,
-        env: &mut Env,
+        local: &Local,
+        peers: &mut Peers,
         ctx: &mut TurnContext<'_>,
         conn: ConnId,
-        hello: &Hello,
-        directory: &Directory,
+        (hello, directory): (&Hello, &Directory),
     ) -> bool {
         let Hello { node, life, began, .. } = *hello;
-        let current = env.peers.hello(node).filter(|_| env.peers.is_alive(node));
-        let known = env.peers.memory.of(node, life);
+        let current = peers.hello(node).filter(|_| peers.is_alive(node));
+        let known = peers.memory.of(node, life);
         let lost = known.iter().find(|position| position.is_lost_in(&directory.runs)).copied();
         let is_known_process = known.iter().any(|position| position.process == began.process);
-        let why = if !env.peers.nodes().any(|peer| peer == node) {
+        let why = if !peers.nodes().any(|peer| peer == node) {
             format!("node {} is not among the other nodes in --peers, and has not joined", node.0)
         } else if current.is_some_and(|current| current.life != life) {
             format!("node {} is already connected, with a different data directory", node.0)
-        } else if let Some(conflict) = self.foreign(replicas, env, hello, directory) {
+        } else if let Some(conflict) = self.foreign(replicas, local, hello, directory) {
             if current.is_none() {
-                self.record_conflict(env, ctx, node, conflict);
+                self.record_conflict(peers, ctx, node, conflict);
             }
-            env.peers.close(conn);
+            peers.close(conn);
             return false;
         } else if let Some(lost) = lost {
             let frame = Frame::Forgotten { process: began.process, groups: lost.groups };
-            env.peers.send_handshake(node, &frame);
+            peers.send_handshake(node, &frame);
             if is_known_process {
                 // Most likely the delayed greeting of a process that has ended.
-                env.peers.close(conn);
+                peers.close(conn);
                 return false;
             }
             format!("node {} has restarted with a stale copy of its data directory", node.0)
         } else {
-            return self.check_restored(env, ctx, conn, hello, directory);
+            return self.check_restored(peers, ctx, conn, hello, directory);
         };
-        env.peers.refuse(conn, why);
+        peers.refuse(conn, why);
         false
     }
 
     pub(super) fn foreign(
         &self,
         replicas: &Replicas,
-        env: &Env,
+        local: &Local,
         hello: &Hello,
         directory: &Directory,
     ) -> Option<Conflict> {
@@ -105,23 +106,23 @@ impl Admission {
         let own = replicas.metadata.first_logs();
         let differs = |(log, id): &(LogId, TopicId)| own.get(log).is_some_and(|own| own != id);
         let topics = directory.topics.iter().any(differs).then_some(Conflict::Metadata);
-        lineage(replicas, env, hello, &directory.members).or(topics)
+        lineage(replicas, local, hello, &directory.members).or(topics)
     }
 
     /// Whether a connected peer with this metadata replica set may stay connected.
     pub(crate) fn check_lineage(
         &mut self,
         replicas: &Replicas,
-        env: &mut Env,
+        local: &Local,
+        peers: &mut Peers,
         ctx: &mut TurnContext<'_>,
         node: NodeId,
         members: &Configuration,
     ) -> bool {
-        let conflict =
-            env.peers.hello(node).and_then(|hello| lineage(replicas, env, hello, members));
+        let conflict = peers.hello(node).and_then(|hello| lineage(replicas, local, hello, members));
         let Some(conflict) = conflict else { return true };
-        env.peers.disconnect(node);
-        self.record_conflict(env, ctx, node, conflict);
+        peers.disconnect(node);
+        self.record_conflict(peers, ctx, node, conflict);
         false
     }
 
@@ -129,7 +130,7 @@ impl Admission {
     /// that the peer is stale, so a loss means a restore while the whole cluster was down.
     fn check_restored(
         &mut self,
-        env: &mut Env,
+        peers: &mut Peers,
         ctx: &mut TurnContext<'_>,
         conn: ConnId,
         hello: &Hello,
@@ -140,10 +141,10 @@ impl Admission {
         if let Some(stored) = stored {
             let is_intact = !stored.is_lost_in(&directory.runs);
             let intact = self.is_intact.iter().filter(|(peer, is)| **is && **peer != node);
-            let is_majority_intact = intact.count() + 1 > env.peers.nodes().count().div_ceil(2);
+            let is_majority_intact = intact.count() + 1 > peers.nodes().count().div_ceil(2);
             if !is_intact && directory.missed_receiver && !is_majority_intact {
-                env.peers.close(conn);
-                self.record_conflict(env, ctx, node, Conflict::Restored);
+                peers.close(conn);
+                self.record_conflict(peers, ctx, node, Conflict::Restored);
                 return false;
             }
             let was_intact = self.is_intact.entry(node).or_insert(true);
@@ -179,7 +180,7 @@ impl Admission {
     pub(crate) fn contradicted(
         &mut self,
         replicas: &Replicas,
-        env: &mut Env,
+        peers: &mut Peers,
         ctx: &mut TurnContext<'_>,
         from: NodeId,
         log: LogId,
@@ -188,10 +189,10 @@ impl Admission {
         let Some(partition) = replicas.partitions.get(&log) else { return };
         let has_quorum = partition.replicated.replica.has_quorum_without(from);
         let partition = format!("{}-{}", partition.name, partition.index);
-        self.record_conflict(env, ctx, from, Conflict::Log { partition, how });
-        if let Some(process) = env.peers.hello(from).map(|hello| hello.began.process) {
+        self.record_conflict(peers, ctx, from, Conflict::Log { partition, how });
+        if let Some(process) = peers.hello(from).map(|hello| hello.began.process) {
             let frame = Frame::Handshake(Handshake::Conflict { process, log, has_quorum });
-            env.peers.say(from, &frame, &[]);
+            peers.say(from, &frame, &[]);
         }
     }
 
@@ -199,7 +200,7 @@ impl Admission {
     pub(super) fn conflict_reported(
         &mut self,
         replicas: &Replicas,
-        env: &mut Env,
+        peers: &mut Peers,
         ctx: &mut TurnContext<'_>,
         from: NodeId,
         log: LogId,
@@ -215,14 +216,14 @@ impl Admission {
                  of node {} and a majority of its replicas. {REMEDY}",
                 from.0
             ))),
-            (false, true) => self.contradicted(replicas, env, ctx, from, log, HOW),
-            _ => self.record_conflict(env, ctx, from, Conflict::Log { partition, how: HOW }),
+            (false, true) => self.contradicted(replicas, peers, ctx, from, log, HOW),
+            _ => self.record_conflict(peers, ctx, from, Conflict::Log { partition, how: HOW }),
         }
     }
 
     fn record_conflict(
         &mut self,
-        env: &Env,
+        peers: &Peers,
         ctx: &mut TurnContext<'_>,
         node: NodeId,
         conflict: Conflict,
@@ -234,7 +235,7 @@ impl Admission {
         }
         // Two restored nodes may be a quorum of some partition.
         let restored = conflicts.values().filter(|(c, _)| *c == Conflict::Restored).count();
-        ctx.facts.push(if conflicts.len() > env.peers.nodes().count().div_ceil(2) || restored > 1 {
+        ctx.facts.push(if conflicts.len() > peers.nodes().count().div_ceil(2) || restored > 1 {
             self.fenced()
         } else {
             Fact::Warning(format!(
@@ -268,7 +269,7 @@ impl Admission {
 /// Directory ids are random, so separately founded clusters have none in common.
 fn lineage(
     replicas: &Replicas,
-    env: &Env,
+    local: &Local,
     hello: &Hello,
     theirs: &Configuration,
 ) -> Option<Conflict> {
@@ -276,7 +277,7 @@ fn lineage(
     if ours.version == 0 || theirs.version == 0 {
         return None;
     }
-    let me = ReplicaId { node: env.me(), life: replicas.partitions.directory_id() };
+    let me = ReplicaId { node: local.me(), life: replicas.partitions.directory_id() };
     let peer = ReplicaId { node: hello.node, life: hello.life };
     let is_related = ours.members().contains(&peer)
         || theirs.members().contains(&me)

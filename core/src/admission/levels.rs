@@ -5,8 +5,9 @@
 
 use super::Admission;
 use crate::base::ConnId;
-use crate::env::{Env, TurnContext};
+use crate::context::{Local, TurnContext};
 use crate::metadata::{Committed, FeatureLevel, LevelRange, Metadata, batch_level};
+use crate::peers::Peers;
 use crate::peers::frame::{Frame, Handshake, Levels};
 use crate::seam::Fact;
 use sordini_btree::BTreeSet;
@@ -15,29 +16,30 @@ use sordini_raft::NodeId;
 use sordini_wire::batch::{self, Batch};
 
 /// The frame that tells a peer this node's levels.
-pub(super) fn offer(metadata: &Metadata, env: &Env) -> Frame {
-    let (supported, current) = (env.supported_levels(), metadata.feature_level());
+pub(super) fn offer(metadata: &Metadata, local: &Local) -> Frame {
+    let (supported, current) = (local.supported_levels(), metadata.feature_level());
     Frame::Handshake(Handshake::Levels(Levels { supported, current }))
 }
 
 /// Whether a peer of this cluster may connect with the levels that it offered. Rejects it if not.
 pub(super) fn check_peer(
     metadata: &Metadata,
-    env: &mut Env,
+    local: &Local,
+    peers: &mut Peers,
     ctx: &mut TurnContext<'_>,
     conn: ConnId,
     node: NodeId,
 ) -> bool {
-    let theirs = env.peers.offered_levels(conn);
-    stop_if_unsupported(env, ctx, node, theirs);
-    let own = env.supported_levels();
+    let theirs = peers.offered_levels(conn);
+    stop_if_unsupported(local, ctx, node, theirs);
+    let own = local.supported_levels();
     let Some(why) = mismatch(node, theirs.supported, own, metadata.feature_level()) else {
         return true;
     };
-    env.peers.send_handshake(node, &offer(metadata, env));
-    env.peers.refuse(conn, why);
+    peers.send_handshake(node, &offer(metadata, local));
+    peers.refuse(conn, why);
     // Otherwise it would still be sent what was meant for its previous process.
-    env.peers.disconnect(node);
+    peers.disconnect(node);
     false
 }
 
@@ -60,28 +62,33 @@ fn mismatch(
 }
 
 /// Stops this node if a peer has committed a level above those that it supports.
-pub(super) fn stop_if_unsupported(env: &Env, ctx: &mut TurnContext<'_>, by: NodeId, of: Levels) {
-    if of.current > env.supported_levels().max {
+pub(super) fn stop_if_unsupported(
+    local: &Local,
+    ctx: &mut TurnContext<'_>,
+    by: NodeId,
+    of: Levels,
+) {
+    if of.current > local.supported_levels().max {
         let what = format!("the cluster of node {}", by.0);
-        ctx.facts.push(Fact::Fatal(env.unsupported_level(&what, of.current)));
+        ctx.facts.push(Fact::Fatal(local.unsupported_level(&what, of.current)));
     }
 }
 
 /// The level was raised: tells all peers, and disconnects those that were rolled back meanwhile.
-pub(crate) fn enforce_level(metadata: &Metadata, env: &mut Env) {
+pub(crate) fn enforce_level(metadata: &Metadata, local: &Local, peers: &mut Peers) {
     let level = metadata.feature_level();
-    for node in env.peers.nodes().collect::<Vec<_>>() {
-        env.peers.send_handshake(node, &offer(metadata, env));
-        if env.peers.levels_of(node).is_some_and(|levels| !levels.contains(level)) {
-            env.peers.disconnect(node);
+    for node in peers.nodes().collect::<Vec<_>>() {
+        peers.send_handshake(node, &offer(metadata, local));
+        if peers.levels_of(node).is_some_and(|levels| !levels.contains(level)) {
+            peers.disconnect(node);
         }
     }
 }
 
 /// Whether a frame has nothing that `feature.level.max` excludes. The sender may not know yet that
 /// this node has restarted with that key.
-pub(crate) fn is_supported(env: &Env, frame: &Frame) -> bool {
-    let max = env.supported_levels().max;
+pub(crate) fn is_supported(local: &Local, frame: &Frame) -> bool {
+    let max = local.supported_levels().max;
     let Frame::Log { log: LogId::METADATA, batches, .. } = frame else { return true };
     let is_above = |batch: Batch| batch_level(&batch).is_some_and(|level| level > max);
     max == FeatureLevel::LATEST
@@ -93,12 +100,14 @@ impl Admission {
     pub(super) fn warn_of_rollbacks(
         &mut self,
         metadata: &Committed<Metadata>,
-        env: &Env,
+        local: &Local,
+        peers: &Peers,
         ctx: &mut TurnContext<'_>,
     ) {
-        let is_excluded =
-            |node: &NodeId| env.peers.is_alive(*node) && !env.can_read_metadata(metadata, *node);
-        let excluded: BTreeSet<NodeId> = env.peers.nodes().filter(is_excluded).collect();
+        let is_excluded = |node: &NodeId| {
+            peers.is_alive(*node) && !local.can_read_metadata(peers, metadata, *node)
+        };
+        let excluded: BTreeSet<NodeId> = peers.nodes().filter(is_excluded).collect();
         for node in excluded.difference(&self.rolled_back) {
             ctx.facts.push(Fact::Warning(format!(
                 "node {} does not support feature level {}, which is being set, so it gets no \

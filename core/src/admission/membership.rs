@@ -8,10 +8,11 @@ use super::Admission;
 use crate::base::ConnId;
 use crate::config::lookup::Lookup;
 use crate::config::throttle::{self, FOLLOWER_RATE};
-use crate::env::Env;
+use crate::context::Local;
 use crate::metadata::members::nodes::PeerEntry;
 use crate::metadata::settings::elements;
 use crate::metadata::{FeatureLevel, Metadata};
+use crate::peers::Peers;
 use crate::peers::frame::{Directory, Frame, Hello, Invitation, Membership, Profile};
 use crate::replicas::Replicas;
 use crate::seam::PeerAddresses;
@@ -55,46 +56,47 @@ impl Acquaintances {
     fn address<'a>(
         &'a self,
         metadata: &'a Metadata,
-        env: &'a Env,
+        local: &'a Local,
+        peers: &'a Peers,
         node: NodeId,
     ) -> Option<&'a str> {
-        let (given, entry) = (env.config.addresses.get(&node), metadata.peer_entry(node));
-        let joins = env.config.joins || env.peers.profile(node).is_some_and(|p| p.joins);
+        let (given, entry) = (local.config.addresses.get(&node), metadata.peer_entry(node));
+        let joins = local.config.joins || peers.profile(node).is_some_and(|p| p.joins);
         let recorded = match entry {
             Some(PeerEntry::Joined(address)) => Some(address),
             _ => None,
         };
-        let is_pinned = given.is_some() && (node == env.me() || entry.is_none() && !joins);
+        let is_pinned = given.is_some() && (node == local.me() || entry.is_none() && !joins);
         let learnt = self.announced.get(&node).map(String::as_str).or(recorded);
         learnt.filter(|_| !is_pinned).or(given.map(String::as_str))
     }
 
     /// Tells the connections and the network who the peers are.
-    fn update(&mut self, metadata: &Metadata, env: &mut Env) {
+    fn update(&mut self, metadata: &Metadata, local: &Local, peers: &mut Peers) {
         let registered: BTreeSet<NodeId> = metadata.nodes().keys().copied().collect();
         for node in std::mem::replace(&mut self.registered, registered.clone()) {
             if !registered.contains(&node) && metadata.peer_entry(node).is_some() {
                 self.invite(node, FAREWELL_TICKS, Offset(0));
             }
         }
-        let configured = env.config.members.iter().filter(|n| metadata.peer_entry(**n).is_none());
+        let configured = local.config.members.iter().filter(|n| metadata.peer_entry(**n).is_none());
         let joined = registered.iter().filter(|node| metadata.peer_entry(**node).is_some());
         let mut nodes: BTreeSet<NodeId> =
             configured.chain(joined).chain(self.guests.keys()).copied().collect();
-        nodes.insert(env.me());
+        nodes.insert(local.me());
         self.announced.retain(|node, _| nodes.contains(node));
         let known = nodes
             .iter()
-            .filter_map(|node| Some((*node, self.address(metadata, env, *node)?.into())));
-        let lookup = Lookup { metadata, config: &env.config };
+            .filter_map(|node| Some((*node, self.address(metadata, local, peers, *node)?.into())));
+        let lookup = Lookup { metadata, config: &local.config };
         let expected = lookup.broker("peer.join.hosts").map_or("", |(hosts, _)| hosts);
         let addresses = PeerAddresses {
             nodes: known.collect(),
             expected_hosts: elements(expected).map(str::to_owned).collect(),
         };
-        nodes.remove(&env.me());
+        nodes.remove(&local.me());
         self.seen = metadata.end();
-        env.peers.set_nodes(&nodes, addresses);
+        peers.set_nodes(&nodes, addresses);
     }
 }
 
@@ -103,7 +105,8 @@ impl Admission {
     pub(crate) fn restore_peers(
         &mut self,
         metadata: &Metadata,
-        env: &mut Env,
+        local: &Local,
+        peers: &mut Peers,
         proposed: &Metadata,
     ) {
         let known = &mut self.acquaintances;
@@ -113,15 +116,15 @@ impl Admission {
                 known.announced.insert(*node, address.to_owned());
             }
         }
-        known.update(metadata, env);
+        known.update(metadata, local, peers);
     }
 
     /// Follows the metadata, and drops the guests that are gone.
-    pub(super) fn peers_tick(&mut self, metadata: &Metadata, env: &mut Env) {
+    pub(super) fn peers_tick(&mut self, metadata: &Metadata, local: &Local, peers: &mut Peers) {
         let known = &mut self.acquaintances;
         let before = known.guests.len();
         known.guests.retain(|node, guest| {
-            let life = env.peers.hello(*node).filter(|_| env.peers.is_alive(*node)).map(|h| h.life);
+            let life = peers.hello(*node).filter(|_| peers.is_alive(*node)).map(|h| h.life);
             guest.ticks_left = match life {
                 Some(life) if !metadata.is_decommissioned(*node, life) => GUEST_TICKS,
                 _ => guest.ticks_left.saturating_sub(1),
@@ -131,33 +134,36 @@ impl Admission {
                 || known.registered.contains(node)
         });
         if known.guests.len() != before || known.seen != metadata.end() {
-            known.update(metadata, env);
+            known.update(metadata, local, peers);
         }
     }
 
     /// Whether this node's directory was decommissioned.
-    pub(crate) fn is_decommissioned(&self, replicas: &Replicas, env: &Env) -> bool {
+    pub(crate) fn is_decommissioned(&self, replicas: &Replicas, local: &Local) -> bool {
         let known = &self.acquaintances;
         known.is_decommissioned
-            || !known.registered.contains(&env.me())
-                && replicas.metadata.is_decommissioned(env.me(), replicas.partitions.directory_id())
+            || !known.registered.contains(&local.me())
+                && replicas
+                    .metadata
+                    .is_decommissioned(local.me(), replicas.partitions.directory_id())
     }
 
     /// Decides whether the sender of a hello may be a peer, and rejects it otherwise.
     pub(super) fn check_membership(
         &mut self,
         replicas: &Replicas,
-        env: &mut Env,
+        local: &Local,
+        peers: &mut Peers,
         conn: ConnId,
         (hello, directory): (&Hello, &Directory),
     ) -> bool {
         let (node, metadata) = (hello.node, &replicas.metadata);
-        let is_peer = env.peers.nodes().any(|peer| peer == node);
-        let Some(profile) = env.peers.offered_profile(conn).cloned() else { return true };
-        let is_ours = node != env.me() && profile.to == env.me();
+        let is_peer = peers.nodes().any(|peer| peer == node);
+        let Some(profile) = peers.offered_profile(conn).cloned() else { return true };
+        let is_ours = node != local.me() && profile.to == local.me();
         if is_peer && !metadata.is_decommissioned(node, hello.life) {
             let is_new = metadata.nodes().get(&node).is_some_and(|known| known.life != hello.life);
-            let known = env.peers.address(node).filter(|_| is_new && profile.joins);
+            let known = peers.address(node).filter(|_| is_new && profile.joins);
             let Some(known) = known.filter(|at| !at.eq_ignore_ascii_case(&profile.address)) else {
                 return true;
             };
@@ -165,32 +171,32 @@ impl Admission {
                 "{} wants to join as node {}, which is the node at {known}",
                 profile.address, node.0
             );
-            env.peers.refuse(conn, why);
+            peers.refuse(conn, why);
             return false;
         }
         // The other checks reject it, and a stranger cannot fence this node.
-        if !is_ours || self.foreign(replicas, env, hello, directory).is_some() {
+        if !is_ours || self.foreign(replicas, local, hello, directory).is_some() {
             return true;
         }
         if metadata.is_decommissioned(node, hello.life) {
             // The address of a node that has taken over the id must stay.
             if !metadata.nodes().contains_key(&node) {
-                self.meet(&replicas.metadata, env, node, &profile, FAREWELL_TICKS);
+                self.meet(&replicas.metadata, local, peers, node, &profile, FAREWELL_TICKS);
             }
-            let mut farewell = self.profile(&replicas.metadata, env, node);
+            let mut farewell = self.profile(&replicas.metadata, local, peers, node);
             if let Frame::Membership(Membership::Profile(profile)) = &mut farewell {
                 profile.decommissioned = Some(hello.life);
             }
-            env.peers.send_handshake(node, &farewell);
-            env.peers.refuse(conn, format!("node {} was decommissioned", node.0));
+            peers.send_handshake(node, &farewell);
+            peers.refuse(conn, format!("node {} was decommissioned", node.0));
             return false;
         }
         let may_join = profile.joins && metadata.feature_level() >= FeatureLevel::JOIN;
-        if hello.members > 0 || may_join || env.config.members.contains(&node) {
-            self.meet(&replicas.metadata, env, node, &profile, GUEST_TICKS);
+        if hello.members > 0 || may_join || local.config.members.contains(&node) {
+            self.meet(&replicas.metadata, local, peers, node, &profile, GUEST_TICKS);
         } else if profile.joins {
             // It tries again, and by then this node may have caught up.
-            env.peers.close(conn);
+            peers.close(conn);
             return false;
         }
         true
@@ -199,7 +205,8 @@ impl Admission {
     fn meet(
         &mut self,
         metadata: &Metadata,
-        env: &mut Env,
+        local: &Local,
+        peers: &mut Peers,
         node: NodeId,
         profile: &Profile,
         ticks: u16,
@@ -209,52 +216,59 @@ impl Admission {
         if !profile.address.is_empty() {
             known.announced.insert(node, profile.address.clone());
         }
-        known.update(metadata, env);
+        known.update(metadata, local, peers);
     }
 
     /// Takes the profile of an accepted peer.
     pub(crate) fn on_profile(
         &mut self,
         replicas: &Replicas,
-        env: &mut Env,
+        local: &Local,
+        peers: &mut Peers,
         from: NodeId,
         profile: &Profile,
     ) {
         let known = &mut self.acquaintances;
-        let is_meant = profile.to == env.me();
+        let is_meant = profile.to == local.me();
         known.is_decommissioned |=
             is_meant && profile.decommissioned == Some(replicas.partitions.directory_id());
         if !profile.address.is_empty() {
             known.announced.insert(from, profile.address.clone());
         }
         let is_newer = profile.metadata_end > replicas.metadata.end();
-        for (node, address) in profile.nodes.iter().filter(|(node, _)| *node != env.me()) {
+        for (node, address) in profile.nodes.iter().filter(|(node, _)| *node != local.me()) {
             let is_registered = replicas.metadata.nodes().contains_key(node);
-            if known.address(&replicas.metadata, env, *node).is_none()
+            if known.address(&replicas.metadata, local, peers, *node).is_none()
                 && (is_newer || is_registered)
             {
                 known.announced.insert(*node, address.clone());
             }
-            let is_peer = env.peers.nodes().any(|peer| peer == *node);
+            let is_peer = peers.nodes().any(|peer| peer == *node);
             if (is_newer || is_registered) && (!is_peer || known.guests.contains_key(node)) {
                 known.invite(*node, GUEST_TICKS, profile.metadata_end);
             }
         }
-        known.update(&replicas.metadata, env);
+        known.update(&replicas.metadata, local, peers);
     }
 
     /// What this node tells a peer after its hello.
-    pub(super) fn profile(&self, metadata: &Metadata, env: &Env, to: NodeId) -> Frame {
-        let config = &env.config;
+    pub(super) fn profile(
+        &self,
+        metadata: &Metadata,
+        local: &Local,
+        peers: &Peers,
+        to: NodeId,
+    ) -> Frame {
+        let config = &local.config;
         Frame::Membership(Membership::Profile(Box::new(Profile {
             to,
-            address: config.addresses.get(&env.me()).cloned().unwrap_or_default(),
+            address: config.addresses.get(&local.me()).cloned().unwrap_or_default(),
             joins: config.joins,
             log_dir: config.log_dir.clone(),
             is_cordoned: config.is_cordoned,
             follower_rate: config.given.get(FOLLOWER_RATE).and_then(|rate| throttle::rate(rate)),
             metadata_end: metadata.end(),
-            nodes: registered_addresses(metadata, env),
+            nodes: registered_addresses(metadata, peers),
             decommissioned: match metadata.peer_entry(to) {
                 Some(PeerEntry::Decommissioned(life)) => Some(life),
                 _ => None,
@@ -263,16 +277,16 @@ impl Admission {
     }
 
     /// Responds to a node that wants to join.
-    pub(crate) fn invite(&self, metadata: &Metadata, env: &mut Env, conn: ConnId) {
-        let nodes = registered_addresses(metadata, env);
+    pub(crate) fn invite(&self, metadata: &Metadata, peers: &mut Peers, conn: ConnId) {
+        let nodes = registered_addresses(metadata, peers);
         // A former single broker has an id before it has registered itself.
         let cluster = metadata.cluster_id().filter(|_| !nodes.is_empty()).map(str::to_owned);
         let invitation = Invitation { cluster, level: metadata.feature_level(), nodes };
-        env.peers.respond(conn, &Frame::Membership(Membership::Invitation(invitation)));
+        peers.respond(conn, &Frame::Membership(Membership::Invitation(invitation)));
     }
 }
 
-fn registered_addresses(metadata: &Metadata, env: &Env) -> Vec<(NodeId, String)> {
+fn registered_addresses(metadata: &Metadata, peers: &Peers) -> Vec<(NodeId, String)> {
     let nodes = metadata.nodes().keys();
-    nodes.filter_map(|node| Some((*node, env.peers.address(*node)?.to_owned()))).collect()
+    nodes.filter_map(|node| Some((*node, peers.address(*node)?.to_owned()))).collect()
 }

@@ -9,14 +9,15 @@ mod fencing;
 mod levels;
 mod membership;
 
-pub use crate::env::UNSUPPORTED_LEVEL;
+pub use crate::context::UNSUPPORTED_LEVEL;
 pub use fencing::CONFLICT;
 pub(crate) use fencing::diverged_metadata;
 pub(crate) use levels::{enforce_level, is_supported};
 
 use crate::base::ConnId;
-use crate::env::{Env, TurnContext};
+use crate::context::{Local, TurnContext};
 use crate::metadata::members::voter_count;
+use crate::peers::Peers;
 use crate::peers::frame::{Directory, Frame, Handshake, Hello};
 use crate::peers::history::{History, Position};
 use crate::replicas::Replicas;
@@ -72,15 +73,16 @@ impl Admission {
     pub(crate) fn dialled(
         &self,
         replicas: &Replicas,
-        env: &mut Env,
+        local: &Local,
+        peers: &mut Peers,
         ctx: &TurnContext<'_>,
         to: (NodeId, Lane),
         conn: Option<ConnId>,
     ) {
-        let opened = conn.map(|conn| (conn, self.introduction(replicas, env, to)));
-        env.peers.dialled(ctx.now.mono, to, opened);
+        let opened = conn.map(|conn| (conn, self.introduction(replicas, local, peers, to)));
+        peers.dialled(ctx.now.mono, to, opened);
         if to.1 == Lane::Words && conn.is_some() {
-            announce(replicas, env, to.0);
+            announce(replicas, peers, to.0);
         }
     }
 
@@ -88,7 +90,8 @@ impl Admission {
     fn introduction(
         &self,
         replicas: &Replicas,
-        env: &Env,
+        local: &Local,
+        peers: &Peers,
         (to, lane): (NodeId, Lane),
     ) -> [Frame; 4] {
         let mut topics: Vec<_> = replicas.metadata.first_logs().into_iter().collect();
@@ -102,9 +105,9 @@ impl Admission {
             topics,
         };
         [
-            Frame::Hello(hello(replicas, env, lane)),
-            levels::offer(&replicas.metadata, env),
-            self.profile(&replicas.metadata, env, to),
+            Frame::Hello(hello(replicas, local, peers, lane)),
+            levels::offer(&replicas.metadata, local),
+            self.profile(&replicas.metadata, local, peers, to),
             Frame::Handshake(Handshake::Directory(directory)),
         ]
     }
@@ -113,35 +116,35 @@ impl Admission {
     pub(crate) fn on_handshake_frame(
         &mut self,
         replicas: &mut Replicas,
-        env: &mut Env,
+        local: &Local,
+        peers: &mut Peers,
         ctx: &mut TurnContext<'_>,
-        conn: ConnId,
-        from: NodeId,
+        (conn, from): (ConnId, NodeId),
         frame: Frame,
     ) {
         // A frame may have been meant for an earlier process.
-        let own = env.peers.memory.own.process;
+        let own = peers.memory.own.process;
         match frame {
             Frame::Alive { groups } => {
-                let position = env.peers.is_there(conn, groups);
+                let position = peers.is_there(conn, groups);
                 if position.is_some_and(|position| self.history.record(position)) {
                     self.store_history(replicas);
                 }
             }
             Frame::Handshake(Handshake::Accepted { process, positions }) => {
-                self.learn_positions(replicas, env, ctx, from, positions);
+                self.learn_positions(replicas, local, peers, ctx, from, positions);
                 if process == own {
                     self.accepted_by.insert(from);
-                    self.try_admission(replicas, env);
+                    self.try_admission(replicas, peers);
                 }
             }
             Frame::Handshake(Handshake::Conflict { process, log, has_quorum })
                 if process == own =>
             {
-                self.conflict_reported(replicas, env, ctx, from, log, has_quorum);
+                self.conflict_reported(replicas, peers, ctx, from, log, has_quorum);
             }
             Frame::Handshake(Handshake::Levels(theirs)) => {
-                levels::stop_if_unsupported(env, ctx, from, theirs);
+                levels::stop_if_unsupported(local, ctx, from, theirs);
             }
             Frame::Forgotten { process, groups } if process == own => {
                 self.stop_if_stale(ctx, from, groups);
@@ -164,28 +167,28 @@ impl Admission {
     pub(crate) fn on_hello(
         &mut self,
         replicas: &mut Replicas,
-        env: &mut Env,
+        local: &Local,
+        peers: &mut Peers,
         ctx: &mut TurnContext<'_>,
         conn: ConnId,
-        hello: Hello,
-        sent: Option<Directory>,
+        (hello, sent): (Hello, Option<Directory>),
     ) -> bool {
         let (node, has_words) = (hello.node, hello.has_words);
         let is_legacy = sent.is_none();
         let directory =
             sent.unwrap_or_else(|| Directory { runs: vec![hello.began], ..Directory::default() });
-        if !self.check_membership(replicas, env, conn, (&hello, &directory))
-            || !self.check_peer(replicas, env, ctx, conn, &hello, &directory)
-            || !levels::check_peer(&replicas.metadata, env, ctx, conn, node)
+        if !self.check_membership(replicas, local, peers, conn, (&hello, &directory))
+            || !self.check_peer(replicas, local, peers, ctx, conn, (&hello, &directory))
+            || !levels::check_peer(&replicas.metadata, local, peers, ctx, conn, node)
         {
             return false;
         }
-        if !env.peers.greeted(ctx.now.mono, conn, hello, directory.members) {
+        if !peers.greeted(ctx.now.mono, conn, hello, directory.members) {
             return false;
         }
-        env.peers.note_release(node, is_legacy);
-        if let Some(profile) = env.peers.profile(node).cloned() {
-            self.on_profile(replicas, env, node, &profile);
+        peers.note_release(node, is_legacy);
+        if let Some(profile) = peers.profile(node).cloned() {
+            self.on_profile(replicas, local, peers, node, &profile);
         }
         // Releases without this handshake send no response.
         if is_legacy {
@@ -193,27 +196,28 @@ impl Admission {
         }
         if has_words {
             replicas.leaders.reset(node);
-            announce(replicas, env, node);
+            announce(replicas, peers, node);
         }
-        self.try_admission(replicas, env);
+        self.try_admission(replicas, peers);
         true
     }
 
     fn learn_positions(
         &self,
         replicas: &Replicas,
-        env: &mut Env,
+        local: &Local,
+        peers: &mut Peers,
         ctx: &mut TurnContext<'_>,
         from: NodeId,
         all: Vec<Position>,
     ) {
         for position in all {
             let is_own =
-                (position.node, position.life) == (env.me(), replicas.partitions.directory_id());
+                (position.node, position.life) == (local.me(), replicas.partitions.directory_id());
             if is_own && position.is_lost_in(&self.history.runs) {
                 return ctx.facts.push(self.stale(from, position.groups));
             }
-            env.peers.memory.record(position);
+            peers.memory.record(position);
         }
     }
 
@@ -221,26 +225,27 @@ impl Admission {
     pub(crate) fn admission_tick(
         &mut self,
         replicas: &mut Replicas,
-        env: &mut Env,
+        local: &Local,
+        peers: &mut Peers,
         ctx: &mut TurnContext<'_>,
         ticks: u64,
     ) {
         self.age_conflicts();
-        self.warn_of_rollbacks(&replicas.metadata, env, ctx);
-        self.peers_tick(&replicas.metadata, env);
-        if !env.peers.is_admitted {
+        self.warn_of_rollbacks(&replicas.metadata, local, peers, ctx);
+        self.peers_tick(&replicas.metadata, local, peers);
+        if !peers.is_admitted {
             let is_quorum =
-                replicas.partitions.metadata_replicas().is_quorum(|id| id.node == env.me());
-            let counts = is_quorum || is_alone(env) || !self.accepted_by.is_empty();
+                replicas.partitions.metadata_replicas().is_quorum(|id| id.node == local.me());
+            let counts = is_quorum || is_alone(peers) || !self.accepted_by.is_empty();
             self.waited = self.waited.saturating_add(counts.into());
             if self.is_rejected() && self.waited >= SILENT_TICKS {
                 ctx.facts.push(self.fenced());
             }
-            return self.try_admission(replicas, env);
+            return self.try_admission(replicas, peers);
         }
         if ticks.is_multiple_of(POSITION_TICKS) {
-            for node in env.peers.nodes().collect::<Vec<_>>() {
-                env.peers.send_accepted(node);
+            for node in peers.nodes().collect::<Vec<_>>() {
+                peers.send_accepted(node);
             }
             // Only after other writes, so that an idle node writes nothing. A seal follows each.
             let has_written = replicas.storage().durable().0 > self.stored_in.0 + 1;
@@ -256,20 +261,20 @@ impl Admission {
         self.accepted_by.is_empty() && !self.conflicts.is_empty()
     }
 
-    fn try_admission(&mut self, replicas: &mut Replicas, env: &Env) {
-        if self.is_rejected() || is_alone(env) && self.waited < LONE_TICKS {
+    fn try_admission(&mut self, replicas: &mut Replicas, peers: &Peers) {
+        if self.is_rejected() || is_alone(peers) && self.waited < LONE_TICKS {
             return;
         }
         let Admission { admitted_in: None, accepted_by, waited, is_intact, .. } = self else {
             return;
         };
         let is_restore = is_intact.values().any(|is_intact| !is_intact);
-        let timeout = |node| match env.peers.is_down(node) {
+        let timeout = |node| match peers.is_down(node) {
             _ if is_restore => RESTORE_TICKS,
             true => DOWN_TICKS,
             false => SILENT_TICKS,
         };
-        if env.peers.nodes().all(|node| accepted_by.contains(&node) || *waited >= timeout(node)) {
+        if peers.nodes().all(|node| accepted_by.contains(&node) || *waited >= timeout(node)) {
             // Peers must not learn positions of a run that the next start would replace.
             self.history.joined = true;
             self.store_history(replicas);
@@ -281,22 +286,22 @@ impl Admission {
     pub(crate) fn finish_admission(
         &self,
         replicas: &Replicas,
-        env: &mut Env,
+        peers: &mut Peers,
         through: GroupSeq,
     ) -> bool {
-        if env.peers.is_admitted || self.admitted_in.is_none_or(|seq| seq > through) {
+        if peers.is_admitted || self.admitted_in.is_none_or(|seq| seq > through) {
             return false;
         }
-        env.peers.is_admitted = true;
-        for node in env.peers.nodes().collect::<Vec<_>>() {
-            announce(replicas, env, node);
+        peers.is_admitted = true;
+        for node in peers.nodes().collect::<Vec<_>>() {
+            announce(replicas, peers, node);
         }
         true
     }
 
     /// Records which peers are absent as this node begins to serve clients.
-    pub(crate) fn record_missed_peers(&mut self, replicas: &mut Replicas, env: &Env) {
-        let absent = env.peers.nodes().filter(|node| env.peers.hello(*node).is_none());
+    pub(crate) fn record_missed_peers(&mut self, replicas: &mut Replicas, peers: &Peers) {
+        let absent = peers.nodes().filter(|node| peers.hello(*node).is_none());
         let missed = &mut self.history.missed;
         let new: Vec<NodeId> = absent.filter(|node| !missed.contains(node)).collect();
         if !new.is_empty() {
@@ -310,54 +315,57 @@ impl Admission {
     }
 
     /// The voters of a new cluster, if this node is to name them and has met them all.
-    pub(crate) fn founders(&self, replicas: &Replicas, env: &mut Env) -> Option<Configuration> {
-        let is_first = env.config.members.iter().min() == Some(&env.me()) && !env.config.joins;
-        if !is_first
-            || !env.peers.is_admitted
-            || replicas.partitions.metadata_replicas().version > 0
-        {
+    pub(crate) fn founders(
+        &self,
+        replicas: &Replicas,
+        local: &Local,
+        peers: &mut Peers,
+    ) -> Option<Configuration> {
+        let is_first =
+            local.config.members.iter().min() == Some(&local.me()) && !local.config.joins;
+        if !is_first || !peers.is_admitted || replicas.partitions.metadata_replicas().version > 0 {
             return None;
         }
         let mut voters =
-            vec![ReplicaId { node: env.me(), life: replicas.partitions.directory_id() }];
-        for node in env.peers.nodes() {
-            let hello = env.peers.hello(node).filter(|hello| hello.members == 0)?;
+            vec![ReplicaId { node: local.me(), life: replicas.partitions.directory_id() }];
+        for node in peers.nodes() {
+            let hello = peers.hello(node).filter(|hello| hello.members == 0)?;
             voters.push(ReplicaId { node, life: hello.life });
         }
         voters.sort_unstable();
         let learners = voters.split_off(voter_count(voters.len()));
         let members = Configuration { version: 1, voters, learners, ..Configuration::default() };
-        env.peers.say_all(&Frame::Members(members.clone()));
+        peers.say_all(&Frame::Members(members.clone()));
         Some(members)
     }
 }
 
 /// How this node introduces itself on a lane.
-pub(crate) fn hello(replicas: &Replicas, env: &Env, lane: Lane) -> Hello {
+pub(crate) fn hello(replicas: &Replicas, local: &Local, peers: &Peers, lane: Lane) -> Hello {
     Hello {
-        node: env.me(),
+        node: local.me(),
         life: replicas.partitions.directory_id(),
         cluster: replicas.metadata.cluster_id().map(str::to_owned),
         members: replicas.partitions.metadata_replicas().version,
-        endpoints: env.config.endpoints.clone(),
-        rack: env.config.rack.clone(),
+        endpoints: local.config.endpoints.clone(),
+        rack: local.config.rack.clone(),
         has_words: lane == Lane::Words,
-        began: env.peers.memory.own,
+        began: peers.memory.own,
     }
 }
 
-fn is_alone(env: &Env) -> bool {
-    env.peers.nodes().next().is_none()
+fn is_alone(peers: &Peers) -> bool {
+    peers.nodes().next().is_none()
 }
 
 /// Sends a peer what it may have missed while the two could not talk.
-fn announce(replicas: &Replicas, env: &mut Env, to: NodeId) {
-    env.peers.send_listeners(to);
-    env.peers.send_accepted(to);
-    env.peers.send_alive(to);
+fn announce(replicas: &Replicas, peers: &mut Peers, to: NodeId) {
+    peers.send_listeners(to);
+    peers.send_accepted(to);
+    peers.send_alive(to);
     let members = replicas.partitions.metadata_replicas().clone();
     if members.version > 0 {
-        env.peers.say(to, &Frame::Members(members), &[]);
+        peers.say(to, &Frame::Members(members), &[]);
     }
-    replicas.leaders.announce(&mut env.peers, replicas.metadata.feature_level(), to);
+    replicas.leaders.announce(peers, replicas.metadata.feature_level(), to);
 }

@@ -35,13 +35,14 @@ pub fn handle(
     _call: Call,
     request: UpdateFeaturesRequest,
 ) -> Result<Served, Stop> {
-    let env = node.env();
-    let nodes = env.peers.nodes().chain([env.me()]);
-    let supported: Supported = nodes.filter_map(|id| Some((id, env.levels_of(id)?))).collect();
+    let (local, peers) = (node.local(), node.peers());
+    let nodes = peers.nodes().chain([local.me()]);
+    let supported: Supported =
+        nodes.filter_map(|id| Some((id, local.levels_of(peers, id)?))).collect();
     // A controller that predates this API would not respond. While it leads, the level cannot
     // change, so the response is known here.
     let controller = node.replicas().leader_of(LogId::METADATA).map(|(id, _)| id);
-    let levels = controller.filter(|id| *id != env.me()).and_then(|id| supported.get(&id));
+    let levels = controller.filter(|id| *id != local.me()).and_then(|id| supported.get(&id));
     if levels.is_some_and(|levels| levels.max < FeatureLevel::STORED) {
         let checked = node.read_metadata(ctx, |admin| check(admin, &request, &supported));
         if let Some(checked @ (Err(_) | Ok(None))) = checked {

@@ -1,17 +1,29 @@
 //! Proposes metadata changes: a handler drafts records, and this appends them.
 
 use super::Controller;
+use crate::auth::confidence::Confidence;
 use crate::base::{Condition, ListenerId, Need};
 use crate::config::broker::BrokerConfig;
-use crate::env::{Env, TurnContext};
-use crate::metadata::MetadataRecord;
+use crate::context::{Local, TurnContext};
 use crate::metadata::draft::{Admin, Broker, Draft, Drafted, PartitionFacts};
+use crate::metadata::{Metadata, MetadataRecord};
 use crate::partition::replica::TICK_MS;
 use crate::peers::Peers;
-use crate::quota::{self, Client, Limit};
+use crate::quota::{self, Client, Limit, Meters};
 use crate::replicas::Replicas;
+use rand_chacha::ChaCha8Rng;
 use sordini_log::{Epoch, LogId, Room};
 use sordini_raft::NodeId;
+
+/// What a handler of a metadata change may use up or record, besides the metadata.
+pub(crate) struct Drafting<'a> {
+    /// For new topic ids and the cluster id.
+    pub rng: &'a mut ChaCha8Rng,
+    /// For the client's quota of partition mutations.
+    pub meters: &'a mut Meters,
+    /// For results that depend on a password or a token.
+    pub confidence: &'a mut Confidence,
+}
 
 /// What the node knows of partitions and peers, for responses.
 struct Facts<'a> {
@@ -95,13 +107,16 @@ impl Controller {
     pub(crate) fn propose<R>(
         &mut self,
         replicas: &mut Replicas,
-        env: &mut Env,
+        local: &Local,
+        peers: &Peers,
+        drafting: &mut Drafting<'_>,
         ctx: &mut TurnContext<'_>,
         change: impl FnOnce(&mut Admin<'_>) -> R,
     ) -> (R, Need) {
         replicas.partitions.note_read(ctx, LogId::METADATA);
         let change = |admin: &mut Admin<'_>| admin.widening_after_cancellation(change);
-        let (answer, drafted, _) = self.lend_metadata(replicas, env, ctx, true, change);
+        let (answer, drafted, _) =
+            lend_metadata(Some(&mut self.proposed), replicas, local, peers, drafting, ctx, change);
         if !drafted.is_empty() {
             replicas.append_metadata(ctx.now, &drafted);
             assert_eq!(replicas.partition(LogId::METADATA).end(), self.proposed.end());
@@ -111,64 +126,18 @@ impl Controller {
 
     /// Lends the committed metadata to a reader. `None` if it would have changed something.
     pub(crate) fn read_metadata<R>(
-        &mut self,
+        &self,
         replicas: &Replicas,
-        env: &mut Env,
+        local: &Local,
+        peers: &Peers,
+        drafting: &mut Drafting<'_>,
         ctx: &TurnContext<'_>,
         read: impl FnOnce(&mut Admin<'_>) -> R,
     ) -> Option<R> {
-        let (answer, _, wants_change) = self.lend_metadata(replicas, env, ctx, false, read);
+        let (answer, _, wants_change) =
+            lend_metadata(None, replicas, local, peers, drafting, ctx, read);
 
         (!wants_change).then_some(answer)
-    }
-
-    /// Lends the proposed or the committed metadata. Also returns the new records, and whether a
-    /// reader wanted a change.
-    fn lend_metadata<R>(
-        &mut self,
-        replicas: &Replicas,
-        env: &mut Env,
-        ctx: &TurnContext<'_>,
-        may_change: bool,
-        act: impl FnOnce(&mut Admin<'_>) -> R,
-    ) -> (R, Drafted, bool) {
-        let client = Client { user: &ctx.request.principal.name, id: &ctx.request.client.id };
-        let account = quota::account(replicas.metadata.quotas(), Limit::Mutations, client);
-        let is_cut_off = replicas.health.is_cut_off();
-        let (storage, peers, config) = (replicas.storage(), &env.peers, &env.config);
-        let (batch_bytes_max, read_only) =
-            (storage.batch_bytes_max(), storage.room() == Room::ReadOnly);
-        // Proposed partitions have no replica yet.
-        let held = replicas.partitions.len() + replicas.metadata.tail().len();
-        let facts = Facts { replicas, peers, config, is_cut_off };
-        let draft = match may_change {
-            true => Draft::new(&mut self.proposed, &mut env.rng, batch_bytes_max),
-            false => Draft::read_only(&replicas.metadata, &mut env.rng, batch_bytes_max),
-        };
-        let nodes = match draft.metadata().nodes() {
-            none if none.is_empty() => vec![config.node_id],
-            nodes => nodes.keys().copied().collect(),
-        };
-        let window = config.quota_windows.mutations;
-        let mut admin = Admin {
-            draft,
-            config,
-            asker: ctx.asker(),
-            mutations: env.meters.purse(ctx.now.mono, window, account),
-            confidence: &mut env.confidence,
-            listener: ctx.request.listener,
-            now: ctx.now,
-            partitions: &facts,
-            partitions_left: env.limits.partitions_max.saturating_sub(held),
-            read_only,
-            nodes,
-            may_change,
-            wants_change: false,
-        };
-        let answer = act(&mut admin);
-        let wants_change = admin.wants_change;
-        env.meters.put(admin.mutations);
-        (answer, admin.draft.finish(), wants_change)
     }
 
     /// A partition's leader proposes a compaction decision. It may be a duplicate, or from a
@@ -176,7 +145,9 @@ impl Controller {
     pub(crate) fn propose_compaction(
         &mut self,
         replicas: &mut Replicas,
-        env: &mut Env,
+        local: &Local,
+        peers: &Peers,
+        drafting: &mut Drafting<'_>,
         ctx: &mut TurnContext<'_>,
         record: &[u8],
     ) {
@@ -188,7 +159,58 @@ impl Controller {
         let known = topic.and_then(|topic| topic.partition(*partition));
         let is_news = known.is_some_and(|p| p.compaction.point.through < compaction.point.through);
         if replicas.is_controller() && is_news {
-            self.propose(replicas, env, ctx, |admin| admin.draft.put(record));
+            self.propose(replicas, local, peers, drafting, ctx, |admin| admin.draft.put(record));
         }
     }
+}
+
+/// Lends the proposed metadata, or without them the committed ones. Also returns the new records,
+/// and whether a reader wanted a change.
+fn lend_metadata<R>(
+    proposed: Option<&mut Metadata>,
+    replicas: &Replicas,
+    local: &Local,
+    peers: &Peers,
+    drafting: &mut Drafting<'_>,
+    ctx: &TurnContext<'_>,
+    act: impl FnOnce(&mut Admin<'_>) -> R,
+) -> (R, Drafted, bool) {
+    let client = Client { user: &ctx.request.principal.name, id: &ctx.request.client.id };
+    let account = quota::account(replicas.metadata.quotas(), Limit::Mutations, client);
+    let is_cut_off = replicas.health.is_cut_off();
+    let (storage, peers, config) = (replicas.storage(), peers, &local.config);
+    let (batch_bytes_max, read_only) =
+        (storage.batch_bytes_max(), storage.room() == Room::ReadOnly);
+    // Proposed partitions have no replica yet.
+    let held = replicas.partitions.len() + replicas.metadata.tail().len();
+    let facts = Facts { replicas, peers, config, is_cut_off };
+    let may_change = proposed.is_some();
+    let draft = match proposed {
+        Some(proposed) => Draft::new(proposed, drafting.rng, batch_bytes_max),
+        None => Draft::read_only(&replicas.metadata, drafting.rng, batch_bytes_max),
+    };
+    let nodes = match draft.metadata().nodes() {
+        none if none.is_empty() => vec![config.node_id],
+        nodes => nodes.keys().copied().collect(),
+    };
+    let window = config.quota_windows.mutations;
+    let mut admin = Admin {
+        draft,
+        config,
+        asker: ctx.asker(),
+        mutations: drafting.meters.purse(ctx.now.mono, window, account),
+        confidence: drafting.confidence,
+        listener: ctx.request.listener,
+        now: ctx.now,
+        partitions: &facts,
+        partitions_left: local.limits.partitions_max.saturating_sub(held),
+        read_only,
+        nodes,
+        may_change,
+        wants_change: false,
+    };
+    let answer = act(&mut admin);
+    let wants_change = admin.wants_change;
+    drafting.meters.put(admin.mutations);
+    (answer, admin.draft.finish(), wants_change)
 }

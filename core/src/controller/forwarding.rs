@@ -6,10 +6,12 @@
 use super::Controller;
 use crate::auth::Principal;
 use crate::base::{ConnId, RequestId};
-use crate::env::{Env, TurnContext};
+use crate::context::TurnContext;
+use crate::peers::Peers;
 use crate::peers::frame::Frame;
 use crate::replicas::Replicas;
 use crate::response::Reply;
+use crate::waits::Waits;
 use bytes::Bytes;
 use sordini_btree::BTreeMap;
 use sordini_log::{LogId, Mono};
@@ -52,20 +54,20 @@ impl Controller {
     pub(crate) fn forward_request(
         &mut self,
         replicas: &Replicas,
-        env: &mut Env,
+        peers: &mut Peers,
         ctx: &TurnContext<'_>,
         id: RequestId,
         request: &Bytes,
     ) -> bool {
-        let Some(to) = remote_controller(replicas, env) else { return false };
-        self.forward_to(env, ctx, to, id, request);
+        let Some(to) = remote_controller(replicas, peers) else { return false };
+        self.forward_to(peers, ctx, to, id, request);
         true
     }
 
     /// Forwards a client's request to a node.
     pub(crate) fn forward_to(
         &mut self,
-        env: &mut Env,
+        peers: &mut Peers,
         ctx: &TurnContext<'_>,
         to: NodeId,
         id: RequestId,
@@ -74,33 +76,37 @@ impl Controller {
         let (listener, host) = (ctx.request.listener.0, ctx.request.client.host);
         let (principal, request) = (ctx.request.principal.clone(), request.clone());
         let due = Some(ctx.now.mono.after_ms(FORWARDED_MS));
-        self.forward(env, to, ForwardedRequest { id, listener, host, principal, request, due });
+        self.forward(peers, to, ForwardedRequest { id, listener, host, principal, request, due });
     }
 
-    fn forward(&mut self, env: &mut Env, to: NodeId, forwarded: ForwardedRequest) {
+    fn forward(&mut self, peers: &mut Peers, to: NodeId, forwarded: ForwardedRequest) {
         let forwarding = &mut self.forwarding;
         let number = forwarding.next;
         forwarding.next += 1;
         let ForwardedRequest { listener, host, principal, request, .. } = forwarded.clone();
-        forwarding.sent.insert(number, (forwarded, to, env.peers.heard_on(to)));
-        env.peers.say(to, &Frame::Request { number, listener, host, principal, request }, &[]);
+        forwarding.sent.insert(number, (forwarded, to, peers.heard_on(to)));
+        peers.say(to, &Frame::Request { number, listener, host, principal, request }, &[]);
     }
 
     /// Fails the requests whose response is lost, and sends declined ones again.
-    pub(crate) fn forwarding_tick(&mut self, replicas: &Replicas, env: &mut Env, now: Mono) {
+    pub(crate) fn forwarding_tick(
+        &mut self,
+        replicas: &Replicas,
+        peers: &mut Peers,
+        waits: &mut Waits,
+        now: Mono,
+    ) {
         let is_lost =
             |_: &u64, (forwarded, to, conn): &mut (ForwardedRequest, NodeId, Option<ConnId>)| {
-                forwarded.due <= Some(now)
-                    || !env.peers.is_alive(*to)
-                    || env.peers.heard_on(*to) != *conn
+                forwarded.due <= Some(now) || !peers.is_alive(*to) || peers.heard_on(*to) != *conn
             };
         let lost: Vec<_> = self.forwarding.sent.extract_if(.., is_lost).collect();
-        lost.into_iter().for_each(|(_, (forwarded, ..))| respond(env, &forwarded, None));
+        lost.into_iter().for_each(|(_, (forwarded, ..))| respond(waits, &forwarded, None));
         for forwarded in std::mem::take(&mut self.forwarding.declined) {
-            match remote_controller(replicas, env) {
-                _ if forwarded.due <= Some(now) => respond(env, &forwarded, None),
+            match remote_controller(replicas, peers) {
+                _ if forwarded.due <= Some(now) => respond(waits, &forwarded, None),
                 _ if replicas.is_controller() => self.forwarding.received.push(forwarded),
-                Some(to) => self.forward(env, to, forwarded),
+                Some(to) => self.forward(peers, to, forwarded),
                 None => self.forwarding.declined.push(forwarded),
             }
         }
@@ -109,12 +115,12 @@ impl Controller {
     /// The controller has responded.
     pub(crate) fn on_forward_response(
         &mut self,
-        env: &mut Env,
+        waits: &mut Waits,
         number: u64,
         answer: Option<Bytes>,
     ) {
         if let Some((forwarded, ..)) = self.forwarding.sent.remove(&number) {
-            respond(env, &forwarded, answer);
+            respond(waits, &forwarded, answer);
         }
     }
 
@@ -127,30 +133,30 @@ impl Controller {
     }
 
     /// Whether a forwarded request comes again after it is declined.
-    pub(crate) fn will_resend(&self, env: &Env, id: RequestId) -> bool {
-        env.peers.speaker(id.conn).is_none_or(|from| !env.peers.predates_queries(from))
+    pub(crate) fn will_resend(&self, peers: &Peers, id: RequestId) -> bool {
+        peers.speaker(id.conn).is_none_or(|from| !peers.predates_queries(from))
     }
 
     /// A request that was to be served here cannot be now, and has changed nothing.
-    pub(crate) fn decline(&mut self, env: &mut Env, forwarded: ForwardedRequest) {
-        match env.peers.speaker(forwarded.id.conn) {
-            Some(to) if env.peers.predates_queries(to) => {
-                self.respond_to_peer(env, forwarded.id, Reply::Silence)
+    pub(crate) fn decline(&mut self, peers: &mut Peers, forwarded: ForwardedRequest) {
+        match peers.speaker(forwarded.id.conn) {
+            Some(to) if peers.predates_queries(to) => {
+                self.respond_to_peer(peers, forwarded.id, Reply::Silence)
             }
-            Some(to) => env.peers.say(to, &Frame::Declined { number: forwarded.id.seq }, &[]),
+            Some(to) => peers.say(to, &Frame::Declined { number: forwarded.id.seq }, &[]),
             None if forwarded.due.is_some() => self.forwarding.declined.push(forwarded),
             None => {}
         }
     }
 
     /// Sends the response to a request that another node has forwarded.
-    pub(crate) fn respond_to_peer(&self, env: &mut Env, id: RequestId, reply: Reply) {
-        let Some(to) = env.peers.speaker(id.conn) else { return };
+    pub(crate) fn respond_to_peer(&self, peers: &mut Peers, id: RequestId, reply: Reply) {
+        let Some(to) = peers.speaker(id.conn) else { return };
         let answer = match reply {
             Reply::Answer(body) => body.joined(),
             Reply::Silence | Reply::Close(_) => None,
         };
-        env.peers.say(to, &Frame::Answer { number: id.seq, answer }, &[]);
+        peers.say(to, &Frame::Answer { number: id.seq, answer }, &[]);
     }
 
     /// A peer has forwarded a client's request.
@@ -164,15 +170,15 @@ impl Controller {
     }
 }
 
-fn remote_controller(replicas: &Replicas, env: &Env) -> Option<NodeId> {
+fn remote_controller(replicas: &Replicas, peers: &Peers) -> Option<NodeId> {
     let controller = replicas.leader_of(LogId::METADATA).map(|(node, _)| node);
-    controller.filter(|node| env.peers.is_heard(*node))
+    controller.filter(|node| peers.is_heard(*node))
 }
 
-fn respond(env: &mut Env, forwarded: &ForwardedRequest, answer: Option<Bytes>) {
+fn respond(waits: &mut Waits, forwarded: &ForwardedRequest, answer: Option<Bytes>) {
     let reply = match answer {
         Some(answer) => Reply::Answer(answer.into()),
         None => Reply::Close("the cluster's controller did not answer".into()),
     };
-    env.waits.respond(forwarded.id, reply);
+    waits.respond(forwarded.id, reply);
 }

@@ -1,11 +1,12 @@
 //! Creates the topics that the broker makes by itself: internal and auto-created ones.
 
-use super::Controller;
+use super::{Controller, Drafting};
 use crate::base::Need;
-use crate::env::{Env, TurnContext};
+use crate::context::{Local, TurnContext};
 use crate::metadata::draft::Admin;
 use crate::metadata::internal::{self, Layout};
 use crate::metadata::topics::{Placement, Size, TopicError};
+use crate::peers::Peers;
 use crate::replicas::Replicas;
 
 /// Replicas of the broker's own topics, if there are so many nodes.
@@ -19,18 +20,22 @@ impl Controller {
     pub(crate) fn ensure_internal_topic(
         &mut self,
         replicas: &mut Replicas,
-        env: &mut Env,
+        local: &Local,
+        peers: &Peers,
+        drafting: &mut Drafting<'_>,
         ctx: &mut TurnContext<'_>,
         name: &str,
     ) -> Result<Need, TopicError> {
         if replicas.metadata.topic(name).is_some() {
             return Ok(Need::Nothing);
         }
-        let (made, need) =
-            self.propose(replicas, env, ctx, |admin| match admin.metadata().topic(name) {
-                Some(_) => Ok(()),
-                None => admin.create_internal_topic(name),
-            });
+        let (made, need) = self.propose(replicas, local, peers, drafting, ctx, |admin| match admin
+            .metadata()
+            .topic(name)
+        {
+            Some(_) => Ok(()),
+            None => admin.create_internal_topic(name),
+        });
         made.map(|()| need)
     }
 }

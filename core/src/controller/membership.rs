@@ -4,16 +4,17 @@
 //! directory id, and each log with a replica on the old one gets a new replica, step by step
 //! ([`crate::metadata::members`]). Messages may be lost, so all are repeated until the change ends.
 
-use super::Controller;
 use super::internal_topics::INTERNAL_REPLICAS;
 use super::resizing::{Resizing, is_healthy, is_reachable};
+use super::{Controller, Drafting};
 use crate::base::scan::Scan;
 use crate::config::lookup::Lookup;
-use crate::env::{Env, TurnContext};
+use crate::context::{Local, TurnContext};
 use crate::metadata::members::Progress;
 use crate::metadata::members::nodes::PeerEntry;
 use crate::metadata::{Changing, MetadataRecord, PartitionId, TopicId};
 use crate::partition;
+use crate::peers::Peers;
 use crate::peers::frame::{Frame, Loss};
 use crate::replicas::Replicas;
 use crate::seam::Fact;
@@ -59,44 +60,64 @@ pub(super) struct Reassignments {
 }
 
 impl Controller {
-    /// Reports the progress of reassignments. The controller proposes their next steps.
-    pub(crate) fn reassignments_tick(
+    /// Tells the controller of the progress of reassignments, and of lost replicas.
+    pub(crate) fn report_reassignments(
         &mut self,
-        replicas: &mut Replicas,
-        env: &mut Env,
+        replicas: &Replicas,
+        local: &Local,
+        peers: &mut Peers,
         ctx: &mut TurnContext<'_>,
         has_conflicts: bool,
     ) {
         let end = replicas.metadata.end();
         if self.reassignments.seen != end {
-            self.reassignments.quarantined =
-                replicas.unclaimed.quarantined(&replicas.partitions, &replicas.metadata, env.me());
+            self.reassignments.quarantined = replicas.unclaimed.quarantined(
+                &replicas.partitions,
+                &replicas.metadata,
+                local.me(),
+            );
             self.reassignments.seen = end;
             self.reassignments.goals.retain(|(log, _), _| replicas.metadata.is_changing(*log));
         }
         self.reassignments.round += 1;
-        let (round, count) = (self.reassignments.round, env.limits.scan_items_max);
+        let (round, count) = (self.reassignments.round, local.limits.scan_items_max);
         let Changing { queued, running } = replicas.metadata.changing_partitions();
-        let running = self.reassignments.running_reported.rotate(running, running_max(env));
+        let running = self.reassignments.running_reported.rotate(running, running_max(local));
         let queued = self.reassignments.reported.rotate(queued, count.min(QUEUED_REPORTS));
         for (topic, index, log) in replicas.metadata.changing_among(running.iter().chain(&queued)) {
-            self.report_progress(replicas, env, log);
+            self.report_progress(replicas, local, peers, log);
             if round.is_multiple_of(WARNING_ROUNDS) {
                 ctx.facts.extend(replicas.blocked_copy(log).map(Fact::Warning));
             }
-            self.report_survival(replicas, env, (topic, index), has_conflicts);
+            self.report_survival(replicas, local, peers, (topic, index), has_conflicts);
         }
-        self.report_quarantined(replicas, env);
-        replicas.retry_removals(env);
+        self.report_quarantined(replicas, local, peers);
+    }
+
+    /// On the controller: proposes the next steps of all reassignments.
+    pub(crate) fn propose_reassignments(
+        &mut self,
+        replicas: &mut Replicas,
+        local: &Local,
+        peers: &mut Peers,
+        drafting: &mut Drafting<'_>,
+        ctx: &mut TurnContext<'_>,
+    ) {
         if replicas.is_controller() && !replicas.transfers.has(LogId::METADATA) {
-            resend_voters(replicas, env);
-            self.propose_membership(replicas, env, ctx);
-            self.propose_resizing(replicas, env, ctx);
+            resend_voters(replicas, peers);
+            self.propose_membership(replicas, local, peers, drafting, ctx);
+            self.propose_resizing(replicas, local, peers, drafting, ctx);
         }
     }
 
     /// The leader of a log tells the controller which replicas have caught up.
-    fn report_progress(&mut self, replicas: &Replicas, env: &mut Env, log: LogId) {
+    fn report_progress(
+        &mut self,
+        replicas: &Replicas,
+        local: &Local,
+        peers: &mut Peers,
+        log: LogId,
+    ) {
         // A sole voter with incomplete state needs other voters before it can hand over.
         let leads = |p: &&partition::Partition| {
             p.leads().is_some() || p.is_sole_voter() && p.replicated.replica.knows_committed()
@@ -117,8 +138,8 @@ impl Controller {
         let ready = replica.followers().iter().filter(is_ready).map(|f| f.id).collect();
         let progress = Progress { version, ready };
         match replicas.leader_of(LogId::METADATA) {
-            Some((node, _)) if node == env.me() => self.on_progress(log, progress),
-            Some((node, _)) => env.peers.say(node, &Frame::Progress { log, progress }, &[]),
+            Some((node, _)) if node == local.me() => self.on_progress(log, progress),
+            Some((node, _)) => peers.say(node, &Frame::Progress { log, progress }, &[]),
             None => {}
         }
     }
@@ -127,10 +148,12 @@ impl Controller {
     fn propose_membership(
         &mut self,
         replicas: &mut Replicas,
-        env: &mut Env,
+        local: &Local,
+        peers: &Peers,
+        drafting: &mut Drafting<'_>,
         ctx: &mut TurnContext<'_>,
     ) {
-        let mut records = self.newcomers(env, ctx);
+        let mut records = self.newcomers(peers, ctx);
         // A proposed reassignment is picked up once it is committed.
         let mut losses = std::mem::take(&mut self.reassignments.losses);
         let Changing { queued, running } = replicas.metadata.changing_partitions();
@@ -140,19 +163,19 @@ impl Controller {
         if records.is_empty() && !(is_idle && losses.is_empty()) {
             let Reassignments { considered, running_considered, progress, .. } =
                 &mut self.reassignments;
-            let reported = considered.rotate(progress, env.limits.scan_items_max);
+            let reported = considered.rotate(progress, local.limits.scan_items_max);
             for log in reported.iter().filter(|log| !self.proposed.is_changing(**log)) {
                 progress.remove(log);
             }
             let running = &self.proposed.changing_partitions().running;
-            let running = running_considered.rotate(running, running_max(env));
+            let running = running_considered.rotate(running, running_max(local));
             let changing = self.proposed.changing_among(running.iter().chain(&reported));
             let progress = &self.reassignments.progress;
-            let (free, mut begun) = (LazyCell::new(|| self.free_copies(replicas, env)), 0);
+            let (free, mut begun) = (LazyCell::new(|| self.free_copies(replicas, local, peers)), 0);
             let next = |(topic, index, log): (TopicId, i32, LogId)| {
                 let place = (topic, index);
                 self.rebuild_step(place, losses.remove(&place)).or_else(|| {
-                    let is_up = |node| is_reachable(env, node);
+                    let is_up = |node| is_reachable(local, peers, node);
                     let partition =
                         self.proposed.topic_by_id(topic).and_then(|t| t.partition(index));
                     let waiting = partition.filter(|partition| partition.is_queued());
@@ -171,7 +194,7 @@ impl Controller {
             return;
         }
         let has_grown = records.iter().any(|r| matches!(r, MetadataRecord::NodeJoined { .. }));
-        self.propose(replicas, env, ctx, |admin| {
+        self.propose(replicas, local, peers, drafting, ctx, |admin| {
             for record in records {
                 // What finds no place comes with the next tick.
                 if admin.draft.has_room(1, MEMBERS_BYTES) {
@@ -185,31 +208,35 @@ impl Controller {
     }
 
     /// How many more partitions may begin to copy. One that cannot advance holds up no other.
-    fn free_copies(&self, replicas: &Replicas, env: &Env) -> usize {
-        let lookup = Lookup { metadata: &self.proposed, config: &env.config };
+    fn free_copies(&self, replicas: &Replicas, local: &Local, peers: &Peers) -> usize {
+        let lookup = Lookup { metadata: &self.proposed, config: &local.config };
         let max = lookup.number("reassignment.max.concurrent.copies") as usize;
         let running = self.proposed.changing_partitions().running.values();
         let partitions = running.filter_map(|place| self.proposed.partition_at(*place));
         let copying = partitions.filter(|partition| {
             !partition.target.is_empty()
                 && replicas.leader_of(partition.log).is_some()
-                && partition.members.learners.iter().any(|id| is_healthy(replicas, env, id.node))
+                && partition
+                    .members
+                    .learners
+                    .iter()
+                    .any(|id| is_healthy(replicas, local, peers, id.node))
         });
         max - copying.take(max).count()
     }
 
     /// Nodes that are connected with another data directory or address than the metadata have.
-    fn newcomers(&self, env: &Env, ctx: &mut TurnContext<'_>) -> Vec<MetadataRecord> {
+    fn newcomers(&self, peers: &Peers, ctx: &mut TurnContext<'_>) -> Vec<MetadataRecord> {
         let mut records = Vec::new();
-        for node in env.peers.nodes().filter(|node| env.peers.is_alive(*node)) {
-            let Some(life) = env.peers.hello(node).map(|hello| hello.life) else { continue };
+        for node in peers.nodes().filter(|node| peers.is_alive(*node)) {
+            let Some(life) = peers.hello(node).map(|hello| hello.life) else { continue };
             let known = self.proposed.nodes().get(&node);
             if self.proposed.is_decommissioned(node, life) {
                 continue;
             }
             // The others have the address of a founder in their configuration.
             let has_joined = matches!(self.proposed.peer_entry(node), Some(PeerEntry::Joined(_)));
-            let profile = env.peers.profile(node).filter(|profile| profile.joins || has_joined);
+            let profile = peers.profile(node).filter(|profile| profile.joins || has_joined);
             let entry = profile.map(|profile| PeerEntry::Joined(&profile.address));
             records.extend(self.proposed.peer_entry_record(node, entry));
             if known.is_some_and(|known| known.life == life) {
@@ -231,18 +258,20 @@ impl Controller {
     pub(crate) fn register_cluster(
         &mut self,
         replicas: &mut Replicas,
-        env: &mut Env,
+        local: &Local,
+        peers: &Peers,
+        drafting: &mut Drafting<'_>,
         ctx: &mut TurnContext<'_>,
     ) {
         let is_named = self.proposed.cluster_id().is_some();
-        let is_enrolled = !env.is_clustered() || !self.proposed.nodes().is_empty();
+        let is_enrolled = !local.is_clustered() || !self.proposed.nodes().is_empty();
         if is_named && is_enrolled {
             return;
         }
         let metadata = &replicas.partition(LogId::METADATA).replicated.replica;
         let members = metadata.hard().configuration.clone();
-        let level = env.common_level(members.members().iter().map(|id| id.node));
-        self.propose(replicas, env, ctx, |admin| {
+        let level = local.common_level(peers, members.members().iter().map(|id| id.node));
+        self.propose(replicas, local, peers, drafting, ctx, |admin| {
             if !is_named {
                 admin.found_cluster();
                 admin.raise_level(level);
@@ -266,17 +295,17 @@ impl Controller {
     }
 }
 
-fn running_max(env: &Env) -> usize {
-    env.limits.scan_items_max.saturating_mul(RUNNING_SLICES)
+fn running_max(local: &Local) -> usize {
+    local.limits.scan_items_max.saturating_mul(RUNNING_SLICES)
 }
 
 /// Repeats the replica set of the metadata log to members that lack it: a new one takes no
 /// records before.
-fn resend_voters(replicas: &Replicas, env: &mut Env) {
+fn resend_voters(replicas: &Replicas, peers: &mut Peers) {
     let replica = &replicas.partition(LogId::METADATA).replicated.replica;
     let members = replica.hard().configuration.clone();
     let lacking = replica.followers().iter().filter(|f| f.ack.version < members.version);
     let lacking: Vec<NodeId> = lacking.map(|f| f.id.node).collect();
     let frame = Frame::Members(members);
-    lacking.into_iter().for_each(|node| env.peers.say(node, &frame, &[]));
+    lacking.into_iter().for_each(|node| peers.say(node, &frame, &[]));
 }

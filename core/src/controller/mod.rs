@@ -17,6 +17,8 @@ mod rebuild;
 mod resizing;
 mod unclean;
 
+pub(crate) use drafts::Drafting;
+
 use crate::metadata::Metadata;
 use forwarding::Forwarding;
 use membership::Reassignments;

@@ -1,12 +1,14 @@
 //! Producer ids. The controller reserves them in blocks, and each node gives out its own.
 
-use super::Controller;
+use super::{Controller, Drafting};
 use crate::base::{Need, Stop};
-use crate::env::{Env, TurnContext};
+use crate::context::{Local, TurnContext};
 use crate::metadata::MetadataRecord;
 use crate::partition::replica::TICK_MS;
+use crate::peers::Peers;
 use crate::peers::frame::Frame;
 use crate::replicas::Replicas;
+use crate::waits::Waits;
 use sordini_log::{LogId, Offset};
 use sordini_raft::NodeId;
 use std::ops::Range;
@@ -25,17 +27,19 @@ impl Controller {
     fn request_producer_ids(
         &mut self,
         replicas: &mut Replicas,
-        env: &mut Env,
+        local: &Local,
+        peers: &mut Peers,
+        drafting: &mut Drafting<'_>,
         ctx: &mut TurnContext<'_>,
     ) -> Need {
         let now = ctx.now.mono;
         if replicas.is_controller() {
-            self.on_producer_ids_request(replicas, env, ctx, env.me());
+            self.on_producer_ids_request(replicas, local, peers, drafting, ctx, local.me());
         } else if self.requested_ids_at.is_none_or(|at| at.after_ms(10 * TICK_MS) <= now)
             && let Some((to, _)) = replicas.leader_of(LogId::METADATA)
         {
             self.requested_ids_at = Some(now);
-            env.peers.say(to, &Frame::WantProducerIds, &[]);
+            peers.say(to, &Frame::WantProducerIds, &[]);
         }
         Need::Told { log: LogId::METADATA }
     }
@@ -44,7 +48,9 @@ impl Controller {
     pub(crate) fn on_producer_ids_request(
         &mut self,
         replicas: &mut Replicas,
-        env: &mut Env,
+        local: &Local,
+        peers: &Peers,
+        drafting: &mut Drafting<'_>,
         ctx: &mut TurnContext<'_>,
         to: NodeId,
     ) {
@@ -53,7 +59,7 @@ impl Controller {
             .leadership_mut(LogId::METADATA)
             .is_some_and(|led| led.id_blocks.iter().all(|(node, ..)| *node != to))
         {
-            let ids = self.reserve_producer_ids(replicas, env, ctx);
+            let ids = self.reserve_producer_ids(replicas, local, peers, drafting, ctx);
             let end = replicas.partition(LogId::METADATA).end();
             replicas
                 .partitions
@@ -65,27 +71,29 @@ impl Controller {
     }
 
     /// A committed block has arrived.
-    pub(crate) fn on_producer_ids(&mut self, env: &mut Env, ids: std::ops::Range<i64>) {
+    pub(crate) fn on_producer_ids(&mut self, waits: &mut Waits, ids: std::ops::Range<i64>) {
         if self.producer_ids.is_empty() {
             self.producer_ids = ids;
         }
         self.requested_ids_at = None;
-        env.waits.told(LogId::METADATA);
+        waits.told(LogId::METADATA);
     }
 
     /// Hands out the blocks that are committed now.
     pub(super) fn producer_ids_committed(
         &mut self,
         replicas: &mut Replicas,
-        env: &mut Env,
+        local: &Local,
+        peers: &mut Peers,
+        waits: &mut Waits,
         end: Offset,
     ) {
         let Some(led) = replicas.partitions.leadership_mut(LogId::METADATA) else { return };
         let blocks: Vec<_> = led.id_blocks.extract_if(.., |(_, at, _)| *at <= end).collect();
         for (to, _, ids) in blocks {
-            match to == env.me() {
-                true => self.on_producer_ids(env, ids),
-                false => env.peers.say(to, &Frame::ProducerIds(ids), &[]),
+            match to == local.me() {
+                true => self.on_producer_ids(waits, ids),
+                false => peers.say(to, &Frame::ProducerIds(ids), &[]),
             }
         }
     }
@@ -97,7 +105,9 @@ impl Controller {
     pub(crate) fn ensure_producer_id(
         &mut self,
         replicas: &mut Replicas,
-        env: &mut Env,
+        local: &Local,
+        peers: &mut Peers,
+        drafting: &mut Drafting<'_>,
         ctx: &mut TurnContext<'_>,
     ) -> Result<bool, Stop> {
         if !self.producer_ids.is_empty() {
@@ -105,8 +115,8 @@ impl Controller {
         }
         // Even the controller waits for the commit: a coordinator's log could keep an id whose
         // block is truncated from the metadata log.
-        if env.is_clustered() {
-            let need = self.request_producer_ids(replicas, env, ctx);
+        if local.is_clustered() {
+            let need = self.request_producer_ids(replicas, local, peers, drafting, ctx);
             // The controller may change before it responds.
             let wait_ms = ctx.request.stalled_ms + IDS_RETRY_MS;
             return match ctx.request.stalled_ms < IDS_WAIT_MS {
@@ -114,7 +124,7 @@ impl Controller {
                 false => Ok(false),
             };
         }
-        self.producer_ids = self.reserve_producer_ids(replicas, env, ctx);
+        self.producer_ids = self.reserve_producer_ids(replicas, local, peers, drafting, ctx);
         self.producer_ids_end = replicas.partition(LogId::METADATA).end();
         Ok(true)
     }
@@ -123,10 +133,12 @@ impl Controller {
     fn reserve_producer_ids(
         &mut self,
         replicas: &mut Replicas,
-        env: &mut Env,
+        local: &Local,
+        peers: &Peers,
+        drafting: &mut Drafting<'_>,
         ctx: &mut TurnContext<'_>,
     ) -> Range<i64> {
-        let (first, _) = self.propose(replicas, env, ctx, |admin| {
+        let (first, _) = self.propose(replicas, local, peers, drafting, ctx, |admin| {
             let first = admin.metadata().producer_id_next();
             admin.draft.put(MetadataRecord::ProducerIdBlock { next: first + BLOCK });
             first
@@ -135,8 +147,8 @@ impl Controller {
     }
 
     /// What a response with a new producer id needs: the commit of its block.
-    pub(crate) fn producer_ids_need(&self, replicas: &Replicas, env: &Env) -> Need {
-        match env.is_clustered() {
+    pub(crate) fn producer_ids_need(&self, replicas: &Replicas, local: &Local) -> Need {
+        match local.is_clustered() {
             true => Need::Nothing,
             false => replicas.partition(LogId::METADATA).committed_to(self.producer_ids_end),
         }

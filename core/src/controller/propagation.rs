@@ -2,9 +2,11 @@
 
 use super::Controller;
 use crate::base::Need;
-use crate::env::{Env, TurnContext};
+use crate::context::{Local, TurnContext};
+use crate::peers::Peers;
 use crate::peers::frame::Frame;
 use crate::replicas::Replicas;
+use crate::waits::Waits;
 use sordini_log::{LogId, Mono, Offset};
 use sordini_raft::NodeId;
 
@@ -17,46 +19,49 @@ impl Controller {
     pub(crate) fn propagate(
         &mut self,
         replicas: &mut Replicas,
-        env: &mut Env,
+        local: &Local,
+        peers: &mut Peers,
+        waits: &mut Waits,
         ctx: &TurnContext<'_>,
         end: Offset,
     ) {
-        if !env.is_clustered() {
+        if !local.is_clustered() {
             return;
         }
         if replicas.is_controller() {
-            env.waits.begin_propagation(end, ctx.now.mono.after_ms(PROPAGATION_MS_MAX));
+            waits.begin_propagation(end, ctx.now.mono.after_ms(PROPAGATION_MS_MAX));
             replicas.announce_high_watermark();
-            self.check_propagation(env, ctx.now.mono);
+            self.check_propagation(peers, waits, ctx.now.mono);
         } else if let Some((leader, _)) = replicas.leader_of(LogId::METADATA) {
-            env.peers.say(leader, &Frame::Knows { end }, &[]);
+            peers.say(leader, &Frame::Knows { end }, &[]);
         }
-        self.producer_ids_committed(replicas, env, end);
+        self.producer_ids_committed(replicas, local, peers, waits, end);
     }
 
     /// Releases the responses whose changes every live node has applied.
-    pub(crate) fn check_propagation(&self, env: &mut Env, now: Mono) {
-        let alive = env.peers.nodes().filter(|node| env.peers.is_alive(*node));
+    pub(crate) fn check_propagation(&self, peers: &Peers, waits: &mut Waits, now: Mono) {
+        let alive = peers.nodes().filter(|node| peers.is_alive(*node));
         let known = alive.map(|node| self.applied.get(&node).copied().unwrap_or(Offset(0)));
         let known = known.min().unwrap_or(Offset(u64::MAX));
-        env.waits.advance_propagation(known, now);
+        waits.advance_propagation(known, now);
     }
 
     /// What the response to a metadata change needs, so that the next request finds it on any node.
-    pub(crate) fn propagation_need(&self, replicas: &Replicas, env: &Env) -> Option<Need> {
+    pub(crate) fn propagation_need(&self, replicas: &Replicas, local: &Local) -> Option<Need> {
         let end = replicas.partition(LogId::METADATA).end();
-        env.is_clustered().then_some(Need::Spread { end })
+        local.is_clustered().then_some(Need::Spread { end })
     }
 
     /// A peer has applied the metadata up to `end`.
     pub(crate) fn on_metadata_applied(
         &mut self,
-        env: &mut Env,
+        peers: &Peers,
+        waits: &mut Waits,
         now: Mono,
         from: NodeId,
         end: Offset,
     ) {
         self.applied.insert(from, end);
-        self.check_propagation(env, now);
+        self.check_propagation(peers, waits, now);
     }
 }

@@ -7,8 +7,9 @@
 //! in its place.
 
 use super::Controller;
-use crate::env::Env;
+use crate::context::Local;
 use crate::metadata::{MetadataRecord, PartitionId};
+use crate::peers::Peers;
 use crate::peers::frame::{Frame, Loss};
 use crate::replicas::Replicas;
 use sordini_log::LogId;
@@ -17,10 +18,15 @@ use sordini_raft::NodeId;
 
 impl Controller {
     /// Tells the controller of this node's quarantined replicas.
-    pub(super) fn report_quarantined(&mut self, replicas: &Replicas, env: &mut Env) {
+    pub(super) fn report_quarantined(
+        &mut self,
+        replicas: &Replicas,
+        local: &Local,
+        peers: &mut Peers,
+    ) {
         for (place, log) in self.reassignments.quarantined.clone() {
             if let Some(version) = replicas.unclaimed.quarantined_through(log) {
-                self.report_loss(replicas, env, place, Loss::Own(version));
+                self.report_loss(replicas, local, peers, place, Loss::Own(version));
             }
         }
     }
@@ -29,7 +35,8 @@ impl Controller {
     pub(super) fn report_survival(
         &mut self,
         replicas: &Replicas,
-        env: &mut Env,
+        local: &Local,
+        peers: &mut Peers,
         (topic, index): PartitionId,
         has_conflicts: bool,
     ) {
@@ -47,22 +54,23 @@ impl Controller {
             && is_sound
             && mutant!(A05, is_current, false)
         {
-            self.report_loss(replicas, env, (topic, index), Loss::Partner(version));
+            self.report_loss(replicas, local, peers, (topic, index), Loss::Partner(version));
         }
     }
 
     fn report_loss(
         &mut self,
         replicas: &Replicas,
-        env: &mut Env,
+        local: &Local,
+        peers: &mut Peers,
         (topic, partition): PartitionId,
         loss: Loss,
     ) {
         match replicas.leader_of(LogId::METADATA) {
-            Some((node, _)) if node == env.me() => {
+            Some((node, _)) if node == local.me() => {
                 self.on_loss(replicas, node, (topic, partition), loss);
             }
-            Some((node, _)) => env.peers.say(node, &Frame::Rebuild { topic, partition, loss }, &[]),
+            Some((node, _)) => peers.say(node, &Frame::Rebuild { topic, partition, loss }, &[]),
             None => {}
         }
     }

@@ -4,14 +4,15 @@
 //!
 //! What is wanted is stored in the metadata, so a new controller continues where the last stopped.
 
-use super::Controller;
 use super::internal_topics::INTERNAL_REPLICAS;
+use super::{Controller, Drafting};
 use crate::config::lookup::Lookup;
 use crate::config::throttle::MOVE_RATE;
-use crate::env::{Env, TurnContext};
+use crate::context::{Local, TurnContext};
 use crate::metadata::members::nodes::PeerEntry;
 use crate::metadata::placement::planner::{self, Layout, Node, Role, Scope};
 use crate::metadata::{Admin, FeatureLevel, MetadataRecord, NodeId, Partition, Resource, Topic};
+use crate::peers::Peers;
 use crate::replicas::Replicas;
 use crate::seam::Fact;
 use sordini_btree::{BTreeMap, BTreeSet};
@@ -41,11 +42,13 @@ impl Controller {
     pub(super) fn propose_resizing(
         &mut self,
         replicas: &mut Replicas,
-        env: &mut Env,
+        local: &Local,
+        peers: &Peers,
+        drafting: &mut Drafting<'_>,
         ctx: &mut TurnContext<'_>,
     ) {
-        self.find_dead_nodes(env, ctx);
-        let mut nodes = self.planner_nodes(replicas, env);
+        self.find_dead_nodes(local, peers, ctx);
+        let mut nodes = self.planner_nodes(replicas, local, peers);
         for node in &mut nodes {
             if self.proposed.is_leaving(node.id) || self.resizing.dead.contains(&node.id) {
                 node.role = Role::Leaving;
@@ -63,29 +66,38 @@ impl Controller {
             wanted.is_some_and(|wanted| topic.partitions.iter().any(|p| p.replicas.len() < wanted))
         };
         if drains || self.proposed.topics().any(grows) {
-            self.propose(replicas, env, ctx, |admin| admin.begin_required_moves(&nodes));
+            self.propose(replicas, local, peers, drafting, ctx, |admin| {
+                admin.begin_required_moves(&nodes)
+            });
         }
         self.report_blocked_nodes(&nodes, ctx);
-        if let Some(node) = self.drained_node(replicas, env).filter(|_| drains) {
+        if let Some(node) = self.drained_node(replicas, local).filter(|_| drains) {
             let entry = PeerEntry::Decommissioned(self.proposed.life_of(node));
-            self.propose(replicas, env, ctx, |admin| admin.unregister(node, entry));
+            self.propose(replicas, local, peers, drafting, ctx, |admin| {
+                admin.unregister(node, entry)
+            });
         }
         if let Some(record) = self.expired_throttle() {
-            self.propose(replicas, env, ctx, |admin| admin.draft.put(record));
+            self.propose(replicas, local, peers, drafting, ctx, |admin| admin.draft.put(record));
         }
     }
 
     /// The registered nodes. Whichever is not healthy is down, also if it is cordoned or leaving.
-    pub(super) fn planner_nodes(&self, replicas: &Replicas, env: &Env) -> Vec<Node> {
+    pub(super) fn planner_nodes(
+        &self,
+        replicas: &Replicas,
+        local: &Local,
+        peers: &Peers,
+    ) -> Vec<Node> {
         let node = |id: &NodeId| {
-            let (rack, at_start) = match *id == env.me() {
-                true => (env.config.rack.clone(), env.config.is_cordoned),
+            let (rack, at_start) = match *id == local.me() {
+                true => (local.config.rack.clone(), local.config.is_cordoned),
                 false => (
-                    env.peers.hello(*id).and_then(|hello| hello.rack.clone()),
-                    env.peers.profile(*id).is_some_and(|profile| profile.is_cordoned),
+                    peers.hello(*id).and_then(|hello| hello.rack.clone()),
+                    peers.profile(*id).is_some_and(|profile| profile.is_cordoned),
                 ),
             };
-            let role = match is_healthy(replicas, env, *id) {
+            let role = match is_healthy(replicas, local, peers, *id) {
                 false => Role::Down,
                 true if self.proposed.is_cordoned(*id, at_start) => Role::Cordoned,
                 true => Role::Open,
@@ -95,14 +107,14 @@ impl Controller {
         self.proposed.nodes().keys().map(node).collect()
     }
 
-    fn find_dead_nodes(&mut self, env: &Env, ctx: &mut TurnContext<'_>) {
+    fn find_dead_nodes(&mut self, local: &Local, peers: &Peers, ctx: &mut TurnContext<'_>) {
         let (now, Resizing { silent, dead, .. }) = (ctx.now.mono, &mut self.resizing);
-        let nodes = self.proposed.nodes().keys().filter(|node| !is_reachable(env, **node));
+        let nodes = self.proposed.nodes().keys().filter(|node| !is_reachable(local, peers, **node));
         *silent = nodes.map(|node| (*node, silent.get(node).copied().unwrap_or(now))).collect();
         if silent.is_empty() || self.proposed.feature_level() < FeatureLevel::JOIN {
             return dead.clear();
         }
-        let lookup = Lookup { metadata: &self.proposed, config: &env.config };
+        let lookup = Lookup { metadata: &self.proposed, config: &local.config };
         let limit = u64::try_from(lookup.number("dead.broker.replacement.ms")).unwrap_or(u64::MAX);
         let overdue = silent.iter().filter(|(_, since)| now.ms_since(**since) >= limit);
         let before = std::mem::replace(dead, overdue.map(|(node, _)| *node).collect());
@@ -141,13 +153,13 @@ impl Controller {
     }
 
     /// A decommissioned node that nothing depends on any more.
-    fn drained_node(&self, replicas: &Replicas, env: &Env) -> Option<NodeId> {
+    fn drained_node(&self, replicas: &Replicas, local: &Local) -> Option<NodeId> {
         // The remaining voters must have their replica set on disk, or they would need the node
         // again after a crash. A controller that is leaving hands over first.
         let (metadata, members) = (&self.proposed, self.proposed.members());
         let settled = replicas.partition(LogId::METADATA).replicated.replica.settled();
         let votes = |node| members.voters.iter().chain(&members.incoming).any(|id| id.node == node);
-        let mut nodes = metadata.nodes().keys().copied().filter(|node| *node != env.me());
+        let mut nodes = metadata.nodes().keys().copied().filter(|node| *node != local.me());
         nodes
             .find(|node| {
                 metadata.is_leaving(*node) && !votes(*node) && metadata.replicas_on(*node) == 0
@@ -169,15 +181,15 @@ impl Controller {
 }
 
 /// Whether a node is this one, or alive for this one or for a peer.
-pub(super) fn is_reachable(env: &Env, node: NodeId) -> bool {
-    node == env.me() || env.peers.is_reachable(node)
+pub(super) fn is_reachable(local: &Local, peers: &Peers, node: NodeId) -> bool {
+    node == local.me() || peers.is_reachable(node)
 }
 
 /// Whether a node can store records, as far as this one knows.
-pub(super) fn is_healthy(replicas: &Replicas, env: &Env, node: NodeId) -> bool {
-    match node == env.me() {
+pub(super) fn is_healthy(replicas: &Replicas, local: &Local, peers: &Peers, node: NodeId) -> bool {
+    match node == local.me() {
         true => !replicas.health.condition().is_impaired(),
-        false => env.peers.condition(node).is_some_and(|condition| !condition.is_impaired()),
+        false => peers.condition(node).is_some_and(|condition| !condition.is_impaired()),
     }
 }
 

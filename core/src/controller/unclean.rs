@@ -5,10 +5,11 @@
 //! waits for every voter that may still exist. The controller surveys the survivors, and proposes
 //! the records of [`crate::metadata::unclean`].
 
-use super::Controller;
+use super::{Controller, Drafting};
 use crate::config::topic::TopicConfig;
-use crate::env::{Env, TurnContext};
+use crate::context::{Local, TurnContext};
 use crate::metadata::{Admin, FeatureLevel, Metadata, PartitionId, ResourceKind};
+use crate::peers::Peers;
 use crate::peers::frame::{Frame, LogPosition, Unclean, UncleanStep};
 use crate::replicas::Replicas;
 use crate::seam::Fact;
@@ -55,15 +56,16 @@ impl UncleanElections {
         survey
     }
 
-    fn refresh(&mut self, metadata: &Metadata, env: &Env, ctx: &mut TurnContext<'_>) {
+    fn refresh(&mut self, metadata: &Metadata, local: &Local, ctx: &mut TurnContext<'_>) {
         if std::mem::replace(&mut self.seen, metadata.end()) == self.seen {
             return;
         }
-        if !is_key_set(metadata, env) {
+        if !is_key_set(metadata, local) {
             return self.automatic.clear();
         }
-        let is_enabled =
-            |name: &str| TopicConfig::resolve(metadata, &env.config, name).unclean_leader_election;
+        let is_enabled = |name: &str| {
+            TopicConfig::resolve(metadata, &local.config, name).unclean_leader_election
+        };
         self.automatic = metadata.without_majority();
         self.automatic.retain(|(topic, _)| {
             metadata.feature_level() >= FeatureLevel::UNCLEAN_ELECTION
@@ -82,10 +84,10 @@ impl UncleanElections {
 }
 
 /// Whether the key is true as a default, or on any topic.
-fn is_key_set(metadata: &Metadata, env: &Env) -> bool {
+fn is_key_set(metadata: &Metadata, local: &Local) -> bool {
     let topics = metadata.configured(ResourceKind::Topic);
     let mut values = topics.filter_map(|topic| metadata.configs(topic).get(KEY));
-    TopicConfig::resolve(metadata, &env.config, "").unclean_leader_election
+    TopicConfig::resolve(metadata, &local.config, "").unclean_leader_election
         || values.any(|value| value.trim().eq_ignore_ascii_case("true"))
 }
 
@@ -109,11 +111,13 @@ impl Controller {
     pub(crate) fn unclean_tick(
         &mut self,
         replicas: &mut Replicas,
-        env: &mut Env,
+        local: &Local,
+        peers: &mut Peers,
+        drafting: &mut Drafting<'_>,
         ctx: &mut TurnContext<'_>,
     ) {
-        self.unclean.refresh(&replicas.metadata, env, ctx);
-        self.repeat_requests(replicas, env, ctx);
+        self.unclean.refresh(&replicas.metadata, local, ctx);
+        self.repeat_requests(replicas, local, peers, ctx);
         if !replicas.is_controller() || replicas.transfers.has(LogId::METADATA) {
             return self.unclean.surveys.clear();
         }
@@ -127,14 +131,20 @@ impl Controller {
             }
         }
         for place in self.unclean.surveys.keys().copied().collect::<Vec<_>>() {
-            self.advance_survey(replicas, env, ctx, place);
+            self.advance_survey(replicas, local, peers, drafting, ctx, place);
         }
     }
 
-    fn repeat_requests(&mut self, replicas: &Replicas, env: &mut Env, ctx: &mut TurnContext<'_>) {
+    fn repeat_requests(
+        &mut self,
+        replicas: &Replicas,
+        local: &Local,
+        peers: &mut Peers,
+        ctx: &mut TurnContext<'_>,
+    ) {
         for (partition, (version, deadline)) in std::mem::take(&mut self.unclean.requests) {
             let Some(known) = replicas.metadata.partition_at(partition) else { continue };
-            let is_up = |node| node == env.me() || env.peers.is_reachable(node);
+            let is_up = |node| node == local.me() || peers.is_reachable(node);
             if known.members.version != version || replicas.metadata.can_elect(known, is_up) {
                 continue;
             }
@@ -149,7 +159,7 @@ impl Controller {
             self.unclean.requests.insert(partition, (version, deadline));
             if let Some((controller, _)) = replicas.leader_of(LogId::METADATA) {
                 let request = Unclean { partition, version, step: UncleanStep::Request };
-                self.send_unclean(replicas, env, ctx.now.mono, controller, request);
+                self.send_unclean(replicas, local, peers, ctx.now.mono, controller, request);
             }
         }
     }
@@ -157,14 +167,15 @@ impl Controller {
     fn send_unclean(
         &mut self,
         replicas: &Replicas,
-        env: &mut Env,
+        local: &Local,
+        peers: &mut Peers,
         now: Mono,
         to: NodeId,
         message: Unclean,
     ) {
-        match to == env.me() {
-            true => self.on_unclean(replicas, env, now, to, message),
-            false => env.peers.say(to, &Frame::Unclean(message), &[]),
+        match to == local.me() {
+            true => self.on_unclean(replicas, local, peers, now, to, message),
+            false => peers.say(to, &Frame::Unclean(message), &[]),
         }
     }
 
@@ -172,7 +183,8 @@ impl Controller {
     pub(crate) fn on_unclean(
         &mut self,
         replicas: &Replicas,
-        env: &mut Env,
+        local: &Local,
+        peers: &mut Peers,
         now: Mono,
         from: NodeId,
         message @ Unclean { partition, version, step }: Unclean,
@@ -188,7 +200,7 @@ impl Controller {
             UncleanStep::Survey if replicas.partitions.has_leader(known.log) => {}
             UncleanStep::Survey => {
                 let step = UncleanStep::Position(replicas.position(known.log));
-                self.send_unclean(replicas, env, now, from, Unclean { step, ..message });
+                self.send_unclean(replicas, local, peers, now, from, Unclean { step, ..message });
             }
             UncleanStep::Position(position) => {
                 let survey = self.unclean.surveys.get_mut(&partition);
@@ -203,13 +215,15 @@ impl Controller {
     fn advance_survey(
         &mut self,
         replicas: &mut Replicas,
-        env: &mut Env,
+        local: &Local,
+        peers: &mut Peers,
+        drafting: &mut Drafting<'_>,
         ctx: &mut TurnContext<'_>,
         place: PartitionId,
     ) {
         let Survey { version, vouched_until, ref positions } = self.unclean.surveys[&place];
         let is_vouched = ctx.now.mono < vouched_until;
-        let is_up = |node| node == env.me() || env.peers.is_reachable(node);
+        let is_up = |node| node == local.me() || peers.is_reachable(node);
         let counts = |node| is_up(node) || !is_vouched;
         let known = self.proposed.partition_at(place).filter(|known| {
             known.members.version == version && !self.proposed.can_elect(known, counts)
@@ -221,25 +235,29 @@ impl Controller {
         let awaited: Vec<NodeId> = nodes.filter(|node| !positions.contains_key(node)).collect();
         if awaited.is_empty() {
             let best = survivors.iter().filter_map(|id| Some((positions[&id.node]?, *id))).max();
-            return self.elect(replicas, env, ctx, place, best);
+            return self.elect(replicas, local, peers, drafting, ctx, (place, best));
         }
         for node in awaited {
             let survey = Unclean { partition: place, version, step: UncleanStep::Survey };
-            self.send_unclean(replicas, env, ctx.now.mono, node, survey);
+            self.send_unclean(replicas, local, peers, ctx.now.mono, node, survey);
         }
     }
 
     fn elect(
         &mut self,
         replicas: &mut Replicas,
-        env: &mut Env,
+        local: &Local,
+        peers: &Peers,
+        drafting: &mut Drafting<'_>,
         ctx: &mut TurnContext<'_>,
-        place: PartitionId,
-        best: Option<(LogPosition, ReplicaId)>,
+        (place, best): (PartitionId, Option<(LogPosition, ReplicaId)>),
     ) {
-        let (nodes, survivor) = (self.planner_nodes(replicas, env), best.map(|(_, id)| id));
+        let (nodes, survivor) =
+            (self.planner_nodes(replicas, local, peers), best.map(|(_, id)| id));
         let elect = |admin: &mut Admin<'_>| admin.elect_uncleanly(place, survivor, &nodes);
-        let (Some(node), _) = self.propose(replicas, env, ctx, elect) else { return };
+        let (Some(node), _) = self.propose(replicas, local, peers, drafting, ctx, elect) else {
+            return;
+        };
         self.unclean.surveys.remove(&place);
         let outcome = match best {
             None => format!("starts empty on node {}, and all its records are lost", node.0),

@@ -2,7 +2,7 @@
 
 use super::Coordinators;
 use crate::base::Needs;
-use crate::env::TurnContext;
+use crate::context::TurnContext;
 use crate::replicas::Replicas;
 use crate::txn::{Status, Transactions};
 use sordini_log::{LogId, Mono};

@@ -5,22 +5,23 @@
 
 mod by_name;
 
-use super::Coordinators;
 use super::expiry::Expiry;
 use super::kinds::{Kind, LoadRead};
 use super::runtime::{Absent, Loading, Runtime, StateMachine};
+use super::{Coordinators, Host};
 use crate::acl::Rights;
 use crate::base::{Call, ConnId, Need, Needs};
+use crate::context::{Cap, CapWarning, Local, Stage, TurnContext};
 use crate::digest;
-use crate::env::{Cap, Env, Stage, TurnContext};
 use crate::group::describe::Listed;
 use crate::group::{Answer, Groups, Leaves, Refusal, Reply, Turn};
 use crate::metadata::Metadata;
 use crate::metadata::internal::{OFFSETS, OFFSETS_TOPIC, partition_of};
 use crate::partition::marker_of;
+use crate::peers::Peers;
 use crate::replicas::Replicas;
 use crate::response::group::{join_response, sync_response};
-use crate::waits::{Served, Wait};
+use crate::waits::{Served, Wait, Waits};
 use sordini_log::{LogId, Mono};
 use sordini_mutant::mutant;
 use sordini_wire::batch::{Batch, Marker};
@@ -37,17 +38,17 @@ const CATCH_UP_MS: u64 = 1000;
 
 pub(super) const KIND: Kind = Kind {
     topic: &OFFSETS,
-    start: |all, _, replicas, env, ctx| all.start_groups(replicas, env, ctx),
-    follow_leaderships: |all, _, replicas, env, ctx| {
-        all.follow_group_leaderships(replicas, env, ctx)
+    start: |all, _, replicas, host, ctx| all.start_groups(replicas, host, ctx),
+    follow_leaderships: |all, _, replicas, host, ctx| {
+        all.follow_group_leaderships(replicas, host, ctx)
     },
-    on_read: |all, _, replicas, env, ctx, read| all.on_groups_read(replicas, env, ctx, read),
-    tick: |all, _, replicas, env, ctx| all.groups_tick(replicas, env, ctx),
-    flush: |all, _, replicas, env, ctx| all.groups_flush(replicas, env, ctx),
-    drain: |all, _, replicas, env, ctx| all.close_groups(replicas, env, ctx),
-    age: |all, _, replicas, env, ctx, (_, wall)| {
+    on_read: |all, _, replicas, host, ctx, read| all.on_groups_read(replicas, host, ctx, read),
+    tick: |all, _, replicas, host, ctx| all.groups_tick(replicas, host, ctx),
+    flush: |all, _, replicas, host, ctx| all.groups_flush(replicas, host, ctx),
+    drain: |all, _, replicas, host, ctx| all.close_groups(replicas, host, ctx),
+    age: |all, _, replicas, host, ctx, (_, wall)| {
         for index in all.groups.runtime.indexes() {
-            all.with_groups(replicas, env, ctx, index, |groups, turn| groups.expire(turn, wall));
+            all.with_groups(replicas, host, ctx, index, |groups, turn| groups.expire(turn, wall));
         }
     },
     on_topics_deleted: Coordinators::delete_offsets_of_deleted_topics,
@@ -66,6 +67,7 @@ pub struct GroupCoordinators {
     /// No timer runs before then.
     grace_until: Mono,
     expiry: Expiry,
+    cap_warning: CapWarning,
     /// Responses that wait until the metadata here are known to be current.
     by_name: by_name::ByName,
 }
@@ -155,9 +157,16 @@ impl GroupCoordinators {
 
 impl Coordinators {
     /// The node serves: loads the group coordinators.
-    fn start_groups(&mut self, replicas: &mut Replicas, env: &mut Env, ctx: &mut TurnContext<'_>) {
-        self.groups.expiry.begin_at(ctx.now.mono.after_ms(env.config.groups.retention_check_ms));
-        self.follow_group_leaderships(replicas, env, ctx);
+    fn start_groups(
+        &mut self,
+        replicas: &mut Replicas,
+        host: &mut Host<'_>,
+        ctx: &mut TurnContext<'_>,
+    ) {
+        self.groups
+            .expiry
+            .begin_at(ctx.now.mono.after_ms(host.local.config.groups.retention_check_ms));
+        self.follow_group_leaderships(replicas, host, ctx);
     }
 
     /// Topics were deleted: so are the offsets that groups committed for them. After a snapshot of
@@ -165,12 +174,12 @@ impl Coordinators {
     fn delete_offsets_of_deleted_topics(
         &mut self,
         replicas: &mut Replicas,
-        env: &mut Env,
+        host: &mut Host<'_>,
         ctx: &mut TurnContext<'_>,
         names: Option<&[Str]>,
     ) {
         for index in self.groups.runtime.indexes() {
-            self.with_groups(replicas, env, ctx, index, |groups, turn| match names {
+            self.with_groups(replicas, host, ctx, index, |groups, turn| match names {
                 Some(names) => groups.forget_named_topics(turn, names),
                 None => groups.forget_topics(turn),
             });
@@ -181,24 +190,35 @@ impl Coordinators {
     fn follow_group_leaderships(
         &mut self,
         replicas: &mut Replicas,
-        env: &mut Env,
+        host: &mut Host<'_>,
         ctx: &mut TurnContext<'_>,
     ) {
         for index in self.groups.runtime.deposed(replicas) {
-            self.with_groups(replicas, env, ctx, index, |groups, turn| groups.close(turn));
+            self.with_groups(replicas, host, ctx, index, |groups, turn| groups.close(turn));
             self.groups.runtime.remove(index);
         }
-        if env.stage == Stage::Serving {
+        if host.local.stage == Stage::Serving {
             for (index, led) in self.groups.runtime.unclaimed(replicas) {
-                let loading =
-                    self.groups.runtime.start(&mut self.barriers, replicas, env, ctx, index, led);
-                self.open_groups_if_loaded(replicas, env, ctx, index, loading);
+                let loading = self.groups.runtime.start(
+                    &mut self.barriers,
+                    replicas,
+                    host.local,
+                    ctx,
+                    index,
+                    led,
+                );
+                self.open_groups_if_loaded(replicas, host, ctx, index, loading);
             }
         }
     }
 
     /// Runs the timers of the groups, and continues loads.
-    fn groups_tick(&mut self, replicas: &mut Replicas, env: &mut Env, ctx: &mut TurnContext<'_>) {
+    fn groups_tick(
+        &mut self,
+        replicas: &mut Replicas,
+        host: &mut Host<'_>,
+        ctx: &mut TurnContext<'_>,
+    ) {
         let now = ctx.now.mono;
         if self.groups.deadline().is_none_or(|due| due > now) {
             return;
@@ -213,36 +233,42 @@ impl Coordinators {
                 let loading = self.groups.runtime.continue_load(
                     &mut self.barriers,
                     replicas,
-                    env,
+                    host.local,
                     ctx,
                     index,
                 );
-                self.open_groups_if_loaded(replicas, env, ctx, index, loading);
+                self.open_groups_if_loaded(replicas, host, ctx, index, loading);
                 if loading == Loading::Idle {
-                    self.with_groups(replicas, env, ctx, index, |groups, turn| groups.tick(turn));
+                    self.with_groups(replicas, host, ctx, index, |groups, turn| groups.tick(turn));
                 }
             }
         }
         let GroupCoordinators { expiry, runtime, .. } = &mut self.groups;
-        let (count, every_ms) = (env.limits.scan_items_max, env.config.groups.retention_check_ms);
+        let (count, every_ms) =
+            (host.local.limits.scan_items_max, host.local.config.groups.retention_check_ms);
         for (index, ids) in expiry.next(runtime, count, now, every_ms) {
             let wall = replicas.store.wall(ctx.now);
-            self.with_groups(replicas, env, ctx, index, |groups, turn| {
+            self.with_groups(replicas, host, ctx, index, |groups, turn| {
                 groups.expire_ids(turn, wall, ids)
             });
         }
     }
 
     /// End of a turn: removes the members of closed connections, and advances quorum reads.
-    fn groups_flush(&mut self, replicas: &mut Replicas, env: &mut Env, ctx: &mut TurnContext<'_>) {
+    fn groups_flush(
+        &mut self,
+        replicas: &mut Replicas,
+        host: &mut Host<'_>,
+        ctx: &mut TurnContext<'_>,
+    ) {
         for conn in std::mem::take(&mut self.groups.closed) {
             for index in self.groups.runtime.indexes() {
-                self.with_groups(replicas, env, ctx, index, |groups, turn| {
+                self.with_groups(replicas, host, ctx, index, |groups, turn| {
                     groups.forget(turn, conn)
                 });
             }
         }
-        self.by_name_flush(replicas, env, ctx.now.mono);
+        self.by_name_flush(replicas, host.local, host.peers, host.waits, ctx.now.mono);
     }
 
     /// All groups sorted by id, what a response that shows them needs, and whether all are loaded.
@@ -260,9 +286,14 @@ impl Coordinators {
     }
 
     /// The node stops: fails the requests that wait for other members.
-    fn close_groups(&mut self, replicas: &mut Replicas, env: &mut Env, ctx: &mut TurnContext<'_>) {
+    fn close_groups(
+        &mut self,
+        replicas: &mut Replicas,
+        host: &mut Host<'_>,
+        ctx: &mut TurnContext<'_>,
+    ) {
         for index in self.groups.runtime.indexes() {
-            self.with_groups(replicas, env, ctx, index, |groups, turn| groups.close(turn));
+            self.with_groups(replicas, host, ctx, index, |groups, turn| groups.close(turn));
         }
     }
 
@@ -273,13 +304,13 @@ impl Coordinators {
     pub(crate) fn coordinate<R>(
         &mut self,
         replicas: &mut Replicas,
-        env: &mut Env,
+        host: &mut Host<'_>,
         ctx: &mut TurnContext<'_>,
         group: &str,
         act: impl FnOnce(&mut Groups, &mut Turn<'_>) -> R,
     ) -> Result<(R, Need), Refusal> {
         let index = self.read_group(replicas, ctx, group)?;
-        self.with_groups(replicas, env, ctx, index, act).ok_or(Refusal::TooLarge)
+        self.with_groups(replicas, host, ctx, index, act).ok_or(Refusal::TooLarge)
     }
 
     /// The coordinator that serves a request. The response waits until it is confirmed.
@@ -301,7 +332,7 @@ impl Coordinators {
     pub(crate) fn gather(
         &mut self,
         replicas: &mut Replicas,
-        env: &mut Env,
+        host: &mut Host<'_>,
         ctx: &mut TurnContext<'_>,
         call: Call,
         group: &str,
@@ -309,9 +340,9 @@ impl Coordinators {
     ) -> Result<Served, Refusal> {
         let index = self.read_group(replicas, ctx, group)?;
         let ((), need, mut answers) =
-            self.run_groups(replicas, env, ctx, index, act).ok_or(Refusal::TooLarge)?;
+            self.run_groups(replicas, host, ctx, index, act).ok_or(Refusal::TooLarge)?;
         let own = answers.extract_if(.., |answer| answer.call.id == call.id).next();
-        respond_to_members(replicas, env, need, answers);
+        respond_to_members(replicas, host.peers, host.waits, need, answers);
         Ok(own.map_or(Served::Waits(Wait::Members), |answer| served(answer, need)))
     }
 
@@ -319,13 +350,13 @@ impl Coordinators {
     fn with_groups<R>(
         &mut self,
         replicas: &mut Replicas,
-        env: &mut Env,
+        host: &mut Host<'_>,
         ctx: &mut TurnContext<'_>,
         index: i32,
         act: impl FnOnce(&mut Groups, &mut Turn<'_>) -> R,
     ) -> Option<(R, Need)> {
-        let (done, need, answers) = self.run_groups(replicas, env, ctx, index, act)?;
-        respond_to_members(replicas, env, need, answers);
+        let (done, need, answers) = self.run_groups(replicas, host, ctx, index, act)?;
+        respond_to_members(replicas, host.peers, host.waits, need, answers);
         Some((done, need))
     }
 
@@ -334,20 +365,20 @@ impl Coordinators {
     fn run_groups<R>(
         &mut self,
         replicas: &mut Replicas,
-        env: &mut Env,
+        host: &mut Host<'_>,
         ctx: &mut TurnContext<'_>,
         index: i32,
         act: impl FnOnce(&mut Groups, &mut Turn<'_>) -> R,
     ) -> Option<(R, Need, Vec<Answer>)> {
         let record_bytes_max = replicas.record_bytes_max();
-        let budget = self.groups.runtime.budget(env.config.caps.group_bytes);
+        let budget = self.groups.runtime.budget(host.local.config.caps.group_bytes);
         let coordinator = self.groups.runtime.open_mut(index)?;
         let mut turn = Turn {
             now: ctx.now,
-            settings: &env.config.groups,
-            chance: &mut env.rng,
+            settings: &host.local.config.groups,
+            chance: host.rng,
             topics: &replicas.metadata,
-            rights: Rights::of(&env.config, &replicas.metadata, ctx.asker()),
+            rights: Rights::of(&host.local.config, &replicas.metadata, ctx.asker()),
             record_bytes_max,
             budget,
             records: Vec::new(),
@@ -356,13 +387,17 @@ impl Coordinators {
         };
         let done = act(&mut coordinator.state, &mut turn);
         let Turn { records, mut answers, producer, budget, .. } = turn;
-        env.caps.report(ctx, Cap::Groups, budget.has_refused());
-        match self.groups.runtime.append_drafted(replicas, env, ctx, index, &records, producer) {
+        self.groups.cap_warning.report(ctx, Cap::Groups, budget.has_refused());
+        match self
+            .groups
+            .runtime
+            .append_drafted(replicas, host.local, ctx, index, &records, producer)
+        {
             Ok(all) => Some((done, mutant!(G02, all, Need::Nothing), answers)),
             Err(mut undone) => {
                 answers.iter_mut().for_each(Answer::withdraw);
                 undone.dismiss_all(&mut answers);
-                respond_to_members(replicas, env, Need::Nothing, answers);
+                respond_to_members(replicas, host.peers, host.waits, Need::Nothing, answers);
                 None
             }
         }
@@ -373,11 +408,11 @@ impl Coordinators {
     pub(crate) fn offsets_partition(
         &self,
         replicas: &Replicas,
-        env: &Env,
+        local: &Local,
         group: &str,
     ) -> (Str, i32) {
         let topic = replicas.metadata.topic(OFFSETS_TOPIC);
-        let count = topic.map_or(env.config.groups.partitions as usize, |t| t.partitions.len());
+        let count = topic.map_or(local.config.groups.partitions as usize, |t| t.partitions.len());
         (Str::of(OFFSETS_TOPIC), partition_of(group, count))
     }
 
@@ -399,13 +434,13 @@ impl Coordinators {
     pub(super) fn on_offsets_marker(
         &mut self,
         replicas: &mut Replicas,
-        env: &mut Env,
+        host: &mut Host<'_>,
         ctx: &mut TurnContext<'_>,
         index: i32,
         producer_id: i64,
         commits: bool,
     ) {
-        self.with_groups(replicas, env, ctx, index, |groups, turn| {
+        self.with_groups(replicas, host, ctx, index, |groups, turn| {
             groups.transaction_ended(turn, producer_id, commits)
         });
     }
@@ -414,49 +449,55 @@ impl Coordinators {
     fn on_groups_read(
         &mut self,
         replicas: &mut Replicas,
-        env: &mut Env,
+        host: &mut Host<'_>,
         ctx: &mut TurnContext<'_>,
         LoadRead { index, log, result }: LoadRead,
     ) {
         let loading = self.groups.runtime.on_read(
             &mut self.barriers,
             replicas,
-            env,
+            host.local,
             ctx,
             (index, log),
             result,
         );
-        self.open_groups_if_loaded(replicas, env, ctx, index, loading);
+        self.open_groups_if_loaded(replicas, host, ctx, index, loading);
     }
 
     fn open_groups_if_loaded(
         &mut self,
         replicas: &mut Replicas,
-        env: &mut Env,
+        host: &mut Host<'_>,
         ctx: &mut TurnContext<'_>,
         index: i32,
         loading: Loading,
     ) {
         if loading == Loading::Finished {
-            self.with_groups(replicas, env, ctx, index, |groups, turn| groups.open(turn));
+            self.with_groups(replicas, host, ctx, index, |groups, turn| groups.open(turn));
         }
     }
 }
 
 /// Responds to requests that have waited for members, unless their connections have closed.
-fn respond_to_members(replicas: &mut Replicas, env: &mut Env, need: Need, answers: Vec<Answer>) {
+fn respond_to_members(
+    replicas: &mut Replicas,
+    peers: &mut Peers,
+    waits: &mut Waits,
+    need: Need,
+    answers: Vec<Answer>,
+) {
     for answer in answers {
         let call = answer.call;
-        if env.waits.take(call.id).is_some() {
+        if waits.take(call.id).is_some() {
             let mut served = served(answer, need);
             if let Served::Answer { needs, .. } = &mut served {
                 needs.add(replicas.read_index.confirm_leadership(
                     &mut replicas.partitions,
-                    &mut env.peers,
+                    peers,
                     need.log(),
                 ));
             }
-            replicas.partitions.complete_request(&mut env.waits, call, served);
+            replicas.partitions.complete_request(waits, call, served);
         }
     }
 }

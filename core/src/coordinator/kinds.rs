@@ -2,10 +2,10 @@
 //!
 //! The node never names a kind for these events, so a new kind changes nothing in it.
 
-use super::{Coordinators, groups, transactions};
+use super::{Coordinators, Host, groups, transactions};
 use crate::base::ConnId;
+use crate::context::TurnContext;
 use crate::controller::Controller;
-use crate::env::{Env, TurnContext};
 use crate::metadata::internal::{INTERNAL_TOPICS, InternalTopic};
 use crate::replicas::Replicas;
 use crate::seam::DiskResult;
@@ -30,14 +30,15 @@ const _: () = {
     assert!(kind == KINDS.len(), "a coordinator's topic is missing from INTERNAL_TOPICS");
 };
 
-type Hook = fn(&mut Coordinators, &mut Controller, &mut Replicas, &mut Env, &mut TurnContext<'_>);
+type Hook =
+    fn(&mut Coordinators, &mut Controller, &mut Replicas, &mut Host<'_>, &mut TurnContext<'_>);
 
 type HookWith<T> =
-    fn(&mut Coordinators, &mut Controller, &mut Replicas, &mut Env, &mut TurnContext<'_>, T);
+    fn(&mut Coordinators, &mut Controller, &mut Replicas, &mut Host<'_>, &mut TurnContext<'_>, T);
 
 /// `None` after a metadata snapshot, which does not say which topics were deleted.
 type TopicsHook =
-    fn(&mut Coordinators, &mut Replicas, &mut Env, &mut TurnContext<'_>, Option<&[Str]>);
+    fn(&mut Coordinators, &mut Replicas, &mut Host<'_>, &mut TurnContext<'_>, Option<&[Str]>);
 
 /// One kind of coordinator. Each hook is documented at the method of the same name below. None
 /// has a default, so that a new kind must decide about every event.
@@ -70,11 +71,11 @@ impl Coordinators {
         &mut self,
         controller: &mut Controller,
         replicas: &mut Replicas,
-        env: &mut Env,
+        host: &mut Host<'_>,
         ctx: &mut TurnContext<'_>,
     ) {
         for kind in KINDS {
-            (kind.start)(self, controller, replicas, env, ctx);
+            (kind.start)(self, controller, replicas, host, ctx);
         }
     }
 
@@ -83,11 +84,11 @@ impl Coordinators {
         &mut self,
         controller: &mut Controller,
         replicas: &mut Replicas,
-        env: &mut Env,
+        host: &mut Host<'_>,
         ctx: &mut TurnContext<'_>,
     ) {
         for kind in KINDS {
-            (kind.follow_leaderships)(self, controller, replicas, env, ctx);
+            (kind.follow_leaderships)(self, controller, replicas, host, ctx);
         }
     }
 
@@ -96,13 +97,13 @@ impl Coordinators {
         &mut self,
         controller: &mut Controller,
         replicas: &mut Replicas,
-        env: &mut Env,
+        host: &mut Host<'_>,
         ctx: &mut TurnContext<'_>,
         topic: &str,
         read: LoadRead,
     ) {
         let kind = KINDS.iter().find(|kind| kind.topic.name == topic).expect("a kind submitted it");
-        (kind.on_read)(self, controller, replicas, env, ctx, read);
+        (kind.on_read)(self, controller, replicas, host, ctx, read);
     }
 
     /// Runs the timers that are due, and continues loads.
@@ -110,11 +111,11 @@ impl Coordinators {
         &mut self,
         controller: &mut Controller,
         replicas: &mut Replicas,
-        env: &mut Env,
+        host: &mut Host<'_>,
         ctx: &mut TurnContext<'_>,
     ) {
         for kind in KINDS {
-            (kind.tick)(self, controller, replicas, env, ctx);
+            (kind.tick)(self, controller, replicas, host, ctx);
         }
     }
 
@@ -123,13 +124,13 @@ impl Coordinators {
         &mut self,
         controller: &mut Controller,
         replicas: &mut Replicas,
-        env: &mut Env,
+        host: &mut Host<'_>,
         ctx: &mut TurnContext<'_>,
     ) {
         for kind in KINDS {
-            (kind.flush)(self, controller, replicas, env, ctx);
+            (kind.flush)(self, controller, replicas, host, ctx);
         }
-        self.deliver_messages(controller, replicas, env, ctx);
+        self.deliver_messages(controller, replicas, host, ctx);
     }
 
     /// The node shuts down: completes the requests that would otherwise wait indefinitely.
@@ -137,11 +138,11 @@ impl Coordinators {
         &mut self,
         controller: &mut Controller,
         replicas: &mut Replicas,
-        env: &mut Env,
+        host: &mut Host<'_>,
         ctx: &mut TurnContext<'_>,
     ) {
         for kind in KINDS {
-            (kind.drain)(self, controller, replicas, env, ctx);
+            (kind.drain)(self, controller, replicas, host, ctx);
         }
     }
 
@@ -150,13 +151,13 @@ impl Coordinators {
         &mut self,
         controller: &mut Controller,
         replicas: &mut Replicas,
-        env: &mut Env,
+        host: &mut Host<'_>,
         ctx: &mut TurnContext<'_>,
         until: Mono,
         wall: Wall,
     ) {
         for kind in KINDS {
-            (kind.age)(self, controller, replicas, env, ctx, (until, wall));
+            (kind.age)(self, controller, replicas, host, ctx, (until, wall));
         }
     }
 
@@ -164,12 +165,12 @@ impl Coordinators {
     pub(crate) fn on_topics_deleted(
         &mut self,
         replicas: &mut Replicas,
-        env: &mut Env,
+        host: &mut Host<'_>,
         ctx: &mut TurnContext<'_>,
         names: Option<&[Str]>,
     ) {
         for kind in KINDS {
-            (kind.on_topics_deleted)(self, replicas, env, ctx, names);
+            (kind.on_topics_deleted)(self, replicas, host, ctx, names);
         }
     }
 

@@ -4,14 +4,15 @@
 //! Some are for this node, some for others. None relies on the journal's order: a message tells only
 //! of what is committed, and waits here until it is. It is dropped if its sender is deposed first.
 
-use super::Coordinators;
 use super::barriers::Barrier;
 use super::outgoing::Outbound;
+use super::{Coordinators, Host};
 use crate::base::Needs;
+use crate::context::{Local, TurnContext};
 use crate::controller::Controller;
-use crate::env::{Env, TurnContext};
 use crate::metadata::internal::{OFFSETS_TOPIC, TRANSACTION_TOPIC, partition_of};
 use crate::partition::produce::Stale;
+use crate::peers::Peers;
 use crate::peers::frame::{Frame, Query};
 use crate::replicas::Replicas;
 use crate::txn::messages::{End, Join, Message, Place};
@@ -81,14 +82,14 @@ impl Coordinators {
     pub(crate) fn verify_partition(
         &mut self,
         replicas: &mut Replicas,
-        env: &Env,
+        local: &Local,
         ctx: &TurnContext<'_>,
         log: LogId,
         (id, producer): (&Str, Producer),
         adds: bool,
     ) -> Option<Result<(), Refusal>> {
         // The marker of a new transaction would also decide an earlier one that is still open.
-        let inherited = self.inherited_transaction(replicas, env, log, producer.id);
+        let inherited = self.inherited_transaction(replicas, local, log, producer.id);
         if inherited.is_some_and(|writer| writer.epoch < producer.epoch) {
             return None;
         }
@@ -121,21 +122,21 @@ impl Coordinators {
         &mut self,
         controller: &mut Controller,
         replicas: &mut Replicas,
-        env: &mut Env,
+        host: &mut Host<'_>,
         ctx: &mut TurnContext<'_>,
     ) {
         loop {
             while let Some(message) = self.messages.sent.pop_front() {
-                self.route(controller, replicas, env, ctx, message);
+                self.route(controller, replicas, host, ctx, message);
             }
             let late = self.messages.late.first_entry();
             if let Some(late) = late.filter(|late| late.key().0 <= ctx.now.mono) {
                 let message = late.remove();
-                self.deliver(controller, replicas, env, ctx, message);
+                self.deliver(controller, replicas, host, ctx, message);
                 continue;
             }
-            self.serve_joins(controller, replicas, env, ctx);
-            let ready = self.messages.written.take_ready(replicas, env);
+            self.serve_joins(controller, replicas, host.local, host.peers, ctx);
+            let ready = self.messages.written.take_ready(replicas, host.waits);
             if ready.is_empty() {
                 return;
             }
@@ -143,7 +144,7 @@ impl Coordinators {
                 match outgoing {
                     Outgoing::Message(message) => self.messages.sent.push_back(message),
                     Outgoing::Response(to, response) => {
-                        self.send_query(replicas, env, ctx, to, response)
+                        self.send_query(replicas, host, ctx, to, response)
                     }
                 }
             }
@@ -166,14 +167,14 @@ impl Coordinators {
         &mut self,
         controller: &mut Controller,
         replicas: &mut Replicas,
-        env: &mut Env,
+        host: &mut Host<'_>,
         ctx: &mut TurnContext<'_>,
         message: Message,
     ) {
-        let astray = env.limits.messages_astray;
-        if astray > 0 && env.rng.next_u64().is_multiple_of(astray) {
+        let astray = host.local.limits.messages_astray;
+        if astray > 0 && host.rng.next_u64().is_multiple_of(astray) {
             replicas.store.marks().mark(Mark::MessageAstray);
-            let fate = env.rng.next_u64();
+            let fate = host.rng.next_u64();
             // One in three is lost, one comes late, and one comes in time and again.
             if !fate.is_multiple_of(3) {
                 let at = ctx.now.mono.after_ms((fate >> 8) % LATE_MS_MAX);
@@ -184,11 +185,11 @@ impl Coordinators {
                 return;
             }
         }
-        match self.receiver(replicas, env, &message) {
-            Receiver::Here => self.deliver(controller, replicas, env, ctx, message),
+        match self.receiver(replicas, host.local, &message) {
+            Receiver::Here => self.deliver(controller, replicas, host, ctx, message),
             Receiver::Node(node) => {
-                let frame = frame_for(replicas, env, node, message);
-                env.peers.route(node, frame);
+                let frame = frame_for(replicas, host.peers, node, message);
+                host.peers.route(node, frame);
             }
             Receiver::Missing(end) if mutant!(R10, false, true) => {
                 self.messages.sent.push_back(Message::Marked(end));
@@ -204,8 +205,8 @@ impl Coordinators {
     }
 
     /// The receiver of a message.
-    fn receiver(&self, replicas: &Replicas, env: &Env, message: &Message) -> Receiver {
-        if !env.is_clustered() {
+    fn receiver(&self, replicas: &Replicas, local: &Local, message: &Message) -> Receiver {
+        if !local.is_clustered() {
             return Receiver::Here;
         }
         let log = match message {
@@ -219,7 +220,7 @@ impl Coordinators {
             Message::End(end) => replicas.metadata.log_at(&end.place),
         };
         match log.and_then(|log| replicas.leader_of(log)) {
-            Some((node, _)) if node == env.me() => Receiver::Here,
+            Some((node, _)) if node == local.me() => Receiver::Here,
             Some((node, _)) => Receiver::Node(node),
             None => Receiver::Unknown,
         }
@@ -230,7 +231,7 @@ impl Coordinators {
         &mut self,
         controller: &mut Controller,
         replicas: &mut Replicas,
-        env: &mut Env,
+        host: &mut Host<'_>,
         ctx: &mut TurnContext<'_>,
         message: Message,
     ) {
@@ -243,11 +244,13 @@ impl Coordinators {
                         .leadership_mut(log)
                         .is_some_and(|led| led.joined.said(&join, done))
                 {
-                    env.waits.told(log);
+                    host.waits.told(log);
                 }
             }
-            Message::End(end) => self.on_marker(replicas, env, ctx, end),
-            Message::Marked(end) => self.on_marker_written(controller, replicas, env, ctx, &end),
+            Message::End(end) => self.on_marker(replicas, host, ctx, end),
+            Message::Marked(end) => {
+                self.on_marker_written(controller, replicas, host.local, ctx, &end)
+            }
         }
     }
 
@@ -265,7 +268,8 @@ impl Coordinators {
         &mut self,
         controller: &mut Controller,
         replicas: &mut Replicas,
-        env: &mut Env,
+        local: &Local,
+        peers: &mut Peers,
         ctx: &mut TurnContext<'_>,
     ) {
         let joins = std::mem::take(&mut self.messages.joins);
@@ -286,14 +290,21 @@ impl Coordinators {
                 all.add(turn, id, *producer, places, OWN_EPOCHS)
             };
             let is_batch = *adds && together.len() > 1;
-            let added =
-                is_batch.then(|| self.transact(controller, replicas, env, ctx, id, add).map(drop));
+            let added = is_batch
+                .then(|| self.transact(controller, replicas, local, ctx, id, add).map(drop));
             // Other refusals are cheap to find again.
             let refusal = added
                 .and_then(Result::err)
                 .filter(|why| matches!(why, Refusal::Capped | Refusal::TooLarge));
             together.iter().for_each(|join| {
-                self.on_verification_request(controller, replicas, env, ctx, join.clone(), refusal)
+                self.on_verification_request(
+                    controller,
+                    replicas,
+                    local,
+                    peers,
+                    ctx,
+                    (join.clone(), refusal),
+                )
             });
         }
     }
@@ -303,17 +314,17 @@ impl Coordinators {
         &mut self,
         controller: &mut Controller,
         replicas: &mut Replicas,
-        env: &mut Env,
+        local: &Local,
+        peers: &mut Peers,
         ctx: &mut TurnContext<'_>,
-        join: Join,
-        refusal: Option<Refusal>,
+        (join, refusal): (Join, Option<Refusal>),
     ) {
         let Join { id, producer, place, adds, .. } = &join;
-        if env.is_clustered() && self.transactions.runtime.coordinator_of(replicas, id).is_err() {
+        if local.is_clustered() && self.transactions.runtime.coordinator_of(replicas, id).is_err() {
             return; // it is another node's by now, which will be asked
         }
         ctx.request.reads.clear();
-        let done = self.transact(controller, replicas, env, ctx, id, |all, turn| match adds {
+        let done = self.transact(controller, replicas, local, ctx, id, |all, turn| match adds {
             _ if let Some(why) = refusal => Err(why),
             true => all.add(turn, id, *producer, [place.clone()], OWN_EPOCHS),
             false => all.has(id, *producer, place),
@@ -330,12 +341,7 @@ impl Coordinators {
             }
             Err(why) => (Needs::none(), Message::Joined { join, done: Err(why) }),
         };
-        replicas.read_index.confirm_reads(
-            &mut replicas.partitions,
-            &mut env.peers,
-            ctx,
-            &mut needs,
-        );
+        replicas.read_index.confirm_reads(&mut replicas.partitions, peers, ctx, &mut needs);
         self.messages.written.push(needs, Outgoing::Message(message));
     }
 
@@ -343,33 +349,34 @@ impl Coordinators {
     fn on_marker(
         &mut self,
         replicas: &mut Replicas,
-        env: &mut Env,
+        host: &mut Host<'_>,
         ctx: &mut TurnContext<'_>,
         end: End,
     ) {
         let Some(log) = led_log_at(replicas, &end.place) else {
             // It was deleted, with all that was in it; or another node leads it by now.
-            if !env.is_clustered() {
+            if !host.local.is_clustered() {
                 self.messages.sent.push_back(Message::Marked(end));
             }
             return;
         };
-        let Some(writer) = self.inherited_transaction(replicas, env, log, end.marker.producer.id)
+        let Some(writer) =
+            self.inherited_transaction(replicas, host.local, log, end.marker.producer.id)
         else {
-            return self.write_marker(replicas, env, ctx, log, end);
+            return self.write_marker(replicas, host, ctx, log, end);
         };
         if !end.marker.can_end(writer) {
             // It is for another transaction, which has nothing open here.
-            return self.acknowledge_marker(replicas, env, log, end, false);
+            return self.acknowledge_marker(replicas, host.peers, log, end, false);
         }
         // Before KIP-890 a producer's transactions share an epoch, so this may be a delayed
         // duplicate of an earlier marker. Only the coordinator can tell.
         let coordinator =
             transaction_log(replicas, &end.id).and_then(|log| replicas.leader_of(log));
-        let can_ask = !coordinator.is_some_and(|(node, _)| env.peers.predates_queries(node));
+        let can_ask = !coordinator.is_some_and(|(node, _)| host.peers.predates_queries(node));
         match end.marker.producer == writer && can_ask {
-            true => self.request_outcome(replicas, env, ctx, log, writer.id),
-            false => self.write_marker(replicas, env, ctx, log, end),
+            true => self.request_outcome(replicas, host.local, host.peers, ctx, log, writer.id),
+            false => self.write_marker(replicas, host, ctx, log, end),
         }
     }
 
@@ -377,7 +384,7 @@ impl Coordinators {
     pub(super) fn write_marker(
         &mut self,
         replicas: &mut Replicas,
-        env: &mut Env,
+        host: &mut Host<'_>,
         ctx: &mut TurnContext<'_>,
         log: LogId,
         end: End,
@@ -392,21 +399,21 @@ impl Coordinators {
         if done.is_ok() && *end.place.0 == *OFFSETS_TOPIC {
             self.on_offsets_marker(
                 replicas,
-                env,
+                host,
                 ctx,
                 index,
                 end.marker.producer.id,
                 end.marker.commits,
             );
         }
-        self.acknowledge_marker(replicas, env, log, end, is_appended);
+        self.acknowledge_marker(replicas, host.peers, log, end, is_appended);
     }
 
     /// Tells the coordinator that the transaction is not open here, once that is certain.
     fn acknowledge_marker(
         &mut self,
         replicas: &mut Replicas,
-        env: &mut Env,
+        peers: &mut Peers,
         log: LogId,
         end: End,
         is_appended: bool,
@@ -414,11 +421,7 @@ impl Coordinators {
         let mut needs = Needs::from(replicas.partition(log).all_committed());
         if !is_appended {
             // It could be open under a later leader.
-            needs.add(replicas.read_index.confirm_leadership(
-                &mut replicas.partitions,
-                &mut env.peers,
-                log,
-            ));
+            needs.add(replicas.read_index.confirm_leadership(&mut replicas.partitions, peers, log));
         }
         let needs = mutant!(R14, needs, Needs::none());
         self.messages.written.push(needs, Outgoing::Message(Message::Marked(end)));
@@ -431,9 +434,9 @@ pub(super) fn waits_for_topics() -> bool {
     mutant!(R10, true, false) && mutant!(R17, true, false)
 }
 
-fn frame_for(replicas: &Replicas, env: &Env, node: NodeId, message: Message) -> Frame {
+fn frame_for(replicas: &Replicas, peers: &Peers, node: NodeId, message: Message) -> Frame {
     match message {
-        Message::Join(join) if !env.peers.predates_queries(node) => {
+        Message::Join(join) if !peers.predates_queries(node) => {
             match replicas.metadata.log_at(&join.place) {
                 Some(log) => Frame::Query(Query::Join(join, log)),
                 None => Frame::Transaction(Message::Join(join)),

@@ -4,12 +4,13 @@
 //! once it is loaded, its state is committed and its leadership is confirmed. Time decides only
 //! when to ask: without a decision the transaction stays open, and the operator is told.
 
-use super::Coordinators;
+use super::{Coordinators, Host};
 use crate::base::Needs;
-use crate::env::{Env, Stage, TurnContext};
+use crate::context::{Local, Stage, TurnContext};
 use crate::metadata::internal::TRANSACTION_TOPIC;
 use crate::partition::Partition;
 use crate::partition::leadership::Inquiry;
+use crate::peers::Peers;
 use crate::peers::frame::{Frame, Query};
 use crate::replicas::Replicas;
 use crate::seam::Fact;
@@ -47,12 +48,12 @@ impl Coordinators {
     pub(super) fn inherited_transaction(
         &self,
         replicas: &Replicas,
-        env: &Env,
+        local: &Local,
         log: LogId,
         producer_id: i64,
     ) -> Option<Producer> {
         let partition =
-            replicas.partitions.get(&log).filter(|_| env.is_clustered() && is_enabled())?;
+            replicas.partitions.get(&log).filter(|_| local.is_clustered() && is_enabled())?;
         let joined = &partition.leadership()?.joined;
         writer(partition, producer_id).filter(|writer| !joined.has(*writer))
     }
@@ -61,16 +62,18 @@ impl Coordinators {
     pub(crate) fn orphans_tick(
         &mut self,
         replicas: &mut Replicas,
-        env: &mut Env,
+        local: &Local,
+        peers: &mut Peers,
         ctx: &mut TurnContext<'_>,
     ) {
-        if env.stage != Stage::Serving || !is_enabled() {
+        if local.stage != Stage::Serving || !is_enabled() {
             return;
         }
         let now = ctx.now.mono;
         for (log, id) in replicas.partitions.open_transactions() {
-            if self.inquiry(replicas, env, now, log, id).is_some_and(|inquiry| inquiry.due <= now) {
-                self.request_outcome(replicas, env, ctx, log, id);
+            if self.inquiry(replicas, local, now, log, id).is_some_and(|inquiry| inquiry.due <= now)
+            {
+                self.request_outcome(replicas, local, peers, ctx, log, id);
             }
         }
     }
@@ -79,12 +82,12 @@ impl Coordinators {
     fn inquiry<'r>(
         &mut self,
         replicas: &'r mut Replicas,
-        env: &Env,
+        local: &Local,
         now: Mono,
         log: LogId,
         id: i64,
     ) -> Option<&'r mut Inquiry> {
-        let is_inherited = self.inherited_transaction(replicas, env, log, id).is_some();
+        let is_inherited = self.inherited_transaction(replicas, local, log, id).is_some();
         let first = replicas.partitions.get(&log)?.transactions.first_of(id)?;
         let inquiries = &mut replicas.partitions.leadership_mut(log)?.inquiries;
         if inquiries.get(&id).is_none_or(|inquiry| inquiry.first != first) {
@@ -99,12 +102,13 @@ impl Coordinators {
     pub(super) fn request_outcome(
         &mut self,
         replicas: &mut Replicas,
-        env: &mut Env,
+        local: &Local,
+        peers: &mut Peers,
         ctx: &mut TurnContext<'_>,
         log: LogId,
         id: i64,
     ) {
-        let Some(number) = self.inquiry(replicas, env, ctx.now.mono, log, id).map(|i| i.number)
+        let Some(number) = self.inquiry(replicas, local, ctx.now.mono, log, id).map(|i| i.number)
         else {
             return;
         };
@@ -112,15 +116,15 @@ impl Coordinators {
         let Some(producer) = writer(partition, id) else { return };
         let place = (Str::from(&*partition.name), partition.index);
         let question = Question { producer, place, number };
-        env.peers.say_all(&Frame::Query(Query::OutcomeRequest(question.clone())));
-        self.on_outcome_request(replicas, env, env.me(), question);
+        peers.say_all(&Frame::Query(Query::OutcomeRequest(question.clone())));
+        self.on_outcome_request(replicas, peers, local.me(), question);
     }
 
     /// Responds for all loaded coordinators of this node.
     pub(super) fn on_outcome_request(
         &mut self,
         replicas: &mut Replicas,
-        env: &mut Env,
+        peers: &mut Peers,
         from: NodeId,
         question: Question,
     ) {
@@ -139,11 +143,7 @@ impl Coordinators {
         let mut needs = Needs::none();
         for log in logs {
             needs.add([replicas.partition(log).all_committed()]);
-            needs.add(replicas.read_index.confirm_leadership(
-                &mut replicas.partitions,
-                &mut env.peers,
-                log,
-            ));
+            needs.add(replicas.read_index.confirm_leadership(&mut replicas.partitions, peers, log));
         }
         self.messages.respond(needs, from, Query::OutcomeResponse(question, outcome));
     }
@@ -152,7 +152,7 @@ impl Coordinators {
     pub(super) fn on_outcome(
         &mut self,
         replicas: &mut Replicas,
-        env: &mut Env,
+        host: &mut Host<'_>,
         ctx: &mut TurnContext<'_>,
         question: &Question,
         outcome: Outcome,
@@ -160,7 +160,7 @@ impl Coordinators {
         let Question { producer, place: place @ (topic, index), number } = question;
         let coordinators = replicas.metadata.topic(TRANSACTION_TOPIC).map(|t| t.partitions.len());
         let Some(log) = replicas.metadata.log_at(place) else { return };
-        let inquiry = self.inquiry(replicas, env, ctx.now.mono, log, producer.id);
+        let inquiry = self.inquiry(replicas, host.local, ctx.now.mono, log, producer.id);
         let Some(inquiry) = inquiry.filter(|inquiry| inquiry.number == *number) else { return };
         let (first, later) = (inquiry.first, ctx.now.mono.after_ms(RECHECK_MS));
         let what = format!(
@@ -177,7 +177,7 @@ impl Coordinators {
                     return;
                 }
                 let how = if end.marker.commits { "committed" } else { "aborted" };
-                self.write_marker(replicas, env, ctx, log, end);
+                self.write_marker(replicas, host, ctx, log, end);
                 if is_complete && !replicas.partition(log).transactions.is_open(producer.id) {
                     ctx.facts.push(Fact::Warning(format!(
                         "{what} had no marker; it is now {how}, as its coordinator had decided"

@@ -2,8 +2,8 @@
 //! that it waits for has moved.
 
 use crate::base::Needs;
-use crate::env::Env;
 use crate::replicas::Replicas;
+use crate::waits::Waits;
 use sordini_btree::BTreeMap;
 use sordini_log::LogId;
 use sordini_mutant::mutant;
@@ -44,16 +44,15 @@ impl<T> Outbound<T> {
     }
 
     /// Takes the items whose needs are met, oldest first. Drops those of an ended leadership.
-    pub fn take_ready(&mut self, replicas: &Replicas, env: &mut Env) -> Vec<T> {
+    pub fn take_ready(&mut self, replicas: &Replicas, waits: &mut Waits) -> Vec<T> {
         let mut entries = std::mem::take(&mut self.fresh);
-        for log in env.waits.moved_logs().for_messages.drain(..) {
+        for log in waits.moved_logs().for_messages.drain(..) {
             entries.extend(self.waiting.remove(&log).into_iter().flatten());
         }
         entries.sort_unstable_by_key(|entry| entry.number);
         let is_void = |needs: &Needs| mutant!(R02, replicas.partitions.is_void(needs), false);
-        let unmet = |needs: &Needs| {
-            needs.iter().find(|need| !replicas.partitions.is_met(&env.waits, *need))
-        };
+        let unmet =
+            |needs: &Needs| needs.iter().find(|need| !replicas.partitions.is_met(waits, *need));
         debug_assert!(
             self.waiting.values().flatten().all(|e| is_void(&e.needs) || unmet(&e.needs).is_some()),
             "a need was met without a signal"

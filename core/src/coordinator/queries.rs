@@ -1,8 +1,8 @@
 //! Confirmed reads of other nodes' state.
 
-use super::Coordinators;
+use super::{Coordinators, Host};
 use crate::base::Needs;
-use crate::env::{Env, TurnContext};
+use crate::context::TurnContext;
 use crate::peers::frame::{Frame, Query};
 use crate::replicas::Replicas;
 use sordini_log::LogId;
@@ -13,14 +13,14 @@ impl Coordinators {
     pub(super) fn send_query(
         &mut self,
         replicas: &mut Replicas,
-        env: &mut Env,
+        host: &mut Host<'_>,
         ctx: &mut TurnContext<'_>,
         to: NodeId,
         query: Query,
     ) {
-        match to == env.me() {
-            true => self.handle_query(replicas, env, ctx, to, query),
-            false => env.peers.route(to, Frame::Query(query)),
+        match to == host.local.me() {
+            true => self.handle_query(replicas, host, ctx, to, query),
+            false => host.peers.route(to, Frame::Query(query)),
         }
     }
 
@@ -28,7 +28,7 @@ impl Coordinators {
     pub(crate) fn handle_query(
         &mut self,
         replicas: &mut Replicas,
-        env: &mut Env,
+        host: &mut Host<'_>,
         ctx: &mut TurnContext<'_>,
         from: NodeId,
         query: Query,
@@ -37,7 +37,7 @@ impl Coordinators {
             Query::MetadataEndRequest { number } if replicas.is_controller() => {
                 let needs: Needs = replicas
                     .read_index
-                    .confirm_leadership(&mut replicas.partitions, &mut env.peers, LogId::METADATA)
+                    .confirm_leadership(&mut replicas.partitions, host.peers, LogId::METADATA)
                     .into_iter()
                     .collect();
                 let end = replicas.partition(LogId::METADATA).high_watermark();
@@ -48,10 +48,10 @@ impl Coordinators {
                 self.barriers.on_response(number, end);
             }
             Query::OutcomeRequest(question) => {
-                self.on_outcome_request(replicas, env, from, question)
+                self.on_outcome_request(replicas, host.peers, from, question)
             }
             Query::OutcomeResponse(question, outcome) => {
-                self.on_outcome(replicas, env, ctx, &question, outcome);
+                self.on_outcome(replicas, host, ctx, &question, outcome);
             }
             Query::Join(join, log) => self.on_join(replicas, join, log),
         }
@@ -61,7 +61,7 @@ impl Coordinators {
     pub(crate) fn barriers_tick(
         &mut self,
         replicas: &mut Replicas,
-        env: &mut Env,
+        host: &mut Host<'_>,
         ctx: &mut TurnContext<'_>,
     ) {
         if self.barriers.advance(replicas.metadata.end()) {
@@ -71,12 +71,12 @@ impl Coordinators {
         let Some((controller, _)) = replicas.leader_of(LogId::METADATA) else { return };
         self.send_query(
             replicas,
-            env,
+            host,
             ctx,
             controller,
             Query::MetadataEndRequest { number: request.number() },
         );
-        if env.peers.predates_queries(controller) && env.peers.is_heard(controller) {
+        if host.peers.predates_queries(controller) && host.peers.is_heard(controller) {
             // The high watermark in its heartbeats is all that such a controller offers.
             self.barriers.wait_for_heartbeats(request, replicas.metadata.known_end());
         }

@@ -7,7 +7,7 @@
 use super::barriers::{Barrier, Barriers};
 use crate::base::{Need, Record};
 use crate::caps::Budget;
-use crate::env::{Env, Ticket, TurnContext};
+use crate::context::{Local, Ticket, TurnContext};
 use crate::metadata::Metadata;
 use crate::metadata::internal::partition_of;
 use crate::replicas::Replicas;
@@ -256,7 +256,7 @@ impl<C: StateMachine> Runtime<C> {
         &mut self,
         barriers: &mut Barriers,
         replicas: &mut Replicas,
-        env: &mut Env,
+        local: &Local,
         ctx: &mut TurnContext<'_>,
         index: i32,
     ) -> Loading {
@@ -267,7 +267,7 @@ impl<C: StateMachine> Runtime<C> {
         };
         let ticket = C::ticket(index, load.reader.log);
         let piece = replicas.cold_reads().read_next(ctx, &mut load.reader, ticket);
-        self.replay_pieces(barriers, replicas, env, ctx, (index, coordinator), piece)
+        self.replay_pieces(barriers, replicas, local, ctx, (index, coordinator), piece)
     }
 
     /// The disk has read a piece of a coordinator's log.
@@ -275,7 +275,7 @@ impl<C: StateMachine> Runtime<C> {
         &mut self,
         barriers: &mut Barriers,
         replicas: &mut Replicas,
-        env: &mut Env,
+        local: &Local,
         ctx: &mut TurnContext<'_>,
         (index, log): (i32, LogId),
         result: DiskResult,
@@ -288,7 +288,7 @@ impl<C: StateMachine> Runtime<C> {
         let load = coordinator.load.as_mut().expect("it is being read");
         let piece =
             replicas.cold_reads().on_read(ctx, &mut load.reader, C::ticket(index, log), result);
-        self.replay_pieces(barriers, replicas, env, ctx, (index, coordinator), piece)
+        self.replay_pieces(barriers, replicas, local, ctx, (index, coordinator), piece)
     }
 
     /// Replays until the step's budget is used, the disk must be waited for, or the log ends.
@@ -296,7 +296,7 @@ impl<C: StateMachine> Runtime<C> {
         &mut self,
         barriers: &mut Barriers,
         replicas: &mut Replicas,
-        env: &mut Env,
+        local: &Local,
         ctx: &mut TurnContext<'_>,
         (index, mut coordinator): (i32, Coordinator<C>),
         mut piece: Piece,
@@ -304,7 +304,7 @@ impl<C: StateMachine> Runtime<C> {
         let mut folded = 0;
         let ticket = C::ticket(index, coordinator.log);
         let load = coordinator.load.as_mut().expect("it is being read");
-        let is_clustered = env.is_clustered();
+        let is_clustered = local.is_clustered();
         loop {
             if matches!(piece, Piece::End) && load.skips_to(coordinator.epoch.0) && is_clustered {
                 coordinator.state.lost();
@@ -357,7 +357,7 @@ impl<C: StateMachine> Runtime<C> {
                     if self.waits_for_metadata(
                         barriers,
                         replicas,
-                        env,
+                        local,
                         &coordinator.state,
                         &mut load.barrier,
                     ) =>
@@ -384,11 +384,11 @@ impl<C: StateMachine> Runtime<C> {
         &self,
         barriers: &mut Barriers,
         replicas: &Replicas,
-        env: &Env,
+        local: &Local,
         state: &C,
         barrier: &mut Option<Barrier>,
     ) -> bool {
-        if !env.is_clustered() || state.agrees_with(&replicas.metadata) {
+        if !local.is_clustered() || state.agrees_with(&replicas.metadata) {
             return false;
         }
         let barrier = *barrier.get_or_insert_with(|| barriers.create());
@@ -419,7 +419,7 @@ impl<C: StateMachine> Runtime<C> {
     pub(super) fn append_drafted(
         &mut self,
         replicas: &mut Replicas,
-        env: &Env,
+        local: &Local,
         ctx: &mut TurnContext<'_>,
         index: i32,
         records: &[Record],
@@ -440,8 +440,8 @@ impl<C: StateMachine> Runtime<C> {
         }
         self.schedule(index);
         if !records.is_empty() {
-            replicas.append_records(env, ctx.now, log, records, producer);
-            self.roll_long_segment(replicas, env, ctx.now, index);
+            replicas.append_records(local, ctx.now, log, records, producer);
+            self.roll_long_segment(replicas, local, ctx.now, index);
         }
         let end = replicas.partitions.get(&log).map_or(Offset(0), |partition| partition.end());
         Ok(Need::Committed { log, epoch, end })
@@ -449,8 +449,8 @@ impl<C: StateMachine> Runtime<C> {
 
     /// Compaction never shortens the active segment. Rolling it once it is much larger than the
     /// state keeps the next load short.
-    fn roll_long_segment(&mut self, replicas: &mut Replicas, env: &Env, now: Now, index: i32) {
-        let bytes_min = env.limits.group_log_bytes_min;
+    fn roll_long_segment(&mut self, replicas: &mut Replicas, local: &Local, now: Now, index: i32) {
+        let bytes_min = local.limits.group_log_bytes_min;
         let coordinator = self.get_mut(index).expect("it has drafted");
         let (log, look_at) = (coordinator.log, coordinator.look_at.max(bytes_min));
         if !replicas.partitions.contains_key(&log) {
@@ -480,13 +480,13 @@ impl<C: StateMachine> Runtime<C> {
         &mut self,
         barriers: &mut Barriers,
         replicas: &mut Replicas,
-        env: &mut Env,
+        local: &Local,
         ctx: &mut TurnContext<'_>,
         index: i32,
         led: (LogId, Epoch),
     ) -> Loading {
         self.begin_load(replicas, index, led, ctx.now.mono);
-        self.continue_load(barriers, replicas, env, ctx, index)
+        self.continue_load(barriers, replicas, local, ctx, index)
     }
 }
 

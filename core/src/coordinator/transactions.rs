@@ -1,13 +1,13 @@
 //! The transaction coordinators of this node, and the markers that they send.
 
-use super::Coordinators;
 use super::expiry::Expiry;
 use super::kinds::{Kind, LoadRead};
 use super::messages::waits_for_topics;
 use super::runtime::{Absent, Loading, Runtime, StateMachine};
+use super::{Coordinators, Host};
 use crate::base::{Need, Needs};
+use crate::context::{Cap, CapWarning, Local, Stage, TurnContext};
 use crate::controller::Controller;
-use crate::env::{Cap, Env, Stage, TurnContext};
 use crate::metadata::Metadata;
 use crate::metadata::internal::{OFFSETS_TOPIC, TRANSACTION_TOPIC, TRANSACTIONS};
 use crate::partition::produce::Stale;
@@ -29,19 +29,32 @@ const REPLAY_BYTES_MAX: usize = 64 << 20;
 pub(super) const KIND: Kind = Kind {
     topic: &TRANSACTIONS,
     start: Coordinators::start_transactions,
-    follow_leaderships: Coordinators::follow_transaction_leaderships,
-    on_read: Coordinators::on_transactions_read,
-    tick: Coordinators::transactions_tick,
+    follow_leaderships: |all, controller, replicas, host, ctx| {
+        all.follow_transaction_leaderships(controller, replicas, host.local, ctx)
+    },
+    on_read: |all, controller, replicas, host, ctx, read| {
+        all.on_transactions_read(controller, replicas, host.local, ctx, read)
+    },
+    tick: |all, controller, replicas, host, ctx| {
+        all.transactions_tick(controller, replicas, host.local, ctx)
+    },
     flush: Coordinators::transactions_flush,
     // No request waits in this coordinator, and none of its state belongs to a connection.
     drain: |_, _, _, _, _| {},
     connection_closed: |_, _| {},
-    age: |all, controller, replicas, env, ctx, (until, wall)| {
+    age: |all, controller, replicas, host, ctx, (until, wall)| {
         for index in all.transactions.runtime.indexes() {
-            all.with_transactions(controller, replicas, env, ctx, index, |transactions, turn| {
-                transactions.time_out(turn, until);
-                transactions.expire(turn, wall);
-            });
+            all.with_transactions(
+                controller,
+                replicas,
+                host.local,
+                ctx,
+                index,
+                |transactions, turn| {
+                    transactions.time_out(turn, until);
+                    transactions.expire(turn, wall);
+                },
+            );
         }
     },
     // A deleted partition is noticed when its marker is sent.
@@ -62,6 +75,7 @@ pub struct TransactionCoordinators {
     /// Whether partitions were asked for transactions of which no coordinator knows.
     is_swept: bool,
     expiry: Expiry,
+    cap_warning: CapWarning,
 }
 
 impl TransactionCoordinators {
@@ -132,15 +146,15 @@ impl Coordinators {
         &mut self,
         controller: &mut Controller,
         replicas: &mut Replicas,
-        env: &mut Env,
+        host: &mut Host<'_>,
         ctx: &mut TurnContext<'_>,
     ) {
-        let first_check = ctx.now.mono.after_ms(env.config.transactional_id_check_ms);
+        let first_check = ctx.now.mono.after_ms(host.local.config.transactional_id_check_ms);
         self.transactions.expiry.begin_at(first_check);
-        if env.is_clustered() {
-            self.barriers.start_numbers(env.rng.next_u64());
+        if host.local.is_clustered() {
+            self.barriers.start_numbers(host.rng.next_u64());
         }
-        self.follow_transaction_leaderships(controller, replicas, env, ctx);
+        self.follow_transaction_leaderships(controller, replicas, host.local, ctx);
     }
 
     /// Starts and stops transaction coordinators.
@@ -148,7 +162,7 @@ impl Coordinators {
         &mut self,
         controller: &mut Controller,
         replicas: &mut Replicas,
-        env: &mut Env,
+        local: &Local,
         ctx: &mut TurnContext<'_>,
     ) {
         for index in self.transactions.runtime.deposed(replicas) {
@@ -156,17 +170,17 @@ impl Coordinators {
             self.transactions.ending.remove(&index);
             self.transactions.runtime.remove(index);
         }
-        if env.stage == Stage::Serving {
+        if local.stage == Stage::Serving {
             for (index, led) in self.transactions.runtime.unclaimed(replicas) {
                 let loading = self.transactions.runtime.start(
                     &mut self.barriers,
                     replicas,
-                    env,
+                    local,
                     ctx,
                     index,
                     led,
                 );
-                self.open_transactions_if_loaded(controller, replicas, env, ctx, index, loading);
+                self.open_transactions_if_loaded(controller, replicas, local, ctx, index, loading);
             }
         }
     }
@@ -176,7 +190,7 @@ impl Coordinators {
         &mut self,
         controller: &mut Controller,
         replicas: &mut Replicas,
-        env: &mut Env,
+        local: &Local,
         ctx: &mut TurnContext<'_>,
     ) {
         let now = ctx.now.mono;
@@ -184,16 +198,16 @@ impl Coordinators {
             let loading = self.transactions.runtime.continue_load(
                 &mut self.barriers,
                 replicas,
-                env,
+                local,
                 ctx,
                 index,
             );
-            self.open_transactions_if_loaded(controller, replicas, env, ctx, index, loading);
+            self.open_transactions_if_loaded(controller, replicas, local, ctx, index, loading);
             if loading == Loading::Idle {
                 self.with_transactions(
                     controller,
                     replicas,
-                    env,
+                    local,
                     ctx,
                     index,
                     |transactions, turn| transactions.tick(turn),
@@ -201,10 +215,11 @@ impl Coordinators {
             }
         }
         let TransactionCoordinators { expiry, runtime, .. } = &mut self.transactions;
-        let (count, every_ms) = (env.limits.scan_items_max, env.config.transactional_id_check_ms);
+        let (count, every_ms) =
+            (local.limits.scan_items_max, local.config.transactional_id_check_ms);
         for (index, ids) in expiry.next(runtime, count, now, every_ms) {
             let wall = replicas.store.wall(ctx.now);
-            self.with_transactions(controller, replicas, env, ctx, index, |all, turn| {
+            self.with_transactions(controller, replicas, local, ctx, index, |all, turn| {
                 all.expire_ids(turn, wall, ids)
             });
         }
@@ -215,11 +230,11 @@ impl Coordinators {
         &mut self,
         controller: &mut Controller,
         replicas: &mut Replicas,
-        env: &mut Env,
+        host: &mut Host<'_>,
         ctx: &mut TurnContext<'_>,
     ) {
-        if !self.transactions.is_swept && env.stage == Stage::Serving {
-            self.end_orphans(replicas, env, ctx);
+        if !self.transactions.is_swept && host.local.stage == Stage::Serving {
+            self.end_orphans(replicas, host, ctx);
         }
         for index in self.transactions.ending.clone() {
             let Some(coordinator) = self.transactions.runtime.get_mut(index) else { continue };
@@ -228,7 +243,7 @@ impl Coordinators {
             let ends = self.with_transactions(
                 controller,
                 replicas,
-                env,
+                host.local,
                 ctx,
                 index,
                 |transactions, turn| transactions.carry_on(turn, committed, epoch),
@@ -245,22 +260,32 @@ impl Coordinators {
         &mut self,
         controller: &mut Controller,
         replicas: &mut Replicas,
-        env: &mut Env,
+        local: &Local,
         ctx: &mut TurnContext<'_>,
         end: &End,
     ) {
         if let Ok(index) = self.transactions.runtime.coordinator_of(replicas, &end.id) {
-            self.with_transactions(controller, replicas, env, ctx, index, |transactions, turn| {
-                transactions.marked(turn, end)
-            });
+            self.with_transactions(
+                controller,
+                replicas,
+                local,
+                ctx,
+                index,
+                |transactions, turn| transactions.marked(turn, end),
+            );
         }
     }
 
     /// On a single node, once all coordinators are loaded: ends the open transactions that none of
     /// them knows. The coordinator's record or the marker was lost.
-    fn end_orphans(&mut self, replicas: &mut Replicas, env: &mut Env, ctx: &mut TurnContext<'_>) {
+    fn end_orphans(
+        &mut self,
+        replicas: &mut Replicas,
+        host: &mut Host<'_>,
+        ctx: &mut TurnContext<'_>,
+    ) {
         // In a cluster no node knows all transactions: see `orphans`.
-        if !self.transactions.is_loaded() || env.is_clustered() {
+        if !self.transactions.is_loaded() || host.local.is_clustered() {
             return;
         }
         self.transactions.is_swept = true;
@@ -299,7 +324,7 @@ impl Coordinators {
                 marker.producer.id,
                 if marker.commits { "committed" } else { "aborted" }
             )));
-            let _ = self.end_transaction(replicas, env, ctx, log, &marker, coordinator_epoch);
+            let _ = self.end_transaction(replicas, host, ctx, log, &marker, coordinator_epoch);
         }
     }
 
@@ -312,7 +337,7 @@ impl Coordinators {
         &mut self,
         controller: &mut Controller,
         replicas: &mut Replicas,
-        env: &mut Env,
+        local: &Local,
         ctx: &mut TurnContext<'_>,
         id: &str,
         act: impl FnOnce(&mut Transactions, &mut Turn<'_>) -> Result<R, Refusal>,
@@ -323,11 +348,11 @@ impl Coordinators {
         // A producer must not be fenced by an epoch bump that is never committed.
         replicas.partitions.note_read_through(ctx, log, shown);
         let done = self
-            .with_transactions(controller, replicas, env, ctx, index, act)
+            .with_transactions(controller, replicas, local, ctx, index, act)
             .ok_or(Refusal::TooLarge)??;
         let end = self.transaction_through(replicas, id);
         let saved = replicas.partition(log).committed_to(end);
-        Ok((done, [saved, controller.producer_ids_need(replicas, env)].into_iter().collect()))
+        Ok((done, [saved, controller.producer_ids_need(replicas, local)].into_iter().collect()))
     }
 
     /// What a request for a busy transactional id waits for: the next commit in its log.
@@ -345,19 +370,19 @@ impl Coordinators {
         &mut self,
         controller: &mut Controller,
         replicas: &mut Replicas,
-        env: &mut Env,
+        local: &Local,
         ctx: &mut TurnContext<'_>,
         index: i32,
         act: impl FnOnce(&mut Transactions, &mut Turn<'_>) -> R,
     ) -> Option<R> {
         let record_bytes_max = replicas.record_bytes_max();
-        let budget = self.transactions.runtime.budget(env.config.caps.transaction_bytes);
+        let budget = self.transactions.runtime.budget(local.config.caps.transaction_bytes);
         let coordinator = self.transactions.runtime.open_mut(index)?;
         let mut turn = Turn {
             now: ctx.now,
-            settings: &env.config.transactions,
+            settings: &local.config.transactions,
             producer_ids: controller.unused_producer_ids(),
-            first_epoch: env.limits.first_producer_epoch as i16,
+            first_epoch: local.limits.first_producer_epoch as i16,
             record_bytes_max,
             budget,
             records: Vec::new(),
@@ -368,11 +393,11 @@ impl Coordinators {
             true => self.transactions.ending.insert(index),
             false => self.transactions.ending.remove(&index),
         };
-        env.caps.report(ctx, Cap::Transactions, budget.has_refused());
+        self.transactions.cap_warning.report(ctx, Cap::Transactions, budget.has_refused());
         let need = self
             .transactions
             .runtime
-            .append_drafted(replicas, env, ctx, index, &records, None)
+            .append_drafted(replicas, local, ctx, index, &records, None)
             .ok()?;
         if let Need::Committed { end, .. } = need {
             let coordinator = self.transactions.runtime.get_mut(index).expect("it has drafted");
@@ -408,7 +433,7 @@ impl Coordinators {
     pub(crate) fn end_transaction(
         &mut self,
         replicas: &mut Replicas,
-        env: &mut Env,
+        host: &mut Host<'_>,
         ctx: &mut TurnContext<'_>,
         log: LogId,
         marker: &Marker,
@@ -419,7 +444,7 @@ impl Coordinators {
         let partition = replicas.partition(log);
         let (need, index) = (partition.all_committed(), partition.index);
         if *partition.name == *OFFSETS_TOPIC {
-            self.on_offsets_marker(replicas, env, ctx, index, marker.producer.id, marker.commits);
+            self.on_offsets_marker(replicas, host, ctx, index, marker.producer.id, marker.commits);
         }
         Ok(need)
     }
@@ -429,26 +454,26 @@ impl Coordinators {
         &mut self,
         controller: &mut Controller,
         replicas: &mut Replicas,
-        env: &mut Env,
+        local: &Local,
         ctx: &mut TurnContext<'_>,
         LoadRead { index, log, result }: LoadRead,
     ) {
         let loading = self.transactions.runtime.on_read(
             &mut self.barriers,
             replicas,
-            env,
+            local,
             ctx,
             (index, log),
             result,
         );
-        self.open_transactions_if_loaded(controller, replicas, env, ctx, index, loading);
+        self.open_transactions_if_loaded(controller, replicas, local, ctx, index, loading);
     }
 
     fn open_transactions_if_loaded(
         &mut self,
         controller: &mut Controller,
         replicas: &mut Replicas,
-        env: &mut Env,
+        local: &Local,
         ctx: &mut TurnContext<'_>,
         index: i32,
         loading: Loading,
@@ -456,9 +481,14 @@ impl Coordinators {
         if loading == Loading::Finished {
             let log = self.transactions.runtime.get_mut(index).expect("it is loaded").log;
             let end = replicas.partitions.get(&log).map_or(Offset(0), |partition| partition.end());
-            self.with_transactions(controller, replicas, env, ctx, index, |transactions, turn| {
-                transactions.open(turn, end)
-            });
+            self.with_transactions(
+                controller,
+                replicas,
+                local,
+                ctx,
+                index,
+                |transactions, turn| transactions.open(turn, end),
+            );
         }
     }
 }

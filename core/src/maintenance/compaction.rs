@@ -17,9 +17,8 @@ mod survey;
 use super::Maintenance;
 use crate::base::scan::Scan;
 use crate::config::lookup::{Layer, Lookup};
-use crate::controller::Controller;
-use crate::env::{Env, Stage, Suspicion, Ticket, TurnContext};
-use crate::metadata::TopicId;
+use crate::context::{Local, Stage, Suspicion, Ticket, TurnContext};
+use crate::metadata::{MetadataRecord, TopicId};
 use crate::partition::log_config;
 use crate::replicas::Replicas;
 use crate::seam::{DiskError, DiskErrorKind, DiskResult, Job};
@@ -52,6 +51,8 @@ pub struct Compactor {
     /// When the logs are checked next.
     look_at: Option<Mono>,
     survey: Survey,
+    /// A decision that the node has yet to take and propose.
+    proposal: Option<MetadataRecord>,
     logs: BTreeMap<LogId, LogState>,
     /// The entries of `logs` take turns to be pruned.
     pruned: Scan<LogId>,
@@ -148,42 +149,41 @@ impl Maintenance {
     /// End of a turn: continues a cleaning that waits, or begins one if it is time.
     pub(crate) fn compact(
         &mut self,
-        controller: &mut Controller,
         replicas: &mut Replicas,
-        env: &mut Env,
+        local: &Local,
         ctx: &mut TurnContext<'_>,
     ) {
         if let Some(at) = replicas.store.take_rolled_at() {
             self.compactor.look_at =
                 self.compactor.look_at.map(|next| next.min(at.after_ms(HURRIED_MS)));
         }
-        if env.stage != Stage::Serving {
+        if local.stage != Stage::Serving {
             return;
         }
-        if self.is_cleaning(replicas, env, ctx, self.compactor.number) {
+        if self.is_cleaning(replicas, local, ctx, self.compactor.number) {
             let work = self.compactor.work.as_mut().expect("just seen");
             if let Some((through, at)) = work.decision {
-                self.wait_for_decision(controller, replicas, env, ctx, through, at);
+                self.wait_for_decision(replicas, local, ctx, through, at);
             } else if work.pause.is_some() {
-                self.resume_cleaning(controller, replicas, env, ctx);
+                self.resume_cleaning(replicas, local, ctx);
             } else if let Some((_, ops)) = work.held.take() {
-                self.submit_cleaning_io(replicas, env, ctx, ops);
+                self.submit_cleaning_io(replicas, local, ctx, ops);
             }
             return;
         }
         let is_due = self.compactor.look_at.is_none_or(|at| at <= ctx.now.mono);
         if is_due && !self.compactor.survey.scan.is_running() {
-            self.begin_survey(replicas, env, ctx.now.mono);
+            self.begin_survey(replicas, local, ctx.now.mono);
         }
-        self.clean_dirtiest_log(controller, replicas, env, ctx);
+        self.clean_dirtiest_log(replicas, local, ctx);
     }
 
-    fn begin_survey(&mut self, replicas: &Replicas, env: &Env, now: Mono) {
-        let lookup = Lookup { metadata: &replicas.metadata, config: &env.config };
+    fn begin_survey(&mut self, replicas: &Replicas, local: &Local, now: Mono) {
+        let lookup = Lookup { metadata: &replicas.metadata, config: &local.config };
         let enable = lookup.broker("log.cleaner.enable");
         let backoff_ms = u64::try_from(lookup.number("log.cleaner.backoff.ms")).unwrap_or(0);
         self.compactor.look_at = Some(now.after_ms(backoff_ms.max(1)));
-        self.prune_clean_points(replicas, env);
+        self.prune_clean_points(replicas, local);
         if enable.is_none_or(|(word, _)| !word.eq_ignore_ascii_case("false")) {
             self.compactor.survey.scan.restart(now);
         }
@@ -192,12 +192,11 @@ impl Maintenance {
     /// Continues a survey. Once it is complete, begins to clean the log that needs it most.
     fn clean_dirtiest_log(
         &mut self,
-        controller: &mut Controller,
         replicas: &mut Replicas,
-        env: &mut Env,
+        local: &Local,
         ctx: &mut TurnContext<'_>,
     ) {
-        let Some((logs, others_wait)) = self.survey(replicas, env, ctx.now) else { return };
+        let Some((logs, others_wait)) = self.survey(replicas, local, ctx.now) else { return };
         let waits = others_wait || replicas.storage().has_cleaned();
         let wall = replicas.store.wall(ctx.now);
         // Where one cannot begin, as in a damaged log, it is the next one's turn.
@@ -206,7 +205,7 @@ impl Maintenance {
             let Some((_, choice)) = self.assess(replicas, wall, log).choice else {
                 return false;
             };
-            self.begin_cleaning(controller, replicas, env, ctx, &choice)
+            self.begin_cleaning(replicas, local, ctx, &choice)
         });
         // No cleaning can begin before the next checkpoint.
         replicas.checkpoints.request_if(!begins && waits);
@@ -215,9 +214,8 @@ impl Maintenance {
     /// Begins a cleaning. False if that is not possible now.
     fn begin_cleaning(
         &mut self,
-        controller: &mut Controller,
         replicas: &mut Replicas,
-        env: &mut Env,
+        local: &Local,
         ctx: &mut TurnContext<'_>,
         choice: &Choice,
     ) -> bool {
@@ -248,10 +246,10 @@ impl Maintenance {
             return false;
         }
         let Some(round) = replicas.store.begin_rewrite(log) else { return false };
-        let lookup = Lookup { metadata: &replicas.metadata, config: &env.config };
+        let lookup = Lookup { metadata: &replicas.metadata, config: &local.config };
         let bytes_max = lookup.number(DEDUPE).max(0) as u64;
         let bytes_max = match lookup.broker(DEDUPE) {
-            Some((_, Layer::Default)) => bytes_max.min(env.limits.dedupe_bytes_max),
+            Some((_, Layer::Default)) => bytes_max.min(local.limits.dedupe_bytes_max),
             _ => bytes_max,
         };
         let partition = replicas.partition(log);
@@ -274,10 +272,10 @@ impl Maintenance {
             aborted,
             // A replica that is many decisions behind may need several cleanings.
             keys_max: match choice.decided {
-                None => env.limits.compaction_keys_max.min(NewestOffsets::capacity(bytes_max)),
+                None => local.limits.compaction_keys_max.min(NewestOffsets::capacity(bytes_max)),
                 Some(_) => NewestOffsets::capacity(bytes_max).max(CATCH_UP_KEYS_MIN),
             },
-            piece_bytes: env.limits.compaction_piece_bytes,
+            piece_bytes: local.limits.compaction_piece_bytes,
         };
         let (epoch, partition) = (partition.epoch(), (partition.topic, partition.index));
         let mut cleaning = Cleaning::new(plan);
@@ -298,16 +296,15 @@ impl Maintenance {
             decision: None,
             blocks_repair_since: None,
         });
-        self.continue_cleaning(controller, replicas, env, ctx, step);
+        self.continue_cleaning(replicas, local, ctx, step);
         true
     }
 
     /// Runs a cleaning until it waits for the disk, a worker or the metadata.
     pub(super) fn continue_cleaning(
         &mut self,
-        controller: &mut Controller,
         replicas: &mut Replicas,
-        env: &mut Env,
+        local: &Local,
         ctx: &mut TurnContext<'_>,
         mut step: Step,
     ) {
@@ -315,14 +312,14 @@ impl Maintenance {
             let work = self.compactor.work.as_mut().expect("a cleaning is under way");
             step = match step {
                 Step::Disk(ops) if ops.is_empty() => work.cleaning.go_on(),
-                Step::Disk(ops) => return self.submit_cleaning_io(replicas, env, ctx, ops),
+                Step::Disk(ops) => return self.submit_cleaning_io(replicas, local, ctx, ops),
                 Step::Work(task) => {
                     let number = self.compactor.number;
                     return ctx.jobs.push(Job::Compact { number, task });
                 }
                 Step::Decide { through } => match work.decided {
                     Some(point) => self.apply_decision(replicas, point.horizon),
-                    None => return self.decide(controller, replicas, env, ctx, through),
+                    None => return self.decide(replicas, ctx, through),
                 },
                 // Counting what is written a second time leaves half of the space to producers.
                 Step::Space { bytes, written } => {
@@ -357,12 +354,12 @@ impl Maintenance {
     fn submit_cleaning_io(
         &mut self,
         replicas: &mut Replicas,
-        env: &mut Env,
+        local: &Local,
         ctx: &mut TurnContext<'_>,
         ops: Vec<OpKind>,
     ) {
         let (number, now) = (self.compactor.number, ctx.now.mono);
-        let lookup = Lookup { metadata: &replicas.metadata, config: &env.config };
+        let lookup = Lookup { metadata: &replicas.metadata, config: &local.config };
         let bytes_per_second = lookup.double("log.cleaner.io.max.bytes.per.second");
         let work = self.compactor.work.as_mut().expect("a cleaning is under way");
         let at = work.moved.follow_at(bytes_per_second);
@@ -379,14 +376,13 @@ impl Maintenance {
     /// A disk operation of a cleaning has completed.
     pub(crate) fn on_cleaning_io(
         &mut self,
-        controller: &mut Controller,
         replicas: &mut Replicas,
-        env: &mut Env,
+        local: &Local,
         ctx: &mut TurnContext<'_>,
         number: u64,
         result: DiskResult,
     ) {
-        if !self.is_cleaning(replicas, env, ctx, number) {
+        if !self.is_cleaning(replicas, local, ctx, number) {
             return;
         }
         let work = self.compactor.work.as_mut().expect("just seen");
@@ -398,25 +394,24 @@ impl Maintenance {
             Ok(_) => work.cleaning.go_on(),
             Err(error) => return self.fail_cleaning(replicas, ctx, error),
         };
-        self.continue_cleaning(controller, replicas, env, ctx, step);
+        self.continue_cleaning(replicas, local, ctx, step);
     }
 
     /// A worker has completed a task of a cleaning.
     pub(crate) fn compacted(
         &mut self,
-        controller: &mut Controller,
         replicas: &mut Replicas,
-        env: &mut Env,
+        local: &Local,
         ctx: &mut TurnContext<'_>,
         number: u64,
         output: Result<Output, DiskError>,
     ) {
-        if !self.is_cleaning(replicas, env, ctx, number) {
+        if !self.is_cleaning(replicas, local, ctx, number) {
             return;
         }
         let work = self.compactor.work.as_mut().expect("just seen");
         match output.and_then(|output| work.cleaning.worked(output)) {
-            Ok(step) => self.continue_cleaning(controller, replicas, env, ctx, step),
+            Ok(step) => self.continue_cleaning(replicas, local, ctx, step),
             Err(error) => self.fail_cleaning(replicas, ctx, error),
         }
     }
@@ -425,7 +420,7 @@ impl Maintenance {
     fn is_cleaning(
         &mut self,
         replicas: &mut Replicas,
-        env: &Env,
+        local: &Local,
         ctx: &mut TurnContext<'_>,
         number: u64,
     ) -> bool {
@@ -436,7 +431,7 @@ impl Maintenance {
             self.abandon_cleaning(replicas, ctx);
         }
         let is_same = self.compactor.number == number && self.compactor.work.is_some();
-        is_same && env.stage == Stage::Serving
+        is_same && local.stage == Stage::Serving
     }
 
     /// A repair waits for the running cleaning, which ends if it takes long: a throttled one may

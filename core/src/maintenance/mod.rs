@@ -5,7 +5,7 @@ mod repair;
 mod retention;
 mod scrub;
 
-use crate::env::{Env, Stage, TurnContext};
+use crate::context::{Local, Stage, TurnContext};
 use crate::replicas::Replicas;
 use compaction::Compactor;
 use repair::Repairs;
@@ -38,19 +38,19 @@ impl Maintenance {
     pub(crate) fn tick(
         &mut self,
         replicas: &mut Replicas,
-        env: &mut Env,
+        local: &Local,
         ctx: &mut TurnContext<'_>,
     ) {
-        self.scrub(replicas, env, ctx);
-        if env.stage == Stage::Serving {
-            self.retention_tick(replicas, env, ctx);
+        self.scrub(replicas, local, ctx);
+        if local.stage == Stage::Serving {
+            self.retention_tick(replicas, local, ctx);
         }
     }
 
     /// When any of the tasks is due next.
-    pub(crate) fn deadline(&self, replicas: &Replicas, env: &Env) -> Option<Mono> {
+    pub(crate) fn deadline(&self, replicas: &Replicas, local: &Local) -> Option<Mono> {
         let compactor = self.compactor.deadline(replicas.store.rolled_at());
         let deadlines = [Some(self.retention.deadline()), compactor, self.scrubber.deadline()];
-        deadlines.into_iter().flatten().min().filter(|_| env.stage == Stage::Serving)
+        deadlines.into_iter().flatten().min().filter(|_| local.stage == Stage::Serving)
     }
 }

@@ -14,10 +14,11 @@
 //! another. Lost producer and transaction state is not repaired here: it comes with a snapshot.
 
 use super::Maintenance;
-use crate::env::{Env, Ticket, TurnContext};
+use crate::context::{Local, Ticket, TurnContext};
 use crate::partition::compaction::clip;
 use crate::partition::log_config;
 use crate::partition::replica::spans;
+use crate::peers::Peers;
 use crate::replicas::Replicas;
 use crate::replicas::reader::{LogReader, Piece};
 use crate::seam::DiskResult;
@@ -117,10 +118,10 @@ impl Maintenance {
     pub(crate) fn on_repair_data(
         &mut self,
         replicas: &mut Replicas,
-        env: &mut Env,
+        local: &Local,
+        peers: &mut Peers,
         ctx: &mut TurnContext<'_>,
-        log: LogId,
-        (from, span): (ReplicaId, Span),
+        (log, from, span): (LogId, ReplicaId, Span),
         batches: Vec<Batch>,
     ) {
         let at = Offset(span.from);
@@ -129,7 +130,7 @@ impl Maintenance {
             return; // a response from before a truncation
         }
         if self.can_repair(replicas, ctx, log, at)
-            && !self.begin_repair(replicas, env, ctx, log, (from, at))
+            && !self.begin_repair(replicas, local, peers, ctx, log, (from, at))
         {
             return;
         }
@@ -142,7 +143,8 @@ impl Maintenance {
     fn begin_repair(
         &mut self,
         replicas: &mut Replicas,
-        env: &mut Env,
+        local: &Local,
+        peers: &mut Peers,
         ctx: &mut TurnContext<'_>,
         log: LogId,
         (from, at): (ReplicaId, Offset),
@@ -172,7 +174,7 @@ impl Maintenance {
             mended: Spans::default(),
             waits: Awaiting::Read,
         });
-        self.continue_repair(replicas, env, ctx);
+        self.continue_repair(replicas, local, peers, ctx);
         true
     }
 
@@ -180,7 +182,8 @@ impl Maintenance {
     fn continue_repair(
         &mut self,
         replicas: &mut Replicas,
-        env: &mut Env,
+        local: &Local,
+        peers: &mut Peers,
         ctx: &mut TurnContext<'_>,
     ) {
         let Some(work) = &mut self.repairs.work else { return };
@@ -191,13 +194,14 @@ impl Maintenance {
         work.waits = Awaiting::Read;
         let (ticket, mut reader) = (Ticket::Repair(self.repairs.number), work.reader.clone());
         let piece = replicas.cold_reads().read_next(ctx, &mut reader, ticket);
-        self.repair_piece(replicas, env, ctx, reader, piece);
+        self.repair_piece(replicas, local, peers, ctx, reader, piece);
     }
 
     fn repair_piece(
         &mut self,
         replicas: &mut Replicas,
-        env: &mut Env,
+        local: &Local,
+        peers: &mut Peers,
         ctx: &mut TurnContext<'_>,
         reader: LogReader,
         piece: Piece,
@@ -207,10 +211,10 @@ impl Maintenance {
         match piece {
             Piece::Asked => {}
             Piece::Batches(batches) => self.write_repaired(replicas, ctx, batches),
-            Piece::Lost { .. } => self.request_piece(replicas, env, ctx),
+            Piece::Lost { .. } => self.request_piece(replicas, local, peers, ctx),
             Piece::Again => mutant!(
                 R13,
-                self.request_piece(replicas, env, ctx),
+                self.request_piece(replicas, local, peers, ctx),
                 self.abandon_repair(replicas, ctx)
             ),
             Piece::End => self.abandon_repair(replicas, ctx),
@@ -219,7 +223,13 @@ impl Maintenance {
 
     /// Asks the other replicas for everything up to the end of the next damage mark. Any of them
     /// may be damaged there too.
-    fn request_piece(&mut self, replicas: &mut Replicas, env: &mut Env, ctx: &mut TurnContext<'_>) {
+    fn request_piece(
+        &mut self,
+        replicas: &mut Replicas,
+        local: &Local,
+        peers: &mut Peers,
+        ctx: &mut TurnContext<'_>,
+    ) {
         let work = self.repairs.work.as_mut().expect("the caller has it");
         work.waits = Awaiting::Answer(ctx.now.mono);
         let (log, first, from, end) = (work.log.0, work.from, work.next, work.segment.next);
@@ -232,7 +242,7 @@ impl Maintenance {
         let message = Message { epoch: replica.epoch(), body: Body::Ask { span, leads: false } };
         let others = replicas.partitions.other_replicas(log).into_iter().filter(|id| *id != first);
         for id in others.chain([first]) {
-            replicas.send_frame(env, log, id, message, &[]);
+            replicas.send_frame(local, peers, log, id, message, &[]);
         }
     }
 
@@ -281,7 +291,8 @@ impl Maintenance {
     pub(crate) fn on_repair_io(
         &mut self,
         replicas: &mut Replicas,
-        env: &mut Env,
+        local: &Local,
+        peers: &mut Peers,
         ctx: &mut TurnContext<'_>,
         number: u64,
         result: DiskResult,
@@ -295,12 +306,14 @@ impl Maintenance {
                 let mut reader = work.reader.clone();
                 let piece =
                     replicas.cold_reads().on_read(ctx, &mut reader, Ticket::Repair(number), result);
-                self.repair_piece(replicas, env, ctx, reader, piece);
+                self.repair_piece(replicas, local, peers, ctx, reader, piece);
             }
             Awaiting::Answer(_) => {}
             Awaiting::Written { .. } if result.is_err() => self.abandon_repair(replicas, ctx),
             Awaiting::Written { left, .. } if *left > 1 => *left -= 1,
-            Awaiting::Written { last: false, .. } => self.continue_repair(replicas, env, ctx),
+            Awaiting::Written { last: false, .. } => {
+                self.continue_repair(replicas, local, peers, ctx)
+            }
             Awaiting::Written { last: true, .. } => self.finish_repair(replicas),
         }
     }

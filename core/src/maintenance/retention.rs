@@ -3,7 +3,7 @@
 use super::Maintenance;
 use crate::base::scan::Periodic;
 use crate::config::lookup::Lookup;
-use crate::env::{Env, TurnContext};
+use crate::context::{Local, TurnContext};
 use crate::partition::retention::{SegmentFacts, expired};
 use crate::replicas::Replicas;
 use sordini_log::segment::Segment;
@@ -36,10 +36,10 @@ impl Maintenance {
     pub(super) fn retention_tick(
         &mut self,
         replicas: &mut Replicas,
-        env: &Env,
+        local: &Local,
         ctx: &mut TurnContext<'_>,
     ) {
-        let (mono, count, config) = (ctx.now.mono, env.limits.scan_items_max, &env.config);
+        let (mono, count, config) = (ctx.now.mono, local.limits.scan_items_max, &local.config);
         let Retention { segments, producers } = &mut self.retention;
         let logs = producers.next(&replicas.partitions, count, mono, config.producer_check_ms);
         if !logs.is_empty() {

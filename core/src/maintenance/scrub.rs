@@ -7,7 +7,7 @@
 use super::Maintenance;
 use crate::base::scan::Scan;
 use crate::config::lookup::Lookup;
-use crate::env::{Env, Stage, Suspicion, Ticket, TurnContext};
+use crate::context::{Local, Stage, Suspicion, Ticket, TurnContext};
 use crate::metadata::Metadata;
 use crate::replicas::Replicas;
 use crate::replicas::reader::Located;
@@ -66,11 +66,11 @@ impl Maintenance {
     pub(super) fn scrub(
         &mut self,
         replicas: &mut Replicas,
-        env: &mut Env,
+        local: &Local,
         ctx: &mut TurnContext<'_>,
     ) {
         let now = ctx.now.mono;
-        if env.stage != Stage::Serving || self.scrubber.is_asked {
+        if local.stage != Stage::Serving || self.scrubber.is_asked {
             return;
         }
         match self.scrubber.at {
@@ -79,15 +79,15 @@ impl Maintenance {
             // What was written just now is in memory.
             None => {
                 return self.scrubber.at =
-                    Some(now.after_ms(self.scrub_pause(replicas, env, PIECE_BYTES)));
+                    Some(now.after_ms(self.scrub_pause(replicas, local, PIECE_BYTES)));
             }
         }
-        if scrub_interval_ms(&replicas.metadata, env) == 0 {
+        if scrub_interval_ms(&replicas.metadata, local) == 0 {
             return self.scrubber.at = Some(now.after_ms(OFF_MS));
         }
         let Scrubber { log, next, .. } = self.scrubber;
         let mut rest = replicas.partitions.range(log..).map(|(log, _)| *log);
-        let piece = rest.by_ref().take(env.limits.scan_items_max).find_map(|at| {
+        let piece = rest.by_ref().take(local.limits.scan_items_max).find_map(|at| {
             let from = if at == log { next } else { Offset(0) };
             replicas.storage().old_piece(at, from, PIECE_BYTES)
         });
@@ -96,7 +96,7 @@ impl Maintenance {
                 let at = Some(now.after_ms(1));
                 return self.scrubber = Scrubber { log, at, ..Scrubber::default() };
             }
-            let at = Some(now.after_ms(self.scrub_pause(replicas, env, PIECE_BYTES)));
+            let at = Some(now.after_ms(self.scrub_pause(replicas, local, PIECE_BYTES)));
             return self.scrubber = Scrubber { at, ..Scrubber::default() };
         };
         self.scrubber = Scrubber { log, next: from, at: None, is_asked: true };
@@ -109,7 +109,7 @@ impl Maintenance {
     pub(crate) fn on_scrub_located(
         &mut self,
         replicas: &mut Replicas,
-        env: &mut Env,
+        local: &Local,
         ctx: &mut TurnContext<'_>,
         piece: Suspicion,
         result: DiskResult,
@@ -121,19 +121,19 @@ impl Maintenance {
                 .cold_reads()
                 .verify_range(ctx, Suspicion { until: next, bytes: u64::from(len), ..piece });
         }
-        let at = Some(ctx.now.mono.after_ms(self.scrub_pause(replicas, env, len)));
+        let at = Some(ctx.now.mono.after_ms(self.scrub_pause(replicas, local, len)));
         self.scrubber = Scrubber { next, at, is_asked: false, ..self.scrubber };
     }
 
     /// The pause after a piece of this size, ms.
-    fn scrub_pause(&mut self, replicas: &Replicas, env: &Env, len: u32) -> u64 {
-        let all = self.total_size.estimate(replicas, env.limits.scan_items_max);
+    fn scrub_pause(&mut self, replicas: &Replicas, local: &Local, len: u32) -> u64 {
+        let all = self.total_size.estimate(replicas, local.limits.scan_items_max);
         let share = f64::from(len) / all.max(u64::from(len)) as f64;
-        ((scrub_interval_ms(&replicas.metadata, env) as f64 * share) as u64).max(PAUSE_MS)
+        ((scrub_interval_ms(&replicas.metadata, local) as f64 * share) as u64).max(PAUSE_MS)
     }
 }
 
-fn scrub_interval_ms(metadata: &Metadata, env: &Env) -> u64 {
-    let lookup = Lookup { metadata, config: &env.config };
+fn scrub_interval_ms(metadata: &Metadata, local: &Local) -> u64 {
+    let lookup = Lookup { metadata, config: &local.config };
     lookup.number("log.scrub.interval.ms").max(0) as u64
 }

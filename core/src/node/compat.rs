@@ -13,7 +13,7 @@ pub mod coordinators {
 
 /// Corrupt records.
 pub mod damage {
-    pub use crate::env::Suspicion;
+    pub use crate::context::Suspicion;
 }
 
 /// Conflicts between data directories.

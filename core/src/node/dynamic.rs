@@ -5,7 +5,7 @@ use crate::config::connections::ConnectionLimits;
 use crate::config::fate::Verdict;
 use crate::config::lookup::Lookup;
 use crate::config::table::{self, Mode};
-use crate::env::Env;
+use crate::context::Local;
 use crate::metadata::settings::{INSYNC, Settings};
 use crate::metadata::{Metadata, Resource};
 use crate::seam::{Fact, NetOp, Outbox};
@@ -23,12 +23,12 @@ pub(super) struct DynamicSettings {
 
 impl DynamicSettings {
     /// Follows the committed metadata. Cheap if those have not changed.
-    pub fn apply(&mut self, metadata: &Metadata, env: &Env, out: &mut Outbox) {
+    pub fn apply(&mut self, metadata: &Metadata, local: &Local, out: &mut Outbox) {
         let end = metadata.end();
         if self.end.replace(end) == Some(end) {
             return;
         }
-        let resources = [Some(env.config.node_id), None].map(Resource::broker);
+        let resources = [Some(local.config.node_id), None].map(Resource::broker);
         let mut has_changed = false;
         for (resource, old) in resources.iter().zip(&mut self.settings) {
             let new = metadata.configs(resource);
@@ -40,10 +40,10 @@ impl DynamicSettings {
                 has_changed = true;
             }
         }
-        let lookup = Lookup { metadata, config: &env.config };
+        let lookup = Lookup { metadata, config: &local.config };
         let value = |key: &str| lookup.broker(key).map(|(value, _)| value);
         // Founding stores this key unasked, so an operator expects the file to count.
-        if let Some((given, stored)) = env.config.given.get(INSYNC).zip(value(INSYNC))
+        if let Some((given, stored)) = local.config.given.get(INSYNC).zip(value(INSYNC))
             && has_changed
             && given.trim() != stored.trim()
         {
@@ -53,14 +53,14 @@ impl DynamicSettings {
                  --entity-default"
             )));
         }
-        let mut limits = ConnectionLimits::read(&env.config.listeners, value);
+        let mut limits = ConnectionLimits::read(&local.config.listeners, value);
         // Older releases stored such limits unchecked, and only a client can delete them.
-        if let Err(error) = limits.check(env.config.listeners.len()) {
+        if let Err(error) = limits.check(local.config.listeners.len()) {
             if has_changed {
                 let what = format!("the dynamic connection limits have no effect: {error}");
                 out.facts.push(Fact::Warning(what));
             }
-            limits = env.config.connections.clone();
+            limits = local.config.connections.clone();
         }
         if limits != self.limits {
             self.limits = limits.clone();

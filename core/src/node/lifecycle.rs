@@ -5,7 +5,7 @@
 
 use super::Node;
 use crate::base::Condition;
-use crate::env::{Stage, TurnContext};
+use crate::context::{Stage, TurnContext};
 use crate::partition::log_config;
 use crate::replicas::events::Restored;
 use crate::seam::Fact;
@@ -38,26 +38,25 @@ impl Node {
                 self.replicas.store.end_segment(log);
             }
         }
-        self.coordinators.age(
-            &mut self.controller,
-            &mut self.replicas,
-            &mut self.env,
-            ctx,
-            until,
-            wall,
-        );
+        let (coordinators, controller, replicas, mut host) = self.lend_coordinators();
+        coordinators.age(controller, replicas, &mut host, ctx, until, wall);
     }
 
     /// Recovery has read the disk: restores the partitions and the metadata.
     pub(super) fn on_recovered(&mut self, ctx: &mut TurnContext<'_>, found: Recovered) {
         ctx.facts.extend(found.findings.iter().cloned().map(Fact::Warning));
-        let Restored { proposed, history } = match self.replicas.restore(&mut self.env, ctx, &found)
-        {
-            Ok(restored) => restored,
-            Err(why) => return ctx.facts.push(Fact::Fatal(why)),
-        };
-        if self.env.is_clustered() {
-            self.admission.restore_peers(&self.replicas.metadata, &mut self.env, &proposed);
+        let Restored { proposed, history } =
+            match self.replicas.restore(&self.local, &mut self.peers, &mut self.rng, ctx, &found) {
+                Ok(restored) => restored,
+                Err(why) => return ctx.facts.push(Fact::Fatal(why)),
+            };
+        if self.local.is_clustered() {
+            self.admission.restore_peers(
+                &self.replicas.metadata,
+                &self.local,
+                &mut self.peers,
+                &proposed,
+            );
         }
         self.controller.set_proposed(proposed);
         self.admission.restore_history(history);
@@ -66,17 +65,20 @@ impl Node {
         if self
             .replicas
             .metadata
-            .is_decommissioned(self.env.me(), self.replicas.partitions.directory_id())
+            .is_decommissioned(self.local.me(), self.replicas.partitions.directory_id())
         {
             return ctx.facts.push(Fact::Fatal(format!("{DECOMMISSIONED}. {REJOIN}")));
         }
         self.replicas.store.marks().mark_if(Mark::ChangeResumed, resumed);
-        match self.env.is_clustered() {
+        match self.local.is_clustered() {
             // Peers must not learn of this directory id before it is durable.
             true => self.replicas.metadata_applied(committed, true),
-            false => self.controller.register_cluster(&mut self.replicas, &mut self.env, ctx),
+            false => {
+                let (controller, replicas, local, peers, mut drafting) = self.lend_controller();
+                controller.register_cluster(replicas, local, peers, &mut drafting, ctx)
+            }
         }
-        self.env.stage = Stage::Starting(self.replicas.storage().open_seq());
+        self.local.stage = Stage::Starting(self.replicas.storage().open_seq());
         ctx.facts.push(Fact::Recovered {
             boot: found.boot,
             logs: self.replicas.partitions.len() as u64,
@@ -87,24 +89,25 @@ impl Node {
 
     /// The first commit batch of this process is durable: the node joins its cluster, or serves.
     pub(super) fn open(&mut self, ctx: &mut TurnContext<'_>) {
-        match self.env.is_clustered() {
-            true => self.env.stage = Stage::Joining,
+        match self.local.is_clustered() {
+            true => self.local.stage = Stage::Joining,
             false => self.serve(ctx),
         }
     }
 
     /// Clients are served from now on.
     pub(super) fn serve(&mut self, ctx: &mut TurnContext<'_>) {
-        self.env.stage = Stage::Serving;
-        self.admission.record_missed_peers(&mut self.replicas, &self.env);
+        self.local.stage = Stage::Serving;
+        self.admission.record_missed_peers(&mut self.replicas, &self.peers);
         self.maintenance.start(ctx.now.mono);
-        self.coordinators.start(&mut self.controller, &mut self.replicas, &mut self.env, ctx);
+        let (coordinators, controller, replicas, mut host) = self.lend_coordinators();
+        coordinators.start(controller, replicas, &mut host, ctx);
     }
 
     /// A decommissioned node stops by itself. It may still lead partitions that it has left.
     pub(super) fn stop_if_decommissioned(&mut self, ctx: &mut TurnContext<'_>) {
         if self.replicas.health.condition() != Condition::Stopping
-            && self.admission.is_decommissioned(&self.replicas, &self.env)
+            && self.admission.is_decommissioned(&self.replicas, &self.local)
         {
             ctx.facts.push(Fact::Warning(format!("{DECOMMISSIONED}, and stops. {REJOIN}")));
             self.shut_down(ctx);
@@ -113,9 +116,9 @@ impl Node {
 
     /// Begins an orderly shutdown, in a cluster by transferring all leaderships.
     pub fn shut_down(&mut self, ctx: &mut TurnContext<'_>) {
-        if !self.env.is_clustered()
-            || self.env.stage != Stage::Serving
-            || !self.env.config.controlled_shutdown
+        if !self.local.is_clustered()
+            || self.local.stage != Stage::Serving
+            || !self.local.config.controlled_shutdown
         {
             return self.drain(ctx);
         }

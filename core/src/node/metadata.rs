@@ -2,9 +2,10 @@
 
 use super::Node;
 use crate::admission::{diverged_metadata, enforce_level};
-use crate::env::TurnContext;
+use crate::context::TurnContext;
 use crate::metadata::Effect;
 use crate::partition::About;
+use crate::peers::frame::Frame;
 use crate::replicas::events::{Assignment, Step};
 use sordini_log::{LogId, Offset};
 use sordini_raft::consensus::{Cause, Configuration};
@@ -15,7 +16,7 @@ impl Node {
     pub(super) fn apply_metadata(&mut self, ctx: &mut TurnContext<'_>, end: Offset) -> bool {
         let level = self.replicas.metadata.feature_level();
         let changes =
-            match self.replicas.metadata.commit(&self.env.config, &self.replicas.store, end) {
+            match self.replicas.metadata.commit(&self.local.config, &self.replicas.store, end) {
                 Ok(changes) => changes,
                 Err(why) => {
                     ctx.facts.push(diverged_metadata(&why));
@@ -23,7 +24,7 @@ impl Node {
                 }
             };
         if self.replicas.metadata.feature_level() > level {
-            enforce_level(&self.replicas.metadata, &mut self.env);
+            enforce_level(&self.replicas.metadata, &self.local, &mut self.peers);
         }
         for effect in changes.effects {
             match effect {
@@ -35,24 +36,23 @@ impl Node {
                     let cause = Cause::Configure(self.replicas.metadata.members().clone());
                     self.step(ctx, Step { log: LogId::METADATA, cause });
                 }
-                Effect::DeleteLog { log } => self.replicas.delete_log(&mut self.env, log, end),
+                Effect::DeleteLog { log } => {
+                    self.replicas.delete_log(&self.local, &mut self.waits, log, end)
+                }
                 Effect::Reconfigure { log, config } => self.replicas.reconfigure(log, config),
             }
         }
         let has_changed = changes.assigns || changes.deletes;
         self.replicas.metadata_applied(end.max(self.replicas.metadata.end()), has_changed);
         if has_changed {
-            self.coordinators.follow_leaderships(
-                &mut self.controller,
-                &mut self.replicas,
-                &mut self.env,
-                ctx,
-            );
+            let (coordinators, controller, replicas, mut host) = self.lend_coordinators();
+            coordinators.follow_leaderships(controller, replicas, &mut host, ctx);
         }
         if changes.deletes {
-            self.coordinators.on_topics_deleted(
-                &mut self.replicas,
-                &mut self.env,
+            let (coordinators, _, replicas, mut host) = self.lend_coordinators();
+            coordinators.on_topics_deleted(
+                replicas,
+                &mut host,
                 ctx,
                 changes.deleted_topics.as_deref(),
             );
@@ -60,9 +60,22 @@ impl Node {
         has_changed
     }
 
+    /// Sends the compactor's decision, if it has just made one, to the controller.
+    pub(super) fn propose_compaction(&mut self, ctx: &mut TurnContext<'_>) {
+        let Some(record) = self.maintenance.take_proposal() else { return };
+        let record = record.encode();
+        if self.replicas.is_controller() {
+            let (controller, replicas, local, peers, mut drafting) = self.lend_controller();
+            controller.propose_compaction(replicas, local, peers, &mut drafting, ctx, &record);
+        } else if let Some((controller, _)) = self.replicas.leader_of(LogId::METADATA) {
+            self.peers.say(controller, &Frame::Draft { record }, &[]);
+        }
+    }
+
     /// Founds the cluster, if that is up to this node and all founders have met.
     pub(super) fn found_cluster(&mut self, ctx: &mut TurnContext<'_>) {
-        if let Some(members) = self.admission.founders(&self.replicas, &mut self.env) {
+        if let Some(members) = self.admission.founders(&self.replicas, &self.local, &mut self.peers)
+        {
             self.learn_voters(ctx, members);
         }
     }
@@ -79,8 +92,15 @@ impl Node {
         self.step(ctx, Step { log: LogId::METADATA, cause: Cause::Configure(members) });
         // An empty directory accepts any peer, but now it belongs to one cluster.
         if was_new {
-            for (node, members) in self.env.peers.replica_sets() {
-                self.admission.check_lineage(&self.replicas, &mut self.env, ctx, node, &members);
+            for (node, members) in self.peers.replica_sets() {
+                self.admission.check_lineage(
+                    &self.replicas,
+                    &self.local,
+                    &mut self.peers,
+                    ctx,
+                    node,
+                    &members,
+                );
             }
         }
     }
@@ -88,13 +108,19 @@ impl Node {
     /// A log has a new replica set.
     fn apply_assignment(&mut self, ctx: &mut TurnContext<'_>, assignment: Assignment) {
         let log = assignment.about.log;
-        let Some(role) = self.replicas.begin_assignment(&self.env, ctx.now, &assignment) else {
+        let Some(role) = self.replicas.begin_assignment(&self.local, ctx.now, &assignment) else {
             return;
         };
-        let cause = self.replicas.reconfiguration(&self.env, ctx, &assignment);
+        let cause = self.replicas.reconfiguration(&self.local, ctx, &assignment);
         self.step(ctx, Step { log, cause });
-        if let Some(created) = self.replicas.finish_assignment(&mut self.env, assignment, role) {
-            if self.env.is_clustered() {
+        if let Some(created) = self.replicas.finish_assignment(
+            &self.local,
+            &mut self.peers,
+            &mut self.waits,
+            assignment,
+            role,
+        ) {
+            if self.local.is_clustered() {
                 self.check_leadership(ctx, log);
             }
             ctx.facts.push(created);

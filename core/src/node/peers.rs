@@ -3,8 +3,8 @@
 use super::Node;
 use crate::admission::is_supported;
 use crate::base::{ConnId, RequestId};
+use crate::context::TurnContext;
 use crate::controller::forwarding::ForwardedRequest;
-use crate::env::TurnContext;
 use crate::peers::frame::{Frame, Handshake, LeaderReport, Membership};
 use crate::replicas::events::Inbound;
 use crate::replicas::snapshots::Chunk;
@@ -18,15 +18,15 @@ use sordini_raft::consensus::ReplicaId;
 impl Node {
     /// A peer has connected.
     pub fn peer_accepted(&mut self, conn: ConnId) {
-        self.env.peers.accept(conn);
+        self.peers.accept(conn);
     }
 
     /// A connection between nodes has closed.
     pub fn peer_closed(&mut self, ctx: &mut TurnContext<'_>, conn: ConnId) {
-        if let Some(from) = self.env.peers.speaker(conn) {
+        if let Some(from) = self.peers.speaker(conn) {
             self.replicas.snapshots.on_disconnect(from);
         }
-        self.env.peers.closed(ctx.now.mono, conn);
+        self.peers.closed(ctx.now.mono, conn);
         self.forget(conn);
         if self.detect_failures(ctx) {
             // A closed connection leaves no doubt, so elections need not wait for the next tick.
@@ -51,8 +51,8 @@ impl Node {
             }
             Frame::Membership(_) => {}
             Frame::Progress { log, progress } => self.controller.on_progress(log, progress),
-            Frame::Status(status) => self.env.peers.status_received(from, status),
-            Frame::Ping { tick } => self.env.peers.ping_received(from, tick),
+            Frame::Status(status) => self.peers.status_received(from, status),
+            Frame::Ping { tick } => self.peers.ping_received(from, tick),
             Frame::Leads { log, epoch } => {
                 self.on_leader_report(ctx, (from, log), (epoch, 0), None)
             }
@@ -71,28 +71,34 @@ impl Node {
             }
             Frame::WantMetadataEnd { round } => self.coordinators.on_metadata_end_request(
                 &self.replicas,
-                &mut self.env,
+                &mut self.peers,
                 from,
                 round,
             ),
             Frame::MetadataEnd { round, end } => {
-                self.coordinators.on_metadata_end(&self.env, from, round, end)
+                self.coordinators.on_metadata_end(&self.peers, from, round, end)
             }
             Frame::Unclean(message) => {
-                let (replicas, env) = (&self.replicas, &mut self.env);
-                self.controller.on_unclean(replicas, env, ctx.now.mono, from, message);
+                self.controller.on_unclean(
+                    &self.replicas,
+                    &self.local,
+                    &mut self.peers,
+                    ctx.now.mono,
+                    from,
+                    message,
+                );
             }
             Frame::Rebuild { topic, partition, loss } => {
                 self.controller.on_loss(&self.replicas, from, (topic, partition), loss);
             }
             Frame::Listeners(all) => {
-                ctx.facts.extend(self.env.peers.listeners_received(from, all).map(Fact::Warning));
+                ctx.facts.extend(self.peers.listeners_received(from, all).map(Fact::Warning));
             }
             Frame::Request { number, listener, host, principal, request } => {
-                let listener = self.env.peers.own_listener(from, listener);
+                let listener = self.peers.own_listener(from, listener);
                 let id = RequestId { conn, seq: number };
                 let asked = ForwardedRequest { id, listener, host, principal, request, due: None };
-                if self.env.peers.is_new_request(conn, number) {
+                if self.peers.is_new_request(conn, number) {
                     self.controller.on_forwarded(asked);
                 }
             }
@@ -105,15 +111,20 @@ impl Node {
                 );
             }
             Frame::Draft { record } => {
-                self.controller.propose_compaction(&mut self.replicas, &mut self.env, ctx, &record)
+                let (controller, replicas, local, peers, mut drafting) = self.lend_controller();
+                controller.propose_compaction(replicas, local, peers, &mut drafting, ctx, &record)
             }
-            Frame::WantState { log, end, at } => {
-                self.replicas.on_snapshot_request(&mut self.env, ctx, log, (from, end, at))
-            }
+            Frame::WantState { log, end, at } => self.replicas.on_snapshot_request(
+                &self.local,
+                &mut self.peers,
+                ctx,
+                log,
+                (from, end, at),
+            ),
             Frame::State { log, end, at, len, bytes } => {
                 self.replicas.snapshots.on_chunk(
-                    self.env.supported_levels(),
-                    &mut self.env.peers,
+                    self.local.supported_levels(),
+                    &mut self.peers,
                     ctx,
                     from,
                     log,
@@ -126,7 +137,7 @@ impl Node {
             }
             Frame::Confirm { log, epoch, round } => ReadIndex::on_confirm(
                 &self.replicas.partitions,
-                &mut self.env.peers,
+                &mut self.peers,
                 from,
                 (log, epoch, round),
             ),
@@ -134,72 +145,72 @@ impl Node {
                 let Replicas { read_index, partitions, .. } = &mut self.replicas;
                 read_index.on_confirmed(
                     partitions,
-                    &mut self.env.peers,
-                    &mut self.env.waits,
+                    &mut self.peers,
+                    &mut self.waits,
                     from,
                     (log, epoch, round),
                 )
             }
-            Frame::Knows { end } => {
-                self.controller.on_metadata_applied(&mut self.env, ctx.now.mono, from, end)
-            }
-            Frame::Answer { number, answer } => {
-                self.controller.on_forward_response(&mut self.env, number, answer)
-            }
-            Frame::Transaction(message) => self.coordinators.deliver(
-                &mut self.controller,
-                &mut self.replicas,
-                &mut self.env,
-                ctx,
-                message,
-            ),
-            Frame::WantProducerIds => self.controller.on_producer_ids_request(
-                &mut self.replicas,
-                &mut self.env,
-                ctx,
+            Frame::Knows { end } => self.controller.on_metadata_applied(
+                &self.peers,
+                &mut self.waits,
+                ctx.now.mono,
                 from,
+                end,
             ),
-            Frame::ProducerIds(ids) => self.controller.on_producer_ids(&mut self.env, ids),
+            Frame::Answer { number, answer } => {
+                self.controller.on_forward_response(&mut self.waits, number, answer)
+            }
+            Frame::Transaction(message) => {
+                let (coordinators, controller, replicas, mut host) = self.lend_coordinators();
+                coordinators.deliver(controller, replicas, &mut host, ctx, message)
+            }
+            Frame::WantProducerIds => {
+                let (controller, replicas, local, peers, mut drafting) = self.lend_controller();
+                controller.on_producer_ids_request(replicas, local, peers, &mut drafting, ctx, from)
+            }
+            Frame::ProducerIds(ids) => self.controller.on_producer_ids(&mut self.waits, ids),
             Frame::Query(query) => {
-                self.coordinators.handle_query(&mut self.replicas, &mut self.env, ctx, from, query)
+                let (coordinators, _, replicas, mut host) = self.lend_coordinators();
+                coordinators.handle_query(replicas, &mut host, ctx, from, query)
             }
         }
     }
 
     /// Bytes of a peer have arrived.
     pub fn peer_sent(&mut self, ctx: &mut TurnContext<'_>, conn: ConnId, bytes: BytesMut) {
-        for frame in self.env.peers.receive(conn, bytes) {
+        for frame in self.peers.receive(conn, bytes) {
             if let Frame::Handshake(Handshake::Levels(levels)) = frame
-                && self.env.peers.offer_levels(conn, levels)
+                && self.peers.offer_levels(conn, levels)
             {
                 continue;
             }
             if let Frame::Membership(Membership::Profile(profile)) = &frame
-                && self.env.peers.offer_profile(conn, profile)
+                && self.peers.offer_profile(conn, profile)
             {
                 continue;
             }
             // A hello is judged with the next frame, since older releases send no directory.
-            if let Some(hello) = self.env.peers.take_hello(conn) {
+            if let Some(hello) = self.peers.take_hello(conn) {
                 let directory = match &frame {
                     Frame::Handshake(Handshake::Directory(directory)) => Some(directory.clone()),
                     _ => None,
                 };
                 if self.admission.on_hello(
                     &mut self.replicas,
-                    &mut self.env,
+                    &self.local,
+                    &mut self.peers,
                     ctx,
                     conn,
-                    hello,
-                    directory,
+                    (hello, directory),
                 ) {
                     self.found_cluster(ctx);
                 }
             }
-            match (frame, self.env.peers.speaker(conn)) {
-                (Frame::Hello(hello), None) => self.env.peers.introduced(conn, hello),
+            match (frame, self.peers.speaker(conn)) {
+                (Frame::Hello(hello), None) => self.peers.introduced(conn, hello),
                 (Frame::Membership(Membership::WantInvitation), None) => {
-                    self.admission.invite(&self.replicas.metadata, &mut self.env, conn)
+                    self.admission.invite(&self.replicas.metadata, &mut self.peers, conn)
                 }
                 (frame, Some(from)) => self.handle_frame(ctx, conn, from, frame),
                 (_, None) => {} // it was rejected, or has not said who it is
@@ -228,20 +239,25 @@ impl Node {
             Frame::Alive { .. } | Frame::Handshake(_) | Frame::Forgotten { .. } => {
                 self.admission.on_handshake_frame(
                     &mut self.replicas,
-                    &mut self.env,
+                    &self.local,
+                    &mut self.peers,
                     ctx,
-                    conn,
-                    from,
+                    (conn, from),
                     frame,
                 );
             }
-            Frame::Membership(Membership::Profile(profile)) => {
-                self.admission.on_profile(&self.replicas, &mut self.env, from, &profile)
-            }
+            Frame::Membership(Membership::Profile(profile)) => self.admission.on_profile(
+                &self.replicas,
+                &self.local,
+                &mut self.peers,
+                from,
+                &profile,
+            ),
             Frame::Members(members) => {
                 let is_same_cluster = self.admission.check_lineage(
                     &self.replicas,
-                    &mut self.env,
+                    &self.local,
+                    &mut self.peers,
                     ctx,
                     from,
                     &members,
@@ -250,8 +266,8 @@ impl Node {
                     self.learn_voters(ctx, members);
                 }
             }
-            _ if !is_supported(&self.env, &frame) => {}
-            _ if is_announcement || self.env.peers.is_admitted => {
+            _ if !is_supported(&self.local, &frame) => {}
+            _ if is_announcement || self.peers.is_admitted => {
                 self.route_frame(ctx, conn, from, frame)
             }
             _ => {}
@@ -266,27 +282,27 @@ impl Node {
         (from, to): (NodeId, NodeId),
         frame: Box<Frame>,
     ) {
-        if to != self.env.me() {
+        if to != self.local.me() {
             if from == sender {
-                self.env.peers.say(to, &Frame::Relay { from, to, frame }, &[]);
+                self.peers.say(to, &Frame::Relay { from, to, frame }, &[]);
             }
             return;
         }
         // Replication is never relayed: it needs the handshake that compares data directories.
         match *frame {
-            _ if !self.env.peers.nodes().any(|node| node == from) => {}
+            _ if !self.peers.nodes().any(|node| node == from) => {}
             Frame::Hello(hello) if hello.node == from => {
                 // The direct link may have overtaken it, with reports that it would erase.
-                if !self.env.peers.is_heard(from) {
+                if !self.peers.is_heard(from) {
                     self.replicas.leaders.reset(from);
                 }
-                self.env.peers.introduced_by_relay(hello);
+                self.peers.introduced_by_relay(hello);
             }
             Frame::Leader(LeaderReport { log, epoch, version, isr }) => {
                 self.on_leader_report(ctx, (from, log), (epoch, version), Some(isr));
             }
             Frame::Listeners(all) => {
-                let warning = self.env.peers.listeners_received(from, all);
+                let warning = self.peers.listeners_received(from, all);
                 ctx.facts.extend(warning.map(Fact::Warning));
             }
             Frame::LedVersion { log, version } => {
@@ -295,15 +311,13 @@ impl Node {
             Frame::Elect { log } => {
                 self.replicas.transfers.elect_preferred(&self.replicas.partitions, log)
             }
-            Frame::Transaction(message) => self.coordinators.deliver(
-                &mut self.controller,
-                &mut self.replicas,
-                &mut self.env,
-                ctx,
-                message,
-            ),
+            Frame::Transaction(message) => {
+                let (coordinators, controller, replicas, mut host) = self.lend_coordinators();
+                coordinators.deliver(controller, replicas, &mut host, ctx, message)
+            }
             Frame::Query(query) => {
-                self.coordinators.handle_query(&mut self.replicas, &mut self.env, ctx, from, query)
+                let (coordinators, _, replicas, mut host) = self.lend_coordinators();
+                coordinators.handle_query(replicas, &mut host, ctx, from, query)
             }
             _ => {}
         }
@@ -317,7 +331,7 @@ impl Node {
         isr: Option<Vec<NodeId>>,
     ) {
         let Replicas { leaders, partitions, active, .. } = &mut self.replicas;
-        if let Some(step) = leaders.on_report(partitions, active, self.env.me(), of, at, isr) {
+        if let Some(step) = leaders.on_report(partitions, active, self.local.me(), of, at, isr) {
             self.step(ctx, step);
         }
     }

@@ -6,7 +6,7 @@
 use super::Node;
 use crate::admission::diverged_metadata;
 use crate::admission::hello;
-use crate::env::{Stage, TurnContext};
+use crate::context::{Stage, TurnContext};
 use crate::partition::replica::TICK_MS;
 use crate::replicas::events::{Event, Inbound, Received, Step};
 use crate::replicas::{Replicas, Successors};
@@ -23,66 +23,75 @@ const ORPHANS_TICKS: u64 = 10;
 impl Node {
     /// When `cluster_tick` is wanted.
     pub(super) fn cluster_deadline(&self) -> Option<Mono> {
-        if !self.replicas.speaks_to_peers(&self.env) {
+        if !self.replicas.speaks_to_peers(&self.local) {
             return None;
         }
-        let dials = self.env.peers.deadline();
+        let dials = self.peers.deadline();
         dials.into_iter().chain([self.tick_at]).min()
     }
 
     /// The periodic work of a cluster's node, in a fixed order.
     pub(super) fn cluster_tick(&mut self, ctx: &mut TurnContext<'_>) {
         let now = ctx.now.mono;
-        if !self.replicas.speaks_to_peers(&self.env) || self.tick_at > now {
+        if !self.replicas.speaks_to_peers(&self.local) || self.tick_at > now {
             return;
         }
         self.tick_at = now.after_ms(TICK_MS);
-        self.replicas.heartbeat(&mut self.env, ctx);
+        self.replicas.heartbeat(&self.local, &mut self.peers, ctx);
         let ticks = self.replicas.health.ticks();
-        self.admission.admission_tick(&mut self.replicas, &mut self.env, ctx, ticks);
+        self.admission.admission_tick(&mut self.replicas, &self.local, &mut self.peers, ctx, ticks);
         self.stop_if_decommissioned(ctx);
-        if !self.env.peers.is_admitted {
+        if !self.peers.is_admitted {
             return;
         }
         self.detect_failures(ctx);
         self.resend_tick(ctx, ticks);
-        self.coordinators.barriers_tick(&mut self.replicas, &mut self.env, ctx);
+        let (coordinators, _, replicas, mut host) = self.lend_coordinators();
+        coordinators.barriers_tick(replicas, &mut host, ctx);
         self.tick_replicas(ctx);
         let Replicas { transfers, partitions, health, active, .. } = &mut self.replicas;
-        let successors = Successors { partitions, peers: &self.env.peers, health };
-        transfers.tick(successors, active, &self.env.config, &self.env.limits, now);
+        let successors = Successors { partitions, peers: &self.peers, health };
+        transfers.tick(successors, active, &self.local.config, &self.local.limits, now);
         if ticks.is_multiple_of(ORPHANS_TICKS) {
-            self.coordinators.orphans_tick(&mut self.replicas, &mut self.env, ctx);
+            self.coordinators.orphans_tick(&mut self.replicas, &self.local, &mut self.peers, ctx);
         }
         if ticks.is_multiple_of(REASSIGNMENT_TICKS) {
-            self.controller.reassignments_tick(
-                &mut self.replicas,
-                &mut self.env,
+            let has_conflicts = self.admission.has_conflicts();
+            self.controller.report_reassignments(
+                &self.replicas,
+                &self.local,
+                &mut self.peers,
                 ctx,
-                self.admission.has_conflicts(),
+                has_conflicts,
             );
-            self.controller.unclean_tick(&mut self.replicas, &mut self.env, ctx);
+            self.replicas.retry_removals(&mut self.peers, &mut self.waits);
+            let (controller, replicas, local, peers, mut drafting) = self.lend_controller();
+            controller.propose_reassignments(replicas, local, peers, &mut drafting, ctx);
+            let (controller, replicas, local, peers, mut drafting) = self.lend_controller();
+            controller.unclean_tick(replicas, local, peers, &mut drafting, ctx);
             self.repairs_tick(ctx);
         }
-        self.controller.check_propagation(&mut self.env, now);
-        self.controller.forwarding_tick(&self.replicas, &mut self.env, now);
+        self.controller.check_propagation(&self.peers, &mut self.waits, now);
+        self.controller.forwarding_tick(&self.replicas, &mut self.peers, &mut self.waits, now);
     }
 
     /// Sends what was delayed, and repeats what may have been lost.
     fn resend_tick(&mut self, ctx: &mut TurnContext<'_>, ticks: u64) {
-        let hello = hello(&self.replicas, &self.env, Lane::Words);
+        let hello = hello(&self.replicas, &self.local, &self.peers, Lane::Words);
         let level = self.replicas.metadata.feature_level();
-        self.replicas.leaders.relays_tick(&mut self.env.peers, level, &hello, ticks);
-        self.replicas.leaders.resign_superseded(&mut self.env.peers, level);
-        self.replicas.congestion.tick(&self.env.peers);
-        self.replicas.throttle_tick(&mut self.env, ctx);
+        self.replicas.leaders.relays_tick(&mut self.peers, level, &hello, ticks);
+        self.replicas.leaders.resign_superseded(&mut self.peers, level);
+        self.replicas.congestion.tick(&self.peers);
+        self.replicas.throttle_tick(&self.local, &mut self.peers, ctx);
         let Replicas { read_index, partitions, .. } = &mut self.replicas;
-        read_index.resend_rounds(partitions, &mut self.env.peers, ticks);
+        read_index.resend_rounds(partitions, &mut self.peers, ticks);
     }
 
     /// Handles an election or a step-down of this node's replica, if there was one.
     pub(super) fn check_leadership(&mut self, ctx: &mut TurnContext<'_>, log: LogId) {
-        if let Some(change) = self.replicas.update_leadership(&mut self.env, ctx, log) {
+        if let Some(change) =
+            self.replicas.update_leadership(&self.local, &mut self.peers, &mut self.waits, ctx, log)
+        {
             if log == LogId::METADATA && change.was_leader {
                 self.controller.resign();
             }
@@ -90,23 +99,21 @@ impl Node {
                 match self.replicas.metadata.drafted_state() {
                     Ok(drafted) => {
                         self.controller.set_proposed(drafted);
-                        self.controller.register_cluster(&mut self.replicas, &mut self.env, ctx);
+                        let (controller, replicas, local, peers, mut drafting) =
+                            self.lend_controller();
+                        controller.register_cluster(replicas, local, peers, &mut drafting, ctx);
                     }
                     Err(why) => ctx.facts.push(diverged_metadata(&why)),
                 }
             }
             if change.is_internal {
-                self.coordinators.follow_leaderships(
-                    &mut self.controller,
-                    &mut self.replicas,
-                    &mut self.env,
-                    ctx,
-                );
+                let (coordinators, controller, replicas, mut host) = self.lend_coordinators();
+                coordinators.follow_leaderships(controller, replicas, &mut host, ctx);
             }
         }
         if log == LogId::METADATA
-            && self.env.stage == Stage::Joining
-            && self.replicas.has_current_metadata(&self.env)
+            && self.local.stage == Stage::Joining
+            && self.replicas.has_current_metadata(&self.peers)
         {
             self.serve(ctx);
         }
@@ -114,14 +121,15 @@ impl Node {
 
     /// Tells the replicas whose leader's node is lost. Returns whether there are any.
     pub(super) fn detect_failures(&mut self, ctx: &mut TurnContext<'_>) -> bool {
-        self.replicas.nodes.observe(&self.env.peers, ctx.now.mono);
+        self.replicas.nodes.observe(&self.peers, ctx.now.mono);
         self.report_lost_leaders(ctx)
     }
 
     /// Continues that with the next slice of the replicas.
     pub(super) fn report_lost_leaders(&mut self, ctx: &mut TurnContext<'_>) -> bool {
         let Replicas { nodes, partitions, active, store, .. } = &mut self.replicas;
-        let leaderless = nodes.wake_logs(partitions, active, store, &self.env.limits, ctx.now.mono);
+        let leaderless =
+            nodes.wake_logs(partitions, active, store.marks(), &self.local.limits, ctx.now.mono);
         for log in &leaderless {
             self.step(ctx, Step { log: *log, cause: Cause::LeaderLost });
         }
@@ -130,12 +138,12 @@ impl Node {
 
     /// Advances the timers of the replicas that are not quiescent.
     fn tick_replicas(&mut self, ctx: &mut TurnContext<'_>) {
-        for log in self.replicas.active.due(&self.replicas.partitions, &self.env.peers) {
-            if let Some(tick) = self.replicas.prepare_tick(&mut self.env, log) {
+        for log in self.replicas.active.due(&self.replicas.partitions, &self.peers) {
+            if let Some(tick) = self.replicas.prepare_tick(&self.peers, &mut self.rng, log) {
                 self.step(ctx, tick);
-                self.replicas.update_isr(&mut self.env, ctx.now.mono, log);
+                self.replicas.update_isr(&self.local, &mut self.peers, ctx.now.mono, log);
                 let Replicas { active, partitions, store, .. } = &mut self.replicas;
-                active.check_quiescence(partitions, store, &mut self.env.peers, log);
+                active.check_quiescence(partitions, store.marks(), &mut self.peers, log);
             }
         }
     }
@@ -150,7 +158,7 @@ impl Node {
         }
         for log in self.replicas.partitions.incomplete_logs() {
             let Replicas { snapshots, partitions, health, metadata, .. } = &mut self.replicas;
-            let (peers, is_serving) = (&self.env.peers, self.env.stage == Stage::Serving);
+            let (peers, is_serving) = (&self.peers, self.local.stage == Stage::Serving);
             let successors = Successors { partitions, peers, health };
             if let Some(step) = snapshots.hand_over_incomplete(successors, metadata, log) {
                 self.step(ctx, step);
@@ -177,22 +185,42 @@ impl Node {
             self.check_leadership(ctx, log);
         }
         let Some(mut effects) = self.replicas.take_effects(log) else { return };
-        while let Some(event) = self.replicas.next_event(&mut self.env, ctx, &mut effects) {
+        while let Some(event) = self.replicas.next_event(
+            &self.local,
+            &mut self.peers,
+            &mut self.waits,
+            ctx,
+            &mut effects,
+        ) {
             match event {
                 Event::MetadataCommitted(end) => {
                     self.apply_metadata(ctx, end);
-                    self.controller.propagate(&mut self.replicas, &mut self.env, ctx, end);
-                    self.env.waits.committed(log, end);
+                    self.controller.propagate(
+                        &mut self.replicas,
+                        &self.local,
+                        &mut self.peers,
+                        &mut self.waits,
+                        ctx,
+                        end,
+                    );
+                    self.waits.committed(log, end);
                 }
                 Event::RepairRequest { at, to, message } => {
                     if self.maintenance.can_repair(&mut self.replicas, ctx, log, at) {
-                        self.replicas.send_to_replica(&mut self.env, ctx, log, to, message);
+                        self.replicas.send_to_replica(
+                            &self.local,
+                            &mut self.peers,
+                            ctx,
+                            log,
+                            to,
+                            message,
+                        );
                     }
                 }
             }
         }
-        self.replicas.finish_effects(&mut self.env, effects);
-        if self.env.is_clustered() {
+        self.replicas.finish_effects(&mut self.peers, &mut self.waits, effects);
+        if self.local.is_clustered() {
             self.check_leadership(ctx, log);
         }
     }
@@ -200,17 +228,24 @@ impl Node {
     /// Routes a message of another replica.
     pub(super) fn receive(&mut self, ctx: &mut TurnContext<'_>, inbound: Inbound) {
         let (node, log, awaited) = (inbound.from, inbound.log, self.maintenance.pending_request());
-        match self.replicas.on_message(&mut self.env, ctx, inbound, awaited) {
+        match self.replicas.on_message(
+            &self.local,
+            &mut self.peers,
+            &self.waits,
+            ctx,
+            inbound,
+            awaited,
+        ) {
             Received::Dropped => {}
             Received::Contradiction(how) => {
-                self.admission.contradicted(&self.replicas, &mut self.env, ctx, node, log, how)
+                self.admission.contradicted(&self.replicas, &mut self.peers, ctx, node, log, how)
             }
             Received::Repair { from, span, batches } => self.maintenance.on_repair_data(
                 &mut self.replicas,
-                &mut self.env,
+                &self.local,
+                &mut self.peers,
                 ctx,
-                log,
-                (from, span),
+                (log, from, span),
                 batches,
             ),
             Received::Applied => {
@@ -228,7 +263,7 @@ impl Node {
 
     /// End of a turn: sends what was appended to the followers.
     pub(super) fn replicate(&mut self, ctx: &mut TurnContext<'_>) {
-        if !self.replicas.speaks_to_peers(&self.env) {
+        if !self.replicas.speaks_to_peers(&self.local) {
             return;
         }
         for log in self.replicas.take_appended() {
@@ -247,22 +282,26 @@ impl Node {
     pub(super) fn advance_transfers(&mut self, ctx: &mut TurnContext<'_>) {
         let now = ctx.now.mono;
         let Replicas { transfers, partitions, health, .. } = &mut self.replicas;
-        let successors = Successors { partitions, peers: &self.env.peers, health };
-        transfers.find_unsuited(successors, &self.env.limits, now);
+        let successors = Successors { partitions, peers: &self.peers, health };
+        transfers.find_unsuited(successors, &self.local.limits, now);
         loop {
             let Replicas { transfers, partitions, health, active, store, .. } = &mut self.replicas;
-            let successors = Successors { partitions, peers: &self.env.peers, health };
-            let Some(step) = transfers.begin_urgent(successors, active, store, now) else { break };
+            let successors = Successors { partitions, peers: &self.peers, health };
+            let Some(step) = transfers.begin_urgent(successors, active, store.marks(), now) else {
+                break;
+            };
             self.step(ctx, step);
         }
         for transfer in self.replicas.transfers.in_progress() {
-            if let Some(step) = self.replicas.advance_transfer(&mut self.env, now, transfer) {
+            if let Some(step) =
+                self.replicas.advance_transfer(&mut self.peers, &mut self.waits, now, transfer)
+            {
                 self.step(ctx, step);
             }
         }
         let Replicas { transfers, partitions, health, .. } = &self.replicas;
-        let successors = Successors { partitions, peers: &self.env.peers, health };
-        if self.env.stage == Stage::Serving && transfers.has_handed_over(successors, now) {
+        let successors = Successors { partitions, peers: &self.peers, health };
+        if self.local.stage == Stage::Serving && transfers.has_handed_over(successors, now) {
             self.drain(ctx);
         }
     }

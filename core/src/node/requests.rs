@@ -6,8 +6,8 @@ use crate::auth::accounts::Accounts;
 use crate::auth::confidence::Confidence;
 use crate::base::{Call, ConnId, Need, Needs, RequestId, Stop};
 use crate::config::broker::BrokerConfig;
+use crate::context::TurnContext;
 use crate::controller::forwarding::ForwardedRequest;
-use crate::env::{Env, TurnContext};
 use crate::fetch::session::{FetchSessions, SessionError, SessionRequest, SessionUse};
 use crate::fetch::{Fetch, Target};
 use crate::group::describe::Listed;
@@ -18,6 +18,7 @@ use crate::metadata::{Metadata, TopicId};
 use crate::offsets::{Lookup, Search, Shape};
 use crate::partition::produce::Stale;
 use crate::partition_answers::{PartDone, PartOp};
+use crate::peers::Peers;
 use crate::quota::{Account, Meters, Quotas};
 use crate::response::{Reply, Response};
 use crate::seam::{DiskError, FileSlice, Lane};
@@ -35,21 +36,31 @@ use sordini_wire::batch::Batch;
 use sordini_wire::primitive::Str;
 
 impl Node {
-    /// For the shard, which parks requests, takes responses and charges quotas.
-    pub(crate) fn env_mut(&mut self) -> &mut Env {
-        &mut self.env
+    /// For the shard, which parks requests and takes responses.
+    pub(crate) fn waits_mut(&mut self) -> &mut Waits {
+        &mut self.waits
+    }
+
+    /// For the shard, which writes to the connections of peers.
+    pub(crate) fn peers_mut(&mut self) -> &mut Peers {
+        &mut self.peers
+    }
+
+    /// For the shard, which records and replays results that depend on secrets.
+    pub(crate) fn confidence_mut(&mut self) -> &mut Confidence {
+        &mut self.confidence
     }
 
     /// What authentication needs.
     pub(crate) fn accounts_mut(
         &mut self,
     ) -> (&mut Accounts, &mut Confidence, &BrokerConfig, &Metadata) {
-        (&mut self.accounts, &mut self.env.confidence, &self.env.config, &self.replicas.metadata)
+        (&mut self.accounts, &mut self.confidence, &self.local.config, &self.replicas.metadata)
     }
 
     /// For the shard, which charges requests and ready responses to the committed quotas.
     pub(crate) fn quotas_mut(&mut self) -> (&Quotas, &mut Meters, &mut Waits) {
-        (self.replicas.metadata.quotas(), &mut self.env.meters, &mut self.env.waits)
+        (self.replicas.metadata.quotas(), &mut self.meters, &mut self.waits)
     }
 
     /// The counters of rare states.
@@ -68,13 +79,20 @@ impl Node {
         now: Mono,
         request: SessionRequest,
     ) -> Result<(SessionUse, Vec<Target>), SessionError> {
-        self.reads.open_session(&self.replicas, &mut self.env, now, request)
+        self.reads.open_session(
+            &self.replicas,
+            &self.local,
+            &mut self.waits,
+            &mut self.rng,
+            now,
+            request,
+        )
     }
 
     /// Whether a quota account has been exceeded.
     pub(crate) fn exceeds_quota(&mut self, now: Mono, account: Account) -> bool {
-        let window = self.env.config.quota_windows.requests;
-        !self.env.meters.purse(now, window, Some(account)).owed().is_zero()
+        let window = self.local.config.quota_windows.requests;
+        !self.meters.purse(now, window, Some(account)).owed().is_zero()
     }
 
     /// Takes a producer id, after [`Node::keep_producer_ids`] has returned true.
@@ -89,17 +107,17 @@ impl Node {
 
     /// Asks for a checkpoint soon.
     pub fn want_checkpoint(&mut self) {
-        self.replicas.checkpoints.request(self.env.stage)
+        self.replicas.checkpoints.request(self.local.stage)
     }
 
     /// The file system has been resized.
     pub fn set_disk_size(&mut self, bytes: u64) {
-        self.env.config.disk_bytes = Some(bytes);
+        self.local.config.disk_bytes = Some(bytes);
     }
 
     /// Takes the result of a handler: the one place where a response is sent or begins to wait.
     pub fn settle(&mut self, call: Call, served: Served) {
-        self.replicas.partitions.complete_request(&mut self.env.waits, call, served)
+        self.replicas.partitions.complete_request(&mut self.waits, call, served)
     }
 
     /// Lends the proposed metadata to `change`, and appends its records as one batch.
@@ -108,7 +126,8 @@ impl Node {
         ctx: &mut TurnContext<'_>,
         change: impl FnOnce(&mut Admin<'_>) -> R,
     ) -> (R, Need) {
-        self.controller.propose(&mut self.replicas, &mut self.env, ctx, change)
+        let (controller, replicas, local, peers, mut drafting) = self.lend_controller();
+        controller.propose(replicas, local, peers, &mut drafting, ctx, change)
     }
 
     /// Lends the committed metadata to a reader.
@@ -117,20 +136,21 @@ impl Node {
         ctx: &TurnContext<'_>,
         read: impl FnOnce(&mut Admin<'_>) -> R,
     ) -> Option<R> {
-        self.controller.read_metadata(&self.replicas, &mut self.env, ctx, read)
+        let (controller, replicas, local, peers, mut drafting) = self.lend_controller();
+        controller.read_metadata(replicas, local, peers, &mut drafting, ctx, read)
     }
 
     /// A connection to a peer was opened, or has failed.
     pub fn dialled(&mut self, ctx: &TurnContext<'_>, to: (NodeId, Lane), conn: Option<ConnId>) {
-        self.admission.dialled(&self.replicas, &mut self.env, ctx, to, conn)
+        self.admission.dialled(&self.replicas, &self.local, &mut self.peers, ctx, to, conn)
     }
 
     /// Whether a partition that this node leads may take a batch of a producer.
     pub fn admits_producer(&mut self, ctx: &mut TurnContext<'_>, log: LogId, id: i64) -> bool {
         self.replicas.producer_count.admits(
             &self.replicas.partitions,
-            &self.env.config,
-            &self.env.limits,
+            &self.local.config,
+            &self.local.limits,
             ctx,
             log,
             id,
@@ -149,21 +169,15 @@ impl Node {
         number: u64,
         output: Result<Output, DiskError>,
     ) {
-        self.maintenance.compacted(
-            &mut self.controller,
-            &mut self.replicas,
-            &mut self.env,
-            ctx,
-            number,
-            output,
-        )
+        self.maintenance.compacted(&mut self.replicas, &self.local, ctx, number, output);
+        self.propose_compaction(ctx);
     }
 
     /// Adds the confirmation of all noted reads to the needs of a response.
     pub fn confirm_reads(&mut self, ctx: &mut TurnContext<'_>, needs: &mut Needs) {
         self.replicas.read_index.confirm_reads(
             &mut self.replicas.partitions,
-            &mut self.env.peers,
+            &mut self.peers,
             ctx,
             needs,
         )
@@ -173,7 +187,7 @@ impl Node {
     pub fn still_leads(&mut self, log: LogId) -> Option<Need> {
         self.replicas.read_index.confirm_leadership(
             &mut self.replicas.partitions,
-            &mut self.env.peers,
+            &mut self.peers,
             log,
         )
     }
@@ -191,27 +205,27 @@ impl Node {
 
     /// Forwards a client's request to the controller; false if none can be reached.
     pub fn pass_on(&mut self, ctx: &TurnContext<'_>, id: RequestId, request: &Bytes) -> bool {
-        self.controller.forward_request(&self.replicas, &mut self.env, ctx, id, request)
+        self.controller.forward_request(&self.replicas, &mut self.peers, ctx, id, request)
     }
 
     /// Forwards a request to another node.
     pub fn pass_to(&mut self, ctx: &TurnContext<'_>, to: NodeId, id: RequestId, request: &Bytes) {
-        self.controller.forward_to(&mut self.env, ctx, to, id, request)
+        self.controller.forward_to(&mut self.peers, ctx, to, id, request)
     }
 
     /// A request that was to be served here cannot be now, and has changed nothing.
     pub fn decline(&mut self, forwarded: ForwardedRequest) {
-        self.controller.decline(&mut self.env, forwarded)
+        self.controller.decline(&mut self.peers, forwarded)
     }
 
     /// A request that was to be served here is invalid: its client's connection closes.
     pub fn reject(&mut self, id: RequestId, why: String) {
-        self.env.reject(id, why)
+        self.waits.respond(id, Reply::Close(why))
     }
 
     /// Sends the response to a request that another node has forwarded.
     pub fn answer_peer(&mut self, id: RequestId, reply: Reply) {
-        self.controller.respond_to_peer(&mut self.env, id, reply)
+        self.controller.respond_to_peer(&mut self.peers, id, reply)
     }
 
     /// All groups sorted by id, what a response that shows them needs, and whether all are loaded.
@@ -226,7 +240,8 @@ impl Node {
         group: &str,
         act: impl FnOnce(&mut Groups, &mut group::Turn<'_>) -> R,
     ) -> Result<(R, Need), group::Refusal> {
-        self.coordinators.coordinate(&mut self.replicas, &mut self.env, ctx, group, act)
+        let (coordinators, _, replicas, mut host) = self.lend_coordinators();
+        coordinators.coordinate(replicas, &mut host, ctx, group, act)
     }
 
     /// Like `coordinate`, for a request that may wait for other members of its group.
@@ -237,7 +252,8 @@ impl Node {
         group: &str,
         act: impl FnOnce(&mut Groups, &mut group::Turn<'_>),
     ) -> Result<Served, group::Refusal> {
-        self.coordinators.gather(&mut self.replicas, &mut self.env, ctx, call, group, act)
+        let (coordinators, _, replicas, mut host) = self.lend_coordinators();
+        coordinators.gather(replicas, &mut host, ctx, call, group, act)
     }
 
     /// The log with the offsets of a group.
@@ -251,7 +267,8 @@ impl Node {
         ctx: &mut TurnContext<'_>,
         name: &str,
     ) -> Result<Need, TopicError> {
-        self.controller.ensure_internal_topic(&mut self.replicas, &mut self.env, ctx, name)
+        let (controller, replicas, local, peers, mut drafting) = self.lend_controller();
+        controller.ensure_internal_topic(replicas, local, peers, &mut drafting, ctx, name)
     }
 
     /// Creates `__consumer_offsets` if it is missing.
@@ -270,7 +287,7 @@ impl Node {
     ) -> Served {
         self.coordinators.respond_by_name(
             &mut self.replicas,
-            &mut self.env,
+            &mut self.peers,
             ctx,
             call,
             topics,
@@ -280,12 +297,12 @@ impl Node {
 
     /// Changes one partition.
     pub fn run(&mut self, ctx: &mut TurnContext<'_>, op: PartOp) -> PartDone {
-        self.replicas.run(&mut self.env, ctx, op)
+        self.replicas.run(&self.local, &mut self.peers, ctx, op)
     }
 
     /// The ACLs of the principal of the current request.
     pub fn rights<'a>(&'a self, ctx: &'a TurnContext<'_>) -> Rights<'a> {
-        Rights::of(&self.env.config, &self.replicas.metadata, ctx.asker())
+        Rights::of(&self.local.config, &self.replicas.metadata, ctx.asker())
     }
 
     /// Whether a partition is part of a producer's transaction.
@@ -299,7 +316,7 @@ impl Node {
     ) -> Option<Result<(), txn::Refusal>> {
         self.coordinators.verify_partition(
             &mut self.replicas,
-            &self.env,
+            &self.local,
             ctx,
             log,
             (id, producer),
@@ -309,12 +326,8 @@ impl Node {
 
     /// Delivers the queued messages, and those that they cause.
     pub fn deliver_messages(&mut self, ctx: &mut TurnContext<'_>) {
-        self.coordinators.deliver_messages(
-            &mut self.controller,
-            &mut self.replicas,
-            &mut self.env,
-            ctx,
-        )
+        let (coordinators, controller, replicas, mut host) = self.lend_coordinators();
+        coordinators.deliver_messages(controller, replicas, &mut host, ctx)
     }
 
     /// Lends the coordinator of a transactional id to `act`.
@@ -327,7 +340,7 @@ impl Node {
         self.coordinators.transact(
             &mut self.controller,
             &mut self.replicas,
-            &mut self.env,
+            &self.local,
             ctx,
             id,
             act,
@@ -362,14 +375,8 @@ impl Node {
         marker: &Marker,
         coordinator_epoch: i32,
     ) -> Result<Need, Stale> {
-        self.coordinators.end_transaction(
-            &mut self.replicas,
-            &mut self.env,
-            ctx,
-            log,
-            marker,
-            coordinator_epoch,
-        )
+        let (coordinators, _, replicas, mut host) = self.lend_coordinators();
+        coordinators.end_transaction(replicas, &mut host, ctx, log, marker, coordinator_epoch)
     }
 
     /// Creates `__transaction_state` if it is missing.
@@ -379,7 +386,8 @@ impl Node {
 
     /// Makes sure that a producer id is available.
     pub fn keep_producer_ids(&mut self, ctx: &mut TurnContext<'_>) -> Result<bool, Stop> {
-        self.controller.ensure_producer_id(&mut self.replicas, &mut self.env, ctx)
+        let (controller, replicas, local, peers, mut drafting) = self.lend_controller();
+        controller.ensure_producer_id(replicas, local, peers, &mut drafting, ctx)
     }
 
     /// Has the leader of a log transfer it to the preferred replica.
@@ -387,7 +395,7 @@ impl Node {
         self.replicas.transfers.request_preferred(
             &self.replicas.partitions,
             &self.replicas.leaders,
-            &mut self.env.peers,
+            &mut self.peers,
             log,
         )
     }
@@ -406,17 +414,17 @@ impl Node {
         job: (LogId, u32),
         result: Result<Batch, Unfit>,
     ) {
-        self.replicas.checked(&mut self.env, ctx, job, result)
+        self.replicas.checked(&self.local, &mut self.peers, &mut self.waits, ctx, job, result)
     }
 
     /// Appends the batches that waited for journal capacity, as far as there is any.
     pub fn take_up_held(&mut self, ctx: &mut TurnContext<'_>) {
-        self.replicas.resume_appends(&mut self.env, ctx)
+        self.replicas.resume_appends(&self.local, &mut self.peers, &mut self.waits, ctx)
     }
 
     /// Evaluates a fetch: its response, or what it waits for.
     pub fn fetch(&mut self, ctx: &mut TurnContext<'_>, fetch: Fetch) -> Served {
-        self.reads.fetch(&mut self.replicas, &mut self.env, ctx, fetch)
+        self.reads.fetch(&mut self.replicas, &self.local, &mut self.peers, &self.waits, ctx, fetch)
     }
 
     /// Starts the searches of a request, one per slot.
@@ -430,7 +438,7 @@ impl Node {
     ) -> Served {
         self.reads.look_up(
             &mut self.replicas,
-            &mut self.env,
+            &self.waits,
             ctx,
             Lookup::new(call, shape, searches, due),
         )

@@ -4,15 +4,17 @@ use super::Node;
 use crate::auth::accounts::Accounts;
 use crate::base::{Condition, ListenerId, Need, RequestId};
 use crate::config::broker::{BrokerConfig, Endpoint};
+use crate::context::{Local, Stage};
 use crate::coordinator::groups::GroupCoordinators;
 use crate::coordinator::transactions::TransactionCoordinators;
-use crate::env::{Env, Stage};
 use crate::limits::Limits;
 use crate::metadata::draft::Broker;
 use crate::metadata::{Committed, Metadata, TopicRef};
 use crate::partition::Partition;
 use crate::peers::Peers;
 use crate::replicas::Replicas;
+use crate::waits::Waits;
+use rand_chacha::ChaCha8Rng;
 use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::{Epoch, LogId, Now, Offset, Room, Storage};
 use sordini_raft::NodeId;
@@ -27,17 +29,17 @@ impl Node {
 
     /// This node's id.
     pub fn me(&self) -> NodeId {
-        self.env.me()
+        self.local.me()
     }
 
     /// The broker's configuration.
     pub fn config(&self) -> &BrokerConfig {
-        &self.env.config
+        &self.local.config
     }
 
     /// Bounds that no operator sets.
     pub fn limits(&self) -> &Limits {
-        &self.env.limits
+        &self.local.limits
     }
 
     /// The committed metadata.
@@ -47,12 +49,12 @@ impl Node {
 
     /// See [`Stage`].
     pub fn stage(&self) -> Stage {
-        self.env.stage
+        self.local.stage
     }
 
     /// The connections to other nodes.
     pub fn peers(&self) -> &Peers {
-        &self.env.peers
+        &self.peers
     }
 
     /// The storage of all logs.
@@ -85,8 +87,16 @@ impl Node {
         self.replicas.disk_tasks.count()
     }
 
-    pub(crate) fn env(&self) -> &Env {
-        &self.env
+    pub(crate) fn local(&self) -> &Local {
+        &self.local
+    }
+
+    pub(crate) fn waits(&self) -> &Waits {
+        &self.waits
+    }
+
+    pub(crate) fn rng(&self) -> &ChaCha8Rng {
+        &self.rng
     }
 
     pub(crate) fn replicas(&self) -> &Replicas {
@@ -95,18 +105,18 @@ impl Node {
 
     /// What a response needs that shows the log start offset; none if that is durable.
     pub fn started(&self, log: Option<LogId>) -> Option<Need> {
-        self.replicas.partitions.log_start_need(&self.env.waits, log)
+        self.replicas.partitions.log_start_need(&self.waits, log)
     }
 
     /// Whether the node can stop: it owes no response, all acknowledged records are durable, and
     /// the next start finds a checkpoint.
     pub fn is_quiet(&self) -> bool {
-        self.replicas.is_quiet(&self.env)
+        self.replicas.is_quiet(&self.waits)
     }
 
     /// Whether a shutdown has come so far that no new request is taken.
     pub fn is_finishing(&self) -> bool {
-        self.replicas.is_finishing(&self.env)
+        self.replicas.is_finishing(&self.local)
     }
 
     /// The peers that have accepted this process, once it has stopped waiting for more.
@@ -126,12 +136,12 @@ impl Node {
 
     /// Whether there are other nodes.
     pub fn is_clustered(&self) -> bool {
-        self.env.is_clustered()
+        self.local.is_clustered()
     }
 
     /// Whether there are other nodes, and this one is ready to talk to them.
     pub fn speaks_to_peers(&self) -> bool {
-        self.replicas.speaks_to_peers(&self.env)
+        self.replicas.speaks_to_peers(&self.local)
     }
 
     /// Whether this node leads a log, and has everything that earlier leaders committed.
@@ -146,7 +156,7 @@ impl Node {
 
     /// A follower of a log that this node leads, in this rack, with all records up to `end`.
     pub fn follower_in(&self, log: LogId, rack: &str, end: Offset) -> Option<NodeId> {
-        self.replicas.partitions.follower_in(&self.env.peers, log, rack, end)
+        self.replicas.partitions.follower_in(&self.peers, log, rack, end)
     }
 
     /// Whether this node leads the metadata log.
@@ -156,23 +166,26 @@ impl Node {
 
     /// What the response to a metadata change needs, so that the next request finds it on any node.
     pub fn spread_everywhere(&self) -> Option<Need> {
-        self.controller.propagation_need(&self.replicas, &self.env)
+        self.controller.propagation_need(&self.replicas, &self.local)
     }
 
     /// Where clients of this listener reach a node, if it is alive.
     pub fn endpoint_of(&self, node: NodeId, listener: ListenerId) -> Option<Endpoint> {
-        self.env.endpoint_of(node, listener)
+        match node == self.local.me() {
+            true => Some(self.local.config.endpoint(listener).clone()),
+            false => self.peers.broker(node, listener).map(|broker| broker.endpoint),
+        }
     }
 
     /// Whether a forwarded request comes again after it is declined.
     pub fn will_resend(&self, id: RequestId) -> bool {
-        self.controller.will_resend(&self.env, id)
+        self.controller.will_resend(&self.peers, id)
     }
 
     /// The partition of `__consumer_offsets` that a group lives in, or will once the client's
     /// FindCoordinator has created the topic.
     pub fn offsets_partition(&self, group: &str) -> (Str, i32) {
-        self.coordinators.offsets_partition(&self.replicas, &self.env, group)
+        self.coordinators.offsets_partition(&self.replicas, &self.local, group)
     }
 
     /// Whether this node should lead.
@@ -187,7 +200,7 @@ impl Node {
 
     /// Whether a quorum of a log's replicas has free disk space, as far as this node knows.
     pub fn has_space(&self, log: LogId) -> bool {
-        self.replicas.has_space(&self.env, log)
+        self.replicas.has_space(&self.peers, log)
     }
 
     /// Who leads a log, as far as this node knows.
@@ -207,7 +220,7 @@ impl Node {
 
     /// Whether no reassignment is in progress, and all replicas here are durable and intact.
     pub fn is_whole(&self) -> bool {
-        self.replicas.is_fully_replicated(&self.env)
+        self.replicas.is_fully_replicated(&self.local)
     }
 
     /// How many logs of removed replicas are kept, reset.
@@ -232,7 +245,7 @@ impl Node {
 
     /// Who leads a log and in which epoch, for a client that came through this listener.
     pub fn leader_for(&self, log: LogId, listener: ListenerId) -> Option<(Broker, Epoch)> {
-        self.replicas.leader_for(&self.env, log, listener)
+        self.replicas.leader_for(&self.local, &self.peers, log, listener)
     }
 
     /// Whether any message can be delivered now.
@@ -242,16 +255,16 @@ impl Node {
 
     /// What a response with a new producer id needs: the commit of its block.
     pub fn producer_ids_last(&self) -> Need {
-        self.controller.producer_ids_need(&self.replicas, &self.env)
+        self.controller.producer_ids_need(&self.replicas, &self.local)
     }
 
     /// Whether the workers' queue is full.
     pub fn workers_are_busy(&self) -> bool {
-        self.replicas.validation.is_full(&self.env.limits)
+        self.replicas.validation.is_full(&self.local.limits)
     }
 
     /// Whether a batch would have to wait for a worker.
     pub fn needs_worker(&self, now: Now, log: LogId, batch: Batch) -> bool {
-        self.replicas.needs_worker(&self.env, now, log, batch)
+        self.replicas.needs_worker(&self.local, now, log, batch)
     }
 }

@@ -1,15 +1,16 @@
 //! Evaluates the partitions of a fetch, and decides whether there is enough to respond.
 
 use super::{Reads, gaps};
-use crate::env::{Env, Suspicion, Ticket, TurnContext};
+use crate::context::{Local, Suspicion, Ticket, TurnContext};
 use crate::fetch::{
     Fetch, FetchOptions, Outcome, PartRead, ReadError, Target, TopicKey, check_epoch,
 };
 use crate::partition::Partition;
 use crate::partition::aborted::Missing;
+use crate::peers::Peers;
 use crate::replicas::Replicas;
 use crate::replicas::reader::Located;
-use crate::waits::{Served, Wait};
+use crate::waits::{Served, Wait, Waits};
 use sordini_log::disk::{DiskResult, OpKind};
 use sordini_log::{LogId, Offset, Read};
 use sordini_mutant::mutant;
@@ -49,12 +50,15 @@ impl Reads {
     pub(crate) fn fetch(
         &mut self,
         replicas: &mut Replicas,
-        env: &mut Env,
+        local: &Local,
+        peers: &mut Peers,
+        waits: &Waits,
         ctx: &mut TurnContext<'_>,
         mut fetch: Fetch,
     ) -> Served {
         fetch.targets.extend(self.fetch_sessions.take_woken(fetch.session, fetch.call.id));
-        let look = self.read_partitions(replicas, env, &fetch.targets, &fetch.reads, fetch.options);
+        let look =
+            self.read_partitions(replicas, local, &fetch.targets, &fetch.reads, fetch.options);
         fetch.reads = look.reads;
         fetch.outstanding = look.cold.len();
         look.unread.into_iter().for_each(|log| replicas.load_aborted_index(ctx, log));
@@ -74,7 +78,7 @@ impl Reads {
         let nothing_to_wait_for = !fetch.has_idle && fetch.reads.iter().all(|r| r.log.is_none());
         let enough = look.bytes >= fetch.options.bytes_min;
         if over || look.urgent || nothing_to_wait_for || enough {
-            return self.fetch_response(replicas, env, fetch);
+            return self.fetch_response(replicas, local, peers, waits, fetch);
         }
         fetch.release();
         Served::Waits(Wait::Fetch(Box::new(fetch)))
@@ -85,7 +89,9 @@ impl Reads {
     pub(super) fn fetch_located(
         &mut self,
         replicas: &mut Replicas,
-        env: &mut Env,
+        local: &Local,
+        peers: &mut Peers,
+        waits: &Waits,
         ctx: &mut TurnContext<'_>,
         fetch: Fetch,
     ) -> Served {
@@ -94,8 +100,8 @@ impl Reads {
                 || fetch.options.read_committed && is_outdated(replicas, target, read)
         };
         match fetch.targets.iter().zip(&fetch.reads).any(is_unusable) {
-            true => self.fetch(replicas, env, ctx, fetch),
-            false => self.fetch_response(replicas, env, fetch),
+            true => self.fetch(replicas, local, peers, waits, ctx, fetch),
+            false => self.fetch_response(replicas, local, peers, waits, fetch),
         }
     }
 
@@ -136,7 +142,7 @@ impl Reads {
     fn read_partitions(
         &self,
         replicas: &mut Replicas,
-        env: &Env,
+        local: &Local,
         targets: &[Target],
         earlier: &[PartRead],
         options: FetchOptions,
@@ -145,7 +151,7 @@ impl Reads {
         let mut look =
             Evaluation { reads, cold: Vec::new(), bytes: 0, urgent: false, unread: Vec::new() };
         let mut left = options.bytes_max;
-        let mut lent_left = env.limits.unsent_bytes_max;
+        let mut lent_left = local.limits.unsent_bytes_max;
         for (slot, target) in targets.iter().enumerate() {
             if target.is_denied {
                 look.reads.push(PartRead::unknown(ReadError::Denied));

@@ -2,16 +2,17 @@
 
 use super::Reads;
 use crate::base::Needs;
-use crate::env::Env;
+use crate::context::Local;
 use crate::fetch::session::SessionUse;
 use crate::fetch::{
     Fetch, FetchOptions, Outcome, PartRead, ReadError, Target, TopicKey, check_epoch,
 };
 use crate::metadata::draft::Broker;
+use crate::peers::Peers;
 use crate::replicas::Replicas;
 use crate::response::{Response, read_error_code};
 use crate::seam::Part;
-use crate::waits::Served;
+use crate::waits::{Served, Waits};
 use sordini_btree::BTreeMap;
 use sordini_log::Offset;
 use sordini_wire::batch::BatchView;
@@ -30,7 +31,9 @@ impl Reads {
     pub(super) fn fetch_response(
         &mut self,
         replicas: &mut Replicas,
-        env: &mut Env,
+        local: &Local,
+        peers: &mut Peers,
+        waits: &Waits,
         fetch: Fetch,
     ) -> Served {
         let Fetch { call, options, targets, session, reads, .. } = fetch;
@@ -45,7 +48,7 @@ impl Reads {
         // An incremental response leaves out most partitions. Any other has them all.
         let is_full = !matches!(session, SessionUse::Incremental { .. });
         for (at, (target, read)) in targets.iter().zip(reads).enumerate() {
-            needs.add(replicas.partitions.log_start_need(&env.waits, read.log.map(|(log, _)| log)));
+            needs.add(replicas.partitions.log_start_need(waits, read.log.map(|(log, _)| log)));
             let log = read.log.map(|(log, _)| log);
             if matches!(
                 read.outcome,
@@ -53,11 +56,7 @@ impl Reads {
             ) {
                 // The consumer will reset its position, which a replaced leader must not cause.
                 needs.add(log.and_then(|log| {
-                    replicas.read_index.confirm_leadership(
-                        &mut replicas.partitions,
-                        &mut env.peers,
-                        log,
-                    )
+                    replicas.read_index.confirm_leadership(&mut replicas.partitions, peers, log)
                 }));
             }
             let aborted = match options.read_committed {
@@ -76,7 +75,7 @@ impl Reads {
             if call.version >= NAMES_LEADER && leads_elsewhere(data.error_code) {
                 let log = replicas.metadata.log_of(&target.topic.as_ref(), target.partition);
                 if let Some((broker, epoch)) =
-                    log.and_then(|l| replicas.leader_for(env, l, options.listener))
+                    log.and_then(|l| replicas.leader_for(local, peers, l, options.listener))
                 {
                     data.current_leader = LeaderIdAndEpoch {
                         leader_id: broker.node.0,

@@ -6,12 +6,14 @@ mod gaps;
 mod offsets;
 
 use crate::base::RequestId;
-use crate::env::{Env, TurnContext};
+use crate::context::{Local, TurnContext};
 use crate::fetch::Target;
 use crate::fetch::session::{FetchSessions, SessionError, SessionRequest, SessionUse};
+use crate::peers::Peers;
 use crate::replicas::Replicas;
 use crate::seam::DiskResult;
-use crate::waits::{Served, Wait};
+use crate::waits::{Served, Wait, Waits};
+use rand_chacha::ChaCha8Rng;
 use rand_core::Rng;
 use sordini_log::Mono;
 
@@ -30,45 +32,49 @@ impl Reads {
     pub(crate) fn on_request_read(
         &mut self,
         replicas: &mut Replicas,
-        env: &mut Env,
+        local: &Local,
+        peers: &mut Peers,
+        waits: &mut Waits,
         ctx: &mut TurnContext<'_>,
-        id: RequestId,
-        slot: usize,
-        result: DiskResult,
+        (id, slot, result): (RequestId, usize, DiskResult),
     ) {
         // A request that has timed out was answered without this read.
         let reads = |wait: &mut Wait| matches!(wait, Wait::Fetch(_) | Wait::Lookup(_));
-        if !env.waits.get_mut(id).is_some_and(reads) {
+        if !waits.get_mut(id).is_some_and(reads) {
             return;
         }
-        let (call, served) = match env.waits.take(id).expect("just seen") {
+        let (call, served) = match waits.take(id).expect("just seen") {
             Wait::Fetch(mut fetch) => {
                 match self.on_fetch_read(replicas, ctx, &mut fetch, slot, result) {
-                    true => (fetch.call, self.fetch_located(replicas, env, ctx, *fetch)),
+                    true => {
+                        (fetch.call, self.fetch_located(replicas, local, peers, waits, ctx, *fetch))
+                    }
                     false => (fetch.call, Served::Waits(Wait::Fetch(fetch))),
                 }
             }
             Wait::Lookup(mut lookup) => {
                 match self.on_lookup_read(replicas, ctx, &mut lookup, slot, result) {
-                    true => (lookup.answers.call, self.lookup_response(replicas, env, *lookup)),
+                    true => (lookup.answers.call, self.lookup_response(replicas, waits, *lookup)),
                     false => (lookup.answers.call, Served::Waits(Wait::Lookup(lookup))),
                 }
             }
             wait => unreachable!("nothing is read for {wait:?}"),
         };
-        replicas.partitions.complete_request(&mut env.waits, call, served);
+        replicas.partitions.complete_request(waits, call, served);
     }
 
     /// Opens or continues the session of a fetch.
     pub(crate) fn open_session(
         &mut self,
         replicas: &Replicas,
-        env: &mut Env,
+        local: &Local,
+        waits: &mut Waits,
+        rng: &mut ChaCha8Rng,
         now: Mono,
         request: SessionRequest,
     ) -> Result<(SessionUse, Vec<Target>), SessionError> {
         // A fetch must see what was acknowledged earlier in this turn.
-        self.wake_sessions(env);
+        self.wake_sessions(waits);
         debug_assert!(
             self.fetch_sessions.idle(request.id).all(|(log, high_watermark)| {
                 replicas.partitions.leads(log)
@@ -76,14 +82,14 @@ impl Reads {
             }),
             "an idle partition has moved without a signal"
         );
-        let (max, rng) = (env.limits.fetch_sessions_max, &mut env.rng);
+        let (max, rng) = (local.limits.fetch_sessions_max, rng);
         self.fetch_sessions.open(now, request, max, || (rng.next_u32() >> 1) as i32)
     }
 
     /// Tells the sessions which logs have moved, and wakes the fetches that wait for those.
-    fn wake_sessions(&mut self, env: &mut Env) {
-        while let Some(log) = env.waits.moved_logs().for_sessions.pop() {
-            self.fetch_sessions.wake(log).into_iter().for_each(|id| env.waits.wake_fetch(id));
+    fn wake_sessions(&mut self, waits: &mut Waits) {
+        while let Some(log) = waits.moved_logs().for_sessions.pop() {
+            self.fetch_sessions.wake(log).into_iter().for_each(|id| waits.wake_fetch(id));
         }
     }
 
@@ -91,32 +97,36 @@ impl Reads {
     pub(crate) fn retry_fetches(
         &mut self,
         replicas: &mut Replicas,
-        env: &mut Env,
+        local: &Local,
+        peers: &mut Peers,
+        waits: &mut Waits,
         ctx: &mut TurnContext<'_>,
     ) {
-        self.wake_sessions(env);
+        self.wake_sessions(waits);
         for id in self.fetch_sessions.take_abandoned() {
-            if let Some(Wait::Fetch(fetch)) = env.waits.get_mut(id) {
+            if let Some(Wait::Fetch(fetch)) = waits.get_mut(id) {
                 fetch.options.deadline = ctx.now.mono;
-                env.waits.wake_fetch(id);
+                waits.wake_fetch(id);
             }
         }
-        for id in env.waits.moved() {
-            self.retry_fetch(replicas, env, ctx, id);
+        for id in waits.moved() {
+            self.retry_fetch(replicas, local, peers, waits, ctx, id);
         }
     }
 
     fn retry_fetch(
         &mut self,
         replicas: &mut Replicas,
-        env: &mut Env,
+        local: &Local,
+        peers: &mut Peers,
+        waits: &mut Waits,
         ctx: &mut TurnContext<'_>,
         id: RequestId,
     ) {
-        if let Some(Wait::Fetch(fetch)) = env.waits.take(id) {
+        if let Some(Wait::Fetch(fetch)) = waits.take(id) {
             let call = fetch.call;
-            let served = self.fetch(replicas, env, ctx, *fetch);
-            replicas.partitions.complete_request(&mut env.waits, call, served);
+            let served = self.fetch(replicas, local, peers, waits, ctx, *fetch);
+            replicas.partitions.complete_request(waits, call, served);
         }
     }
 
@@ -124,14 +134,16 @@ impl Reads {
     pub(crate) fn complete_idle_fetches(
         &mut self,
         replicas: &mut Replicas,
-        env: &mut Env,
+        local: &Local,
+        peers: &mut Peers,
+        waits: &mut Waits,
         ctx: &mut TurnContext<'_>,
     ) {
-        for id in env.waits.idle_fetches() {
-            if let Some(Wait::Fetch(fetch)) = env.waits.get_mut(id) {
+        for id in waits.idle_fetches() {
+            if let Some(Wait::Fetch(fetch)) = waits.get_mut(id) {
                 fetch.options.deadline = ctx.now.mono;
             }
-            self.retry_fetch(replicas, env, ctx, id);
+            self.retry_fetch(replicas, local, peers, waits, ctx, id);
         }
     }
 }

@@ -1,12 +1,12 @@
 //! Offset lookups by timestamp. Each searches segment by segment, on disk where necessary.
 
 use super::Reads;
-use crate::env::{Env, Suspicion, Ticket, TurnContext};
+use crate::context::{Suspicion, Ticket, TurnContext};
 use crate::fetch::ReadError;
 use crate::offsets::{Lookup, Search, Timed};
 use crate::replicas::Replicas;
 use crate::response::read_error_code;
-use crate::waits::{Served, Wait};
+use crate::waits::{Served, Wait, Waits};
 use sordini_log::Lookup as TimeLookup;
 use sordini_log::disk::{DiskOk, DiskResult, Found, OpKind};
 use sordini_wire::message::list_offsets::{
@@ -18,7 +18,7 @@ impl Reads {
     pub(crate) fn look_up(
         &self,
         replicas: &mut Replicas,
-        env: &mut Env,
+        waits: &Waits,
         ctx: &mut TurnContext<'_>,
         mut lookup: Lookup,
     ) -> Served {
@@ -27,7 +27,7 @@ impl Reads {
             continue_search(replicas, ctx, &mut lookup, slot, search);
         }
         match lookup.answers.is_complete() {
-            true => self.lookup_response(replicas, env, lookup),
+            true => self.lookup_response(replicas, waits, lookup),
             false => Served::Waits(Wait::Lookup(Box::new(lookup))),
         }
     }
@@ -70,13 +70,17 @@ impl Reads {
     }
 
     /// Builds the response to a complete lookup.
-    pub(crate) fn lookup_response(&self, replicas: &Replicas, env: &Env, lookup: Lookup) -> Served {
+    pub(crate) fn lookup_response(
+        &self,
+        replicas: &Replicas,
+        waits: &Waits,
+        lookup: Lookup,
+    ) -> Served {
         let logs = lookup.logs();
         let (found, mut needs) = lookup.answers.finish();
         needs.add(lookup.shape.needs);
         needs.add(
-            logs.iter()
-                .filter_map(|log| replicas.partitions.log_start_need(&env.waits, Some(*log))),
+            logs.iter().filter_map(|log| replicas.partitions.log_start_need(waits, Some(*log))),
         );
         let mut found = found.into_iter().zip(logs);
         let mut response = ListOffsetsResponse::default();

@@ -10,11 +10,12 @@
 use super::Replicas;
 use super::events::IndexLost;
 use super::reader::{ColdReads, LogReader, Piece};
-use crate::env::{Env, Ticket, TurnContext};
+use crate::context::{Local, Ticket, TurnContext};
 use crate::limits::Limits;
 use crate::partition::Partition;
 use crate::partition::aborted::{Aborted, AbortedFile, Addition, Scan};
 use crate::seam::{DiskResult, Fact};
+use crate::waits::Waits;
 use sordini_btree::BTreeMap;
 use sordini_log::disk::{Data, DirName, DiskOk, FileName, LogFile, OpKind};
 use sordini_log::{Generation, LogId, Offset, SegmentName};
@@ -208,14 +209,14 @@ impl Replicas {
     /// A checkpoint is durable: writes the index files for the segments that it names.
     pub(crate) fn write_aborted_indexes(
         &mut self,
-        env: &Env,
+        local: &Local,
         ctx: &mut TurnContext<'_>,
         is_rewritten: impl Fn(LogId) -> bool,
     ) {
         let changed = self.checkpoints.recently_changed(&self.partitions);
         let (indexes, mut reads) = self.aborted_indexes();
         for log in changed {
-            indexes.extend(&mut reads, &env.limits, ctx, log, is_rewritten(log));
+            indexes.extend(&mut reads, &local.limits, ctx, log, is_rewritten(log));
         }
     }
 
@@ -242,7 +243,8 @@ impl Replicas {
     /// A disk operation on an index file has completed. Wakes the fetches that wait for the index.
     pub(crate) fn on_aborted_index_io(
         &mut self,
-        env: &mut Env,
+        local: &Local,
+        waits: &mut Waits,
         ctx: &mut TurnContext<'_>,
         log: LogId,
         is_rewritten: bool,
@@ -259,7 +261,7 @@ impl Replicas {
                 partition.transactions.trimmed(start);
                 self.store.marks().mark(Mark::AbortedFiled);
                 let (indexes, mut reads) = self.aborted_indexes();
-                indexes.extend(&mut reads, &env.limits, ctx, log, is_rewritten);
+                indexes.extend(&mut reads, &local.limits, ctx, log, is_rewritten);
             }
             Outcome::Loaded { segment, aborted, is_rebuilt } => {
                 let partition = self.partitions.get_mut(&log).expect("it is current");
@@ -287,7 +289,7 @@ impl Replicas {
                 self.active.mark_appended(log);
             }
         }
-        env.waits.look_again(log);
+        waits.look_again(log);
         lost
     }
 }

@@ -1,14 +1,13 @@
 //! The logs that get ticks. The others are quiescent ([`super::quiescence`]).
 
 use super::partitions::Partitions;
-use super::store::Store;
 use crate::base::scan::Scan;
 use crate::partition::Partition;
 use crate::peers::Peers;
 use crate::peers::frame::Frame;
 use sordini_btree::BTreeMap;
 use sordini_log::{LogId, Offset};
-use sordini_marks::Mark;
+use sordini_marks::{Mark, MarkCounts};
 
 /// Idle ticks after which a log becomes quiescent.
 const IDLE_TICKS: u16 = 10;
@@ -97,7 +96,7 @@ impl ActiveLogs {
     pub fn check_quiescence(
         &mut self,
         partitions: &Partitions,
-        store: &mut Store,
+        marks: &mut MarkCounts,
         peers: &mut Peers,
         log: LogId,
     ) {
@@ -111,7 +110,7 @@ impl ActiveLogs {
         *idle += 1;
         if *idle >= IDLE_TICKS {
             self.forget(log);
-            store.marks().mark(Mark::LogRested);
+            marks.mark(Mark::LogRested);
             let replica = &partition.replicated.replica;
             let (epoch, end) = (replica.epoch(), Offset(replica.log().end()));
             for id in replica.hard().configuration.members() {

@@ -7,13 +7,15 @@
 
 use super::Replicas;
 use crate::base::Record;
-use crate::env::{Env, TurnContext};
+use crate::context::{Local, TurnContext};
 use crate::partition::produce::{Refusal, Stale, Taken};
 use crate::partition::queue::Asker;
 use crate::partition_answers::{PartDone, PartOp};
+use crate::peers::Peers;
 use crate::txn::Producer;
 use crate::txn::messages::{End, Marker};
 use crate::validation::Unfit;
+use crate::waits::Waits;
 use sordini_log::{LogId, Now, Offset, Room};
 use sordini_marks::Mark;
 use sordini_wire::batch::{Batch, BatchBuilder, HEADER_SIZE, NO_SEQUENCE};
@@ -21,12 +23,18 @@ use sordini_wire::codec::Codec;
 
 impl Replicas {
     /// Changes one partition.
-    pub(crate) fn run(&mut self, env: &mut Env, ctx: &mut TurnContext<'_>, op: PartOp) -> PartDone {
+    pub(crate) fn run(
+        &mut self,
+        local: &Local,
+        peers: &mut Peers,
+        ctx: &mut TurnContext<'_>,
+        op: PartOp,
+    ) -> PartDone {
         match op {
             PartOp::Append { log, batch, asker } => {
                 let partition = self.partitions.get_mut(&log).expect("checked by the caller");
                 if partition.queue.is_empty() {
-                    return self.append(env, ctx, log, batch, asker);
+                    return self.append(local, peers, ctx, log, batch, asker);
                 }
                 self.store.marks().mark(Mark::BatchQueued);
                 self.validation.enqueue(partition, ctx, asker, batch);
@@ -58,15 +66,16 @@ impl Replicas {
     }
 
     /// Whether a batch would have to wait for a worker.
-    pub(crate) fn needs_worker(&self, env: &Env, now: Now, log: LogId, batch: Batch) -> bool {
+    pub(crate) fn needs_worker(&self, local: &Local, now: Now, log: LogId, batch: Batch) -> bool {
         let partition = self.partition(log);
-        !partition.queue.is_empty() || partition.is_long(now, batch, &env.limits)
+        !partition.queue.is_empty() || partition.is_long(now, batch, &local.limits)
     }
 
     /// Appends a batch that has none queued before it, or gives it to a worker.
     fn append(
         &mut self,
-        env: &mut Env,
+        local: &Local,
+        peers: &mut Peers,
         ctx: &mut TurnContext<'_>,
         log: LogId,
         batch: Batch,
@@ -75,11 +84,11 @@ impl Replicas {
         self.note_append(log);
         let partition = self.partitions.get_mut(&log).expect("the caller has seen it");
         let log_start = partition.start();
-        let done = partition.append(ctx.now, batch, &env.limits, &mut self.store.storage);
+        let done = partition.append(ctx.now, batch, &local.limits, &mut self.store.storage);
         partition.invariants();
         match done {
             Ok(Taken::Appended(done)) => PartDone::Appended { done, log_start },
-            Err(why) => self.refused(env, log, why),
+            Err(why) => self.refused(peers, log, why),
             Ok(Taken::Long(check)) => {
                 self.store.marks().mark(Mark::BatchAway);
                 self.validation.send_to_worker(partition, ctx, asker, check);
@@ -91,27 +100,42 @@ impl Replicas {
     /// A worker has validated a batch.
     pub(crate) fn checked(
         &mut self,
-        env: &mut Env,
+        local: &Local,
+        peers: &mut Peers,
+        waits: &mut Waits,
         ctx: &mut TurnContext<'_>,
         job @ (log, _): (LogId, u32),
         result: Result<Batch, Unfit>,
     ) {
         self.health.on_batch_validated();
         let Replicas { validation, partitions, store, .. } = self;
-        if validation.on_validated(partitions, store.marks(), &mut env.waits, job, result) {
-            self.drain_queue(env, ctx, log);
+        if validation.on_validated(partitions, store.marks(), waits, job, result) {
+            self.drain_queue(local, peers, waits, ctx, log);
         }
     }
 
     /// Appends the batches that waited for journal capacity, as far as there is any.
-    pub(crate) fn resume_appends(&mut self, env: &mut Env, ctx: &mut TurnContext<'_>) {
+    pub(crate) fn resume_appends(
+        &mut self,
+        local: &Local,
+        peers: &mut Peers,
+        waits: &mut Waits,
+        ctx: &mut TurnContext<'_>,
+    ) {
         while let Some(log) = self.validation.next_held(self.store.storage.room()) {
-            self.drain_queue(env, ctx, log);
+            self.drain_queue(local, peers, waits, ctx, log);
         }
     }
 
     /// Appends the queued batches of a partition, up to one that has to wait.
-    fn drain_queue(&mut self, env: &mut Env, ctx: &mut TurnContext<'_>, log: LogId) {
+    fn drain_queue(
+        &mut self,
+        local: &Local,
+        peers: &mut Peers,
+        waits: &mut Waits,
+        ctx: &mut TurnContext<'_>,
+        log: LogId,
+    ) {
         loop {
             let partition = self.partitions.get_mut(&log).expect("the caller has seen it");
             let room = self.store.storage.room();
@@ -124,19 +148,20 @@ impl Replicas {
                     self.store.marks().mark(Mark::WriteRefused);
                     PartDone::Full
                 }
-                () if checked => self.append_checked(env, ctx, log, batch),
-                () => self.append(env, ctx, log, batch, asker),
+                () if checked => self.append_checked(local, peers, ctx, log, batch),
+                () => self.append(local, peers, ctx, log, batch, asker),
             };
             if matches!(done, PartDone::Later) {
                 return;
             }
-            self.partitions.complete_batch(&mut env.waits, asker, done);
+            self.partitions.complete_batch(waits, asker, done);
         }
     }
 
     fn append_checked(
         &mut self,
-        env: &mut Env,
+        local: &Local,
+        peers: &mut Peers,
         ctx: &TurnContext<'_>,
         log: LogId,
         batch: Batch,
@@ -144,19 +169,19 @@ impl Replicas {
         self.note_append(log);
         let partition = self.partitions.get_mut(&log).expect("the caller has seen it");
         let log_start = partition.start();
-        let done = partition.append_checked(ctx.now, batch, &env.limits, &mut self.store.storage);
+        let done = partition.append_checked(ctx.now, batch, &local.limits, &mut self.store.storage);
         partition.invariants();
         match done {
             Ok(done) => PartDone::Appended { done, log_start },
-            Err(why) => self.refused(env, log, why),
+            Err(why) => self.refused(peers, log, why),
         }
     }
 
-    fn refused(&mut self, env: &mut Env, log: LogId, why: Refusal) -> PartDone {
+    fn refused(&mut self, peers: &mut Peers, log: LogId, why: Refusal) -> PartDone {
         // A replaced leader sees a gap where the producer has written to its successor.
         let is_gap = matches!(why, Refusal::OutOfOrder { .. });
         let need = if is_gap {
-            self.read_index.confirm_leadership(&mut self.partitions, &mut env.peers, log)
+            self.read_index.confirm_leadership(&mut self.partitions, peers, log)
         } else {
             None
         };
@@ -189,7 +214,7 @@ impl Replicas {
     /// `producer` if there is one.
     pub(crate) fn append_records(
         &mut self,
-        env: &Env,
+        local: &Local,
         now: Now,
         log: LogId,
         records: &[Record],
@@ -201,7 +226,7 @@ impl Replicas {
             return; // the response fails, since its leadership has ended
         }
         let bytes_max = self.store.storage.batch_bytes_max();
-        let producers_max = env.limits.producers_per_partition_max;
+        let producers_max = local.limits.producers_per_partition_max;
         let storage = &mut self.store.storage;
         let new = || match producer {
             None => BatchBuilder::new(Codec::None),

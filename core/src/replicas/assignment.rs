@@ -3,36 +3,44 @@
 use super::Replicas;
 use super::events::{Assignment, Role};
 use crate::config::topic::TopicConfig;
-use crate::env::Env;
+use crate::context::Local;
 use crate::metadata::members::added_in;
 use crate::partition::hard_state::Kept;
 use crate::partition::replica::Replicated;
 use crate::partition::{Partition, Saved, log_config};
 use crate::partition_answers::PartDone;
+use crate::peers::Peers;
 use crate::seam::Fact;
+use crate::waits::Waits;
 use sordini_log::{Epoch, LogId, Now, Offset};
 use sordini_mutant::mutant;
 
 impl Replicas {
     /// Deletes a log, as the metadata below `committed` say.
-    pub(crate) fn delete_log(&mut self, env: &mut Env, log: LogId, committed: Offset) {
-        self.remove_partition(env, log, &PartDone::Deleted);
+    pub(crate) fn delete_log(
+        &mut self,
+        local: &Local,
+        waits: &mut Waits,
+        log: LogId,
+        committed: Offset,
+    ) {
+        self.remove_partition(waits, log, &PartDone::Deleted);
         self.leaders.forget(log);
         self.unclaimed.take(log);
-        if env.is_clustered() {
+        if local.is_clustered() {
             // Another leader may have assigned the offsets that responses here wait for.
-            self.end_leadership(env, log);
+            self.end_leadership(waits, log);
         }
         let deletion = self.partition(LogId::METADATA).committed_to(committed);
-        env.waits.deleted(log, deletion);
+        waits.deleted(log, deletion);
         if self.store.storage.contains(log) {
             self.store.storage.delete(log);
         }
     }
 
     /// Drops a partition, with all that is kept for it in memory. Queued batches fail with `why`.
-    fn remove_partition(&mut self, env: &mut Env, log: LogId, why: &PartDone) {
-        self.validation.fail(&mut self.partitions, &mut env.waits, log, why);
+    fn remove_partition(&mut self, waits: &mut Waits, log: LogId, why: &PartDone) {
+        self.validation.fail(&mut self.partitions, waits, log, why);
         self.leading.remove(&log);
         self.active.forget(log);
         self.read_index.forget(log);
@@ -52,23 +60,23 @@ impl Replicas {
     }
 
     /// Whether no reassignment is in progress, and all replicas here are durable and intact.
-    pub(crate) fn is_fully_replicated(&self, env: &Env) -> bool {
+    pub(crate) fn is_fully_replicated(&self, local: &Local) -> bool {
         let is_kept = |partition: &Partition| {
             partition.replicated.is_hard_durable()
                 && partition.lacks().is_none()
                 && (!partition.replicated.is_shared()
                     || self.store.storage.faulty(partition.log).is_empty())
         };
-        self.metadata.life_of(env.me()) == self.partitions.directory_id()
+        self.metadata.life_of(local.me()) == self.partitions.directory_id()
             && self.metadata.changing().is_empty()
-            && self.unclaimed.quarantined(&self.partitions, &self.metadata, env.me()).is_empty()
+            && self.unclaimed.quarantined(&self.partitions, &self.metadata, local.me()).is_empty()
             && self.partitions.values().all(is_kept)
     }
 
     /// Prepares this node for a new replica set. `None` if the change is to be ignored.
     pub(crate) fn begin_assignment(
         &mut self,
-        env: &Env,
+        local: &Local,
         now: Now,
         assignment: &Assignment,
     ) -> Option<Role> {
@@ -81,24 +89,26 @@ impl Replicas {
             return None;
         }
         // Messages about the change may be lost, and a quiescent log repeats nothing.
-        if env.is_clustered() {
+        if local.is_clustered() {
             self.active.wake(log);
             self.transfers.note_displaced(log);
         }
         let now = self.store.wall(now);
-        let me = self.partitions.own_replica(env.me(), members);
+        let me = self.partitions.own_replica(local.me(), members);
         if me.is_some_and(|me| self.unclaimed.is_quarantined(log, me)) {
             return None;
         }
         // An earlier process may have created the log and crashed before it recorded that.
         let found = self.unclaimed.take(log).filter(|_| self.store.storage.contains(log));
-        let is_it = |saved: &Saved| match env.is_clustered() {
-            true => !saved.kept.has_left(env.me()) && me.is_some_and(|m| m.life == saved.kept.life),
+        let is_it = |saved: &Saved| match local.is_clustered() {
+            true => {
+                !saved.kept.has_left(local.me()) && me.is_some_and(|m| m.life == saved.kept.life)
+            }
             // Without a hard state or records, its creation was interrupted.
             false => saved.kept != Kept::default() || self.store.storage.size(log) > 0,
         };
         if let Some(saved) = found.filter(is_it) {
-            self.recover_partition(env, about.clone(), saved, now);
+            self.recover_partition(local, about.clone(), saved, now);
         }
         let held = self.partitions.get(&log).map(|partition| partition.replicated.replica.me());
         Some(Role {
@@ -113,7 +123,9 @@ impl Replicas {
     /// Returns the fact to report if it has created one.
     pub(crate) fn finish_assignment(
         &mut self,
-        env: &mut Env,
+        local: &Local,
+        peers: &mut Peers,
+        waits: &mut Waits,
         assignment: Assignment,
         role: Role,
     ) -> Option<Fact> {
@@ -122,14 +134,14 @@ impl Replicas {
             Role { held, assigned, is_discarded, now },
         ) = (assignment, role);
         let log = about.log;
-        let epoch = self.leaders.first_epoch(&self.partitions, &env.limits, log, members.version);
+        let epoch = self.leaders.first_epoch(&self.partitions, &local.limits, log, members.version);
         match (held, assigned) {
             (Some(_), None) if !is_discarded => {
-                self.leave(env, log);
+                self.leave(peers, waits, log);
                 return None;
             }
             (Some(held), Some(assigned)) if held == assigned => return None,
-            (Some(_), _) => self.remove_replica(env, log),
+            (Some(_), _) => self.remove_replica(peers, waits, log),
             (None, _) => {}
         }
         if self.store.storage.contains(log) {
@@ -148,8 +160,8 @@ impl Replicas {
         let is_restarted = members.voters == [me] && added_in(me) == members.version;
         let partition = match begins || is_restarted {
             true => {
-                if env.limits.first_offset > 0 {
-                    let start = Offset(env.limits.first_offset);
+                if local.limits.first_offset > 0 {
+                    let start = Offset(local.limits.first_offset);
                     storage.restart(log, start, Epoch(0), &Saved::empty_snapshot());
                 }
                 let first = (members.voters[0], epoch);
@@ -165,23 +177,23 @@ impl Replicas {
     }
 
     /// This node's replica is no longer a member: it is removed once it does not lead.
-    fn leave(&mut self, env: &mut Env, log: LogId) {
+    fn leave(&mut self, peers: &mut Peers, waits: &mut Waits, log: LogId) {
         let Some(partition) = self.partitions.get(&log) else { return };
         let replica = &partition.replicated.replica;
         if replica.standing().leader == Some(replica.me()) || self.transfers.has(log) {
             self.transfers.note_leaving(log);
         } else {
-            self.remove_replica(env, log);
+            self.remove_replica(peers, waits, log);
         }
     }
 
     /// Removes a replica with all its data. The empty log stays until its topic is deleted: it may
     /// be assigned here again, and the storage never reuses an id.
-    fn remove_replica(&mut self, env: &mut Env, log: LogId) {
-        self.remove_partition(env, log, &PartDone::NotLeader);
+    fn remove_replica(&mut self, peers: &mut Peers, waits: &mut Waits, log: LogId) {
+        self.remove_partition(waits, log, &PartDone::NotLeader);
         self.transfers.forget_leaving(log);
-        self.end_leadership(env, log);
-        self.leaders.report_resignation(&mut env.peers, self.metadata.feature_level(), log);
+        self.end_leadership(waits, log);
+        self.leaders.report_resignation(peers, self.metadata.feature_level(), log);
         self.reset_log(log);
     }
 
@@ -204,9 +216,9 @@ impl Replicas {
     }
 
     /// Removes the replicas that had to hand over their leadership first.
-    pub(crate) fn retry_removals(&mut self, env: &mut Env) {
+    pub(crate) fn retry_removals(&mut self, peers: &mut Peers, waits: &mut Waits) {
         for log in self.transfers.take_leaving() {
-            self.leave(env, log);
+            self.leave(peers, waits, log);
         }
     }
 }

@@ -2,7 +2,7 @@
 //! the journal.
 
 use super::partitions::Partitions;
-use crate::env::Stage;
+use crate::context::Stage;
 use bytes::Bytes;
 use sordini_btree::BTreeSet;
 use sordini_log::checkpoint::{Chunk, ChunkCache};

@@ -11,7 +11,7 @@ use super::Replicas;
 use super::events::Corrupt;
 use super::reader::ColdReads;
 use super::store::is_current;
-use crate::env::{Suspicion, Ticket, TurnContext};
+use crate::context::{Suspicion, Ticket, TurnContext};
 use crate::metadata::is_internal;
 use crate::partition::replica::spans;
 use crate::seam::{DiskError, DiskErrorKind, DiskResult, Fact, FileName, FileSlice};

@@ -4,7 +4,7 @@
 //! epoch in which it was taken. A wait, a worker job or a disk read therefore carries a [`Scope`].
 
 use super::partitions::Partitions;
-use crate::env::{Ticket, TurnContext};
+use crate::context::{Ticket, TurnContext};
 use crate::response::Reply;
 use crate::seam::{DiskOp, Done};
 use crate::waits::Waits;

@@ -1,7 +1,7 @@
 //! What [`Replicas`](super::Replicas) takes from the node, and returns to it in place of calling
 //! the components above.
 
-use crate::env::Suspicion;
+use crate::context::Suspicion;
 use crate::metadata::{Effect, Metadata};
 use crate::partition::About;
 use crate::peers::frame::Lives;

@@ -1,7 +1,7 @@
 //! Disk reads for other replicas: the records of an Append or a repair that are not in the cache.
 
 use super::reader::{ColdReads, LogReader, Piece};
-use crate::env::{Ticket, TurnContext};
+use crate::context::{Ticket, TurnContext};
 use crate::partition::Partition;
 use crate::seam::DiskResult;
 use bytes::Bytes;

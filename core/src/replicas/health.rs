@@ -4,7 +4,7 @@
 //! the disk and the workers a late tick counts as several, so a starved process notices in time.
 
 use crate::base::Condition;
-use crate::env::{Stage, TurnContext};
+use crate::context::{Stage, TurnContext};
 use crate::partition::Partition;
 use crate::partition::replica::TICK_MS;
 use crate::peers::Peers;

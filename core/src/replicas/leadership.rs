@@ -7,11 +7,14 @@ use super::health::Observation;
 use super::successors::Successors;
 use super::transfer::{Advance, Transfer};
 use crate::base::ListenerId;
-use crate::env::{Env, TurnContext};
+use crate::context::{Local, TurnContext};
 use crate::metadata::draft::Broker;
 use crate::metadata::is_internal;
 use crate::partition_answers::PartDone;
+use crate::peers::Peers;
 use crate::seam::Fact;
+use crate::waits::Waits;
+use rand_chacha::ChaCha8Rng;
 use rand_core::Rng;
 use sordini_log::{Epoch, LogId, Mono};
 use sordini_raft::NodeId;
@@ -19,26 +22,36 @@ use sordini_raft::consensus::Cause;
 
 impl Replicas {
     /// Begins a tick: assesses this node's health and sends its heartbeats.
-    pub(crate) fn heartbeat(&mut self, env: &mut Env, ctx: &mut TurnContext<'_>) {
+    pub(crate) fn heartbeat(
+        &mut self,
+        local: &Local,
+        peers: &mut Peers,
+        ctx: &mut TurnContext<'_>,
+    ) {
         let controller = self.partition(LogId::METADATA).replicated.replica.standing().leader;
         let is_heard =
-            controller.is_some_and(|id| id.node == env.peers.me() || env.peers.is_heard(id.node));
+            controller.is_some_and(|id| id.node == peers.me() || peers.is_heard(id.node));
         let end = self.metadata.end();
         let seen = Observation {
-            stage: env.stage,
+            stage: local.stage,
             is_stopping: self.transfers.is_stopping(),
             oldest_read: self.disk_tasks.oldest_awaited(),
             is_validating: self.validation.is_away(),
             stale_metadata_end: (!is_heard || end < self.metadata.known_end()).then_some(end.0),
         };
-        self.health.tick(&self.store.storage, &env.peers, ctx, seen);
-        env.peers.tick(ctx.now.mono, self.health.ticks(), self.health.condition());
+        self.health.tick(&self.store.storage, peers, ctx, seen);
+        peers.tick(ctx.now.mono, self.health.ticks(), self.health.condition());
     }
 
     /// Sets the election timeout of a replica, and returns its tick if time passes for it.
-    pub(crate) fn prepare_tick(&mut self, env: &mut Env, log: LogId) -> Option<Step> {
+    pub(crate) fn prepare_tick(
+        &mut self,
+        peers: &Peers,
+        rng: &mut ChaCha8Rng,
+        log: LogId,
+    ) -> Option<Step> {
         let Replicas { partitions, health, transfers, leaders, .. } = self;
-        let successors = Successors { partitions, peers: &env.peers, health };
+        let successors = Successors { partitions, peers, health };
         let elections = Elections { successors, transfers, leaders };
         match elections.timer(log) {
             Timer::Stopped => {
@@ -49,35 +62,36 @@ impl Replicas {
             Timer::Running(timing) => {
                 let partition = partitions.get_mut(&log).expect("it has a timer");
                 partition.replicated.replica.set_timing(timing);
-                Some(Step { log, cause: Cause::Tick { chance: env.rng.next_u32() } })
+                Some(Step { log, cause: Cause::Tick { chance: rng.next_u32() } })
             }
         }
     }
 
     /// Recomputes the ISR of a log that this node leads, and reports it if it is new.
-    pub(crate) fn update_isr(&mut self, env: &mut Env, now: Mono, log: LogId) {
-        let (level, lag) = (self.metadata.feature_level(), (now, env.config.replica_lag_ms));
-        self.leaders.update_isr(&mut self.partitions, &mut env.peers, level, lag, log);
+    pub(crate) fn update_isr(&mut self, local: &Local, peers: &mut Peers, now: Mono, log: LogId) {
+        let (level, lag) = (self.metadata.feature_level(), (now, local.config.replica_lag_ms));
+        self.leaders.update_isr(&mut self.partitions, peers, level, lag, log);
     }
 
     /// Advances or ends one transfer. Returns the leader's resignation once that is due.
     pub(crate) fn advance_transfer(
         &mut self,
-        env: &mut Env,
+        peers: &mut Peers,
+        waits: &mut Waits,
         now: Mono,
         transfer @ (log, _): (LogId, Transfer),
     ) -> Option<Step> {
         let Replicas { partitions, health, transfers, leaders, store, .. } = self;
-        let successors = Successors { partitions, peers: &env.peers, health };
-        match transfers.advance(successors, leaders, &env.waits, store, now, transfer) {
+        let successors = Successors { partitions, peers, health };
+        match transfers.advance(successors, leaders, waits, store.marks(), now, transfer) {
             Advance::Waiting => None,
             Advance::Resign(step) => Some(step),
             Advance::Ended => {
                 if !partitions.leads(log) {
-                    leaders.report_resignation(&mut env.peers, self.metadata.feature_level(), log);
+                    leaders.report_resignation(peers, self.metadata.feature_level(), log);
                 }
                 // The requests that were held go to this leader or to its successor.
-                env.waits.told(log);
+                waits.told(log);
                 None
             }
         }
@@ -86,7 +100,9 @@ impl Replicas {
     /// Begins or ends this node's leadership of a log, if its replica's role has changed.
     pub(crate) fn update_leadership(
         &mut self,
-        env: &mut Env,
+        local: &Local,
+        peers: &mut Peers,
+        waits: &mut Waits,
         ctx: &mut TurnContext<'_>,
         log: LogId,
     ) -> Option<LeaderChanged> {
@@ -98,25 +114,21 @@ impl Replicas {
         let is_internal = is_internal(&partition.name);
         ctx.facts.push(Fact::Leads { log, epoch: leads.map(|epoch| epoch.0) });
         if before.is_some() {
-            self.end_leadership(env, log);
+            self.end_leadership(waits, log);
         }
         match leads {
             None => {
                 self.leading.remove(&log);
                 // Followers would contest the election of the successor.
                 if !self.transfers.has(log) {
-                    self.leaders.report_resignation(
-                        &mut env.peers,
-                        self.metadata.feature_level(),
-                        log,
-                    );
+                    self.leaders.report_resignation(peers, self.metadata.feature_level(), log);
                 }
             }
             Some(epoch) => {
                 self.leading.insert(log, epoch);
                 self.transfers.note_displaced(log);
                 self.partitions.note_transactional(log);
-                self.update_isr(env, ctx.now.mono, log);
+                self.update_isr(local, peers, ctx.now.mono, log);
             }
         }
         Some(LeaderChanged {
@@ -139,34 +151,35 @@ impl Replicas {
     /// Who leads a log and in which epoch, for a client that came through this listener.
     pub(crate) fn leader_for(
         &self,
-        env: &Env,
+        local: &Local,
+        peers: &Peers,
         log: LogId,
         listener: ListenerId,
     ) -> Option<(Broker, Epoch)> {
-        let is_current = |(node, _): &(_, _)| *node != env.me() || self.partitions.leads(log);
+        let is_current = |(node, _): &(_, _)| *node != local.me() || self.partitions.leads(log);
         let (node, epoch) = self.leader_of(log).filter(is_current)?;
         let own = || Broker {
             node,
-            endpoint: env.config.endpoint(listener).clone(),
-            rack: env.config.rack.clone(),
+            endpoint: local.config.endpoint(listener).clone(),
+            rack: local.config.rack.clone(),
         };
-        let broker = match node == env.me() {
+        let broker = match node == local.me() {
             true => Some(own()),
-            false => env.peers.broker(node, listener),
+            false => peers.broker(node, listener),
         };
         Some((broker?, epoch))
     }
 
     /// This node no longer leads a log: fails everything that waited for that leadership.
-    pub(super) fn end_leadership(&mut self, env: &mut Env, log: LogId) {
-        env.waits.deposed(log);
+    pub(super) fn end_leadership(&mut self, waits: &mut Waits, log: LogId) {
+        waits.deposed(log);
         if log == LogId::METADATA {
-            env.waits.end_propagation();
+            waits.end_propagation();
         }
-        self.validation.fail(&mut self.partitions, &mut env.waits, log, &PartDone::NotLeader);
-        env.waits.retry_stalled();
+        self.validation.fail(&mut self.partitions, waits, log, &PartDone::NotLeader);
+        waits.retry_stalled();
         if self.health.has_stalled_read() {
-            self.disk_tasks.abandon_requests(&mut env.waits);
+            self.disk_tasks.abandon_requests(waits);
         }
     }
 }

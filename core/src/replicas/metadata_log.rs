@@ -2,11 +2,12 @@
 
 use super::Replicas;
 use super::events::MetadataChanges;
+use crate::peers::Peers;
 
 use super::recovery::refused;
 use super::store::Store;
 use crate::config::broker::BrokerConfig;
-use crate::env::{Env, TurnContext};
+use crate::context::TurnContext;
 use crate::limits::Limits;
 use crate::metadata::draft::Drafted;
 use crate::metadata::{
@@ -220,11 +221,11 @@ impl Replicas {
     }
 
     /// Whether the metadata here have caught up with the controller's high watermark.
-    pub(crate) fn has_current_metadata(&self, env: &Env) -> bool {
+    pub(crate) fn has_current_metadata(&self, peers: &Peers) -> bool {
         let replica = &self.partition(LogId::METADATA).replicated.replica;
         // A new leader's high watermark is stale until it reaches the start of its epoch.
         let epoch_start = replica.log().history().entries().last().map_or(0, |last| last.1);
-        env.peers.is_admitted
+        peers.is_admitted
             && self.metadata.cluster_id().is_some()
             && replica.hard().log_epoch == replica.epoch()
             && replica.high_watermark() >= epoch_start

@@ -43,7 +43,7 @@ pub(crate) use read_index::ReadIndex;
 pub(crate) use successors::Successors;
 pub use validation_queue::ValidationQueue;
 
-use crate::env::{Env, Stage};
+use crate::context::{Local, Stage};
 use crate::partition::Partition;
 use aborted_index::AbortedIndexes;
 use active::ActiveLogs;
@@ -161,9 +161,9 @@ impl Replicas {
     }
 
     /// Whether there are other nodes, and this one is ready to talk to them.
-    pub fn speaks_to_peers(&self, env: &Env) -> bool {
-        let has_booted = !matches!(env.stage, Stage::Booting | Stage::Starting(_));
+    pub fn speaks_to_peers(&self, local: &Local) -> bool {
+        let has_booted = !matches!(local.stage, Stage::Booting | Stage::Starting(_));
         // A node that was shut down during recovery has no metadata log.
-        env.is_clustered() && has_booted && self.partitions.contains_key(&LogId::METADATA)
+        local.is_clustered() && has_booted && self.partitions.contains_key(&LogId::METADATA)
     }
 }

@@ -1,6 +1,6 @@
 //! Whose data directory this is. Checked after recovery has read it and before its first write.
 
-use crate::env::Env;
+use crate::context::Local;
 use crate::metadata::{Committed, FeatureLevel, Metadata, MetadataRecord, batch_level};
 use crate::partition::hard_state::Kept;
 use crate::peers::history::History;
@@ -17,12 +17,12 @@ pub(super) const NEEDS_PEERS: &str =
     "the data directory belongs to a cluster node: pass the same --peers as before";
 
 /// The fatal fact that refuses a foreign directory, or one of an unsupported feature level.
-pub(super) fn check_owner(env: &Env, found: &Recovered) -> Option<Fact> {
-    refusal(env, found).or_else(|| unsupported(env, found)).map(Fact::Fatal)
+pub(super) fn check_owner(local: &Local, found: &Recovered) -> Option<Fact> {
+    refusal(local, found).or_else(|| unsupported(local, found)).map(Fact::Fatal)
 }
 
-fn refusal(env: &Env, found: &Recovered) -> Option<String> {
-    if let Some(wanted) = &env.config.cluster_id
+fn refusal(local: &Local, found: &Recovered) -> Option<String> {
+    if let Some(wanted) = &local.config.cluster_id
         && let Some(id) = cluster_id(found).filter(|id| id != wanted)
     {
         return Some(other_cluster(&id, wanted));
@@ -31,7 +31,7 @@ fn refusal(env: &Env, found: &Recovered) -> Option<String> {
     let states: BTreeMap<LogId, Kept> =
         logs.filter_map(|log| Some((log.dir.log, Kept::decode(&log.hard_state)?))).collect();
     let metadata = states.get(&LogId::METADATA)?;
-    if !env.is_clustered() && metadata.life > 0 {
+    if !local.is_clustered() && metadata.life > 0 {
         return Some(NEEDS_PEERS.into());
     }
     let owners = match History::decode(metadata.history.clone()) {
@@ -39,8 +39,8 @@ fn refusal(env: &Env, found: &Recovered) -> Option<String> {
         None => states.iter().flat_map(|(log, kept)| inferred_owners(*log, kept)).collect(),
     };
     match owners.first() {
-        Some(owner) if !owners.contains(&env.me()) => Some(other_node(*owner, env.me())),
-        _ if env.is_clustered() => without_state(found).map(|name| {
+        Some(owner) if !owners.contains(&local.me()) => Some(other_node(*owner, local.me())),
+        _ if local.is_clustered() => without_state(found).map(|name| {
             format!(
                 "the checkpoint lacks the epochs, producers and transactions of {name}: an \
                  earlier release dropped them while another node ran on this directory. \
@@ -86,10 +86,10 @@ fn cluster_id(found: &Recovered) -> Option<String> {
 }
 
 /// Refuses a level above `feature.level.max`. One above this build's levels does not parse.
-fn unsupported(env: &Env, found: &Recovered) -> Option<String> {
-    let max = Some(env.supported_levels().max).filter(|max| *max < FeatureLevel::LATEST)?;
+fn unsupported(local: &Local, found: &Recovered) -> Option<String> {
+    let max = Some(local.supported_levels().max).filter(|max| *max < FeatureLevel::LATEST)?;
     let level = stored_level(found).filter(|level| *level > max)?;
-    Some(env.unsupported_level("the data directory", level))
+    Some(local.unsupported_level("the data directory", level))
 }
 
 /// The highest feature level in the checkpoint and the journal, committed or not.

@@ -5,8 +5,8 @@
 use super::events::Step;
 use super::snapshots::incomplete_state;
 use crate::base::scan::Keys;
+use crate::context::{LeaderRead, TurnContext};
 use crate::counts::Traffic;
-use crate::env::{LeaderRead, TurnContext};
 use crate::metadata::members::directory;
 use crate::partition::Partition;
 use crate::partition::leadership::Leadership;
@@ -56,7 +56,7 @@ impl Partitions {
     }
 
     /// Whether replicas can exist on other nodes.
-    pub(super) fn is_clustered(&self) -> bool {
+    pub fn is_clustered(&self) -> bool {
         self.is_clustered
     }
 

@@ -3,7 +3,7 @@
 use super::partitions::Partitions;
 use crate::base::scan::Scan;
 use crate::config::broker::BrokerConfig;
-use crate::env::{Cap, CapWatch, TurnContext};
+use crate::context::{Cap, CapWarning, TurnContext};
 use crate::limits::Limits;
 use sordini_log::{LogId, Mono};
 
@@ -19,7 +19,7 @@ pub(crate) struct ProducerCount {
     partial: u64,
     scan: Scan<LogId>,
     due: Mono,
-    caps: CapWatch,
+    cap_warning: CapWarning,
 }
 
 impl ProducerCount {
@@ -50,7 +50,7 @@ impl ProducerCount {
         let fits = self.total < config.caps.producer_states;
         self.total += u64::from(fits);
         self.partial += u64::from(fits);
-        self.caps.report(ctx, Cap::Producers, !fits);
+        self.cap_warning.report(ctx, Cap::Producers, !fits);
         fits
     }
 

@@ -9,14 +9,13 @@
 
 use super::active::ActiveLogs;
 use super::partitions::Partitions;
-use super::store::Store;
 use crate::base::ConnId;
 use crate::base::scan::Scan;
 use crate::limits::Limits;
 use crate::peers::Peers;
 use sordini_btree::BTreeMap;
 use sordini_log::{LogId, Mono, Offset};
-use sordini_marks::Mark;
+use sordini_marks::{Mark, MarkCounts};
 use sordini_raft::NodeId;
 
 /// The nodes that are reachable, and the pass that tells the logs of a change.
@@ -71,7 +70,7 @@ impl NodeWatch {
         &mut self,
         partitions: &Partitions,
         active: &mut ActiveLogs,
-        store: &mut Store,
+        marks: &mut MarkCounts,
         limits: &Limits,
         now: Mono,
     ) -> Vec<LogId> {
@@ -92,7 +91,7 @@ impl NodeWatch {
                 }
             };
             if wakes && active.nudge(*log) {
-                store.marks().mark(Mark::LogWoken);
+                marks.mark(Mark::LogWoken);
             }
         }
         without_leader.iter().for_each(|log| active.classify(*log, false));

@@ -8,7 +8,7 @@
 
 use super::partitions::Partitions;
 use crate::base::{Need, Needs};
-use crate::env::{LeaderRead, TurnContext};
+use crate::context::{LeaderRead, TurnContext};
 use crate::partition::Partition;
 use crate::peers::Peers;
 use crate::peers::frame::Frame;

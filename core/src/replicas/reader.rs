@@ -7,7 +7,7 @@
 use super::disk_tasks::DiskTasks;
 use super::partitions::Partitions;
 use super::store::is_current;
-use crate::env::{Suspicion, Ticket, TurnContext};
+use crate::context::{Suspicion, Ticket, TurnContext};
 use crate::fetch::ReadError;
 use crate::metadata::Metadata;
 use crate::seam::{DiskError, DiskErrorKind, DiskResult, FileSlice};

@@ -13,14 +13,16 @@ use super::events::Restored;
 use super::owner::{NEEDS_PEERS, other_cluster, other_node};
 use super::unclaimed::{Unclaimed, quarantine};
 use crate::config::topic::TopicConfig;
-use crate::env::{Env, TurnContext};
+use crate::context::{Local, TurnContext};
 use crate::metadata::members::{STAY_BITS, directory};
 use crate::metadata::{Metadata, TopicId};
 use crate::partition::hard_state::Kept;
 use crate::partition::replica::{Replicated, is_shared};
 use crate::partition::{About, Partition, Saved, log_config};
+use crate::peers::Peers;
 use crate::peers::history::History;
 use crate::peers::memory::Beginning;
+use rand_chacha::ChaCha8Rng;
 use rand_core::Rng;
 use sordini_btree::BTreeMap;
 use sordini_log::format::section;
@@ -37,7 +39,9 @@ impl Replicas {
     /// Replays what recovery has read into the metadata and the partitions.
     pub(crate) fn restore(
         &mut self,
-        env: &mut Env,
+        local: &Local,
+        peers: &mut Peers,
+        rng: &mut ChaCha8Rng,
         ctx: &mut TurnContext<'_>,
         found: &Recovered,
     ) -> Result<Restored, String> {
@@ -46,11 +50,11 @@ impl Replicas {
         if let Some(section) = metadata_section {
             self.metadata.load(section)?;
         }
-        if env.is_clustered() {
-            let process = env.rng.next_u64();
-            env.peers.memory.own = Beginning { process, groups: found.last.0 };
+        if local.is_clustered() {
+            let process = rng.next_u64();
+            peers.memory.own = Beginning { process, groups: found.last.0 };
         }
-        let producers_max = env.limits.producers_per_partition_max;
+        let producers_max = local.limits.producers_per_partition_max;
         // A log that may be truncated, in this journal or later, must keep its undo information.
         for replay in &found.replay {
             if matches!(replay.what, Replayed::Truncate(_)) {
@@ -111,12 +115,12 @@ impl Replicas {
         let known = saved.get(&LogId::METADATA).map_or(Offset(0), |saved| saved.kept.committed);
         self.metadata.commit_recovered(known).map_err(|e| refused(&e))?;
         let proposed = self.metadata.drafted_state().map_err(|e| refused(&e))?;
-        check_identity(env, &proposed)?;
+        check_identity(local, &proposed)?;
         let is_new = !self.store.storage.contains(LogId::METADATA);
-        let history = check_membership(env, &proposed, &mut saved, is_new)?;
+        let history = check_membership(local, peers, rng, &proposed, &mut saved, is_new)?;
         quarantine(
             &mut self.store.storage,
-            env.me(),
+            local.me(),
             ctx,
             &proposed,
             &found.lost_hard_states,
@@ -124,11 +128,11 @@ impl Replicas {
         );
         if is_new {
             let dir = LogDir { name: METADATA_DIR.into(), log: LogId::METADATA };
-            let config = log_config(&metadata_config(env));
+            let config = log_config(&metadata_config(local));
             self.store.storage.create(dir, METADATA_TOPIC.0, 0, config);
         }
         let now = self.store.wall(ctx.now);
-        self.recover_all(env, &proposed, saved, now)?;
+        self.recover_all(local, &proposed, saved, now)?;
         Ok(Restored { proposed, history })
     }
 
@@ -136,22 +140,22 @@ impl Replicas {
     /// voter leads at once: its new epoch joins the open commit batch.
     fn recover_all(
         &mut self,
-        env: &Env,
+        local: &Local,
         proposed: &Metadata,
         mut saved: BTreeMap<LogId, Saved>,
         now: Wall,
     ) -> Result<(), String> {
         let life = saved.get(&LogId::METADATA).map_or(0, |saved| saved.kept.life);
-        let is_own = |id: &ReplicaId| id.node == env.me() && directory(id.life) == life;
+        let is_own = |id: &ReplicaId| id.node == local.me() && directory(id.life) == life;
         let mut all = vec![About {
             log: LogId::METADATA,
             topic: METADATA_TOPIC,
             name: METADATA_NAME.into(),
             index: 0,
-            config: metadata_config(env),
+            config: metadata_config(local),
         }];
         for topic in self.metadata.topics() {
-            let config = TopicConfig::resolve(&self.metadata, &env.config, &topic.name);
+            let config = TopicConfig::resolve(&self.metadata, &local.config, &topic.name);
             let own = (0..).zip(&topic.partitions);
             let own = own.filter(|(_, partition)| partition.members.members().iter().any(is_own));
             all.extend(own.map(|(index, partition)| About {
@@ -164,7 +168,7 @@ impl Replicas {
         }
         for about in all {
             let log = about.log;
-            let me = env.me();
+            let me = local.me();
             if saved.get(&log).is_some_and(|saved| saved.kept.has_left(me))
                 && log != LogId::METADATA
             {
@@ -180,11 +184,11 @@ impl Replicas {
                 return Err(refused(&what));
             }
             let saved = saved.remove(&log).unwrap_or_default();
-            self.recover_partition(env, about, saved, now);
+            self.recover_partition(local, about, saved, now);
         }
         self.unclaimed = Unclaimed::new(saved);
         // The last process may have ended before it reset the logs of removed replicas.
-        for log in self.unclaimed.removed(&self.partitions, &self.metadata, env.me()) {
+        for log in self.unclaimed.removed(&self.partitions, &self.metadata, local.me()) {
             self.reset_log(log);
         }
         Ok(())
@@ -193,14 +197,14 @@ impl Replicas {
     /// Restores the partition of a log that recovery has found.
     pub(super) fn recover_partition(
         &mut self,
-        env: &Env,
+        local: &Local,
         about: About,
         mut saved: Saved,
         now: Wall,
     ) {
         let log = about.log;
         self.store.storage.configure(log, log_config(&about.config));
-        let replicated = Replicated::recover(env.me(), log, &mut saved, &mut self.store.storage);
+        let replicated = Replicated::recover(local.me(), log, &mut saved, &mut self.store.storage);
         let mut partition = Partition::recover(about, replicated, saved, now);
         // A checkpoint records a cleaning before its horizon is applied to the partition.
         partition.transactions.trimmed(self.store.storage.clean_point(log).horizon);
@@ -220,27 +224,29 @@ impl Replicas {
 /// Checks that the directory and the configuration agree on being part of a cluster. A new
 /// directory gets a random id, which tells it from a lost one. Returns its history.
 fn check_membership(
-    env: &mut Env,
+    local: &Local,
+    peers: &Peers,
+    rng: &mut ChaCha8Rng,
     proposed: &Metadata,
     saved: &mut BTreeMap<LogId, Saved>,
     is_new: bool,
 ) -> Result<History, String> {
     let kept = &mut saved.entry(LogId::METADATA).or_default().kept;
     let mut history = History::default();
-    if env.is_clustered() {
+    if local.is_clustered() {
         history = History::decode(kept.history.clone()).unwrap_or_default();
-        history.node = env.me();
+        history.node = local.me();
         let is_member =
-            |node: &_| env.config.members.contains(node) || proposed.nodes().contains_key(node);
+            |node: &_| local.config.members.contains(node) || proposed.nodes().contains_key(node);
         history.peers.retain(|peer| is_member(&peer.node));
-        history.begin(env.peers.memory.own);
+        history.begin(peers.memory.own);
         kept.history = history.encode();
     }
-    match (env.is_clustered(), is_new || kept.life > 0) {
+    match (local.is_clustered(), is_new || kept.life > 0) {
         (true, true) => {
             if is_new {
                 // Its upper bits; the lower ones are those of replicas.
-                let drawn = mutant!(C20, env.rng.next_u64() | 1, 1);
+                let drawn = mutant!(C20, rng.next_u64() | 1, 1);
                 kept.life = drawn << STAY_BITS;
             }
             Ok(history)
@@ -253,14 +259,14 @@ fn check_membership(
 }
 
 /// Checks that the metadata belong to the configured cluster and node.
-fn check_identity(env: &Env, proposed: &Metadata) -> Result<(), String> {
-    if let (Some(wanted), Some(found)) = (&env.config.cluster_id, proposed.cluster_id())
+fn check_identity(local: &Local, proposed: &Metadata) -> Result<(), String> {
+    if let (Some(wanted), Some(found)) = (&local.config.cluster_id, proposed.cluster_id())
         && wanted != found
     {
         return Err(other_cluster(found, wanted));
     }
-    let me = env.config.node_id;
-    if env.is_clustered() && !proposed.nodes().is_empty() {
+    let me = local.config.node_id;
+    if local.is_clustered() && !proposed.nodes().is_empty() {
         return Ok(());
     }
     let mut partitions = proposed.topics().flat_map(|topic| &topic.partitions);
@@ -271,8 +277,8 @@ fn check_identity(env: &Env, proposed: &Metadata) -> Result<(), String> {
 }
 
 /// The configuration of the metadata log: the broker's defaults for a topic.
-fn metadata_config(env: &Env) -> TopicConfig {
-    TopicConfig::resolve(&Metadata::new(), &env.config, METADATA_NAME)
+fn metadata_config(local: &Local) -> TopicConfig {
+    TopicConfig::resolve(&Metadata::new(), &local.config, METADATA_NAME)
 }
 
 /// Reads the sections of all partitions.

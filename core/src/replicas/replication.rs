@@ -6,11 +6,13 @@ use super::follower_reads::{FollowerReads, batches_to_send, limit_span, span_of}
 use super::reader::ColdReads;
 use super::snapshots::{Downloaded, IndexNeeded};
 use crate::base::Condition;
-use crate::env::{Env, TurnContext};
+use crate::context::{Local, TurnContext};
 use crate::metadata::MetadataRecord;
 use crate::partition::replica::Came;
+use crate::peers::Peers;
 use crate::peers::frame::{Frame, Lives};
 use crate::seam::{DiskResult, Fact};
+use crate::waits::Waits;
 use bytes::Bytes;
 use sordini_log::{LogId, Now, Offset, Read, Room, Storage};
 use sordini_raft::NodeId;
@@ -25,7 +27,9 @@ impl Replicas {
     /// repair waits for batches.
     pub(crate) fn on_message(
         &mut self,
-        env: &mut Env,
+        local: &Local,
+        peers: &mut Peers,
+        waits: &Waits,
         ctx: &mut TurnContext<'_>,
         inbound: Inbound,
         awaited_repair: Option<(LogId, Offset)>,
@@ -47,7 +51,7 @@ impl Replicas {
             self.active.nudge(log);
         }
         // The leader sends them again, as long as it takes.
-        if !batches.is_empty() && !self.has_room_for(env, log, &message.body) {
+        if !batches.is_empty() && !self.has_room_for(local, peers, waits, log, &message.body) {
             if matches!((&message.body, self.store.storage.room()), (Body::Append(_), Room::Full)) {
                 self.congestion.defer(Inbound { from, lives, log, message, batches });
             }
@@ -106,7 +110,7 @@ impl Replicas {
             self.metadata.learn_end(Offset(append.high_watermark));
         }
         let state = match &mut message.body {
-            Body::Append(append) => self.snapshot_for(env, ctx.now, from, log, append),
+            Body::Append(append) => self.snapshot_for(local, peers, ctx.now, from, log, append),
             _ => None,
         };
         let partition = self.partitions.get_mut(&log).expect("as above");
@@ -122,7 +126,7 @@ impl Replicas {
         {
             return Received::Contradiction("its log diverges inside a batch");
         }
-        let producers_max = env.limits.producers_per_partition_max;
+        let producers_max = local.limits.producers_per_partition_max;
         let came = Came { now: ctx.now, batches, producers_max, state };
         let changed = partition.receive(sender, message, came, &mut self.store.storage);
         if log == LogId::METADATA {
@@ -134,24 +138,25 @@ impl Replicas {
     /// The snapshot with which a log restarts to take an Append, if it needs one and has it.
     fn snapshot_for(
         &mut self,
-        env: &mut Env,
+        local: &Local,
+        peers: &mut Peers,
         now: Now,
         leader: NodeId,
         log: LogId,
         append: &mut Append,
     ) -> Option<Bytes> {
         let (partition, room) = (self.partitions.at(log), self.store.storage.room());
-        match self.snapshots.on_append(partition, &mut env.peers, room, now.mono, leader, append)? {
+        match self.snapshots.on_append(partition, peers, room, now.mono, leader, append)? {
             Downloaded::Restart(snapshot) => return Some(snapshot),
             Downloaded::ProducerState(state) => {
-                let producers_max = env.limits.producers_per_partition_max;
+                let producers_max = local.limits.producers_per_partition_max;
                 let partition = self.partitions.get_mut(&log).expect("as above");
                 if partition.learn_again(*state, (now, producers_max), &mut self.store.storage) {
                     self.snapshots.end_download(log);
                     // Until the next checkpoint, a restart finds the incomplete state again.
-                    self.checkpoints.request(env.stage);
+                    self.checkpoints.request(local.stage);
                 } else {
-                    self.snapshots.request_if_due(&mut env.peers, now.mono, leader, log);
+                    self.snapshots.request_if_due(peers, now.mono, leader, log);
                 }
             }
         }
@@ -161,7 +166,8 @@ impl Replicas {
     /// Another replica requests a chunk of a snapshot.
     pub(crate) fn on_snapshot_request(
         &mut self,
-        env: &mut Env,
+        local: &Local,
+        peers: &mut Peers,
         ctx: &mut TurnContext<'_>,
         log: LogId,
         request: (NodeId, Offset, u64),
@@ -171,7 +177,7 @@ impl Replicas {
         // A follower asks again only as long as it gets Appends.
         active.mark_appended(log);
         if let Err(IndexNeeded) =
-            snapshots.on_request(partition, metadata, &env.limits, &mut env.peers, ctx, request)
+            snapshots.on_request(partition, metadata, &local.limits, peers, ctx, request)
         {
             self.load_aborted_index(ctx, log);
         }
@@ -179,49 +185,60 @@ impl Replicas {
 
     /// Whether the batches of a message can be stored. A full disk takes metadata, which deletes
     /// topics, and records that no quorum can commit without it, so that retention can pass them.
-    fn has_room_for(&self, env: &Env, log: LogId, body: &Body) -> bool {
+    fn has_room_for(
+        &self,
+        local: &Local,
+        peers: &Peers,
+        waits: &Waits,
+        log: LogId,
+        body: &Body,
+    ) -> bool {
         // Nodes that stop together still replicate for each other while they owe responses.
-        if self.is_finishing(env) && !env.waits.owes_responses() {
+        if self.is_finishing(local) && !waits.owes_responses() {
             return false;
         }
         match self.store.storage.room() {
             Room::Free => true,
             Room::ReadOnly if matches!(body, Body::Append(_)) => {
                 log == LogId::METADATA
-                    || self.store.storage.has_reserve() && !self.has_space(env, log)
+                    || self.store.storage.has_reserve() && !self.has_space(peers, log)
             }
             Room::ReadOnly | Room::Full => false,
         }
     }
 
     /// Whether a quorum of a log's replicas has free disk space, as far as this node knows.
-    pub(crate) fn has_space(&self, env: &Env, log: LogId) -> bool {
-        let is_full = |node| match node == env.peers.me() {
+    pub(crate) fn has_space(&self, peers: &Peers, log: LogId) -> bool {
+        let is_full = |node| match node == peers.me() {
             true => self.store.storage.room() == Room::ReadOnly,
-            false => env.peers.condition(node) == Some(Condition::DiskFull),
+            false => peers.condition(node) == Some(Condition::DiskFull),
         };
         let members = &self.partition(log).replicated.replica.hard().configuration;
         members.is_quorum(|id| !is_full(id.node))
     }
 
     /// Refills the budgets of the replication throttles, and sends what has waited for them.
-    pub(crate) fn throttle_tick(&mut self, env: &mut Env, ctx: &mut TurnContext<'_>) {
+    pub(crate) fn throttle_tick(
+        &mut self,
+        local: &Local,
+        peers: &mut Peers,
+        ctx: &mut TurnContext<'_>,
+    ) {
         let Replicas { throttle, metadata, follower_reads, health, .. } = self;
         let now = (ctx.now.mono, health.ticks());
-        for flow @ (log, to) in
-            throttle.tick(metadata, &env.config, &env.peers, follower_reads, now)
-        {
+        for flow @ (log, to) in throttle.tick(metadata, &local.config, peers, follower_reads, now) {
             if let Some(message) = self.throttle.take_held(&self.partitions, flow) {
-                self.send_to_replica(env, ctx, log, to, message);
+                self.send_to_replica(local, peers, ctx, log, to, message);
             }
         }
-        self.throttle.announce_receivers(&mut env.peers);
+        self.throttle.announce_receivers(peers);
     }
 
     /// Sends a message to another replica, with the batches that it refers to.
     pub(crate) fn send_to_replica(
         &mut self,
-        env: &mut Env,
+        local: &Local,
+        peers: &mut Peers,
         ctx: &mut TurnContext<'_>,
         log: LogId,
         to: ReplicaId,
@@ -232,7 +249,7 @@ impl Replicas {
             let Replicas { congestion, throttle, partitions, metadata, .. } = self;
             let (flow, now) = ((log, to), self.health.ticks());
             let allowed = match message.body {
-                Body::Append(_) if congestion.is_queued(&env.peers, now, flow, span) => None,
+                Body::Append(_) if congestion.is_queued(peers, now, flow, span) => None,
                 Body::Append(_) => throttle.allowance(
                     partitions,
                     metadata,
@@ -262,10 +279,10 @@ impl Replicas {
                 }
                 // A compacted batch extends beyond the span.
                 Read::Empty if is_held => {
-                    return self.read_for_follower(env, ctx, flow, message, bytes_max);
+                    return self.read_for_follower(local, peers, ctx, flow, message, bytes_max);
                 }
                 Read::Cold { .. } => {
-                    return self.read_for_follower(env, ctx, flow, message, bytes_max);
+                    return self.read_for_follower(local, peers, ctx, flow, message, bytes_max);
                 }
                 // A repair response is useless without its batches.
                 Read::Faulty | Read::Empty if !matches!(message.body, Body::Append(_)) => return,
@@ -273,13 +290,14 @@ impl Replicas {
             }
             limit_span(&mut message.body, span.to);
         }
-        self.send_frame(env, log, to, message, &lent);
+        self.send_frame(local, peers, log, to, message, &lent);
     }
 
     /// Sends a message and its batches as one frame.
     pub(crate) fn send_frame(
         &mut self,
-        env: &mut Env,
+        local: &Local,
+        peers: &mut Peers,
         log: LogId,
         to: ReplicaId,
         message: Message,
@@ -289,7 +307,7 @@ impl Replicas {
         let offers = matches!(message.body, Body::PreVote(_) | Body::Vote(_) | Body::Append(_));
         if log == LogId::METADATA
             && (offers || !lent.is_empty())
-            && !env.can_read_metadata(&self.metadata, to.node)
+            && !local.can_read_metadata(peers, &self.metadata, to.node)
         {
             return;
         }
@@ -304,7 +322,7 @@ impl Replicas {
         }
         let from = self.partition(log).replicated.replica.me().life;
         let lives = Lives { from, to: to.life };
-        env.peers.say(to.node, &Frame::Log { log, lives, message, batches: Bytes::new() }, lent);
+        peers.say(to.node, &Frame::Log { log, lives, message, batches: Bytes::new() }, lent);
     }
 
     fn follower_reads(&mut self) -> (&mut FollowerReads, ColdReads<'_>) {
@@ -315,7 +333,8 @@ impl Replicas {
     /// Sends a message once its records have been read from a segment file.
     fn read_for_follower(
         &mut self,
-        env: &mut Env,
+        local: &Local,
+        peers: &mut Peers,
         ctx: &mut TurnContext<'_>,
         flow @ (log, to): (LogId, ReplicaId),
         message: Message,
@@ -323,21 +342,22 @@ impl Replicas {
     ) {
         let (pending, mut reads) = self.follower_reads();
         if let Some(ready) = pending.begin(&mut reads, ctx, flow, message, bytes_max) {
-            self.send_frame(env, log, to, ready.message, &ready.batches);
+            self.send_frame(local, peers, log, to, ready.message, &ready.batches);
         }
     }
 
     /// A disk read for a follower has completed.
     pub(crate) fn on_follower_read(
         &mut self,
-        env: &mut Env,
+        local: &Local,
+        peers: &mut Peers,
         ctx: &mut TurnContext<'_>,
         flow @ (log, to): (LogId, ReplicaId),
         result: DiskResult,
     ) {
         let (pending, mut reads) = self.follower_reads();
         if let Some(ready) = pending.on_read(&mut reads, ctx, flow, result) {
-            self.send_frame(env, log, to, ready.message, &ready.batches);
+            self.send_frame(local, peers, log, to, ready.message, &ready.batches);
         }
     }
 
@@ -362,7 +382,9 @@ impl Replicas {
     /// Carries out effects, up to one that concerns another component.
     pub(crate) fn next_event(
         &mut self,
-        env: &mut Env,
+        local: &Local,
+        peers: &mut Peers,
+        waits: &mut Waits,
         ctx: &mut TurnContext<'_>,
         effects: &mut Effects,
     ) -> Option<Event> {
@@ -381,16 +403,18 @@ impl Replicas {
                     }
                     let partition = self.partitions.get_mut(&log).expect("it has produced this");
                     partition.acted(Offset(end), false, &mut self.store.storage);
-                    env.waits.committed(log, Offset(end));
+                    waits.committed(log, Offset(end));
                 }
-                Effect::GivenUp(start) => self.on_log_start(env, log, Offset(start)),
+                Effect::GivenUp(start) => self.on_log_start(waits, log, Offset(start)),
                 Effect::Send(
                     to,
                     message @ Message { body: Body::Ask { span, leads: false }, .. },
                 ) => {
                     return Some(Event::RepairRequest { at: Offset(span.from), to, message });
                 }
-                Effect::Send(to, message) => self.send_to_replica(env, ctx, log, to, message),
+                Effect::Send(to, message) => {
+                    self.send_to_replica(local, peers, ctx, log, to, message)
+                }
                 // Reassignments poll their progress.
                 Effect::Standing(_) | Effect::Settled(_) => {}
                 Effect::Write(..) => unreachable!("the partition has done it"),
@@ -399,18 +423,18 @@ impl Replicas {
     }
 
     /// All effects are carried out: releases the responses that waited for this progress.
-    pub(crate) fn finish_effects(&mut self, env: &mut Env, Effects { log, pending }: Effects) {
+    pub(crate) fn finish_effects(
+        &mut self,
+        peers: &mut Peers,
+        waits: &mut Waits,
+        Effects { log, pending }: Effects,
+    ) {
         if let Some(partition) = self.partitions.get_mut(&log) {
             partition.replicated.said = pending;
-            env.waits.copied(log, |need| partition.holds(need));
+            waits.copied(log, |need| partition.holds(need));
         }
         if self.partitions.is_clustered() {
-            self.read_index.complete_rounds(
-                &mut self.partitions,
-                &mut env.peers,
-                &mut env.waits,
-                log,
-            );
+            self.read_index.complete_rounds(&mut self.partitions, peers, waits, log);
         }
     }
 }

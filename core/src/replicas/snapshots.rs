@@ -14,7 +14,7 @@
 use super::events::Step;
 use super::metadata_log::MetadataLog;
 use super::successors::Successors;
-use crate::env::TurnContext;
+use crate::context::TurnContext;
 use crate::limits::Limits;
 use crate::metadata::members::directory;
 use crate::metadata::{LevelRange, Metadata};

@@ -1,9 +1,11 @@
 //! Routes what the storage reports to the partitions, and assembles checkpoints.
 
 use super::Replicas;
-use crate::env::{Env, Stage, TurnContext};
+use crate::context::{Local, Stage, TurnContext};
+use crate::peers::Peers;
 use crate::peers::frame::Frame;
 use crate::seam::Fact;
+use crate::waits::Waits;
 use sordini_log::{LogId, Note, Offset, Room};
 use sordini_marks::Mark;
 use sordini_mutant::mutant;
@@ -12,7 +14,9 @@ impl Replicas {
     /// Acts on a note of the storage. Returns the log whose replica it has stepped, if any.
     pub(crate) fn on_note(
         &mut self,
-        env: &mut Env,
+        local: &Local,
+        peers: &mut Peers,
+        waits: &mut Waits,
         ctx: &mut TurnContext<'_>,
         note: Note,
     ) -> Option<LogId> {
@@ -38,16 +42,16 @@ impl Replicas {
             Note::LogStartDurable { log, start } => {
                 // Where there are other replicas, these must know it too.
                 if self.partitions.get(&log).is_some_and(|partition| !partition.gives_up()) {
-                    self.on_log_start(env, log, start);
+                    self.on_log_start(waits, log, start);
                 }
             }
             // A shutdown takes exactly one more checkpoint, or it might never end.
-            Note::CheckpointWanted => self.checkpoints.request_if(env.stage != Stage::Draining),
+            Note::CheckpointWanted => self.checkpoints.request_if(local.stage != Stage::Draining),
 
             Note::Cleaned { log, horizon } => {
                 let partition = self.partitions.get_mut(&log).expect("its log is there");
                 partition.transactions.trimmed(horizon);
-                self.report_clean_point(env, log);
+                self.report_clean_point(peers, log);
             }
             Note::Mended { log, from, to } => {
                 self.store.marks().mark(Mark::Mended);
@@ -69,10 +73,10 @@ impl Replicas {
     }
 
     /// A new log start offset is durable on a quorum.
-    pub(super) fn on_log_start(&mut self, env: &mut Env, log: LogId, start: Offset) {
+    pub(super) fn on_log_start(&mut self, waits: &mut Waits, log: LogId, start: Offset) {
         let Some(partition) = self.partitions.get_mut(&log) else { return };
         partition.start_synced(start);
-        env.waits.started(log, start);
+        waits.started(log, start);
     }
 
     /// A repair cannot go on before the next checkpoint is durable.
@@ -94,31 +98,37 @@ impl Replicas {
 
     /// Whether a shutdown waits only for work under way. New work would keep it from ever ending.
     /// Until then requests are served, so that clients learn the new leaders at once.
-    pub(crate) fn is_finishing(&self, env: &Env) -> bool {
-        env.stage == Stage::Draining && self.checkpoints.is_saved(&self.store.storage)
+    pub(crate) fn is_finishing(&self, local: &Local) -> bool {
+        local.stage == Stage::Draining && self.checkpoints.is_saved(&self.store.storage)
     }
 
     /// Whether the node can stop: it owes no response, all acknowledged records are durable, and
     /// the next start finds a checkpoint.
-    pub(crate) fn is_quiet(&self, env: &Env) -> bool {
+    pub(crate) fn is_quiet(&self, waits: &Waits) -> bool {
         self.checkpoints.is_saved(&self.store.storage)
-            && !env.waits.owes_responses()
+            && !waits.owes_responses()
             && self.validation.batches() == 0
             && mutant!(B26, self.store.storage.is_synced(), true)
     }
 
     /// End of a turn: begins a checkpoint if one is due, and closes the commit batch.
-    pub(crate) fn flush_storage(&mut self, env: &Env, ctx: &mut TurnContext<'_>) {
+    #[allow(unused_variables)] // only a planted bug reads `waits`
+    pub(crate) fn flush_storage(
+        &mut self,
+        local: &Local,
+        waits: &Waits,
+        ctx: &mut TurnContext<'_>,
+    ) {
         if self.checkpoints.take_due(&self.store.storage) {
-            let mut chunks = self.metadata.checkpoint(&env.limits);
+            let mut chunks = self.metadata.checkpoint(&local.limits);
             self.checkpoints.encode(&mut self.partitions, &mut chunks);
             chunks.push(self.unclaimed.chunk(&self.partitions, &self.store.storage));
             self.store.storage.checkpoint_encoded(ctx.now, chunks, ctx.disk);
         }
         // What no response waits for must also reach the disk soon.
         let awaited = mutant!(B22, true, {
-            let is_alone = env.stage == Stage::Serving && !env.is_clustered();
-            !is_alone || env.waits.has_answers()
+            let is_alone = local.stage == Stage::Serving && !local.is_clustered();
+            !is_alone || waits.has_answers()
         });
         if awaited {
             self.store.storage.flush(ctx.now, ctx.disk);
@@ -127,11 +137,11 @@ impl Replicas {
 
     /// Sends this replica's durable clean point to the others. A lost report only keeps tombstones
     /// for one more cleaning.
-    fn report_clean_point(&self, env: &mut Env, log: LogId) {
+    fn report_clean_point(&self, peers: &mut Peers, log: LogId) {
         let life = self.partition(log).replicated.replica.me().life;
         let frame = Frame::Cleaned { log, life, point: self.store.storage.clean_point(log) };
         for id in self.partitions.other_replicas(log) {
-            env.peers.say(id.node, &frame, &[]);
+            peers.say(id.node, &frame, &[]);
         }
     }
 }

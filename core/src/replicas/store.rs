@@ -1,7 +1,7 @@
 //! The storage of all logs, and the operations on it that concern no partition's state.
 
 use super::owner;
-use crate::env::{Env, Stage, TurnContext};
+use crate::context::{Local, Stage, TurnContext};
 use crate::seam::{Completion, DiskOp};
 use sordini_log::clean::Cleaned;
 use sordini_log::disk::OpKind;
@@ -33,35 +33,34 @@ impl Store {
     /// Completes an operation of the storage, and returns what that reports.
     pub fn complete(
         &mut self,
-        env: &mut Env,
+        local: &Local,
         ctx: &mut TurnContext<'_>,
         completion: Completion,
     ) -> Vec<Note> {
         let mut notes = std::mem::take(&mut self.notes);
         self.storage.done(ctx.now, completion, ctx.disk, &mut notes);
-        self.after_storage_step(env, ctx);
+        self.check_owner(local, ctx);
         notes
     }
 
     /// Runs the timers of the storage, and returns what that reports.
-    pub fn tick(&mut self, env: &mut Env, ctx: &mut TurnContext<'_>) -> Vec<Note> {
+    pub fn tick(&mut self, local: &Local, ctx: &mut TurnContext<'_>) -> Vec<Note> {
         let mut notes = std::mem::take(&mut self.notes);
         self.storage.tick(ctx.now, ctx.disk, &mut notes);
-        self.after_storage_step(env, ctx);
+        self.check_owner(local, ctx);
         notes
     }
 
-    fn after_storage_step(&mut self, env: &mut Env, ctx: &mut TurnContext<'_>) {
-        // A fatal fact discards all disk operations of its turn, and this is the turn that issues
-        // recovery's first writes. So a foreign directory stays untouched.
-        if env.stage == Stage::Booting
+    /// Refuses a foreign directory. A fatal fact discards all disk operations of its turn, and this
+    /// runs in the turn that issues recovery's first writes.
+    fn check_owner(&mut self, local: &Local, ctx: &mut TurnContext<'_>) {
+        if local.stage == Stage::Booting
             && !self.is_owner_checked
             && let Some(found) = self.storage.recovering()
         {
-            ctx.facts.extend(owner::check_owner(env, found));
+            ctx.facts.extend(owner::check_owner(local, found));
             self.is_owner_checked = true;
         }
-        env.peers.durable = self.storage.durable().0;
     }
 
     /// Takes back an emptied list of notes, so that the next step need not allocate one.

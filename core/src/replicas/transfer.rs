@@ -9,7 +9,6 @@ use super::active::ActiveLogs;
 use super::events::Step;
 use super::leaders::Leaders;
 use super::partitions::Partitions;
-use super::store::Store;
 use super::successors::Successors;
 use crate::base::scan::Scan;
 use crate::config::broker::BrokerConfig;
@@ -20,7 +19,7 @@ use crate::peers::frame::Frame;
 use crate::waits::Waits;
 use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::{LogId, Mono};
-use sordini_marks::Mark;
+use sordini_marks::{Mark, MarkCounts};
 use sordini_raft::consensus::{Cause, ReplicaId};
 use std::collections::VecDeque;
 
@@ -246,7 +245,7 @@ impl Transfers {
         successors: Successors<'_>,
         leaders: &Leaders,
         waits: &Waits,
-        store: &mut Store,
+        marks: &mut MarkCounts,
         now: Mono,
         (log, transfer): (LogId, Transfer),
     ) -> Advance {
@@ -279,9 +278,9 @@ impl Transfers {
             false => successors.forced_successor(log),
         };
         if let Some(to) = to {
-            return Advance::Resign(self.resign(successors, store, now, log, to));
+            return Advance::Resign(self.resign(successors, marks, now, log, to));
         }
-        store.marks().mark(Mark::TransferTimedOut);
+        marks.mark(Mark::TransferTimedOut);
         let retry_ms = if transfer.is_urgent { RETRY_MS } else { RETRY_PREFERRED_MS };
         self.retry_at.insert(log, now.after_ms(retry_ms));
         self.end(log)
@@ -290,12 +289,12 @@ impl Transfers {
     fn resign(
         &mut self,
         successors: Successors<'_>,
-        store: &mut Store,
+        marks: &mut MarkCounts,
         now: Mono,
         log: LogId,
         to: ReplicaId,
     ) -> Step {
-        store.marks().mark(Mark::LeaderResigned);
+        marks.mark(Mark::LeaderResigned);
         let due = phase_due(successors, now, to);
         let transfer = self.active.get_mut(&log).expect("it has begun");
         (transfer.to, transfer.has_resigned, transfer.due) = (to, true, due);
@@ -312,7 +311,7 @@ impl Transfers {
         &mut self,
         successors: Successors<'_>,
         ticking: &mut ActiveLogs,
-        store: &mut Store,
+        marks: &mut MarkCounts,
         now: Mono,
     ) -> Option<Step> {
         while self.active.len() < ACTIVE_MAX {
@@ -321,7 +320,7 @@ impl Transfers {
                 && self.begin(successors, ticking, now, log, to, true)
                 && is_forced
             {
-                return Some(self.resign(successors, store, now, log, to));
+                return Some(self.resign(successors, marks, now, log, to));
             }
         }
         None

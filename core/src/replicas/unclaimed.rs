@@ -4,7 +4,7 @@
 //! keeps it in quarantine, durably, until the controller has added a learner in its place.
 
 use super::partitions::Partitions;
-use crate::env::TurnContext;
+use crate::context::TurnContext;
 use crate::metadata::members::{added_in, directory};
 use crate::metadata::{Metadata, Partition, PartitionId};
 use crate::partition::Saved;

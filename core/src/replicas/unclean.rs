@@ -2,7 +2,7 @@
 
 use super::Replicas;
 use super::events::Assignment;
-use crate::env::{Env, TurnContext};
+use crate::context::{Local, TurnContext};
 use crate::peers::frame::LogPosition;
 use crate::seam::Fact;
 use sordini_log::LogId;
@@ -24,7 +24,7 @@ impl Replicas {
     /// What this node's replica is told of a new replica set.
     pub(crate) fn reconfiguration(
         &mut self,
-        env: &Env,
+        local: &Local,
         ctx: &mut TurnContext<'_>,
         Assignment { about, members, .. }: &Assignment,
     ) -> Cause {
@@ -36,8 +36,12 @@ impl Replicas {
         let before = &replica.hard().configuration;
         if members.voters == [replica.me()] && members.is_unclean_after(before) {
             self.store.marks().mark(Mark::UncleanlyElected);
-            let epoch =
-                self.leaders.first_epoch(&self.partitions, &env.limits, about.log, members.version);
+            let epoch = self.leaders.first_epoch(
+                &self.partitions,
+                &local.limits,
+                about.log,
+                members.version,
+            );
             return Cause::Salvage { configuration, epoch };
         }
         if self.partitions.is_discarded(about.log, members) {

@@ -5,7 +5,7 @@
 
 use super::disk_tasks::Scope;
 use super::partitions::Partitions;
-use crate::env::TurnContext;
+use crate::context::TurnContext;
 use crate::limits::Limits;
 use crate::partition::Partition;
 use crate::partition::queue::Asker;

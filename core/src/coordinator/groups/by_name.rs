@@ -13,13 +13,14 @@
 //! neither a disk nor the controller.
 
 use crate::base::{Call, Needs};
+use crate::context::{Local, TurnContext};
 use crate::coordinator::Coordinators;
-use crate::env::{Env, TurnContext};
 use crate::metadata::TopicId;
+use crate::peers::Peers;
 use crate::peers::frame::Frame;
 use crate::replicas::Replicas;
 use crate::response::Response;
-use crate::waits::{Served, Wait};
+use crate::waits::{Served, Wait, Waits};
 use sordini_btree::BTreeMap;
 use sordini_log::{LogId, Mono, Offset};
 use sordini_raft::NodeId;
@@ -69,33 +70,35 @@ impl Coordinators {
     pub(crate) fn respond_by_name(
         &mut self,
         replicas: &mut Replicas,
-        env: &mut Env,
+        peers: &mut Peers,
         ctx: &mut TurnContext<'_>,
         call: Call,
         topics: Vec<TopicId>,
         (mut needs, answer): (Needs, Response),
     ) -> Served {
-        if topics.is_empty() || !env.is_clustered() {
+        if topics.is_empty() || !replicas.partitions.is_clustered() {
             return Served::after(needs, answer);
         }
-        replicas.read_index.confirm_reads(
-            &mut replicas.partitions,
-            &mut env.peers,
-            ctx,
-            &mut needs,
-        );
+        replicas.read_index.confirm_reads(&mut replicas.partitions, peers, ctx, &mut needs);
         let due = ctx.now.mono.after_ms(WAIT_MS);
         self.groups.by_name.next.push(Held { call, answer, needs, topics, due });
         Served::Waits(Wait::Members)
     }
 
     /// End of a turn: completes the round if it has a quorum, and begins or repeats one.
-    pub(super) fn by_name_flush(&mut self, replicas: &Replicas, env: &mut Env, now: Mono) {
+    pub(super) fn by_name_flush(
+        &mut self,
+        replicas: &Replicas,
+        local: &Local,
+        peers: &mut Peers,
+        waits: &mut Waits,
+        now: Mono,
+    ) {
         while let Some(mut round) =
             self.groups.by_name.round.take().or_else(|| self.begin_round(now))
         {
             if round.ask_at <= now {
-                self.ask_voters(replicas, env, now, &mut round);
+                self.ask_voters(replicas, local, peers, waits, now, &mut round);
             }
             let applied = replicas.metadata.end();
             let is_applied = |id| round.ends.get(&id).is_some_and(|end| *end <= applied);
@@ -109,11 +112,14 @@ impl Coordinators {
                 let exists = |id: &TopicId| replicas.metadata.topic_by_id(*id).is_some();
                 match held.topics.iter().all(exists) {
                     true => {
-                        release(replicas, env, held.call, Served::after(held.needs, held.answer))
+                        release(replicas, waits, held.call, Served::after(held.needs, held.answer))
                     }
-                    false => {
-                        self.abandon(replicas, env, held, "a topic was deleted during the request")
-                    }
+                    false => self.abandon(
+                        replicas,
+                        waits,
+                        held,
+                        "a topic was deleted during the request",
+                    ),
                 }
             }
         }
@@ -129,7 +135,15 @@ impl Coordinators {
         })
     }
 
-    fn ask_voters(&mut self, replicas: &Replicas, env: &mut Env, now: Mono, round: &mut Round) {
+    fn ask_voters(
+        &mut self,
+        replicas: &Replicas,
+        local: &Local,
+        peers: &mut Peers,
+        waits: &mut Waits,
+        now: Mono,
+        round: &mut Round,
+    ) {
         let mut next = std::mem::take(&mut self.groups.by_name.next);
         for all in [&mut round.held, &mut next] {
             let is_over =
@@ -137,7 +151,7 @@ impl Coordinators {
             for held in all.extract_if(.., is_over).collect::<Vec<_>>() {
                 self.abandon(
                     replicas,
-                    env,
+                    waits,
                     held,
                     "the coordinator cannot confirm that its metadata are current",
                 );
@@ -147,47 +161,53 @@ impl Coordinators {
         round.ask_at = now.after_ms(REPEAT_MS);
         let frame = Frame::WantMetadataEnd { round: round.number };
         for id in replicas.partitions.metadata_replicas().members() {
-            if id.node == env.me() && id.life == replicas.partitions.directory_id() {
+            if id.node == local.me() && id.life == replicas.partitions.directory_id() {
                 round.ends.insert(id, replicas.partition(LogId::METADATA).end());
-            } else if env.peers.predates_queries(id.node) {
+            } else if peers.predates_queries(id.node) {
                 // It would never respond, and commits must go on during a rolling upgrade.
                 round.ends.insert(id, Offset(0));
             } else {
-                env.peers.say(id.node, &frame, &[]);
+                peers.say(id.node, &frame, &[]);
             }
         }
     }
 
     /// No error code says that the outcome of a commit is unknown. Clients reconnect and retry.
-    fn abandon(&self, replicas: &Replicas, env: &mut Env, held: Held, why: &str) {
-        release(replicas, env, held.call, Served::Close(why.into()));
+    fn abandon(&self, replicas: &Replicas, waits: &mut Waits, held: Held, why: &str) {
+        release(replicas, waits, held.call, Served::Close(why.into()));
     }
 
     /// A peer asks where the metadata log ends here.
     pub(crate) fn on_metadata_end_request(
         &self,
         replicas: &Replicas,
-        env: &mut Env,
+        peers: &mut Peers,
         from: NodeId,
         round: u64,
     ) {
         let end = replicas.partition(LogId::METADATA).end();
-        env.peers.say(from, &Frame::MetadataEnd { round, end }, &[]);
+        peers.say(from, &Frame::MetadataEnd { round, end }, &[]);
     }
 
     /// A peer says where the metadata log ends there.
-    pub(crate) fn on_metadata_end(&mut self, env: &Env, from: NodeId, number: u64, end: Offset) {
+    pub(crate) fn on_metadata_end(
+        &mut self,
+        peers: &Peers,
+        from: NodeId,
+        number: u64,
+        end: Offset,
+    ) {
         if let Some(round) = self.groups.by_name.round.as_mut().filter(|r| r.number == number)
-            && let Some(hello) = env.peers.hello(from)
+            && let Some(hello) = peers.hello(from)
         {
             round.ends.insert(ReplicaId { node: from, life: hello.life }, end);
         }
     }
 }
 
-fn release(replicas: &Replicas, env: &mut Env, call: Call, served: Served) {
+fn release(replicas: &Replicas, waits: &mut Waits, call: Call, served: Served) {
     // The request may have gone with its connection.
-    if env.waits.take(call.id).is_some() {
-        replicas.partitions.complete_request(&mut env.waits, call, served);
+    if waits.take(call.id).is_some() {
+        replicas.partitions.complete_request(waits, call, served);
     }
 }

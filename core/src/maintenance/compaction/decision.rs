@@ -5,11 +5,9 @@
 //! reports its clean point after every cleaning; one that has not reported counts as not cleaned.
 
 use super::Compactor;
-use crate::controller::Controller;
-use crate::env::{Env, TurnContext};
+use crate::context::{Local, TurnContext};
 use crate::maintenance::Maintenance;
 use crate::metadata::MetadataRecord;
-use crate::peers::frame::Frame;
 use crate::replicas::Replicas;
 use sordini_log::clean::{CleanPoint, Step};
 use sordini_log::{LogId, Mono, Offset};
@@ -23,9 +21,7 @@ impl Maintenance {
     /// Proposes how far a log will be clean, and from where on tombstones stay.
     pub(super) fn decide(
         &mut self,
-        controller: &mut Controller,
         replicas: &mut Replicas,
-        env: &mut Env,
         ctx: &mut TurnContext<'_>,
         through: Offset,
     ) {
@@ -41,16 +37,15 @@ impl Maintenance {
         let cleaned =
             mutant!(R16, self.cleaned_by_all(replicas, log).max(before.point.horizon), through);
         compaction.point.horizon = compaction.point.horizon.min(horizon_max).min(cleaned);
-        let record = MetadataRecord::PartitionCompacted { topic, partition, compaction };
-        match replicas.leader_of(LogId::METADATA) {
-            _ if replicas.is_controller() => {
-                controller.propose_compaction(replicas, env, ctx, &record.encode())
-            }
-            Some((to, _)) => env.peers.say(to, &Frame::Draft { record: record.encode() }, &[]),
-            None => {}
-        }
+        self.compactor.proposal =
+            Some(MetadataRecord::PartitionCompacted { topic, partition, compaction });
         let work = self.compactor.work.as_mut().expect("as above");
         work.decision = Some((through, ctx.now.mono));
+    }
+
+    /// Takes the decision that the last call has made, which the node sends to the controller.
+    pub(crate) fn take_proposal(&mut self) -> Option<MetadataRecord> {
+        self.compactor.proposal.take()
     }
 
     /// Whether this node still leads in the epoch in which the cleaning began.
@@ -62,9 +57,8 @@ impl Maintenance {
     /// Goes on if the metadata say that the log will be clean up to `through`.
     pub(super) fn wait_for_decision(
         &mut self,
-        controller: &mut Controller,
         replicas: &mut Replicas,
-        env: &mut Env,
+        local: &Local,
         ctx: &mut TurnContext<'_>,
         through: Offset,
         at: Mono,
@@ -73,12 +67,12 @@ impl Maintenance {
         let decided = replicas.metadata.compaction_of(topic, partition).point;
         if decided.through == through {
             let step = self.apply_decision(replicas, decided.horizon);
-            self.continue_cleaning(controller, replicas, env, ctx, step);
+            self.continue_cleaning(replicas, local, ctx, step);
         } else if decided.through > through || !self.may_decide(replicas) {
             // Another leader's decision comes first.
             self.abandon_cleaning(replicas, ctx);
         } else if at.after_ms(DECIDE_AGAIN_MS) <= ctx.now.mono {
-            self.decide(controller, replicas, env, ctx, through);
+            self.decide(replicas, ctx, through);
         }
     }
 
@@ -134,9 +128,9 @@ impl Maintenance {
     }
 
     /// Forgets logs and replicas that are gone.
-    pub(super) fn prune_clean_points(&mut self, replicas: &Replicas, env: &Env) {
+    pub(super) fn prune_clean_points(&mut self, replicas: &Replicas, local: &Local) {
         let Compactor { logs, pruned, .. } = &mut self.compactor;
-        for log in pruned.rotate(logs, env.limits.scan_items_max) {
+        for log in pruned.rotate(logs, local.limits.scan_items_max) {
             let Some(partition) = replicas.partitions.get(&log) else {
                 logs.remove(&log);
                 continue;

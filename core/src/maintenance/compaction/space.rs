@@ -1,8 +1,7 @@
 //! Disk space for a cleaning. It needs room for one segment; if the whole result does not fit, it
 //! runs in stages and waits for the replaced files to be deleted in between.
 
-use crate::controller::Controller;
-use crate::env::{Env, TurnContext};
+use crate::context::{Local, TurnContext};
 use crate::maintenance::Maintenance;
 use crate::replicas::Replicas;
 use crate::seam::Fact;
@@ -33,9 +32,8 @@ impl Maintenance {
     /// Begins the next stage once the files that the last one replaced are deleted.
     pub(super) fn resume_cleaning(
         &mut self,
-        controller: &mut Controller,
         replicas: &mut Replicas,
-        env: &mut Env,
+        local: &Local,
         ctx: &mut TurnContext<'_>,
     ) {
         let now = ctx.now.mono;
@@ -53,7 +51,7 @@ impl Maintenance {
         {
             work.pause = None;
             let step = work.cleaning.begin_stage(round);
-            self.continue_cleaning(controller, replicas, env, ctx, step);
+            self.continue_cleaning(replicas, local, ctx, step);
         } else if now.ms_since(pause.progress_at) >= SPACE_TIMEOUT_MS {
             self.abandon_cleaning(replicas, ctx); // the next attempt warns
         }

@@ -1,7 +1,7 @@
 //! Finds the logs that are to be cleaned, a slice of all logs at a time.
 
 use crate::base::scan::Scan;
-use crate::env::Env;
+use crate::context::Local;
 use crate::maintenance::Maintenance;
 use crate::partition::compaction::{Dirt, Facts, dirt};
 use crate::replicas::Replicas;
@@ -45,11 +45,11 @@ impl Maintenance {
     pub(super) fn survey(
         &mut self,
         replicas: &mut Replicas,
-        env: &Env,
+        local: &Local,
         now: Now,
     ) -> Option<(Vec<LogId>, bool)> {
         let scan = &mut self.compactor.survey.scan;
-        let logs = scan.next(&replicas.partitions, env.limits.scan_items_max, now.mono)?;
+        let logs = scan.next(&replicas.partitions, local.limits.scan_items_max, now.mono)?;
         let wall = replicas.store.wall(now);
         for log in logs {
             let Finding { choice, waits, must_roll } = self.assess(replicas, wall, log);

@@ -15,20 +15,19 @@ pub(crate) enum Cap {
     Producers,
 }
 
+/// Limits the rate of the warnings about one cap.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct CapWatch {
-    /// When the next warning about each [`Cap`] may be logged.
-    warn_at: [Mono; 3],
+pub(crate) struct CapWarning {
+    next_at: Mono,
 }
 
-impl CapWatch {
+impl CapWarning {
     /// Warns, at a limited rate, if a cap has refused a request.
     pub fn report(&mut self, ctx: &mut TurnContext<'_>, cap: Cap, has_refused: bool) {
-        let at = &mut self.warn_at[cap as usize];
-        if !has_refused || ctx.now.mono < *at {
+        if !has_refused || ctx.now.mono < self.next_at {
             return;
         }
-        *at = ctx.now.mono.after_ms(WARN_MS);
+        self.next_at = ctx.now.mono.after_ms(WARN_MS);
         let (key, what, remedy) = match cap {
             Cap::Groups => {
                 ("max.group.state.bytes", "groups, members and offsets", "Delete unused groups")
