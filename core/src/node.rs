@@ -1,15 +1,16 @@
 //! The node: it owns the components, and routes events between them.
 //!
 //! It decides nothing but the order. Components call only those below them; what concerns a
-//! higher one is returned as an event, and handled here. Handlers use the methods in `requests`.
+//! higher one is returned as an event, and handled here. Handlers and the shard call the
+//! components directly.
 
 mod compat;
 mod dynamic;
+mod lending;
 mod lifecycle;
 mod metadata;
 mod peers;
 mod replication;
-mod requests;
 mod state;
 
 pub use crate::context::{RequestContext, Stage, Ticket, TurnContext};
@@ -32,33 +33,38 @@ use crate::peers::listeners::Listeners;
 use crate::quota::Meters;
 use crate::read::Reads;
 use crate::replicas::Replicas;
-use crate::seam::{Completion, Done, Outbox};
+use crate::seam::{Completion, DiskError, Done, FileSlice, Lane, Outbox};
+use crate::validation::Unfit;
 use crate::waits::{Served, Wait, Waits};
 use dynamic::DynamicSettings;
 use rand_chacha::ChaCha8Rng;
 use rand_core::SeedableRng;
-use sordini_log::{LogId, Mono, Note, StorageConfig};
+use sordini_log::clean::Output;
+use sordini_log::{Generation, LogId, Mono, Note, StorageConfig};
 use sordini_marks::Mark;
+use sordini_raft::NodeId;
+use sordini_wire::batch::Batch;
 
 /// One broker's state, but for the sessions of its clients.
 #[derive(Clone, Debug)]
 pub struct Node {
-    local: Local,
-    peers: Peers,
+    /// Only the node changes it.
+    pub(crate) local: Local,
+    pub(crate) peers: Peers,
     /// The requests that wait, and the responses that are ready.
-    waits: Waits,
-    rng: ChaCha8Rng,
+    pub(crate) waits: Waits,
+    pub(crate) rng: ChaCha8Rng,
     /// How much of their quotas clients have used.
-    meters: Meters,
+    pub(crate) meters: Meters,
     /// Results that depend on secrets, which a recording stores in place of those.
-    confidence: Confidence,
-    replicas: Replicas,
+    pub(crate) confidence: Confidence,
+    pub(crate) replicas: Replicas,
     admission: Admission,
-    controller: Controller,
-    coordinators: Coordinators,
+    pub(crate) controller: Controller,
+    pub(crate) coordinators: Coordinators,
     maintenance: Maintenance,
-    reads: Reads,
-    accounts: Accounts,
+    pub(crate) reads: Reads,
+    pub(crate) accounts: Accounts,
     settings: DynamicSettings,
     /// When the next tick of the cluster is due.
     tick_at: Mono,
@@ -214,6 +220,53 @@ impl Node {
                 result,
             ),
         }
+    }
+
+    /// A worker has validated a batch.
+    pub fn checked(
+        &mut self,
+        ctx: &mut TurnContext<'_>,
+        job: (LogId, u32),
+        result: Result<Batch, Unfit>,
+    ) {
+        self.replicas.checked(&self.local, &mut self.peers, &mut self.waits, ctx, job, result)
+    }
+
+    /// A worker has completed a task of a cleaning.
+    pub fn compacted(
+        &mut self,
+        ctx: &mut TurnContext<'_>,
+        number: u64,
+        output: Result<Output, DiskError>,
+    ) {
+        self.maintenance.compacted(&mut self.replicas, &self.local, ctx, number, output);
+        self.propose_compaction(ctx);
+    }
+
+    /// The file part of a response could not be sent.
+    pub fn file_failed(
+        &mut self,
+        ctx: &mut TurnContext<'_>,
+        log: (LogId, Generation),
+        slice: &FileSlice,
+        error: DiskError,
+    ) {
+        self.replicas.file_failed(ctx, log, slice, error)
+    }
+
+    /// A connection to a peer was opened, or has failed.
+    pub fn dialled(&mut self, ctx: &TurnContext<'_>, to: (NodeId, Lane), conn: Option<ConnId>) {
+        self.admission.dialled(&self.replicas, &self.local, &mut self.peers, ctx, to, conn)
+    }
+
+    /// Asks for a checkpoint soon.
+    pub fn want_checkpoint(&mut self) {
+        self.replicas.checkpoints.request(self.local.stage)
+    }
+
+    /// The file system has been resized.
+    pub fn set_disk_size(&mut self, bytes: u64) {
+        self.local.config.disk_bytes = Some(bytes);
     }
 
     /// Runs the timers that are due.

@@ -74,10 +74,10 @@ impl Shard {
             journal: (levels.journal_bytes, levels.journal_used),
             cached: (levels.cached_bytes, levels.unwritten_bytes),
             requests: self.requests().clone(),
-            errors: node.waits().errors().clone(),
-            deleted: node.replicas().partitions.deleted_traffic(),
+            errors: node.waits.errors().clone(),
+            deleted: node.replicas.partitions.deleted_traffic(),
             refusals: self.refusals(),
-            state_bytes: node.coordinator_memory(),
+            state_bytes: node.coordinators.coordinator_memory(),
         }
     }
 }

@@ -100,7 +100,7 @@ impl Shard {
     /// Says what came of things that are said in confidence in the turn that follows, where a life
     /// is lived again.
     pub fn foretell(&mut self, outcomes: Outcomes) {
-        *self.node.confidence_mut() = Confidence::Foretold(outcomes);
+        self.node.confidence = Confidence::Foretold(outcomes);
     }
 
     /// The node, to be looked at.
@@ -110,7 +110,7 @@ impl Shard {
 
     /// A number that two shards share if all that decides what follows is the same in both; see [`digest`].
     pub fn digest(&self) -> u64 {
-        let rng = self.node.rng();
+        let rng = &self.node.rng;
         digest::of(&(self, rng.get_seed(), rng.get_word_pos()))
     }
 
@@ -153,7 +153,7 @@ impl Shard {
     fn serve(&mut self, now: Now, conn: ConnId, out: &mut Outbox) {
         loop {
             let Some(session) = self.sessions.get_mut(&conn) else { return };
-            if self.node.is_finishing() {
+            if self.node.replicas.is_finishing(&self.node.local) {
                 session.finish();
             }
             let next = session.next_frame(now.mono, self.node.limits());
@@ -204,9 +204,13 @@ impl Shard {
                 Ok((call, served)) => {
                     session.stalled_since = None;
                     session.meet(&frame);
-                    let is_futile = self.node.is_cut_off()
+                    let is_futile = self.node.replicas.health.is_cut_off()
                         && matches!(&served, Served::Answer { answer, .. } if answer.lacks_leader());
-                    self.node.settle(call, served);
+                    self.node.replicas.partitions.complete_request(
+                        &mut self.node.waits,
+                        call,
+                        served,
+                    );
                     if is_futile {
                         // Clients prefer a connected broker, and would keep asking this one.
                         self.answer(now, out);
@@ -216,17 +220,17 @@ impl Shard {
                     }
                 }
                 Err(Stop::Stalled { scarce, wait_ms }) => {
-                    let marks = self.node.marks();
+                    let marks = self.node.replicas.store.marks();
                     marks.mark(Mark::RequestStalled);
                     marks.mark_if(Mark::WorkersBusy, scarce == Scarce::Workers);
                     let since = session.hold(frame, now.mono);
                     let due = Some(since.after_ms(wait_ms));
-                    self.node.waits_mut().keep(id, due, Wait::Stalled(scarce));
+                    self.node.waits.keep(id, due, Wait::Stalled(scarce));
                     break;
                 }
                 Err(Stop::Until { need, wait_ms }) => {
                     let since = session.hold(frame, now.mono);
-                    self.node.waits_mut().hold(id, Some(since.after_ms(wait_ms)), need);
+                    self.node.waits.hold(id, Some(since.after_ms(wait_ms)), need);
                     break;
                 }
                 Err(Stop::AtLeader(leader)) => {
@@ -234,7 +238,7 @@ impl Shard {
                     let request =
                         RequestContext { principal, listener, ..RequestContext::default() };
                     let ctx = TurnContext { request, ..context(now, out) };
-                    self.node.pass_to(&ctx, leader, id, &frame);
+                    self.node.controller.forward_to(&mut self.node.peers, &ctx, leader, id, &frame);
                     session.stalled_since = None;
                 }
                 Err(Stop::Elsewhere) => {
@@ -244,10 +248,16 @@ impl Shard {
                     let request =
                         RequestContext { client, principal, listener, ..RequestContext::default() };
                     let ctx = TurnContext { request, ..context(now, out) };
-                    if self.node.pass_on(&ctx, id, &frame) {
+                    if self.node.controller.forward_request(
+                        &self.node.replicas,
+                        &mut self.node.peers,
+                        &ctx,
+                        id,
+                        &frame,
+                    ) {
                         session.stalled_since = None;
                     } else if stalled_ms > LEADERLESS_MS_MAX
-                        || self.node.is_cut_off() && stalled_ms > CUT_OFF_MS_MAX
+                        || self.node.replicas.health.is_cut_off() && stalled_ms > CUT_OFF_MS_MAX
                     {
                         let why =
                             "the request needs the controller, and the cluster currently has none";
@@ -256,11 +266,7 @@ impl Shard {
                     } else {
                         session.hold(frame, now.mono);
                         let need = Need::Told { log: LogId::METADATA };
-                        self.node.waits_mut().hold(
-                            id,
-                            Some(now.mono.after_ms(LEADERLESS_MS)),
-                            need,
-                        );
+                        self.node.waits.hold(id, Some(now.mono.after_ms(LEADERLESS_MS)), need);
                         break;
                     }
                 }
@@ -283,7 +289,7 @@ impl Shard {
         let (sessions, requests) = (&mut self.sessions, &mut self.requests);
         let mut done = |key, since| requests.add(key, now.mono - since);
         let mut of_peers = Vec::new();
-        for (id, reply) in self.node.waits_mut().take_replies() {
+        for (id, reply) in self.node.waits.take_replies() {
             let Some(session) = sessions.get_mut(&id.conn) else {
                 of_peers.push((id, reply));
                 continue;
@@ -296,18 +302,18 @@ impl Shard {
             self.ready.insert(id.conn);
         }
         for (id, reply) in of_peers {
-            self.node.answer_peer(id, reply);
+            self.node.controller.respond_to_peer(&mut self.node.peers, id, reply);
         }
     }
 
     /// Serves the requests that other nodes have passed on.
     fn serve_peers(&mut self, now: Now, out: &mut Outbox) {
-        for asked in self.node.take_forwarded() {
+        for asked in self.node.controller.take_forwarded() {
             // A node that has lost its directory would answer from empty metadata.
             if !matches!(self.node.stage(), Stage::Serving | Stage::Draining)
-                || self.node.is_finishing()
+                || self.node.replicas.is_finishing(&self.node.local)
             {
-                self.node.decline(asked);
+                self.node.controller.decline(&mut self.node.peers, asked);
                 continue;
             }
             let ForwardedRequest { id, listener, host, principal, request: frame, .. } =
@@ -321,16 +327,22 @@ impl Shard {
             };
             let mut ctx = TurnContext { request: request_context, ..context(now, out) };
             let mut served = request(&mut self.node, &mut ctx, id, &frame);
-            if matches!(served, Err(Stop::Until { .. })) && !self.node.will_resend(id) {
+            if matches!(served, Err(Stop::Until { .. }))
+                && !self.node.controller.will_resend(&self.node.peers, id)
+            {
                 // An older node cannot retry, so respond as if the wait had timed out.
                 ctx.request.stalled_ms = u64::from(u32::MAX);
                 served = request(&mut self.node, &mut ctx, id, &frame);
             }
             report_denials(&mut ctx, id.conn, &served, &mut self.refusals);
             match served {
-                Ok((call, served)) => self.node.settle(call, served),
-                Err(Stop::Close(why)) => self.node.reject(id, why),
-                Err(_) => self.node.decline(asked),
+                Ok((call, served)) => self.node.replicas.partitions.complete_request(
+                    &mut self.node.waits,
+                    call,
+                    served,
+                ),
+                Err(Stop::Close(why)) => self.node.waits.respond(id, Reply::Close(why)),
+                Err(_) => self.node.controller.decline(&mut self.node.peers, asked),
             }
         }
     }
@@ -339,29 +351,34 @@ impl Shard {
     /// those that were taken and wait for nothing else any more, then in the order in which they
     /// came.
     fn serve_stalled(&mut self, now: Now, out: &mut Outbox) {
-        self.node.take_up_held(&mut context(now, out));
+        self.node.replicas.resume_appends(
+            &self.node.local,
+            &mut self.node.peers,
+            &mut self.node.waits,
+            &mut context(now, out),
+        );
         self.answer(now, out);
-        let waits = self.node.waits_mut();
+        let waits = &mut self.node.waits;
         for conn in waits.take_timed_out().into_iter().chain(waits.again()) {
             self.serve(now, conn, out);
         }
-        while let Some(id) = self.node.waits().first_for(Scarce::Room)
+        while let Some(id) = self.node.waits.first_for(Scarce::Room)
             && self.node.room() != Room::Full
         {
             self.serve_again(now, id, Scarce::Room, out);
         }
-        while !self.node.workers_are_busy() {
-            let Some(id) = self.node.waits().first_for(Scarce::Workers) else { break };
+        while !self.node.replicas.validation.is_full(&self.node.local.limits) {
+            let Some(id) = self.node.waits.first_for(Scarce::Workers) else { break };
             self.serve_again(now, id, Scarce::Workers, out);
         }
     }
 
     /// Takes up the request that has waited longest.
     fn serve_again(&mut self, now: Now, id: RequestId, scarce: Scarce, out: &mut Outbox) {
-        self.node.waits_mut().take(id);
+        self.node.waits.take(id);
         self.serve(now, id.conn, out);
         // One that found too little stays the first; a later one of its connection is the last.
-        self.node.waits_mut().stay_first(scarce, id);
+        self.node.waits.stay_first(scarce, id);
     }
 
     /// Everything that follows from an event: answers, and who can go on because of them.
@@ -376,15 +393,15 @@ impl Shard {
             while let Some(conn) = self.ready.pop_first() {
                 let is_stalled = self.sessions.get(&conn).is_some_and(Session::is_stalled);
                 // One that waits for nothing any more is only held up by answers not taken.
-                if !is_stalled || !self.node.waits().has_stalled(conn) {
+                if !is_stalled || !self.node.waits.has_stalled(conn) {
                     self.serve(now, conn, out);
                 }
             }
-            if !self.node.has_messages() {
+            if !self.node.coordinators.has_messages() {
                 break;
             }
         }
-        if !self.listening_to_peers && self.node.speaks_to_peers() {
+        if !self.listening_to_peers && self.node.replicas.speaks_to_peers(&self.node.local) {
             self.listening_to_peers = true;
             out.net.push(NetOp::ListenToPeers);
         }
@@ -407,7 +424,7 @@ impl Shard {
         if self.node.stage() != Stage::Draining || self.drained {
             return;
         }
-        if !self.node.is_quiet() {
+        if !self.node.replicas.is_quiet(&self.node.waits) {
             // A deadline in the past would keep the loop busy.
             self.unread_until = self.unread_until.filter(|until| now.mono < *until);
             return;
@@ -493,10 +510,15 @@ fn request(
     let header = request_header_version(ApiKey(key), version).expect("a row of the table");
     ctx.request.client.id = RequestHeader::decode(&mut body, header)?.client_id.unwrap_or_default();
     ctx.request.asks = row.asks;
-    body.limit_request(node.request_items_max(key));
+    body.limit_request(node.coordinators.request_items_max(&node.replicas.metadata, key));
     let mut served = (row.serve)(node, ctx, call, body)?;
     if let Served::Answer { needs, .. } = &mut served {
-        node.confirm_reads(ctx, needs);
+        node.replicas.read_index.confirm_reads(
+            &mut node.replicas.partitions,
+            &mut node.peers,
+            ctx,
+            needs,
+        );
     }
     Ok((call, served))
 }
@@ -533,7 +555,7 @@ impl Machine for Shard {
                 self.count_connection(now, conn);
             }
             Event::Keys { listener, keys } => match Keys::read(&keys) {
-                Ok(keys) => self.node.accounts_mut().0.trust(listener, keys),
+                Ok(keys) => self.node.accounts.trust(listener, keys),
                 Err(why) => {
                     let key = "sasl.oauthbearer.jwks.endpoint.url";
                     out.facts
@@ -550,7 +572,7 @@ impl Machine for Shard {
                     session.sent(bytes);
                     self.ready.insert(conn);
                 }
-                None => self.node.peers_mut().sent(conn, bytes),
+                None => self.node.peers.sent(conn, bytes),
             },
             Event::Bytes { conn, bytes } => match self.sessions.get_mut(&conn) {
                 Some(session) => {
@@ -566,8 +588,8 @@ impl Machine for Shard {
     fn flush(&mut self, now: Now, out: &mut Outbox) {
         self.node.flush(&mut context(now, out));
         self.settle(now, out);
-        if self.node.speaks_to_peers() {
-            self.node.peers_mut().flush(now.mono, out);
+        if self.node.replicas.speaks_to_peers(&self.node.local) {
+            self.node.peers.flush(now.mono, out);
         }
     }
 
@@ -583,7 +605,7 @@ impl Machine for Shard {
     }
 
     fn confided(&mut self) -> Outcomes {
-        self.node.confidence_mut().noted()
+        self.node.confidence.noted()
     }
 
     fn expects_token(&self, conn: ConnId) -> bool {

@@ -79,17 +79,17 @@ impl Knowledge {
 impl Snapshot {
     /// A node's part of it.
     pub fn of(node: &Node) -> Snapshot {
-        let [parked, fetches, lookups, stalled, members, held] = node.waits().count();
+        let [parked, fetches, lookups, stalled, members, held] = node.waits.count();
         Snapshot {
             stalled: stalled + held,
             parked,
-            queued: node.replicas().validation.batches(),
-            reads: node.reads(),
+            queued: node.replicas.validation.batches(),
+            reads: node.replicas.disk_tasks.count(),
             fetches,
             lookups,
             members,
             storage: node.storage().holdings(),
-            left_logs: node.left_logs(),
+            left_logs: node.replicas.left_logs(),
             metadata: node.metadata().digest(),
             groups: node.groups().digest(),
             logs: node.partitions().values().map(|p| (p.log, Knowledge::of(node, p))).collect(),

@@ -103,6 +103,11 @@ pub struct Lsn(pub u64);
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct GroupSeq(pub u64);
 
+/// Counts the starts of a process on one data directory, from 1. Public structs and stored formats
+/// hold the bare number.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct BootNumber(pub u64);
+
 /// Which life of a log a decision belongs to: a completion of another life is dropped (the ABA of
 /// etcd raft's asynchronous storage writes).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]

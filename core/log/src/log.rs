@@ -21,7 +21,7 @@
 use crate::cache::{Cache, Cached};
 use crate::clean::{CleanPoint, Cleaned};
 use crate::disk::Query;
-use crate::id::{Generation, GroupSeq, LogDir, Offset, SegmentName};
+use crate::id::{BootNumber, Generation, GroupSeq, LogDir, Offset, SegmentName};
 use crate::journal::Stored;
 use crate::segment::{Head, LogConfig, Mark, Segment};
 use crate::span::Spans;
@@ -185,8 +185,8 @@ impl Log {
         }
     }
 
-    pub fn generation(&self, boot: u64) -> Generation {
-        Generation { boot, cut: self.cut }
+    pub fn generation(&self, boot: BootNumber) -> Generation {
+        Generation { boot: boot.0, cut: self.cut }
     }
 
     /// Whether a batch that is appended now begins a new segment.

@@ -15,7 +15,7 @@ use crate::replicas::Replicas;
 use crate::seam::Fact;
 use sordini_log::LogId;
 use sordini_raft::NodeId;
-use sordini_raft::consensus::{Configuration, ReplicaId};
+use sordini_raft::consensus::Configuration;
 
 /// Part of every warning about a conflict.
 pub const CONFLICT: &str = "conflicting data directories";
@@ -59,14 +59,14 @@ impl Admission {
         conn: ConnId,
         (hello, directory): (&Hello, &Directory),
     ) -> bool {
-        let Hello { node, life, began, .. } = *hello;
+        let Hello { node, began, .. } = *hello;
         let current = peers.hello(node).filter(|_| peers.is_alive(node));
-        let known = peers.memory.of(node, life);
+        let known = peers.memory.of_directory(node, hello.directory());
         let lost = known.iter().find(|position| position.is_lost_in(&directory.runs)).copied();
         let is_known_process = known.iter().any(|position| position.process == began.process);
         let why = if !peers.nodes().any(|peer| peer == node) {
             format!("node {} is not among the other nodes in --peers, and has not joined", node.0)
-        } else if current.is_some_and(|current| current.life != life) {
+        } else if current.is_some_and(|current| current.directory() != hello.directory()) {
             format!("node {} is already connected, with a different data directory", node.0)
         } else if let Some(conflict) = self.foreign(replicas, local, hello, directory) {
             if current.is_none() {
@@ -137,7 +137,11 @@ impl Admission {
         directory: &Directory,
     ) -> bool {
         let node = hello.node;
-        let stored = self.history.peers.iter().find(|p| (p.node, p.life) == (node, hello.life));
+        let stored = self
+            .history
+            .peers
+            .iter()
+            .find(|p| (p.node, p.directory()) == (node, hello.directory()));
         if let Some(stored) = stored {
             let is_intact = !stored.is_lost_in(&directory.runs);
             let intact = self.is_intact.iter().filter(|(peer, is)| **is && **peer != node);
@@ -277,8 +281,8 @@ fn lineage(
     if ours.version == 0 || theirs.version == 0 {
         return None;
     }
-    let me = ReplicaId { node: local.me(), life: replicas.partitions.directory_id() };
-    let peer = ReplicaId { node: hello.node, life: hello.life };
+    let me = replicas.partitions.directory_id().first_replica(local.me());
+    let peer = hello.directory().first_replica(hello.node);
     let is_related = ours.members().contains(&peer)
         || theirs.members().contains(&me)
         || ours.voters.iter().any(|id| theirs.is_voter(*id));

@@ -5,7 +5,7 @@
 //! that is joining, or one that joined while this node was away and may now be the controller.
 
 use super::Admission;
-use crate::base::ConnId;
+use crate::base::{ConnId, DirectoryId};
 use crate::config::lookup::Lookup;
 use crate::config::throttle::{self, FOLLOWER_RATE};
 use crate::context::Local;
@@ -124,9 +124,11 @@ impl Admission {
         let known = &mut self.acquaintances;
         let before = known.guests.len();
         known.guests.retain(|node, guest| {
-            let life = peers.hello(*node).filter(|_| peers.is_alive(*node)).map(|h| h.life);
-            guest.ticks_left = match life {
-                Some(life) if !metadata.is_decommissioned(*node, life) => GUEST_TICKS,
+            let hello = peers.hello(*node).filter(|_| peers.is_alive(*node));
+            guest.ticks_left = match hello {
+                Some(hello) if !metadata.has_decommissioned(*node, hello.directory()) => {
+                    GUEST_TICKS
+                }
                 _ => guest.ticks_left.saturating_sub(1),
             };
             guest.ticks_left > 0
@@ -145,7 +147,7 @@ impl Admission {
             || !known.registered.contains(&local.me())
                 && replicas
                     .metadata
-                    .is_decommissioned(local.me(), replicas.partitions.directory_id())
+                    .has_decommissioned(local.me(), replicas.partitions.directory_id())
     }
 
     /// Decides whether the sender of a hello may be a peer, and rejects it otherwise.
@@ -161,8 +163,11 @@ impl Admission {
         let is_peer = peers.nodes().any(|peer| peer == node);
         let Some(profile) = peers.offered_profile(conn).cloned() else { return true };
         let is_ours = node != local.me() && profile.to == local.me();
-        if is_peer && !metadata.is_decommissioned(node, hello.life) {
-            let is_new = metadata.nodes().get(&node).is_some_and(|known| known.life != hello.life);
+        if is_peer && !metadata.has_decommissioned(node, hello.directory()) {
+            let is_new = metadata
+                .nodes()
+                .get(&node)
+                .is_some_and(|known| known.directory() != hello.directory());
             let known = peers.address(node).filter(|_| is_new && profile.joins);
             let Some(known) = known.filter(|at| !at.eq_ignore_ascii_case(&profile.address)) else {
                 return true;
@@ -178,7 +183,7 @@ impl Admission {
         if !is_ours || self.foreign(replicas, local, hello, directory).is_some() {
             return true;
         }
-        if metadata.is_decommissioned(node, hello.life) {
+        if metadata.has_decommissioned(node, hello.directory()) {
             // The address of a node that has taken over the id must stay.
             if !metadata.nodes().contains_key(&node) {
                 self.meet(&replicas.metadata, local, peers, node, &profile, FAREWELL_TICKS);
@@ -230,8 +235,8 @@ impl Admission {
     ) {
         let known = &mut self.acquaintances;
         let is_meant = profile.to == local.me();
-        known.is_decommissioned |=
-            is_meant && profile.decommissioned == Some(replicas.partitions.directory_id());
+        known.is_decommissioned |= is_meant
+            && profile.decommissioned.map(DirectoryId) == Some(replicas.partitions.directory_id());
         if !profile.address.is_empty() {
             known.announced.insert(from, profile.address.clone());
         }

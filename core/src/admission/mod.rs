@@ -27,7 +27,7 @@ use membership::Acquaintances;
 use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::{GroupSeq, Room};
 use sordini_raft::NodeId;
-use sordini_raft::consensus::{Configuration, ReplicaId};
+use sordini_raft::consensus::Configuration;
 
 /// Ticks that admission waits for a peer that cannot be dialled.
 const DOWN_TICKS: u16 = 3;
@@ -212,8 +212,8 @@ impl Admission {
         all: Vec<Position>,
     ) {
         for position in all {
-            let is_own =
-                (position.node, position.life) == (local.me(), replicas.partitions.directory_id());
+            let is_own = (position.node, position.directory())
+                == (local.me(), replicas.partitions.directory_id());
             if is_own && position.is_lost_in(&self.history.runs) {
                 return ctx.facts.push(self.stale(from, position.groups));
             }
@@ -326,11 +326,10 @@ impl Admission {
         if !is_first || !peers.is_admitted || replicas.partitions.metadata_replicas().version > 0 {
             return None;
         }
-        let mut voters =
-            vec![ReplicaId { node: local.me(), life: replicas.partitions.directory_id() }];
+        let mut voters = vec![replicas.partitions.directory_id().first_replica(local.me())];
         for node in peers.nodes() {
             let hello = peers.hello(node).filter(|hello| hello.members == 0)?;
-            voters.push(ReplicaId { node, life: hello.life });
+            voters.push(hello.directory().first_replica(node));
         }
         voters.sort_unstable();
         let learners = voters.split_off(voter_count(voters.len()));
@@ -344,7 +343,7 @@ impl Admission {
 pub(crate) fn hello(replicas: &Replicas, local: &Local, peers: &Peers, lane: Lane) -> Hello {
     Hello {
         node: local.me(),
-        life: replicas.partitions.directory_id(),
+        life: replicas.partitions.directory_id().0,
         cluster: replicas.metadata.cluster_id().map(str::to_owned),
         members: replicas.partitions.metadata_replicas().version,
         endpoints: local.config.endpoints.clone(),

@@ -38,7 +38,8 @@ pub fn handle(
         return Ok(Served::now(answer(ErrorCode::INVALID_REQUEST)));
     }
     wait_for_room(node, ctx)?;
-    let partition = node.offsets_partition(&request.group_id);
+    let partition =
+        node.coordinators.offsets_partition(&node.replicas, &node.local, &request.group_id);
     let who = Producer { id: request.producer_id, epoch: request.producer_epoch };
     match node.transact(ctx, id, |all, turn| all.add(turn, id, who, [partition], 0)) {
         Ok(((), needs)) => Ok(Served::after(needs, answer(ErrorCode::NONE))),

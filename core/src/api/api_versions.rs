@@ -66,7 +66,7 @@ pub fn handle(
 }
 
 fn describe(node: &Node) -> ApiVersionsResponse {
-    let (range, level) = (node.local().supported_levels(), node.metadata().feature_level());
+    let (range, level) = (node.local.supported_levels(), node.metadata().feature_level());
     let own = (FeatureLevel::NAME, [range.min, range.max, level].map(|level| level.0 as i16));
     let fixed = FIXED_FEATURES.map(|(name, level)| (name, [level; 3]));
     let mut response = ApiVersionsResponse {

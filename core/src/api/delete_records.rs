@@ -76,8 +76,8 @@ fn delete(
     if !node.rights(ctx).may(Operation::Delete, Kind::Topic, topic) {
         return (result(-1, ErrorCode::TOPIC_AUTHORIZATION_FAILED), None);
     }
-    let Some(log) = node.log_of(&TopicRef::Name(topic), partition_index) else {
-        let code = match node.is_controller() {
+    let Some(log) = node.replicas.metadata.log_of(&TopicRef::Name(topic), partition_index) else {
+        let code = match node.replicas.is_controller() {
             true => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
             false => ErrorCode::NOT_LEADER_OR_FOLLOWER,
         };
@@ -86,10 +86,10 @@ fn delete(
     if is_internal(topic) {
         return (result(-1, ErrorCode::INVALID_TOPIC_EXCEPTION), None);
     }
-    if !node.leads(log) {
+    if !node.replicas.partitions.leads(log) {
         return (result(-1, ErrorCode::NOT_LEADER_OR_FOLLOWER), None);
     }
-    let config = &node.partition(log).config;
+    let config = &node.replicas.partition(log).config;
     if config.cleanup_compact && !config.cleanup_delete {
         return (result(-1, ErrorCode::POLICY_VIOLATION), None);
     }
@@ -100,7 +100,7 @@ fn delete(
             Err(_) => return (result(-1, ErrorCode::OFFSET_OUT_OF_RANGE), None),
         },
     };
-    match node.run(ctx, PartOp::DeleteRecords { log, to }) {
+    match node.replicas.run(&node.local, &mut node.peers, ctx, PartOp::DeleteRecords { log, to }) {
         PartDone::Trimmed { low_watermark, need } => {
             (result(low_watermark.wire(), ErrorCode::NONE), Some(need))
         }

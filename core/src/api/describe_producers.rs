@@ -29,7 +29,7 @@ pub fn handle(
     let mut described = BTreeSet::new();
     for mut topic in request.topics {
         topic.partition_indexes.retain(|index| {
-            let log = node.log_of(&TopicRef::Name(&topic.name), *index);
+            let log = node.replicas.metadata.log_of(&TopicRef::Name(&topic.name), *index);
             log.is_none_or(|log| described.insert(log))
         });
         let may_read = node.rights(ctx).may(Operation::Read, Kind::Topic, &topic.name);
@@ -43,7 +43,8 @@ pub fn handle(
                     ..Default::default()
                 };
             }
-            let Some(log) = node.log_of(&TopicRef::Name(&topic.name), *index) else {
+            let Some(log) = node.replicas.metadata.log_of(&TopicRef::Name(&topic.name), *index)
+            else {
                 let code = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
                 let why = match check_name(&topic.name) {
                     // As Kafka: words only where the whole topic is unknown.
@@ -60,15 +61,15 @@ pub fn handle(
                     ..Default::default()
                 };
             };
-            if !node.leads(log) && !node.follows(log) {
+            if !node.replicas.partitions.leads(log) && !node.replicas.partitions.follows(log) {
                 return PartitionResponse {
                     partition_index: *index,
                     error_code: ErrorCode::NOT_LEADER_OR_FOLLOWER.0,
                     ..Default::default()
                 };
             }
-            let partition = node.partition(log);
-            needs.add(node.leads(log).then(|| partition.all_committed()));
+            let partition = node.replicas.partition(log);
+            needs.add(node.replicas.partitions.leads(log).then(|| partition.all_committed()));
             let producers = partition.producers.list().map(|producer| {
                 let open = partition.transactions.first_of(producer.id);
                 ProducerState {

@@ -47,7 +47,7 @@ pub fn handle(
             ..DescribeQuorumResponse::default()
         }));
     }
-    if !node.is_cut_off() {
+    if !node.replicas.health.is_cut_off() {
         needs_controller(node)?;
     }
     let wants_health = request.unknown_tags.as_slice().iter().any(|one| one.tag == HEALTH_TAG);
@@ -94,7 +94,7 @@ fn health(data: Option<Bytes>) -> UnknownTags {
 
 fn condition(node: &Node, id: &ReplicaId) -> Option<Condition> {
     match id.node == node.me() {
-        true if node.is_clustered() => Some(node.replicas().health.condition()),
+        true if node.local.is_clustered() => Some(node.replicas.health.condition()),
         true => Some(Condition::Healthy),
         false => node.peers().condition(id.node),
     }
@@ -111,7 +111,7 @@ fn unknown(partition_index: i32) -> QuorumPartition {
 }
 
 fn quorum(node: &Node, ctx: &TurnContext<'_>, wants_health: bool) -> QuorumPartition {
-    let replica = &node.partition(LogId::METADATA).replicated.replica;
+    let replica = &node.replicas.partition(LogId::METADATA).replicated.replica;
     let (me, end, now_ms) = (replica.me(), replica.log().end(), ctx.now.wall.0);
     let describe = |id: &ReplicaId| {
         let follower = replica.followers().iter().find(|follower| follower.id == *id);
@@ -136,7 +136,7 @@ fn quorum(node: &Node, ctx: &TurnContext<'_>, wants_health: bool) -> QuorumParti
     };
     let members = &replica.hard().configuration;
     let joining = members.incoming.iter().filter(|id| !members.voters.contains(id));
-    let (code, leader_id) = match node.is_controller() {
+    let (code, leader_id) = match node.replicas.is_controller() {
         true => (ErrorCode::NONE, me.node.0),
         false => (ErrorCode::NOT_LEADER_OR_FOLLOWER, -1),
     };
@@ -145,7 +145,7 @@ fn quorum(node: &Node, ctx: &TurnContext<'_>, wants_health: bool) -> QuorumParti
         error_message: (leader_id < 0).then(|| Str::of("this node cannot reach a controller")),
         leader_id,
         leader_epoch: replica.epoch() as i32,
-        high_watermark: node.partition(LogId::METADATA).high_watermark().wire(),
+        high_watermark: node.replicas.partition(LogId::METADATA).high_watermark().wire(),
         current_voters: members.voters.iter().chain(joining).map(describe).collect(),
         observers: members.learners.iter().map(describe).collect(),
         ..QuorumPartition::default()

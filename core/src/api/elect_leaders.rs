@@ -46,11 +46,23 @@ pub fn handle(
     for topic in &response.replica_election_results {
         for granted in topic.partition_result.iter().filter(|result| result.error_code == 0) {
             if request.election_type == UNCLEAN {
-                node.request_unclean(ctx, &topic.topic, granted.partition_id);
+                let metadata = &node.replicas.metadata;
+                if let Some(id) = metadata.topic(&topic.topic).map(|topic| topic.id) {
+                    node.controller.request_unclean(
+                        metadata,
+                        ctx.now.mono,
+                        (id, granted.partition_id),
+                    );
+                }
             } else if let Some(log) =
-                node.log_of(&TopicRef::Name(&topic.topic), granted.partition_id)
+                node.replicas.metadata.log_of(&TopicRef::Name(&topic.topic), granted.partition_id)
             {
-                node.request_preferred(log);
+                node.replicas.transfers.request_preferred(
+                    &node.replicas.partitions,
+                    &node.replicas.leaders,
+                    &mut node.peers,
+                    log,
+                );
             }
         }
     }

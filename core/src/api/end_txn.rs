@@ -42,7 +42,7 @@ pub fn handle(
     wait_for_room(node, ctx)?;
     let who = Producer { id: request.producer_id, epoch: request.producer_epoch };
     // Only then it is given another id.
-    if who.is_used_up() && !node.keep_producer_ids(ctx)? {
+    if who.is_used_up() && !node.ensure_producer_id(ctx)? {
         return Ok(Served::now(failed(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)));
     }
     if request.committed {
@@ -69,7 +69,7 @@ pub fn handle(
 
 /// Holds a commit while a backup reads the end offsets, and counts it afterwards.
 fn pass_commit_gate(node: &mut Node, ctx: &TurnContext<'_>) -> Result<(), Stop> {
-    let (gate, stalled_ms) = (node.commit_gate(), ctx.request.stalled_ms);
+    let (gate, stalled_ms) = (node.coordinators.commit_gate(), ctx.request.stalled_ms);
     if ctx.now.mono < gate.paused_until && stalled_ms < PAUSE_MS_MAX {
         let need = Need::Told { log: LogId::METADATA };
         return Err(Stop::Until { need, wait_ms: stalled_ms + PAUSE_POLL_MS });

@@ -83,12 +83,19 @@ pub fn handle(
     };
     let (now, cap) = (ctx.now.mono, node.config().caps.session_partitions);
     if session.epoch == 0 {
-        node.fetch_sessions().close(session.id);
+        node.reads.fetch_sessions().close(session.id);
         let is_cached = authorize(node, ctx, &mut session.targets)
-            && node.fetch_sessions().fit(now, session.targets.len(), cap);
+            && node.reads.fetch_sessions().fit(now, session.targets.len(), cap);
         session.epoch = if is_cached { 0 } else { -1 };
     }
-    let opened = node.open_fetch_session(now, session);
+    let opened = node.reads.open_session(
+        &node.replicas,
+        &node.local,
+        &mut node.waits,
+        &mut node.rng,
+        now,
+        session,
+    );
     let (mut session, mut targets) = match opened {
         Ok(opened) => opened,
         Err(why) => {
@@ -103,9 +110,9 @@ pub fn handle(
     };
     let may_cache = authorize(node, ctx, &mut targets);
     if let SessionUse::Incremental { id } = session
-        && !(may_cache && node.fetch_sessions().fit(now, 0, cap))
+        && !(may_cache && node.reads.fetch_sessions().fit(now, 0, cap))
     {
-        targets = node.fetch_sessions().dissolve(id).unwrap_or(targets);
+        targets = node.reads.fetch_sessions().dissolve(id).unwrap_or(targets);
         authorize(node, ctx, &mut targets);
         session = SessionUse::None;
     }
@@ -115,11 +122,18 @@ pub fn handle(
         }
     }
     // More than its partitions may give cannot come, however long the fetch waits.
-    let idle = node.fetch_sessions().idle_bytes_max(session);
+    let idle = node.reads.fetch_sessions().idle_bytes_max(session);
     let most: u64 = targets.iter().map(|target| target.bytes_max.max(0) as u64).chain(idle).sum();
     options.bytes_min = options.bytes_min.min(most.max(1));
     let (reads, has_idle) = (Vec::new(), idle.is_some());
-    Ok(node.fetch(ctx, Fetch { call, options, targets, session, reads, outstanding: 0, has_idle }))
+    Ok(node.reads.fetch(
+        &mut node.replicas,
+        &node.local,
+        &mut node.peers,
+        &node.waits,
+        ctx,
+        Fetch { call, options, targets, session, reads, outstanding: 0, has_idle },
+    ))
 }
 
 /// Marks the partitions that the client may not read. Returns whether a session may hold them: it
@@ -128,7 +142,7 @@ fn authorize(node: &Node, ctx: &TurnContext<'_>, targets: &mut [Target]) -> bool
     let (rights, mut may_cache, mut missing) = (node.rights(ctx), true, 0);
     for of_topic in targets.chunk_by_mut(|a, b| a.topic == b.topic) {
         let key = of_topic[0].topic.clone();
-        let name = node.topic_name(&key.as_ref());
+        let name = node.replicas.metadata.topic_name(&key.as_ref());
         let is_denied = name.is_some_and(|name| !rights.may(Operation::Read, Kind::Topic, name));
         may_cache &=
             !is_denied && name.map_or(!rights.are_checked(), |n| n.len() <= NAME_BYTES_MAX);
@@ -145,9 +159,14 @@ fn authorize(node: &Node, ctx: &TurnContext<'_>, targets: &mut [Target]) -> bool
 /// another rack.
 fn nearer(node: &Node, target: &Target, rack: &str) -> Option<NodeId> {
     let topic = target.topic.as_ref();
-    let log = node.log_of(&topic, target.partition).filter(|log| node.leads(*log))?;
+    let log = node
+        .replicas
+        .metadata
+        .log_of(&topic, target.partition)
+        .filter(|log| node.replicas.partitions.leads(*log))?;
     let from = Offset(u64::try_from(target.offset).ok()?);
-    (node.config().rack.as_deref() != Some(rack)).then(|| node.follower_in(log, rack, from))?
+    (node.config().rack.as_deref() != Some(rack))
+        .then(|| node.replicas.partitions.follower_in(&node.peers, log, rack, from))?
 }
 
 fn key(by_id: bool, name: &Str, id: Uuid) -> TopicKey {
@@ -162,7 +181,7 @@ fn allowance(node: &mut Node, ctx: &TurnContext<'_>) -> (u64, bool) {
     };
     let window = node.config().quota_windows.requests;
     let bytes = (account.rate * window.as_secs_f64()) as u64;
-    (bytes, node.exceeds_quota(ctx.now.mono, account))
+    (bytes, !node.meters.purse(ctx.now.mono, window, Some(account)).owed().is_zero())
 }
 
 fn targets(request: &FetchRequest, by_id: bool) -> Vec<Target> {

@@ -124,13 +124,13 @@ fn made(topic: Result<Need, TopicError>) -> (Result<(), Refusal>, Needs) {
 /// Whether the partition of a key has no reachable leader, but enough replicas to elect one.
 /// Without them the error comes at once, since a held request delays its whole connection.
 fn is_electing(node: &Node, topic: &str, key: &str) -> bool {
-    let Some(topic) = node.metadata().topic(topic).filter(|_| node.is_clustered()) else {
+    let Some(topic) = node.metadata().topic(topic).filter(|_| node.local.is_clustered()) else {
         return false;
     };
     let partition = &topic.partitions[partition_of(key, topic.partitions.len()) as usize];
     let is_up = |id| id == node.config().node_id || node.peers().is_reachable(id);
-    node.leader_of(partition.log).is_none_or(|(leader, _)| !is_up(leader))
-        && !node.is_cut_off()
+    node.replicas.leader_of(partition.log).is_none_or(|(leader, _)| !is_up(leader))
+        && !node.replicas.health.is_cut_off()
         && partition.members.is_quorum(|replica| is_up(replica.node))
 }
 
@@ -143,12 +143,12 @@ fn home(
 ) -> Result<(NodeId, Endpoint), Refusal> {
     let nobody =
         || Refusal::new(ErrorCode::COORDINATOR_NOT_AVAILABLE, "coordinator is unavailable");
-    if !node.is_clustered() {
+    if !node.local.is_clustered() {
         return Ok((node.config().node_id, node.config().endpoint(listener).clone()));
     }
     let partitions = &node.metadata().topic(topic).ok_or_else(nobody)?.partitions;
     let log = partitions[partition_of(key, partitions.len()) as usize].log;
-    let (leader, _) = node.leader_of(log).ok_or_else(nobody)?;
+    let (leader, _) = node.replicas.leader_of(log).ok_or_else(nobody)?;
     let endpoint = node.endpoint_of(leader, listener).ok_or_else(nobody)?;
     Ok((leader, endpoint))
 }

@@ -32,12 +32,16 @@ pub fn handle(
         return Ok(Served::now(failed(code)));
     }
     wait_for_room(node, ctx)?;
-    if !node.keep_producer_ids(ctx)? {
+    if !node.ensure_producer_id(ctx)? {
         return Ok(Served::now(failed(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)));
     }
     let Some(id) = &request.transactional_id else {
-        let needs = mutant!(B16, Needs::from(node.producer_ids_last()), Needs::none());
-        let id = node.next_producer_id();
+        let needs = mutant!(
+            B16,
+            Needs::from(node.controller.producer_ids_need(&node.replicas, &node.local)),
+            Needs::none()
+        );
+        let id = node.controller.unused_producer_ids().next().expect("a block is reserved");
         return Ok(Served::after(needs, granted(Producer { id, epoch: 0 })));
     };
     let (id_now, epoch) = (request.producer_id, request.producer_epoch);

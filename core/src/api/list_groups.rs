@@ -30,7 +30,7 @@ pub fn handle(
     let wanted = |filter: &BTreeSet<String>, word: &str| {
         filter.is_empty() || filter.contains(&word.to_ascii_lowercase())
     };
-    let (listed, needs, complete) = node.groups_listed(ctx);
+    let (listed, needs, complete) = node.coordinators.list_groups(&node.replicas, ctx);
     let rights = node.rights(ctx).quiet();
     let may_see_all = rights.may_cluster(Operation::Describe);
     let fits = |group: &Listed| {

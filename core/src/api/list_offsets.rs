@@ -14,9 +14,8 @@ use crate::base::{Call, ListenerId};
 use crate::fetch::check_epoch;
 use crate::metadata::{NodeId, TopicRef};
 use crate::node::{Node, TurnContext};
-use crate::offsets::Asked;
-use crate::offsets::Search;
 pub use crate::offsets::Shape;
+use crate::offsets::{Asked, Lookup, Search};
 use crate::response::read_error_code;
 use crate::waits::Served;
 use sordini_btree::{BTreeMap, BTreeSet};
@@ -76,10 +75,16 @@ pub fn handle(
             if twice && !refused.insert(partition) {
                 continue;
             }
-            let log = node.log_of(&TopicRef::Name(&topic.name), partition);
-            shape.needs.add(node.started(log));
+            let log = node.replicas.metadata.log_of(&TopicRef::Name(&topic.name), partition);
+            shape.needs.add(node.replicas.partitions.log_start_need(&node.waits, log));
             // A replaced leader would show an end offset below one that its successor has shown.
-            shape.needs.add(log.filter(|_| may_see).and_then(|log| node.still_leads(log)));
+            shape.needs.add(log.filter(|_| may_see).and_then(|log| {
+                node.replicas.read_index.confirm_leadership(
+                    &mut node.replicas.partitions,
+                    &mut node.peers,
+                    log,
+                )
+            }));
             let ready = match (twice, request.isolation_level) {
                 _ if !may_see => Err(failed(ErrorCode::TOPIC_AUTHORIZATION_FAILED)),
                 (true, _) => Err(failed(ErrorCode::INVALID_REQUEST)),
@@ -106,16 +111,21 @@ pub fn handle(
         }
         shape.topics.push((topic.name, partitions));
     }
-    Ok(node.look_up(ctx, call, shape, slots, due))
+    Ok(node.reads.look_up(
+        &mut node.replicas,
+        &node.waits,
+        ctx,
+        Lookup::new(call, shape, slots, due),
+    ))
 }
 
 /// The reachable peer that leads the first partition of a request, if this node leads none.
 fn remote_leader(node: &Node, request: &ListOffsetsRequest) -> Option<NodeId> {
     let logs = request.topics.iter().flat_map(|topic| {
-        let log = |index| node.log_of(&TopicRef::Name(&topic.name), index);
+        let log = |index| node.replicas.metadata.log_of(&TopicRef::Name(&topic.name), index);
         topic.partitions.iter().filter_map(move |p| log(p.partition_index))
     });
-    let mut leaders = logs.filter_map(|log| Some(node.leader_of(log)?.0));
+    let mut leaders = logs.filter_map(|log| Some(node.replicas.leader_of(log)?.0));
     let first = leaders.next().filter(|leader| node.peers().is_heard(*leader))?;
     leaders.all(|leader| leader != node.me()).then_some(first)
 }
@@ -148,16 +158,21 @@ fn ask(
     if known_since(asked.timestamp).is_none_or(|since| version < since) {
         return Err(failed(ErrorCode::UNSUPPORTED_VERSION));
     }
-    let log = node.log_of(&TopicRef::Name(topic), asked.partition_index).ok_or_else(|| {
-        failed(match node.is_controller() {
-            true => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
-            false => ErrorCode::NOT_LEADER_OR_FOLLOWER,
-        })
-    })?;
-    if !(node.leads(log) || is_debugging && node.follows(log)) {
+    let log =
+        node.replicas.metadata.log_of(&TopicRef::Name(topic), asked.partition_index).ok_or_else(
+            || {
+                failed(match node.replicas.is_controller() {
+                    true => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+                    false => ErrorCode::NOT_LEADER_OR_FOLLOWER,
+                })
+            },
+        )?;
+    if !(node.replicas.partitions.leads(log)
+        || is_debugging && node.replicas.partitions.follows(log))
+    {
         return Err(failed(ErrorCode::NOT_LEADER_OR_FOLLOWER));
     }
-    let partition = node.partition(log);
+    let partition = node.replicas.partition(log);
     check_epoch(partition, asked.current_leader_epoch).map_err(|e| failed(read_error_code(e)))?;
     let until = match isolation_level {
         1 => partition.last_stable_offset(),

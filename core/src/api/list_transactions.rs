@@ -39,7 +39,7 @@ pub fn handle(
     let Ok(mut pattern) = pattern.transpose() else {
         return failed(ErrorCode::INVALID_REGULAR_EXPRESSION);
     };
-    let (all, needs) = node.transactions_listed(ctx);
+    let (all, needs) = node.coordinators.list_transactions(&node.replicas, ctx);
     let named = |name: &Str| Status::ALL.into_iter().find(|status| status.name() == &**name);
     let (known, unknown): (Vec<Str>, Vec<Str>) =
         request.state_filters.into_iter().partition(|name| named(name).is_some());

@@ -50,7 +50,7 @@ pub fn handle(
     // A partition has its leader once it is committed, so the request is served again then.
     if ctx.request.stalled_ms < CREATION_MS {
         let missing = missing(node.metadata(), &request);
-        let (exists_soon, need) = node.admin(ctx, |admin| {
+        let (exists_soon, need) = node.propose(ctx, |admin| {
             let mut exists_soon = false;
             for name in missing {
                 if admin.draft.logs_created() >= PARTITIONS_PER_TURN {
@@ -65,7 +65,7 @@ pub fn handle(
             return Err(Stop::Until { need, wait_ms: CREATION_MS });
         }
     }
-    let (response, need) = node.admin(ctx, |admin| answer(admin, &request, version));
+    let (response, need) = node.propose(ctx, |admin| answer(admin, &request, version));
     Ok(Served::after(need, response))
 }
 

@@ -92,7 +92,14 @@ pub fn handle(
         partitions.filter(|p| p.error_code == 0).for_each(|p| p.error_code = code.0);
         named.clear();
     }
-    Ok(node.respond_by_name(ctx, call, named, needs, answer))
+    Ok(node.coordinators.respond_by_name(
+        &mut node.replicas,
+        &mut node.peers,
+        ctx,
+        call,
+        named,
+        (needs, answer.into()),
+    ))
 }
 
 /// The topics that this node has taken the names in a request for.

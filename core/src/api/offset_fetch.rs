@@ -71,7 +71,14 @@ pub fn handle(
         }
         _ => before_groups(call.version, answer(node, one_group(request))),
     };
-    Ok(node.respond_by_name(ctx, call, named, needs, answer))
+    Ok(node.coordinators.respond_by_name(
+        &mut node.replicas,
+        &mut node.peers,
+        ctx,
+        call,
+        named,
+        (needs, answer.into()),
+    ))
 }
 
 /// The group of a request that has only one.

@@ -43,10 +43,17 @@ pub fn handle(
                 Err(why) => end.error_code = error_code(why).0,
             }
             // Where the log starts may be the end that was told.
-            let log = node.log_of(&TopicRef::Name(&result.topic), asked.partition);
-            needs.add(node.started(log));
+            let log =
+                node.replicas.metadata.log_of(&TopicRef::Name(&result.topic), asked.partition);
+            needs.add(node.replicas.partitions.log_start_need(&node.waits, log));
             // A client would take a replaced leader's end offset for a truncation.
-            needs.add(log.filter(|_| may_see).and_then(|log| node.still_leads(log)));
+            needs.add(log.filter(|_| may_see).and_then(|log| {
+                node.replicas.read_index.confirm_leadership(
+                    &mut node.replicas.partitions,
+                    &mut node.peers,
+                    log,
+                )
+            }));
             result.partitions.push(end);
         }
         answer.topics.push(result);
@@ -59,15 +66,15 @@ fn end_of(
     topic: &str,
     asked: &OffsetForLeaderPartition,
 ) -> Result<Option<(i32, i64)>, ReadError> {
-    let log = node.log_of(&TopicRef::Name(topic), asked.partition);
-    let log = log.ok_or(match node.is_controller() {
+    let log = node.replicas.metadata.log_of(&TopicRef::Name(topic), asked.partition);
+    let log = log.ok_or(match node.replicas.is_controller() {
         true => ReadError::UnknownPartition,
         false => ReadError::NotLeader,
     })?;
-    if !node.leads(log) {
+    if !node.replicas.partitions.leads(log) {
         return Err(ReadError::NotLeader);
     }
-    let partition = node.partition(log);
+    let partition = node.replicas.partition(log);
     check_epoch(partition, asked.current_leader_epoch)?;
     let Ok(epoch) = u32::try_from(asked.leader_epoch) else { return Ok(None) };
     // A client may not learn of an end that could still vanish.

@@ -86,10 +86,13 @@ pub fn handle(
     hold_for_transfer(node, ctx, &places, call.version, timeout_ms)?;
     // A node without room must still send clients on to the leaders.
     let is_led = |place: &Place| {
-        node.log_of(&place.topic(call.version), place.index).is_some_and(|log| node.leads(log))
+        node.replicas
+            .metadata
+            .log_of(&place.topic(call.version), place.index)
+            .is_some_and(|log| node.replicas.partitions.leads(log))
     };
     let room = match node.room() {
-        Room::Full | Room::ReadOnly if node.is_clustered() && !places.iter().any(is_led) => {
+        Room::Full | Room::ReadOnly if node.local.is_clustered() && !places.iter().any(is_led) => {
             Room::Free
         }
         room => room,
@@ -97,7 +100,8 @@ pub fn handle(
     let scarce = match room {
         Room::Full => Some(Scarce::Room),
         Room::Free
-            if node.workers_are_busy() && adds_work(node, ctx.now, &places, call.version) =>
+            if node.replicas.validation.is_full(&node.local.limits)
+                && adds_work(node, ctx.now, &places, call.version) =>
         {
             Some(Scarce::Workers)
         }
@@ -114,7 +118,7 @@ pub fn handle(
         -1..=1 => None,
         _ => Some(ErrorCode::INVALID_REQUIRED_ACKS),
     };
-    node.marks().mark_if(Mark::WriteRefused, room == Room::ReadOnly);
+    node.replicas.store.marks().mark_if(Mark::WriteRefused, room == Room::ReadOnly);
     if let (Some(id), None) = (&transactional_id, refused) {
         join(node, ctx, call.version, id, &mut places)?;
     }
@@ -165,12 +169,13 @@ fn hold_for_transfer(
     version: i16,
     timeout_ms: u64,
 ) -> Result<(), Stop> {
-    let (replicas, wait_ms) = (node.replicas(), timeout_ms.min(TRANSFER_WAIT_MS));
+    let (replicas, wait_ms) = (&node.replicas, timeout_ms.min(TRANSFER_WAIT_MS));
     if !replicas.transfers.is_active() || ctx.request.stalled_ms >= wait_ms {
         return Ok(());
     }
-    let mut logs =
-        places.iter().filter_map(|place| node.log_of(&place.topic(version), place.index));
+    let mut logs = places
+        .iter()
+        .filter_map(|place| node.replicas.metadata.log_of(&place.topic(version), place.index));
     match logs.find(|log| replicas.transfers.has(*log)) {
         Some(log) => Err(Stop::Until { need: Need::Told { log }, wait_ms }),
         None => Ok(()),
@@ -180,14 +185,18 @@ fn hold_for_transfer(
 /// Whether a topic wants its records on more replicas than are in sync. Notes whether it wants
 /// more than a majority.
 fn lacks_copies(node: &Node, place: &Place, version: i16, produce: &mut Produce) -> bool {
-    if !node.is_clustered() {
+    if !node.local.is_clustered() {
         return false;
     }
-    let log = node.log_of(&place.topic(version), place.index).filter(|log| node.leads(*log));
-    let wanted = log.and_then(|log| Some((log, node.partition(log).copies_wanted()?)));
+    let log = node
+        .replicas
+        .metadata
+        .log_of(&place.topic(version), place.index)
+        .filter(|log| node.replicas.partitions.leads(*log));
+    let wanted = log.and_then(|log| Some((log, node.replicas.partition(log).copies_wanted()?)));
     let Some((log, wanted)) = wanted else { return false };
     produce.wants_copies = true;
-    node.isr_len(log) < wanted
+    node.replicas.leaders.isr_len(log) < wanted
 }
 
 /// Who leads a partition, for a client that came to the wrong node.
@@ -197,8 +206,9 @@ fn leader(
     place: &Place,
     produce: &mut Produce,
 ) -> Option<LeaderIdAndEpoch> {
-    let log = node.log_of(&place.topic(produce.call().version), place.index)?;
-    let (broker, epoch) = node.leader_for(log, ctx.request.listener)?;
+    let log = node.replicas.metadata.log_of(&place.topic(produce.call().version), place.index)?;
+    let (broker, epoch) =
+        node.replicas.leader_for(&node.local, &node.peers, log, ctx.request.listener)?;
     if produce.leaders.iter().all(|leader| leader.node_id != broker.node.0) {
         produce.leaders.push(NodeEndpoint {
             node_id: broker.node.0,
@@ -230,7 +240,7 @@ fn check_rights(
     let may_transact =
         transactional_id.is_none_or(|id| rights.may(Operation::Write, Kind::TransactionalId, id));
     for place in places {
-        let name = node.topic_name(&place.topic(version));
+        let name = node.replicas.metadata.topic_name(&place.topic(version));
         let may_write = name.is_none_or(|name| rights.may(Operation::Write, Kind::Topic, name));
         place.excluded = match (may_transact, may_write) {
             (false, _) => Some(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED),
@@ -243,10 +253,13 @@ fn check_rights(
 /// Whether any of these batches would have to wait for a worker.
 fn adds_work(node: &Node, now: Now, places: &[Place], version: i16) -> bool {
     places.iter().filter(|place| place.excluded.is_none()).any(|place| {
-        let Some(log) = node.log_of(&place.topic(version), place.index) else { return false };
+        let Some(log) = node.replicas.metadata.log_of(&place.topic(version), place.index) else {
+            return false;
+        };
         let records = place.data.records.clone().and_then(|r| r.contiguous()).unwrap_or_default();
-        node.leads(log)
-            && Batch::parse(records).is_ok_and(|batch| node.needs_worker(now, log, batch))
+        node.replicas.partitions.leads(log)
+            && Batch::parse(records)
+                .is_ok_and(|batch| node.replicas.needs_worker(&node.local, now, log, batch))
     })
 }
 
@@ -264,11 +277,12 @@ fn join(
     for place in places.iter_mut().filter(|place| place.excluded.is_none()) {
         let topic = place.topic(version);
         let records = place.data.records.clone().and_then(|r| r.contiguous()).unwrap_or_default();
-        let (Some(log), Ok(batch)) = (node.log_of(&topic, place.index), Batch::parse(records))
+        let (Some(log), Ok(batch)) =
+            (node.replicas.metadata.log_of(&topic, place.index), Batch::parse(records))
         else {
             continue; // the answer will say what is wrong
         };
-        if batch.attributes().transactional() && node.leads(log) {
+        if batch.attributes().transactional() && node.replicas.partitions.leads(log) {
             if id.is_empty() {
                 place.excluded = Some(ErrorCode::INVALID_REQUEST);
                 continue;
@@ -338,30 +352,40 @@ fn append(
         return Some(failed(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED));
     }
     let topic = place.topic(call.version);
-    let Some(log) = node.log_of(&topic, place.index) else {
-        if !node.is_controller() {
+    let Some(log) = node.replicas.metadata.log_of(&topic, place.index) else {
+        if !node.replicas.is_controller() {
             // It may be too new for this node to have heard of it.
             return Some(failed(ErrorCode::NOT_LEADER_OR_FOLLOWER));
         }
         let no_id = matches!(topic, TopicRef::Id(id) if node.metadata().topic_by_id(id).is_none());
         return Some(unknown(no_id));
     };
-    if !node.leads(log) {
+    if !node.replicas.partitions.leads(log) {
         return Some(failed(ErrorCode::NOT_LEADER_OR_FOLLOWER));
     }
-    if is_internal(&node.partition(log).name) {
+    if is_internal(&node.replicas.partition(log).name) {
         return Some(failed(ErrorCode::INVALID_TOPIC_EXCEPTION));
     }
-    if node.is_clustered() && !node.has_space(log) {
+    if node.local.is_clustered() && !node.replicas.has_space(&node.peers, log) {
         return Some(disk_full());
     }
-    if !node.admits_producer(ctx, log, batch.producer_id()) {
+    if !node.replicas.producer_count.admits(
+        &node.replicas.partitions,
+        &node.local.config,
+        &node.local.limits,
+        ctx,
+        log,
+        batch.producer_id(),
+    ) {
         let mut answer = failed(ErrorCode::POLICY_VIOLATION);
         answer.0.error_message = Some(Str::of(TOO_MANY_PRODUCERS));
         return Some(answer);
     }
     let asker = Asker { id: call.id, slot };
-    batch_result(node.run(ctx, PartOp::Append { log, batch, asker }), call.version)
+    batch_result(
+        node.replicas.run(&node.local, &mut node.peers, ctx, PartOp::Append { log, batch, asker }),
+        call.version,
+    )
 }
 
 #[cfg(test)]

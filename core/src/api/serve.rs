@@ -36,7 +36,7 @@ pub(super) fn administered<M: Message, A: Into<Response>>(
         return Ok(Served::now(seen));
     }
     needs_controller(node)?;
-    let (answer, need) = node.admin(ctx, |admin| answer(admin, &request, call.version));
+    let (answer, need) = node.propose(ctx, |admin| answer(admin, &request, call.version));
     Ok(Served::after(need, answer))
 }
 
@@ -52,7 +52,7 @@ pub(super) fn changed<M: Message, A: Into<Response>>(
     needs_controller(node)?;
     wait_for_room(node, ctx)?;
     let request = M::decode(&mut body, call.version)?;
-    let (answer, need) = node.admin(ctx, |admin| answer(admin, &request, call.version));
+    let (answer, need) = node.propose(ctx, |admin| answer(admin, &request, call.version));
     Ok(Served::after(everywhere(node, need), answer))
 }
 
@@ -68,14 +68,17 @@ pub(super) fn changed_in_time<M: Message, A: Into<Response>>(
     needs_controller(node)?;
     wait_for_room(node, ctx)?;
     let request = M::decode(&mut body, call.version)?;
-    let (answer, need) = node.admin(ctx, |admin| answer(admin, &request, call.version));
+    let (answer, need) = node.propose(ctx, |admin| answer(admin, &request, call.version));
     let due = Some(due(ctx, timeout_ms(&request)));
     Ok(Served::Answer { answer: answer.into(), needs: everywhere(node, need), due })
 }
 
 /// What the response to a change waits for: its commit, and its propagation to all nodes.
 pub(super) fn everywhere(node: &Node, committed: Need) -> Needs {
-    [committed].into_iter().chain(node.spread_everywhere()).collect()
+    [committed]
+        .into_iter()
+        .chain(node.controller.propagation_need(&node.replicas, &node.local))
+        .collect()
 }
 
 /// The first item for each key. Repeating a short name must not repeat a long description.
@@ -89,7 +92,7 @@ pub(super) fn distinct<T, K: Ord>(mut items: Vec<T>, key: impl Fn(&T) -> K) -> V
 
 /// Only one node changes the metadata.
 pub fn needs_controller(node: &Node) -> Result<(), Stop> {
-    let is_open = node.is_controller() && !node.replicas().transfers.has(LogId::METADATA);
+    let is_open = node.replicas.is_controller() && !node.replicas.transfers.has(LogId::METADATA);
     if is_open { Ok(()) } else { Err(Stop::Elsewhere) }
 }
 

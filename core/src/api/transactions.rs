@@ -21,7 +21,7 @@ pub fn busy(node: &mut Node, ctx: &TurnContext<'_>, id: &str, why: Refusal) -> R
     if why != Refusal::Ending || ctx.request.stalled_ms >= WAIT_MS {
         return Ok(());
     }
-    match node.transaction_moves(id) {
+    match node.coordinators.transaction_progress(&node.replicas, id) {
         Some(need) => Err(Stop::Until { need, wait_ms: WAIT_MS }),
         None => Ok(()),
     }
@@ -68,7 +68,14 @@ pub fn join(
     producer: Producer,
     log: LogId,
 ) -> Result<Result<(), ErrorCode>, Stop> {
-    match node.join(ctx, log, id, producer, knows.joining) {
+    match node.coordinators.verify_partition(
+        &mut node.replicas,
+        &node.local,
+        ctx,
+        log,
+        (id, producer),
+        knows.joining,
+    ) {
         Some(Ok(())) => Ok(Ok(())),
         None if ctx.request.stalled_ms < WAIT_MS => {
             let wait_ms = ctx.request.stalled_ms + ASK_AGAIN_MS;

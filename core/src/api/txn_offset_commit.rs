@@ -100,7 +100,14 @@ pub fn handle(
         false => commit(node, ctx, call.version, &request, commits)?,
     };
     match done {
-        Ok(needs) => Ok(node.respond_by_name(ctx, call, named, needs, answer)),
+        Ok(needs) => Ok(node.coordinators.respond_by_name(
+            &mut node.replicas,
+            &mut node.peers,
+            ctx,
+            call,
+            named,
+            (needs, answer.into()),
+        )),
         Err(code) => {
             let partitions = answer.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
             partitions.filter(|p| p.error_code == 0).for_each(|p| p.error_code = code.0);
@@ -123,7 +130,7 @@ fn commit(
         return Ok(Err(ErrorCode::COORDINATOR_NOT_AVAILABLE));
     }
     let producer = Producer { id: request.producer_id, epoch: request.producer_epoch };
-    let log = match node.offsets_log(&request.group_id) {
+    let log = match node.coordinators.offsets_log(&node.replicas, &request.group_id) {
         Ok(log) => log,
         Err(why) => return Ok(Err(why.into())),
     };

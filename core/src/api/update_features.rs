@@ -35,13 +35,13 @@ pub fn handle(
     _call: Call,
     request: UpdateFeaturesRequest,
 ) -> Result<Served, Stop> {
-    let (local, peers) = (node.local(), node.peers());
+    let (local, peers) = (&node.local, node.peers());
     let nodes = peers.nodes().chain([local.me()]);
     let supported: Supported =
         nodes.filter_map(|id| Some((id, local.levels_of(peers, id)?))).collect();
     // A controller that predates this API would not respond. While it leads, the level cannot
     // change, so the response is known here.
-    let controller = node.replicas().leader_of(LogId::METADATA).map(|(id, _)| id);
+    let controller = node.replicas.leader_of(LogId::METADATA).map(|(id, _)| id);
     let levels = controller.filter(|id| *id != local.me()).and_then(|id| supported.get(&id));
     if levels.is_some_and(|levels| levels.max < FeatureLevel::STORED) {
         let checked = node.read_metadata(ctx, |admin| check(admin, &request, &supported));
@@ -51,7 +51,7 @@ pub fn handle(
     }
     needs_controller(node)?;
     wait_for_room(node, ctx)?;
-    let (done, need) = node.admin(ctx, |admin| {
+    let (done, need) = node.propose(ctx, |admin| {
         if let Some(level) = check(admin, &request, &supported)?
             && !request.validate_only
         {

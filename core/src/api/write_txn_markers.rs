@@ -43,11 +43,13 @@ pub fn handle(
         for topic in came.topics {
             let mut partitions = Vec::new();
             for index in topic.partition_indexes {
-                let log = node.log_of(&TopicRef::Name(&topic.name), index);
+                let log = node.replicas.metadata.log_of(&TopicRef::Name(&topic.name), index);
                 let error_code = match log {
                     _ if !may_end => ErrorCode::CLUSTER_AUTHORIZATION_FAILED,
                     None => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
-                    Some(log) if !node.leads(log) => ErrorCode::NOT_LEADER_OR_FOLLOWER,
+                    Some(log) if !node.replicas.partitions.leads(log) => {
+                        ErrorCode::NOT_LEADER_OR_FOLLOWER
+                    }
                     Some(log) => {
                         match node.end_transaction(ctx, log, &marker, came.coordinator_epoch) {
                             Ok(need) => {

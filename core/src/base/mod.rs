@@ -1,6 +1,7 @@
 //! Definitions that every layer uses, and that depend on nothing else in this crate.
 
 mod condition;
+pub(crate) mod identity;
 mod ids;
 mod need;
 mod readiness;
@@ -10,6 +11,7 @@ pub mod rows;
 pub(crate) mod scan;
 
 pub use condition::Condition;
+pub use identity::{DirectoryId, Incarnation};
 pub use ids::{Call, ConnId, ListenerId, RequestId};
 pub use need::{Need, Needs, Scarce, Stop};
 pub use readiness::Readiness;

@@ -229,9 +229,11 @@ impl Controller {
     fn newcomers(&self, peers: &Peers, ctx: &mut TurnContext<'_>) -> Vec<MetadataRecord> {
         let mut records = Vec::new();
         for node in peers.nodes().filter(|node| peers.is_alive(*node)) {
-            let Some(life) = peers.hello(node).map(|hello| hello.life) else { continue };
+            let Some(directory) = peers.hello(node).map(|hello| hello.directory()) else {
+                continue;
+            };
             let known = self.proposed.nodes().get(&node);
-            if self.proposed.is_decommissioned(node, life) {
+            if self.proposed.has_decommissioned(node, directory) {
                 continue;
             }
             // The others have the address of a founder in their configuration.
@@ -239,7 +241,7 @@ impl Controller {
             let profile = peers.profile(node).filter(|profile| profile.joins || has_joined);
             let entry = profile.map(|profile| PeerEntry::Joined(&profile.address));
             records.extend(self.proposed.peer_entry_record(node, entry));
-            if known.is_some_and(|known| known.life == life) {
+            if known.is_some_and(|known| known.directory() == directory) {
                 continue;
             }
             if known.is_some() {
@@ -249,7 +251,7 @@ impl Controller {
                     node.0
                 )));
             }
-            records.push(MetadataRecord::NodeJoined { node, life });
+            records.push(MetadataRecord::NodeJoined { node, life: directory.0 });
         }
         records
     }

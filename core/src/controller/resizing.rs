@@ -72,7 +72,7 @@ impl Controller {
         }
         self.report_blocked_nodes(&nodes, ctx);
         if let Some(node) = self.drained_node(replicas, local).filter(|_| drains) {
-            let entry = PeerEntry::Decommissioned(self.proposed.life_of(node));
+            let entry = PeerEntry::Decommissioned(self.proposed.directory_of(node).0);
             self.propose(replicas, local, peers, drafting, ctx, |admin| {
                 admin.unregister(node, entry)
             });

@@ -4,35 +4,36 @@
 //! records of the metadata log: so no two configurations have the same version. A change goes step by
 //! step ([`next`]), and the next step comes after the log's leader has said that the last is settled.
 //!
-//! A replica is a node and a life. Its upper bits are those of the node's data directory, by which a
-//! node knows whether it is meant or a directory that was lost. The lower [`STAY_BITS`] say in which
-//! version of the log's members it was added: a log that leaves a node and comes back is another
-//! replica.
+//! A replica is a node and an [`Incarnation`]. So a node knows whether it is meant or a directory
+//! that was lost, and a log that leaves a node and comes back is another replica.
 
 pub mod nodes;
 
 use super::settings::WANTED_REPLICAS;
 use super::topics::{NAME_LEN_MAX, TopicError};
 use super::{Admin, Metadata, MetadataRecord, NodeId, Partition, RecordError, Resource, TopicId};
+use crate::base::{DirectoryId, Incarnation};
 use nodes::PeerEntry;
 use sordini_raft::consensus::{Configuration, ReplicaId};
 
 /// The lower bits of a replica's life; a data directory's has zeros there.
-pub const STAY_BITS: u32 = 24;
+pub const STAY_BITS: u32 = crate::base::identity::VERSION_BITS;
 
-/// The life of the data directory that a replica is on.
+/// [`Incarnation::directory`] for a bare number.
 pub fn directory(life: u64) -> u64 {
-    life >> STAY_BITS << STAY_BITS
+    Incarnation(life).directory().0
 }
 
 /// The version of its log's members in which a replica was added; 0 for the first ones.
 pub fn added_in(id: ReplicaId) -> u64 {
-    id.life - directory(id.life)
+    Incarnation::of(id).added_in()
 }
 
 /// Whether `later` takes the place of `id`, whose state was lost though its directory was not.
 fn supersedes(later: ReplicaId, id: ReplicaId) -> bool {
-    later.node == id.node && directory(later.life) == directory(id.life) && later.life > id.life
+    later.node == id.node
+        && DirectoryId::of(later) == DirectoryId::of(id)
+        && Incarnation::of(later) > Incarnation::of(id)
 }
 
 /// A node of the cluster.
@@ -40,6 +41,12 @@ fn supersedes(later: ReplicaId, id: ReplicaId) -> bool {
 pub struct Member {
     /// The life of its data directory.
     pub life: u64,
+}
+
+impl Member {
+    pub fn directory(&self) -> DirectoryId {
+        DirectoryId(self.life)
+    }
 }
 
 /// How far a log has come with a change of its members, as its leader says.
@@ -114,14 +121,19 @@ impl Metadata {
         &self.members
     }
 
-    /// The life of a node's data directory.
+    /// The data directory with which a node is registered.
+    pub fn directory_of(&self, node: NodeId) -> DirectoryId {
+        self.nodes.get(&node).map(Member::directory).unwrap_or_default()
+    }
+
+    /// [`Self::directory_of`] as a bare number.
     pub fn life_of(&self, node: NodeId) -> u64 {
-        self.nodes.get(&node).map_or(0, |member| member.life)
+        self.directory_of(node).0
     }
 
     /// Whether the data directory with this replica is still its node's.
     fn is_there(&self, id: &ReplicaId) -> bool {
-        directory(id.life) == self.life_of(id.node)
+        DirectoryId::of(*id) == self.directory_of(id.node)
     }
 
     /// Whether a member has lost its directory, or its own state.
@@ -144,7 +156,7 @@ impl Metadata {
     }
 
     pub(super) fn new_replica(&self, now: &Configuration, node: NodeId) -> ReplicaId {
-        ReplicaId { node, life: self.life_of(node) | (now.version + 1) & ((1 << STAY_BITS) - 1) }
+        self.directory_of(node).incarnation(now.version + 1).on(node)
     }
 
     /// The voter that is left of a partition's two.
@@ -178,7 +190,7 @@ impl Metadata {
 
     /// The first members of a new partition.
     pub(super) fn first_members(&self, replicas: &[NodeId]) -> Configuration {
-        let replica = |node: &NodeId| ReplicaId { node: *node, life: self.life_of(*node) };
+        let replica = |node: &NodeId| self.directory_of(*node).first_replica(*node);
         let voters = replicas.iter().map(replica).collect();
         Configuration { version: 1, voters, ..Configuration::default() }
     }
@@ -256,7 +268,7 @@ impl Metadata {
         voters.truncate(count);
         let rest: Vec<NodeId> =
             self.nodes.keys().filter(|node| !voters.contains(node)).copied().collect();
-        let replica = |node: &NodeId| ReplicaId { node: *node, life: self.life_of(*node) };
+        let replica = |node: &NodeId| self.directory_of(*node).first_replica(*node);
         let [voters, learners] = [voters, rest].map(|nodes| nodes.iter().map(replica).collect());
         Wanted { voters, learners }
     }

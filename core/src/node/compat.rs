@@ -1,5 +1,7 @@
 //! The paths under which earlier releases exported what now belongs to the components.
 
+mod methods;
+
 /// Forwarding to the controller.
 pub mod cluster {
     pub use crate::controller::forwarding::ForwardedRequest as PassedOn;

@@ -65,7 +65,7 @@ impl Node {
         if self
             .replicas
             .metadata
-            .is_decommissioned(self.local.me(), self.replicas.partitions.directory_id())
+            .has_decommissioned(self.local.me(), self.replicas.partitions.directory_id())
         {
             return ctx.facts.push(Fact::Fatal(format!("{DECOMMISSIONED}. {REJOIN}")));
         }

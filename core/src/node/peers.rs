@@ -2,7 +2,7 @@
 
 use super::Node;
 use crate::admission::is_supported;
-use crate::base::{ConnId, RequestId};
+use crate::base::{ConnId, Incarnation, RequestId};
 use crate::context::TurnContext;
 use crate::controller::forwarding::ForwardedRequest;
 use crate::peers::frame::{Frame, Handshake, LeaderReport, Membership};
@@ -13,7 +13,6 @@ use crate::seam::Fact;
 use bytes::BytesMut;
 use sordini_log::LogId;
 use sordini_raft::NodeId;
-use sordini_raft::consensus::ReplicaId;
 
 impl Node {
     /// A peer has connected.
@@ -44,7 +43,8 @@ impl Node {
             | Frame::Alive { .. }
             | Frame::Forgotten { .. } => {}
             Frame::Log { log, lives, message, batches } => {
-                self.receive(ctx, Inbound { from, lives, log, message, batches });
+                let (sender, receiver) = (Incarnation(lives.from), Incarnation(lives.to));
+                self.receive(ctx, Inbound { from, sender, receiver, log, message, batches });
             }
             Frame::Membership(Membership::Throttling(to)) => {
                 self.replicas.throttle.on_throttling(self.replicas.health.ticks(), from, to)
@@ -105,7 +105,7 @@ impl Node {
             Frame::Cleaned { log, life, point } => {
                 self.maintenance.on_clean_point(
                     &self.replicas,
-                    ReplicaId { node: from, life },
+                    Incarnation(life).on(from),
                     log,
                     point,
                 );

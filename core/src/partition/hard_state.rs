@@ -15,6 +15,7 @@
 use super::Offset;
 pub use crate::base::replica_set::{configuration, put_configuration};
 use crate::base::replica_set::{put, replica, take, take_life};
+use crate::base::{DirectoryId, Incarnation};
 use bytes::{BufMut, Bytes};
 use sordini_log::format::{self, Part};
 use sordini_raft::NodeId;
@@ -37,6 +38,15 @@ impl Kept {
     /// The life that marks a replica whose hard state was lost.
     pub const LOST: u64 = u64::MAX;
 
+    pub fn incarnation(&self) -> Incarnation {
+        Incarnation(self.life)
+    }
+
+    /// The ID of the data directory, if this is the state of the metadata log.
+    pub fn directory_id(&self) -> DirectoryId {
+        DirectoryId(self.life)
+    }
+
     /// If it is such a mark: the last version of the members that the replica may have had.
     pub fn lost_through(&self) -> Option<u64> {
         (self.life == Kept::LOST).then_some(self.hard.configuration.version)
@@ -44,7 +54,7 @@ impl Kept {
 
     /// Whether the replica on this node knew that it is no member any more.
     pub fn has_left(&self, node: NodeId) -> bool {
-        let (members, me) = (&self.hard.configuration, ReplicaId { node, life: self.life });
+        let (members, me) = (&self.hard.configuration, self.incarnation().on(node));
         members.version > 0 && !members.members().contains(&me)
     }
 

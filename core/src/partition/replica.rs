@@ -122,7 +122,7 @@ impl Replicated {
         saved: &mut Saved,
         storage: &mut Storage,
     ) -> Replicated {
-        let me = ReplicaId { node, life: saved.kept.life };
+        let me = saved.kept.incarnation().on(node);
         let hard = &mut saved.kept.hard;
         // Logs of the first format have no members but their own node. One that was never told its
         // members has a life, and waits.

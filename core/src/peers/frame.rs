@@ -10,6 +10,7 @@
 //! understood is sent only from its [`FeatureLevel`](crate::metadata::FeatureLevel) on.
 
 use crate::auth::Principal;
+use crate::base::DirectoryId;
 use crate::base::replica_set;
 use crate::config::broker::Endpoint;
 use crate::metadata::TopicId;
@@ -79,6 +80,12 @@ pub struct Hello {
     pub has_words: bool,
     /// How its process has begun.
     pub began: Beginning,
+}
+
+impl Hello {
+    pub fn directory(&self) -> DirectoryId {
+        DirectoryId(self.life)
+    }
 }
 
 /// Which lives of a log speak to each other on their nodes.

@@ -15,6 +15,7 @@
 //! ```
 
 use super::memory::Beginning;
+use crate::base::DirectoryId;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use sordini_mutant::mutant;
 use sordini_raft::NodeId;
@@ -36,6 +37,10 @@ pub struct Position {
 }
 
 impl Position {
+    pub fn directory(&self) -> DirectoryId {
+        DirectoryId(self.life)
+    }
+
     /// Whether a directory with these runs has lost what was written up to here.
     pub fn is_lost_in(&self, runs: &[Beginning]) -> bool {
         let writer = runs.iter().rfind(|run| run.groups < self.groups);

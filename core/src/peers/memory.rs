@@ -8,6 +8,7 @@
 //! restored from copies that were taken one after the other must be able to start.
 
 use super::history::Position;
+use crate::base::DirectoryId;
 use sordini_btree::BTreeMap;
 use sordini_raft::NodeId;
 use std::cmp::Reverse;
@@ -26,7 +27,7 @@ pub struct Memory {
     /// This node's own beginning.
     pub own: Beginning,
     /// By node and directory, the highest first.
-    positions: BTreeMap<(NodeId, u64), Vec<Position>>,
+    positions: BTreeMap<(NodeId, DirectoryId), Vec<Position>>,
 }
 
 /// A process, and what it found in its data directory.
@@ -41,7 +42,7 @@ pub struct Beginning {
 impl Memory {
     /// Records a position that a peer has reported or passed on.
     pub fn record(&mut self, position: Position) {
-        let key = (position.node, position.life);
+        let key = (position.node, position.directory());
         if self.positions.len() >= DIRECTORIES_MAX && !self.positions.contains_key(&key) {
             self.positions.pop_first();
         }
@@ -55,8 +56,13 @@ impl Memory {
     }
 
     /// The known positions of a directory, the highest first.
+    pub fn of_directory(&self, node: NodeId, directory: DirectoryId) -> &[Position] {
+        self.positions.get(&(node, directory)).map_or(&[], Vec::as_slice)
+    }
+
+    /// [`Self::of_directory`] for a bare number.
     pub fn of(&self, node: NodeId, life: u64) -> &[Position] {
-        self.positions.get(&(node, life)).map_or(&[], Vec::as_slice)
+        self.of_directory(node, DirectoryId(life))
     }
 
     /// All known positions.

@@ -1,7 +1,7 @@
 //! What the connections between nodes say about a replica, and about the links of other nodes.
 
 use super::Peers;
-use crate::metadata::members::directory;
+use crate::base::DirectoryId;
 use sordini_raft::NodeId;
 use sordini_raft::consensus::ReplicaId;
 
@@ -22,7 +22,7 @@ impl Peers {
     }
 
     fn has_directory_of(&self, id: ReplicaId) -> bool {
-        self.hello(id.node).is_some_and(|hello| hello.life == directory(id.life))
+        self.hello(id.node).is_some_and(|hello| hello.directory() == DirectoryId::of(id))
     }
 
     /// Whether a node is up, and this one's link to it is down or too slow.

@@ -2,6 +2,7 @@
 
 use super::Replicas;
 use super::events::{Assignment, Role};
+use crate::base::Incarnation;
 use crate::config::topic::TopicConfig;
 use crate::context::Local;
 use crate::metadata::members::added_in;
@@ -67,7 +68,7 @@ impl Replicas {
                 && (!partition.replicated.is_shared()
                     || self.store.storage.faulty(partition.log).is_empty())
         };
-        self.metadata.life_of(local.me()) == self.partitions.directory_id()
+        self.metadata.directory_of(local.me()) == self.partitions.directory_id()
             && self.metadata.changing().is_empty()
             && self.unclaimed.quarantined(&self.partitions, &self.metadata, local.me()).is_empty()
             && self.partitions.values().all(is_kept)
@@ -102,7 +103,8 @@ impl Replicas {
         let found = self.unclaimed.take(log).filter(|_| self.store.storage.contains(log));
         let is_it = |saved: &Saved| match local.is_clustered() {
             true => {
-                !saved.kept.has_left(local.me()) && me.is_some_and(|m| m.life == saved.kept.life)
+                !saved.kept.has_left(local.me())
+                    && me.is_some_and(|m| Incarnation::of(m) == saved.kept.incarnation())
             }
             // Without a hard state or records, its creation was interrupted.
             false => saved.kept != Kept::default() || self.store.storage.size(log) > 0,

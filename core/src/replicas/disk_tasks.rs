@@ -4,6 +4,7 @@
 //! epoch in which it was taken. A wait, a worker job or a disk read therefore carries a [`Scope`].
 
 use super::partitions::Partitions;
+use crate::base::Incarnation;
 use crate::context::{Ticket, TurnContext};
 use crate::response::Reply;
 use crate::seam::{DiskOp, Done};
@@ -19,7 +20,7 @@ pub(super) enum Scope {
     /// This process.
     Process,
     /// One incarnation of this node's replica of a log.
-    Replica(LogId, u64),
+    Replica(LogId, Incarnation),
     /// This node's leadership of a log in one epoch.
     Leadership(LogId, Epoch),
 }
@@ -32,7 +33,7 @@ impl Scope {
                 mutant!(R04, Scope::Leadership(log, partitions.at(log).epoch()), Scope::Process)
             }
             Ticket::Follower(log, _) => {
-                Scope::Replica(log, partitions.at(log).replicated.replica.me().life)
+                Scope::Replica(log, Incarnation::of(partitions.at(log).replicated.replica.me()))
             }
             // These name their request, attempt or log generation, and their owners must see every
             // completion to release what they hold.
@@ -49,9 +50,9 @@ impl Scope {
     pub fn is_live(self, partitions: &Partitions) -> bool {
         match self {
             Scope::Process => true,
-            Scope::Replica(log, incarnation) => {
-                partitions.get(&log).is_some_and(|p| p.replicated.replica.me().life == incarnation)
-            }
+            Scope::Replica(log, incarnation) => partitions
+                .get(&log)
+                .is_some_and(|p| Incarnation::of(p.replicated.replica.me()) == incarnation),
             Scope::Leadership(log, epoch) => {
                 partitions.get(&log).is_some_and(|p| p.leads() == Some(epoch))
             }

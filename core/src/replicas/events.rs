@@ -1,10 +1,10 @@
 //! What [`Replicas`](super::Replicas) takes from the node, and returns to it in place of calling
 //! the components above.
 
+use crate::base::Incarnation;
 use crate::context::Suspicion;
 use crate::metadata::{Effect, Metadata};
 use crate::partition::About;
-use crate::peers::frame::Lives;
 use crate::peers::history::History;
 use bytes::Bytes;
 use sordini_log::{LogDir, LogId, Offset, Wall};
@@ -65,7 +65,10 @@ pub(crate) struct IndexLost {
 pub(crate) struct Inbound {
     pub from: NodeId,
     /// The incarnations of sender and receiver.
-    pub lives: Lives,
+    /// The sending replica on that node.
+    pub sender: Incarnation,
+    /// The replica here that the message is meant for.
+    pub receiver: Incarnation,
     pub log: LogId,
     pub message: Message,
     pub batches: Bytes,

@@ -1,5 +1,6 @@
 //! Whose data directory this is. Checked after recovery has read it and before its first write.
 
+use crate::base::Incarnation;
 use crate::context::Local;
 use crate::metadata::{Committed, FeatureLevel, Metadata, MetadataRecord, batch_level};
 use crate::partition::hard_state::Kept;
@@ -61,7 +62,7 @@ fn inferred_owners(log: LogId, kept: &Kept) -> Vec<NodeId> {
     }
     // Voters first: a node that once ran on this directory by mistake may be listed as a learner.
     let all = members.voters.iter().chain(&members.incoming).chain(&members.learners);
-    let own = all.filter(|id| id.life == kept.life).map(|id| id.node);
+    let own = all.filter(|id| Incarnation::of(**id) == kept.incarnation()).map(|id| id.node);
     own.take(1).collect()
 }
 
@@ -113,7 +114,11 @@ fn without_state(found: &Recovered) -> Option<&str> {
     let replayed = found.replay.iter().filter(|r| !matches!(r.what, Replayed::HardState(_)));
     let known: BTreeSet<LogId> = saved.chain(replayed.map(|replay| replay.log)).collect();
     let is_member = |kept: Kept| {
-        kept.hard.configuration.members().iter().any(|member| member.life == kept.life)
+        kept.hard
+            .configuration
+            .members()
+            .iter()
+            .any(|member| Incarnation::of(*member) == kept.incarnation())
     };
     let mut unknown = found.logs.iter().filter(|l| l.start < l.end && !known.contains(&l.dir.log));
     unknown.find(|log| Kept::decode(&log.hard_state).is_some_and(is_member)).map(|l| &*l.dir.name)

@@ -4,10 +4,11 @@
 
 use super::events::Step;
 use super::snapshots::incomplete_state;
+use crate::base::DirectoryId;
 use crate::base::scan::Keys;
 use crate::context::{LeaderRead, TurnContext};
 use crate::counts::Traffic;
-use crate::metadata::members::directory;
+
 use crate::partition::Partition;
 use crate::partition::leadership::Leadership;
 use crate::peers::Peers;
@@ -137,8 +138,8 @@ impl Partitions {
     }
 
     /// The id of this node's data directory.
-    pub fn directory_id(&self) -> u64 {
-        self.at(LogId::METADATA).replicated.replica.me().life
+    pub fn directory_id(&self) -> DirectoryId {
+        DirectoryId(self.at(LogId::METADATA).replicated.replica.me().life)
     }
 
     /// The replica set of the metadata log.
@@ -149,7 +150,7 @@ impl Partitions {
     /// The member of a replica set that is on the directory of this node, `me`.
     pub(super) fn own_replica(&self, me: NodeId, members: &Configuration) -> Option<ReplicaId> {
         let directory_id = self.directory_id();
-        let is_own = |id: &ReplicaId| id.node == me && directory(id.life) == directory_id;
+        let is_own = |id: &ReplicaId| id.node == me && DirectoryId::of(*id) == directory_id;
         members.members().into_iter().rfind(is_own)
     }
 

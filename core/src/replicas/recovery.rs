@@ -12,9 +12,10 @@ use super::Replicas;
 use super::events::Restored;
 use super::owner::{NEEDS_PEERS, other_cluster, other_node};
 use super::unclaimed::{Unclaimed, quarantine};
+use crate::base::DirectoryId;
 use crate::config::topic::TopicConfig;
 use crate::context::{Local, TurnContext};
-use crate::metadata::members::{STAY_BITS, directory};
+
 use crate::metadata::{Metadata, TopicId};
 use crate::partition::hard_state::Kept;
 use crate::partition::replica::{Replicated, is_shared};
@@ -145,8 +146,9 @@ impl Replicas {
         mut saved: BTreeMap<LogId, Saved>,
         now: Wall,
     ) -> Result<(), String> {
-        let life = saved.get(&LogId::METADATA).map_or(0, |saved| saved.kept.life);
-        let is_own = |id: &ReplicaId| id.node == local.me() && directory(id.life) == life;
+        let own =
+            saved.get(&LogId::METADATA).map(|saved| saved.kept.directory_id()).unwrap_or_default();
+        let is_own = |id: &ReplicaId| id.node == local.me() && DirectoryId::of(*id) == own;
         let mut all = vec![About {
             log: LogId::METADATA,
             topic: METADATA_TOPIC,
@@ -245,9 +247,8 @@ fn check_membership(
     match (local.is_clustered(), is_new || kept.life > 0) {
         (true, true) => {
             if is_new {
-                // Its upper bits; the lower ones are those of replicas.
                 let drawn = mutant!(C20, rng.next_u64() | 1, 1);
-                kept.life = drawn << STAY_BITS;
+                kept.life = DirectoryId::from_random(drawn).0;
             }
             Ok(history)
         }

@@ -5,7 +5,7 @@ use super::events::{Event, Inbound, Received, Step};
 use super::follower_reads::{FollowerReads, batches_to_send, limit_span, span_of};
 use super::reader::ColdReads;
 use super::snapshots::{Downloaded, IndexNeeded};
-use crate::base::Condition;
+use crate::base::{Condition, Incarnation};
 use crate::context::{Local, TurnContext};
 use crate::metadata::MetadataRecord;
 use crate::partition::replica::Came;
@@ -34,16 +34,15 @@ impl Replicas {
         inbound: Inbound,
         awaited_repair: Option<(LogId, Offset)>,
     ) -> Received {
-        let Inbound { from, lives, log, mut message, batches } = inbound;
+        let Inbound { from, sender, receiver, log, mut message, batches } = inbound;
         let Some(partition) = self.partitions.get(&log) else { return Received::Dropped };
-        if partition.replicated.replica.me().life != lives.to {
+        if Incarnation::of(partition.replicated.replica.me()) != receiver {
             return Received::Dropped; // it was sent to an earlier incarnation of this replica
         }
         if partition.replicated.replica.hard().configuration.version == 0 {
             return Received::Dropped; // the replica does not know its replica set yet
         }
-        let sender = ReplicaId { node: from, life: lives.from };
-        if let Err(how) = partition.replicated.replica.check(sender, &message) {
+        if let Err(how) = partition.replicated.replica.check(sender.on(from), &message) {
             return Received::Contradiction(how);
         }
         if matches!(message.body, Body::PreVote(_)) {
@@ -53,7 +52,7 @@ impl Replicas {
         // The leader sends them again, as long as it takes.
         if !batches.is_empty() && !self.has_room_for(local, peers, waits, log, &message.body) {
             if matches!((&message.body, self.store.storage.room()), (Body::Append(_), Room::Full)) {
-                self.congestion.defer(Inbound { from, lives, log, message, batches });
+                self.congestion.defer(Inbound { from, sender, receiver, log, message, batches });
             }
             return Received::Dropped;
         }
@@ -103,7 +102,7 @@ impl Replicas {
             && (self.store.storage.faulty(log).touches(Offset(span.from), Offset(to))
                 || awaited_repair == Some((log, Offset(span.from))))
         {
-            let from = ReplicaId { node: from, life: lives.from };
+            let from = sender.on(from);
             return Received::Repair { from, span: Span { to, ..span }, batches };
         }
         if let (Body::Append(append), LogId::METADATA) = (&message.body, log) {
@@ -115,7 +114,7 @@ impl Replicas {
         };
         let partition = self.partitions.get_mut(&log).expect("as above");
         // The message may have been shortened since it was checked.
-        if let Err(how) = partition.replicated.replica.check(sender, &message) {
+        if let Err(how) = partition.replicated.replica.check(sender.on(from), &message) {
             return Received::Contradiction(how);
         }
         if let Some(to) = partition.replicated.replica.truncation(&message)
@@ -128,7 +127,7 @@ impl Replicas {
         }
         let producers_max = local.limits.producers_per_partition_max;
         let came = Came { now: ctx.now, batches, producers_max, state };
-        let changed = partition.receive(sender, message, came, &mut self.store.storage);
+        let changed = partition.receive(sender.on(from), message, came, &mut self.store.storage);
         if log == LogId::METADATA {
             self.metadata.follow(ctx, changed);
         }

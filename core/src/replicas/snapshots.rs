@@ -14,9 +14,10 @@
 use super::events::Step;
 use super::metadata_log::MetadataLog;
 use super::successors::Successors;
+use crate::base::DirectoryId;
 use crate::context::TurnContext;
 use crate::limits::Limits;
-use crate::metadata::members::directory;
+
 use crate::metadata::{LevelRange, Metadata};
 use crate::partition::{Partition, Saved};
 use crate::peers::Peers;
@@ -190,7 +191,7 @@ impl Snapshots {
         let replica = &partition.replicated.replica;
         replica.hard().configuration.voters.iter().copied().filter(move |id| {
             *id != replica.me()
-                && directory(id.life) == metadata.life_of(id.node)
+                && DirectoryId::of(*id) == metadata.directory_of(id.node)
                 && self.lacking.get(&(partition.log, id.node)) != Some(&partition.epoch())
         })
     }

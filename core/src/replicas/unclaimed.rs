@@ -4,8 +4,9 @@
 //! keeps it in quarantine, durably, until the controller has added a learner in its place.
 
 use super::partitions::Partitions;
+use crate::base::DirectoryId;
 use crate::context::TurnContext;
-use crate::metadata::members::{added_in, directory};
+use crate::metadata::members::added_in;
 use crate::metadata::{Metadata, Partition, PartitionId};
 use crate::partition::Saved;
 use crate::partition::hard_state::Kept;
@@ -104,8 +105,9 @@ pub(super) fn quarantine(
     logs: &[LogId],
     saved: &mut BTreeMap<LogId, Saved>,
 ) {
-    let life = saved.get(&LogId::METADATA).map_or(0, |saved| saved.kept.life);
-    let is_own = |id: ReplicaId| id.node == node && directory(id.life) == life;
+    let own =
+        saved.get(&LogId::METADATA).map(|saved| saved.kept.directory_id()).unwrap_or_default();
+    let is_own = |id: ReplicaId| id.node == node && DirectoryId::of(id) == own;
     for &log in logs.iter().filter(|log| storage.contains(**log)).collect::<Vec<_>>() {
         // It may have acted on any record of the metadata log, known to be committed or not.
         let found = proposed.topics().find_map(|topic| {
@@ -114,7 +116,7 @@ pub(super) fn quarantine(
         });
         let (name, members) = found.map_or((log.to_string(), None), |(n, m)| (n, Some(m)));
         let kept = &mut saved.entry(log).or_default().kept;
-        let me = ReplicaId { node, life: kept.life };
+        let me = kept.incarnation().on(node);
         let is_sole = |members: &Configuration| members.is_quorum(|id| id == me && is_own(id));
         let outcome = match members {
             Some(members) if is_sole(members) && is_sole(&kept.hard.configuration) => {

@@ -16,8 +16,8 @@ impl Shard {
         match node.stage() {
             Stage::Booting | Stage::Starting(_) => Readiness::Recovering,
             Stage::Draining => Readiness::Stopping,
-            _ if node.replicas().health.condition() == Condition::Stopping => Readiness::Stopping,
-            Stage::Serving if !node.is_cut_off() => Readiness::Ready,
+            _ if node.replicas.health.condition() == Condition::Stopping => Readiness::Stopping,
+            Stage::Serving if !node.replicas.health.is_cut_off() => Readiness::Ready,
             Stage::Serving | Stage::Joining => waiting(node),
         }
     }
@@ -30,13 +30,14 @@ impl Shard {
         let is_member = |peer: &NodeId| registered.is_empty() || registered.contains_key(peer);
         let peers = node.peers().nodes().filter(is_member);
         let is_active = |leader: NodeId| match leader == node.me() {
-            true => node.is_controller(),
+            true => node.replicas.is_controller(),
             false => node.peers().is_alive(leader),
         };
-        let controller = node.leader_of(LogId::METADATA).filter(|(leader, _)| is_active(*leader));
+        let controller =
+            node.replicas.leader_of(LogId::METADATA).filter(|(leader, _)| is_active(*leader));
         ClusterRow {
-            condition: match node.is_clustered() {
-                true => node.replicas().health.condition(),
+            condition: match node.local.is_clustered() {
+                true => node.replicas.health.condition(),
                 false => Condition::Healthy,
             },
             readiness,
@@ -49,7 +50,7 @@ impl Shard {
 /// What a node without current metadata waits for.
 fn waiting(node: &Node) -> Readiness {
     let is_up = |peer: NodeId| peer == node.me() || node.peers().is_alive(peer);
-    let members = node.replicas().partitions.metadata_replicas();
+    let members = node.replicas.partitions.metadata_replicas();
     let missing = node.peers().nodes().filter(|peer| !is_up(*peer));
     let waiting = if members.version == 0 {
         Readiness::Forming(missing.collect())
@@ -86,10 +87,10 @@ pub(super) fn replication(
 fn row(node: &Node, topic: Arc<str>, index: i32, partition: &Partition) -> ReplicationRow {
     let log = partition.log;
     let is_alive = |peer: NodeId| peer == node.me() || node.peers().is_reachable(peer);
-    let reported = (node.leader_of(log), node.replicas().leaders.isr(log));
+    let reported = (node.replicas.leader_of(log), node.replicas.leaders.isr(log));
     let Led { leader, isr, replicas, .. } = Led::of(node.metadata(), partition, reported, is_alive);
-    let led = node.leads(log).then(|| {
-        let own = node.partition(log);
+    let led = node.replicas.partitions.leads(log).then(|| {
+        let own = node.replicas.partition(log);
         let min_isr = own.copies_wanted().unwrap_or(partition.replicas.len() / 2 + 1);
         let followers = own.replicated.replica.followers().iter();
         let lags = followers.filter_map(|follower| {

@@ -13,6 +13,7 @@ use crate::auth::accounts::{Exchange, Verdict};
 use crate::auth::entry::{Proof, Stage};
 use crate::auth::mechanism::Mechanism;
 use crate::base::{ConnId, RequestId};
+use crate::node::Node;
 use crate::seam::{Body, CloseReason, Fact, Now, Outbox};
 use bytes::{BufMut, Bytes, BytesMut};
 use sordini_log::Mono;
@@ -133,7 +134,8 @@ impl Shard {
             unreachable!("a token is taken only where one is expected");
         };
         let mechanism = exchange.mechanism();
-        let (accounts, confidence, config, metadata) = self.node.accounts_mut();
+        let Node { accounts, confidence, local, replicas, .. } = &mut self.node;
+        let (config, metadata) = (&local.config, &replicas.metadata);
         let listener = (session.listener, config.sasl(session.listener));
         let listener = (listener.0, listener.1.expect("it asks who he is"));
         let judge = || accounts.judge(now.wall, listener, exchange, token, metadata);

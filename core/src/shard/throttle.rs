@@ -31,11 +31,11 @@ impl Shard {
     /// Charges whoever asked for the answers that are about to leave.
     pub(super) fn charge(&mut self, now: Now) {
         let windows = self.node.config().quota_windows;
-        let (quotas, meters, waits) = self.node.quotas_mut();
+        let (quotas, meters) = (self.node.replicas.metadata.quotas(), &mut self.node.meters);
         if quotas.is_empty() {
             return;
         }
-        for (id, reply) in waits.replies_mut() {
+        for (id, reply) in self.node.waits.replies_mut() {
             let Some(session) = self.sessions.get_mut(&id.conn) else { continue };
             let Some((key, version, came)) = session.asked(id.seq) else { continue };
             if session.listener == ListenerId::OWN {
@@ -83,7 +83,7 @@ impl Shard {
     /// Charges the Produce requests of a connection that closes before their responses.
     pub(super) fn charge_unanswered(&mut self, now: Mono, conn: ConnId) {
         let window = self.node.config().quota_windows.requests;
-        let (quotas, meters, _) = self.node.quotas_mut();
+        let (quotas, meters) = (self.node.replicas.metadata.quotas(), &mut self.node.meters);
         let session = &self.sessions[&conn];
         let client = Client { user: &session.principal.name, id: &session.client_id };
         if session.listener != ListenerId::OWN
@@ -112,7 +112,7 @@ impl Shard {
     /// earlier ones. Returns whether it does.
     pub(super) fn inherit_debt(&mut self, now: Mono, conn: ConnId, frame: &Bytes) -> bool {
         let window = self.node.config().quota_windows.requests;
-        let (quotas, meters, _) = self.node.quotas_mut();
+        let (quotas, meters) = (self.node.replicas.metadata.quotas(), &mut self.node.meters);
         if quotas.is_empty() {
             return false;
         }
@@ -143,7 +143,7 @@ impl Shard {
     /// later.
     pub(super) fn count_connection(&mut self, now: Now, conn: ConnId) {
         let window = self.node.config().quota_windows.requests;
-        let (quotas, meters, _) = self.node.quotas_mut();
+        let (quotas, meters) = (self.node.replicas.metadata.quotas(), &mut self.node.meters);
         if quotas.is_empty() {
             return;
         }

@@ -40,7 +40,8 @@ impl World {
 
     /// Whether all nodes of the cluster serve, and each log has the replicas that it is to have.
     pub fn is_whole(&self) -> bool {
-        self.members().all(|node| node.up && node.listening && node.shard.node().is_whole())
+        self.members()
+            .all(|node| node.up && node.listening && node.shard.node().is_fully_replicated())
     }
 
     /// Whether this node's disk may be damaged. In a cluster the other disks must be intact.
@@ -151,7 +152,9 @@ impl World {
             causes.extend(
                 unshared.map(|name| format!("a follower of {name} starts after its leader")),
             );
-            for node in self.members().filter(|n| n.listening && !n.shard.node().is_whole()) {
+            for node in
+                self.members().filter(|n| n.listening && !n.shard.node().is_fully_replicated())
+            {
                 let changing = node.shard.node().metadata().changing();
                 let logs: Vec<_> =
                     changing.iter().map(|(.., log)| self.partition_name(*log)).collect();

@@ -15,7 +15,7 @@
 use super::remove::Removals;
 use crate::checkpoint::{Checkpoint, Chunk, ChunkCache, SavedLog};
 use crate::disk::{CheckpointStep, Data, DirName, DiskOp, Done, FileName, OpKind};
-use crate::id::{GroupSeq, LogId, Offset};
+use crate::id::{BootNumber, GroupSeq, LogId, Offset};
 use crate::journal::Journal;
 use crate::log::Log;
 use crate::tracked::Tracked;
@@ -69,7 +69,7 @@ pub(super) struct Taken {
 
 /// What a checkpoint is taken of.
 pub(super) struct Lent<'a> {
-    pub boot: u64,
+    pub boot: BootNumber,
     pub journal: &'a Journal,
     pub logs: &'a mut Tracked<Log>,
     pub removals: &'a Removals,
@@ -120,7 +120,7 @@ impl Checkpointing {
         let saved = self.encoded.refresh(logs, &dirty, |log, out| save(log).encode(out));
         let file = Checkpoint {
             number: self.number,
-            boot,
+            boot: boot.0,
             from: open_seq,
             skip,
             rolls: true,

@@ -14,7 +14,7 @@ use super::remove::Removals;
 use super::replay::Rebuilt;
 use super::{Note, Recovered, Storage};
 use crate::disk::{BootStep, DiskError, DiskOp, DiskResult};
-use crate::id::{Epoch, GroupSeq};
+use crate::id::{BootNumber, Epoch, GroupSeq};
 use crate::io_errors::{Purpose, Verdict, verdict};
 use crate::journal::Frame;
 use crate::time::Now;
@@ -102,9 +102,9 @@ impl Storage {
         notes: &mut Vec<Note>,
     ) {
         let Rebuilt { boot, logs, removals, marks, mut recovered, .. } = restored.rebuilt;
-        self.boot = boot + 1;
-        recovered.boot = self.boot;
-        recovered.fresh = boot == 0;
+        self.boot = BootNumber(boot.0 + 1);
+        recovered.boot = self.boot.0;
+        recovered.fresh = boot == BootNumber(0);
         self.durable = self.journal.synced();
         recovered.last = self.durable;
         for log in logs.values() {
@@ -128,7 +128,7 @@ impl Storage {
                 notes.push(Note::Faulty { log, from: span.from, to: span.to });
             }
         }
-        let seq = self.put(Frame::Boot { boot: self.boot, rolls: true });
+        let seq = self.put(Frame::Boot { boot: self.boot.0, rolls: true });
         self.stage = Stage::Sealing { seq, recovered };
         self.journal.flush(now, out);
         self.mend(out);

@@ -46,7 +46,7 @@ pub use notes::{Lookup, Note, Read, Recovered, RecoveredLog, Replay, Replayed, R
 
 use crate::checkpoint::Chunk;
 use crate::disk::{DiskOp, Found, LogFile, OpKind};
-use crate::id::{Epoch, Generation, GroupSeq, LogDir, LogId, Offset, SegmentName};
+use crate::id::{BootNumber, Epoch, Generation, GroupSeq, LogDir, LogId, Offset, SegmentName};
 use crate::journal::{Frame, Journal};
 use crate::log::{Log, LogRead};
 use crate::names::NAME_MAX;
@@ -81,7 +81,7 @@ pub struct Storage {
     /// Whether other nodes count on what this one says it has.
     is_replicated: bool,
     /// Number of this boot; 0 until recovery knows it.
-    boot: u64,
+    boot: BootNumber,
     stage: Stage,
     journal: Journal,
     /// Everything up to this group is durable.
@@ -133,7 +133,7 @@ impl Storage {
             journal: Journal::create(config.journal),
             config,
             is_replicated: false,
-            boot: 0,
+            boot: BootNumber(0),
             stage: Stage::New,
             durable: GroupSeq(0),
             logs: Tracked::default(),

@@ -9,7 +9,7 @@ use super::notes::{RecoveredLog, Replay, Replayed};
 use super::remove::Removal;
 use crate::checkpoint::{Checkpoint, SavedLog};
 use crate::compatibility;
-use crate::id::{Epoch, GroupSeq, LogId, Offset};
+use crate::id::{BootNumber, Epoch, GroupSeq, LogId, Offset};
 use crate::journal::{Finding, Frame, FrameKind, Identity, JournalImage};
 use crate::log::{Expected, Log};
 use crate::segment::{Head, LogConfig, Segment};
@@ -26,7 +26,7 @@ use sordini_wire::batch::Batch;
 #[derive(Clone, Debug)]
 pub(super) struct Rebuilt {
     /// The last boot that is known.
-    pub boot: u64,
+    pub boot: BootNumber,
     pub logs: BTreeMap<LogId, Log>,
     pub removals: BTreeMap<LogId, Removal>,
     /// Ranges found lost by this recovery, of logs that are there. What the rest of the journal
@@ -81,7 +81,7 @@ pub(super) fn rebuild(
     let rolls = checkpoint.rolls;
     let restored = |l: SavedLog| (l.dir.log, restore(l, &starts, rolls));
     let mut rebuilt = Rebuilt {
-        boot: checkpoint.boot,
+        boot: BootNumber(checkpoint.boot),
         logs: checkpoint.logs.into_iter().map(restored).collect(),
         removals: checkpoint.removals.into_iter().map(|d| (d.log, Removal::found(d))).collect(),
         marks: BTreeMap::new(),
@@ -432,7 +432,7 @@ impl Rebuilt {
                 return Ok(());
             }
             Frame::Boot { boot, rolls } => {
-                self.boot = self.boot.max(boot);
+                self.boot = self.boot.max(BootNumber(boot));
                 self.rolls |= rolls;
                 return Ok(());
             }

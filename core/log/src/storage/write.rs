@@ -142,7 +142,7 @@ impl Storage {
             if log.writer.owner == DirectoryOwner::Good {
                 log.writer.goal = log.synced;
             }
-            let generation = Generation { boot: self.boot, cut: log.cut };
+            let generation = log.generation(self.boot);
             if log.start_piece(generation, &self.config, out) {
                 self.writes.pieces += 1;
                 self.marks.mark_if(Mark::BatchSplit, log.writer.splits_a_batch());

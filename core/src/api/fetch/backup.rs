@@ -105,11 +105,12 @@ pub(super) fn handle(
         return Some(snapshot(node, ctx));
     }
     let pause_ms = (request.max_wait_ms.max(0) as u64).min(PAUSE_MS_MAX);
-    node.commit_gate().paused_until = ctx.now.mono.after_ms(pause_ms);
-    let commits = node.commit_gate().commits;
-    let (loaded, needs) = node.committing(ctx);
+    node.coordinators.commit_gate().paused_until = ctx.now.mono.after_ms(pause_ms);
+    let commits = node.coordinators.commit_gate().commits;
+    let (loaded, needs) = node.coordinators.committing(&node.replicas, ctx);
     let entries = loaded.into_iter().map(|(log, is_committing)| {
-        let (partition, epoch) = (node.partition(log).index, node.partition(log).epoch());
+        let (partition, epoch) =
+            (node.replicas.partition(log).index, node.replicas.partition(log).epoch());
         Coordinator { partition, leader_epoch: epoch.wire(), commits, is_committing }.entry()
     });
     Some(Served::after(needs, response(entries.collect())))
@@ -120,7 +121,7 @@ fn snapshot(node: &mut Node, ctx: &mut TurnContext<'_>) -> Served {
         return refused(ErrorCode::NOT_LEADER_OR_FOLLOWER);
     }
     // A new controller's committed metadata may be behind; its proposed ones never are.
-    let (mut metadata, committed) = node.admin(ctx, |admin| admin.metadata().clone());
+    let (mut metadata, committed) = node.propose(ctx, |admin| admin.metadata().clone());
     // Without an authorizer every client gets this far.
     let is_trusted = node.rights(ctx).are_checked();
     let omitted = if is_trusted { Vec::new() } else { remove_secrets(&mut metadata) };
@@ -130,7 +131,11 @@ fn snapshot(node: &mut Node, ctx: &mut TurnContext<'_>) -> Served {
     let mut records = Records::empty();
     records.push_bytes(batch.build());
     let data = PartitionData { records: Some(records), ..PartitionData::default() };
-    let needs = [committed].into_iter().chain(node.still_leads(LogId::METADATA));
+    let needs = [committed].into_iter().chain(node.replicas.read_index.confirm_leadership(
+        &mut node.replicas.partitions,
+        &mut node.peers,
+        LogId::METADATA,
+    ));
     Served::after(needs.collect::<crate::base::Needs>(), response(vec![data]))
 }
 

@@ -161,7 +161,7 @@ impl Coordinators {
         round.ask_at = now.after_ms(REPEAT_MS);
         let frame = Frame::WantMetadataEnd { round: round.number };
         for id in replicas.partitions.metadata_replicas().members() {
-            if id.node == local.me() && id.life == replicas.partitions.directory_id() {
+            if id == replicas.partitions.directory_id().first_replica(local.me()) {
                 round.ends.insert(id, replicas.partition(LogId::METADATA).end());
             } else if peers.predates_queries(id.node) {
                 // It would never respond, and commits must go on during a rolling upgrade.
@@ -200,7 +200,7 @@ impl Coordinators {
         if let Some(round) = self.groups.by_name.round.as_mut().filter(|r| r.number == number)
             && let Some(hello) = peers.hello(from)
         {
-            round.ends.insert(ReplicaId { node: from, life: hello.life }, end);
+            round.ends.insert(hello.directory().first_replica(from), end);
         }
     }
 }

@@ -6,6 +6,7 @@ use super::super::settings::elements;
 use super::super::topics::AssignmentError;
 use super::super::{Admin, FeatureLevel, Metadata, MetadataRecord, NodeId, Partition};
 use super::super::{Resource, ResourceKind, TopicId};
+use crate::base::DirectoryId;
 use sordini_btree::BTreeSet;
 
 /// The broker key that keeps new replicas off a node.
@@ -36,8 +37,8 @@ fn peer_entries() -> Resource {
 }
 
 /// The entry of a decommissioned directory, which outlasts that of its node.
-fn directory_key(node: NodeId, life: u64) -> String {
-    format!("{}/{life}", node.0)
+fn directory_key(node: NodeId, directory: DirectoryId) -> String {
+    format!("{}/{}", node.0, directory.0)
 }
 
 impl Metadata {
@@ -55,11 +56,17 @@ impl Metadata {
     }
 
     /// Whether this directory of a node was decommissioned, also if its id has joined again.
-    pub fn is_decommissioned(&self, node: NodeId, life: u64) -> bool {
+    pub fn has_decommissioned(&self, node: NodeId, directory: DirectoryId) -> bool {
         // A restored backup brings the old cluster's entries, and may have the same directory id.
-        let is_other = self.nodes.get(&node).is_some_and(|member| member.life != life);
-        self.peer_entry(node) == Some(PeerEntry::Decommissioned(life))
-            || is_other && self.configs(&peer_entries()).contains_key(&directory_key(node, life))
+        let is_other = self.nodes.get(&node).is_some_and(|member| member.directory() != directory);
+        self.peer_entry(node) == Some(PeerEntry::Decommissioned(directory.0))
+            || is_other
+                && self.configs(&peer_entries()).contains_key(&directory_key(node, directory))
+    }
+
+    /// [`Self::has_decommissioned`] for a bare number.
+    pub fn is_decommissioned(&self, node: NodeId, life: u64) -> bool {
+        self.has_decommissioned(node, DirectoryId(life))
     }
 
     /// The record that gives a node this entry, or none, unless nothing would change.
@@ -192,7 +199,7 @@ impl Admin<'_> {
             self.draft.put(MetadataRecord::ConfigRemoved { resource: resource.clone(), key });
         }
         if let PeerEntry::Decommissioned(life) = entry {
-            let (resource, key) = (peer_entries(), directory_key(node, life));
+            let (resource, key) = (peer_entries(), directory_key(node, DirectoryId(life)));
             self.draft.put(MetadataRecord::ConfigSet { resource, key, value: String::new() });
         }
         if let Some(record) = self.metadata().peer_entry_record(node, Some(entry)) {

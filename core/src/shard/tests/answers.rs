@@ -132,7 +132,7 @@ fn who_knows_an_old_leader_is_told_the_new_one() {
     let topic = node.metadata().topic("orders").expect("created");
     let (id, log) = (topic.id, topic.partitions[0].log);
     let (me, port) = (node.config().node_id.0, i32::from(node.config().endpoints[0].port));
-    let (partitions, storage) = node.replicas_mut().parts_for_test();
+    let (partitions, storage) = node.replicas.parts_for_test();
     let replicated = &mut partitions.get_mut(&log).expect("created").replicated;
     let kept = Kept { hard: replicated.replica.hard().clone(), ..Kept::default() };
     let mut saved = Saved { kept, ..Saved::default() };

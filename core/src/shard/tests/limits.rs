@@ -41,7 +41,7 @@ fn a_full_group_cap_refuses_new_entries_and_keeps_the_old() {
     assert_eq!(rig.warnings.iter().filter(|w| w.contains("max.group.state.bytes")).count(), 1);
 
     rig.wait(8 * 24 * 3_600_000);
-    assert_eq!(rig.shard.node.coordinator_memory().0, 0, "expiry returns all of it");
+    assert_eq!(rig.shard.node.coordinators.coordinator_memory().0, 0, "expiry returns all of it");
     assert_eq!(rig.join(None, 10).error_code, 0);
 }
 
@@ -51,7 +51,7 @@ fn a_full_transaction_cap_refuses_new_ids_and_keeps_the_old() {
     let codes = ["a", "b", "c", "a"].map(|id| rig.init(id).error_code);
     assert_eq!(codes, [0, 0, POLICY_VIOLATION, 0]);
     rig.wait(8 * 24 * 3_600_000);
-    assert_eq!(rig.shard.node.coordinator_memory().1, 0);
+    assert_eq!(rig.shard.node.coordinators.coordinator_memory().1, 0);
 }
 
 #[test]
@@ -80,7 +80,7 @@ fn fetch_sessions_hold_only_what_is_authorized_and_fits() {
 
     let mut rig = denying_everybody();
     assert_eq!(rig.open_session("t", 1), 0);
-    assert!(rig.shard.node.fetch_sessions().is_empty());
+    assert!(rig.shard.node.reads.fetch_sessions().is_empty());
 }
 
 fn denying_everybody() -> Rig {

@@ -14,7 +14,7 @@ fn idle_session(rig: &mut Rig, topics: &[&str]) -> FetchRequest {
 }
 
 fn idle_partitions(rig: &mut Rig, id: i32) -> usize {
-    rig.shard.node.fetch_sessions().idle(id).count()
+    rig.shard.node.reads.fetch_sessions().idle(id).count()
 }
 
 /// The topics of a response, each with its error and whether it has records.
@@ -48,7 +48,7 @@ fn idle_partitions_count_towards_what_a_fetch_can_wait_for() {
     let mut rig = Rig::new();
     let next = FetchRequest { min_bytes: 1000, ..idle_session(&mut rig, &["a", "b"]) };
     let used = SessionUse::Incremental { id: next.session_id };
-    assert_eq!(rig.shard.node.fetch_sessions().idle_bytes_max(used), Some(2 << 20));
+    assert_eq!(rig.shard.node.reads.fetch_sessions().idle_bytes_max(used), Some(2 << 20));
     assert_eq!(rig.produce("a", batch(Codec::None, 0, b"short")), 0);
     let mut topics = fetch("a", 0).topics;
     topics[0].partitions[0].partition_max_bytes = 1;

@@ -66,7 +66,7 @@ fn stored_limits_that_admit_no_client_are_not_enforced() {
         )]);
         let mut out = Outbox::default();
         let ctx = &mut crate::shard::context(rig.now, &mut out);
-        rig.shard.node.admin(ctx, |admin| admin.replace_settings(&Resource::broker(None), &set));
+        rig.shard.node.propose(ctx, |admin| admin.replace_settings(&Resource::broker(None), &set));
         (0..3).for_each(|_| rig.wait(1000));
         (rig.limits, rig.warnings.len())
     };
@@ -86,7 +86,7 @@ fn stored_settings_that_are_refused_now_are_reported_and_block_no_change() {
     let resource = Resource::broker(Some(rig.shard.node.config().node_id));
     let mut out = Outbox::default();
     let ctx = &mut crate::shard::context(rig.now, &mut out);
-    rig.shard.node.admin(ctx, |admin| admin.replace_settings(&resource, &set));
+    rig.shard.node.propose(ctx, |admin| admin.replace_settings(&resource, &set));
     (0..3).for_each(|_| rig.wait(1000));
     assert_eq!(rig.warnings.len(), old.len(), "{:?}", rig.warnings);
     for ((key, _), warning) in old.iter().zip(&rig.warnings) {
@@ -95,7 +95,9 @@ fn stored_settings_that_are_refused_now_are_reported_and_block_no_change() {
     let mut is_accepted = |key: &str, value: &str| {
         set.insert(key.into(), value.into());
         let mut accepted = false;
-        rig.shard.node.admin(ctx, |admin| accepted = admin.check_settings(&resource, &set).is_ok());
+        rig.shard
+            .node
+            .propose(ctx, |admin| accepted = admin.check_settings(&resource, &set).is_ok());
         accepted
     };
     assert!(is_accepted("log.retention.ms", "1000"));

@@ -61,7 +61,7 @@ fn a_leader_with_incomplete_state_gives_no_snapshot() {
     assert_eq!(replica(&trio, behind).end(), Offset(1));
     trio.start(&[down]);
     assert_eq!(trio.write(), 4);
-    assert!((0..3).all(|n| trio.node(n).expect("it runs").is_whole()));
+    assert!((0..3).all(|n| trio.node(n).expect("it runs").is_fully_replicated()));
     assert!(!trio.warnings.iter().any(|what| what.contains(DEGRADED)));
 }
 
