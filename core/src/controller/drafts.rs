@@ -136,7 +136,6 @@ impl Controller {
     ) -> Option<R> {
         let (answer, _, wants_change) =
             lend_metadata(None, replicas, local, peers, drafting, ctx, read);
-
         (!wants_change).then_some(answer)
     }
 
@@ -178,7 +177,7 @@ fn lend_metadata<R>(
     let client = Client { user: &ctx.request.principal.name, id: &ctx.request.client.id };
     let account = quota::account(replicas.metadata.quotas(), Limit::Mutations, client);
     let is_cut_off = replicas.health.is_cut_off();
-    let (storage, peers, config) = (replicas.storage(), peers, &local.config);
+    let (storage, config) = (replicas.storage(), &local.config);
     let (batch_bytes_max, read_only) =
         (storage.batch_bytes_max(), storage.room() == Room::ReadOnly);
     // Proposed partitions have no replica yet.

@@ -82,7 +82,7 @@ impl Reads {
             }),
             "an idle partition has moved without a signal"
         );
-        let (max, rng) = (local.limits.fetch_sessions_max, rng);
+        let max = local.limits.fetch_sessions_max;
         self.fetch_sessions.open(now, request, max, || (rng.next_u32() >> 1) as i32)
     }
 

@@ -20,7 +20,8 @@ use sordini_wire::batch::{self, Batch};
 const PIECE_BYTES: u32 = 1 << 20;
 
 /// Reads logs on behalf of any component ([`Replicas::cold_reads`](super::Replicas::cold_reads)).
-/// It submits disk operations and uses the cache. It changes no log and no partition.
+/// It submits disk operations, uses the cache and tells the storage of missing or replaced files.
+/// It changes no record and no partition.
 pub(crate) struct ColdReads<'a> {
     pub(super) storage: &'a mut Storage,
     pub(super) tasks: &'a mut DiskTasks,
