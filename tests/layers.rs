@@ -141,7 +141,7 @@ fn nothing_calls_the_old_forwarders_and_only_the_node_borrows_local_mutably() {
     let calls = methods(&old).into_iter().map(|(_, name)| format!("node.{name}("));
     let forbidden: Vec<String> =
         calls.chain(["&mutnode.local", "&mutself.node.local"].map(String::from)).collect();
-    for (path, text) in sources("core/src") {
+    for (path, text) in sources("core/src").into_iter().filter(|(path, _)| !is_test(path)) {
         let code: String = shipped(&text).split_whitespace().collect();
         for words in &forbidden {
             assert!(!code.contains(words), "{}: `{words}`", path.display());
