@@ -158,7 +158,7 @@ impl Health {
     }
 
     /// A repair cannot go on before the next checkpoint is durable.
-    pub(super) fn await_checkpoint(&mut self) {
+    pub(super) fn wait_for_checkpoint(&mut self) {
         self.needs_checkpoint = true;
     }
 

@@ -82,7 +82,7 @@ impl Replicas {
     /// A repair cannot go on before the next checkpoint is durable.
     pub(crate) fn wait_for_checkpoint(&mut self) {
         self.checkpoints.request_if(!self.store.storage.is_checkpointing());
-        self.health.await_checkpoint();
+        self.health.wait_for_checkpoint();
     }
 
     /// A checkpoint is durable: deletes the metadata records that it covers. A replica that still
