@@ -1,50 +1,70 @@
 //! The node: it owns the components, and routes events between them.
 //!
 //! It decides nothing but the order. Components call only those below them; what concerns a
-//! higher one is returned as an event, and handled here. Handlers use the methods in `requests`.
+//! higher one is returned as an event, and handled here. Handlers and the shard call the
+//! components directly.
 
 mod compat;
 mod dynamic;
+mod lending;
 mod lifecycle;
 mod metadata;
 mod peers;
 mod replication;
-mod requests;
 mod state;
 
-pub use crate::env::{RequestContext, Stage, Ticket, TurnContext};
+pub use crate::context::{RequestContext, Stage, Ticket, TurnContext};
 pub use crate::response::Reply;
 pub use compat::*;
 
 use crate::admission::Admission;
 use crate::auth::accounts::Accounts;
+use crate::auth::confidence::Confidence;
 use crate::base::ConnId;
 use crate::config::broker::BrokerConfig;
-use crate::controller::Controller;
-use crate::coordinator::Coordinators;
-use crate::env::Env;
+use crate::context::Local;
+use crate::controller::{Controller, Drafting};
+use crate::coordinator::{Coordinators, Host, LoadRead};
 use crate::fetch::ReadError;
 use crate::limits::Limits;
 use crate::maintenance::Maintenance;
+use crate::peers::Peers;
+use crate::peers::listeners::Listeners;
+use crate::quota::Meters;
 use crate::read::Reads;
 use crate::replicas::Replicas;
-use crate::seam::{Completion, Done, Outbox};
-use crate::waits::{Served, Wait};
+use crate::seam::{Completion, DiskError, Done, FileSlice, Lane, Outbox};
+use crate::validation::Unfit;
+use crate::waits::{Served, Wait, Waits};
 use dynamic::DynamicSettings;
-use sordini_log::{LogId, Mono, Note, StorageConfig};
+use rand_chacha::ChaCha8Rng;
+use rand_core::SeedableRng;
+use sordini_log::clean::Output;
+use sordini_log::{Generation, LogId, Mono, Note, StorageConfig};
 use sordini_marks::Mark;
+use sordini_raft::NodeId;
+use sordini_wire::batch::Batch;
 
 /// One broker's state, but for the sessions of its clients.
 #[derive(Clone, Debug)]
 pub struct Node {
-    env: Env,
-    replicas: Replicas,
+    /// Only the node changes it.
+    pub(crate) local: Local,
+    pub(crate) peers: Peers,
+    /// The requests that wait, and the responses that are ready.
+    pub(crate) waits: Waits,
+    pub(crate) rng: ChaCha8Rng,
+    /// How much of their quotas clients have used.
+    pub(crate) meters: Meters,
+    /// Results that depend on secrets, which a recording stores in place of those.
+    pub(crate) confidence: Confidence,
+    pub(crate) replicas: Replicas,
     admission: Admission,
-    controller: Controller,
-    coordinators: Coordinators,
+    pub(crate) controller: Controller,
+    pub(crate) coordinators: Coordinators,
     maintenance: Maintenance,
-    reads: Reads,
-    accounts: Accounts,
+    pub(crate) reads: Reads,
+    pub(crate) accounts: Accounts,
     settings: DynamicSettings,
     /// When the next tick of the cluster is due.
     tick_at: Mono,
@@ -58,10 +78,17 @@ impl Node {
         storage: StorageConfig,
         seed: [u8; 32],
     ) -> Node {
+        let others = config.members.iter().copied().filter(|node| *node != config.node_id);
+        let peers = Peers::new(config.node_id, others).with_roster(config.roster.clone());
         Node {
             replicas: Replicas::new(storage, !config.members.is_empty()),
             accounts: Accounts::new(&config, seed),
-            env: Env::new(config, limits, seed),
+            peers: peers.with_listeners(Listeners::of(&config)),
+            local: Local { config, limits, stage: Stage::Booting },
+            waits: Waits::default(),
+            rng: ChaCha8Rng::from_seed(seed),
+            meters: Meters::default(),
+            confidence: Confidence::default(),
             admission: Admission::default(),
             controller: Controller::new(),
             coordinators: Coordinators::default(),
@@ -72,55 +99,83 @@ impl Node {
         }
     }
 
+    /// Borrows the coordinators, and the components that their methods take.
+    pub(crate) fn lend_coordinators(
+        &mut self,
+    ) -> (&mut Coordinators, &mut Controller, &mut Replicas, Host<'_>) {
+        let Node { coordinators, controller, replicas, local, peers, waits, rng, .. } = self;
+        (coordinators, controller, replicas, Host { local, peers, waits, rng })
+    }
+
+    /// Borrows the controller, and what a proposal takes.
+    pub(crate) fn lend_controller(
+        &mut self,
+    ) -> (&mut Controller, &mut Replicas, &Local, &mut Peers, Drafting<'_>) {
+        let Node { controller, replicas, local, peers, rng, meters, confidence, .. } = self;
+        (controller, replicas, local, peers, Drafting { rng, meters, confidence })
+    }
+
     /// Puts changed dynamic broker settings into effect.
     pub fn apply_dynamic_settings(&mut self, out: &mut Outbox) {
-        self.settings.apply(&self.env, out);
+        self.settings.apply(&self.replicas.metadata, &self.local, out);
     }
 
     /// Starts recovery.
     pub fn boot(&mut self, ctx: &mut TurnContext<'_>) {
-        self.replicas.boot_storage(ctx);
+        self.replicas.store.boot(ctx);
     }
 
     /// A disk operation has completed.
     pub fn disk(&mut self, ctx: &mut TurnContext<'_>, completion: Completion) {
         let Done::Ticket(number) = completion.done else {
-            let notes = self.replicas.complete_storage_op(&mut self.env, ctx, completion);
+            let notes = self.replicas.store.complete(&self.local, ctx, completion);
             return self.handle_notes(ctx, notes);
         };
         let result = completion.result;
-        let Some(ticket) = self.replicas.complete_disk_task(&mut self.env, number, &result) else {
+        if let Err(error) = &result {
+            self.replicas.health.read_failed(error);
+        }
+        let Some(ticket) = self.replicas.disk_tasks.complete(&self.replicas.partitions, number)
+        else {
             return;
         };
         match ticket {
-            Ticket::Request { id, slot } => {
-                self.reads.on_request_read(&mut self.replicas, &mut self.env, ctx, id, slot, result)
-            }
+            Ticket::Request { id, slot } => self.reads.on_request_read(
+                &mut self.replicas,
+                &self.local,
+                &mut self.peers,
+                &mut self.waits,
+                ctx,
+                (id, slot, result),
+            ),
             Ticket::Damage(suspicion) => {
-                let Some(corrupt) =
-                    self.replicas.on_verified(&mut self.env, ctx, suspicion, result)
+                let Some(damage) = self.replicas.cold_reads().on_verified(ctx, suspicion, result)
                 else {
                     return;
                 };
+                let corrupt = self.replicas.mark_corrupt(ctx, damage);
                 if corrupt.is_replicated {
                     self.drive(ctx, corrupt.log);
                 }
                 if let Some(rest) = corrupt.rest {
-                    self.replicas.verify_range(&mut self.env, ctx, rest);
+                    self.replicas.cold_reads().verify_range(ctx, rest);
                 }
             }
-            Ticket::Compaction(number) => self.maintenance.on_cleaning_io(
-                &mut self.controller,
-                &mut self.replicas,
-                &mut self.env,
-                ctx,
-                number,
-                result,
-            ),
+            Ticket::Compaction(number) => {
+                self.maintenance.on_cleaning_io(
+                    &mut self.replicas,
+                    &self.local,
+                    ctx,
+                    number,
+                    result,
+                );
+                self.propose_compaction(ctx);
+            }
             Ticket::Aborted(log) => {
                 let is_rewritten = self.maintenance.is_rewriting(log);
                 let Some(lost) = self.replicas.on_aborted_index_io(
-                    &mut self.env,
+                    &self.local,
+                    &mut self.waits,
                     ctx,
                     log,
                     is_rewritten,
@@ -130,37 +185,36 @@ impl Node {
                 };
                 self.drive(ctx, log);
                 if lost.is_sole_voter {
-                    self.replicas.on_aborted_index_loaded(&mut self.env, ctx, log);
+                    self.replicas.load_aborted_index(ctx, log);
+                    self.waits.look_again(log);
                 }
             }
-            Ticket::Groups(index, log) => self.coordinators.on_groups_read(
-                &mut self.replicas,
-                &mut self.env,
-                ctx,
-                (index, log),
-                result,
-            ),
-            Ticket::Transactions(index, log) => self.coordinators.on_transactions_read(
-                &mut self.controller,
-                &mut self.replicas,
-                &mut self.env,
-                ctx,
-                (index, log),
-                result,
-            ),
+            Ticket::Load { topic, index, log } => {
+                let (coordinators, controller, replicas, mut host) = self.lend_coordinators();
+                coordinators.on_read(
+                    controller,
+                    replicas,
+                    &mut host,
+                    ctx,
+                    topic,
+                    LoadRead { index, log, result },
+                )
+            }
+            Ticket::Groups(..) | Ticket::Transactions(..) => unreachable!("loads use `Load`"),
             Ticket::Follower(log, to) => {
-                self.replicas.on_follower_read(&mut self.env, ctx, (log, to), result)
+                self.replicas.on_follower_read(&self.local, &mut self.peers, ctx, (log, to), result)
             }
             Ticket::Scrub(piece) => self.maintenance.on_scrub_located(
                 &mut self.replicas,
-                &mut self.env,
+                &self.local,
                 ctx,
                 piece,
                 result,
             ),
             Ticket::Repair(number) => self.maintenance.on_repair_io(
                 &mut self.replicas,
-                &mut self.env,
+                &self.local,
+                &mut self.peers,
                 ctx,
                 number,
                 result,
@@ -168,47 +222,89 @@ impl Node {
         }
     }
 
+    /// A worker has validated a batch.
+    pub fn checked(
+        &mut self,
+        ctx: &mut TurnContext<'_>,
+        job: (LogId, u32),
+        result: Result<Batch, Unfit>,
+    ) {
+        self.replicas.checked(&self.local, &mut self.peers, &mut self.waits, ctx, job, result)
+    }
+
+    /// A worker has completed a task of a cleaning.
+    pub fn compacted(
+        &mut self,
+        ctx: &mut TurnContext<'_>,
+        number: u64,
+        output: Result<Output, DiskError>,
+    ) {
+        self.maintenance.compacted(&mut self.replicas, &self.local, ctx, number, output);
+        self.propose_compaction(ctx);
+    }
+
+    /// The file part of a response could not be sent.
+    pub fn file_failed(
+        &mut self,
+        ctx: &mut TurnContext<'_>,
+        log: (LogId, Generation),
+        slice: &FileSlice,
+        error: DiskError,
+    ) {
+        self.replicas.file_failed(ctx, log, slice, error)
+    }
+
+    /// A connection to a peer was opened, or has failed.
+    pub fn dialled(&mut self, ctx: &TurnContext<'_>, to: (NodeId, Lane), conn: Option<ConnId>) {
+        self.admission.dialled(&self.replicas, &self.local, &mut self.peers, ctx, to, conn)
+    }
+
+    /// Asks for a checkpoint soon.
+    pub fn want_checkpoint(&mut self) {
+        self.replicas.checkpoints.request(self.local.stage)
+    }
+
+    /// The file system has been resized.
+    pub fn set_disk_size(&mut self, bytes: u64) {
+        self.local.config.disk_bytes = Some(bytes);
+    }
+
     /// Runs the timers that are due.
     pub fn tick(&mut self, ctx: &mut TurnContext<'_>) {
-        let notes = self.replicas.tick_storage(&mut self.env, ctx);
+        let notes = self.replicas.store.tick(&self.local, ctx);
         self.handle_notes(ctx, notes);
         self.expire_requests(ctx);
         self.report_lost_leaders(ctx);
         self.cluster_tick(ctx);
-        self.replicas.count_producers(&self.env, ctx.now.mono);
-        self.coordinators.groups_tick(&mut self.replicas, &mut self.env, ctx);
-        self.coordinators.transactions_tick(
-            &mut self.controller,
-            &mut self.replicas,
-            &mut self.env,
-            ctx,
+        self.replicas.producer_count.continue_count(
+            &self.replicas.partitions,
+            &self.local.limits,
+            ctx.now.mono,
         );
-        self.maintenance.tick(&mut self.replicas, &mut self.env, ctx);
+        let (coordinators, controller, replicas, mut host) = self.lend_coordinators();
+        coordinators.tick(controller, replicas, &mut host, ctx);
+        self.maintenance.tick(&mut self.replicas, &self.local, ctx);
     }
 
     /// End of a turn: completes what has become ready, replicates, and closes the commit batch.
     pub fn flush(&mut self, ctx: &mut TurnContext<'_>) {
-        while let Some(inbound) = self.replicas.next_deferred() {
+        while let Some(inbound) = self.replicas.congestion.next_deferred(&self.replicas.store) {
             self.receive(ctx, inbound);
         }
-        self.reads.retry_fetches(&mut self.replicas, &mut self.env, ctx);
-        self.coordinators.groups_flush(&mut self.replicas, &mut self.env, ctx);
-        self.coordinators.transactions_flush(
-            &mut self.controller,
+        self.reads.retry_fetches(
             &mut self.replicas,
-            &mut self.env,
+            &self.local,
+            &mut self.peers,
+            &mut self.waits,
             ctx,
         );
-        self.coordinators.deliver_messages(
-            &mut self.controller,
-            &mut self.replicas,
-            &mut self.env,
-            ctx,
-        );
-        self.maintenance.compact(&mut self.controller, &mut self.replicas, &mut self.env, ctx);
+        let (coordinators, controller, replicas, mut host) = self.lend_coordinators();
+        coordinators.flush(controller, replicas, &mut host, ctx);
+        self.maintenance.compact(&mut self.replicas, &self.local, ctx);
+        self.propose_compaction(ctx);
         self.replicate(ctx);
         self.advance_transfers(ctx);
-        self.replicas.flush_storage(&self.env, ctx);
+        self.replicas.flush_storage(&self.local, &self.waits, ctx);
     }
 
     /// When the node wants a tick.
@@ -216,89 +312,104 @@ impl Node {
         let deadlines = [
             self.replicas.storage().deadline(),
             self.replicas.scan_deadline(),
-            self.env.waits.deadline(),
+            self.waits.deadline(),
             self.cluster_deadline(),
             self.coordinators.deadline(),
-            self.maintenance.deadline(&self.replicas, &self.env),
+            self.maintenance.deadline(&self.replicas, &self.local),
         ];
         deadlines.into_iter().flatten().min()
     }
 
     /// Completes the requests that have timed out. Their changes may still be committed.
     fn expire_requests(&mut self, ctx: &mut TurnContext<'_>) {
-        while let Some(id) = self.env.waits.next_due(ctx.now.mono) {
-            let (call, served) = match self.env.waits.take(id).expect("it is due") {
+        while let Some(id) = self.waits.next_due(ctx.now.mono) {
+            let (call, served) = match self.waits.take(id).expect("it is due") {
                 Wait::Answer { call, mut answer, .. } => {
-                    self.replicas.marks().mark(Mark::AnswerExpired);
+                    self.replicas.store.marks().mark(Mark::AnswerExpired);
                     answer.time_out();
                     (call, Served::now(answer))
                 }
                 Wait::Fetch(fetch) => {
-                    self.replicas.marks().mark(Mark::FetchExpired);
-                    (fetch.call, self.reads.fetch(&mut self.replicas, &mut self.env, ctx, *fetch))
+                    self.replicas.store.marks().mark(Mark::FetchExpired);
+                    let Node { reads, replicas, local, peers, waits, .. } = self;
+                    (fetch.call, reads.fetch(replicas, local, peers, waits, ctx, *fetch))
                 }
                 Wait::Lookup(mut lookup) => {
                     lookup.answers.fill_rest(&Err(ReadError::TimedOut));
                     (
                         lookup.answers.call,
-                        self.reads.lookup_response(&self.replicas, &self.env, *lookup),
+                        self.reads.lookup_response(&self.replicas, &self.waits, *lookup),
                     )
                 }
                 Wait::Produce(produce) => {
-                    self.replicas.marks().mark(Mark::AnswerExpired);
+                    self.replicas.store.marks().mark(Mark::AnswerExpired);
                     (produce.call(), produce.time_out())
                 }
                 Wait::Members => unreachable!("the group says when its time is up"),
                 Wait::Stalled(_) | Wait::Held(_) => {
-                    self.env.waits.stop_holding(id.conn);
+                    self.waits.stop_holding(id.conn);
                     continue;
                 }
             };
-            self.replicas.complete_request(&mut self.env, call, served);
+            self.replicas.partitions.complete_request(&mut self.waits, call, served);
         }
     }
 
     /// A connection has closed: drops the requests that wait on it.
     pub fn forget(&mut self, conn: ConnId) {
-        self.env.waits.forget(conn);
+        self.waits.forget(conn);
         self.coordinators.connection_closed(conn);
     }
 
     /// Begins the last checkpoint, and responds to fetches with what there is.
     fn drain(&mut self, ctx: &mut TurnContext<'_>) {
-        self.replicas.want_checkpoint(&self.env);
-        self.env.stage = Stage::Draining;
-        self.reads.complete_idle_fetches(&mut self.replicas, &mut self.env, ctx);
-        self.coordinators.close_groups(&mut self.replicas, &mut self.env, ctx);
+        self.replicas.checkpoints.request(self.local.stage);
+        self.local.stage = Stage::Draining;
+        self.reads.complete_idle_fetches(
+            &mut self.replicas,
+            &self.local,
+            &mut self.peers,
+            &mut self.waits,
+            ctx,
+        );
+        let (coordinators, controller, replicas, mut host) = self.lend_coordinators();
+        coordinators.drain(controller, replicas, &mut host, ctx);
     }
 
     /// Routes what the storage reports.
     fn handle_notes(&mut self, ctx: &mut TurnContext<'_>, mut notes: Vec<Note>) {
+        self.peers.durable = self.replicas.storage().durable().0;
         for note in notes.drain(..) {
             match note {
                 Note::Recovered(found) => self.on_recovered(ctx, *found),
                 Note::Durable(through) => {
-                    if matches!(self.env.stage, Stage::Starting(batch) if batch <= through) {
+                    if matches!(self.local.stage, Stage::Starting(batch) if batch <= through) {
                         self.open(ctx);
                     }
-                    if self.admission.finish_admission(&self.replicas, &mut self.env, through) {
+                    if self.admission.finish_admission(&self.replicas, &mut self.peers, through) {
                         self.found_cluster(ctx);
                         self.check_leadership(ctx, LogId::METADATA);
                     }
                 }
                 Note::CheckpointDone => {
                     self.replicas.on_checkpoint();
-                    self.replicas.write_aborted_indexes(&mut self.env, ctx, |log| {
+                    self.replicas.write_aborted_indexes(&self.local, ctx, |log| {
                         self.maintenance.is_rewriting(log)
                     });
                 }
                 note => {
-                    if let Some(log) = self.replicas.on_note(&mut self.env, ctx, note) {
+                    if let Some(log) = self.replicas.on_note(
+                        &self.local,
+                        &mut self.peers,
+                        &mut self.waits,
+                        ctx,
+                        note,
+                    ) {
                         self.drive(ctx, log);
                     }
                 }
             }
         }
-        self.replicas.recycle_notes(notes);
+        self.replicas.store.recycle_notes(notes);
     }
 }

@@ -38,7 +38,8 @@ pub fn handle(
         return Ok(Served::now(answer(ErrorCode::INVALID_REQUEST)));
     }
     wait_for_room(node, ctx)?;
-    let partition = node.offsets_partition(&request.group_id);
+    let partition =
+        node.coordinators.offsets_partition(&node.replicas, &node.local, &request.group_id);
     let who = Producer { id: request.producer_id, epoch: request.producer_epoch };
     match node.transact(ctx, id, |all, turn| all.add(turn, id, who, [partition], 0)) {
         Ok(((), needs)) => Ok(Served::after(needs, answer(ErrorCode::NONE))),
@@ -46,5 +47,23 @@ pub fn handle(
             busy(node, ctx, id, why)?;
             Ok(Served::now(answer(code(why, call.version >= KNOWS_FENCED))))
         }
+    }
+}
+
+#[cfg(test)]
+pub(super) mod acl_test {
+    use crate::shard::tests::acls::*;
+    use sordini_wire::message::add_offsets_to_txn::*;
+    use sordini_wire::primitive::Str;
+
+    pub fn cases() -> Vec<Case> {
+        let group = Str::from(GROUP);
+        let transaction = Str::from(TRANSACTION);
+        let request = AddOffsetsToTxnRequest {
+            transactional_id: transaction,
+            group_id: group,
+            ..Default::default()
+        };
+        vec![case(0, 3, TRANSACTION_DENIED, &request), case(1, 3, GROUP_DENIED, &request)]
     }
 }

@@ -42,7 +42,7 @@ pub fn handle(
     wait_for_room(node, ctx)?;
     let who = Producer { id: request.producer_id, epoch: request.producer_epoch };
     // Only then it is given another id.
-    if who.is_used_up() && !node.keep_producer_ids(ctx)? {
+    if who.is_used_up() && !node.ensure_producer_id(ctx)? {
         return Ok(Served::now(failed(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)));
     }
     if request.committed {
@@ -69,7 +69,7 @@ pub fn handle(
 
 /// Holds a commit while a backup reads the end offsets, and counts it afterwards.
 fn pass_commit_gate(node: &mut Node, ctx: &TurnContext<'_>) -> Result<(), Stop> {
-    let (gate, stalled_ms) = (node.commit_gate(), ctx.request.stalled_ms);
+    let (gate, stalled_ms) = (node.coordinators.commit_gate(), ctx.request.stalled_ms);
     if ctx.now.mono < gate.paused_until && stalled_ms < PAUSE_MS_MAX {
         let need = Need::Told { log: LogId::METADATA };
         return Err(Stop::Until { need, wait_ms: stalled_ms + PAUSE_POLL_MS });
@@ -80,4 +80,18 @@ fn pass_commit_gate(node: &mut Node, ctx: &TurnContext<'_>) -> Result<(), Stop> 
 
 fn failed(code: ErrorCode) -> EndTxnResponse {
     EndTxnResponse { error_code: code.0, ..EndTxnResponse::default() }
+}
+
+#[cfg(test)]
+pub(super) mod acl_test {
+    use crate::shard::tests::acls::*;
+    use sordini_wire::message::end_txn::*;
+    use sordini_wire::primitive::Str;
+
+    pub fn cases() -> Vec<Case> {
+        let transaction = Str::from(TRANSACTION);
+        let transactional_id = transaction;
+        let request = EndTxnRequest { transactional_id, ..Default::default() };
+        vec![case(0, 4, TRANSACTION_DENIED, &request)]
+    }
 }

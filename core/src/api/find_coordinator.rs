@@ -16,10 +16,8 @@ use crate::acl::{Kind, Operation};
 use crate::base::{Call, ListenerId, Need, Needs};
 use crate::config::broker::Endpoint;
 use crate::metadata::NodeId;
+use crate::metadata::internal::{self, partition_of};
 use crate::metadata::topics::TopicError;
-use crate::node::coordinators::partition_of;
-use crate::node::groups::OFFSETS_TOPIC;
-use crate::node::transactions::TRANSACTION_TOPIC;
 use crate::node::{Node, TurnContext};
 use crate::partition::replica::TICK_MS;
 use crate::waits::Served;
@@ -30,10 +28,6 @@ use sordini_wire::message::find_coordinator::{
 };
 use sordini_wire::primitive::Str;
 
-/// Keys that name groups.
-const GROUP: i8 = 0;
-/// Keys that name transactional ids.
-const TRANSACTION: i8 = 1;
 /// Keys that name share partitions: there are none.
 const SHARE: i8 = 2;
 /// Versions from this one on ask for several keys.
@@ -48,18 +42,14 @@ pub fn handle(
     call: Call,
     request: FindCoordinatorRequest,
 ) -> Result<Served, Stop> {
-    let topic = match request.key_type {
-        GROUP => OFFSETS_TOPIC,
-        TRANSACTION => TRANSACTION_TOPIC,
-        _ => "",
-    };
+    let stored = internal::by_key_type(request.key_type);
+    let topic = stored.map_or("", |(topic, _)| topic);
     let denied = |node: &Node, key: &Str| {
-        let (kind, code) = match request.key_type {
-            GROUP => (Kind::Group, ErrorCode::GROUP_AUTHORIZATION_FAILED),
-            TRANSACTION => {
-                (Kind::TransactionalId, ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED)
-            }
-            _ => return None,
+        let (_, kind) = stored?;
+        let code = match kind {
+            Kind::Group => ErrorCode::GROUP_AUTHORIZATION_FAILED,
+            Kind::TransactionalId => ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
+            _ => ErrorCode::CLUSTER_AUTHORIZATION_FAILED,
         };
         let may_see = node.rights(ctx).may(Operation::Describe, kind, key);
         (!may_see).then(|| Refusal::new(code, code.message()))
@@ -83,8 +73,7 @@ pub fn handle(
     let (found, needs) = match request.key_type {
         // Nobody who may see none of them makes a topic for them.
         _ if may_none => (Ok(()), Needs::none()),
-        GROUP => made(node.offsets_topic(ctx)),
-        TRANSACTION => made(node.transaction_topic(ctx)),
+        _ if stored.is_some() => made(node.ensure_internal_topic(ctx, topic)),
         // Kafka has no words for a share partition that cannot be one.
         SHARE => (Err(Refusal::invalid("")), Needs::none()),
         _ => (Err(Refusal::invalid("expected key type 0 or 1")), Needs::none()),
@@ -135,13 +124,13 @@ fn made(topic: Result<Need, TopicError>) -> (Result<(), Refusal>, Needs) {
 /// Whether the partition of a key has no reachable leader, but enough replicas to elect one.
 /// Without them the error comes at once, since a held request delays its whole connection.
 fn is_electing(node: &Node, topic: &str, key: &str) -> bool {
-    let Some(topic) = node.metadata().topic(topic).filter(|_| node.is_clustered()) else {
+    let Some(topic) = node.metadata().topic(topic).filter(|_| node.local.is_clustered()) else {
         return false;
     };
     let partition = &topic.partitions[partition_of(key, topic.partitions.len()) as usize];
     let is_up = |id| id == node.config().node_id || node.peers().is_reachable(id);
-    node.leader_of(partition.log).is_none_or(|(leader, _)| !is_up(leader))
-        && !node.is_cut_off()
+    node.replicas.leader_of(partition.log).is_none_or(|(leader, _)| !is_up(leader))
+        && !node.replicas.health.is_cut_off()
         && partition.members.is_quorum(|replica| is_up(replica.node))
 }
 
@@ -154,12 +143,12 @@ fn home(
 ) -> Result<(NodeId, Endpoint), Refusal> {
     let nobody =
         || Refusal::new(ErrorCode::COORDINATOR_NOT_AVAILABLE, "coordinator is unavailable");
-    if !node.is_clustered() {
+    if !node.local.is_clustered() {
         return Ok((node.config().node_id, node.config().endpoint(listener).clone()));
     }
     let partitions = &node.metadata().topic(topic).ok_or_else(nobody)?.partitions;
     let log = partitions[partition_of(key, partitions.len()) as usize].log;
-    let (leader, _) = node.leader_of(log).ok_or_else(nobody)?;
+    let (leader, _) = node.replicas.leader_of(log).ok_or_else(nobody)?;
     let endpoint = node.endpoint_of(leader, listener).ok_or_else(nobody)?;
     Ok((leader, endpoint))
 }
@@ -181,5 +170,28 @@ fn coordinator(home: Result<(NodeId, Endpoint), Refusal>, key: Str) -> Coordinat
             error_message: why.text(),
             ..Coordinator::default()
         },
+    }
+}
+
+#[cfg(test)]
+pub(super) mod acl_test {
+    use crate::shard::tests::acls::*;
+    use sordini_wire::message::find_coordinator::*;
+    use sordini_wire::primitive::Str;
+
+    pub fn cases() -> Vec<Case> {
+        let group = Str::from(GROUP);
+        let transaction = Str::from(TRANSACTION);
+        let find = |key: Str, key_type| FindCoordinatorRequest {
+            key: key.clone(),
+            key_type,
+            coordinator_keys: vec![key],
+            ..Default::default()
+        };
+        vec![
+            case(0, 2, GROUP_DENIED, &find(group.clone(), 0)),
+            case(0, 6, GROUP_DENIED, &find(group, 0)),
+            case(1, 6, TRANSACTION_DENIED, &find(transaction, 1)),
+        ]
     }
 }

@@ -30,7 +30,7 @@ pub fn handle(
     let wanted = |filter: &BTreeSet<String>, word: &str| {
         filter.is_empty() || filter.contains(&word.to_ascii_lowercase())
     };
-    let (listed, needs, complete) = node.groups_listed(ctx);
+    let (listed, needs, complete) = node.coordinators.list_groups(&node.replicas, ctx);
     let rights = node.rights(ctx).quiet();
     let may_see_all = rights.may_cluster(Operation::Describe);
     let fits = |group: &Listed| {
@@ -55,4 +55,14 @@ pub fn handle(
         ..ListGroupsResponse::default()
     };
     Ok(Served::after(needs, answer))
+}
+
+#[cfg(test)]
+pub(super) mod acl_test {
+    use crate::shard::tests::acls::*;
+    use sordini_wire::message::list_groups::*;
+
+    pub fn cases() -> Vec<Case> {
+        vec![case(0, 5, Denial::Nothing(GROUP), &ListGroupsRequest::default())]
+    }
 }

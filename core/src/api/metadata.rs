@@ -50,7 +50,7 @@ pub fn handle(
     // A partition has its leader once it is committed, so the request is served again then.
     if ctx.request.stalled_ms < CREATION_MS {
         let missing = missing(node.metadata(), &request);
-        let (exists_soon, need) = node.admin(ctx, |admin| {
+        let (exists_soon, need) = node.propose(ctx, |admin| {
             let mut exists_soon = false;
             for name in missing {
                 if admin.draft.logs_created() >= PARTITIONS_PER_TURN {
@@ -65,7 +65,7 @@ pub fn handle(
             return Err(Stop::Until { need, wait_ms: CREATION_MS });
         }
     }
-    let (response, need) = node.admin(ctx, |admin| answer(admin, &request, version));
+    let (response, need) = node.propose(ctx, |admin| answer(admin, &request, version));
     Ok(Served::after(need, response))
 }
 
@@ -363,5 +363,31 @@ fn broker(broker: Broker) -> MetadataResponseBroker {
         port: i32::from(broker.endpoint.port),
         rack: broker.rack.as_deref().map(Str::from),
         ..MetadataResponseBroker::default()
+    }
+}
+
+#[cfg(test)]
+pub(super) mod acl_test {
+    use crate::shard::tests::acls::*;
+    use sordini_wire::message::metadata::*;
+
+    pub fn cases() -> Vec<Case> {
+        vec![
+            case(0, 12, TOPIC_DENIED, &metadata(Some(TOPIC))),
+            case(0, 12, Denial::Nothing(TOPIC), &metadata(None)),
+            case(1, 12, TOPIC_DENIED, &metadata(Some("new"))),
+            case(2, 10, Denial::NoOperations, &metadata(None)),
+        ]
+    }
+
+    fn metadata(name: Option<&str>) -> MetadataRequest {
+        let topic =
+            |name: &str| MetadataRequestTopic { name: Some(name.into()), ..Default::default() };
+        MetadataRequest {
+            topics: name.map(|name| vec![topic(name)]),
+            allow_auto_topic_creation: true,
+            include_cluster_authorized_operations: true,
+            ..Default::default()
+        }
     }
 }

@@ -92,7 +92,14 @@ pub fn handle(
         partitions.filter(|p| p.error_code == 0).for_each(|p| p.error_code = code.0);
         named.clear();
     }
-    Ok(node.respond_by_name(ctx, call, named, needs, answer))
+    Ok(node.coordinators.respond_by_name(
+        &mut node.replicas,
+        &mut node.peers,
+        ctx,
+        call,
+        named,
+        (needs, answer.into()),
+    ))
 }
 
 /// The topics that this node has taken the names in a request for.
@@ -161,4 +168,13 @@ pub(super) fn check(
         // -1 leaves it to the broker.
         kept_ms: (retention_ms >= 0).then_some(retention_ms),
     })
+}
+
+#[cfg(test)]
+pub(super) mod acl_test {
+    use crate::shard::tests::acls::*;
+
+    pub fn cases() -> Vec<Case> {
+        vec![case(0, 9, GROUP_DENIED, &commit()), case(1, 9, TOPIC_DENIED, &commit())]
+    }
 }

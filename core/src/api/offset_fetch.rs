@@ -71,7 +71,14 @@ pub fn handle(
         }
         _ => before_groups(call.version, answer(node, one_group(request))),
     };
-    Ok(node.respond_by_name(ctx, call, named, needs, answer))
+    Ok(node.coordinators.respond_by_name(
+        &mut node.replicas,
+        &mut node.peers,
+        ctx,
+        call,
+        named,
+        (needs, answer.into()),
+    ))
 }
 
 /// The group of a request that has only one.
@@ -287,5 +294,33 @@ fn nothing(partition_index: i32, code: ErrorCode) -> OffsetFetchResponsePartitio
         committed_offset: -1,
         error_code,
         ..Default::default()
+    }
+}
+
+#[cfg(test)]
+pub(super) mod acl_test {
+    use crate::shard::tests::acls::*;
+    use sordini_wire::message::offset_fetch::*;
+
+    pub fn cases() -> Vec<Case> {
+        vec![
+            case(0, 9, GROUP_DENIED, &offsets(false)),
+            case(1, 9, TOPIC_DENIED, &offsets(false)),
+            case(1, 9, Denial::Nothing(TOPIC), &offsets(true)),
+        ]
+    }
+
+    fn offsets(all: bool) -> OffsetFetchRequest {
+        let topic = OffsetFetchRequestTopics {
+            name: TOPIC.into(),
+            partition_indexes: vec![0],
+            ..Default::default()
+        };
+        let group = OffsetFetchRequestGroup {
+            group_id: GROUP.into(),
+            topics: (!all).then(|| vec![topic]),
+            ..Default::default()
+        };
+        OffsetFetchRequest { groups: vec![group], ..Default::default() }
     }
 }

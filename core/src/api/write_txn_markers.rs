@@ -43,11 +43,13 @@ pub fn handle(
         for topic in came.topics {
             let mut partitions = Vec::new();
             for index in topic.partition_indexes {
-                let log = node.log_of(&TopicRef::Name(&topic.name), index);
+                let log = node.replicas.metadata.log_of(&TopicRef::Name(&topic.name), index);
                 let error_code = match log {
                     _ if !may_end => ErrorCode::CLUSTER_AUTHORIZATION_FAILED,
                     None => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
-                    Some(log) if !node.leads(log) => ErrorCode::NOT_LEADER_OR_FOLLOWER,
+                    Some(log) if !node.replicas.partitions.leads(log) => {
+                        ErrorCode::NOT_LEADER_OR_FOLLOWER
+                    }
                     Some(log) => {
                         match node.end_transaction(ctx, log, &marker, came.coordinator_epoch) {
                             Ok(need) => {
@@ -72,4 +74,23 @@ pub fn handle(
         markers.push(WritableTxnMarkerResult { producer_id, topics, ..Default::default() });
     }
     Ok(Served::after(needs, WriteTxnMarkersResponse { markers, ..Default::default() }))
+}
+
+#[cfg(test)]
+pub(super) mod acl_test {
+    use crate::shard::tests::acls::*;
+    use sordini_wire::message::write_txn_markers::*;
+    use sordini_wire::primitive::Str;
+
+    pub fn cases() -> Vec<Case> {
+        let topic = Str::from(TOPIC);
+        let topic = WritableTxnMarkerTopic {
+            name: topic,
+            partition_indexes: vec![0],
+            ..Default::default()
+        };
+        let marker = WritableTxnMarker { topics: vec![topic], ..Default::default() };
+        let request = WriteTxnMarkersRequest { markers: vec![marker], ..Default::default() };
+        vec![case(0, 1, CLUSTER_DENIED, &request)]
+    }
 }

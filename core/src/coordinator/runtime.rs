@@ -7,9 +7,9 @@
 use super::barriers::{Barrier, Barriers};
 use crate::base::{Need, Record};
 use crate::caps::Budget;
-use crate::controller::internal_topics::partition_of;
-use crate::env::{Env, Ticket, TurnContext};
+use crate::context::{Local, Ticket, TurnContext};
 use crate::metadata::Metadata;
+use crate::metadata::internal::partition_of;
 use crate::replicas::Replicas;
 use crate::replicas::reader::{LogReader, Piece};
 use crate::seam::{DiskResult, Fact};
@@ -36,7 +36,9 @@ pub trait StateMachine: Clone + Debug + Default {
     const LOSS: &'static str;
 
     /// The ticket for its disk reads.
-    fn ticket(index: i32, log: LogId) -> Ticket;
+    fn ticket(index: i32, log: LogId) -> Ticket {
+        Ticket::Load { topic: Self::TOPIC, index, log }
+    }
     /// Takes a batch of the log; what cannot be read is not ours.
     fn replay(&mut self, batch: &Batch);
     /// Some batches of the log are lost.
@@ -203,18 +205,18 @@ impl<C: StateMachine> Runtime<C> {
 
 impl<C: StateMachine> Runtime<C> {
     /// The partitions of a topic that this node leads, each with its log and since which epoch.
-    fn led_of(&self, replicas: &Replicas, env: &Env) -> BTreeMap<i32, (LogId, Epoch)> {
-        let topic = env.metadata.topic(C::TOPIC);
+    fn led_of(&self, replicas: &Replicas) -> BTreeMap<i32, (LogId, Epoch)> {
+        let topic = replicas.metadata.topic(C::TOPIC);
         let all = (0..).zip(topic.iter().flat_map(|topic| &topic.partitions).map(|p| p.log));
         let led = |(index, log): (i32, LogId)| {
-            Some((index, (log, replicas.partitions().get(&log)?.leads()?)))
+            Some((index, (log, replicas.partitions.get(&log)?.leads()?)))
         };
         all.filter_map(led).collect()
     }
 
     /// The coordinators whose leadership has ended.
-    pub(super) fn deposed(&self, replicas: &Replicas, env: &Env) -> Vec<i32> {
-        let led = self.led_of(replicas, env);
+    pub(super) fn deposed(&self, replicas: &Replicas) -> Vec<i32> {
+        let led = self.led_of(replicas);
         let all = self.all.iter();
         let gone = all.filter(|(index, c)| led.get(index) != Some(&(c.log, c.epoch)));
         gone.map(|(index, _)| *index).collect()
@@ -237,7 +239,7 @@ impl<C: StateMachine> Runtime<C> {
         at: Mono,
     ) {
         let load = Load {
-            reader: replicas.log_reader(log),
+            reader: LogReader::new(replicas.storage(), log),
             due: Some(at),
             damaged: None,
             barrier: None,
@@ -254,7 +256,7 @@ impl<C: StateMachine> Runtime<C> {
         &mut self,
         barriers: &mut Barriers,
         replicas: &mut Replicas,
-        env: &mut Env,
+        local: &Local,
         ctx: &mut TurnContext<'_>,
         index: i32,
     ) -> Loading {
@@ -264,8 +266,8 @@ impl<C: StateMachine> Runtime<C> {
             return Loading::Idle;
         };
         let ticket = C::ticket(index, load.reader.log);
-        let piece = replicas.read_next(env, ctx, &mut load.reader, ticket);
-        self.replay_pieces(barriers, replicas, env, ctx, (index, coordinator), piece)
+        let piece = replicas.cold_reads().read_next(ctx, &mut load.reader, ticket);
+        self.replay_pieces(barriers, replicas, local, ctx, (index, coordinator), piece)
     }
 
     /// The disk has read a piece of a coordinator's log.
@@ -273,7 +275,7 @@ impl<C: StateMachine> Runtime<C> {
         &mut self,
         barriers: &mut Barriers,
         replicas: &mut Replicas,
-        env: &mut Env,
+        local: &Local,
         ctx: &mut TurnContext<'_>,
         (index, log): (i32, LogId),
         result: DiskResult,
@@ -284,8 +286,9 @@ impl<C: StateMachine> Runtime<C> {
         }
         let mut coordinator = self.all.remove(&index).expect("just seen");
         let load = coordinator.load.as_mut().expect("it is being read");
-        let piece = replicas.on_read(env, ctx, &mut load.reader, C::ticket(index, log), result);
-        self.replay_pieces(barriers, replicas, env, ctx, (index, coordinator), piece)
+        let piece =
+            replicas.cold_reads().on_read(ctx, &mut load.reader, C::ticket(index, log), result);
+        self.replay_pieces(barriers, replicas, local, ctx, (index, coordinator), piece)
     }
 
     /// Replays until the step's budget is used, the disk must be waited for, or the log ends.
@@ -293,7 +296,7 @@ impl<C: StateMachine> Runtime<C> {
         &mut self,
         barriers: &mut Barriers,
         replicas: &mut Replicas,
-        env: &mut Env,
+        local: &Local,
         ctx: &mut TurnContext<'_>,
         (index, mut coordinator): (i32, Coordinator<C>),
         mut piece: Piece,
@@ -301,7 +304,7 @@ impl<C: StateMachine> Runtime<C> {
         let mut folded = 0;
         let ticket = C::ticket(index, coordinator.log);
         let load = coordinator.load.as_mut().expect("it is being read");
-        let is_clustered = env.is_clustered();
+        let is_clustered = local.is_clustered();
         loop {
             if matches!(piece, Piece::End) && load.skips_to(coordinator.epoch.0) && is_clustered {
                 coordinator.state.lost();
@@ -325,7 +328,7 @@ impl<C: StateMachine> Runtime<C> {
                         coordinator.state.replay(&batch);
                     }
                     if folded < STEP_BYTES {
-                        piece = replicas.read_next(env, ctx, &mut load.reader, ticket);
+                        piece = replicas.cold_reads().read_next(ctx, &mut load.reader, ticket);
                         continue;
                     }
                     load.due = Some(ctx.now.mono);
@@ -347,13 +350,14 @@ impl<C: StateMachine> Runtime<C> {
                     ctx.facts.push(Fact::Warning(format!(
                         "{topic}-{index}: records {from} to {to} cannot be read: {loss}"
                     )));
-                    piece = replicas.read_next(env, ctx, &mut load.reader, ticket);
+                    piece = replicas.cold_reads().read_next(ctx, &mut load.reader, ticket);
                     continue;
                 }
                 Piece::End
                     if self.waits_for_metadata(
                         barriers,
-                        env,
+                        replicas,
+                        local,
                         &coordinator.state,
                         &mut load.barrier,
                     ) =>
@@ -379,11 +383,12 @@ impl<C: StateMachine> Runtime<C> {
     fn waits_for_metadata(
         &self,
         barriers: &mut Barriers,
-        env: &Env,
+        replicas: &Replicas,
+        local: &Local,
         state: &C,
         barrier: &mut Option<Barrier>,
     ) -> bool {
-        if !env.is_clustered() || state.agrees_with(&env.metadata) {
+        if !local.is_clustered() || state.agrees_with(&replicas.metadata) {
             return false;
         }
         let barrier = *barrier.get_or_insert_with(|| barriers.create());
@@ -394,15 +399,10 @@ impl<C: StateMachine> Runtime<C> {
     ///
     /// # Errors
     /// If this node cannot serve the key now.
-    pub(super) fn coordinator_of(
-        &self,
-        replicas: &Replicas,
-        env: &Env,
-        key: &str,
-    ) -> Result<i32, Absent> {
-        let topic = env.metadata.topic(C::TOPIC).ok_or(Absent::Topic)?;
+    pub(super) fn coordinator_of(&self, replicas: &Replicas, key: &str) -> Result<i32, Absent> {
+        let topic = replicas.metadata.topic(C::TOPIC).ok_or(Absent::Topic)?;
         let index = partition_of(key, topic.partitions.len());
-        let is_moving = replicas.is_transferring(topic.partitions[index as usize].log);
+        let is_moving = replicas.transfers.has(topic.partitions[index as usize].log);
         match self.all.get(&index) {
             _ if is_moving => Err(Absent::Elsewhere),
             None => Err(Absent::Elsewhere),
@@ -419,7 +419,7 @@ impl<C: StateMachine> Runtime<C> {
     pub(super) fn append_drafted(
         &mut self,
         replicas: &mut Replicas,
-        env: &Env,
+        local: &Local,
         ctx: &mut TurnContext<'_>,
         index: i32,
         records: &[Record],
@@ -440,20 +440,20 @@ impl<C: StateMachine> Runtime<C> {
         }
         self.schedule(index);
         if !records.is_empty() {
-            replicas.append_records(env, ctx.now, log, records, producer);
-            self.roll_long_segment(replicas, env, ctx.now, index);
+            replicas.append_records(local, ctx.now, log, records, producer);
+            self.roll_long_segment(replicas, local, ctx.now, index);
         }
-        let end = replicas.partitions().get(&log).map_or(Offset(0), |partition| partition.end());
+        let end = replicas.partitions.get(&log).map_or(Offset(0), |partition| partition.end());
         Ok(Need::Committed { log, epoch, end })
     }
 
     /// Compaction never shortens the active segment. Rolling it once it is much larger than the
     /// state keeps the next load short.
-    fn roll_long_segment(&mut self, replicas: &mut Replicas, env: &Env, now: Now, index: i32) {
-        let bytes_min = env.limits.group_log_bytes_min;
+    fn roll_long_segment(&mut self, replicas: &mut Replicas, local: &Local, now: Now, index: i32) {
+        let bytes_min = local.limits.group_log_bytes_min;
         let coordinator = self.get_mut(index).expect("it has drafted");
         let (log, look_at) = (coordinator.log, coordinator.look_at.max(bytes_min));
-        if !replicas.partitions().contains_key(&log) {
+        if !replicas.partitions.contains_key(&log) {
             return;
         }
         let bytes = replicas.storage().segments(log).last().map_or(0, |segment| segment.bytes);
@@ -464,14 +464,14 @@ impl<C: StateMachine> Runtime<C> {
             coordinator.look_at = bytes_max.max(bytes + bytes / 4);
             if bytes > bytes_max {
                 coordinator.look_at = bytes_max;
-                replicas.roll_for_compaction(log, now.mono);
+                replicas.store.roll_for_compaction(log, now.mono);
             }
         }
     }
 
     /// The partitions that this node leads and that have no coordinator yet.
-    pub(super) fn unclaimed(&self, replicas: &Replicas, env: &Env) -> Vec<(i32, (LogId, Epoch))> {
-        let led = self.led_of(replicas, env).into_iter();
+    pub(super) fn unclaimed(&self, replicas: &Replicas) -> Vec<(i32, (LogId, Epoch))> {
+        let led = self.led_of(replicas).into_iter();
         led.filter(|(index, _)| !self.all.contains_key(index)).collect()
     }
 
@@ -480,13 +480,13 @@ impl<C: StateMachine> Runtime<C> {
         &mut self,
         barriers: &mut Barriers,
         replicas: &mut Replicas,
-        env: &mut Env,
+        local: &Local,
         ctx: &mut TurnContext<'_>,
         index: i32,
         led: (LogId, Epoch),
     ) -> Loading {
         self.begin_load(replicas, index, led, ctx.now.mono);
-        self.continue_load(barriers, replicas, env, ctx, index)
+        self.continue_load(barriers, replicas, local, ctx, index)
     }
 }
 

@@ -1,5 +1,7 @@
 //! The paths under which earlier releases exported what now belongs to the components.
 
+mod methods;
+
 /// Forwarding to the controller.
 pub mod cluster {
     pub use crate::controller::forwarding::ForwardedRequest as PassedOn;
@@ -7,13 +9,13 @@ pub mod cluster {
 
 /// What all coordinators share.
 pub mod coordinators {
-    pub use crate::controller::internal_topics::partition_of;
     pub use crate::coordinator::runtime::{Absent, Runtime as Coordinators, StateMachine as Fold};
+    pub use crate::metadata::internal::partition_of;
 }
 
 /// Corrupt records.
 pub mod damage {
-    pub use crate::env::Suspicion;
+    pub use crate::context::Suspicion;
 }
 
 /// Conflicts between data directories.
@@ -23,8 +25,8 @@ pub mod fencing {
 
 /// Group coordinators.
 pub mod groups {
-    pub use crate::controller::internal_topics::OFFSETS_TOPIC;
     pub use crate::coordinator::groups::GroupCoordinators;
+    pub use crate::metadata::internal::OFFSETS_TOPIC;
 }
 
 /// The owner of a data directory.
@@ -39,11 +41,11 @@ pub mod parts {
 
 /// Transaction coordinators.
 pub mod transactions {
-    pub use crate::controller::internal_topics::TRANSACTION_TOPIC;
     pub use crate::coordinator::transactions::TransactionCoordinators;
+    pub use crate::metadata::internal::TRANSACTION_TOPIC;
 }
 
 /// Batches that wait for validation.
 pub mod work {
-    pub use crate::replicas::append::ValidationQueue as Work;
+    pub use crate::replicas::ValidationQueue as Work;
 }

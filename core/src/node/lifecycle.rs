@@ -5,7 +5,7 @@
 
 use super::Node;
 use crate::base::Condition;
-use crate::env::{Stage, TurnContext};
+use crate::context::{Stage, TurnContext};
 use crate::partition::log_config;
 use crate::replicas::events::Restored;
 use crate::seam::Fact;
@@ -21,12 +21,12 @@ impl Node {
     /// transactional ids expire, and open transactions time out.
     pub fn age(&mut self, ctx: &mut TurnContext<'_>, by: Duration) {
         let by_ms = i64::try_from(by.as_millis()).unwrap_or(i64::MAX);
-        let wall = Wall(self.replicas.wall(ctx.now).0.saturating_add(by_ms));
+        let wall = Wall(self.replicas.store.wall(ctx.now).0.saturating_add(by_ms));
         let until = ctx.now.mono + by;
-        let logs: Vec<LogId> = self.replicas.partitions().keys().copied().collect();
+        let logs: Vec<LogId> = self.replicas.partitions.keys().copied().collect();
         for log in logs.into_iter().filter(|log| *log != LogId::METADATA) {
             // Followers learn the new log start offset from their leader.
-            if self.replicas.leads(log) {
+            if self.replicas.partitions.leads(log) {
                 self.maintenance.apply_retention(&mut self.replicas, log, wall);
             }
             // As in Kafka, the next append rolls an old segment, and the cleaner can then take it.
@@ -35,47 +35,53 @@ impl Node {
                 config.cleanup_compact && by.as_millis() >= log_config(config).segment_ms.into();
             let active = self.replicas.storage().segments(log).last();
             if is_due && active.is_some_and(|segment| segment.bytes > 0) {
-                self.replicas.end_segment(log);
+                self.replicas.store.end_segment(log);
             }
         }
-        self.coordinators.age_coordinators(
-            &mut self.controller,
-            &mut self.replicas,
-            &mut self.env,
-            ctx,
-            until,
-            wall,
-        );
+        let (coordinators, controller, replicas, mut host) = self.lend_coordinators();
+        coordinators.age(controller, replicas, &mut host, ctx, until, wall);
     }
 
     /// Recovery has read the disk: restores the partitions and the metadata.
     pub(super) fn on_recovered(&mut self, ctx: &mut TurnContext<'_>, found: Recovered) {
         ctx.facts.extend(found.findings.iter().cloned().map(Fact::Warning));
-        let Restored { proposed, history } = match self.replicas.restore(&mut self.env, ctx, &found)
-        {
-            Ok(restored) => restored,
-            Err(why) => return ctx.facts.push(Fact::Fatal(why)),
-        };
-        if self.env.is_clustered() {
-            self.admission.restore_peers(&mut self.env, &proposed);
+        let Restored { proposed, history } =
+            match self.replicas.restore(&self.local, &mut self.peers, &mut self.rng, ctx, &found) {
+                Ok(restored) => restored,
+                Err(why) => return ctx.facts.push(Fact::Fatal(why)),
+            };
+        if self.local.is_clustered() {
+            self.admission.restore_peers(
+                &self.replicas.metadata,
+                &self.local,
+                &mut self.peers,
+                &proposed,
+            );
         }
         self.controller.set_proposed(proposed);
         self.admission.restore_history(history);
         let committed = self.replicas.partition(LogId::METADATA).high_watermark();
         let resumed = self.apply_metadata(ctx, committed);
-        if self.env.metadata.is_decommissioned(self.env.me(), self.replicas.directory_id()) {
+        if self
+            .replicas
+            .metadata
+            .has_decommissioned(self.local.me(), self.replicas.partitions.directory_id())
+        {
             return ctx.facts.push(Fact::Fatal(format!("{DECOMMISSIONED}. {REJOIN}")));
         }
-        self.replicas.marks().mark_if(Mark::ChangeResumed, resumed);
-        match self.env.is_clustered() {
+        self.replicas.store.marks().mark_if(Mark::ChangeResumed, resumed);
+        match self.local.is_clustered() {
             // Peers must not learn of this directory id before it is durable.
             true => self.replicas.metadata_applied(committed, true),
-            false => self.controller.register_cluster(&mut self.replicas, &mut self.env, ctx),
+            false => {
+                let (controller, replicas, local, peers, mut drafting) = self.lend_controller();
+                controller.register_cluster(replicas, local, peers, &mut drafting, ctx)
+            }
         }
-        self.env.stage = Stage::Starting(self.replicas.storage().open_seq());
+        self.local.stage = Stage::Starting(self.replicas.storage().open_seq());
         ctx.facts.push(Fact::Recovered {
             boot: found.boot,
-            logs: self.replicas.partitions().len() as u64,
+            logs: self.replicas.partitions.len() as u64,
             groups: found.groups,
             replayed_bytes: found.bytes,
         });
@@ -83,30 +89,25 @@ impl Node {
 
     /// The first commit batch of this process is durable: the node joins its cluster, or serves.
     pub(super) fn open(&mut self, ctx: &mut TurnContext<'_>) {
-        match self.env.is_clustered() {
-            true => self.env.stage = Stage::Joining,
+        match self.local.is_clustered() {
+            true => self.local.stage = Stage::Joining,
             false => self.serve(ctx),
         }
     }
 
     /// Clients are served from now on.
     pub(super) fn serve(&mut self, ctx: &mut TurnContext<'_>) {
-        self.env.stage = Stage::Serving;
-        self.admission.record_missed_peers(&mut self.replicas, &self.env);
+        self.local.stage = Stage::Serving;
+        self.admission.record_missed_peers(&mut self.replicas, &self.peers);
         self.maintenance.start(ctx.now.mono);
-        self.coordinators.start_groups(&mut self.replicas, &mut self.env, ctx);
-        self.coordinators.start_transactions(
-            &mut self.controller,
-            &mut self.replicas,
-            &mut self.env,
-            ctx,
-        );
+        let (coordinators, controller, replicas, mut host) = self.lend_coordinators();
+        coordinators.start(controller, replicas, &mut host, ctx);
     }
 
     /// A decommissioned node stops by itself. It may still lead partitions that it has left.
     pub(super) fn stop_if_decommissioned(&mut self, ctx: &mut TurnContext<'_>) {
-        if self.replicas.condition() != Condition::Stopping
-            && self.admission.is_decommissioned(&self.replicas, &self.env)
+        if self.replicas.health.condition() != Condition::Stopping
+            && self.admission.is_decommissioned(&self.replicas, &self.local)
         {
             ctx.facts.push(Fact::Warning(format!("{DECOMMISSIONED}, and stops. {REJOIN}")));
             self.shut_down(ctx);
@@ -115,13 +116,13 @@ impl Node {
 
     /// Begins an orderly shutdown, in a cluster by transferring all leaderships.
     pub fn shut_down(&mut self, ctx: &mut TurnContext<'_>) {
-        if !self.env.is_clustered()
-            || self.env.stage != Stage::Serving
-            || !self.env.config.controlled_shutdown
+        if !self.local.is_clustered()
+            || self.local.stage != Stage::Serving
+            || !self.local.config.controlled_shutdown
         {
             return self.drain(ctx);
         }
-        self.replicas.begin_shutdown(ctx.now.mono);
+        self.replicas.transfers.begin_shutdown(ctx.now.mono);
         // Peers must know at once that they should not transfer anything here.
         self.tick_at = ctx.now.mono;
         self.cluster_tick(ctx);

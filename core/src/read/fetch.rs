@@ -1,15 +1,16 @@
 //! Evaluates the partitions of a fetch, and decides whether there is enough to respond.
 
 use super::{Reads, gaps};
-use crate::env::{Env, Suspicion, Ticket, TurnContext};
+use crate::context::{Local, Suspicion, Ticket, TurnContext};
 use crate::fetch::{
     Fetch, FetchOptions, Outcome, PartRead, ReadError, Target, TopicKey, check_epoch,
 };
 use crate::partition::Partition;
 use crate::partition::aborted::Missing;
+use crate::peers::Peers;
 use crate::replicas::Replicas;
 use crate::replicas::reader::Located;
-use crate::waits::{Served, Wait};
+use crate::waits::{Served, Wait, Waits};
 use sordini_log::disk::{DiskResult, OpKind};
 use sordini_log::{LogId, Offset, Read};
 use sordini_mutant::mutant;
@@ -49,19 +50,27 @@ impl Reads {
     pub(crate) fn fetch(
         &mut self,
         replicas: &mut Replicas,
-        env: &mut Env,
+        local: &Local,
+        peers: &mut Peers,
+        waits: &Waits,
         ctx: &mut TurnContext<'_>,
         mut fetch: Fetch,
     ) -> Served {
         fetch.targets.extend(self.fetch_sessions.take_woken(fetch.session, fetch.call.id));
-        let look = self.read_partitions(replicas, env, &fetch.targets, &fetch.reads, fetch.options);
+        let look =
+            self.read_partitions(replicas, local, &fetch.targets, &fetch.reads, fetch.options);
         fetch.reads = look.reads;
         fetch.outstanding = look.cold.len();
-        look.unread.into_iter().for_each(|log| replicas.load_aborted_index(env, ctx, log));
+        look.unread.into_iter().for_each(|log| replicas.load_aborted_index(ctx, log));
         if fetch.outstanding > 0 {
             for (slot, op) in look.cold {
                 let (log, _) = fetch.reads[slot].log.expect("only a log is located in");
-                replicas.read_cold(env, ctx, log, op, Ticket::Request { id: fetch.call.id, slot });
+                replicas.cold_reads().read_cold(
+                    ctx,
+                    log,
+                    op,
+                    Ticket::Request { id: fetch.call.id, slot },
+                );
             }
             return Served::Waits(Wait::Fetch(Box::new(fetch)));
         }
@@ -69,7 +78,7 @@ impl Reads {
         let nothing_to_wait_for = !fetch.has_idle && fetch.reads.iter().all(|r| r.log.is_none());
         let enough = look.bytes >= fetch.options.bytes_min;
         if over || look.urgent || nothing_to_wait_for || enough {
-            return self.fetch_response(replicas, env, fetch);
+            return self.fetch_response(replicas, local, peers, waits, fetch);
         }
         fetch.release();
         Served::Waits(Wait::Fetch(Box::new(fetch)))
@@ -80,7 +89,9 @@ impl Reads {
     pub(super) fn fetch_located(
         &mut self,
         replicas: &mut Replicas,
-        env: &mut Env,
+        local: &Local,
+        peers: &mut Peers,
+        waits: &Waits,
         ctx: &mut TurnContext<'_>,
         fetch: Fetch,
     ) -> Served {
@@ -89,8 +100,8 @@ impl Reads {
                 || fetch.options.read_committed && is_outdated(replicas, target, read)
         };
         match fetch.targets.iter().zip(&fetch.reads).any(is_unusable) {
-            true => self.fetch(replicas, env, ctx, fetch),
-            false => self.fetch_response(replicas, env, fetch),
+            true => self.fetch(replicas, local, peers, waits, ctx, fetch),
+            false => self.fetch_response(replicas, local, peers, waits, fetch),
         }
     }
 
@@ -98,7 +109,6 @@ impl Reads {
     pub(super) fn on_fetch_read(
         &self,
         replicas: &mut Replicas,
-        env: &mut Env,
         ctx: &mut TurnContext<'_>,
         fetch: &mut Fetch,
         slot: usize,
@@ -117,7 +127,7 @@ impl Reads {
             until: read.high_watermark,
             bytes: allowed + SUSPECT_BYTES,
         };
-        read.outcome = match replicas.on_located(env, ctx, range, result) {
+        read.outcome = match replicas.cold_reads().on_located(ctx, range, result) {
             Ok(Located::Batches(slice)) => Outcome::Cold { slice, allowed },
             Ok(Located::Gap { next }) => {
                 read.gap_end = next;
@@ -132,7 +142,7 @@ impl Reads {
     fn read_partitions(
         &self,
         replicas: &mut Replicas,
-        env: &Env,
+        local: &Local,
         targets: &[Target],
         earlier: &[PartRead],
         options: FetchOptions,
@@ -141,17 +151,18 @@ impl Reads {
         let mut look =
             Evaluation { reads, cold: Vec::new(), bytes: 0, urgent: false, unread: Vec::new() };
         let mut left = options.bytes_max;
-        let mut lent_left = env.limits.unsent_bytes_max;
+        let mut lent_left = local.limits.unsent_bytes_max;
         for (slot, target) in targets.iter().enumerate() {
             if target.is_denied {
                 look.reads.push(PartRead::unknown(ReadError::Denied));
                 look.urgent = true;
                 continue;
             }
-            let Some(log) = env.log_of(&target.topic.as_ref(), target.partition) else {
+            let Some(log) = replicas.metadata.log_of(&target.topic.as_ref(), target.partition)
+            else {
                 let known = match target.topic {
                     TopicKey::Name(_) => true,
-                    TopicKey::Id(id) => env.metadata.topic_by_id(id).is_some(),
+                    TopicKey::Id(id) => replicas.metadata.topic_by_id(id).is_some(),
                 };
                 let why = match known {
                     // It may be too new for this node to have heard of it.
@@ -162,8 +173,8 @@ impl Reads {
                 look.reads.push(PartRead::unknown(why));
                 continue;
             };
-            let is_near = options.knows_followers && replicas.follows(log);
-            if !replicas.leads(log) && !is_near {
+            let is_near = options.knows_followers && replicas.partitions.follows(log);
+            if !replicas.partitions.leads(log) && !is_near {
                 look.reads.push(PartRead::unknown(ReadError::NotLeader));
                 continue;
             }
@@ -240,7 +251,7 @@ impl Reads {
             read.outcome = Outcome::Nearer(nearer);
             return (read, None, Behind::Nothing);
         }
-        let admitted = match replicas.leads(log) {
+        let admitted = match replicas.partitions.leads(log) {
             true => admit(partition, target),
             false => admit_to_follower(partition, target),
         };
@@ -269,7 +280,7 @@ impl Reads {
         let allowed = limit.unwrap_or(wanted.min(options.bytes_max));
         let [bytes_max, lent] = [allowed, lent_max].map(|n| u32::try_from(n).unwrap_or(u32::MAX));
         let (mut op, mut behind) = (None, Behind::Nothing);
-        let read_from = |from| replicas.read_lent(log, from, until, bytes_max, lent);
+        let read_from = |from| replicas.store.read_lent(log, from, until, bytes_max, lent);
         read.outcome = match gaps::skip(from, &mut read.gap_end, read_from) {
             Read::Empty => Outcome::Empty,
             Read::Faulty => mutant!(B23, Outcome::Error(ReadError::Storage), {
@@ -316,8 +327,8 @@ fn is_outdated(replicas: &Replicas, target: &Target, read: &PartRead) -> bool {
     let has_records = matches!(read.outcome, Outcome::Hot(_) | Outcome::Cold { .. });
     let Some(of @ (log, _)) = read.log.filter(|_| has_records) else { return false };
     let needed = read.aborted_start.max(Offset(target.offset.max(0) as u64));
-    !replicas.is_current(of)
-        || !replicas.partitions().contains_key(&log)
+    !replicas.store.is_current(of)
+        || !replicas.partitions.contains_key(&log)
         || replicas.aborted_start(log) > needed
 }
 

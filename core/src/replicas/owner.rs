@@ -1,7 +1,7 @@
 //! Whose data directory this is. Checked after recovery has read it and before its first write.
 
-use super::Replicas;
-use crate::env::{Env, Stage, TurnContext};
+use crate::base::Incarnation;
+use crate::context::Local;
 use crate::metadata::{Committed, FeatureLevel, Metadata, MetadataRecord, batch_level};
 use crate::partition::hard_state::Kept;
 use crate::peers::history::History;
@@ -17,21 +17,13 @@ pub const OTHER_NODE: &str = "the data directory belongs to node";
 pub(super) const NEEDS_PEERS: &str =
     "the data directory belongs to a cluster node: pass the same --peers as before";
 
-impl Replicas {
-    /// Refuses a foreign directory. A fatal fact discards all disk operations of its turn, and this
-    /// runs in the turn that issues recovery's first writes.
-    pub(super) fn check_owner(&mut self, env: &Env, ctx: &mut TurnContext<'_>) {
-        if env.stage != Stage::Booting || self.is_owner_checked {
-            return;
-        }
-        let Some(found) = self.storage.recovering() else { return };
-        ctx.facts.extend(refusal(env, found).or_else(|| unsupported(env, found)).map(Fact::Fatal));
-        self.is_owner_checked = true;
-    }
+/// The fatal fact that refuses a foreign directory, or one of an unsupported feature level.
+pub(super) fn check_owner(local: &Local, found: &Recovered) -> Option<Fact> {
+    refusal(local, found).or_else(|| unsupported(local, found)).map(Fact::Fatal)
 }
 
-fn refusal(env: &Env, found: &Recovered) -> Option<String> {
-    if let Some(wanted) = &env.config.cluster_id
+fn refusal(local: &Local, found: &Recovered) -> Option<String> {
+    if let Some(wanted) = &local.config.cluster_id
         && let Some(id) = cluster_id(found).filter(|id| id != wanted)
     {
         return Some(other_cluster(&id, wanted));
@@ -40,7 +32,7 @@ fn refusal(env: &Env, found: &Recovered) -> Option<String> {
     let states: BTreeMap<LogId, Kept> =
         logs.filter_map(|log| Some((log.dir.log, Kept::decode(&log.hard_state)?))).collect();
     let metadata = states.get(&LogId::METADATA)?;
-    if !env.is_clustered() && metadata.life > 0 {
+    if !local.is_clustered() && metadata.life > 0 {
         return Some(NEEDS_PEERS.into());
     }
     let owners = match History::decode(metadata.history.clone()) {
@@ -48,8 +40,8 @@ fn refusal(env: &Env, found: &Recovered) -> Option<String> {
         None => states.iter().flat_map(|(log, kept)| inferred_owners(*log, kept)).collect(),
     };
     match owners.first() {
-        Some(owner) if !owners.contains(&env.me()) => Some(other_node(*owner, env.me())),
-        _ if env.is_clustered() => without_state(found).map(|name| {
+        Some(owner) if !owners.contains(&local.me()) => Some(other_node(*owner, local.me())),
+        _ if local.is_clustered() => without_state(found).map(|name| {
             format!(
                 "the checkpoint lacks the epochs, producers and transactions of {name}: an \
                  earlier release dropped them while another node ran on this directory. \
@@ -70,7 +62,7 @@ fn inferred_owners(log: LogId, kept: &Kept) -> Vec<NodeId> {
     }
     // Voters first: a node that once ran on this directory by mistake may be listed as a learner.
     let all = members.voters.iter().chain(&members.incoming).chain(&members.learners);
-    let own = all.filter(|id| id.life == kept.life).map(|id| id.node);
+    let own = all.filter(|id| Incarnation::of(**id) == kept.incarnation()).map(|id| id.node);
     own.take(1).collect()
 }
 
@@ -95,10 +87,10 @@ fn cluster_id(found: &Recovered) -> Option<String> {
 }
 
 /// Refuses a level above `feature.level.max`. One above this build's levels does not parse.
-fn unsupported(env: &Env, found: &Recovered) -> Option<String> {
-    let max = Some(env.supported_levels().max).filter(|max| *max < FeatureLevel::LATEST)?;
+fn unsupported(local: &Local, found: &Recovered) -> Option<String> {
+    let max = Some(local.supported_levels().max).filter(|max| *max < FeatureLevel::LATEST)?;
     let level = stored_level(found).filter(|level| *level > max)?;
-    Some(env.unsupported_level("the data directory", level))
+    Some(local.unsupported_level("the data directory", level))
 }
 
 /// The highest feature level in the checkpoint and the journal, committed or not.
@@ -122,7 +114,11 @@ fn without_state(found: &Recovered) -> Option<&str> {
     let replayed = found.replay.iter().filter(|r| !matches!(r.what, Replayed::HardState(_)));
     let known: BTreeSet<LogId> = saved.chain(replayed.map(|replay| replay.log)).collect();
     let is_member = |kept: Kept| {
-        kept.hard.configuration.members().iter().any(|member| member.life == kept.life)
+        kept.hard
+            .configuration
+            .members()
+            .iter()
+            .any(|member| Incarnation::of(*member) == kept.incarnation())
     };
     let mut unknown = found.logs.iter().filter(|l| l.start < l.end && !known.contains(&l.dir.log));
     unknown.find(|log| Kept::decode(&log.hard_state).is_some_and(is_member)).map(|l| &*l.dir.name)

@@ -11,51 +11,52 @@
 use super::Replicas;
 use super::events::Restored;
 use super::owner::{NEEDS_PEERS, other_cluster, other_node};
+use super::unclaimed::{Unclaimed, quarantine};
+use crate::base::DirectoryId;
 use crate::config::topic::TopicConfig;
-use crate::env::{Env, TurnContext};
-use crate::metadata::members::{STAY_BITS, directory};
-use crate::metadata::{Committed, Fold, Metadata, MetadataRecord, TopicId};
+use crate::context::{Local, TurnContext};
+
+use crate::metadata::{Metadata, TopicId};
 use crate::partition::hard_state::Kept;
 use crate::partition::replica::{Replicated, is_shared};
 use crate::partition::{About, Partition, Saved, log_config};
+use crate::peers::Peers;
 use crate::peers::history::History;
 use crate::peers::memory::Beginning;
+use rand_chacha::ChaCha8Rng;
 use rand_core::Rng;
 use sordini_btree::BTreeMap;
 use sordini_log::format::section;
 use sordini_log::{LogDir, LogId, Offset, Recovered, Replayed, Section, Wall};
 use sordini_mutant::mutant;
 use sordini_raft::consensus::ReplicaId;
-use sordini_wire::batch::Batch;
 
 /// Name of the metadata log's directory, and its topic id, as in Kafka.
 const METADATA_DIR: &str = "__cluster_metadata-0";
 const METADATA_NAME: &str = "__cluster_metadata";
 const METADATA_TOPIC: TopicId = TopicId([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1]);
 
-/// Most bytes that a batch of the metadata log opens to; they are ours and not compressed.
-const REPLAY_BYTES_MAX: usize = 64 * 1024 * 1024;
-
 impl Replicas {
     /// Replays what recovery has read into the metadata and the partitions.
     pub(crate) fn restore(
         &mut self,
-        env: &mut Env,
+        local: &Local,
+        peers: &mut Peers,
+        rng: &mut ChaCha8Rng,
         ctx: &mut TurnContext<'_>,
         found: &Recovered,
     ) -> Result<Restored, String> {
         let mut saved = load(&found.sections)?;
         let metadata_section = found.sections.iter().find(|s| s.name == section::METADATA);
         if let Some(section) = metadata_section {
-            env.metadata =
-                Committed::load(section.version, &section.bytes).map_err(|e| refused(&e))?;
+            self.metadata.load(section)?;
         }
-        if env.is_clustered() {
-            let process = env.rng.next_u64();
-            env.peers.memory.own = Beginning { process, groups: found.last.0 };
+        if local.is_clustered() {
+            let process = rng.next_u64();
+            peers.memory.own = Beginning { process, groups: found.last.0 };
         }
-        let producers_max = env.limits.producers_per_partition_max;
-        // Of what may be cut off it must be known what was before: in this journal, or later.
+        let producers_max = local.limits.producers_per_partition_max;
+        // A log that may be truncated, in this journal or later, must keep its undo information.
         for replay in &found.replay {
             if matches!(replay.what, Replayed::Truncate(_)) {
                 saved.entry(replay.log).or_default().may_be_cut = true;
@@ -73,7 +74,7 @@ impl Replicas {
                 Replayed::Stored { header, .. } => state.replay(header, replay.wall, producers_max),
                 Replayed::Batch { batch, .. } => {
                     if replay.log == LogId::METADATA {
-                        self.replay_metadata(env, batch)?;
+                        self.metadata.replay(batch)?;
                     }
                     state.replay(batch, replay.wall, producers_max);
                 }
@@ -89,7 +90,7 @@ impl Replicas {
                 Replayed::Lost { epoch, from, to } => state.lose(epoch.0, *from, *to),
                 Replayed::Truncate(to) => {
                     if replay.log == LogId::METADATA {
-                        env.metadata.cut(*to);
+                        self.metadata.truncate(*to);
                     }
                     state.truncate(*to);
                 }
@@ -97,7 +98,7 @@ impl Replicas {
                     state.restart(*start, previous.0);
                     if replay.log == LogId::METADATA {
                         let newer = Metadata::given(given).map_err(|e| refused(&e))?;
-                        env.metadata.go_on_with(newer);
+                        self.metadata.restart(newer);
                     } else {
                         let wrong = || refused(&format!("snapshot of {}", replay.log));
                         state.inherit(Saved::given(given).ok_or_else(wrong)?);
@@ -113,103 +114,50 @@ impl Replicas {
             saved.entry(log.dir.log).or_default().kept = kept.ok_or_else(wrong)?;
         }
         let known = saved.get(&LogId::METADATA).map_or(Offset(0), |saved| saved.kept.committed);
-        if env.metadata.newer().is_some_and(|newer| newer.end() <= known) {
-            env.metadata.catch_up(|metadata, newer| *metadata = newer);
-        }
-        let mut contradiction = Ok(());
-        env.metadata.commit(known, |metadata, at, record| {
-            if contradiction.is_ok() {
-                contradiction = metadata.apply(at, record);
-            }
-        });
-        contradiction.map_err(|e| refused(&e))?;
-        let proposed = env.metadata.drafted_state().map_err(|e| refused(&e))?;
-        check_identity(env, &proposed)?;
-        let history = self.check_membership(env, &proposed, &mut saved)?;
-        self.quarantine(env, ctx, &proposed, &found.lost_hard_states, &mut saved);
-        if !self.storage.contains(LogId::METADATA) {
+        self.metadata.commit_recovered(known).map_err(|e| refused(&e))?;
+        let proposed = self.metadata.drafted_state().map_err(|e| refused(&e))?;
+        check_identity(local, &proposed)?;
+        let is_new = !self.store.storage.contains(LogId::METADATA);
+        let history = check_membership(local, peers, rng, &proposed, &mut saved, is_new)?;
+        quarantine(
+            &mut self.store.storage,
+            local.me(),
+            ctx,
+            &proposed,
+            &found.lost_hard_states,
+            &mut saved,
+        );
+        if is_new {
             let dir = LogDir { name: METADATA_DIR.into(), log: LogId::METADATA };
-            let config = log_config(&metadata_config(env));
-            self.storage.create(dir, METADATA_TOPIC.0, 0, config);
+            let config = log_config(&metadata_config(local));
+            self.store.storage.create(dir, METADATA_TOPIC.0, 0, config);
         }
-        let now = self.wall(ctx.now);
-        self.recover_all(env, &proposed, saved, now)?;
+        let now = self.store.wall(ctx.now);
+        self.recover_all(local, &proposed, saved, now)?;
         Ok(Restored { proposed, history })
-    }
-
-    /// Checks that the directory and the configuration agree on being part of a cluster. A new
-    /// directory gets a random id, which tells it from a lost one. Returns its history.
-    fn check_membership(
-        &self,
-        env: &mut Env,
-        proposed: &Metadata,
-        saved: &mut BTreeMap<LogId, Saved>,
-    ) -> Result<History, String> {
-        let is_new = !self.storage.contains(LogId::METADATA);
-        let kept = &mut saved.entry(LogId::METADATA).or_default().kept;
-        let mut history = History::default();
-        if env.is_clustered() {
-            history = History::decode(kept.history.clone()).unwrap_or_default();
-            history.node = env.me();
-            let is_member =
-                |node: &_| env.config.members.contains(node) || proposed.nodes().contains_key(node);
-            history.peers.retain(|peer| is_member(&peer.node));
-            history.begin(env.peers.memory.own);
-            kept.history = history.encode();
-        }
-        match (env.is_clustered(), is_new || kept.life > 0) {
-            (true, true) => {
-                if is_new {
-                    // Its upper bits; the lower ones are those of replicas.
-                    let drawn = mutant!(C20, env.rng.next_u64() | 1, 1);
-                    kept.life = drawn << STAY_BITS;
-                }
-                Ok(history)
-            }
-            // A former single broker founds a cluster with its data.
-            (true, false) => Ok(history),
-            (false, _) if kept.life > 0 || proposed.nodes().len() > 1 => Err(NEEDS_PEERS.into()),
-            (false, _) => Ok(history),
-        }
-    }
-
-    /// Replays a batch of the metadata log that is not known to be committed.
-    pub(super) fn replay_metadata(&self, env: &mut Env, batch: &Batch) -> Result<(), String> {
-        let base = Offset(batch.header().base_offset() as u64);
-        let records = batch.records(REPLAY_BYTES_MAX).map_err(|e| refused(&e))?;
-        for (i, record) in records.enumerate() {
-            let record = record.map_err(|e| refused(&e))?;
-            let value = record.value.ok_or_else(|| refused(&"a record without a value"))?;
-            let at = Offset(base.0 + i as u64);
-            // The checkpoint may have it already.
-            if at >= env.metadata.drafted_end() {
-                let record = MetadataRecord::decode(&value).map_err(|e| refused(&e))?;
-                env.metadata.drafted(at, record);
-            }
-        }
-        Ok(())
     }
 
     /// Restores the partitions of all logs that the committed metadata assign to this node. A sole
     /// voter leads at once: its new epoch joins the open commit batch.
     fn recover_all(
         &mut self,
-        env: &Env,
+        local: &Local,
         proposed: &Metadata,
         mut saved: BTreeMap<LogId, Saved>,
         now: Wall,
     ) -> Result<(), String> {
-        let life = saved.get(&LogId::METADATA).map_or(0, |saved| saved.kept.life);
-        let is_own = |id: &ReplicaId| id.node == env.me() && directory(id.life) == life;
+        let own =
+            saved.get(&LogId::METADATA).map(|saved| saved.kept.directory_id()).unwrap_or_default();
+        let is_own = |id: &ReplicaId| id.node == local.me() && DirectoryId::of(*id) == own;
         let mut all = vec![About {
             log: LogId::METADATA,
             topic: METADATA_TOPIC,
             name: METADATA_NAME.into(),
             index: 0,
-            config: metadata_config(env),
+            config: metadata_config(local),
         }];
-        for topic in env.metadata.topics() {
-            let config = TopicConfig::resolve(&env.metadata, &env.config, &topic.name);
+        for topic in self.metadata.topics() {
+            let config = TopicConfig::resolve(&self.metadata, &local.config, &topic.name);
             let own = (0..).zip(&topic.partitions);
             let own = own.filter(|(_, partition)| partition.members.members().iter().any(is_own));
             all.extend(own.map(|(index, partition)| About {
@@ -222,13 +170,13 @@ impl Replicas {
         }
         for about in all {
             let log = about.log;
-            let me = env.me();
+            let me = local.me();
             if saved.get(&log).is_some_and(|saved| saved.kept.has_left(me))
                 && log != LogId::METADATA
             {
                 continue;
             }
-            if !self.storage.contains(log) {
+            if !self.store.storage.contains(log) {
                 if proposed.topic_by_id(about.topic).is_none() && log != LogId::METADATA {
                     continue; // it was deleted, which is done again
                 }
@@ -238,47 +186,88 @@ impl Replicas {
                 return Err(refused(&what));
             }
             let saved = saved.remove(&log).unwrap_or_default();
-            self.recover_partition(env, about, saved, now);
+            self.recover_partition(local, about, saved, now);
         }
-        self.unclaimed = saved;
-        self.reset_removed_logs(env);
+        self.unclaimed = Unclaimed::new(saved);
+        // The last process may have ended before it reset the logs of removed replicas.
+        for log in self.unclaimed.removed(&self.partitions, &self.metadata, local.me()) {
+            self.reset_log(log);
+        }
         Ok(())
     }
 
     /// Restores the partition of a log that recovery has found.
     pub(super) fn recover_partition(
         &mut self,
-        env: &Env,
+        local: &Local,
         about: About,
         mut saved: Saved,
         now: Wall,
     ) {
         let log = about.log;
-        self.storage.configure(log, log_config(&about.config));
-        let replicated = Replicated::recover(env.me(), log, &mut saved, &mut self.storage);
+        self.store.storage.configure(log, log_config(&about.config));
+        let replicated = Replicated::recover(local.me(), log, &mut saved, &mut self.store.storage);
         let mut partition = Partition::recover(about, replicated, saved, now);
-        // A checkpoint names what a cleaning has left before anybody acts on it.
-        partition.transactions.trimmed(self.storage.clean_point(log).horizon);
-        if let Some(lost) = self.storage.faulty(log).iter().last() {
+        // A checkpoint records a cleaning before its horizon is applied to the partition.
+        partition.transactions.trimmed(self.store.storage.clean_point(log).horizon);
+        if let Some(lost) = self.store.storage.faulty(log).iter().last() {
             partition.doubt(lost.to);
         }
         if partition.replicated.is_shared() {
             self.active.wake(log);
         }
-        self.incomplete.extend(partition.lacks().map(|_| log));
+        if partition.lacks().is_some() {
+            self.partitions.note_incomplete(log);
+        }
         self.partitions.insert(log, partition);
     }
 }
 
+/// Checks that the directory and the configuration agree on being part of a cluster. A new
+/// directory gets a random id, which tells it from a lost one. Returns its history.
+fn check_membership(
+    local: &Local,
+    peers: &Peers,
+    rng: &mut ChaCha8Rng,
+    proposed: &Metadata,
+    saved: &mut BTreeMap<LogId, Saved>,
+    is_new: bool,
+) -> Result<History, String> {
+    let kept = &mut saved.entry(LogId::METADATA).or_default().kept;
+    let mut history = History::default();
+    if local.is_clustered() {
+        history = History::decode(kept.history.clone()).unwrap_or_default();
+        history.node = local.me();
+        let is_member =
+            |node: &_| local.config.members.contains(node) || proposed.nodes().contains_key(node);
+        history.peers.retain(|peer| is_member(&peer.node));
+        history.begin(peers.memory.own);
+        kept.history = history.encode();
+    }
+    match (local.is_clustered(), is_new || kept.life > 0) {
+        (true, true) => {
+            if is_new {
+                let drawn = mutant!(C20, rng.next_u64() | 1, 1);
+                kept.life = DirectoryId::from_random(drawn).0;
+            }
+            Ok(history)
+        }
+        // A former single broker founds a cluster with its data.
+        (true, false) => Ok(history),
+        (false, _) if kept.life > 0 || proposed.nodes().len() > 1 => Err(NEEDS_PEERS.into()),
+        (false, _) => Ok(history),
+    }
+}
+
 /// Checks that the metadata belong to the configured cluster and node.
-fn check_identity(env: &Env, proposed: &Metadata) -> Result<(), String> {
-    if let (Some(wanted), Some(found)) = (&env.config.cluster_id, proposed.cluster_id())
+fn check_identity(local: &Local, proposed: &Metadata) -> Result<(), String> {
+    if let (Some(wanted), Some(found)) = (&local.config.cluster_id, proposed.cluster_id())
         && wanted != found
     {
         return Err(other_cluster(found, wanted));
     }
-    let me = env.config.node_id;
-    if env.is_clustered() && !proposed.nodes().is_empty() {
+    let me = local.config.node_id;
+    if local.is_clustered() && !proposed.nodes().is_empty() {
         return Ok(());
     }
     let mut partitions = proposed.topics().flat_map(|topic| &topic.partitions);
@@ -289,8 +278,8 @@ fn check_identity(env: &Env, proposed: &Metadata) -> Result<(), String> {
 }
 
 /// The configuration of the metadata log: the broker's defaults for a topic.
-fn metadata_config(env: &Env) -> TopicConfig {
-    TopicConfig::resolve(&Metadata::new(), &env.config, METADATA_NAME)
+fn metadata_config(local: &Local) -> TopicConfig {
+    TopicConfig::resolve(&Metadata::new(), &local.config, METADATA_NAME)
 }
 
 /// Reads the sections of all partitions.
@@ -307,7 +296,7 @@ fn load(sections: &[Section]) -> Result<BTreeMap<LogId, Saved>, String> {
 }
 
 /// Why the node will not start, and what to do.
-fn refused(what: &dyn std::fmt::Display) -> String {
+pub(super) fn refused(what: &dyn std::fmt::Display) -> String {
     format!(
         "the data directory cannot be trusted: {what}. No topic was changed. Keep a copy, run \
          `sordini check` on it, and restore it or start with an empty one"

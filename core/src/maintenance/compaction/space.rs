@@ -1,8 +1,7 @@
 //! Disk space for a cleaning. It needs room for one segment; if the whole result does not fit, it
 //! runs in stages and waits for the replaced files to be deleted in between.
 
-use crate::controller::Controller;
-use crate::env::{Env, TurnContext};
+use crate::context::{Local, TurnContext};
 use crate::maintenance::Maintenance;
 use crate::replicas::Replicas;
 use crate::seam::Fact;
@@ -33,9 +32,8 @@ impl Maintenance {
     /// Begins the next stage once the files that the last one replaced are deleted.
     pub(super) fn resume_cleaning(
         &mut self,
-        controller: &mut Controller,
         replicas: &mut Replicas,
-        env: &mut Env,
+        local: &Local,
         ctx: &mut TurnContext<'_>,
     ) {
         let now = ctx.now.mono;
@@ -47,13 +45,13 @@ impl Maintenance {
             pause.progress_at = now;
             let is_due =
                 replicas.storage().needs_checkpoint(log) || replicas.storage().has_cleaned();
-            replicas.request_checkpoint_if(is_due && !replicas.storage().is_checkpointing());
+            replicas.checkpoints.request_if(is_due && !replicas.storage().is_checkpointing());
         } else if replicas.storage().has_room_for(ctx.now, bytes)
-            && let Some(round) = replicas.begin_rewrite(log)
+            && let Some(round) = replicas.store.begin_rewrite(log)
         {
             work.pause = None;
             let step = work.cleaning.begin_stage(round);
-            self.continue_cleaning(controller, replicas, env, ctx, step);
+            self.continue_cleaning(replicas, local, ctx, step);
         } else if now.ms_since(pause.progress_at) >= SPACE_TIMEOUT_MS {
             self.abandon_cleaning(replicas, ctx); // the next attempt warns
         }
