@@ -7,14 +7,17 @@
 
 use super::refusal::Refusal;
 use crate::acl::{CLUSTER, Kind, Operation};
+use crate::config::table;
 use crate::metadata::draft::Admin;
 use crate::metadata::settings::Settings;
 use crate::metadata::{Resource, ResourceKind};
+use bytes::Bytes;
 use sordini_btree::BTreeMap;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::alter_configs::{
     AlterConfigsRequest, AlterConfigsResource, AlterConfigsResourceResponse, AlterConfigsResponse,
 };
+use sordini_wire::primitive::Str;
 
 /// The answer to a request.
 pub fn answer(admin: &mut Admin<'_>, request: &AlterConfigsRequest) -> AlterConfigsResponse {
@@ -120,6 +123,12 @@ fn alter(
     };
     let new: Settings = asked.configs.iter().map(pair).collect();
     settle(admin, &resource, &new, validate_only)
+}
+
+/// The value, if it is that of a password key. Such keys are read-only, so replay does not need it.
+pub(super) fn secret(name: &str, value: Option<Str>) -> Option<Bytes> {
+    let is_secret = table::given(name).is_some_and(table::Row::sensitive);
+    value.filter(|_| is_secret).map(|value| value.as_bytes().clone())
 }
 
 #[cfg(test)]

@@ -279,7 +279,10 @@ apis! {
     33 AlterConfigs in alter_configs, versions 0..=2 {
         acls: [AlterConfigs Topic, AlterConfigs Cluster, AlterConfigs Group],
         errors: [-1, 3, 7, 17, 29, 30, 31, 40, 41, 42, 44, 56, 91],
-        secrets: none,
+        secrets: (|r| {
+            let configs = r.resources.into_iter().flat_map(|resource| resource.configs);
+            configs.filter_map(|config| alter_configs::secret(&config.name, config.value)).collect()
+        }),
         serve: changed(|a, r, _| alter_configs::answer(a, r)),
     }
     34 AlterReplicaLogDirs in alter_replica_log_dirs, versions 1..=2 {
@@ -354,7 +357,10 @@ apis! {
     44 IncrementalAlterConfigs in incremental_alter_configs, versions 0..=1 {
         acls: [AlterConfigs Topic, AlterConfigs Cluster, AlterConfigs Group],
         errors: [-1, 3, 7, 17, 29, 30, 31, 40, 41, 42, 44, 56, 91],
-        secrets: none,
+        secrets: (|r| {
+            let configs = r.resources.into_iter().flat_map(|resource| resource.configs);
+            configs.filter_map(|config| alter_configs::secret(&config.name, config.value)).collect()
+        }),
         serve: changed(|a, r, _| incremental_alter_configs::answer(a, r)),
     }
     45 AlterPartitionReassignments in alter_partition_reassignments, versions 0..=1 {

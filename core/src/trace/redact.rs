@@ -227,6 +227,22 @@ mod tests {
         }
     }
 
+    #[test]
+    fn the_value_of_a_password_key_is_hidden_and_other_values_are_not() {
+        let string = |text: &[u8]| [&(text.len() as u16).to_be_bytes()[..], text].concat();
+        for (key, operation) in [(33, &[][..]), (44, &[0])] {
+            let config = |name, value| [&string(name), operation, &string(value)].concat();
+            let request = |password| {
+                // Correlation id, no client id, one broker without a name, two keys.
+                let head = [0, 0, 0, 7, 255, 255, 0, 0, 0, 1, 4, 0, 0, 0, 0, 0, 2];
+                let secret = config(&b"listener.name.a.ssl.key.password"[..], password);
+                frame(key, &[&head[..], &secret, &config(b"log.retention.ms", b"5"), &[0]].concat())
+            };
+            let (sent, shown) = (request(&b"12345"[..]), request(&[0; 5]));
+            assert_eq!(sifted(&sent, 7, 0), (sent, shown), "{key}");
+        }
+    }
+
     fn set_password(password: &[u8; 5]) -> Vec<u8> {
         // Correlation id, no client id, no tags; nobody to delete, one to set.
         let head = [0, 0, 0, 7, 255, 255, 0, 1, 2];
