@@ -35,16 +35,21 @@ use zerocopy::IntoBytes;
 
 /// The fields of a struct.
 macro_rules! fields {
-    ($type:ty { $($field:tt),* $(,)? }) => {
+    // A field after `then` ends a record, and is missing in those of older releases.
+    ($type:ty { $($field:tt),* $(,)? } $(then $later:ident)?) => {
         impl Traced for $type {
             #[inline]
             fn write<S: Sink>(&self, to: &mut Encoding<'_, S>) -> Result<(), EncodeError> {
                 $(self.$field.write(to)?;)*
+                $(self.$later.write(to)?;)?
                 Ok(())
             }
             #[inline]
             fn read(from: &mut Decoding<'_, '_>) -> Result<Self, DecodeError> {
-                Ok(Self { $($field: Traced::read(from)?),* })
+                Ok(Self {
+                    $($field: Traced::read(from)?,)*
+                    $($later: Traced::read(from).unwrap_or_default(),)?
+                })
             }
         }
     };
@@ -403,10 +408,9 @@ fields!(MachineSetup {
     joins,
     cluster_id,
     disk_bytes,
-    derived_defaults,
     limits,
     storage
-});
+} then derived_defaults);
 
 fields!(JournalConfig { bytes, file_bytes, first_file_bytes, group_bytes_max, queue_bytes_max });
 

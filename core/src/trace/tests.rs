@@ -230,6 +230,15 @@ fn birth() -> MachineSetup {
     }
 }
 
+#[test]
+fn a_setup_of_an_older_release_has_no_derived_defaults() {
+    let mut bytes = Vec::new();
+    encode(&birth(), &mut bytes);
+    assert_eq!(bytes.pop(), Some(0), "the length of the map");
+    let setup: MachineSetup = decode(&mut &bytes[..]).unwrap();
+    assert!(setup.derived_defaults.is_empty() && setup.given == birth().given);
+}
+
 /// A recording of three turns.
 fn recorded(bytes_max: u64) -> Vec<u8> {
     let mut bytes = Vec::new();
