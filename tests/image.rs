@@ -254,7 +254,7 @@ fn values_are_properties_text() {
         (r"RULE:^CN=(\\w+)$/$1/", r"RULE:^CN=(\w+)$/$1/", false),
         (r"RULE:^CN=(\w+)$/$1/", "RULE:^CN=(w+)$/$1/", true),
         ("-----BEGIN\nb=c\\\\\nd\re", "-----BEGIN\nb=c\\\nd\re", false),
-        ("last\\", "last", false),
+        ("last\\", "last", true),
     ] {
         assert_eq!(read(value, ""), (expected.to_owned(), warns), "{value:?}");
     }

@@ -75,7 +75,7 @@ pub enum Compression {
     Gzip(i32),
     /// snappy; it has no levels.
     Snappy,
-    /// lz4, with the configured level, which the encoder ignores.
+    /// lz4. The encoder has a single level, so this is always Kafka's default.
     Lz4(i32),
     /// zstd, with this level.
     Zstd(i32),
@@ -148,7 +148,7 @@ impl TopicConfig {
                 "uncompressed" => Compression::Uncompressed,
                 "gzip" => Compression::Gzip(level("compression.gzip.level")),
                 "snappy" => Compression::Snappy,
-                "lz4" => Compression::Lz4(level("compression.lz4.level")),
+                "lz4" => Compression::Lz4(9),
                 "zstd" => Compression::Zstd(level("compression.zstd.level")),
                 _ => Compression::Producer,
             },
