@@ -125,9 +125,14 @@ fn alter(
     settle(admin, &resource, &new, validate_only)
 }
 
-/// The value, if it is that of a password key. Such keys are read-only, so replay does not need it.
+pub(super) fn is_broker(resource_type: i8) -> bool {
+    ResourceKind::from_code(resource_type) == Some(ResourceKind::Broker)
+}
+
+/// The value of a broker key that is a password, or unknown and so perhaps a misspelled one. Both
+/// are rejected, so a replay does not need the value.
 pub(super) fn secret(name: &str, value: Option<Str>) -> Option<Bytes> {
-    let is_secret = table::given(name).is_some_and(table::Row::sensitive);
+    let is_secret = table::given(name).is_none_or(table::Row::sensitive);
     value.filter(|_| is_secret).map(|value| value.as_bytes().clone())
 }
 

@@ -280,7 +280,9 @@ apis! {
         acls: [AlterConfigs Topic, AlterConfigs Cluster, AlterConfigs Group],
         errors: [-1, 3, 7, 17, 29, 30, 31, 40, 41, 42, 44, 56, 91],
         secrets: (|r| {
-            let configs = r.resources.into_iter().flat_map(|resource| resource.configs);
+            let mut brokers = r.resources;
+            brokers.retain(|resource| alter_configs::is_broker(resource.resource_type));
+            let configs = brokers.into_iter().flat_map(|broker| broker.configs);
             configs.filter_map(|config| alter_configs::secret(&config.name, config.value)).collect()
         }),
         serve: changed(|a, r, _| alter_configs::answer(a, r)),
@@ -358,7 +360,9 @@ apis! {
         acls: [AlterConfigs Topic, AlterConfigs Cluster, AlterConfigs Group],
         errors: [-1, 3, 7, 17, 29, 30, 31, 40, 41, 42, 44, 56, 91],
         secrets: (|r| {
-            let configs = r.resources.into_iter().flat_map(|resource| resource.configs);
+            let mut brokers = r.resources;
+            brokers.retain(|resource| alter_configs::is_broker(resource.resource_type));
+            let configs = brokers.into_iter().flat_map(|broker| broker.configs);
             configs.filter_map(|config| alter_configs::secret(&config.name, config.value)).collect()
         }),
         serve: changed(|a, r, _| incremental_alter_configs::answer(a, r)),

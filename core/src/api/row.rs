@@ -127,6 +127,7 @@ sordini_wire::with_api_messages!(requests);
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::peers::frame::Frame;
     use sordini_wire::table::schema::Type;
 
     fn looks_secret(kind: Type) -> bool {
@@ -141,11 +142,24 @@ mod tests {
     }
 
     #[test]
+    fn a_forwarded_request_is_secret_if_its_row_has_secrets() {
+        for row in TABLE {
+            let request = Bytes::copy_from_slice(&row.key.to_be_bytes());
+            let principal = crate::auth::Principal::user("admin");
+            let frame = Frame::Request { number: 1, listener: 0, host: None, principal, request };
+            assert_eq!(frame.is_secret(), row.secrets.is_some(), "{}", row.name);
+        }
+    }
+
+    #[test]
     fn exactly_the_requests_with_a_field_named_like_a_secret_are_redacted() {
         for row in TABLE {
             let name = format!("{}Request", row.name);
             let request = message::MESSAGES.iter().find(|m| m.name == name).expect("a table");
-            assert_eq!(row.secrets.is_some(), looks_secret(Type::Struct(request.schema)), "{name}");
+            // The value of a key may be a password.
+            let has_secrets =
+                looks_secret(Type::Struct(request.schema)) || name.contains("AlterConfigs");
+            assert_eq!(row.secrets.is_some(), has_secrets, "{name}");
         }
     }
 }

@@ -211,8 +211,17 @@ impl Frame {
 
     /// Whether it forwards a request with passwords, which no trace may show or hash.
     pub fn is_secret(&self) -> bool {
-        let key = ApiKey::ALTER_USER_SCRAM_CREDENTIALS.0.to_be_bytes();
-        matches!(self, Frame::Request { request, .. } if request.starts_with(&key))
+        // The API table is in a higher layer; a test there compares it with this list.
+        const KEYS: [ApiKey; 6] = [
+            ApiKey::ALTER_CONFIGS,
+            ApiKey::SASL_AUTHENTICATE,
+            ApiKey::RENEW_DELEGATION_TOKEN,
+            ApiKey::EXPIRE_DELEGATION_TOKEN,
+            ApiKey::INCREMENTAL_ALTER_CONFIGS,
+            ApiKey::ALTER_USER_SCRAM_CREDENTIALS,
+        ];
+        let Frame::Request { request, .. } = self else { return false };
+        KEYS.iter().any(|key| request.starts_with(&key.0.to_be_bytes()))
     }
 
     fn put(&self, out: &mut BytesMut) {

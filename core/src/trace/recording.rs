@@ -81,7 +81,7 @@ impl MachineSetup {
         (config.members, config.roster) = (self.members.clone(), self.roster.clone());
         (config.addresses, config.joins) = (self.addresses.clone(), self.joins);
         (config.cluster_id, config.disk_bytes) = (self.cluster_id.clone(), self.disk_bytes);
-        config.derived_defaults.clone_from(&self.derived_defaults);
+        config.derived_defaults.extend(self.derived_defaults.clone());
         Ok(Shard::new(config, self.limits.clone(), self.storage.clone(), self.seed))
     }
 }
