@@ -17,7 +17,7 @@ use sordini_raft::NodeId;
 impl Node {
     /// A peer has connected.
     pub fn peer_accepted(&mut self, conn: ConnId) {
-        self.peers.accept(conn);
+        self.peers.accept_peer(conn);
     }
 
     /// A connection between nodes has closed.

@@ -249,8 +249,14 @@ impl Peers {
         rests.min()
     }
 
+    /// As earlier releases exported it. The limit for clients no longer applies to peers.
+    #[doc(hidden)]
+    pub fn accept(&mut self, conn: ConnId, _frame_bytes_max: u32) {
+        self.accept_peer(conn);
+    }
+
     /// Somebody has dialled this node.
-    pub fn accept(&mut self, conn: ConnId) {
+    pub(crate) fn accept_peer(&mut self, conn: ConnId) {
         let splitter = FrameSplitter::new(FIRST_FRAME_BYTES_MAX);
         let accepted = Accepted {
             splitter,
@@ -557,7 +563,7 @@ mod tests {
         let mut peers = Peers::new(NodeId(1), [NodeId(2)]);
         let said = [1, 2].map(|n| {
             let (conn, mut out) = (ConnId(n), Outbox::default());
-            peers.accept(conn);
+            peers.accept_peer(conn);
             // A hello that begins with version 7.
             assert!(peers.receive(conn, BytesMut::from(&[0, 0, 0, 4, 0, 0, 7, 0][..])).is_empty());
             peers.flush(Mono(0), &mut out);
@@ -583,7 +589,7 @@ mod tests {
         };
         let is_refused = |says_hello: bool, is_accepted: bool, length: u32| {
             let (mut peers, conn) = (Peers::new(NodeId(1), [NodeId(2)]), ConnId(1));
-            peers.accept(conn);
+            peers.accept_peer(conn);
             let mut bytes = BytesMut::new();
             if says_hello {
                 bytes.extend_from_slice(&Frame::Hello(hello.clone()).head(0));
