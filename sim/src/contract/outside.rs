@@ -95,6 +95,7 @@ fn obstacles_are_renamed(disk: &mut dyn SharedBench) {
     let segment = |dir: &LogDir| FileName::Log(dir.clone(), LogFile::Segment(Offset(0).into()));
     let copy = log(disk, "saved-0", 7);
     ok(disk, write(segment(&copy), 0, b"theirs", true));
+    ok(disk, OpKind::SyncDir { dir: DirName::Log(copy.clone()) });
     disk.reopen();
     let new = log(disk, "saved-0", 8);
     ok(disk, write(segment(&new), 0, b"ours", true));
