@@ -49,14 +49,14 @@ fn the_quick_start_prints_what_the_readme_shows() {
     let [start, session] = blocks(section, "sh")[..] else { panic!("expected two shell blocks") };
     let [shown] = blocks(section, "text")[..] else { panic!("expected one block of output") };
     let start = start.lines().map(|line| line.split('#').next().unwrap_or_default().trim());
-    let serve = "cargo run --release --no-default-features -- serve";
+    let serve = "cargo run --profile light --no-default-features -- serve";
     let test = "cargo test --workspace --features mutants";
     assert!(start.eq([serve, test]));
     assert!(read(".ci/run").lines().any(|line| line == test), "CI must run the test command");
 
     // A clone after that build, with this test's binary and a reserved port.
     let clone = scratch();
-    let built = clone.path().join("target/release");
+    let built = clone.path().join("target/light");
     std::fs::create_dir_all(&built).expect("created");
     std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_sordini"), built.join("sordini")).expect("made");
     let broker = Broker::start(&clone.path().join("sordini-data"), &[]);
