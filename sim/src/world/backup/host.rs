@@ -42,12 +42,12 @@ pub struct Machine<'a> {
     pub kill_after: Cell<Option<u64>>,
     /// The number after which the tool is, perhaps while it has paused commits.
     pub die_after: Cell<Option<u64>>,
-    deadline: Nanos,
+    deadline: Cell<Nanos>,
 }
 
 impl<'a> Machine<'a> {
     pub fn new(world: &'a mut World, files: Files, chance: Chance) -> Machine<'a> {
-        let (deadline, chance) = (world.now + PATIENCE, RefCell::new(chance));
+        let (deadline, chance) = (Cell::new(world.now + PATIENCE), RefCell::new(chance));
         let (world, failure) = (RefCell::new(world), RefCell::default());
         let (kill_after, die_after) = (Cell::default(), Cell::default());
         Machine { world, files, chance, failure, kill_after, die_after, deadline }
@@ -61,6 +61,14 @@ impl<'a> Machine<'a> {
         self.chance.borrow_mut().below(bound)
     }
 
+    /// The load has outrun a backup, which may have used up most of the time. The operator stops
+    /// the writers, and begins again.
+    pub fn stop_writers(&self) {
+        let world = &mut **self.world.borrow_mut();
+        world.clients.iter_mut().for_each(|client| client.making = false);
+        self.deadline.set(world.now + PATIENCE);
+    }
+
     /// Lets the world go on.
     pub fn pass(&self, time: Nanos) {
         let world = &mut **self.world.borrow_mut();
@@ -71,7 +79,7 @@ impl<'a> Machine<'a> {
             }
         }
         world.now = world.now.max(end);
-        if end > self.deadline {
+        if end > self.deadline.get() {
             self.fail(super::failure("the tool is still waiting for the brokers"));
         }
     }

@@ -249,10 +249,7 @@ impl Trial<'_> {
                     }
                 }
                 Some((_, true)) => {}
-                // The operator stops the writers, and tries again.
-                Some((error, false)) if is_outrun(&error) => self.world(|world| {
-                    world.clients.iter_mut().for_each(|client| client.making = false);
-                }),
+                Some((error, false)) if is_outrun(&error) => self.machine.stop_writers(),
                 Some((error, _)) => return Err(failure(format!("a backup failed: {error}"))),
             }
             if has_backup && run + 1 >= runs {
