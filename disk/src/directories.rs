@@ -70,10 +70,14 @@ fn empty(files: &Files, name: &DirName) -> Result<(), Errno> {
     let dir = files.open_dir(name)?;
     let mut entries = reads::entries(&dir)?;
     entries.retain(|entry| entry.is_log_file());
-    // The owner's name goes last, so that recovery attributes what a crash leaves.
+    // `partition.metadata` goes last: after a crash it tells recovery which log the rest is from.
     entries.sort_by_key(|entry| LogFile::parse(&entry.name) == Some(LogFile::Metadata));
     for entry in entries {
-        unlinkat(&dir, entry.name.as_str(), AtFlags::empty())?;
+        // The caller takes NOENT for a missing directory, so it must not end the loop.
+        match unlinkat(&dir, entry.name.as_str(), AtFlags::empty()) {
+            Ok(()) | Err(Errno::NOENT) => {}
+            Err(errno) => return Err(errno),
+        }
     }
     crate::os::sync_all(&File::from(dir))?;
     // This fails for a mount point, and if foreign files are left.

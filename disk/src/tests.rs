@@ -543,3 +543,12 @@ fn an_entry_of_unknown_type_is_looked_up() {
     assert_eq!(describe(c"notes"), Some((false, 3)));
     assert_eq!(describe(c"gone"), None);
 }
+
+#[test]
+fn a_symbolic_link_is_listed_with_the_length_of_its_target() {
+    let dir = tempfile::tempdir().unwrap();
+    std::fs::write(dir.path().join("moved"), [0; 100]).unwrap();
+    std::os::unix::fs::symlink("moved", dir.path().join("link")).unwrap();
+    let entries = reads::entries(&std::fs::File::open(dir.path()).unwrap().into()).unwrap();
+    assert_eq!(entries.iter().map(|entry| entry.len).collect::<Vec<_>>(), [100, 100]);
+}
