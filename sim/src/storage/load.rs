@@ -1,7 +1,7 @@
 //! A random workload on a storage: makes logs, appends, moves starts, deletes and makes again, reads.
 
+use super::Rig;
 use super::ledger::{Appended, JournalEntry};
-use super::{Harmed, Rig};
 use crate::chance::Chance;
 use bytes::Bytes;
 use sordini_log::segment::LogConfig;
@@ -64,7 +64,7 @@ impl Load {
         };
         let seq = rig.storage.create(dir.clone(), topic_id, 7, config);
         // A deleted log whose directory cannot be renamed keeps its name.
-        let is_refused = rig.storage.dir(dir.log) != &dir && rig.harmed == Harmed::Errors;
+        let is_refused = rig.storage.dir(dir.log) != &dir && rig.platter.counts.faults > 0;
         let dir = if is_refused { dir.unique() } else { dir };
         rig.put(seq, JournalEntry::Create { dir, topic_id, partition: 7 });
     }
