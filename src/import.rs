@@ -65,11 +65,7 @@ pub fn run(args: &ImportArgs) -> Result<()> {
 pub fn show(report: &Report, data: &Path) -> Result<()> {
     let list: String = match &report.notes[..] {
         [] => "Nothing was left out or changed.\n".into(),
-        notes => notes.iter().fold("Left out or changed:\n".into(), |all, note| {
-            // A note may go on in indented lines.
-            let lines: Vec<String> = note.split("\n    ").map(visible).collect();
-            all + "- " + &lines.join("\n    ") + "\n"
-        }),
+        notes => notes.iter().fold("Left out or changed:\n".into(), |all, note| all + &item(note)),
     };
     Ok(print(&format!(
         "copied {} with {} ({}) to {}\nIt is the data directory of node {} in cluster {}.\n{list}",
@@ -80,4 +76,18 @@ pub fn show(report: &Report, data: &Path) -> Result<()> {
         report.node.0,
         report.cluster_id,
     ))?)
+}
+
+/// A note as a list item. It may go on in indented lines; everything else is escaped.
+fn item(note: &str) -> String {
+    let lines: Vec<String> = note.split("\n    ").map(visible).collect();
+    format!("- {}\n", lines.join("\n    "))
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_note_keeps_its_indented_lines_and_no_other_control_character() {
+        assert_eq!(super::item("ends:\n    a: 0=10\nb"), "- ends:\n    a: 0=10⟨U+000A⟩b\n");
+    }
 }
