@@ -11,7 +11,7 @@ use crate::context::{Local, TurnContext};
 use crate::metadata::{Admin, FeatureLevel, Metadata, PartitionId, ResourceKind};
 use crate::peers::Peers;
 use crate::peers::frame::{Frame, LogPosition, Unclean, UncleanStep};
-use crate::replicas::Replicas;
+use crate::replicas::{Replicas, version_above};
 use crate::seam::Fact;
 use sordini_btree::BTreeMap;
 use sordini_log::{LogId, Mono, Offset};
@@ -254,7 +254,12 @@ impl Controller {
     ) {
         let (nodes, survivor) =
             (self.planner_nodes(replicas, local, peers), best.map(|(_, id)| id));
-        let elect = |admin: &mut Admin<'_>| admin.elect_uncleanly(place, survivor, &nodes);
+        let log = self.proposed.partition_at(place).map(|partition| partition.log);
+        let reported = log.and_then(|log| replicas.leaders.epoch(log));
+        let known = reported.max(best.map(|(position, _)| position.epoch)).unwrap_or(0);
+        let version = version_above(&local.limits, known);
+        let elect =
+            |admin: &mut Admin<'_>| admin.elect_uncleanly_from(version, place, survivor, &nodes);
         let (Some(node), _) = self.propose(replicas, local, peers, drafting, ctx, elect) else {
             return;
         };

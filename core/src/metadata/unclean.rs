@@ -14,6 +14,8 @@ use sordini_raft::consensus::{Configuration, ReplicaId};
 
 /// An upper bound of the size of a replica set in a record.
 const MEMBERS_BYTES: usize = 400;
+/// Versions that one election skips at most, each with a record.
+const SKIPPED_MAX: usize = 64;
 
 impl Metadata {
     /// A partition, by the id of its topic and its index.
@@ -94,6 +96,18 @@ impl Admin<'_> {
     /// begins to restore the replication factor. Returns its node; none if nothing was drafted.
     pub fn elect_uncleanly(
         &mut self,
+        place: PartitionId,
+        survivor: Option<ReplicaId>,
+        nodes: &[Node],
+    ) -> Option<NodeId> {
+        self.elect_uncleanly_from(0, place, survivor, nodes)
+    }
+
+    /// The same at version `version_min` of the replica set or a later one, as far as a batch has
+    /// room for the versions in between.
+    pub(crate) fn elect_uncleanly_from(
+        &mut self,
+        version_min: u64,
         place @ (topic, partition): PartitionId,
         survivor: Option<ReplicaId>,
         nodes: &[Node],
@@ -111,6 +125,14 @@ impl Admin<'_> {
         let resource = is_short.then(|| Resource::topic(&named.name));
         if !self.draft.has_room(4, 4 * MEMBERS_BYTES) {
             return None;
+        }
+        for _ in 0..SKIPPED_MAX {
+            if now.version + 1 >= version_min || !self.draft.has_room(5, 5 * MEMBERS_BYTES) {
+                break;
+            }
+            now.version += 1;
+            let members = now.clone();
+            self.draft.put(MetadataRecord::MembersChanged { topic, partition, members });
         }
         // Else the result would look like the orderly end of that reassignment.
         if now.incoming == [elected] {

@@ -329,6 +329,14 @@ fn resignation(log: LogId, epoch: u32) -> LeaderReport {
     LeaderReport { log, epoch, version: u32::MAX, isr: Vec::new() }
 }
 
+/// The lowest version whose assumed epoch is safely above `known`. An unclean election at that
+/// version or a later one gets its epoch from the version alone, so two elections never share one.
+pub(crate) fn version_above(limits: &Limits, known: u32) -> u64 {
+    // The survivor may have seen some more epochs than the controller.
+    let floor = u64::from(known) + 4 * u64::from(FENCED_EPOCHS);
+    1 + floor.saturating_sub(limits.first_leader_epoch.into()).div_ceil(EPOCHS_PER_VERSION)
+}
+
 fn epoch_above(limits: &Limits, known: Option<u32>, version: u64) -> u32 {
     let known = known.filter(|_| version > 1);
     let above_known = known.map_or(0, |epoch| u64::from(epoch) + 2 * u64::from(FENCED_EPOCHS));
@@ -344,6 +352,21 @@ fn isr_nodes(me: NodeId, isr: &Isr) -> Vec<NodeId> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn two_unclean_elections_of_an_old_log_do_not_share_an_epoch() {
+        let limits = Limits::default();
+        let epoch = |known, version| epoch_above(&limits, Some(known), version);
+        assert_eq!(epoch(20_000, 2), epoch(20_000, 3), "why versions are skipped");
+        for known in [0, 2048, 2049, 4095, 4096, 20_000, 100_000] {
+            let version = version_above(&limits, known).max(2);
+            // The first survivor is ahead of what the controller knew, and the second behind.
+            let (first, second) = (epoch(known + 1000, version), epoch(known / 2, version + 1));
+            assert!(first >= known + 1000 + FENCED_EPOCHS, "{known}");
+            assert!(second >= first + FENCED_EPOCHS, "{known}");
+        }
+        assert_eq!(version_above(&limits, 2048), 2, "a young log skips nothing");
+    }
 
     #[test]
     fn a_restarted_leader_of_the_same_epoch_is_believed() {

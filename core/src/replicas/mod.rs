@@ -53,6 +53,7 @@ use disk_tasks::DiskTasks;
 use follower_reads::FollowerReads;
 use health::Health;
 use leaders::Leaders;
+pub(crate) use leaders::version_above;
 use metadata_log::MetadataLog;
 use partitions::Partitions;
 use producer_count::ProducerCount;
