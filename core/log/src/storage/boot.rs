@@ -45,6 +45,7 @@ use crate::disk::{
 use crate::id::{GroupSeq, LogDir};
 use crate::io_errors::{Purpose, Verdict, verdict};
 use crate::journal::{Finding, Journal, JournalConfig, JournalError, JournalImage, recover};
+use crate::names::NAME_MAX;
 use crate::time::Now;
 use bytes::Bytes;
 use smallvec::SmallVec;
@@ -537,10 +538,17 @@ fn tail_withheld(withheld: &BTreeMap<(u32, u32), String>, findings: &[Finding]) 
 /// A directory among those of a data directory that is, or was, a log's: `<topic>-<partition>`, or
 /// one that is being deleted.
 pub(super) fn orphan(root: &[DirEntry]) -> Option<String> {
-    let is_logs = |name: &str| {
+    let is_partition = |name: &str| {
         let partition = name.rsplit_once('-').filter(|(topic, _)| !topic.is_empty());
         let digits = |s: &str| !s.is_empty() && s.bytes().all(|b| b.is_ascii_digit());
-        partition.is_some_and(|(_, p)| digits(p)) || LogDir::parse_deleted(name).is_some()
+        partition.is_some_and(|(_, p)| digits(p))
+    };
+    let is_logs = |name: &str| match LogDir::parse_deleted(name) {
+        // Only a shortened name has lost its partition number.
+        Some(LogDir { name: former, log }) => {
+            name.len() == NAME_MAX || is_partition(former.trim_end_matches(&format!(".{}", log.0)))
+        }
+        None => is_partition(name),
     };
     // A new volume may have hidden directories such as `.Trash-1000`.
     let mut dirs = root.iter().filter(|e| e.is_dir && !e.name.starts_with('.'));
@@ -555,4 +563,20 @@ pub(super) fn journal_lost(orphan: &str) -> String {
          checkpoint/ from a backup; to discard the data and start empty instead, move {orphan} and \
          the other partition directories away"
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_names_of_logs_show_a_lost_journal() {
+        let long = format!("{}.17-delete", "a".repeat(245));
+        let ours = ["orders-0", "orders-0.17-delete", "Orders-0.17.17-delete", &long];
+        let foreign = ["photos.2024-delete", "lost+found", ".Trash-1000"];
+        for name in ours.into_iter().chain(foreign) {
+            let entry = DirEntry { name: name.into(), is_dir: true, len: 0 };
+            assert_eq!(orphan(&[entry]).is_some(), ours.contains(&name), "{name}");
+        }
+    }
 }
