@@ -48,7 +48,7 @@ enum Command {
     Test(test_broker::TestArgs),
     /// Run in-memory brokers for tests (not in this build)
     #[cfg(not(feature = "test-broker"))]
-    #[command(after_help = TEST_EXAMPLES)]
+    #[command(before_help = missing::HELP, after_help = TEST_EXAMPLES)]
     Test(missing::AnyArgs),
     /// Create, list, describe, alter, trim and delete topics
     #[command(subcommand, after_help = TOPIC_EXAMPLES)]
@@ -101,7 +101,7 @@ enum Command {
     Sim(sim::SimCommand),
     /// Run the deterministic simulator (not in this build)
     #[cfg(not(feature = "sim"))]
-    #[command(after_help = SIM_EXAMPLES)]
+    #[command(before_help = missing::HELP, after_help = SIM_EXAMPLES)]
     Sim(missing::AnyArgs),
     /// Print a completion script for a shell
     #[command(after_help = COMPLETIONS_EXAMPLES)]

@@ -30,6 +30,7 @@ pub struct DevArgs {
     /// Address for the web console (with records and writes), the schema registry and the REST
     /// proxy; off by default
     #[arg(long, value_name = "HOST:PORT")]
+    #[cfg_attr(not(feature = "http"), arg(help = crate::missing::HELP))]
     http: Option<Address>,
     /// Data directory, kept between runs [default: a temporary directory]
     #[arg(long, short, value_name = "DIR")]

@@ -18,3 +18,6 @@ pub fn error(part: &str, feature: &str) -> Error {
          the whole program as target/release/sordini"
     )
 }
+
+/// What the help says of such a part.
+pub const HELP: &str = "Not in this build: `cargo build --release` builds the whole program.";

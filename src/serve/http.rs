@@ -15,6 +15,7 @@ pub struct HttpArgs {
     /// Address for the web console, Prometheus metrics, health checks and the schema registry;
     /// off by default
     #[arg(long, value_name = "HOST:PORT")]
+    #[cfg_attr(not(feature = "http"), arg(help = crate::missing::HELP))]
     http: Option<Address>,
     /// Use HTTPS, with the broker's certificate or that of listener.name.http.ssl.*
     #[arg(long, requires = "http")]
@@ -41,6 +42,13 @@ impl HttpArgs {
     /// Whether the port uses TLS.
     pub fn is_tls(&self) -> bool {
         self.http_tls
+    }
+
+    /// Fails if a port is requested from a build without HTTP, before other errors can hide that.
+    pub fn check_build(&self) -> Result<()> {
+        #[cfg(not(feature = "http"))]
+        self.bind(false)?;
+        Ok(())
     }
 
     /// Binds the port, if one is requested.

@@ -59,6 +59,7 @@ pub struct ServeArgs {
 /// Runs the broker until it is told to end.
 pub fn run(args: &ServeArgs) -> Result<()> {
     logs::start(args.log_format, args.log.as_deref())?;
+    args.http.check_build()?;
     let overrides = Overrides { https: args.http.is_tls(), ..args.overrides.get() };
     let mut builder =
         Builder::new().overrides(overrides).topics(args.topics.clone()).handle_signals();
@@ -66,6 +67,12 @@ pub fn run(args: &ServeArgs) -> Result<()> {
         builder = builder.config_file(path);
     }
     if let Some(path) = &args.record {
+        if cfg!(not(feature = "sim")) {
+            tracing::warn!(
+                "this build has no simulator: replay the recording with `sim replay --any-program` \
+                 of a whole build of the same source"
+            );
+        }
         builder = builder.record(path, args.record_bytes, build::name()?);
     }
     // All ports are bound before the data directory is touched.
