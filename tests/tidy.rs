@@ -379,7 +379,10 @@ fn every_fault_load_and_check_has_a_row_and_a_file() {
     let loads = names(&mut LOADS.iter().map(|row| row.name));
     assert_eq!(
         loads,
-        files("sim/src/load", &["committed", "single", "transactional", "wire"]),
+        files(
+            "sim/src/load",
+            &["committed", "membership", "offsets", "single", "tenure", "transactional", "wire"]
+        ),
         "rows and files of sim/src/load"
     );
     let checks = names(&mut CHECKS.iter().map(|row| row.name));

@@ -4,19 +4,24 @@
 //! other content shows. The ledger never looks into the broker. Everything in it is found by index, so that
 //! a long run costs no more per operation than a short one.
 
+pub mod access;
 pub mod admin;
+pub mod causes;
+pub mod census;
 pub mod configs;
 pub mod epochs;
 mod extent;
 pub mod fleet;
 pub mod groups;
 pub mod incarnations;
+pub mod members;
 pub mod propagation;
 mod record_id;
 pub mod relaxed;
 pub mod releases;
 pub mod replicas;
 pub mod tables;
+pub mod transactions;
 mod weight;
 
 pub use extent::{Extent, Known, Retention};
@@ -171,6 +176,8 @@ pub struct RestartSnapshots {
     pub misread: bool,
     /// What each knew when it began to listen, after the one that was at rest.
     pub lives: Vec<(&'static str, Snapshot)>,
+    /// The state that each of them had derived from its logs, in the same order.
+    pub derived: Vec<BTreeMap<String, replicas::Derived>>,
 }
 
 impl RestartSnapshots {
@@ -209,8 +216,8 @@ pub struct Ledger {
     seen: BTreeMap<Part, Vec<Option<RecordId>>>,
     /// What clients know of where logs start and end.
     extents: BTreeMap<Part, Extent>,
-    /// Topics that a load has created with a retention of their own.
-    pub expiring: BTreeSet<String>,
+    /// Topics that a load has created with a retention of their own, and its `retention.ms`.
+    pub expiring: BTreeMap<String, i64>,
     /// When records may go by themselves.
     pub retention: Retention,
     /// How far a broker's wall clock was ever ahead of the right one, ms.
@@ -251,12 +258,26 @@ pub struct Ledger {
     pub groups: groups::Groups,
     /// What readers of compacted logs found.
     pub tables: Vec<tables::KeyRead>,
+    /// What the keys of each compacted topic may have come to, by topic and client.
+    pub table_keys: BTreeMap<(String, u32), tables::Keys>,
+    /// What transactional clients were promised.
+    pub transactions: transactions::Transactions,
     /// The simulator damaged something that transactions wrote, or their log.
     pub transactions_damaged: bool,
-    /// Client and number of the transactions that are aborted or abandoned.
-    pub never_committed: BTreeSet<(u32, u32)>,
-    /// It damaged what they wrote: it may never be read.
-    pub transactions_unreadable: bool,
+    /// What explains errors.
+    pub causes: causes::Causes,
+    /// When idle offsets, producer IDs and transactional IDs expire.
+    pub expiry: causes::Expiry,
+    /// How often the brokers look for what to delete.
+    pub intervals: census::Intervals,
+    /// The passes of the final audit.
+    pub censuses: Vec<census::Census>,
+    /// The partitions at rest.
+    pub idle_logs: Vec<census::IdleLog>,
+    /// `min.insync.replicas` of topics that do not set it.
+    pub insync_replicas_min: i64,
+    /// Acknowledged offsets whose copies are yet to be counted, with the number that is required.
+    pub uncounted: Vec<(Place, usize)>,
     /// The highest [`Clock::pace`](crate::clock::Clock::pace) that a drift has made.
     pub fastest_pace: u64,
     /// How far apart the wall clocks of the nodes are as a client sends.
@@ -510,7 +531,7 @@ impl Ledger {
 
     /// The simulator damaged these offsets of a partition, and somebody read there.
     pub fn damage(&mut self, topic: &str, partition: i32, node: u32, offsets: Range<u64>) {
-        self.damage_groups(topic);
+        self.damage_groups(topic, partition);
         for (number, known) in self.topics.iter().enumerate() {
             if known.name == topic && known.node == node {
                 let part = Part { topic: TopicNo(number as u16), partition };

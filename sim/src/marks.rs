@@ -4,6 +4,7 @@
 use sordini_core::seam::Fact;
 use sordini_log::Offset;
 use sordini_log::disk::{FileName, LogFile, OpKind};
+use sordini_marks::{MARKS as CORE_MARKS, MarkCounts};
 
 macro_rules! marks {
     ($($name:ident $about:literal;)*) => {
@@ -36,6 +37,11 @@ marks! {
     MarkedFaulty "an offset range was marked corrupt";
     TailLost "a crash lost records that were acknowledged before their sync";
     Refused "a node permanently refused to start on a corrupt disk";
+    Recovered "a recovery was completed";
+    Elected "a replica became the leader";
+    Deposed "a leadership ended";
+    ReplicaCreated "a replica was created";
+    ReplicaDeleted "a replica was deleted";
 }
 
 /// How often each was reached.
@@ -78,11 +84,72 @@ impl Marks {
     /// Looks at a fact.
     pub fn see_fact(&mut self, fact: &Fact) {
         match fact {
-            Fact::Recovered { groups, .. } => self.count(Mark::Replayed, *groups > 0),
+            Fact::Recovered { groups, .. } => {
+                self.count(Mark::Recovered, true);
+                self.count(Mark::Replayed, *groups > 0);
+            }
+            Fact::Leads { epoch: Some(_), .. } => self.count(Mark::Elected, true),
+            Fact::Leads { epoch: None, .. } => self.count(Mark::Deposed, true),
+            Fact::PartitionCreated { .. } => self.count(Mark::ReplicaCreated, true),
+            Fact::PartitionDeleted { .. } => self.count(Mark::ReplicaDeleted, true),
             Fact::ReadOnly(true) => self.count(Mark::ReadOnly, true),
             Fact::Fatal(_) => self.count(Mark::Ended, true),
             Fact::Faulty { .. } => self.count(Mark::MarkedFaulty, true),
             _ => {}
         }
+    }
+}
+
+/// Some marks, of the simulator and of the core.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct MarkSet(u128);
+
+const _: () = assert!(MARKS.len() + CORE_MARKS.len() <= u128::BITS as usize);
+
+/// Marks that are reached outside a node's turn, or as its process ends.
+const NO_TRIGGERS: &[Mark] = &[
+    Mark::ColdRead,
+    Mark::CrashInRecovery,
+    Mark::CrashMidOperation,
+    Mark::Ended,
+    Mark::Refused,
+    Mark::TailLost,
+];
+
+impl MarkSet {
+    /// The name and the bit of each mark that can trigger a fault.
+    fn all() -> impl Iterator<Item = (String, usize)> {
+        let own = MARKS.iter().filter(|(mark, _)| !NO_TRIGGERS.contains(mark));
+        let core = CORE_MARKS.iter().map(|(m, _)| (format!("{m:?}"), MARKS.len() + *m as usize));
+        own.map(|(mark, _)| (format!("{mark:?}"), *mark as usize)).chain(core)
+    }
+
+    /// The names that [`MarkSet::parse`] accepts.
+    pub fn names() -> Vec<String> {
+        MarkSet::all().map(|(name, _)| name).collect()
+    }
+
+    /// Parses names that are separated by spaces; `None` if one is unknown, or there is none.
+    pub fn parse(names: &str) -> Option<MarkSet> {
+        let bit = |name| MarkSet::all().find(|(known, _)| known == name).map(|(_, bit)| 1 << bit);
+        let bits = names.split_whitespace().try_fold(0, |bits, name| Some(bits | bit(name)?))?;
+        (bits > 0).then_some(MarkSet(bits))
+    }
+
+    /// The simulator's marks whose counts have changed.
+    pub fn between(before: &Marks, after: &Marks) -> MarkSet {
+        let changed = (0..MARKS.len()).filter(|n| before.0[*n] != after.0[*n]);
+        MarkSet(changed.fold(0, |bits, n| bits | 1 << n))
+    }
+
+    /// These, and the core's marks whose counts have changed.
+    pub fn with_core(self, before: &MarkCounts, after: &MarkCounts) -> MarkSet {
+        let changed = CORE_MARKS.iter().filter(|(mark, _)| before.of(*mark) != after.of(*mark));
+        MarkSet(changed.fold(self.0, |bits, (mark, _)| bits | 1 << (MARKS.len() + *mark as usize)))
+    }
+
+    /// Whether they have a mark in common.
+    pub fn overlaps(self, other: MarkSet) -> bool {
+        self.0 & other.0 != 0
     }
 }

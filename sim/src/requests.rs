@@ -66,8 +66,9 @@ pub const REQUESTS: &[Request] = &[
             ("spread", "acks timeout_ms topic_data.partition_data topic_data.partition_data.index topic_data.partition_data.records"),
             ("recreate", "topic_data.topic_id topic_data.name"),
             ("transactions", "transactional_id"),
+            ("pipelined", "topic_data"),
         ],
-        fixed: &[(ONE_TOPIC, "topic_data")],
+        fixed: &[],
     },
     Request {
         api: "Fetch",
@@ -106,11 +107,10 @@ pub const REQUESTS: &[Request] = &[
     },
     Request {
         api: "OffsetCommit",
-        varied: &[("groups", "group_id generation_id_or_member_epoch member_id group_instance_id topics.partitions.partition_index topics.partitions.committed_offset")],
+        varied: &[("groups", "group_id generation_id_or_member_epoch member_id group_instance_id topics.partitions topics.partitions.partition_index topics.partitions.committed_offset")],
         fixed: &[
             ("gone since version 5", "retention_time_ms"),
             (ONE_TOPIC, "topics topics.topic_id topics.name"),
-            ("members commit one partition at a time", "topics.partitions"),
             (WORDS, "topics.partitions.committed_metadata"),
             ("only stored, and given back", "topics.partitions.committed_leader_epoch"),
         ],
@@ -123,7 +123,7 @@ pub const REQUESTS: &[Request] = &[
         ],
         fixed: &[
             (ONE_TOPIC, "topics topics.name groups.topics groups.topics.topic_id groups.topics.name"),
-            (TESTED_BESIDE, "require_stable"),
+            ("`monitor` varies it once a group has committed", "require_stable"),
             ("a member has one group", "groups"),
         ],
     },
@@ -158,7 +158,7 @@ pub const REQUESTS: &[Request] = &[
     Request {
         api: "DescribeGroups",
         varied: &[],
-        fixed: &[(TESTED_BESIDE, "groups"), (NO_SECURITY, "include_authorized_operations")],
+        fixed: &[("`monitor` names one group at a time", "groups"), (NO_SECURITY, "include_authorized_operations")],
     },
     Request {
         api: "ApiVersions",
@@ -195,9 +195,11 @@ pub const REQUESTS: &[Request] = &[
     },
     Request {
         api: "AddPartitionsToTxn",
-        varied: &[("transactions", "v3_and_below_transactional_id v3_and_below_producer_id v3_and_below_producer_epoch v3_and_below_topics.partitions")],
+        varied: &[
+            ("transactions", "v3_and_below_transactional_id v3_and_below_producer_id v3_and_below_producer_epoch v3_and_below_topics.partitions"),
+            ("pipelined", "v3_and_below_topics v3_and_below_topics.name"),
+        ],
         fixed: &[
-            (ONE_TOPIC, "v3_and_below_topics v3_and_below_topics.name"),
             (FOR_BROKERS, "transactions transactions.transactional_id transactions.producer_id transactions.producer_epoch \
                            transactions.verify_only transactions.topics transactions.topics.name transactions.topics.partitions"),
         ],
@@ -214,12 +216,15 @@ pub const REQUESTS: &[Request] = &[
     },
     Request {
         api: "TxnOffsetCommit",
-        varied: &[("exactly_once", "transactional_id group_id producer_id producer_epoch topics.name \
-                                    topics.partitions.partition_index topics.partitions.committed_offset")],
+        varied: &[
+            ("exactly_once", "transactional_id group_id producer_id producer_epoch topics.name \
+                              topics.partitions.partition_index topics.partitions.committed_offset"),
+            ("groups", "generation_id_or_member_epoch member_id"),
+            ("pipelined", "topics topics.partitions"),
+        ],
         fixed: &[
-            (TESTED_BESIDE, "generation_id_or_member_epoch member_id group_instance_id topics.topic_id \
-                             topics.partitions.committed_leader_epoch topics.partitions.committed_metadata"),
-            ("a copier has one partition", "topics topics.partitions"),
+            (TESTED_BESIDE, "topics.topic_id topics.partitions.committed_leader_epoch topics.partitions.committed_metadata"),
+            ("only when `groups` draws both static and transactional", "group_instance_id"),
         ],
     },
     Request {
@@ -274,7 +279,7 @@ pub const REQUESTS: &[Request] = &[
     Request {
         api: "ConsumerGroupDescribe",
         varied: &[],
-        fixed: &[(TESTED_BESIDE, "group_ids"), (NO_SECURITY, "include_authorized_operations")],
+        fixed: &[("`monitor` names one group at a time", "group_ids"), (NO_SECURITY, "include_authorized_operations")],
     },
     Request {
         api: "DescribeTopicPartitions",

@@ -84,6 +84,38 @@ fn destination(request: &dyn Any) -> Option<Destination> {
             }
         )+};
     }
+    macro_rules! first_key {
+        ($key_type:expr, $keys:ident: $kind:ty) => {
+            if let Some(request) = request.downcast_ref::<$kind>() {
+                return Some(Destination::Coordinator(
+                    $key_type,
+                    request.$keys.first()?.to_string(),
+                ));
+            }
+        };
+    }
+    first_key!(GROUP, groups: api::describe_groups::DescribeGroupsRequest);
+    first_key!(GROUP, group_ids: api::consumer_group_describe::ConsumerGroupDescribeRequest);
+    first_key!(GROUP, groups_names: api::delete_groups::DeleteGroupsRequest);
+    first_key!(TRANSACTION, transactional_ids:
+        api::describe_transactions::DescribeTransactionsRequest);
+    if let Some(request) =
+        request.downcast_ref::<api::describe_producers::DescribeProducersRequest>()
+    {
+        let topic = request.topics.first()?;
+        return Some(Destination::Leader(
+            topic.name.to_string(),
+            *topic.partition_indexes.first()?,
+        ));
+    }
+    if let Some(request) = request.downcast_ref::<api::write_txn_markers::WriteTxnMarkersRequest>()
+    {
+        let topic = request.markers.first()?.topics.first()?;
+        return Some(Destination::Leader(
+            topic.name.to_string(),
+            *topic.partition_indexes.first()?,
+        ));
+    }
     use api::offset_for_leader_epoch::OffsetForLeaderEpochRequest;
     leader!(api::produce::ProduceRequest, topic_data, name, partition_data, index);
     leader!(api::fetch::FetchRequest, topics, topic, partitions, partition);
@@ -96,6 +128,7 @@ fn destination(request: &dyn Any) -> Option<Destination> {
         api::join_group::JoinGroupRequest,
         api::leave_group::LeaveGroupRequest,
         api::offset_commit::OffsetCommitRequest,
+        api::offset_delete::OffsetDeleteRequest,
         api::sync_group::SyncGroupRequest,
         api::txn_offset_commit::TxnOffsetCommitRequest);
     coordinator!(TRANSACTION, transactional_id:

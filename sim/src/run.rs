@@ -11,6 +11,7 @@ use crate::failure::Failure;
 use crate::fault::FAULTS;
 use crate::heap::{MS, Nanos, SECOND};
 use crate::ledger::Tally;
+use crate::ledger::causes::Tolerated;
 use crate::marks::{MARKS, Marks};
 use crate::scenario::{Scenario, show};
 use crate::story::name_partitions;
@@ -41,6 +42,8 @@ pub struct Report {
     pub reached: MarkCounts,
     /// How often each check judged, and looked away.
     pub looks: AllLooks,
+    /// How often workloads and the audit accepted something because of a known cause.
+    pub tolerated: Tolerated,
     /// The longest time that an operation took while a majority of a cluster was healthy.
     pub longest_outage: Option<Nanos>,
     /// Hash of the trace; of several runs, the sum of theirs.
@@ -142,7 +145,11 @@ pub fn words(panic: &(dyn std::any::Any + Send)) -> String {
 impl Report {
     /// What a world came to.
     pub fn of(world: &World) -> Report {
+        let mut tolerated = world.ledger.causes.tolerated.clone();
+        let restarts = Some(world.ledger.groups.restarts).filter(|count| *count > 0);
+        tolerated.extend(restarts.map(|count| ("a generation of a recreated group", count)));
         Report {
+            tolerated,
             runs: 1,
             events: world.events,
             simulated: u128::from(world.now),
@@ -171,6 +178,9 @@ impl Report {
         for (check, looks) in &other.looks {
             self.looks.entry(check).or_default().add(*looks);
         }
+        for (name, count) in &other.tolerated {
+            *self.tolerated.entry(name).or_default() += count;
+        }
         self.longest_outage = self.longest_outage.max(other.longest_outage);
         self.hash = self.hash.wrapping_add(other.hash);
     }
@@ -193,6 +203,16 @@ impl Report {
     pub fn blind(&self) -> impl Iterator<Item = (&'static str, Looks)> {
         let all = self.looks.iter().map(|(check, looks)| (*check, *looks));
         all.filter(|(_, looks)| looks.excused > looks.judged)
+    }
+
+    /// Every tolerance that was used, and every check that was excused, with its count.
+    pub fn tolerances(&self) -> String {
+        let excused = self.looks.iter().filter(|(_, looks)| looks.excused > 0);
+        let checks = excused.map(|(check, Looks { judged, excused })| {
+            format!("{excused:>10}  the check {check}, beside {judged} cases checked\n")
+        });
+        let accepted = self.tolerated.iter().map(|(name, count)| format!("{count:>10}  {name}\n"));
+        accepted.chain(checks).collect()
     }
 
     /// Virtual seconds.

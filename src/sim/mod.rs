@@ -105,7 +105,7 @@ pub struct SwarmArgs {
     /// Print coverage marks: how often each rare state was reached
     #[arg(long)]
     marks: bool,
-    /// Generate only clusters; by default half of the seeds use a single node
+    /// Generate only clusters; by default a third of the seeds use a single node
     #[arg(long)]
     clusters: bool,
     /// Report every failing seed instead of stopping at the first

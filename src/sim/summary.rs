@@ -3,6 +3,7 @@
 
 use super::Verdict;
 use super::evidence::{Evidence, Spreads};
+use super::swarm::CAMPAIGN_RUNS;
 use crate::cpu;
 use crate::output::count;
 use sordini_sim::run::Report;
@@ -58,6 +59,10 @@ impl Summary {
         if marks {
             let reached = self.sum.reaches().map(|(name, _, count)| format!("{name} {count}"));
             text += &format!("marks: {}\n", reached.collect::<Vec<_>>().join(", "));
+        }
+        let tolerances = self.sum.tolerances();
+        if (marks || self.sum.runs >= CAMPAIGN_RUNS) && !tolerances.is_empty() {
+            text += &format!("tolerated because of a known cause:\n{tolerances}");
         }
         let held = match verdict {
             Verdict::Held => "passed",

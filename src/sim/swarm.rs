@@ -13,7 +13,7 @@ use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
 /// In so many runs, every check must have judged something.
-const CAMPAIGN_RUNS: u64 = 500;
+pub(super) const CAMPAIGN_RUNS: u64 = 500;
 
 /// Runs the command.
 pub fn run(args: &SwarmArgs) -> Result<Verdict> {

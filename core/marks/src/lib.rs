@@ -76,6 +76,8 @@ table! {
     TransferTimedOut "a leadership transfer timed out";
     HardStateLost "a node started though the hard state of a replica was unreadable";
     UncleanlyElected "a surviving replica continued a partition after an unclean election";
+    DirectWriteBegun "a direct write to a segment was submitted";
+    LogTruncated "a replica truncated or emptied its log";
 }
 
 /// How often each was reached.

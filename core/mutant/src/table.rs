@@ -246,6 +246,11 @@ pub const MUTANTS: &[Mutant] = &[
         known_from: "KIP-853's directory ids, which a copy of a disk has too",
     },
     Mutant {
+        id: "C24",
+        change: "acks=all waits for one replica fewer than min.insync.replicas",
+        known_from: "an off-by-one error in a quorum size",
+    },
+    Mutant {
         id: "F01",
         change: "a deleted log's directory gets a name longer than NAME_MAX",
         known_from: "Sordini 119bbe5",
@@ -295,6 +300,16 @@ pub const MUTANTS: &[Mutant] = &[
         id: "G07",
         change: "after a restart, members get no time to send a heartbeat",
         known_from: "found while this broker was written",
+    },
+    Mutant {
+        id: "G08",
+        change: "a static member's new ID is not stored",
+        known_from: "any state that changes outside a rebalance",
+    },
+    Mutant {
+        id: "G09",
+        change: "offsets expire while their group has members",
+        known_from: "KAFKA-4682, KIP-211",
     },
     Mutant {
         id: "I01",
@@ -514,6 +529,11 @@ pub const MUTANTS: &[Mutant] = &[
         known_from: "PostgreSQL's full_page_writes, which is there for this",
     },
     Mutant {
+        id: "S14",
+        change: "a direct write overwrites the last block before the journal can repair it",
+        known_from: "any torn page without a full-page image",
+    },
+    Mutant {
         id: "T01",
         change: "recovery forgets open and aborted transactions",
         known_from: "KAFKA-5249, producer snapshots",
@@ -532,5 +552,15 @@ pub const MUTANTS: &[Mutant] = &[
         id: "T04",
         change: "offsets of an aborted transaction take effect",
         known_from: "any offset commit applied on arrival",
+    },
+    Mutant {
+        id: "T05",
+        change: "an abort is forgotten when the log start passes its first record",
+        known_from: "any index that is trimmed by the wrong end of a range",
+    },
+    Mutant {
+        id: "T06",
+        change: "a transaction that a new coordinator loads never times out",
+        known_from: "any timer that is not restored with its state",
     },
 ];

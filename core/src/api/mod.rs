@@ -85,8 +85,8 @@ use sordini_wire::message::header::RequestHeader;
 use sordini_wire::primitive::Reader;
 
 // Reasons why no workload of the simulator varies a request.
-const RECORDED: &str = "recorded responses of Kafka test it";
-const FOR_OPERATORS: &str = "only brokers and administrators send it";
+const RECORDED: &str = "its workload sends one form; recorded responses of Kafka test the others";
+const FOR_OPERATORS: &str = "its workload sends the form that administrators use";
 const NO_TOKENS: &str = "delegation tokens are not supported, so every request is rejected";
 
 // `row.rs` explains the columns. Versions are those of Kafka 4.3.

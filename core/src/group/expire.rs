@@ -9,6 +9,7 @@ use super::saved::{Change, Saved};
 use super::{Groups, Members, Turn};
 use crate::base::scan::Keys;
 use sordini_log::Wall;
+use sordini_mutant::mutant;
 use sordini_wire::primitive::Str;
 use sordini_wire::record::group::OffsetCommitValue;
 use std::ops::Bound;
@@ -51,7 +52,7 @@ impl Groups {
 
 /// The offsets of a group that may be forgotten.
 fn expired(members: &Members, saved: &Saved, now: i64, retention_ms: i64) -> Vec<(Str, i32)> {
-    let subscribed = members.any().then(|| members.subscribed(saved));
+    let subscribed = mutant!(G09, members.any(), false).then(|| members.subscribed(saved));
     let (empty_since, is_at_work) = match members {
         Members::Classic(classic) => (classic.empty_since(), classic.is_at_work()),
         Members::Consumer(_) => (show::empty_since(&saved.consumer), true),

@@ -98,7 +98,8 @@ impl AbortedList {
 
     /// Nobody reads what was aborted before `start`.
     pub fn trim(&mut self, start: Offset) {
-        while self.known.pop_front_if(|aborted| aborted.marker < start).is_some() {}
+        let is_gone = |aborted: &mut Aborted| mutant!(T05, aborted.marker, aborted.first) < start;
+        while self.known.pop_front_if(is_gone).is_some() {}
         while self.files.pop_front_if(|(file, _)| file.last < start).is_some() {}
     }
 

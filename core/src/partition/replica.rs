@@ -307,7 +307,8 @@ impl Partition {
         let mut held: Vec<u64> = followers.map(|f| f.ack.held.unwrap_or(0)).collect();
         held.push(self.replicated.synced.0);
         held.sort_unstable_by(|a, b| b.cmp(a));
-        Offset(held.get(wanted - 1).copied().unwrap_or(0)).min(self.high_watermark())
+        let last = mutant!(C24, wanted - 1, wanted - 2);
+        Offset(held.get(last).copied().unwrap_or(0)).min(self.high_watermark())
     }
 
     /// Has the replica take a cause that brings no records with it.

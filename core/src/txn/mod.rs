@@ -259,7 +259,7 @@ impl Transactions {
                 let left_ms = saved.started_ms + timeout_ms - turn.wall_ms();
                 let due = turn.now.mono.after_ms(left_ms.clamp(0, timeout_ms) as u64);
                 transaction.due = Some(due);
-                self.due.insert((due, id.clone()));
+                mutant!(T06, _ = self.due.insert((due, id.clone())), ());
             }
             if saved.status.is_ending() {
                 transaction.ask_for_marks();

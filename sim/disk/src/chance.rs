@@ -46,6 +46,8 @@ pub enum Purpose {
     Work,
     Cluster,
     FileSystem,
+    Features,
+    Moments,
 }
 
 impl Chance {

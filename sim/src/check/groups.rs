@@ -5,7 +5,9 @@
 //! the last when it was asked, or that was on its way then.
 
 use super::{Check, Looks};
+use crate::heap::Nanos;
 use crate::ledger::groups::{Commit, CommitRead};
+use crate::ledger::transactions::End;
 use crate::ledger::{Ledger, Views};
 
 /// Its row.
@@ -16,37 +18,86 @@ pub const ROW: Check = Check {
     check,
 };
 
-/// Whether every committed offset that was asked for was a right one.
+/// A commit that may count.
+struct Write {
+    commit: Commit,
+    /// Nobody may see it before then.
+    visible: Nanos,
+    /// From then on it hides all commits that were acknowledged before it was sent.
+    effective: Option<Nanos>,
+}
+
 fn check(ledger: &Ledger, _: &Views, looks: &mut Looks) -> Result<(), String> {
-    if looks.excuses(ledger.groups.damaged) {
-        return Ok(());
+    let groups = &ledger.groups;
+    for (part @ (group, _), reads) in &groups.reads {
+        let commits = groups.commits.get(part).into_iter().flatten();
+        let writes: Vec<Write> = commits.filter_map(|commit| write(ledger, *commit)).collect();
+        right(ledger, *group, &writes, reads, looks)
+            .map_err(|what| format!("group {}, {:?}: {what}", groups.name(*group), part.1))?;
     }
-    for (part, reads) in &ledger.groups.reads {
-        let commits = ledger.groups.commits.get(part).map(Vec::as_slice).unwrap_or_default();
-        right(commits, reads)
-            .map_err(|what| format!("group {} of {:?}: {what}", part.0, part.1))?;
+    for listing in groups.members.listings.iter().filter(|l| !groups.is_damaged(l.group)) {
+        looks.judge();
+        let mut members = groups.members.throughout(listing.group, listing.within);
+        if let Some(id) = members.find(|id| !listing.members.iter().any(|listed| listed == id)) {
+            return Err(format!("{id} was a member throughout, but is missing: {listing:?}"));
+        }
     }
     Ok(())
 }
 
-/// Reads come in the order of their answers, commits in that of their sending; so each is looked at a few times only.
-fn right(commits: &[Commit], reads: &[CommitRead]) -> Result<(), String> {
-    let mut by_ack: Vec<&Commit> = commits.iter().filter(|c| c.acked.is_some()).collect();
-    by_ack.sort_by_key(|commit| commit.acked);
+fn write(ledger: &Ledger, commit: Commit) -> Option<Write> {
+    let (visible, effective) = match commit.transaction {
+        None => (commit.sent, commit.acked),
+        Some(key) if ledger.is_in_doubt(key) => (commit.sent, None),
+        Some(key) => match ledger.transactions.all[&key].end {
+            End::Open | End::Aborted => return None,
+            End::Committing(asked) => (asked, None),
+            End::Committed { asked, known } => (asked, Some(known)),
+        },
+    };
+    (!commit.refused).then_some(Write { commit, visible, effective })
+}
+
+/// Whether each read returned a commit that was the last one at some moment of that read.
+fn right(
+    ledger: &Ledger,
+    group: u32,
+    writes: &[Write],
+    reads: &[CommitRead],
+    looks: &mut Looks,
+) -> Result<(), String> {
+    let mut by_effect: Vec<&Write> = writes.iter().filter(|w| w.effective.is_some()).collect();
+    by_effect.sort_by_key(|write| write.effective);
     let mut by_asking: Vec<&CommitRead> = reads.iter().collect();
     by_asking.sort_by_key(|read| read.asked);
-    let (mut acked, mut newest) = (by_ack.into_iter().peekable(), None);
+    let mut effective = by_effect.into_iter().peekable();
+    // When the newest effective commit was sent: of all, and of those outside transactions, since
+    // only `require_stable` waits for a transaction's markers.
+    let (mut newest, mut newest_plain) = (None, None);
     for read in by_asking {
-        // Whatever had ended before this one began was overwritten when the question came.
-        while let Some(commit) = acked.next_if(|commit| commit.acked < Some(read.asked)) {
+        while let Some(Write { commit, .. }) = effective.next_if(|w| w.effective < Some(read.asked))
+        {
             newest = newest.max(Some(commit.sent));
+            newest_plain = newest_plain.max(commit.transaction.is_none().then_some(commit.sent));
         }
-        let may_be = |commit: &&Commit| {
-            let overwritten = commit.acked.is_some_and(|acked| Some(acked) < newest);
-            commit.offset == read.offset && commit.sent <= read.answered && !overwritten
+        let newest = if read.is_stable { newest } else { newest_plain };
+        let is_current = |write: &&Write| {
+            let is_replaced = write.commit.acked.is_some_and(|acked| Some(acked) < newest);
+            write.visible <= read.answered && !is_replaced
         };
-        let found = commits.iter().rev().filter(|commit| !commit.refused).any(|c| may_be(&c));
-        if !found && (read.offset != -1 || newest.is_some()) {
+        let mut current = writes.iter().rev().filter(is_current);
+        if current.clone().any(|write| write.commit.offset == read.offset)
+            || read.offset == -1 && newest.is_none()
+        {
+            looks.judge();
+            continue;
+        }
+        // Retention begins with the commit or when the last member has gone, whichever is later.
+        let may_expire = |write: &Write| {
+            let gap = ledger.groups.members.longest_gap(group, (write.commit.sent, read.answered));
+            gap.is_some_and(|gap| ledger.may_age(gap, ledger.expiry.offsets_ms))
+        };
+        if !looks.excuses(read.is_damaged || read.offset == -1 && current.any(may_expire)) {
             return Err(format!("fetched {read:?}, which is not the last committed offset"));
         }
     }

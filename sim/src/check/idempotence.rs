@@ -14,6 +14,10 @@ pub const ROW: Check = Check {
 
 /// Whether each idempotent client's records rise in each partition. Their numbers rise as they are sent.
 fn check(ledger: &Ledger, views: &Views, looks: &mut Looks) -> Result<(), String> {
+    // A retry after the expiry of its producer ID is stored again.
+    if ledger.expiry.has_hit_producers && looks.excuses(true) {
+        return Ok(());
+    }
     for (part, view) in views {
         let mut last = BTreeMap::new();
         for (offset, id) in &view.records {

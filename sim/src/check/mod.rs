@@ -20,10 +20,12 @@ mod leader_epochs;
 mod metadata_linearizable;
 mod no_invention;
 mod over_budget;
+mod reclaimed;
 mod recovery_idempotent;
 mod replicas_equal;
 mod resources;
 mod retention;
+mod transactions;
 
 use crate::failure::Failure;
 use crate::heap::{Nanos, SECOND};
@@ -84,6 +86,7 @@ pub const CHECKS: &[Check] = &[
     dense_offsets::ROW,
     no_invention::ROW,
     idempotence::ROW,
+    transactions::ROW,
     groups::ROW,
     compaction::ROW,
     retention::ROW,
@@ -93,12 +96,13 @@ pub const CHECKS: &[Check] = &[
     recovery_idempotent::ROW,
     resources::ROW,
     over_budget::ROW,
+    reclaimed::ROW,
 ];
 
 /// What a run fails by besides, while it runs: name, and what is demanded. They have no file: whoever sees it says so.
 pub const OF_THE_RUN: &[(&str, &str)] = &[
     ("no_panic", "the broker never panics"),
-    ("never_fatal", "the broker exits only after a disk fault"),
+    ("never_fatal", "the broker exits only after a disk fault, and names that fault"),
     ("others_files_kept", "foreign files survive, and hard links keep their bytes"),
     ("nothing_faulty", "only data that a fault damaged is reported as corrupt"),
     (
@@ -109,6 +113,12 @@ pub const OF_THE_RUN: &[(&str, &str)] = &[
     ("leader_has_all", "leader completeness: a leader has every committed record"),
     ("logs_match", "log matching: an epoch starts at the same offset on all replicas"),
     ("majority_holds", "committed records are durable on a majority of replicas"),
+    (COPIES, "an acks=all write is on min.insync.replicas disks when it is acknowledged"),
+    (QUORUMS, "the quorums of successive replica sets intersect"),
+    (SURVIVOR, "an unclean election chooses the longest log among the running voters"),
+    (INDEXES, "index files have an entry for each interval, and each entry is right"),
+    (CAUSED, "fencing, eviction and storage errors occur only while the simulator knows a cause"),
+    (ACCESS, "logins, session lifetimes, ACLs and quotas are enforced as they were set"),
     ("disk_remembers", "durable state survives a restart"),
     ("no_conflict", "no node finds a peer's directory or messages in conflict with its own state"),
     ("wrong_disk_refused", "another node's disk is rejected unchanged, and a stale copy is fenced"),
@@ -137,6 +147,19 @@ pub const AVAILABLE: &str = "available";
 pub const ELECTIONS: &str = "few_elections";
 /// The check that compares Metadata with the replicas afterwards.
 pub const METADATA_TRUE: &str = "metadata_true";
+
+/// The check that counts the disks behind an acknowledgement.
+pub const COPIES: &str = "enough_copies";
+/// The check of successive replica sets.
+pub const QUORUMS: &str = "quorums_intersect";
+/// The check of unclean elections.
+pub const SURVIVOR: &str = "best_survivor";
+/// The check of offset and time index files.
+pub const INDEXES: &str = "indexes_true";
+/// The check that an error has a cause.
+pub const CAUSED: &str = "errors_caused";
+/// The check of authentication, authorization and quotas.
+pub const ACCESS: &str = "access_enforced";
 
 /// The check of a scenario's backup, restore or import.
 pub const RESTORED: &str = "restored_whole";
@@ -191,8 +214,8 @@ impl Wanted {
 pub fn idle(looks: &AllLooks, only_clusters: bool) -> Vec<&'static str> {
     let applies = |runs| runs == Runs::All || only_clusters && runs == Runs::Clusters;
     let is_excluded = |name| EXCLUSIONS.iter().any(|e| applies(e.runs) && e.names.contains(&name));
-    let inline =
-        ["answered_in_time", "disk_remembers", AVAILABLE, ELECTIONS, METADATA_TRUE, RESTORED];
+    let inline = ["answered_in_time", "disk_remembers", AVAILABLE, ELECTIONS, METADATA_TRUE];
+    let inline = inline.into_iter().chain([RESTORED, COPIES, QUORUMS, INDEXES]);
     let names = CHECKS.iter().map(|check| check.name).chain(inline);
     let is_idle = |name| looks.get(name).is_none_or(|looks: &Looks| looks.judged == 0);
     names.filter(|name| !is_excluded(*name) && is_idle(*name)).collect()

@@ -6,7 +6,9 @@
 //! living process the next one may find more damage, and must know of all that was found.
 
 use super::{Check, Looks};
+use crate::ledger::replicas::Derived;
 use crate::ledger::{Ledger, Place, REREAD, RestartSnapshots, Views};
+use sordini_btree::BTreeMap;
 use sordini_core::snapshot::{Knowledge, Snapshot};
 
 /// Its row.
@@ -23,21 +25,49 @@ const EXPIRY_MS: i64 = 3_600_000;
 /// Whether each life knew what the one before knew, and whether what is read then is what was read.
 fn check(ledger: &Ledger, views: &Views, looks: &mut Looks) -> Result<(), String> {
     for births in &ledger.births {
-        for pair in births.lives.windows(2) {
+        for (n, pair) in births.lives.windows(2).enumerate() {
             let [(before, a), (after, b)] = pair else { unreachable!("windows of two") };
             let live = *before == RestartSnapshots::AT_REST;
-            let producers = !births.misread && ledger.ahead_ms < EXPIRY_MS;
-            let found = match looks.excuses(live && births.harmed) {
-                // What was damaged under a living process may be found by the next one only.
-                true => marked(a, b),
-                false => same(ledger, a, b, (live, producers, births.misread)),
-            };
+            let may_expire = ledger.ahead_ms >= EXPIRY_MS || ledger.expiry.producers_ms.is_some();
+            let producers = !births.misread && !may_expire;
+            let found =
+                match looks.excuses(live && births.harmed) {
+                    // What was damaged under a living process may be found by the next one only.
+                    true => marked(a, b),
+                    false => same(ledger, a, b, (live, producers, births.misread)).and_then(|()| {
+                        match births.derived.get(n..n + 2) {
+                            Some([a, b]) if !looks.excuses(births.harmed) => derived(a, b),
+                            _ => Ok(()),
+                        }
+                    }),
+                };
             found.map_err(|what| {
                 format!("node {}, from {before} to {after}: {what}", births.node)
             })?;
         }
     }
     reread(ledger, views)
+}
+
+/// Whether transactions, leader epochs and the clean point of each log are as they were.
+fn derived(a: &BTreeMap<String, Derived>, b: &BTreeMap<String, Derived>) -> Result<(), String> {
+    for (name, a) in a {
+        let Some(b) = b.get(name).filter(|b| (a.start, a.end) == (b.start, b.end)) else {
+            continue;
+        };
+        // Compaction removes aborted records, and with them their entries.
+        let from = [a.start, a.aborted_from, b.aborted_from, a.clean, b.clean].into_iter().max();
+        let from = from.unwrap_or(0);
+        let what = match () {
+            () if a.open != b.open => "open transactions",
+            () if !a.aborted.range(from..).eq(b.aborted.range(from..)) => "aborted transactions",
+            () if a.epochs != b.epochs => "leader epochs",
+            () if a.clean > b.clean => "clean point",
+            () => continue,
+        };
+        return Err(format!("the {what} of {name} changed: {a:?} became {b:?}"));
+    }
+    Ok(())
 }
 
 /// Whether all that one process knew to be lost is known to the next.
@@ -70,7 +100,8 @@ fn same(
         return Err("the metadata differs".into());
     }
     // In a cluster, groups move to other coordinators.
-    if a.groups != b.groups && !ledger.is_cluster && !ledger.groups.damaged {
+    let may_differ = ledger.is_cluster || ledger.groups.damaged || ledger.groups.are_swept;
+    if a.groups != b.groups && !may_differ {
         return Err("the consumer group state differs".into());
     }
     if !a.logs.keys().eq(b.logs.keys()) {
@@ -102,7 +133,7 @@ fn known(
     }
     // Time goes on, and retention with it.
     let may_expire = is_internal
-        || ledger.expiring.contains(name)
+        || ledger.expiring.contains_key(name)
         || ledger.named(name).any(|topic| ledger.may_expire(topic));
     if a.durable_start > b.start || a.start < b.start && !may_expire {
         return Err(format!(

@@ -22,7 +22,8 @@ const EXPIRY_MS: i64 = 3_600_000;
 fn check(ledger: &Ledger, _: &Views, looks: &mut Looks) -> Result<(), String> {
     for (name, replicas) in &ledger.replicas {
         for (a, b) in replicas.iter().zip(&replicas[1..]) {
-            let may_expire = looks.excuses(ledger.ahead_ms + ledger.behind_ms >= EXPIRY_MS);
+            let is_skewed = ledger.ahead_ms + ledger.behind_ms >= EXPIRY_MS;
+            let may_expire = looks.excuses(is_skewed || ledger.expiry.producers_ms.is_some());
             compare(a, b, may_expire).map_err(|what| {
                 format!("{name} differs between nodes {} and {}: {what}", a.node, b.node)
             })?;

@@ -63,7 +63,7 @@ fn relaxed(durable: u64, syncs: u64, there: &[i64]) -> Vec<&'static str> {
             ledger.ack(id, n, 10, (0, 0));
         }
         let durable = BTreeMap::from([(("t".to_owned(), 0), durable)]);
-        ledger.lives(0).deaths.push(Death { at: 20, syncs, durable });
+        ledger.lives(0).deaths.push(Death { at: 20, syncs, durable, ..Death::default() });
         // What came after them took the places of those that are gone.
         for offset in 3..7 {
             let sent = if there.contains(&offset) {

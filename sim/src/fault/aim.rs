@@ -3,7 +3,7 @@
 //! Such damage strikes only what is durable, and of the journal only groups of which a later one, durable too, says that they
 //! were: about any other nobody could ever tell damage from a crash. On a node that has nobody to repair from it is over
 //! budget all the same: some of what was acknowledged cannot be given any more, and the broker must say so. In a cluster one
-//! disk is damaged at a time, and everything must come back.
+//! replica of a partition is damaged at a time, and everything must come back.
 //!
 //! Parameters of each: `role` ("journal", "segment", "index", "checkpoint", "any", "owner"): what is
 //! struck, where "owner" (once "plate") is a `partition.metadata`; `spots` (1): how many places;
@@ -32,6 +32,8 @@ pub(super) const EVEN: Parameter = ("even", "false", "hit small files as often a
 pub(super) const RESTART: Parameter =
     ("restart", "false", "then kill the process, so that recovery reads the damage");
 pub(super) const STAYS: Parameter = ("stays", "false", "keep the damage after all faults end");
+pub(super) const BESIDE: Parameter =
+    ("beside", "false", "also while other nodes have corrupt segments, but in other partitions");
 
 /// What is struck.
 #[derive(Clone, Copy, Debug)]
@@ -41,6 +43,7 @@ pub struct Aim {
     even: bool,
     restart: bool,
     stays: bool,
+    beside: bool,
 }
 
 impl Aim {
@@ -52,6 +55,7 @@ impl Aim {
             even: params.flag("even")?.unwrap_or(false),
             restart: params.flag("restart")?.unwrap_or(false),
             stays: params.flag("stays")?.unwrap_or(false),
+            beside: params.flag("beside")?.unwrap_or(false),
         })
     }
 
@@ -87,11 +91,15 @@ impl Aim {
         hit: &mut Hit,
         mut lay: impl FnMut(&mut Platter, &mut Hit, &[Spot], &Spot) -> bool,
     ) -> bool {
-        if !world.may_damage(hit.node) {
-            return false;
-        }
+        let only = match world.may_damage(hit.node) {
+            true => None,
+            false if self.beside => Some(world.files_intact_elsewhere(hit.node)),
+            false => return false,
+        };
         let platter = &mut world.nodes[hit.node as usize].platter;
-        let spots: Vec<Spot> = self.files.iter().flat_map(|role| platter.spots(*role)).collect();
+        let spots = self.files.iter().flat_map(|role| platter.spots(*role));
+        let is_allowed = |spot: &Spot| only.as_ref().is_none_or(|only| only.contains(&spot.file));
+        let spots: Vec<Spot> = spots.filter(is_allowed).collect();
         let files: BTreeSet<NodeId> = spots.iter().map(|spot| spot.file).collect();
         let files: Vec<NodeId> = files.into_iter().collect();
         let mut laid = 0;

@@ -19,6 +19,7 @@ pub const ROW: Row = Row {
         aim::EVEN,
         aim::RESTART,
         aim::STAYS,
+        aim::BESIDE,
         ("bits", "3", "maximum number of bits flipped in a sector"),
     ],
     make,

@@ -31,17 +31,24 @@ fn draw(chance: &mut Chance) -> String {
     format!("ppm = {}\n", chance.pick(&[-800_000, -100_000, -200, 200, 100_000, 2_000_000]))
 }
 
+fn drift(world: &mut World, node: u32, ppm: i64) {
+    let (clock, ledger) = (&mut world.nodes[node as usize].clock, &mut world.ledger);
+    clock.drift(world.now, ppm);
+    let pace = clock.pace();
+    if pace > ledger.fastest_pace {
+        ledger.fastest_pace = pace;
+        ledger.groups.end_leases();
+    }
+    ledger.causes.slowest_pace = Some(ledger.causes.slowest_pace.map_or(pace, |p| p.min(pace)));
+}
+
 impl Fault for ClockDrift {
     fn strike(&self, world: &mut World, hit: &mut Hit) -> bool {
-        let now = world.now;
-        let clock = &mut world.nodes[hit.node as usize].clock;
-        clock.drift(now, self.ppm);
-        world.ledger.fastest_pace = world.ledger.fastest_pace.max(clock.pace());
+        drift(world, hit.node, self.ppm);
         true
     }
 
     fn mend(&self, world: &mut World, hit: &mut Hit) {
-        let now = world.now;
-        world.nodes[hit.node as usize].clock.drift(now, -self.ppm);
+        drift(world, hit.node, -self.ppm);
     }
 }

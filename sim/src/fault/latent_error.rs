@@ -14,7 +14,7 @@ use std::sync::Arc;
 pub const ROW: Row = Row {
     name: "latent_error",
     about: "durable sectors are unreadable until they are rewritten",
-    parameters: &[aim::ROLE, aim::SPOTS, aim::EVEN, aim::RESTART, aim::STAYS],
+    parameters: &[aim::ROLE, aim::SPOTS, aim::EVEN, aim::RESTART, aim::STAYS, aim::BESIDE],
     make,
     draw: Aim::draw,
 };

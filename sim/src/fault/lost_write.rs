@@ -19,6 +19,7 @@ pub const ROW: Row = Row {
         aim::EVEN,
         aim::RESTART,
         aim::STAYS,
+        aim::BESIDE,
         ("sector", "false", "lose one sector instead of a whole page"),
     ],
     make,

@@ -13,7 +13,7 @@ use std::sync::Arc;
 pub const ROW: Row = Row {
     name: "misdirected_read",
     about: "one read returns data from the wrong location",
-    parameters: &[aim::ROLE, aim::SPOTS, aim::EVEN, aim::RESTART, aim::STAYS],
+    parameters: &[aim::ROLE, aim::SPOTS, aim::EVEN, aim::RESTART, aim::STAYS, aim::BESIDE],
     make,
     draw: Aim::draw_for_two,
 };

@@ -16,7 +16,7 @@ use std::sync::Arc;
 pub const ROW: Row = Row {
     name: "misdirected_write",
     about: "a synced write lands at the wrong location",
-    parameters: &[aim::ROLE, aim::SPOTS, aim::EVEN, aim::RESTART, aim::STAYS],
+    parameters: &[aim::ROLE, aim::SPOTS, aim::EVEN, aim::RESTART, aim::STAYS, aim::BESIDE],
     make,
     draw: Aim::draw_for_two,
 };

@@ -53,6 +53,7 @@ mod torn_tail;
 
 use crate::chance::{Chance, Entity, Purpose};
 use crate::heap::{MS, Nanos};
+use crate::marks::MarkSet;
 use crate::scenario::{BadInput, Parameter, Params};
 use crate::world::World;
 use std::fmt;
@@ -121,6 +122,8 @@ pub struct Spec {
     pub target: Target,
     /// What it waits for there.
     pub trigger: Option<Trigger>,
+    /// With `Some`, it waits for the turn in which the node reaches one of these.
+    pub marks: Option<MarkSet>,
     /// When it strikes.
     pub when: Range<Nanos>,
     /// How long it lasts.
@@ -216,6 +219,7 @@ pub const COMMON: &[Parameter] = &[
          transaction coordinator",
     ),
     ("while", "", "wait until the target has pending work: uncommitted, marker, worker or read"),
+    ("on", "", "wait until the target reaches one of these marks, separated by spaces"),
     ("when", "", "start time or range, such as \"5s..40s\"; by default the last 95% of span"),
     ("mend", "\"50ms..2s\"", "duration, or a range of durations"),
     ("times", "1", "number of injections, at most 16"),
@@ -247,6 +251,7 @@ impl Spec {
                 .unwrap_or(u64::from(TIMES_MAX) * number as u64) as u32,
             target,
             trigger,
+            marks: target::marks(params)?,
             when: when.start..when.end.min(span),
             mend: params.time_range("mend")?.unwrap_or(50 * MS..2000 * MS),
             times: params.number("times", 1..u64::from(TIMES_MAX) + 1)?.unwrap_or(1) as u32,
@@ -258,7 +263,7 @@ impl Spec {
 
     /// Whether its node is chosen only when it strikes.
     pub fn is_aimed(&self) -> bool {
-        self.target.is_role() || self.trigger.is_some()
+        self.target.is_role() || self.trigger.is_some() || self.marks.is_some()
     }
 
     /// The strikes that a seed draws.

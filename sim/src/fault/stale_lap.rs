@@ -15,7 +15,7 @@ use std::sync::Arc;
 pub const ROW: Row = Row {
     name: "stale_lap",
     about: "a journal commit batch reverts to its contents before the last wraparound",
-    parameters: &[aim::SPOTS, aim::EVEN, aim::RESTART, aim::STAYS],
+    parameters: &[aim::SPOTS, aim::EVEN, aim::RESTART, aim::STAYS, aim::BESIDE],
     make,
     draw,
 };

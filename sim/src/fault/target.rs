@@ -1,5 +1,6 @@
-//! Which node a fault strikes (`where`), and the state that it waits for there (`while`).
+//! Which node a fault strikes (`where`), and the state (`while`) or mark (`on`) that it waits for.
 
+use crate::marks::MarkSet;
 use crate::scenario::{BadInput, Params};
 
 /// A node, or a role that is resolved when the fault strikes.
@@ -95,4 +96,13 @@ impl Trigger {
         let all = [Trigger::Uncommitted, Trigger::Marker, Trigger::Worker, Trigger::Read];
         Ok(params.choice("while", Trigger::NAMES)?.map(|index| all[index]))
     }
+}
+
+/// Reads `on`.
+pub(super) fn marks(params: &Params<'_>) -> Result<Option<MarkSet>, BadInput> {
+    let Some(text) = params.text("on")? else { return Ok(None) };
+    MarkSet::parse(&text).map(Some).ok_or_else(|| {
+        let names = MarkSet::names();
+        params.wrong_choice("on", &names.iter().map(String::as_str).collect::<Vec<_>>())
+    })
 }

@@ -5,7 +5,7 @@
 //! So whoever was told something between two moments knows every value that the broker can have gone by.
 
 use super::propagation::Propagation;
-use super::{Extent, Ledger, Part, Retention, TopicNo};
+use super::{Extent, Ledger, Part, Place, Retention, TopicNo};
 use sordini_btree::BTreeMap;
 
 /// A value; none is what the broker says for topics that say nothing.
@@ -16,6 +16,8 @@ type Setting = (TopicNo, &'static str);
 
 /// Wall clock of a client, ms. Two things within one are in no order.
 type Ms = i64;
+
+const INSYNC: &str = "min.insync.replicas";
 
 /// Every setting of every topic.
 #[derive(Clone, Debug, Default)]
@@ -112,6 +114,11 @@ impl Configs {
         self.within(setting, from, until).any(|v| v == Some(value))
     }
 
+    /// Every setting for which a change was requested.
+    pub fn touched(&self) -> impl Iterator<Item = Setting> {
+        self.settings.keys().copied()
+    }
+
     /// Whether anybody ever asked for a change.
     pub fn is_touched(&self, setting: Setting) -> bool {
         self.settings.contains_key(&setting)
@@ -181,6 +188,22 @@ impl Ledger {
     fn wants_keys(&self, topic: TopicNo, (from, until): (Ms, Ms)) -> impl Iterator<Item = bool> {
         let policies = self.configs.within((topic, "cleanup.policy"), from, until);
         policies.map(|policy| policy.is_some_and(|policy| policy.contains("compact")))
+    }
+
+    /// An `acks=all` write was acknowledged: the world is to count the disks that have it.
+    pub fn require_copies(&mut self, place: Place, within: (Ms, Ms)) {
+        let topic = place.part.topic;
+        if self.is_cluster && !self.may_be_relaxed(topic, within) {
+            let wanted = self.numbers((topic, INSYNC), self.insync_replicas_min, within).min();
+            self.uncounted.push((place, wanted.unwrap_or(1) as usize));
+        }
+    }
+
+    /// The highest `min.insync.replicas` that any topic may have.
+    pub fn insync_replicas_max(&self) -> usize {
+        let touched = self.configs.touched().filter(|(_, key)| *key == INSYNC);
+        let all = touched.flat_map(|setting| self.numbers(setting, 1, (0, Ms::MAX)));
+        all.fold(self.insync_replicas_min, i64::max) as usize
     }
 
     /// Whether any segment may have been dropped by now.

@@ -28,6 +28,8 @@ pub struct Death {
     pub syncs: u64,
     /// By name of the topic and partition: what was durable at least. Of logs that followed each other under a name, the least.
     pub durable: BTreeMap<(String, i32), u64>,
+    /// In a cluster: the log end offsets of the node's own replicas.
+    pub held: BTreeMap<(String, i32), u64>,
 }
 
 /// The processes of a node.
@@ -69,6 +71,16 @@ impl Ledger {
     /// Whether a crash may have taken this one, of which its producer was told that it is there.
     pub fn may_have_gone(&self, sent: &Sent) -> bool {
         let Some((relaxed, offset)) = sent.relaxed.zip(sent.acked) else { return false };
+        if self.is_cluster {
+            // Only a node that had the record can have acknowledged it.
+            let name = (self.topic_name(sent.part.topic).to_owned(), sent.part.partition);
+            let lives = self.lives.get(&0).into_iter();
+            let mut deaths = lives.flat_map(|lives| &lives.deaths[lives.at(relaxed.accepted)..]);
+            return deaths.any(|death| {
+                offset >= self.durable(sent.part, death)
+                    && death.held.get(&name).is_some_and(|end| offset < *end as i64)
+            });
+        }
         let death = self.end_of(sent.part, relaxed.accepted);
         death.is_some_and(|death| offset >= self.durable(sent.part, death))
     }

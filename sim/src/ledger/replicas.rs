@@ -22,3 +22,22 @@ pub struct ReplicaState {
     /// Of the metadata log: a digest of the applied state.
     pub metadata: Option<u64>,
 }
+
+/// What a replica has derived from its log, and must find again after a restart.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Derived {
+    /// The log start offset.
+    pub start: u64,
+    /// The log end offset.
+    pub end: u64,
+    /// The first offset of each producer's open transaction.
+    pub open: BTreeMap<i64, u64>,
+    /// The producer of each aborted transaction, by the offset of its marker.
+    pub aborted: BTreeMap<u64, i64>,
+    /// `aborted` is complete from this offset on: transaction indexes are read on demand.
+    pub aborted_from: u64,
+    /// The first offset of each leader epoch that has records.
+    pub epochs: BTreeMap<u64, u32>,
+    /// Up to where it is compacted.
+    pub clean: u64,
+}

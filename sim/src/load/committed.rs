@@ -1,7 +1,7 @@
 //! What a reader of committed records finds in the answer to a fetch, as Kafka's consumer does.
 
 use crate::failure::Failure;
-use bytes::Bytes;
+use crate::ledger::census::CommittedRecord;
 use sordini_btree::BTreeSet;
 use sordini_wire::batch::{Batch, Marker, split};
 use sordini_wire::message::fetch::PartitionData;
@@ -13,17 +13,6 @@ pub fn value(client: u32, number: u32) -> [u8; 8] {
     value[..4].copy_from_slice(&client.to_be_bytes());
     value[4..].copy_from_slice(&number.to_be_bytes());
     value
-}
-
-/// A record that a transaction has left.
-#[derive(Clone, Debug)]
-pub struct CommittedRecord {
-    /// Where it is.
-    pub offset: i64,
-    /// Its key.
-    pub key: Option<Bytes>,
-    /// Client and number of its value, if it has one.
-    pub value: Option<(u32, u32)>,
 }
 
 /// The records of committed transactions in an answer, from `floor` on: offset, client and number.

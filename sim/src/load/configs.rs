@@ -13,6 +13,7 @@ use super::{Ask, Asked, ClientContext, Load, Outcome, Row, wire};
 use crate::chance::Chance;
 use crate::failure::Failure;
 use crate::ledger::configs::Value;
+use crate::ledger::{Ledger, TopicNo};
 use crate::scenario::{BadInput, Params};
 use sordini_core::config::table;
 use sordini_wire::message::Message;
@@ -20,7 +21,7 @@ use sordini_wire::message::alter_configs::{
     AlterConfigsRequest, AlterConfigsResource, AlterConfigsResponse, AlterableConfig,
 };
 use sordini_wire::message::describe_configs::{
-    DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse,
+    DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse, DescribeConfigsResult,
 };
 use sordini_wire::message::incremental_alter_configs::{
     AlterConfigsResource as Resource, AlterableConfig as Alteration,
@@ -245,7 +246,12 @@ impl Load for Configs {
                         }
                         let on_topic = shown.filter(|shown| shown.config_source == SET_ON_TOPIC);
                         let value = on_topic.and_then(|shown| shown.value.as_deref());
-                        right(ctx, key, value, ctx.asked_ms(asked))?;
+                        right(
+                            ctx.ledger,
+                            (ctx.topic, key),
+                            value,
+                            (ctx.asked_ms(asked), ctx.wall_ms),
+                        )?;
                     }
                 }
                 result.map(|result| result.error_code)
@@ -312,24 +318,48 @@ impl Act {
     }
 }
 
-/// Whether a value that was shown can have held since it was asked for; none is that the topic says nothing.
+/// A request for all settings of a topic.
+pub fn describe(topic: &str) -> DescribeConfigsRequest {
+    let resource = DescribeConfigsResource {
+        resource_type: TOPIC,
+        resource_name: topic.into(),
+        configuration_keys: None,
+        ..Default::default()
+    };
+    DescribeConfigsRequest { resources: vec![resource], ..Default::default() }
+}
+
+/// Compares its result with every change that was requested.
+pub fn compare(
+    ledger: &Ledger,
+    topic: TopicNo,
+    result: &DescribeConfigsResult,
+    within: (i64, i64),
+) -> Result<(), Failure> {
+    all().filter(|key| ledger.configs.is_touched((topic, *key))).try_for_each(|key| {
+        let mut on_topic = result.configs.iter().filter(|c| c.config_source == SET_ON_TOPIC);
+        let shown = on_topic.find(|config| *config.name == *key);
+        right(ledger, (topic, key), shown.and_then(|shown| shown.value.as_deref()), within)
+    })
+}
+
+/// Whether a value that was shown can have held between two moments; none is the default.
 fn right(
-    ctx: &ClientContext<'_>,
-    key: &'static str,
+    ledger: &Ledger,
+    setting @ (topic, key): (TopicNo, &'static str),
     shown: Option<&str>,
-    asked_ms: i64,
+    (from, until): (i64, i64),
 ) -> Result<(), Failure> {
     let row = table::topic(key).expect("a key of the table");
     let written = |value: &str| row.parse(value).map(|value| value.to_string()).ok();
-    let mut within = ctx.ledger.configs.within((ctx.topic, key), asked_ms, ctx.wall_ms);
-    if within.any(|value| value.and_then(written).as_deref() == shown) {
+    let possible = || ledger.configs.within(setting, from, until);
+    if possible().any(|value| value.and_then(written).as_deref() == shown) {
         return Ok(());
     }
-    let possible = ctx.ledger.configs.within((ctx.topic, key), asked_ms, ctx.wall_ms);
     let what = format!(
         "{key} of topic {} is shown as {shown:?}; expected one of {:?}",
-        ctx.topic.0,
-        possible.collect::<Vec<_>>()
+        topic.0,
+        possible().collect::<Vec<_>>()
     );
     Err(Failure::new("metadata_linearizable", what))
 }

@@ -5,17 +5,14 @@
 //! partition from the answer that gives it until it says that it does not read it any more, which
 //! it sometimes puts off. It may forget who it was, as a process does that dies; or sleep, and wake
 //! with a commit that may be long out of date.
-//!
-//! Parameters: `group` (0), the group's number; `session` ("1s"): the broker's
-//! `group.consumer.session.timeout.ms` is no shorter; `static` (false), whether members have
-//! instance ids.
 
+use super::membership::Membership;
 use super::{Ask, Asked, ClientContext, Load, Outcome, Row, wire};
 use crate::chance::Chance;
 use crate::failure::Failure;
 use crate::heap::{MS, Nanos, SECOND};
 use crate::ledger::Part;
-use crate::ledger::groups::GroupPart;
+use crate::ledger::groups::{CONSUMER, GroupPart, MIXED};
 use crate::scenario::{BadInput, Params};
 use sordini_btree::BTreeMap;
 use sordini_wire::message::Message;
@@ -41,15 +38,11 @@ pub const ROW: Row = Row {
         ("group", "0", "group number"),
         ("session", "\"1s\"", "at most group.consumer.session.timeout.ms"),
         ("static", "false", "use static membership"),
+        ("mixed", "false", "share the group with groups clients"),
     ],
     make,
     draw,
 };
-
-/// The books have these groups behind those of the load `groups`.
-const FIRST: u32 = 1000;
-/// A broker's clock may run so many times too fast, and a session end so much sooner.
-const HASTE_MAX: u64 = 16;
 
 /// What is done next as a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -76,6 +69,9 @@ struct Member {
     group: u32,
     session: Nanos,
     is_static: bool,
+    membership: Membership,
+    /// Whether an earlier process may hold its instance ID, or may yet take it.
+    has_predecessor: bool,
     act: Option<Act>,
     /// It begins nothing before then.
     sleeps_until: Nanos,
@@ -97,8 +93,11 @@ struct Member {
 }
 
 fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
+    let first = if params.flag("mixed")?.unwrap_or(false) { MIXED } else { CONSUMER };
     Ok(Arc::new(Member {
-        group: FIRST + params.number("group", 0..1000)?.unwrap_or(0) as u32,
+        membership: Membership::default(),
+        has_predecessor: false,
+        group: first + params.number("group", 0..1000)?.unwrap_or(0) as u32,
         session: params.time("session")?.unwrap_or(SECOND),
         is_static: params.flag("static")?.unwrap_or(false),
         act: None,
@@ -133,6 +132,7 @@ impl Load for Member {
                 // The process dies, and the next one knows nothing of it.
                 self.stop(ctx);
                 self.lives += 1;
+                (self.membership, self.has_predecessor) = (Membership::default(), true);
                 Act::Beat
             }
             2 => {
@@ -176,7 +176,7 @@ impl Load for Member {
                         self.knows_coordinator = true;
                         Ok(Outcome::Step)
                     }
-                    code => self.told(ctx, code),
+                    code => self.told(ctx, asked, code),
                 }
             }
             OffsetFetchRequest::API_KEY => self.fetched(ctx, asked, answer),
@@ -188,7 +188,7 @@ impl Load for Member {
     fn lost(&mut self, ctx: &mut ClientContext<'_>) {
         if std::mem::take(&mut self.asked) {
             ctx.ledger.tally.unknown += 1;
-            self.says_all = self.epoch > 0;
+            self.unanswered();
         }
         self.commit = None; // it may have been taken, and may be yet
     }
@@ -199,8 +199,16 @@ impl Load for Member {
 }
 
 impl Member {
-    fn name(&self) -> Str {
-        Str::from(format!("consumers-{}", self.group))
+    /// A request may have had an effect that the member has not heard of.
+    fn unanswered(&mut self) {
+        self.says_all = self.epoch > 0;
+        self.membership.has_lost = true;
+        self.membership.has_lost_join |= self.epoch == 0;
+        self.has_predecessor |= self.epoch == 0;
+    }
+
+    fn name(&self, ctx: &ClientContext<'_>) -> Str {
+        ctx.ledger.groups.name(self.group).into()
     }
 
     fn id(&self, ctx: &ClientContext<'_>) -> Str {
@@ -225,12 +233,18 @@ impl Member {
     }
 
     fn ask_coordinator(&self, ctx: &mut ClientContext<'_>) -> Ask {
-        let coordinator_keys = vec![self.name()];
+        let coordinator_keys = vec![self.name(ctx)];
         ctx.ask(&FindCoordinatorRequest { coordinator_keys, ..Default::default() }, 4, 0)
     }
 
     /// Joins, or says that it is alive and what it reads.
     fn ask_heartbeat(&mut self, ctx: &mut ClientContext<'_>) -> Ask {
+        if self.epoch == 0 {
+            if self.membership.has_left {
+                self.membership = Membership::default();
+            }
+            self.membership.join(ctx.now);
+        }
         // Some take their time for what they have to give back.
         if self.epoch == 0 || ctx.chance.odds(3, 4) {
             let ends: Vec<i32> = self
@@ -255,7 +269,7 @@ impl Member {
         let says_all = self.epoch == 0 || std::mem::take(&mut self.says_all);
         let pattern = ctx.chance.odds(1, 4);
         let request = ConsumerGroupHeartbeatRequest {
-            group_id: self.name(),
+            group_id: self.name(ctx),
             member_id: self.id(ctx),
             member_epoch: self.epoch,
             instance_id: self.instance(ctx),
@@ -273,13 +287,14 @@ impl Member {
     fn ask_leave(&mut self, ctx: &mut ClientContext<'_>) -> Ask {
         self.stop(ctx);
         let request = ConsumerGroupHeartbeatRequest {
-            group_id: self.name(),
+            group_id: self.name(ctx),
             member_id: self.id(ctx),
             member_epoch: if self.is_static { -2 } else { -1 },
             instance_id: self.instance(ctx),
             ..Default::default()
         };
         self.lives += 1;
+        self.membership.has_left = true;
         ctx.ask(&request, 1, -1)
     }
 
@@ -290,7 +305,7 @@ impl Member {
             ..Default::default()
         };
         let group = OffsetFetchRequestGroup {
-            group_id: self.name(),
+            group_id: self.name(ctx),
             member_id: Some(self.id(ctx)),
             member_epoch: self.epoch,
             topics: Some(vec![topic]),
@@ -318,7 +333,7 @@ impl Member {
             ..Default::default()
         };
         let request = OffsetCommitRequest {
-            group_id: self.name(),
+            group_id: self.name(ctx),
             generation_id_or_member_epoch: self.epoch,
             member_id: self.id(ctx),
             group_instance_id: self.instance(ctx),
@@ -329,17 +344,32 @@ impl Member {
     }
 
     /// What a member makes of an error: who it is now, and that it must ask again.
-    fn told(&mut self, ctx: &mut ClientContext<'_>, code: i16) -> Result<Outcome, Failure> {
+    fn told(
+        &mut self,
+        ctx: &mut ClientContext<'_>,
+        asked: &Asked,
+        code: i16,
+    ) -> Result<Outcome, Failure> {
         match code {
             // The coordinator is somewhere else, or has not read its log.
             14..=16 => {
                 self.knows_coordinator = false;
+                self.unanswered();
                 return Ok(Outcome::Unknown(code));
             }
             // Its epoch is over: the next heartbeat tells it the present one.
             113 => self.says_all = true,
-            // It is no member any more, or never was; or its instance has another process yet.
-            25 | 69 | 82 | 110 | 111 => self.stop(ctx),
+            25 | 69 | 82 | 110 | 111 => {
+                let other = |_: &mut ClientContext<'_>| match code {
+                    110 if self.membership.has_lost => Some("a fenced epoch after a lost response"),
+                    111 if self.has_predecessor => Some("an instance ID that was not released"),
+                    _ => None,
+                };
+                let limits = (self.group, self.session / MS);
+                self.membership.evicted(ctx, (asked, code), limits, other)?;
+                self.stop(ctx);
+                self.membership.restart();
+            }
             _ => {
                 let what = format!("a group member got error {code}");
                 return Err(Failure::new("legal_answers", what));
@@ -357,7 +387,7 @@ impl Member {
     ) -> Result<Outcome, Failure> {
         let heard: ConsumerGroupHeartbeatResponse = wire::decoded(answer, asked.version)?;
         if heard.error_code != 0 {
-            return self.told(ctx, heard.error_code);
+            return self.told(ctx, asked, heard.error_code);
         }
         if heard.member_epoch < 0 {
             self.act = None;
@@ -378,7 +408,11 @@ impl Member {
         // The broker's session began when it was asked, or later. Whoever owes something may be out
         // sooner.
         let owes = self.reads.values().any(|reading| reading.ends);
-        let until = if owes { 0 } else { asked.at + self.session / HASTE_MAX };
+        if !owes {
+            self.membership.renew(asked);
+        }
+        self.membership.confirm(ctx, asked, self.group, &self.id(ctx));
+        let until = self.membership.lease(ctx, self.session / MS);
         for partition in self.reads.keys() {
             let part = self.part(ctx, *partition);
             ctx.ledger.groups.reads(part, ctx.client, until, ctx.now)?;
@@ -399,7 +433,7 @@ impl Member {
         let fetched: OffsetFetchResponse = wire::decoded(answer, asked.version)?;
         let group = &fetched.groups[0];
         if group.error_code != 0 {
-            return self.told(ctx, group.error_code);
+            return self.told(ctx, asked, group.error_code);
         }
         for partition in group.topics.iter().flat_map(|topic| &topic.partitions) {
             let (index, offset) = (partition.partition_index, partition.committed_offset);
@@ -424,7 +458,7 @@ impl Member {
         let part = self.part(ctx, partition);
         if code != 0 {
             ctx.ledger.groups.refused(part, number);
-            return self.told(ctx, code);
+            return self.told(ctx, asked, code);
         }
         ctx.ledger.groups.committed_by_reader(part, number, ctx.client, ctx.now)?;
         self.act = None;

@@ -11,14 +11,14 @@
 //! (KIP-890).
 
 use super::committed::{committed, value};
-use super::transactional::{
-    PATIENCE, create_topic, fetched, is_passing, is_shut_out, patient, step,
-};
+use super::tenure::Tenure;
+use super::transactional::{PATIENCE, create_topic, fetched, is_shut_out, patient, step};
 use super::{Ask, Asked, ClientContext, Load, Outcome, Row, wire};
 use crate::chance::Chance;
 use crate::failure::Failure;
 use crate::heap::{MS, Nanos, SECOND};
 use crate::ledger::groups::TRANSACTIONS;
+use crate::ledger::transactions::Copying;
 use crate::scenario::{BadInput, Params};
 use sordini_btree::BTreeMap;
 use sordini_wire::batch::BatchBuilder;
@@ -123,6 +123,7 @@ struct Copier {
     /// Whether an answer is waited for.
     asked: bool,
     seat: Option<Seat>,
+    tenure: Tenure,
     work: Option<Work>,
     /// With `Some`, nobody is at work: its process died, and the next one comes then.
     asleep_until: Option<Nanos>,
@@ -138,6 +139,7 @@ fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
         prepared: 0,
         asked: false,
         seat: None,
+        tenure: Tenure::default(),
         work: None,
         asleep_until: None,
         read: BTreeMap::new(),
@@ -191,7 +193,12 @@ impl Load for Copier {
         } else {
             match self.seat.clone().filter(|seat| seat.partition == work.partition) {
                 None => self.ask_seat(ctx, work.partition),
-                Some(seat) => self.ask_next(ctx, &work, &seat)?,
+                Some(seat) => {
+                    if matches!(work.next, Next::AddPartition | Next::Write) {
+                        self.tenure.begin(ctx, 0);
+                    }
+                    self.ask_next(ctx, &work, &seat)?
+                }
             }
         };
         self.asked = true;
@@ -208,8 +215,8 @@ impl Load for Copier {
         if self.prepared < 4 {
             return self.prepare(asked, answer);
         }
-        let (code, data) = self.heard(ctx.ledger.first_offset, asked, answer)?;
-        if ctx.ledger.transactions_damaged || ctx.ledger.groups.damaged {
+        let (code, data) = self.heard(ctx, asked, answer)?;
+        if self.is_disturbed(ctx) {
             (self.work, self.seat) = (None, None);
             return Ok(Outcome::Unknown(code));
         }
@@ -223,12 +230,13 @@ impl Load for Copier {
                 return Ok(Outcome::Step);
             }
             0 if is_astray => return Err(wrong("an unknown client committed offsets".into())),
-            code if is_astray || is_passing(code) => {
+            code if is_astray || ctx.is_passing(asked, code) => {
                 self.give_up();
                 return Ok(Outcome::Unknown(code));
             }
             // Another copier has taken over, or time was up.
             code if is_shut_out(code) => {
+                self.tenure.fenced(ctx, asked, code)?;
                 (self.work, self.seat) = (None, None);
                 return Ok(Outcome::Refused(code));
             }
@@ -274,6 +282,7 @@ impl Load for Copier {
     }
 
     fn lost(&mut self, ctx: &mut ClientContext<'_>) {
+        self.tenure.lost(ctx);
         if std::mem::take(&mut self.asked) {
             ctx.ledger.tally.unknown += 1;
             self.give_up();
@@ -305,6 +314,17 @@ impl Copier {
     /// Whoever copies a partition has this transactional id.
     fn id(&self, partition: i32) -> Str {
         Str::from(format!("copier-{}-{partition}", self.partitions))
+    }
+
+    /// Whether damage or expiry may have taken what the copiers rely on.
+    fn is_disturbed(&self, ctx: &mut ClientContext<'_>) -> bool {
+        let ledger = &mut *ctx.ledger;
+        let is_damaged = (0..self.partitions).any(|index| ledger.is_id_damaged(&self.id(index)))
+            || [self.originals(), self.copies()].iter().any(|name| ledger.is_topic_damaged(name))
+            || ledger.groups.is_name_damaged(&self.group());
+        let may_expire =
+            ledger.groups.are_swept && ledger.may_age(ctx.now, ledger.expiry.offsets_ms);
+        ledger.tolerates("copiers after corruption or expiry", is_damaged || may_expire)
     }
 
     /// What became of a request is not known: it begins anew, unless it may have been the end.
@@ -348,7 +368,9 @@ impl Copier {
         Ok(step(code, code == 0))
     }
 
-    fn ask_seat(&self, ctx: &mut ClientContext<'_>, partition: i32) -> Ask {
+    fn ask_seat(&mut self, ctx: &mut ClientContext<'_>, partition: i32) -> Ask {
+        self.seat = None;
+        self.tenure.claim(ctx, &self.id(partition), self.timeout_ms);
         let request = InitProducerIdRequest {
             transactional_id: Some(self.id(partition)),
             transaction_timeout_ms: self.timeout_ms,
@@ -467,17 +489,18 @@ impl Copier {
     /// Takes an answer: its code, and what a fetch brought.
     fn heard(
         &mut self,
-        first_offset: i64,
+        ctx: &mut ClientContext<'_>,
         asked: &Asked,
         answer: &mut Reader,
     ) -> Result<(i16, Option<PartitionData>), Failure> {
         let missing = || Failure::new("wire", format!("the response to {asked:?} is empty"));
-        let version = asked.version;
+        let (version, first_offset) = (asked.version, ctx.ledger.first_offset);
         let code = match asked.key {
             InitProducerIdRequest::API_KEY => {
                 let named: InitProducerIdResponse = wire::decoded(answer, version)?;
+                let producer = (named.producer_id, named.producer_epoch);
+                self.tenure.claimed(ctx, (named.error_code == 0).then_some(producer));
                 if named.error_code == 0 {
-                    let producer = (named.producer_id, named.producer_epoch);
                     let partition = asked.tag as i32;
                     self.seat = Some(Seat { partition, producer, sequence: 0, position: None });
                 }
@@ -520,6 +543,9 @@ impl Copier {
             }
             EndTxnRequest::API_KEY => {
                 let ended: EndTxnResponse = wire::decoded(answer, version)?;
+                if ended.error_code == 0 {
+                    self.ended(ctx);
+                }
                 let (work, seat) = (self.work.as_ref(), self.seat.as_mut());
                 if let (Some(work), Some(seat), 0) = (work, seat, ended.error_code) {
                     seat.position = work.wish.and_then(|commits| commits.then_some(work.range.end));
@@ -536,6 +562,21 @@ impl Copier {
             }
         };
         Ok((code, None))
+    }
+
+    /// Tells the ledger how far the partition is copied.
+    fn ended(&mut self, ctx: &mut ClientContext<'_>) {
+        self.tenure.ended();
+        let Some(work) = self.work.as_ref().filter(|work| work.wish == Some(true)) else { return };
+        let known =
+            ctx.ledger.transactions.copies.entry((self.copies().to_string(), work.partition));
+        let known = known.or_insert_with(|| Copying {
+            id: self.id(work.partition).to_string(),
+            group: self.group().to_string(),
+            source: self.originals().to_string(),
+            committed: 0,
+        });
+        known.committed = known.committed.max(work.range.end);
     }
 
     /// Looks at more copies. The transaction is over once its own are among them.

@@ -4,34 +4,34 @@
 //! begins where the group is, goes on a little, and commits. Some operations are what goes wrong in real life: a member
 //! forgets who it was, as a process does that dies; or it sleeps, and wakes with a commit that may be long out of date.
 //!
-//! Parameters: `group` (0), the group's number; `session` ("6s") and `rebalance` ("3s"), the times of a member; `static`
-//! (false), whether members have instance ids: then two clients share one, and put each other out.
+//! With `static`, two clients share an instance ID and fence each other.
 
+mod assignment;
+mod committer;
+mod requests;
+
+use super::membership::Membership;
 use super::{Ask, Asked, ClientContext, Load, Outcome, Row, wire};
 use crate::chance::Chance;
 use crate::failure::Failure;
 use crate::heap::{MS, Nanos, SECOND};
+use crate::ledger::causes::Claims;
+use crate::ledger::groups::{GroupPart, MIXED};
 use crate::ledger::{Ledger, Part, TopicNo};
 use crate::scenario::{BadInput, Params};
+use assignment::Protocol;
+use committer::Committer;
 use sordini_btree::BTreeMap;
 use sordini_wire::message::Message;
 use sordini_wire::message::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
 use sordini_wire::message::heartbeat::{HeartbeatRequest, HeartbeatResponse};
-use sordini_wire::message::join_group::{
-    JoinGroupRequest, JoinGroupRequestProtocol, JoinGroupResponse,
-};
-use sordini_wire::message::leave_group::{LeaveGroupRequest, LeaveGroupResponse, MemberIdentity};
-use sordini_wire::message::offset_commit::{
-    OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
-    OffsetCommitResponse,
-};
-use sordini_wire::message::offset_fetch::{
-    OffsetFetchRequest, OffsetFetchRequestTopic, OffsetFetchResponse,
-};
-use sordini_wire::message::sync_group::{
-    SyncGroupRequest, SyncGroupRequestAssignment, SyncGroupResponse,
-};
-use sordini_wire::primitive::{Bytes, Reader, Str};
+use sordini_wire::message::join_group::{JoinGroupRequest, JoinGroupResponse};
+use sordini_wire::message::leave_group::LeaveGroupResponse;
+use sordini_wire::message::offset_commit::{OffsetCommitRequest, OffsetCommitResponse};
+use sordini_wire::message::offset_fetch::{OffsetFetchRequest, OffsetFetchResponse};
+use sordini_wire::message::sync_group::{SyncGroupRequest, SyncGroupResponse};
+use sordini_wire::message::txn_offset_commit::{TxnOffsetCommitRequest, TxnOffsetCommitResponse};
+use sordini_wire::primitive::{Reader, Str};
 use std::sync::Arc;
 
 /// Its row.
@@ -43,6 +43,9 @@ pub const ROW: Row = Row {
         ("session", "\"6s\"", "session timeout"),
         ("rebalance", "\"3s\"", "rebalance timeout"),
         ("static", "false", "use static membership; two clients share an ID"),
+        ("mixed", "false", "share the group with consumer_groups clients"),
+        ("transactional", "0", "percentage of commits in a transaction"),
+        ("lists", "false", "commit all assigned partitions in one request"),
     ],
     make,
     draw,
@@ -53,6 +56,8 @@ pub const ROW: Row = Row {
 enum Act {
     /// Read so many records more, and commit.
     Commit(i64),
+    /// The same in a transaction.
+    Transact(i64),
     /// Say that it is alive.
     Beat,
     /// Leave the group.
@@ -81,6 +86,13 @@ struct Member {
     session_ms: i32,
     rebalance_ms: i32,
     is_static: bool,
+    protocol: Protocol,
+    transactional_percent: u64,
+    lists: bool,
+    membership: Membership,
+    /// Of a static member: the join that gave it its ID, and whether that is in flight.
+    claim: (usize, bool),
+    committer: Committer,
     act: Option<Act>,
     /// It begins nothing before then.
     sleeps_until: Nanos,
@@ -93,17 +105,29 @@ struct Member {
     former: Option<i32>,
     /// The next record of each partition that it has.
     positions: BTreeMap<i32, i64>,
-    /// The commit under way: partition, and its number in the ledger.
-    commit: Option<(i32, usize)>,
+    /// The commit under way: each partition, and its number in the ledger.
+    commits: Vec<(i32, usize)>,
 }
 
 fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
     let ms = |time: Nanos| (time / MS) as i32;
+    let is_mixed = params.flag("mixed")?.unwrap_or(false);
+    let is_static = params.flag("static")?.unwrap_or(false);
+    if is_mixed && is_static {
+        return Err(params.bad_at("static", "mixed groups have no static members"));
+    }
+    let first = if is_mixed { MIXED } else { 0 };
     Ok(Arc::new(Member {
-        group: params.number("group", 0..1000)?.unwrap_or(0) as u32,
+        group: first + params.number("group", 0..1000)?.unwrap_or(0) as u32,
         session_ms: ms(params.time("session")?.unwrap_or(6 * SECOND)),
         rebalance_ms: ms(params.time("rebalance")?.unwrap_or(3 * SECOND)),
-        is_static: params.flag("static")?.unwrap_or(false),
+        is_static,
+        protocol: if is_mixed { Protocol::Consumer } else { Protocol::Opaque },
+        transactional_percent: params.number("transactional", 0..101)?.unwrap_or(0),
+        lists: params.flag("lists")?.unwrap_or(false),
+        membership: Membership::default(),
+        claim: (0, false),
+        committer: Committer::default(),
         act: None,
         sleeps_until: 0,
         asked: false,
@@ -112,7 +136,7 @@ fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
         generation: -1,
         former: None,
         positions: BTreeMap::new(),
-        commit: None,
+        commits: Vec::new(),
     }))
 }
 
@@ -120,8 +144,10 @@ fn draw(chance: &mut Chance) -> String {
     let (group, is_static) = (chance.below(3), chance.odds(1, 4));
     let session = chance.pick(&["100ms", "1s", "3s"]);
     let rebalance = chance.pick(&["50ms", "500ms", "3s"]);
+    let (transactional, lists) = (chance.pick(&[0, 0, 30]), chance.odds(1, 2));
     format!(
-        "group = {group}\nsession = \"{session}\"\nrebalance = \"{rebalance}\"\nstatic = {is_static}\n"
+        "group = {group}\nsession = \"{session}\"\nrebalance = \"{rebalance}\"\n\
+         static = {is_static}\ntransactional = {transactional}\nlists = {lists}\n"
     )
 }
 
@@ -138,8 +164,8 @@ impl Load for Member {
             0 => Act::Leave,
             1 => {
                 // The process dies, and the next one knows nothing of it.
-                (self.id, self.generation) = (Str::EMPTY, -1);
-                self.leave_generation();
+                self.forget_id();
+                self.leave_generation(ctx);
                 Act::Beat
             }
             2 => {
@@ -148,6 +174,9 @@ impl Load for Member {
                 return;
             }
             3..8 => Act::Beat,
+            _ if ctx.happens(self.transactional_percent) => {
+                Act::Transact(ctx.chance.below(20) as i64)
+            }
             _ => Act::Commit(ctx.chance.below(20) as i64),
         };
         ctx.ledger.tally.begun += 1;
@@ -157,6 +186,11 @@ impl Load for Member {
     fn send(&mut self, ctx: &mut ClientContext<'_>) -> Option<Ask> {
         let act = self.act.filter(|_| !self.asked)?;
         self.asked = true;
+        if matches!(act, Act::Transact(_))
+            && let Some(ask) = self.committer.ask(ctx)
+        {
+            return Some(ask);
+        }
         Some(match &self.stage {
             Stage::Lost => self.ask_coordinator(ctx),
             Stage::Out => self.ask_join(ctx),
@@ -164,7 +198,9 @@ impl Load for Member {
             Stage::Assigned if !self.positions.is_empty() => self.ask_offsets(ctx),
             Stage::Assigned | Stage::Working => match act {
                 Act::Leave => self.ask_leave(ctx),
-                Act::Commit(more) if !self.positions.is_empty() => self.ask_commit(ctx, more),
+                Act::Commit(more) | Act::Transact(more) if !self.positions.is_empty() => {
+                    self.ask_commit(ctx, more)
+                }
                 _ => self.ask_heartbeat(ctx),
             },
         })
@@ -177,22 +213,38 @@ impl Load for Member {
         answer: &mut Reader,
     ) -> Result<Outcome, Failure> {
         self.asked = false;
+        if self.committer.is_asking {
+            let was_ending = self.committer.must_end();
+            let outcome = self.committer.classify(ctx, asked, answer)?;
+            if !was_ending || self.committer.must_end() {
+                return Ok(outcome);
+            }
+            self.act = None;
+            return Ok(Outcome::Success);
+        }
         match asked.key {
-            FindCoordinatorRequest::API_KEY => self.found(asked, answer),
-            JoinGroupRequest::API_KEY => self.joined(asked, answer),
+            FindCoordinatorRequest::API_KEY => self.found(ctx, asked, answer),
+            JoinGroupRequest::API_KEY => self.joined(ctx, asked, answer),
             SyncGroupRequest::API_KEY => self.synced(ctx, asked, answer),
             OffsetFetchRequest::API_KEY => self.fetched(ctx, asked, answer),
-            OffsetCommitRequest::API_KEY => self.committed(ctx, asked, answer),
+            OffsetCommitRequest::API_KEY | TxnOffsetCommitRequest::API_KEY => {
+                self.committed(ctx, asked, answer)
+            }
             HeartbeatRequest::API_KEY => {
                 let heard: HeartbeatResponse = wire::decoded(answer, asked.version)?;
-                self.done(heard.error_code)
+                if heard.error_code == 0 {
+                    self.membership.renew(asked);
+                    self.membership.confirm(ctx, asked, self.group, &self.id);
+                    self.lease(ctx)?;
+                }
+                self.done(ctx, asked, heard.error_code)
             }
             _ => {
                 let left: LeaveGroupResponse = wire::decoded(answer, asked.version)?;
                 let code = left.members.first().map_or(left.error_code, |m| m.error_code);
-                let done = self.done(code);
-                (self.id, self.generation) = (Str::EMPTY, -1);
-                self.leave_generation();
+                let done = self.done(ctx, asked, code);
+                self.forget_id();
+                self.leave_generation(ctx);
                 done
             }
         }
@@ -201,8 +253,15 @@ impl Load for Member {
     fn lost(&mut self, ctx: &mut ClientContext<'_>) {
         if std::mem::take(&mut self.asked) {
             ctx.ledger.tally.unknown += 1;
+            self.membership.has_lost_join |= self.stage == Stage::Out;
         }
-        self.commit = None; // it may have been taken, and may be yet
+        self.membership.has_lost = true;
+        if let (claim, true) = self.claim {
+            self.claims(ctx).lose(claim);
+            self.claim.1 = false;
+        }
+        self.committer.lost(ctx);
+        self.commits.clear(); // they may have been taken, and may be yet
     }
 
     fn is_finished(&self) -> bool {
@@ -211,184 +270,88 @@ impl Load for Member {
 
     fn is_due(&self, ledger: &Ledger, _: TopicNo, asked: &Asked, now: Nanos) -> bool {
         let slowest = ledger.groups.slowest.get(&self.group).copied().unwrap_or(0);
-        let waits = if asked.patience > 0 { slowest } else { 0 };
+        let waits = match asked.key {
+            JoinGroupRequest::API_KEY | SyncGroupRequest::API_KEY => slowest,
+            _ => asked.patience,
+        };
         now >= asked.at + 2 * waits
     }
 }
 
-impl Member {
-    fn name(&self) -> Str {
-        Str::from(format!("group-{}", self.group))
-    }
+fn name(ctx: &ClientContext<'_>, group: u32) -> Str {
+    ctx.ledger.groups.name(group).into()
+}
 
+impl Member {
     fn instance(&self, ctx: &ClientContext<'_>) -> Option<Str> {
         self.is_static.then(|| Str::from(format!("instance-{}", ctx.client / 2)))
     }
 
-    fn leave_generation(&mut self) {
-        self.positions.clear();
+    fn claims<'a>(&self, ctx: &'a mut ClientContext<'_>) -> &'a mut Claims {
+        let instance = self.instance(ctx).unwrap_or_default().to_string();
+        ctx.ledger.groups.instances.entry((self.group, instance)).or_default()
+    }
+
+    fn part(&self, ctx: &ClientContext<'_>, partition: i32) -> GroupPart {
+        (self.group, Part { topic: ctx.topic, partition })
+    }
+
+    /// The shortest timeout that may evict it. JoinGroup v0 has one timeout for both.
+    fn timeout_ms(&self) -> u64 {
+        self.session_ms.min(self.rebalance_ms) as u64
+    }
+
+    /// A mixed group has no common generation, so its members hold leases on their partitions.
+    fn lease(&self, ctx: &mut ClientContext<'_>) -> Result<(), Failure> {
+        let until = self.membership.lease(ctx, self.timeout_ms());
+        for partition in self.positions.keys().filter(|_| self.group >= MIXED) {
+            let part = self.part(ctx, *partition);
+            ctx.ledger.groups.reads(part, ctx.client, until, ctx.now)?;
+        }
+        Ok(())
+    }
+
+    fn release(&mut self, ctx: &mut ClientContext<'_>) {
+        for partition in std::mem::take(&mut self.positions).into_keys() {
+            let part = self.part(ctx, partition);
+            ctx.ledger.groups.stops(part, ctx.client);
+        }
+    }
+
+    fn forget_id(&mut self) {
+        (self.id, self.generation, self.membership) = (Str::EMPTY, -1, Membership::default());
+    }
+
+    fn leave_generation(&mut self, ctx: &mut ClientContext<'_>) {
+        self.release(ctx);
         if self.stage != Stage::Lost {
             self.stage = Stage::Out;
         }
     }
 
-    fn ask_coordinator(&self, ctx: &mut ClientContext<'_>) -> Ask {
-        let version = *ctx.chance.pick(&[0, 3, 4, 6]);
-        let request = FindCoordinatorRequest {
-            key: self.name(),
-            coordinator_keys: vec![self.name()],
-            ..Default::default()
-        };
-        ctx.ask(&request, version, 0)
-    }
-
-    fn ask_join(&self, ctx: &mut ClientContext<'_>) -> Ask {
-        let version = *ctx.chance.pick(if self.is_static { &[5, 7, 9] } else { &[0, 3, 4, 9] });
-        let protocol = JoinGroupRequestProtocol {
-            name: Str::of("deal"),
-            metadata: Bytes::from_static(b"sim"),
-            ..Default::default()
-        };
-        let request = JoinGroupRequest {
-            group_id: self.name(),
-            session_timeout_ms: self.session_ms,
-            rebalance_timeout_ms: self.rebalance_ms,
-            member_id: self.id.clone(),
-            group_instance_id: self.instance(ctx),
-            protocol_type: Str::of("sim"),
-            protocols: vec![protocol],
-            ..Default::default()
-        };
-        let mut ask = ctx.ask(&request, version, 0);
-        ask.asked.patience = self.patience(ctx);
-        ask
-    }
-
-    /// All others may have to fall silent first, and each does so in a time of its own.
-    fn patience(&self, ctx: &mut ClientContext<'_>) -> Nanos {
-        let own = 4 * (self.session_ms + self.rebalance_ms) as u64 * MS;
-        let slowest = ctx.ledger.groups.slowest.entry(self.group).or_default();
-        *slowest = own.max(*slowest);
-        own
-    }
-
-    fn ask_sync(&self, ctx: &mut ClientContext<'_>) -> Ask {
-        let Stage::Joined(members) = &self.stage else { unreachable!("the caller has looked") };
-        let partitions = ctx.ledger.topics[usize::from(ctx.topic.0)].partitions;
-        let mut parts = vec![Vec::new(); members.len()];
-        for (partition, member) in (0..partitions).zip((0..members.len()).cycle()) {
-            parts[member].push(partition as u8);
-        }
-        let part = |(member, part): (&Str, Vec<u8>)| SyncGroupRequestAssignment {
-            member_id: member.clone(),
-            assignment: part.into(),
-            ..Default::default()
-        };
-        let request = SyncGroupRequest {
-            group_id: self.name(),
-            generation_id: self.generation,
-            member_id: self.id.clone(),
-            group_instance_id: self.instance(ctx),
-            protocol_type: Some(Str::of("sim")),
-            protocol_name: Some(Str::of("deal")),
-            assignments: members.iter().zip(parts).map(part).collect(),
-            ..Default::default()
-        };
-        let version = *ctx.chance.pick(&[3, 4, 5]);
-        let mut ask = ctx.ask(&request, version, 0);
-        ask.asked.patience = self.patience(ctx);
-        ask
-    }
-
-    fn ask_offsets(&self, ctx: &mut ClientContext<'_>) -> Ask {
-        let topic = OffsetFetchRequestTopic {
-            name: Str::from(ctx.ledger.topics[usize::from(ctx.topic.0)].name.as_str()),
-            partition_indexes: self.positions.keys().copied().collect(),
-            ..Default::default()
-        };
-        let request = OffsetFetchRequest {
-            group_id: self.name(),
-            topics: Some(vec![topic]),
-            ..Default::default()
-        };
-        let version = *ctx.chance.pick(&[2, 5, 7]);
-        ctx.ask(&request, version, 0)
-    }
-
-    /// Reads on in one of its partitions, and commits where it is then.
-    fn ask_commit(&mut self, ctx: &mut ClientContext<'_>, more: i64) -> Ask {
-        let nth = ctx.chance.index(self.positions.len());
-        let (&partition, position) = self.positions.iter_mut().nth(nth).expect("it has some");
-        *position += more;
-        let offset = *position;
-        let part = (self.group, Part { topic: ctx.topic, partition });
-        self.commit = Some((partition, ctx.ledger.groups.commit(part, offset, ctx.now)));
-        let partition = OffsetCommitRequestPartition {
-            partition_index: partition,
-            committed_offset: offset,
-            ..Default::default()
-        };
-        let topic = OffsetCommitRequestTopic {
-            name: Str::from(ctx.ledger.topics[usize::from(ctx.topic.0)].name.as_str()),
-            partitions: vec![partition],
-            ..Default::default()
-        };
-        // Another thread of the process may not have heard of the new generation.
-        let former = self.former.filter(|_| ctx.chance.odds(1, 8));
-        let generation = former.unwrap_or(self.generation);
-        let request = OffsetCommitRequest {
-            group_id: self.name(),
-            generation_id_or_member_epoch: generation,
-            member_id: self.id.clone(),
-            group_instance_id: self.instance(ctx),
-            topics: vec![topic],
-            ..Default::default()
-        };
-        let version = *ctx.chance.pick(if self.is_static { &[7, 8, 9] } else { &[2, 5, 6, 9] });
-        ctx.ask(&request, version, i64::from(generation))
-    }
-
-    fn ask_heartbeat(&self, ctx: &mut ClientContext<'_>) -> Ask {
-        let request = HeartbeatRequest {
-            group_id: self.name(),
-            generation_id: self.generation,
-            member_id: self.id.clone(),
-            group_instance_id: self.instance(ctx),
-            ..Default::default()
-        };
-        let version = *ctx.chance.pick(if self.is_static { &[3, 4] } else { &[0, 4] });
-        ctx.ask(&request, version, 0)
-    }
-
-    fn ask_leave(&self, ctx: &mut ClientContext<'_>) -> Ask {
-        let member = MemberIdentity {
-            member_id: self.id.clone(),
-            group_instance_id: self.instance(ctx),
-            ..Default::default()
-        };
-        let request = LeaveGroupRequest {
-            group_id: self.name(),
-            members: vec![member],
-            member_id: self.id.clone(),
-            ..Default::default()
-        };
-        let version = *ctx.chance.pick(if self.is_static { &[3, 5] } else { &[0, 2, 4] });
-        ctx.ask(&request, version, 0)
-    }
-
     /// An act was answered.
-    fn done(&mut self, code: i16) -> Result<Outcome, Failure> {
+    fn done(
+        &mut self,
+        ctx: &mut ClientContext<'_>,
+        asked: &Asked,
+        code: i16,
+    ) -> Result<Outcome, Failure> {
         match code {
             0 => {
                 self.act = None;
                 Ok(Outcome::Success)
             }
-            code => self.told(code),
+            code => self.told(ctx, asked, code),
         }
     }
 
     /// What a member makes of an error: who it is now, and that it must ask again.
-    fn told(&mut self, code: i16) -> Result<Outcome, Failure> {
+    fn told(
+        &mut self,
+        ctx: &mut ClientContext<'_>,
+        asked: &Asked,
+        code: i16,
+    ) -> Result<Outcome, Failure> {
         match code {
             // The coordinator is somewhere else, or has not read its log.
             14..=16 => {
@@ -397,32 +360,52 @@ impl Member {
             }
             // Another generation, which it is in, or is not.
             22 | 27 => {}
-            // It is no member any more, or somebody else is in its place; or all that was said of its
-            // group is damaged.
-            25 | 69 | 82 => (self.id, self.generation) = (Str::EMPTY, -1),
+            25 | 69 | 82 => {
+                let rival = |ctx: &mut ClientContext<'_>| {
+                    let has_rival = self.is_static && self.claims(ctx).has_rival(self.claim.0);
+                    has_rival.then_some("fencing by another process of a static member")
+                };
+                let limits = (self.group, self.timeout_ms());
+                self.membership.evicted(ctx, (asked, code), limits, rival)?;
+                self.forget_id();
+            }
             _ => {
                 let what = format!("a group member got error {code}");
                 return Err(Failure::new("legal_answers", what));
             }
         }
-        self.leave_generation();
+        self.leave_generation(ctx);
         self.act = None;
         Ok(Outcome::Refused(code))
     }
 
-    fn found(&mut self, asked: &Asked, answer: &mut Reader) -> Result<Outcome, Failure> {
+    fn found(
+        &mut self,
+        ctx: &mut ClientContext<'_>,
+        asked: &Asked,
+        answer: &mut Reader,
+    ) -> Result<Outcome, Failure> {
         let found: FindCoordinatorResponse = wire::decoded(answer, asked.version)?;
         match found.coordinators.first().map_or(found.error_code, |one| one.error_code) {
             0 => {
                 self.stage = Stage::Out;
                 Ok(Outcome::Step)
             }
-            code => self.told(code),
+            code => self.told(ctx, asked, code),
         }
     }
 
-    fn joined(&mut self, asked: &Asked, answer: &mut Reader) -> Result<Outcome, Failure> {
+    fn joined(
+        &mut self,
+        ctx: &mut ClientContext<'_>,
+        asked: &Asked,
+        answer: &mut Reader,
+    ) -> Result<Outcome, Failure> {
         let joined: JoinGroupResponse = wire::decoded(answer, asked.version)?;
+        if let (claim, true) = self.claim {
+            self.claims(ctx).answer(claim);
+            self.claim.1 = false;
+        }
         match joined.error_code {
             79 => {
                 self.id = joined.member_id.detached();
@@ -434,7 +417,7 @@ impl Member {
                 return Ok(Outcome::Refused(81));
             }
             0 => {}
-            code => return self.told(code),
+            code => return self.told(ctx, asked, code),
         }
         let was_in =
             self.id == joined.member_id && (0..joined.generation_id).contains(&self.generation);
@@ -454,15 +437,18 @@ impl Member {
     ) -> Result<Outcome, Failure> {
         let synced: SyncGroupResponse = wire::decoded(answer, asked.version)?;
         if synced.error_code != 0 {
-            return self.told(synced.error_code);
+            return self.told(ctx, asked, synced.error_code);
         }
-        let mine = || synced.assignment.iter().map(|partition| i32::from(*partition));
-        let parts = mine().map(|partition| Part { topic: ctx.topic, partition });
-        let generation = (self.group, self.generation);
-        // Two processes that follow each other as one instance are one owner.
-        let owner = self.instance(ctx).unwrap_or_else(|| self.id.clone());
-        ctx.ledger.groups.owns(generation, &owner, parts, ctx.now)?;
-        self.positions = mine().map(|partition| (partition, -1)).collect();
+        self.membership.confirm(ctx, asked, self.group, &self.id);
+        let mine = self.protocol.partitions(synced.assignment)?;
+        self.positions = mine.iter().map(|partition| (*partition, -1)).collect();
+        if self.group < MIXED {
+            let parts = mine.into_iter().map(|partition| Part { topic: ctx.topic, partition });
+            // Two processes that follow each other as one instance are one owner.
+            let owner = self.instance(ctx).unwrap_or_else(|| self.id.clone());
+            ctx.ledger.groups.owns((self.group, self.generation), &owner, parts, ctx.now)?;
+        }
+        self.lease(ctx)?;
         self.stage = Stage::Assigned;
         Ok(Outcome::Step)
     }
@@ -475,7 +461,7 @@ impl Member {
     ) -> Result<Outcome, Failure> {
         let fetched: OffsetFetchResponse = wire::decoded(answer, asked.version)?;
         if fetched.error_code != 0 {
-            return self.told(fetched.error_code);
+            return self.told(ctx, asked, fetched.error_code);
         }
         for partition in fetched.topics.iter().flat_map(|topic| &topic.partitions) {
             let (index, offset) = (partition.partition_index, partition.committed_offset);
@@ -493,19 +479,40 @@ impl Member {
         asked: &Asked,
         answer: &mut Reader,
     ) -> Result<Outcome, Failure> {
-        let committed: OffsetCommitResponse = wire::decoded(answer, asked.version)?;
-        let code = committed.topics[0].partitions[0].error_code;
-        let (partition, number) = self.commit.take().expect("it was sent");
-        let part = (self.group, Part { topic: ctx.topic, partition });
+        let is_plain = asked.key == OffsetCommitRequest::API_KEY;
+        let codes: Vec<i16> = if is_plain {
+            let response: OffsetCommitResponse = wire::decoded(answer, asked.version)?;
+            response.topics.iter().flat_map(|t| &t.partitions).map(|p| p.error_code).collect()
+        } else {
+            let response: TxnOffsetCommitResponse = wire::decoded(answer, asked.version)?;
+            response.topics.iter().flat_map(|t| &t.partitions).map(|p| p.error_code).collect()
+        };
         let generation = asked.tag as i32;
+        for ((partition, number), code) in std::mem::take(&mut self.commits).into_iter().zip(&codes)
+        {
+            let (part, groups) = (self.part(ctx, partition), &mut ctx.ledger.groups);
+            match code {
+                0 if self.group >= MIXED => {
+                    groups.committed_by_reader(part, number, ctx.client, ctx.now)?
+                }
+                0 => groups.committed(part, number, generation, ctx.now)?,
+                _ => groups.refused(part, number),
+            }
+        }
+        let code = codes.into_iter().find(|code| *code != 0).unwrap_or(0);
         match code {
-            0 => ctx.ledger.groups.committed(part, number, generation, ctx.now)?,
-            _ => ctx.ledger.groups.refused(part, number),
+            0 if !is_plain => {
+                self.committer.accepted(ctx);
+                return Ok(Outcome::Step);
+            }
+            14..=16 | 22 | 25 | 27 | 69 | 82 => {}
+            _ if !is_plain => return self.committer.failed(ctx, asked, code),
+            _ => {}
         }
         if code == 22 && generation != self.generation {
             self.act = None; // as it should be: the member itself goes on
             return Ok(Outcome::Refused(code));
         }
-        self.done(code)
+        self.done(ctx, asked, code)
     }
 }

@@ -7,31 +7,39 @@
 //! tells the [`Ledger`]: what must be seen from now on, what must never be, what may be. Whether it is seen is
 //! for the checks to say.
 
+pub(crate) mod access;
 mod backups;
-mod committed;
-mod configs;
+pub(crate) mod committed;
+pub(crate) mod configs;
 mod consume;
 mod consumer_groups;
 mod delete_records;
 mod epochs;
 mod exactly_once;
 mod features;
+mod group_admin;
 mod groups;
 mod hostile;
+mod login;
 mod look;
+mod membership;
+mod monitor;
 mod moves;
 mod new_topics;
+pub(crate) mod offsets;
 pub(crate) mod operator;
+mod pipelined;
 mod poll;
 mod produce;
 mod producer_ids;
 mod recreate;
-mod rights;
+pub(crate) mod rights;
 mod seek;
 mod single;
 mod spread;
 mod stranger;
 pub(crate) mod tables;
+mod tenure;
 mod topics;
 pub(crate) mod transactional;
 mod transactions;
@@ -79,6 +87,14 @@ pub trait Load: fmt::Debug + Send + Sync {
     /// Whom its certificate names, if it has one; else it may do everything.
     fn user(&self) -> Option<&'static str> {
         None
+    }
+    /// The index of the listener that it connects to.
+    fn listener(&self) -> u8 {
+        0
+    }
+    /// Broker settings that it needs; a scenario may override them.
+    fn settings(&self) -> &'static [(&'static str, &'static str)] {
+        &[]
     }
     /// Whether it wants to know what comes back. Without, whatever comes is dropped.
     fn listens(&self) -> bool {
@@ -144,6 +160,8 @@ pub struct Asked {
     /// A Fetch that went to a follower or a deposed leader. As in Kafka, it returns only committed
     /// records, but the high watermark and the log start offset may be stale.
     pub is_stale_fetch: bool,
+    /// A request for a coordinator that went to another node, which may be deposed unawares.
+    pub is_stale_coordinator: bool,
 }
 
 impl fmt::Debug for Asked {
@@ -166,6 +184,7 @@ impl Asked {
             at,
             accepted: 0,
             is_stale_fetch: false,
+            is_stale_coordinator: false,
         }
     }
 }
@@ -228,6 +247,7 @@ pub struct Row {
 
 /// Every load.
 pub const LOADS: &[Row] = &[
+    access::ROW,
     backups::ROW,
     configs::ROW,
     consume::ROW,
@@ -236,12 +256,16 @@ pub const LOADS: &[Row] = &[
     epochs::ROW,
     exactly_once::ROW,
     features::ROW,
+    group_admin::ROW,
     groups::ROW,
     hostile::ROW,
+    login::ROW,
     look::ROW,
+    monitor::ROW,
     moves::ROW,
     new_topics::ROW,
     operator::ROW,
+    pipelined::ROW,
     poll::ROW,
     produce::ROW,
     producer_ids::ROW,
@@ -350,6 +374,22 @@ impl ClientContext<'_> {
             | ErrorCode::OFFSET_NOT_AVAILABLE => self.ledger.is_cluster,
             _ => false,
         }
+    }
+
+    /// Whether `code` tells a client of a coordinator or a leader to retry, there or elsewhere.
+    pub fn is_passing(&self, asked: &Asked, code: i16) -> bool {
+        matches!(code, 2 | 5 | 6 | 7 | 14 | 15 | 16 | 19 | 51 | 56 | 88)
+            || self.is_retriable(asked, code)
+    }
+
+    /// Draws nothing for 0 percent, so that scenarios without a parameter keep their course.
+    pub fn happens(&mut self, percent: u64) -> bool {
+        percent > 0 && self.chance.below(100) < percent
+    }
+
+    /// The name of its topic.
+    pub fn topic_name(&self) -> &str {
+        self.ledger.topic_name(self.topic)
     }
 
     /// Every partition of its topic.

@@ -10,11 +10,13 @@
 //! It has no parameters.
 
 use super::committed::{committed, value};
-use super::transactional::{PATIENCE, create_topic, fetched, is_passing, is_shut_out, patient};
+use super::tenure::Tenure;
+use super::transactional::{PATIENCE, create_topic, fetched, is_shut_out, patient};
 use super::{Ask, Asked, ClientContext, Load, Outcome, Row, no_parameters, wire};
 use crate::failure::Failure;
 use crate::heap::{MS, Nanos};
-use crate::ledger::groups::TRANSACTIONS;
+use crate::ledger::Part;
+use crate::ledger::groups::{GroupPart, TRANSACTIONS};
 use sordini_wire::batch::BatchBuilder;
 use sordini_wire::codec::Codec;
 use sordini_wire::message::add_partitions_to_txn::{
@@ -54,6 +56,7 @@ const PAUSE: Nanos = 600 * MS;
 const OPEN: Nanos = 2000 * MS;
 /// The offset that is committed.
 const OFFSET: i64 = 42;
+const TIMEOUT_MS: i32 = 3000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Step {
@@ -81,6 +84,11 @@ enum Step {
 struct Topic {
     /// Also the group id and the transactional id.
     name: Str,
+    /// The number of its transaction in the ledger.
+    number: u32,
+    tenure: Tenure,
+    /// The number of the last offset commit in the ledger.
+    commit: usize,
     own_epochs: bool,
     is_recreated: bool,
     /// The ID from the last creation.
@@ -129,6 +137,7 @@ impl Load for NewTopics {
     fn send(&mut self, ctx: &mut ClientContext<'_>) -> Option<Ask> {
         let (index, step) = self.current.filter(|_| !self.is_sent)?;
         self.is_sent = true;
+        self.topics[index].note_request(ctx, step);
         Some(patient(self.topics[index].request(ctx, step), PATIENCE))
     }
 
@@ -142,24 +151,26 @@ impl Load for NewTopics {
         let (index, step) = self.current.expect("a request was sent");
         let topic = &mut self.topics[index];
         let (code, offset) = topic.response(step, asked, answer)?;
-        let is_predecessor =
-            code == 100 || step == Step::ProbeStable && code == 0 && offset < topic.record;
-        if is_passing(code) || ctx.is_retriable(asked, code) || topic.is_recreated && is_predecessor
-        {
+        topic.note_response(ctx, (step, asked), (code, offset))?;
+        let is_predecessor = matches!(code, 3 | 100)
+            || step == Step::ProbeStable && code == 0 && offset < topic.record;
+        if ctx.is_passing(asked, code) || topic.is_recreated && is_predecessor {
             // The step is repeated later: one lagging node must not hold up the other topics.
             self.current.take_if(|_| !matches!(step, Step::Abort | Step::AwaitMarkers));
             return Ok(Outcome::Unknown(code));
         }
         self.current = None;
         let is_legal = match step {
-            // A clock step may expire the offset.
-            Step::ProbeOffset => code == 0 && offset == OFFSET || ctx.ledger.wall_jumped.is_some(),
+            Step::ProbeOffset => code == 0,
             Step::ProbeStable => code == 0 && offset > topic.record,
             Step::ProbeLateBatch => code != 0,
             Step::ProbeAborted => offset < 0,
             // The cluster may have too few nodes, or too many partitions.
             Step::Create | Step::CreatePredecessor => true,
-            _ => code == 0 || is_shut_out(code),
+            // The commit whose response was lost has succeeded.
+            Step::Abort if code == 48 => true,
+            _ if is_shut_out(code) => topic.tenure.fenced(ctx, asked, code).map(|()| true)?,
+            _ => code == 0,
         };
         if !is_legal {
             let check = if step == Step::ProbeOffset { "groups" } else { "transactions" };
@@ -191,6 +202,7 @@ impl Load for NewTopics {
     }
 
     fn lost(&mut self, ctx: &mut ClientContext<'_>) {
+        self.topics.iter_mut().for_each(|topic| topic.tenure.lost(ctx));
         if std::mem::take(&mut self.is_sent) {
             ctx.ledger.tally.unknown += 1;
             match self.current {
@@ -235,7 +247,60 @@ impl Topic {
         script.push(Step::ProbeStable);
         script.reverse();
         let name = Str::from(format!("{TRANSACTIONS}new-{}-{number}", ctx.client));
-        Topic { name, own_epochs, is_recreated, script, ..Topic::default() }
+        Topic {
+            name,
+            number: number as u32 + 1,
+            own_epochs,
+            is_recreated,
+            script,
+            ..Topic::default()
+        }
+    }
+
+    fn group_part(&self, ctx: &mut ClientContext<'_>) -> GroupPart {
+        let groups = &mut ctx.ledger.groups;
+        (groups.number(&self.name), Part { topic: groups.topic(&self.name), partition: 0 })
+    }
+
+    /// Tells the ledger of a request.
+    fn note_request(&mut self, ctx: &mut ClientContext<'_>, step: Step) {
+        match step {
+            Step::CommitOffset => {
+                let part = self.group_part(ctx);
+                self.commit = ctx.ledger.groups.commit(part, OFFSET, ctx.now);
+            }
+            Step::Init => self.tenure.claim(ctx, &self.name, TIMEOUT_MS),
+            Step::AddPartition | Step::Produce => self.tenure.begin(ctx, self.number),
+            Step::End => ctx.ledger.transactions.committing((ctx.client, self.number), ctx.now),
+            _ => {}
+        }
+    }
+
+    /// Tells the ledger of a response.
+    fn note_response(
+        &mut self,
+        ctx: &mut ClientContext<'_>,
+        (step, asked): (Step, &Asked),
+        (code, offset): (i16, i64),
+    ) -> Result<(), Failure> {
+        let key = (ctx.client, self.number);
+        match (step, code) {
+            (Step::Init, _) => self.tenure.claimed(ctx, (code == 0).then_some(self.producer)),
+            (Step::CommitOffset, 0) => {
+                let part = self.group_part(ctx);
+                ctx.ledger.groups.acked(part, self.commit, ctx.now);
+            }
+            (Step::ProbeOffset, 0) => {
+                let part = self.group_part(ctx);
+                ctx.ledger.groups.read(part, offset, asked.at, ctx.now);
+            }
+            (Step::Produce, 0) => {
+                ctx.ledger.transactions.wrote(key, (self.name.to_string(), 0), offset..offset + 1);
+            }
+            (Step::End | Step::Abort, 0) => ctx.ledger.ended(key, step == Step::End, ctx.now)?,
+            _ => {}
+        }
+        Ok(())
     }
 
     fn request(&self, ctx: &mut ClientContext<'_>, step: Step) -> Ask {
@@ -278,7 +343,7 @@ impl Topic {
             Step::Init => {
                 let request = InitProducerIdRequest {
                     transactional_id: Some(id),
-                    transaction_timeout_ms: 3000,
+                    transaction_timeout_ms: TIMEOUT_MS,
                     ..Default::default()
                 };
                 ctx.ask(&request, 4, 0)
@@ -300,7 +365,7 @@ impl Topic {
                 let mut batch = BatchBuilder::new(Codec::None)
                     .producer(producer_id, producer_epoch, sequence)
                     .transactional();
-                batch.push(ctx.wall_ms, None, Some(&value(ctx.client, 0)), &[]);
+                batch.push(ctx.wall_ms, None, Some(&value(ctx.client, self.number)), &[]);
                 let mut request = wire::produce(name, self.id, 0, batch.build());
                 request.transactional_id = Some(id);
                 ctx.ask(&request, 11 + i16::from(self.own_epochs) + i16::from(self.is_recreated), 0)

@@ -29,7 +29,7 @@ use super::{Ask, Asked, ClientContext, Load, Outcome, Row, wire};
 use crate::chance::Chance;
 use crate::failure::Failure;
 use crate::heap::MS;
-use crate::ledger::{Part, RecordId};
+use crate::ledger::{Part, Place, RecordId};
 use crate::scenario::{BadInput, Params};
 use bytes::Bytes;
 use sordini_wire::batch::{BatchBuilder, HEADER_SIZE, NO_TIMESTAMP};
@@ -406,7 +406,8 @@ impl Produce {
         let batch = self.batches.front().expect("answers come in order");
         // What was acknowledged before it was durable may be gone, and with it what is known of the producer.
         let forgotten = (batch.stale || answer.error_code == 45)
-            && ctx.ledger.may_have_lost(ctx.client, batch.part);
+            && (ctx.ledger.may_have_lost(ctx.client, batch.part)
+                || ctx.ledger.may_have_expired_producers(ctx.now));
         let known = self.known[batch.part.partition as usize] && !forgotten;
         if batch.stale && answer.error_code == 0 && !known {
             // The gap was at the very beginning (a broker's clock had gone back), where any first sequence will do.
@@ -428,6 +429,8 @@ impl Produce {
         let outcome = match answer.error_code {
             0 if answer.index == batch.part.partition && answer.base_offset >= 0 && may_take => {
                 ids.zip(answer.base_offset..).for_each(|(id, at)| ctx.ack(asked, id, at));
+                let place = Place { part: batch.part, offset: answer.base_offset };
+                ctx.ledger.require_copies(place, within);
                 let (count, append_ms) = (batch.lens.len() as u64, answer.log_append_time_ms);
                 ctx.ledger.stamped(batch.first, count, append_ms, ctx.wall_ms)?;
                 self.known[batch.part.partition as usize] = true;

@@ -13,13 +13,16 @@
 //! `fetch_bytes` (10000), `by_record` (0, percent of the fetches after which the reader continues
 //! behind the last record instead of the last batch, as kafkajs does).
 
-use super::committed::{CommittedRecord, committed_records};
+use super::committed::committed_records;
+use super::tenure::Tenure;
+use super::transactional::is_shut_out;
 use super::{Ask, Asked, ClientContext, Load, Outcome, Row, wire};
 use crate::chance::Chance;
 use crate::failure::Failure;
 use crate::heap::{MS, Nanos, SECOND};
+use crate::ledger::census::CommittedRecord;
 use crate::ledger::groups::TRANSACTIONS;
-use crate::ledger::tables::{KeyRead, Value};
+use crate::ledger::tables::{KeyRead, Keys, Value};
 use crate::scenario::{BadInput, Params};
 use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_wire::batch::{BatchBuilder, split};
@@ -70,8 +73,6 @@ enum Work {
         sent: usize,
         /// How it is to end; with none it is left behind.
         wish: Option<bool>,
-        /// Whether the broker was asked to end it.
-        ends: bool,
     },
     /// The log is read from its start.
     Read { floor: i64, until: Option<i64>, begun: Nanos, found: BTreeMap<u8, Value> },
@@ -89,7 +90,7 @@ struct Idempotent {
 
 /// Batches of a producer that a broker recognises.
 const WINDOW: u64 = 5;
-/// With clocks this far off, a producer may have expired, ms.
+/// With clocks this far off, a producer may have expired at a restart, ms.
 const EXPIRY_MS: i64 = 3_600_000;
 
 #[derive(Clone, Debug)]
@@ -112,8 +113,9 @@ struct Table {
     sequence: i32,
     /// Number of the last value.
     number: u32,
-    /// What each key may have come to.
-    may: BTreeMap<u8, BTreeSet<Value>>,
+    tenure: Tenure,
+    /// Fetches of the current read so far.
+    fetches: u32,
     work: Option<Work>,
 }
 
@@ -135,7 +137,8 @@ fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
         producer: None,
         sequence: 0,
         number: 0,
-        may: BTreeMap::new(),
+        tenure: Tenure::default(),
+        fetches: 0,
         work: None,
     }))
 }
@@ -151,12 +154,6 @@ fn draw(chance: &mut Chance) -> String {
          segment = \"{segment}\"\nidempotent = {idempotent}\nfetch_bytes = {fetch_bytes}\n\
          by_record = 50\n"
     )
-}
-
-/// Codes that mean: not now, ask somebody else, or somebody has shut this producer out, which here
-/// is the broker when time was up.
-fn is_passing(code: i16) -> bool {
-    matches!(code, 2 | 3 | 5 | 6 | 7 | 14 | 15 | 16 | 19 | 20 | 47 | 48 | 49 | 51 | 56 | 90 | 120)
 }
 
 fn wrong(what: String) -> Failure {
@@ -179,8 +176,8 @@ impl Load for Table {
             return; // slower than the rate that was asked for
         }
         ctx.ledger.tally.begun += 1;
-        self.gap = None;
-        if happens(ctx, self.idempotent_percent) {
+        (self.gap, self.fetches) = (None, 0);
+        if ctx.happens(self.idempotent_percent) {
             let producer = *ctx.chance.pick(&[0, 0, 0, 0, 0, 1, 1, 2]);
             let back = if ctx.chance.odds(1, 3) { 1 + ctx.chance.below(WINDOW) } else { 0 };
             let sequence = self.idempotent[producer].offsets.len().saturating_sub(back as usize);
@@ -205,7 +202,7 @@ impl Load for Table {
             0 => None,
             n => Some(n > 3),
         };
-        self.work = Some(Work::Write { batches, sent: 0, wish, ends: false });
+        self.work = Some(Work::Write { batches, sent: 0, wish });
     }
 
     fn send(&mut self, ctx: &mut ClientContext<'_>) -> Option<Ask> {
@@ -225,6 +222,7 @@ impl Load for Table {
             return Some(ctx.ask(&request, 3, 0));
         }
         if self.producer.is_none() {
+            self.tenure.claim(ctx, &id(ctx), self.timeout_ms);
             let request = InitProducerIdRequest {
                 transactional_id: Some(id(ctx)),
                 transaction_timeout_ms: self.timeout_ms,
@@ -242,6 +240,7 @@ impl Load for Table {
             }
             Work::Write { batches, sent, .. } if *sent < batches.len() => {
                 let (id, epoch) = self.producer.expect("just seen");
+                self.tenure.begin(ctx, self.number);
                 let codec = *ctx.chance.pick(&[Codec::None, Codec::None, Codec::Lz4]);
                 let mut builder =
                     BatchBuilder::new(codec).producer(id, epoch, self.sequence).transactional();
@@ -254,9 +253,13 @@ impl Load for Table {
                 *sent += 1;
                 Some(self.ask_produce(ctx, builder))
             }
-            Work::Write { wish: Some(commits), ends, .. } => {
+            Work::Write { wish: Some(commits), batches, .. } => {
                 let (producer_id, producer_epoch) = self.producer.expect("just seen");
-                *ends = true;
+                let last: BTreeMap<u8, Value> = batches.iter().flatten().copied().collect();
+                let may = keys(ctx, &topic);
+                for (key, value) in last.into_iter().filter(|_| *commits) {
+                    may.entry(key).or_insert_with(|| BTreeSet::from([None])).insert(value);
+                }
                 let request = EndTxnRequest {
                     transactional_id: id(ctx),
                     producer_id,
@@ -284,12 +287,13 @@ impl Load for Table {
         if let Some(Work::Idempotent { producer, sequence }) = self.work
             && self.topic_there
         {
-            return self.idempotent[producer].classify(ctx, sequence, asked, answer).inspect(
-                |outcome| {
+            let topic = self.topic();
+            return self.idempotent[producer]
+                .classify(ctx, (&topic, sequence), asked, answer)
+                .inspect(|outcome| {
                     self.work
                         .take_if(|_| matches!(outcome, Outcome::Success | Outcome::Refused(_)));
-                },
-            );
+                });
         }
         let code = match asked.key {
             CreateTopicsRequest::API_KEY => {
@@ -305,10 +309,13 @@ impl Load for Table {
             }
             InitProducerIdRequest::API_KEY => {
                 let named: InitProducerIdResponse = wire::decoded(answer, asked.version)?;
+                let producer = (named.producer_id, named.producer_epoch);
+                self.producer = (named.error_code == 0).then_some(producer);
+                self.tenure.claimed(ctx, self.producer);
                 if named.error_code == 0 {
-                    self.producer = Some((named.producer_id, named.producer_epoch));
                     self.sequence = 0;
-                    self.is_over();
+                    // Whatever the last epoch had begun is over.
+                    self.work.take_if(|work| matches!(work, Work::Write { sent: 1.., .. }));
                 }
                 named.error_code
             }
@@ -318,7 +325,7 @@ impl Load for Table {
                 if ended.error_code == 0 {
                     self.producer = Some((ended.producer_id, ended.producer_epoch));
                     self.sequence = 0;
-                    self.ended();
+                    self.ended(ctx);
                     return Ok(Outcome::Success);
                 }
                 ended.error_code
@@ -327,16 +334,23 @@ impl Load for Table {
         };
         match code {
             0 => Ok(Outcome::Step),
-            code if is_passing(code) || ctx.ledger.transactions_damaged => {
+            code => {
+                let is_damaged = self.is_damaged(ctx);
+                match code {
+                    _ if ctx.is_passing(asked, code) => {}
+                    _ if ctx.ledger.tolerates("any error after corruption", is_damaged) => {}
+                    _ if is_shut_out(code) => self.tenure.fenced(ctx, asked, code)?,
+                    _ => return Err(wrong(format!("{asked:?} was rejected: {code}"))),
+                }
                 self.producer = None;
                 Ok(Outcome::Unknown(code))
             }
-            code => Err(wrong(format!("request {} was rejected: {code}", asked.key))),
         }
     }
 
     fn lost(&mut self, ctx: &mut ClientContext<'_>) {
         self.gap = None;
+        self.tenure.lost(ctx);
         if std::mem::take(&mut self.asked) {
             ctx.ledger.tally.unknown += 1;
             // Whatever was under way arrives before the next identity is given out, or is refused.
@@ -358,9 +372,9 @@ fn id(ctx: &ClientContext<'_>) -> Str {
     Str::from(format!("table-{}", ctx.client))
 }
 
-/// Draws nothing for 0 percent, so that scenarios without the parameter keep their course.
-fn happens(ctx: &mut ClientContext<'_>, percent: u64) -> bool {
-    percent > 0 && ctx.chance.below(100) < percent
+/// What the client's keys may have come to.
+fn keys<'a>(ctx: &'a mut ClientContext<'_>, topic: &str) -> &'a mut Keys {
+    ctx.ledger.table_keys.entry((topic.to_owned(), ctx.client)).or_default()
 }
 
 /// The offsets of a response's records from `from` on, markers and aborted records included.
@@ -374,8 +388,8 @@ fn record_offsets(data: &PartitionData, from: i64) -> Vec<i64> {
 impl Idempotent {
     fn classify(
         &mut self,
-        ctx: &ClientContext<'_>,
-        sequence: usize,
+        ctx: &mut ClientContext<'_>,
+        (topic, sequence): (&str, usize),
         asked: &Asked,
         answer: &mut Reader,
     ) -> Result<Outcome, Failure> {
@@ -390,12 +404,15 @@ impl Idempotent {
         let produced = wire::produced(answer, asked.version)?;
         let (code, offset) = (produced.error_code, produced.base_offset);
         let first = self.offsets.get(sequence).copied();
-        let ledger = &ctx.ledger;
+        let ledger = &*ctx.ledger;
+        let may_forget = ledger.is_topic_damaged(topic)
+            || ledger.ahead_ms + ledger.behind_ms >= EXPIRY_MS
+            || ledger.may_have_expired_producers(ctx.now);
         match (code, first) {
             (0, None) => self.offsets.push(offset),
             (0, Some(first)) if first == offset => {}
-            _ if is_passing(code) => return Ok(Outcome::Unknown(code)),
-            _ if ledger.transactions_damaged || ledger.ahead_ms + ledger.behind_ms >= EXPIRY_MS => {
+            _ if ctx.is_passing(asked, code) => return Ok(Outcome::Unknown(code)),
+            _ if ctx.ledger.tolerates("a producer that expired or was damaged", may_forget) => {
                 *self = Idempotent::default();
                 return Ok(Outcome::Refused(code));
             }
@@ -453,30 +470,18 @@ impl Table {
         patient(ctx.ask(&request, 12, 0))
     }
 
-    /// The transaction ended as it was asked to.
-    fn ended(&mut self) {
-        let Some(Work::Write { batches, wish, .. }) = self.work.take() else { return };
-        if wish == Some(true) {
-            for (key, value) in batches.into_iter().flatten() {
-                self.may.insert(key, BTreeSet::from([value]));
-            }
-        }
+    /// Whether corrupt records were read in its topic, or in its coordinator's log.
+    fn is_damaged(&self, ctx: &ClientContext<'_>) -> bool {
+        self.tenure.is_damaged(ctx.ledger) || ctx.ledger.is_topic_damaged(&self.topic())
     }
 
-    /// Whatever the identity before this one had begun is over: committed, if it was asked to be
-    /// and nobody heard the answer, or aborted.
-    fn is_over(&mut self) {
-        let Some(Work::Write { batches, sent, wish, ends }) = &mut self.work else { return };
-        if *sent == 0 {
-            return;
+    /// The transaction ended as it was asked to.
+    fn ended(&mut self, ctx: &mut ClientContext<'_>) {
+        self.tenure.ended();
+        if let Some(Work::Write { batches, wish: Some(true), .. }) = self.work.take() {
+            let written = batches.into_iter().flatten();
+            keys(ctx, &self.topic()).extend(written.map(|(key, v)| (key, BTreeSet::from([v]))));
         }
-        if *ends && *wish == Some(true) {
-            let last: BTreeMap<u8, Value> = batches.iter().flatten().copied().collect();
-            for (key, value) in last {
-                self.may.entry(key).or_insert_with(|| BTreeSet::from([None])).insert(value);
-            }
-        }
-        self.work = None;
     }
 
     /// Records came, as a reader of committed ones gets them.
@@ -492,22 +497,24 @@ impl Table {
         let data = topic.and_then(|topic| topic.partitions.into_iter().next());
         let data =
             data.ok_or_else(|| Failure::new("wire", "a Fetch response without a partition"))?;
-        if ctx.ledger.transactions_damaged {
+        if self.is_damaged(ctx) {
             self.work = None;
             return Ok(Outcome::Unknown(data.error_code));
         }
         if asked.is_stale_fetch {
             return Ok(Outcome::Unknown(6)); // its high watermark does not tell how far to read
         }
+        let topic = self.topic();
         let Some(Work::Read { floor, until, begun, found }) = &mut self.work else {
             return Ok(Outcome::Step);
         };
         let (from, gap) = (*floor, self.gap.take());
         match data.error_code {
             0 => {}
-            code if is_passing(code) => return Ok(Outcome::Unknown(code)),
+            code if ctx.is_passing(asked, code) => return Ok(Outcome::Unknown(code)),
             code => return Err(wrong(format!("a fetch from offset {floor} was rejected: {code}"))),
         }
+        self.fetches += 1;
         let until = *until.get_or_insert(data.high_watermark);
         for CommittedRecord { key, value, .. } in committed_records(&data, floor)? {
             let key = key.as_deref().and_then(|key| key.split_last_chunk::<1>());
@@ -527,7 +534,7 @@ impl Table {
             )));
         }
         match offsets.last() {
-            Some(last) if happens(ctx, self.by_record_percent) => *floor = last + 1,
+            Some(last) if ctx.happens(self.by_record_percent) => *floor = last + 1,
             None if *floor > from => self.gap = Some(from..data.last_stable_offset),
             _ => {}
         }
@@ -535,15 +542,21 @@ impl Table {
             return Ok(Outcome::Step);
         }
         let took_ms = ((ctx.now - *begun) / MS) as i64;
-        let was_slow = took_ms + ctx.ledger.ahead_ms + ctx.ledger.behind_ms >= self.tombstone_ms;
-        for (key, may) in &mut self.may {
+        // Only a cleaning between two fetches, or a move to a replica that was cleaned further,
+        // can take a tombstone away after the value that it deletes was read.
+        let causes = &ctx.ledger.causes;
+        let was_slow = self.fetches > 1
+            && causes.compacted_at.max(Some(causes.failover_at)) >= Some(*begun)
+            && took_ms + ctx.ledger.ahead_ms + ctx.ledger.behind_ms >= self.tombstone_ms;
+        let (client, mut reads) = (ctx.client, Vec::new());
+        for (key, may) in keys(ctx, &topic) {
             let found = found.get(key).copied().flatten();
-            let read = KeyRead { key: (ctx.client, *key), may: may.clone(), found, was_slow };
-            ctx.ledger.tables.push(read);
+            reads.push(KeyRead { key: (client, *key), may: may.clone(), found, was_slow });
             if !was_slow {
                 *may = BTreeSet::from([found]); // nothing else may be found from now on
             }
         }
+        ctx.ledger.tables.extend(reads);
         self.work = None;
         Ok(Outcome::Success)
     }

@@ -57,11 +57,6 @@ pub fn patient(mut ask: Ask, patience: Nanos) -> Ask {
     ask
 }
 
-/// Codes that mean: not now, or ask somebody else.
-pub fn is_passing(code: i16) -> bool {
-    matches!(code, 2 | 3 | 5 | 6 | 7 | 14 | 15 | 16 | 19 | 20 | 51 | 56 | 78 | 88)
-}
-
 /// Codes of a producer that somebody has shut out.
 pub fn is_shut_out(code: i16) -> bool {
     matches!(code, 47 | 48 | 49 | 90 | 120)

@@ -21,9 +21,9 @@
 mod state;
 
 use super::committed::{committed, value};
+use super::tenure::Tenure;
 use super::transactional::{
-    PATIENCE, ask_coordinator, create_topic, fetched, is_passing, is_shut_out, patient, retain_for,
-    step,
+    PATIENCE, ask_coordinator, create_topic, fetched, is_shut_out, patient, retain_for, step,
 };
 use super::{Ask, Asked, ClientContext, Load, Outcome, Row, wire};
 use crate::chance::Chance;
@@ -85,9 +85,7 @@ struct Transactor {
     transaction: Option<Transaction>,
     /// With `Some`, nobody is at work: its process died, and the next one comes then.
     asleep_until: Option<Nanos>,
-    /// How often questions for an identity without an answer may yet shut out whoever has the
-    /// id then.
-    ghosts: u32,
+    tenure: Tenure,
 }
 
 fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
@@ -134,9 +132,6 @@ impl Load for Transactor {
             0 => None,
             n => Some(n > 3),
         };
-        if wish != Some(true) {
-            ctx.ledger.never_committed.insert((ctx.client, self.number));
-        }
         self.transaction = Some(Transaction {
             number: self.number,
             writes,
@@ -145,7 +140,6 @@ impl Load for Transactor {
             end: End::Open,
             until: BTreeMap::new(),
             seen: BTreeMap::new(),
-            begun: None,
             look: None,
             again: false,
             is_trimmed: false,
@@ -162,7 +156,7 @@ impl Load for Transactor {
             let mut request = create_topic(&self.topic(), self.partitions);
             if let Some(ms) = self.retention_ms {
                 retain_for(&mut request, ms);
-                ctx.ledger.expiring.insert(self.topic().to_string());
+                ctx.ledger.expiring.insert(self.topic().to_string(), ms as i64);
             }
             return Some(ctx.ask(&request, 7, 0));
         }
@@ -233,6 +227,7 @@ impl Load for Transactor {
     }
 
     fn lost(&mut self, ctx: &mut ClientContext<'_>) {
+        self.tenure.lost(ctx);
         if std::mem::take(&mut self.asked) {
             ctx.ledger.tally.unknown += 1;
             let transaction = self.transaction.as_mut().filter(|_| self.producer.is_some());
@@ -244,8 +239,6 @@ impl Load for Transactor {
                 transaction.again = true;
                 return;
             }
-            // It ends what it finds open, and then takes over.
-            self.ghosts += 2 * u32::from(self.producer.is_none());
             // Whatever was under way arrives before the next identity is given out, or is refused.
             self.producer = None;
         }
@@ -273,7 +266,20 @@ impl Transactor {
         Str::from(format!("transactor-{}", ctx.client))
     }
 
-    fn ask_producer(&self, ctx: &mut ClientContext<'_>) -> Ask {
+    /// Whether corrupt records were read in its topic, or in its coordinator's log.
+    fn is_damaged(&self, ctx: &ClientContext<'_>) -> bool {
+        self.tenure.is_damaged(ctx.ledger) || ctx.ledger.is_topic_damaged(&self.topic())
+    }
+
+    /// Whether the transaction is given up after this error.
+    fn gives_up(&self, ctx: &mut ClientContext<'_>, asked: &Asked, code: i16) -> bool {
+        let is_damaged = self.is_damaged(ctx);
+        ctx.is_passing(asked, code)
+            || ctx.ledger.tolerates("any error after corruption", is_damaged)
+    }
+
+    fn ask_producer(&mut self, ctx: &mut ClientContext<'_>) -> Ask {
+        self.tenure.claim(ctx, &self.id(ctx), self.timeout_ms);
         let request = InitProducerIdRequest {
             transactional_id: Some(self.id(ctx)),
             transaction_timeout_ms: self.timeout_ms,
@@ -283,32 +289,25 @@ impl Transactor {
         patient(ctx.ask(&request, version, 0), self.patience)
     }
 
-    /// The producer was shut out, which nobody may do before the transaction's time is up.
-    fn shut_out(&mut self, ctx: &ClientContext<'_>, code: i16) -> Result<(), Failure> {
+    fn shut_out(
+        &mut self,
+        ctx: &mut ClientContext<'_>,
+        asked: &Asked,
+        code: i16,
+    ) -> Result<(), Failure> {
         self.producer = None;
-        let transaction = self.transaction.as_ref().expect("it asked");
-        // In milliseconds, of which two may be lost to rounding.
-        let pace = ctx.ledger.fastest_pace.max(1_000_000);
-        // A new coordinator compares its wall clock with the start time that another one wrote.
-        let soonest =
-            |skew| (self.timeout_ms as u64 - 2).saturating_sub(skew) * 1_000_000 / pace * MS;
-        let jumped = ctx.ledger.wall_jumped.unwrap_or(0);
-        let is_over =
-            transaction.begun.is_some_and(|(b, skew)| ctx.now - b >= soonest(skew) || jumped >= b);
-        if is_over || ctx.ledger.transactions_damaged {
-            return Ok(());
+        // A partition that has lost a transaction's beginning no longer knows that it is open.
+        let is_damaged = ctx.ledger.is_topic_damaged(&self.topic());
+        match ctx.ledger.tolerates("any error after corruption", is_damaged) {
+            true => Ok(()),
+            false => self.tenure.fenced(ctx, asked, code),
         }
-        let what = format!("client {} was fenced ({code}) in {transaction:?}", ctx.client);
-        // A question for an identity that arrives late ends the transaction as well. Whoever then
-        // wants to commit it, before somebody has the next identity, hears that it is not open.
-        self.ghosts = self.ghosts.checked_sub(1).ok_or_else(|| wrong(what))?;
-        Ok(())
     }
 
     fn ask_partitions(&mut self, ctx: &mut ClientContext<'_>) -> Ask {
         let (topic_name, transactional_id) = (self.topic(), self.id(ctx));
         let transaction = self.transaction.as_mut().expect("the caller has looked");
-        transaction.begun.get_or_insert((ctx.now, ctx.ledger.clock_skew_ms));
+        self.tenure.begin(ctx, transaction.number);
         let (id, epoch) = self.producer.expect("the caller has looked");
         let partitions: BTreeSet<i32> = transaction.writes.iter().map(|w| w.partition).collect();
         let topic = AddPartitionsToTxnTopic {
@@ -331,7 +330,7 @@ impl Transactor {
         let (name, transactional_id) = (self.topic(), Some(self.id(ctx)));
         let (id, epoch) = self.producer.expect("the caller has looked");
         let transaction = self.transaction.as_mut().expect("the caller has looked");
-        transaction.begun.get_or_insert((ctx.now, ctx.ledger.clock_skew_ms));
+        self.tenure.begin(ctx, transaction.number);
         let write = &mut transaction.writes[next];
         write.sent = true;
         let sequence = self.sequences.entry(write.partition).or_default();
@@ -358,6 +357,9 @@ impl Transactor {
             ..Default::default()
         };
         self.transaction.as_mut().expect("the caller has looked").end = End::Asked { commits };
+        if commits {
+            ctx.ledger.transactions.committing((ctx.client, self.number), ctx.now);
+        }
         let version = if self.own_epochs { 5 } else { *ctx.chance.pick(&[1, 3, 4]) };
         patient(ctx.ask(&request, version, 0), self.patience)
     }
@@ -386,14 +388,16 @@ impl Transactor {
         answer: &mut Reader,
     ) -> Result<Outcome, Failure> {
         let named: InitProducerIdResponse = wire::decoded(answer, asked.version)?;
+        let producer = (named.producer_id, named.producer_epoch);
+        self.tenure.claimed(ctx, (named.error_code == 0).then_some(producer));
         match named.error_code {
             0 => {}
-            code if is_passing(code) || ctx.ledger.transactions_damaged => {
+            code if self.gives_up(ctx, asked, code) => {
                 return Ok(Outcome::Unknown(code));
             }
             code => return Err(wrong(format!("{} got no producer ID: {code}", ctx.client))),
         }
-        self.producer = Some((named.producer_id, named.producer_epoch));
+        self.producer = Some(producer);
         self.sequences.clear();
         let transaction = self.transaction.as_mut().expect("it asks for one");
         transaction.end = match transaction.end {
@@ -421,10 +425,10 @@ impl Transactor {
         match codes.find(|code| *code != 0) {
             None => self.transaction.as_mut().expect("it asked").added = true,
             Some(code) if is_shut_out(code) => {
-                self.shut_out(ctx, code)?;
+                self.shut_out(ctx, asked, code)?;
                 return Ok(Outcome::Unknown(code));
             }
-            Some(code) if is_passing(code) || ctx.ledger.transactions_damaged => {
+            Some(code) if self.gives_up(ctx, asked, code) => {
                 self.producer = None;
                 return Ok(Outcome::Unknown(code));
             }
@@ -442,18 +446,22 @@ impl Transactor {
         let produced = wire::produced(answer, asked.version)?;
         match produced.error_code {
             0 => {
+                let log = (self.topic().to_string(), produced.index);
                 let transaction = self.transaction.as_mut().expect("it asked");
+                let write = transaction.writes.iter().rfind(|write| write.sent).expect("it asked");
+                let offsets = produced.base_offset..produced.base_offset + i64::from(write.records);
+                ctx.ledger.transactions.wrote((ctx.client, self.number), log, offsets);
                 if ctx.chance.odds(1, 4) {
                     transaction.look = Some((produced.index, produced.base_offset));
                 }
                 Ok(Outcome::Step)
             }
             code if is_shut_out(code) => {
-                self.shut_out(ctx, code)?;
+                self.shut_out(ctx, asked, code)?;
                 Ok(Outcome::Unknown(code))
             }
             // Not even a sequence is sure after this: the transaction is given up.
-            code if is_passing(code) || ctx.ledger.transactions_damaged => {
+            code if self.gives_up(ctx, asked, code) => {
                 self.producer = None;
                 Ok(Outcome::Unknown(code))
             }
@@ -475,6 +483,8 @@ impl Transactor {
         match ended.error_code {
             0 => {
                 transaction.end = End::Decided { commits };
+                ctx.ledger.ended((ctx.client, self.number), commits, ctx.now)?;
+                self.tenure.ended();
                 if self.own_epochs {
                     self.producer = Some((ended.producer_id, ended.producer_epoch));
                     self.sequences.clear();
@@ -484,10 +494,10 @@ impl Transactor {
             // Its time was up.
             code if is_shut_out(code) => {
                 transaction.end = End::Decided { commits: false };
-                self.shut_out(ctx, code)?;
+                self.shut_out(ctx, asked, code)?;
                 Ok(Outcome::Step)
             }
-            code if is_passing(code) || ctx.ledger.transactions_damaged => {
+            code if self.gives_up(ctx, asked, code) => {
                 self.producer = None;
                 Ok(Outcome::Unknown(code))
             }
@@ -506,7 +516,7 @@ impl Transactor {
         let number = self.transaction.as_ref().expect("it asked").number;
         let mut seen = committed(&data, &mut 0)?.into_iter();
         match seen.find(|(_, client, of)| (*client, *of) == (ctx.client, number)) {
-            Some((offset, ..)) if !ctx.ledger.transactions_damaged => Err(wrong(format!(
+            Some((offset, ..)) if !self.is_damaged(ctx) => Err(wrong(format!(
                 "client {} read its open transaction {number} at offset {offset} with \
                  read_committed",
                 ctx.client
@@ -539,14 +549,14 @@ impl Transactor {
         answer: &mut Reader,
     ) -> Result<Outcome, Failure> {
         let data = fetched(asked, answer)?;
-        if ctx.ledger.transactions_unreadable {
+        if ctx.ledger.is_topic_damaged(&self.topic()) {
             self.transaction = None;
             return Ok(Outcome::Unknown(data.error_code));
         }
         if asked.is_stale_fetch {
             return Ok(Outcome::Unknown(6)); // its high watermark does not tell how far to read
         }
-        if is_passing(data.error_code) {
+        if ctx.is_passing(asked, data.error_code) {
             return Ok(Outcome::Unknown(data.error_code));
         }
         if data.error_code == 1 && self.retention_ms.is_some() {
@@ -557,23 +567,18 @@ impl Transactor {
             return Err(wrong(format!("a fetch failed: {}", data.error_code)));
         }
         let partition = asked.tag as i32;
+        let (log, is_damaged) = ((self.topic().to_string(), partition), self.is_damaged(ctx));
         let floor = self.floors.entry(partition).or_insert(ctx.ledger.first_offset);
         let transaction = self.transaction.as_mut().expect("it asked");
         transaction.until.entry(partition).or_insert(data.high_watermark);
-        for (offset, client, number) in committed(&data, floor)? {
-            // Those of others are older, and so closer to retention.
-            let is_aborted = ctx.ledger.never_committed.contains(&(client, number));
-            if is_aborted && !ctx.ledger.transactions_damaged {
-                return Err(wrong(format!(
-                    "client {} read the uncommitted transaction {number} of client {client} at \
-                     {offset} of partition {partition}",
-                    ctx.client
-                )));
-            }
+        let from = *floor;
+        let visible = committed(&data, floor)?;
+        ctx.ledger.read_committed(&log, from..*floor, &visible, ctx.now)?;
+        for (offset, client, number) in visible {
             if client != ctx.client {
                 continue;
             }
-            if number != transaction.number && !ctx.ledger.transactions_damaged {
+            if number != transaction.number && !is_damaged {
                 return Err(wrong(format!(
                     "client {client} finds its transaction {number} at {offset} of partition {partition} after \
                      {} has begun",
@@ -590,7 +595,7 @@ impl Transactor {
             return Ok(Outcome::Step);
         }
         let transaction = self.transaction.take().expect("as above");
-        match ctx.ledger.transactions_damaged {
+        match is_damaged {
             // Its end may be lost, but it must have one: else nobody would read on.
             true => Ok(Outcome::Success),
             false => transaction.judge(ctx.client),

@@ -9,7 +9,7 @@
 //! Parameters: `replicas` (2); `automatic` (false), whether the topic enables the elections.
 
 use super::single::Single;
-use super::transactional::{create_topic, fetched, is_passing};
+use super::transactional::{create_topic, fetched};
 use super::{Ask, Asked, ClientContext, Load, Outcome, Row, wire};
 use crate::chance::Chance;
 use crate::failure::Failure;
@@ -72,7 +72,8 @@ fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
 }
 
 fn draw(chance: &mut Chance) -> String {
-    format!("replicas = {}\n", chance.pick(&[1, 2, 2, 3]))
+    let (replicas, is_automatic) = (chance.pick(&[1, 2, 2, 3, 4]), chance.odds(1, 3));
+    format!("replicas = {replicas}\nautomatic = {is_automatic}\n")
 }
 
 impl Unclean {
@@ -202,7 +203,7 @@ impl Load for Unclean {
         };
         match (step, code) {
             (_, 0) => Ok(Outcome::Success),
-            _ if is_passing(code) || ctx.is_retriable(asked, code) => Ok(Outcome::Unknown(code)),
+            _ if ctx.is_passing(asked, code) => Ok(Outcome::Unknown(code)),
             // The cluster may have too few nodes, the offset may be lost, or a majority is back.
             (Step::Create, _) | (Step::Fetch, 1) | (Step::Elect, 83 | 84) => {
                 Ok(Outcome::Refused(code))

@@ -11,6 +11,7 @@
 
 use super::{Ask, Asked, ClientContext, Load, Outcome, Row, no_parameters, wire};
 use crate::failure::Failure;
+use crate::heap::Nanos;
 use crate::ledger::{Ledger, Part, RecordId};
 use crate::scenario::{BadInput, Params};
 use sordini_wire::batch::BatchBuilder;
@@ -139,7 +140,7 @@ impl Load for Zombie {
             || answer.error_code == 10
                 && ctx.ledger.may_outgrow(topic, bytes + CODEC_BYTES_MORE, within);
         let part = Part { topic, partition: 0 };
-        let left = self.left(ctx.ledger, part);
+        let left = self.left(ctx.ledger, ctx.now, part);
         let outcome = match (self.step, answer.error_code) {
             (Step::Live(id), 0) if may_take => {
                 ctx.ack(asked, id, answer.base_offset);
@@ -225,8 +226,8 @@ impl Zombie {
     }
 
     /// What is known of a producer goes with what it sent: with a damaged block, or with the end of a log that no sync had followed yet.
-    fn left(&self, ledger: &Ledger, part: Part) -> Left {
-        let damage = ledger.has_damage(part);
+    fn left(&self, ledger: &Ledger, now: Nanos, part: Part) -> Left {
+        let damage = ledger.has_damage(part) || ledger.may_have_expired_producers(now);
         let gone = |id: &RecordId| ledger.of(*id).is_some_and(|sent| ledger.may_have_gone(sent));
         Left {
             gap: damage || self.fence.iter().any(gone),
@@ -264,8 +265,8 @@ mod tests {
             zombie.fence.push(id);
         }
         let durable = BTreeMap::from([(("t".to_owned(), 0), durable)]);
-        ledger.lives(0).deaths.push(Death { at: 20, syncs: 0, durable });
-        zombie.left(&ledger, PART)
+        ledger.lives(0).deaths.push(Death { at: 20, durable, ..Death::default() });
+        zombie.left(&ledger, 0, PART)
     }
 
     #[test]
@@ -282,11 +283,11 @@ mod tests {
         ledger.ack(lost, 0, 10, (0, 0));
         ledger.lives(0).deaths.push(Death { at: 20, ..Death::default() });
         let mut zombie = Zombie { producer: Some((7, 0)), fence: vec![lost], ..Zombie::default() };
-        assert!(zombie.left(&ledger, PART).unfenced);
+        assert!(zombie.left(&ledger, 0, PART).unfenced);
         zombie.raise();
         let kept = ledger.send(1, PART, true);
         ledger.ack(kept, 0, 30, (0, 0));
         zombie.fence.push(kept);
-        assert_eq!(zombie.left(&ledger, PART), Left { gap: false, unfenced: false });
+        assert_eq!(zombie.left(&ledger, 0, PART), Left { gap: false, unfenced: false });
     }
 }

@@ -5,6 +5,7 @@
 //! scenario: what a swarm runs can be written down, run again and shrunk.
 
 use super::Scenario;
+use super::features;
 use super::file_system::{self, DRAWN_HERE};
 use super::focus::Focus;
 use super::shape::{DESTRUCTIVE, GARBLED_JOURNAL, Shape};
@@ -77,6 +78,7 @@ fn text(seed: u64) -> String {
     if shape.nodes > 2 {
         lasting(&mut chance, &mut out, shape);
     }
+    features::draw(seed, &mut out, shape);
     file_system::draw(seed, &mut out, shape);
     out
 }
@@ -342,7 +344,8 @@ const STATEFUL: &[&str] =
 
 /// Always a producer; every other load in some runs.
 fn loads(chance: &mut Chance, out: &mut String, shape: &Shape) {
-    for row in LOADS.iter().filter(|row| shape.allows(row.name)) {
+    let is_allowed = |name| shape.allows(name) && !features::DRAWN_HERE.contains(&name);
+    for row in LOADS.iter().filter(|row| is_allowed(row.name)) {
         let one_in = match row.name {
             "produce" => 1,
             "new_topics" => 6,
@@ -370,7 +373,7 @@ fn loads(chance: &mut Chance, out: &mut String, shape: &Shape) {
 }
 
 /// One load.
-fn load(chance: &mut Chance, out: &mut String, row: &Row, shape: &Shape) {
+pub(super) fn load(chance: &mut Chance, out: &mut String, row: &Row, shape: &Shape) {
     let kind = row.name;
     let rate = chance.pick(match kind {
         // A reassignment takes most of a second, and a new one replaces it.

@@ -31,6 +31,7 @@
 //! ```
 
 mod draw;
+mod features;
 mod file_system;
 mod focus;
 mod params;
@@ -248,7 +249,7 @@ impl Scenario {
             warnings.push(root.bad_at("nodes", what));
         }
         let cluster = cluster.unwrap_or(false);
-        let broker = broker(root, topics[0].1)?;
+        let broker = broker(root, topics[0].1, &loads)?;
         let of_cluster = |key, most: u32| match root.number(key, 1..u64::from(most) + 1)? {
             Some(_) if !cluster => {
                 Err(root.bad_at(key, format_args!("{key} needs cluster = true")))
@@ -291,8 +292,14 @@ pub fn rack(number: u32) -> String {
     format!("rack {number}")
 }
 
-fn broker(root: &Params<'_>, partitions: i32) -> Result<BrokerConfig, BadInput> {
+fn broker(
+    root: &Params<'_>,
+    partitions: i32,
+    loads: &[load::Spec],
+) -> Result<BrokerConfig, BadInput> {
     let mut given = BTreeMap::from([("num.partitions".to_owned(), partitions.to_string())]);
+    let needed = loads.iter().flat_map(|spec| spec.load.settings());
+    given.extend(needed.map(|(key, value)| ((*key).to_owned(), (*value).to_owned())));
     let Some(table) = root.table("broker")? else {
         return Ok(BrokerConfig::new(given).expect("known keys"));
     };

@@ -2,7 +2,7 @@
 
 use crate::chance::Chance;
 
-/// Every seed from this one on draws a cluster; half of the lower seeds do.
+/// Every seed from this one on draws a cluster; two thirds of the lower seeds do.
 pub const FIRST_CLUSTER: u64 = 1 << 60;
 
 /// Topology and size of a run.
@@ -26,12 +26,12 @@ pub(super) struct Shape {
 
 impl Shape {
     pub fn draw(seed: u64, chance: &mut Chance) -> Shape {
-        let is_cluster = chance.odds(1, 2) || seed >= FIRST_CLUSTER;
+        let is_cluster = chance.odds(2, 3) || seed >= FIRST_CLUSTER;
         let nodes = if is_cluster { *chance.pick(&[2, 3, 3, 3, 3, 3, 3, 4, 4, 5]) } else { 1 };
         let founders = nodes - u64::from(nodes > 3 && chance.odds(1, 4));
         let replicas = if chance.odds(2, 3) { founders.min(3) } else { 1 + chance.below(founders) };
-        // A long run of a single node costs a fraction of a cluster's.
-        let is_small = !chance.odds(1, if is_cluster { 60 } else { 3 });
+        // A long run costs as much as dozens of small ones, and clusters should get most CPU time.
+        let is_small = !chance.odds(1, if is_cluster { 60 } else { 5 });
         let span_s = *chance.pick(match (is_small, is_cluster) {
             (true, _) => &[3, 3, 4, 6],
             (false, true) => &[10, 10, 10, 20],

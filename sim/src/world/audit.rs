@@ -76,16 +76,23 @@ impl World {
         views.iter().for_each(|(part, view)| {
             self.ledger.found_start(*part, view.start, wall_ms);
         });
+        self.ledger.expiry.has_hit_producers = self.ledger.may_have_expired_producers(self.now);
         self.audit_image()?;
         self.stop_replacing_dead_nodes()?;
         self.come_to_rest()?;
+        self.ledger.replicas.clear();
+        self.ledger.censuses.clear();
         self.audit_replicas()?;
+        self.audit_indexes()?;
+        self.take_census("at rest")?;
         // A node that dies from now on has nothing left to lose: that excuses nothing.
         let lives = self.ledger.lives.clone();
         self.be_reborn()?;
         self.ledger.lives = lives;
         if !self.ledger.births.is_empty() {
             self.ledger.reread = self.views(Some(&views))?;
+            self.take_census("after the restarts")?;
+            self.audit_replicas()?;
         }
         let scenario = std::sync::Arc::clone(&self.scenario);
         self.marks.count(Mark::TailLost, check::lost_tail(&self.ledger, &views));

@@ -26,6 +26,12 @@ const ELECTIONS_MAX: u64 = 6;
 /// How long a node takes to notice that its own disk or workers hang, by its own clock.
 const SELF_DIAGNOSIS: Nanos = 5 * SECOND;
 
+/// Faults that leave a node either down or healthy.
+const CLEAN_FAULTS: &[&str] = &["power_loss", "process_crash", "process_stop"];
+
+/// The bound while there are no others.
+const CLEAN_FAILOVER: Nanos = 5 * SECOND;
+
 /// The nodes that were healed.
 #[derive(Clone, Debug)]
 struct Majority(BTreeSet<u32>);
@@ -41,8 +47,9 @@ impl World {
             return Ok(());
         };
         let original = self.clone();
+        let within = self.failover_time();
         self.heal_majority(&majority);
-        self.probe(&majority)?;
+        self.probe(&majority, within)?;
         self.count_elections(&majority, original.now, original.facts.len())?;
         let fork = std::mem::replace(self, original);
         self.hash.number(fork.hash.finish());
@@ -131,15 +138,20 @@ impl World {
     /// Whether the majority holds enough replicas of a partition to write to it.
     fn can_serve(&self, majority: &Majority, partition: &Partition) -> bool {
         let Some(informed) = self.informed(majority) else { return true };
-        let rebuilt = informed.metadata().retirement(partition);
+        // What the brokers believe excuses only as much as the simulator has given them cause.
+        let may_be_lost = self.may_have_lost_replicas();
+        let rebuilt = informed.metadata().retirement(partition).filter(|_| may_be_lost);
         let members = rebuilt.as_ref().unwrap_or(&partition.members);
         let counts = |id: ReplicaId| {
             self.is_healthy(majority, id)
-                && (rebuilt.is_some() || informed.metadata().has_replica(partition, id.node))
+                && (rebuilt.is_some()
+                    || !may_be_lost
+                    || informed.metadata().has_replica(partition, id.node))
         };
         let nodes = majority.0.iter().map(|id| self.nodes[*id as usize].shard.node());
         let replicas = nodes.filter_map(|node| node.partitions().get(&partition.log));
         let wanted = replicas.filter_map(|replica| replica.copies_wanted()).max().unwrap_or(0);
+        let wanted = wanted.min(self.ledger.insync_replicas_max());
         members.is_quorum(counts)
             && self.can_append(majority, partition.log)
             && members.voters.iter().filter(|id| counts(**id)).count() >= wanted
@@ -153,7 +165,8 @@ impl World {
 
     /// Whether the majority can read, repair or truncate every record of a log.
     fn can_read(&self, majority: &Majority, log: LogId) -> bool {
-        !damage::is_irreparable(&self.healthy_replicas(majority, log), 0)
+        !self.has_harmed_a_disk()
+            || !damage::is_irreparable(&self.healthy_replicas(majority, log), 0)
     }
 
     /// The same for the records that an append depends on: those that some voter does not know to
@@ -163,14 +176,29 @@ impl World {
         let partitions = nodes.filter_map(|node| node.partitions().get(&log));
         let voters = partitions.filter(|p| damage::is_voter(&p.replicated.replica));
         let known = voters.map(|p| p.lacks().map_or(p.replicated.replica.high_watermark(), |_| 0));
-        !damage::is_irreparable(&self.healthy_replicas(majority, log), known.min().unwrap_or(0))
+        let from = known.min().unwrap_or(0);
+        !self.has_harmed_a_disk()
+            || !damage::is_irreparable(&self.healthy_replicas(majority, log), from)
+    }
+
+    /// How long a failover may take with the faults that are active. A node that is down is noticed
+    /// much sooner than one that half works.
+    fn failover_time(&self) -> Nanos {
+        let active = self.strikes.iter().filter(|strike| strike.hit.is_some());
+        let mut names = active.map(|strike| self.scenario.faults[strike.spec].name());
+        let is_clean = names.all(|name| CLEAN_FAULTS.contains(&name))
+            && !self.has_harmed_a_disk()
+            && !self.may_have_lost_replicas()
+            && self.nodes.iter().all(|n| n.slow_until <= self.now && n.short_of_space_at.is_none());
+        let within = self.scenario.checks.available_within;
+        if is_clean { within.min(CLEAN_FAILOVER) } else { within }
     }
 
     /// The time in which each operation must succeed. Slow disks, networks and clocks get more.
-    fn availability_bound(&self) -> Nanos {
+    fn availability_bound(&self, within: Nanos) -> Nanos {
         let pace = &self.scenario.pace;
         let slowest = self.nodes.iter().map(|node| node.clock.pace()).min().unwrap_or(1_000_000);
-        self.scenario.checks.available_within
+        within
             + 50 * (pace.sync + pace.disk + pace.net + pace.work)
             + (SELF_DIAGNOSIS * 1_000_000 / slowest).saturating_sub(SELF_DIAGNOSIS)
     }

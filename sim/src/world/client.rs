@@ -100,7 +100,7 @@ impl Client {
             correlation: 0,
             waiting: VecDeque::new(),
             // Whoever may not see the topic does not wait until it does.
-            ready: spec.load.user().is_some(),
+            ready: spec.load.user().is_some() || spec.load.listener() > 0,
             missing: false,
             next: (0, first),
             connect_at: 0,
@@ -122,6 +122,11 @@ impl Client {
     /// Whom its certificate names, if it has one.
     pub fn user(&self) -> Option<&'static str> {
         self.load.user()
+    }
+
+    /// The index of the listener that it connects to.
+    pub fn listener(&self) -> u8 {
+        self.load.listener()
     }
 
     /// Whether everything that it began is answered.
@@ -354,6 +359,7 @@ impl World {
             asked.is_stale_fetch =
                 asked.key == FetchRequest::API_KEY && !self.is_current_leader(node, topic, *index);
         }
+        asked.is_stale_coordinator = self.is_stale_coordinator(node, &to);
         let conn = self.connection(id, node);
         if !asked.is_silent {
             let pending = Pending { asked, conn, since: self.now, response: None, unrouted };
@@ -463,6 +469,8 @@ impl World {
             let what = format!("{} bytes follow the response to {asked:?}", body.remaining());
             return Err(Failure::new("wire", what));
         }
+        self.judge_error(id, asked, outcome)?;
+        self.count_copies()?;
         self.ledger.tally.acked += u64::from(outcome == Outcome::Success);
         self.ledger.tally.refused += u64::from(matches!(outcome, Outcome::Refused(_)));
         let kind = match outcome {

@@ -64,7 +64,9 @@ impl World {
         node.inbox.clear();
         node.jobs.clear();
         node.life += 1;
+        node.disturbed_until = node.disturbed_until.max(Some(self.now));
         self.upsets += 1;
+        self.ledger.causes.failover_at = self.now;
         self.forget_stands(id);
         self.tell_as(Kind::Down, Actor::Node(id), || match power {
             true => "power loss".to_owned(),
@@ -112,6 +114,7 @@ impl World {
         (node.ruined, node.may_refuse, node.built_on_ruins) = (false, false, false);
         (node.knows_the_time, node.founded, node.refusals) = (false, false, 0);
         node.is_older_copy = false;
+        self.ledger.causes.has_lost_disk = true;
         self.logs.retain(|(node, _), _| *node != id);
         self.watermarks.retain(|(node, _), _| *node != id);
         self.replicas.lose_disk(id);
@@ -141,6 +144,8 @@ impl World {
 
     /// What was durable when a process ended.
     fn note_death(&mut self, id: u32) {
+        let replicas = self.nodes[id as usize].shard.node().partitions().values();
+        let held = replicas.map(|p| ((p.name.to_string(), p.index), p.end().0)).collect();
         let mut durable = BTreeMap::new();
         // A cluster's topics are filed under node 0, and any node's watermark counts.
         let (id, last) =
@@ -152,7 +157,7 @@ impl World {
             *least = offset.min(*least);
         }
         let (at, lives) = (self.now, self.ledger.lives(id));
-        let death = relaxed::Death { at, syncs: lives.syncs, durable };
+        let death = relaxed::Death { at, syncs: lives.syncs, durable, held };
         lives.deaths.push(death);
     }
 }

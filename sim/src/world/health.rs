@@ -1,6 +1,7 @@
 //! The true state of a cluster: who leads, whether it has converged, and what may be damaged.
 
 use super::{Node, World};
+use sordini_btree::BTreeSet;
 use sordini_core::metadata::Partition;
 use sordini_log::LogId;
 
@@ -51,6 +52,30 @@ impl World {
             || self.is_whole() && self.members().filter(|other| other.id != node).all(is_intact)
     }
 
+    /// The files of a node's partitions whose other replicas are intact, while other nodes have
+    /// damage in partitions only.
+    pub fn files_intact_elsewhere(&self, id: u32) -> BTreeSet<crate::platter::NodeId> {
+        let directory = |path: &str| path.split_once('/').map(|(dir, _)| dir.to_owned());
+        let mut logs: BTreeSet<LogId> = BTreeSet::new();
+        for node in self.members().filter(|node| node.id != id) {
+            let paths = node.platter.damaged_paths().filter(|_| !node.platter.may_lie());
+            let Some(paths) = paths.filter(|_| self.is_whole()) else { return BTreeSet::new() };
+            let known = node.platter.logs();
+            for path in paths {
+                match known.iter().find(|(_, dir)| Some(dir) == directory(&path).as_ref()) {
+                    Some((log, _)) if *log != LogId::METADATA => logs.insert(*log),
+                    _ => return BTreeSet::new(),
+                };
+            }
+        }
+        let platter = &self.nodes[id as usize].platter;
+        let is_free = |(log, _): &(LogId, String)| *log != LogId::METADATA && !logs.contains(log);
+        let free: BTreeSet<String> =
+            platter.logs().into_iter().filter(is_free).map(|(_, dir)| dir).collect();
+        let is_in = |path: &str| directory(path).is_some_and(|dir| free.contains(&dir));
+        platter.paths().into_iter().filter(|(_, path)| is_in(path)).map(|(file, _)| file).collect()
+    }
+
     /// The node that leads a log in the highest epoch.
     pub(super) fn leader(&self, log: LogId) -> Option<&Node> {
         let epoch = |node: &Node| node.shard.node().partitions().get(&log)?.leads();
@@ -70,7 +95,10 @@ impl World {
     fn leaderless(&self) -> Vec<LogId> {
         let Some(controller) = self.leader(LogId::METADATA) else { return vec![LogId::METADATA] };
         let metadata = &controller.shard.node().metadata();
-        let can_elect = |p: &&Partition| p.members.is_quorum(|id| metadata.has_replica(p, id.node));
+        let can_elect = |p: &&Partition| {
+            !self.may_have_lost_replicas()
+                || p.members.is_quorum(|id| metadata.has_replica(p, id.node))
+        };
         let partitions = metadata.topics().flat_map(|topic| &topic.partitions);
         let leaderless = partitions.filter(|partition| self.leader(partition.log).is_none());
         leaderless.filter(can_elect).map(|partition| partition.log).collect()

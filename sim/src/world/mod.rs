@@ -20,6 +20,9 @@
 //! | `backup` | backup, restore and import on a fork, and a broker on their result |
 //! | `held` | what the data directory holds that a run began on |
 //! | `audit` | an auditor who reads everything through the wire |
+//! | `census`, `auditor` | the same for transactions, tables, offsets and settings |
+//! | `index_audit` | index files against their segments |
+//! | `causes` | what explains an error |
 //! | `rest` | everybody leaves, and what is left is written down |
 //! | `restart_audit` | processes die and others begin, and what each knows is written down |
 //! | `strikes` | faults begin and end, aimed at roles and moments |
@@ -36,14 +39,18 @@
 //! A world is `Clone`: it can be forked at any event.
 
 mod audit;
+mod auditor;
 mod availability;
 mod backup;
+mod causes;
+mod census;
 pub mod client;
 mod death;
 mod disk;
 mod fleet;
 mod health;
 mod held;
+mod index_audit;
 mod levels;
 mod net;
 mod node;
@@ -75,6 +82,8 @@ use crate::digest::Digest;
 use crate::failure::Failure;
 use crate::fault::{FAULTS, Strike};
 use crate::heap::{Heap, MS, Nanos};
+use crate::ledger::causes::Expiry;
+use crate::ledger::census::Intervals;
 use crate::ledger::fleet::Fleet;
 use crate::ledger::{Ledger, Retention, TopicNo};
 use crate::marks::Marks;
@@ -220,6 +229,7 @@ impl World {
         ledger.batch_bytes_max = scenario.storage.journal.batch_bytes_max() as i64;
         ledger.relaxed = is_relaxed(&scenario.broker);
         ledger.syncs_max = syncs_max(&scenario.storage.journal);
+        note_settings(&scenario, &mut ledger);
         let clients = clients(seed, &scenario, &mut ledger);
         let faults = scenario.faults.iter().enumerate();
         let strikes = faults.flat_map(|(n, f)| f.strikes(seed, n, scenario.nodes)).collect();
@@ -306,10 +316,13 @@ impl World {
         self.trace(what);
         match what {
             WorldEvent::Turn { node, life } => {
+                let before = self.marks;
+                self.note_space(node);
                 self.turn(node, life)?;
                 self.track_metadata();
                 self.follow_resizing(node)?;
-                self.strike_aimed(node);
+                let reached = self.new_marks(node, &before);
+                self.strike_aimed(node, reached);
             }
             WorldEvent::Timer { node, life } => self.timer(node, life),
             WorldEvent::Disk { node, life, lane } => self.disk_done(node, life, lane),
@@ -366,7 +379,9 @@ impl World {
     pub fn heal(&mut self) {
         self.stormy = false;
         (0..self.strikes.len()).for_each(|n| self.mend(n as u32));
-        self.aimed.clear();
+        for _ in std::mem::take(&mut self.aimed) {
+            self.ledger.tolerates("an aimed fault that never found its moment", true);
+        }
         self.finish_commands();
         for node in 0..self.nodes.len() as u32 {
             self.nodes[node as usize].refusals = 0;
@@ -398,6 +413,34 @@ fn retention(config: &BrokerConfig) -> Retention {
         ms: limit("log.retention.ms").filter(|ms| (0..LONG_MS).contains(ms)),
         bytes: limit("log.retention.bytes").filter(|bytes| *bytes >= 0),
     }
+}
+
+/// Tells the ledger when state expires, and how coordinators are laid out.
+fn note_settings(scenario: &Scenario, ledger: &mut Ledger) {
+    /// A pass with a longer interval, or a longer limit, has no effect within a run.
+    const LONG_MS: i64 = 60_000;
+    let config = &scenario.broker;
+    let given = |key: &str| config.given.get(key).and_then(|value| value.parse::<i64>().ok());
+    let short = |ms: Option<i64>| ms.filter(|ms| *ms < LONG_MS);
+    ledger.expiry = Expiry {
+        offsets_ms: Some(config.groups.retention_ms),
+        producers_ms: short(given("producer.id.expiration.ms")),
+        ids_ms: short(Some(config.transactions.id_ms)),
+        has_hit_producers: false,
+    };
+    // With too small a key map, a cleaning takes many passes, and each awaits a checkpoint.
+    let is_throttled = given("log.cleaner.io.max.bytes.per.second").is_some()
+        || scenario.limits.compaction_keys_max < 100;
+    ledger.intervals = Intervals {
+        retention_ms: config.retention_check_ms as i64,
+        producers_ms: config.producer_check_ms as i64,
+        ids_ms: config.transactional_id_check_ms as i64,
+        cleaner_ms: given("log.cleaner.backoff.ms").filter(|_| !is_throttled),
+    };
+    ledger.groups.are_swept = short(Some(config.groups.retention_check_ms as i64)).is_some();
+    ledger.groups.coordinators = config.groups.partitions as usize;
+    ledger.transactions.coordinators = config.transactions.partitions as usize;
+    ledger.insync_replicas_min = given("min.insync.replicas").unwrap_or(1);
 }
 
 /// The largest batch of topics that say nothing.

@@ -118,8 +118,10 @@ impl World {
         let Some(link) = self.links.find(conn) else { return };
         let node = &mut self.nodes[link.node as usize];
         let is_produce = frame.get(4..6) == Some(&[0, 0]) && frame.len() > 120;
-        if node.flips > 0 && is_produce && link.client.is_some() {
+        if let Some(client) = link.client.filter(|_| node.flips > 0 && is_produce) {
             node.flips -= 1;
+            let correlation = i32::from_be_bytes([frame[8], frame[9], frame[10], frame[11]]);
+            self.ledger.causes.flipped.insert((client, correlation));
             let at = frame.len() - 5 - self.net.index(4);
             frame[at] ^= 1 << self.net.below(8);
         }
@@ -274,7 +276,8 @@ impl World {
                 let peer = SocketAddr::from((Ipv4Addr::LOCALHOST, 40_000));
                 let client = link.client.map(|client| &self.clients[client as usize]);
                 let user = client.and_then(|client| client.user()).map(str::to_owned);
-                self.deliver(id, Event::Opened { conn, listener: ListenerId(0), peer });
+                let listener = ListenerId(client.map_or(0, |client| client.listener()).into());
+                self.deliver(id, Event::Opened { conn, listener, peer });
                 if let Some(subject) = user {
                     self.deliver(id, Event::Certified { conn, subject });
                 }

@@ -24,6 +24,7 @@ use sordini_core::seam::{
 use sordini_core::shard::Shard;
 use sordini_log::disk::Lane;
 use sordini_log::{LogId, Offset, Room};
+use sordini_marks::MarkCounts;
 use std::fmt;
 use std::sync::Arc;
 
@@ -113,6 +114,14 @@ pub struct Node {
     faults_at_boot: u64,
     /// Times that the disk was too full, when this process began.
     full_at_boot: u64,
+    /// When its disk was last nearly full, or refused a write.
+    pub(super) short_of_space_at: Option<Nanos>,
+    /// How many writes it had refused by the last turn.
+    pub(super) space_refusals: u64,
+    /// When the last fault that affects it ends, or has ended.
+    pub(super) disturbed_until: Option<Nanos>,
+    /// The marks of this process after its last turn.
+    pub(super) marks: MarkCounts,
     /// Whether a process ever listened: from then on a full disk is no reason to end.
     pub founded: bool,
     pub(crate) shard: Shard,
@@ -182,6 +191,10 @@ impl Node {
             held: [0; 3],
             faults_at_boot: 0,
             full_at_boot: 0,
+            short_of_space_at: None,
+            space_refusals: 0,
+            disturbed_until: None,
+            marks: MarkCounts::default(),
             founded: false,
             shard: shard(scenario, id, &Ledger::default(), [0; 32]),
             out: Outbox::default(),
@@ -255,6 +268,13 @@ impl Node {
         Now { mono: self.clock.mono(at), wall: self.clock.wall(at), disk_free: self.platter.free() }
     }
 
+    /// Whether an injected disk error explains a fatal error. A node that serves must survive a
+    /// failed read, and must name the write that failed.
+    fn is_failed_by_fault(&self, why: &str) -> bool {
+        let names_write = why.contains("injected EIO") && !why.contains("EIO: Read");
+        self.platter.counts.faults != self.faults_at_boot && (names_write || !self.listening)
+    }
+
     /// Whether a new data directory found no space: then a process says how much it needs, and ends.
     fn lacks_space_to_begin(&self) -> bool {
         !self.founded && self.platter.counts.full > self.full_at_boot
@@ -304,7 +324,7 @@ impl World {
         (node.up, node.powered, node.listening, node.stopping) = (true, true, false, false);
         node.listening_to_peers = false;
         node.clock.boot(self.now);
-        node.out = Outbox::default();
+        (node.out, node.marks) = (Outbox::default(), MarkCounts::default());
         node.faults_at_boot = node.platter.counts.faults;
         node.full_at_boot = node.platter.counts.full;
         (node.working, node.held) = ([0; 3], [0; 3]);
@@ -436,7 +456,7 @@ impl World {
                 }
                 Fact::Fatal(why)
                     if !self.looks.entry("never_fatal").or_default().excuses(
-                        node.platter.counts.faults != node.faults_at_boot
+                        node.is_failed_by_fault(why)
                             || node.may_refuse
                             || node.ruined && why.contains(OLDER_CHECKPOINT)
                             || node.lacks_space_to_begin()
@@ -457,6 +477,7 @@ impl World {
                     return Err(Failure::new("no_conflict", format!("node {id}: {what}")));
                 }
                 Fact::Drained => drained = true,
+                Fact::Leads { .. } => self.ledger.causes.failover_at = self.now,
                 Fact::Faulty { log, from, to } if !node.is_damaged(*log, *from, *to) => {
                     let what = format!(
                         "{log}: offsets {from}..{to} are reported corrupt, but faults did not \

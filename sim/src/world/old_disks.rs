@@ -56,6 +56,7 @@ impl World {
         let node = &mut self.nodes[id as usize];
         node.platter.restore(platter, strike);
         node.is_older_copy = true;
+        self.ledger.causes.has_lost_disk = true;
         self.bitten(id);
         self.replicas.lose_disk(id);
         self.boot(id);

@@ -1,12 +1,16 @@
 //! Everybody leaves, everything comes to rest, and what is left is written down for a check.
 
-use super::{World, held};
+use super::{Node, World, held};
 use crate::failure::Failure;
 use crate::heap::{MS, Nanos, SECOND};
 use crate::ledger::Leftovers;
+use crate::ledger::census::IdleLog;
 use crate::link::Piece;
+use sordini_btree::BTreeMap;
+use sordini_core::partition::Partition;
 use sordini_core::seam::{CloseReason, ConnId};
 use sordini_log::disk::Lane;
+use sordini_log::{LogId, Offset};
 
 /// After so long nothing is under way any more: what a full disk could not remove is looked for again after half of it.
 const REST: Nanos = 12 * SECOND;
@@ -30,7 +34,9 @@ impl World {
         // A slow link has much on its way.
         let ended = |world: &World| world.links.iter().next().is_none();
         self.run_until(LINGER, "resources", "the closing of all connections", ended)?;
+        let (since, ends) = (self.now, self.led_logs().map(|(_, p)| (p.log, p.end())).collect());
         self.settle()?;
+        self.note_idle_logs(since, &ends);
         self.ledger.remains.clear();
         let image = self.scenario.image.as_ref().map_or(0, |image| image.bytes_below("journal"));
         for node in self.nodes.iter().filter(|node| node.up) {
@@ -77,6 +83,35 @@ impl World {
             }
         }
         Ok(())
+    }
+
+    /// The leader's replica of every partition.
+    fn led_logs(&self) -> impl Iterator<Item = (&Node, &Partition)> {
+        let nodes = self.nodes.iter().filter(|node| node.listening);
+        let all = nodes.flat_map(|n| n.shard.node().partitions().values().map(move |p| (n, p)));
+        all.filter(|(_, partition)| partition.leads().is_some())
+    }
+
+    /// Records what each partition still holds. `ends` are their end offsets at `since`.
+    fn note_idle_logs(&mut self, since: Nanos, ends: &BTreeMap<LogId, Offset>) {
+        let rest_ms = ((self.now - since) / MS) as i64;
+        // Without clients, only transactions that time out append anything.
+        let timeout_ms = self.ledger.transactions.timeout_ms_max as i64 + 1000;
+        let idle = |(node, partition): (&Node, &Partition)| {
+            let segments = node.shard.node().storage().segments(partition.log).iter();
+            let kept = segments.filter(|s| s.bytes > 0 && s.next > partition.start());
+            let has_grown = ends.get(&partition.log) != Some(&partition.end());
+            IdleLog {
+                name: (partition.name.to_string(), partition.index),
+                node: node.id,
+                idle_ms: rest_ms - if has_grown { timeout_ms } else { 0 },
+                segments: kept.map(|segment| (segment.base.0 as i64, segment.bytes)).collect(),
+                producers: partition.producers.len(),
+            }
+        };
+        // A disk that stays full may keep the broker from deleting anything.
+        let has_space = |(node, _): &(&Node, _)| node.platter.capacity >= 1 << 30;
+        self.ledger.idle_logs = self.led_logs().filter(has_space).map(idle).collect();
     }
 
     /// The sum of the clean points of all replicas.

@@ -19,6 +19,7 @@ impl World {
             return Ok(());
         }
         self.run_until(PATIENCE, "liveness", "the catch-up of all replicas", World::is_level)?;
+        self.find_every_voter()?;
         let mut all = Vec::new();
         for (log, replicas) in self.replicas_by_log() {
             let name = format!("{}-{}", replicas[0].1.name, replicas[0].1.index);
@@ -45,7 +46,23 @@ impl World {
             states.iter_mut().for_each(|state| state.aborted.retain(|marker, _| *marker >= known));
             all.push((name, states));
         }
-        self.ledger.replicas = all;
+        self.ledger.replicas.extend(all);
+        Ok(())
+    }
+
+    /// The brokers say that all is replicated. Each voter must then have its log.
+    fn find_every_voter(&self) -> Result<(), Failure> {
+        let metadata = self.nodes[self.home(0) as usize].shard.node().metadata();
+        let topics = metadata.topics().flat_map(|t| t.partitions.iter().map(move |p| (t, p)));
+        for (topic, partition) in topics.filter(|(_, p)| self.leader(p.log).is_some()) {
+            let is_voter =
+                |node: &&Node| partition.members.voters.iter().any(|v| v.node.0 as u32 == node.id);
+            let lacks = |node: &&Node| !node.shard.node().partitions().contains_key(&partition.log);
+            if let Some(node) = self.members().filter(is_voter).find(lacks) {
+                let what = format!("node {} lacks its replica of {}", node.id, topic.name);
+                return Err(Failure::new("replicas_equal", what));
+            }
+        }
         Ok(())
     }
 

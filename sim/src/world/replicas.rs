@@ -5,7 +5,9 @@
 //! all that was ever committed; it begins at the same offset everywhere; what is committed is on the
 //! disks of a majority; and a process knows what the one before had durably.
 
+mod copies;
 mod horizons;
+mod sets;
 
 use super::{Node, World};
 use crate::failure::Failure;
@@ -28,6 +30,11 @@ pub struct Replicas {
     horizons: horizons::Horizons,
     /// What the disk of a node has of a log, as its process has said last.
     disks: BTreeMap<(u32, LogId), Disk>,
+    /// The same for replicas that have been replaced, whose votes may still be in transit.
+    former: BTreeMap<(LogId, ReplicaId), Disk>,
+    sets: sets::Sets,
+    /// The most that any replica of a log on a node has had durably.
+    synced: BTreeMap<(LogId, u32), Offset>,
     /// The replicas of each node at the last check, in the order of their logs.
     checked: BTreeMap<u32, Vec<Revision>>,
 }
@@ -91,6 +98,7 @@ impl World {
             return Ok(());
         }
         let first_epoch = self.scenario.limits.first_leader_epoch;
+        let is_calm = self.are_running_nodes_calm() && !self.may_have_lost_replicas();
         let World { nodes, replicas, looks, .. } = self;
         let node = &nodes[id as usize];
         let broken = |check: &'static str, partition: &Partition, what: String| {
@@ -107,6 +115,8 @@ impl World {
             for last in checked.iter().filter(is_removed) {
                 replicas.disks.entry((id, last.log)).and_modify(|disk| {
                     (disk.acked, disk.vote) = (disk.end, disk.pending_vote);
+                    let most = replicas.synced.entry((last.log, id)).or_default();
+                    *most = disk.end.max(*most);
                 });
             }
         }
@@ -128,6 +138,8 @@ impl World {
                 replicas.horizons.check(node)?;
             }
             let synced = node.shard.node().storage().synced(*log).0;
+            let most = replicas.synced.entry((*log, id)).or_default();
+            *most = synced.max(*most);
             let disk = Disk {
                 me: replica.me(),
                 life: node.life,
@@ -159,6 +171,16 @@ impl World {
                 true => None,
                 false => replicas.disks.insert((id, *log), disk),
             };
+            if let Some(before) = before.as_ref().filter(|before| before.me != replica.me()) {
+                replicas.former.insert((*log, before.me), before.clone());
+            }
+            let unclean = (&*partition.name == unclean::TOPIC).then(|| {
+                let running = nodes.iter().filter(|node| is_calm && node.listening);
+                sets::Unclean { running: running.map(|node| node.id).collect() }
+            });
+            if let Err((check, what)) = replicas.sets.observe(*log, replica, unclean, looks) {
+                return broken(check, partition, what);
+            }
             // A turn may commit or win an election first, and make other members durable after.
             let now = &replica.durable().configuration;
             let before = before.filter(|b| (b.me, b.life) == (replica.me(), node.life));
@@ -197,6 +219,8 @@ impl Replicas {
 
     /// The node has another disk.
     pub(super) fn lose_disk(&mut self, id: u32) {
+        let lost = self.disks.range((id, LogId(0))..=(id, LogId(u64::MAX)));
+        self.former.extend(lost.map(|((_, log), disk)| ((*log, disk.me), disk.clone())));
         self.disks.retain(|(node, _), _| *node != id);
     }
 
@@ -209,8 +233,10 @@ impl Replicas {
         members: [&Configuration; 2],
     ) -> Result<(), Broken> {
         let seen = self.logs.entry(history).or_default();
-        let disk =
-            |id: ReplicaId| self.disks.get(&(id.node.0 as u32, log)).filter(|disk| disk.me == id);
+        let disk = |id: ReplicaId| {
+            let current = self.disks.get(&(id.node.0 as u32, log)).filter(|disk| disk.me == id);
+            current.or_else(|| self.former.get(&(log, id)))
+        };
         if replica.serves() && seen.elected < Some(replica.epoch()) {
             seen.elected = Some(replica.epoch());
             is_elected(replica, members, disk)?;
@@ -236,7 +262,7 @@ fn is_elected<'a>(
     }
     let own = (leader.durable().log_epoch, leader.log().end());
     let has_voted = |id: ReplicaId| {
-        disk(id).is_none_or(|Disk { hard, synced, vote, .. }| {
+        disk(id).is_some_and(|Disk { hard, synced, vote, .. }| {
             let is_for_it = *vote == (epoch, Some(me));
             hard.epoch > epoch || is_for_it && (hard.log_epoch, *synced) <= own
         })
@@ -299,7 +325,7 @@ impl Log {
         self.committed = committed;
         self.epoch = replica.log().epoch_before(committed).unwrap_or(0);
         let holds = |id: ReplicaId| {
-            disk(id).is_none_or(|d| d.hard.log_epoch >= epoch && d.acked >= committed)
+            disk(id).is_some_and(|d| d.hard.log_epoch >= epoch && d.acked >= committed)
         };
         if replica.speaks() && !members.iter().any(|members| members.is_quorum(holds)) {
             let what = format!("but is not durable on a majority of {:?}", members[1]);

@@ -1,13 +1,15 @@
 //! Processes at rest die, and others begin on their disks: what each of them knows is written down for a check.
 //!
-//! Twice a process is killed and the next one recovers. Then one ends within its recovery: it is killed, or the power fails.
+//! First the power of all nodes fails at once. Twice a process is then killed and the next one
+//! recovers. Then one ends within its recovery: it is killed, or the power fails.
 
 use super::{Death, Node, World};
 use crate::chance::{Chance, Entity, Purpose};
 use crate::failure::Failure;
 use crate::ledger::RestartSnapshots;
+use crate::ledger::replicas::Derived;
 use crate::platter::Fates;
-use sordini_core::snapshot::Snapshot;
+use sordini_core::partition::Partition;
 
 /// Every start reads the whole ring: with a larger one these would take longer than the run.
 const RING_BYTES_MAX: u64 = 32 << 20;
@@ -18,22 +20,57 @@ impl World {
         // What happens here says nothing of where the run went.
         let marks = self.marks;
         self.ledger.births.clear();
+        self.black_out()?;
         for id in self.nodes_to_restart() {
-            let node = &self.nodes[id as usize];
-            let ring =
-                node.platter.list().into_iter().filter(|(path, _)| path.starts_with("journal/"));
-            if node.up && ring.map(|(_, bytes)| bytes).sum::<u64>() <= RING_BYTES_MAX {
+            if self.nodes[id as usize].starts_quickly() {
                 let births = self.births(id)?;
                 self.ledger.births.push(births);
             }
         }
         self.marks = marks;
-        if self.scenario.cluster {
-            self.run_until(super::audit::PATIENCE, "converged", "convergence", |world| {
-                world.is_led() && world.is_whole()
-            })?;
+        self.await_cluster(|world| world.is_led() && world.is_whole())
+    }
+
+    fn await_cluster(&mut self, done: impl Fn(&World) -> bool) -> Result<(), Failure> {
+        match self.scenario.cluster {
+            true => self.run_until(super::audit::PATIENCE, "converged", "convergence", done),
+            false => Ok(()),
         }
-        Ok(())
+    }
+
+    /// All nodes with an intact and honest disk lose power in the same instant.
+    fn black_out(&mut self) -> Result<(), Failure> {
+        let is_intact = |node: &&Node| {
+            node.starts_quickly()
+                && node.platter.is_sound()
+                && !node.platter.may_lie()
+                && !node.ruined
+        };
+        let ids: Vec<u32> = self.members().filter(is_intact).map(|node| node.id).collect();
+        let mut all = Vec::new();
+        for id in &ids {
+            let mut births = RestartSnapshots { node: *id, ..RestartSnapshots::default() };
+            self.nodes[*id as usize].describe(RestartSnapshots::AT_REST, &mut births);
+            all.push((births, self.nodes[*id as usize].platter.counts.bites));
+            let chance = Chance::of(self.seed, Entity::Node(*id), Purpose::Fates);
+            let mut fates = Fates::draw(chance, false);
+            self.down(*id, Death::Power { midway: false, fate: &mut |what| fates.fate(what) });
+        }
+        ids.iter().for_each(|id| self.boot(*id));
+        while !all.is_empty() {
+            let is_ready = |world: &World, id: u32| world.nodes[id as usize].has_started();
+            let any = |world: &World| all.iter().any(|(births, _)| is_ready(world, births.node));
+            self.run_until(super::audit::PATIENCE, "liveness", "recovery", any)?;
+            let ready: Vec<_> = all.extract_if(.., |(b, _)| is_ready(self, b.node)).collect();
+            for (mut births, met) in ready {
+                let node = &self.nodes[births.node as usize];
+                node.describe("a power loss of all nodes", &mut births);
+                let bites = node.platter.counts.bites;
+                (births.harmed, births.misread) = (bites > 0, bites > met);
+                self.ledger.births.push(births);
+            }
+        }
+        self.await_cluster(World::is_level)
     }
 
     /// Every single node. Of a cluster one node, for speed; a damaged one might be replaced.
@@ -50,13 +87,14 @@ impl World {
     fn births(&mut self, id: u32) -> Result<RestartSnapshots, Failure> {
         let mut chance = Chance::of(self.seed, Entity::Node(id), Purpose::Audit);
         let node = &self.nodes[id as usize];
-        let mut lives = vec![(RestartSnapshots::AT_REST, node.shard.snapshot())];
+        let mut births = RestartSnapshots { node: id, ..RestartSnapshots::default() };
+        node.describe(RestartSnapshots::AT_REST, &mut births);
         let met = node.platter.counts.bites;
         let mut ops = 0;
         for how in ["the first restart", "the second restart"] {
             let before = self.nodes[id as usize].platter.counts.ops;
             self.down(id, Death::Kill);
-            lives.extend(self.born(id)?.map(|snapshot| (how, snapshot)));
+            self.born(id)?.describe(how, &mut births);
             ops = self.nodes[id as usize].platter.counts.ops - before;
         }
         self.down(id, Death::Kill);
@@ -76,20 +114,56 @@ impl World {
             true => "a restart after a power loss during recovery",
             false => "a restart after a crash during recovery",
         };
-        lives.extend(self.born(id)?.map(|snapshot| (how, snapshot)));
+        self.born(id)?.describe(how, &mut births);
         let bites = self.nodes[id as usize].platter.counts.bites;
-        Ok(RestartSnapshots { node: id, harmed: bites > 0, misread: bites > met, lives })
+        Ok(RestartSnapshots { harmed: bites > 0, misread: bites > met, ..births })
     }
 
-    /// What a process knows when it begins to listen; none if it refuses to, on a disk that is damaged.
-    fn born(&mut self, id: u32) -> Result<Option<Snapshot>, Failure> {
+    /// Starts a process, and waits until it listens or refuses to, on a disk that is damaged.
+    fn born(&mut self, id: u32) -> Result<&Node, Failure> {
         self.boot(id);
-        let done = |world: &World| {
-            let node = &world.nodes[id as usize];
-            node.listening && node.shard.node().groups().is_loaded() || node.is_lost()
-        };
+        let done = |world: &World| world.nodes[id as usize].has_started();
         self.run_until(super::audit::PATIENCE, "liveness", "recovery", done)?;
-        let node = &self.nodes[id as usize];
-        Ok(node.listening.then(|| node.shard.snapshot()))
+        Ok(&self.nodes[id as usize])
+    }
+}
+
+impl Node {
+    fn starts_quickly(&self) -> bool {
+        let ring = self.platter.list().into_iter().filter(|(path, _)| path.starts_with("journal/"));
+        self.up && ring.map(|(_, bytes)| bytes).sum::<u64>() <= RING_BYTES_MAX
+    }
+
+    fn has_started(&self) -> bool {
+        self.listening && self.shard.node().groups().is_loaded() || self.is_lost()
+    }
+
+    /// Records what the process knows, if it serves.
+    fn describe(&self, how: &'static str, into: &mut RestartSnapshots) {
+        if !self.listening {
+            return;
+        }
+        let node = self.shard.node();
+        let derived = |partition: &Partition| {
+            let (start, end, transactions) =
+                (partition.start(), partition.end(), &partition.transactions);
+            let first = |id| Some((id, transactions.first_of(id)?.max(start).0));
+            let aborted = transactions.aborted.between(start, end);
+            let history = partition.replicated.replica.log().history().entries().iter();
+            let epochs = history.map(|(epoch, at)| (start.0.max(*at), *epoch));
+            Derived {
+                start: start.0,
+                end: end.0,
+                open: transactions.open().filter_map(first).collect(),
+                aborted: aborted.map(|aborted| (aborted.marker.0, aborted.producer_id)).collect(),
+                aborted_from: transactions.aborted.unread().map_or(0, |file| file.last.0 + 1),
+                epochs: epochs.filter(|(at, _)| *at < end.0).collect(),
+                clean: node.storage().clean_point(partition.log).through.0,
+            }
+        };
+        let all =
+            node.partitions().values().map(|p| (format!("{}-{}", p.name, p.index), derived(p)));
+        into.derived.push(all.collect());
+        into.lives.push((how, self.shard.snapshot()));
     }
 }

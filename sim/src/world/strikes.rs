@@ -4,9 +4,11 @@ use super::{Actor, Kind, World, WorldEvent};
 use crate::chance::{Chance, Entity, Purpose};
 use crate::fault::Hit;
 use crate::fault::target::{Target, Trigger};
+use crate::marks::{MarkSet, Marks};
 use sordini_core::metadata::is_internal;
 use sordini_core::partition::Partition;
 use sordini_log::LogId;
+use sordini_marks::Mark;
 use std::sync::Arc;
 
 impl World {
@@ -17,6 +19,9 @@ impl World {
         if !spec.is_aimed() {
             return self.strike(n, strike.node);
         }
+        if spec.marks.is_some() {
+            return self.aimed.push(n);
+        }
         let mut nodes = (0..count).map(|step| (strike.node + step) % count);
         match nodes.find(|id| self.is_target(*id, &spec.target, spec.trigger)) {
             Some(node) => self.strike(n, node),
@@ -24,11 +29,27 @@ impl World {
         }
     }
 
+    /// The marks that a node has reached in its turn; `before` are the world's own until then.
+    pub(super) fn new_marks(&mut self, id: u32, before: &Marks) -> MarkSet {
+        let node = &mut self.nodes[id as usize];
+        let mut reached = MarkSet::between(before, &self.marks);
+        let now = node.shard.marks();
+        if node.up && now != node.marks {
+            reached = reached.with_core(&node.marks, &now);
+            if now.of(Mark::Compacted) > node.marks.of(Mark::Compacted) {
+                self.ledger.causes.compacted_at = Some(self.now);
+            }
+            node.marks = now;
+        }
+        reached
+    }
+
     /// After a node's turn: the first waiting strike that fits hits it.
-    pub(super) fn strike_aimed(&mut self, node: u32) {
+    pub(super) fn strike_aimed(&mut self, node: u32, reached: MarkSet) {
         let fits = |n: &u32| {
             let spec = &self.scenario.faults[self.strikes[*n as usize].spec];
-            self.is_target(node, &spec.target, spec.trigger)
+            spec.marks.is_none_or(|marks| marks.overlaps(reached))
+                && self.is_target(node, &spec.target, spec.trigger)
         };
         if let Some(index) = self.aimed.iter().position(fits) {
             let n = self.aimed.remove(index);
@@ -81,6 +102,7 @@ impl World {
         if harmed {
             self.struck[fault.row] += u64::from(!fault.fault.lies_in_wait());
             self.armed += 1;
+            self.disturb(node, fault.name(), hit.until);
             self.heap.push(hit.until, WorldEvent::Mend { n });
             self.strikes[n as usize].hit = Some(hit);
         }
@@ -95,6 +117,7 @@ impl World {
         fault.fault.mend(self, &mut hit);
         self.upsets += 1;
         if self.stormy && hit.until > self.now {
+            self.disturb(hit.node, fault.name(), hit.until);
             self.heap.push(hit.until, WorldEvent::Mend { n });
             self.strikes[n as usize].hit = Some(hit);
         }

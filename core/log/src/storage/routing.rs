@@ -11,6 +11,7 @@ use crate::log::Log;
 use crate::writer::{DirectoryOwner, DirectoryState};
 use sordini_btree::BTreeSet;
 use sordini_marks::Mark;
+use sordini_mutant::mutant;
 
 /// A log needs this fraction of `straight_bytes_min` for a direct write ...
 const LOG_SHARE: u64 = 4;
@@ -37,7 +38,7 @@ impl Storage {
             && log.dir.log != LogId::METADATA
             && home == (DirectoryState::Made, DirectoryOwner::Good)
             && log.vague.is_none()
-            && log.proof.is_some_and(|seq| seq <= self.durable)
+            && mutant!(S14, log.proof.is_some_and(|seq| seq <= self.durable), true)
             && !self.space.full
             && self.is_serving()
     }
@@ -78,6 +79,7 @@ impl Storage {
         if saved < needed.max(1) || !self.has_unsynced_bytes(min) {
             return false;
         }
+        self.marks.mark(Mark::DirectWriteBegun);
         self.marks.mark_if(Mark::StraightUnderLoad, saved < min);
         let log = self.logs.get_mut(&id).expect("it was just read");
         log.straight_end = log.end;

@@ -80,6 +80,7 @@ impl Storage {
     }
 
     fn cut(&mut self, log: LogId, to: Offset, frame: Frame) -> GroupSeq {
+        self.marks.mark(sordini_marks::Mark::LogTruncated);
         self.tell_until(log, to);
         let seq = self.put(frame);
         let entry = self.logs.get_mut(&log).expect("the log exists");

@@ -9,6 +9,7 @@ use crate::group::{Client, Draft, Groups, Leaves, Members, Refusal, Reply, Turn}
 use rand_core::Rng;
 use sordini_btree::BTreeSet;
 use sordini_log::Mono;
+use sordini_mutant::mutant;
 use sordini_wire::message::join_group::{
     JoinGroupRequest, JoinGroupRequestProtocol, JoinGroupResponse, JoinGroupResponseMember,
 };
@@ -320,7 +321,7 @@ impl Classic {
             Phase::Stable
                 if self.protocol == self.choose() && self.fits(draft, self.assigned_bytes()) =>
             {
-                self.save(draft);
+                mutant!(G08, self.save(draft), ());
                 self.take_joining(&new);
                 let skips = led && call.version >= MAY_SKIP;
                 let mut joined = self.joined(&new, skips);

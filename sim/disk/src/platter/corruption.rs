@@ -209,6 +209,18 @@ impl Platter {
         spots
     }
 
+    /// The path of each file that has a name.
+    pub fn paths(&self) -> Vec<(NodeId, String)> {
+        self.names.paths().into_iter().map(|(path, file)| (file, path)).collect()
+    }
+
+    /// The paths of the damaged files; `None` if files were lost.
+    pub fn damaged_paths(&self) -> Option<Vec<String>> {
+        let is_damaged = |file| self.files.get(&file).is_some_and(|f| f.veiled().next().is_some());
+        let damaged = self.paths().into_iter().filter(|(file, _)| is_damaged(*file));
+        (!self.has_lost_files).then(|| damaged.map(|(_, path)| path).collect())
+    }
+
     /// The sectors of the journal group that a block belongs to; `None` if that is not whole any more: what is left of a group of an
     /// earlier lap may lie around the newest one, which nothing proves to have been durable.
     pub fn group_of(&self, spot: &Spot) -> Option<Range<u64>> {

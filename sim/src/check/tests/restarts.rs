@@ -21,7 +21,7 @@ fn a_recovery_that_finds_something_else_is_seen() {
             let names = [RestartSnapshots::AT_REST, "second", "third", "fourth"];
             let mut lives = names.map(|name| (name, snapshot.clone())).to_vec();
             harm(&mut lives[n].1);
-            ledger.births.push(RestartSnapshots { node: 0, harmed: false, misread: false, lives });
+            ledger.births.push(RestartSnapshots { node: 0, lives, ..Default::default() });
         })
     };
     let known = |snapshot: &mut Snapshot, change: &dyn Fn(&mut Knowledge)| {
@@ -64,7 +64,12 @@ fn a_mark_of_damage_that_the_next_process_lacks_is_seen_on_a_harmed_disk_too() {
                 (RestartSnapshots::AT_REST, process(before)),
                 ("the next process", process(after)),
             ];
-            ledger.births.push(RestartSnapshots { node: 0, harmed: true, misread: false, lives });
+            ledger.births.push(RestartSnapshots {
+                node: 0,
+                harmed: true,
+                lives,
+                ..Default::default()
+            });
         })
     };
     assert!(found(&[(1, 3)], &[(1, 3)], 0).is_empty());

@@ -94,8 +94,8 @@ impl Offsets {
         };
         if let Some(&(id, offset)) = self.acked.get(&name) {
             let one = ctx.ledger.incarnations.find(id).expect("somebody was told of it");
-            // A clock step may expire the offset.
-            let is_lost = found < 0 && !one.may_be_gone && ctx.ledger.wall_jumped.is_none();
+            let may_expire = ctx.ledger.may_age(ctx.now, ctx.ledger.expiry.offsets_ms);
+            let is_lost = found < 0 && !one.may_be_gone && !may_expire;
             let is_gone = one.gone_ms.is_some_and(|gone| gone < ctx.asked_ms(asked));
             if is_lost || is_gone && found == offset {
                 let what =

@@ -2,7 +2,6 @@
 
 use super::wrong;
 use crate::failure::Failure;
-use crate::heap::Nanos;
 use crate::load::Outcome;
 use sordini_btree::BTreeMap;
 
@@ -42,8 +41,6 @@ pub(super) struct Transaction {
     pub until: BTreeMap<i32, i64>,
     /// Records that were read of it, by partition.
     pub seen: BTreeMap<i32, u32>,
-    /// When the broker may have heard of it first, and how many ms the nodes' clocks differed then.
-    pub begun: Option<(Nanos, u64)>,
     /// A partition and an offset where the client looks before the end: it has written there.
     pub look: Option<(i32, i64)>,
     /// Whether the client asks again for the end.

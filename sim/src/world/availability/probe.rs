@@ -6,6 +6,7 @@ use crate::chance::{Chance, Entity, Purpose};
 use crate::check::AVAILABLE;
 use crate::failure::Failure;
 use crate::heap::{MS, Nanos, SECOND};
+use crate::ledger::{Part, RecordId};
 use crate::load::transactional::create_topic;
 use crate::load::{Asked, wire};
 use crate::routing::{Destination, Routes};
@@ -15,7 +16,7 @@ use sordini_core::metadata::Partition;
 use sordini_core::node::coordinators::partition_of;
 use sordini_core::node::groups::OFFSETS_TOPIC;
 use sordini_core::node::transactions::TRANSACTION_TOPIC;
-use sordini_wire::batch::BatchBuilder;
+use sordini_wire::batch::{Batch, BatchBuilder};
 use sordini_wire::codec::Codec;
 use sordini_wire::message::Message;
 use sordini_wire::message::create_topics::CreateTopicsResponse;
@@ -68,6 +69,8 @@ pub(super) struct Probe<'a> {
     pub majority: &'a Majority,
     chance: Chance,
     timeout: Nanos,
+    /// How long a failover may take.
+    within: Nanos,
 }
 
 fn require(code: i16) -> Attempt<()> {
@@ -78,11 +81,19 @@ fn first<T>(items: Vec<T>) -> Attempt<T> {
     items.into_iter().next().ok_or(Miss::Retry("an empty response".into()))
 }
 
+/// Names the workloads' records. Those of the probe get number 0.
+fn own_or_probe(batch: &Batch, into: &mut Vec<(i64, RecordId)>) -> Result<(), String> {
+    if wire::by_value(batch, into).is_err() {
+        into.push((batch.base_offset(), RecordId(0)));
+    }
+    Ok(())
+}
+
 impl World {
     /// Produces, fetches, creates a topic, commits an offset and a transaction, and reads Metadata.
-    pub(super) fn probe(&mut self, majority: &Majority) -> Result<(), Failure> {
+    pub(super) fn probe(&mut self, majority: &Majority, within: Nanos) -> Result<(), Failure> {
         let chance = Chance::of(self.seed, Entity::World, Purpose::Content);
-        let probe = &mut Probe { world: self, majority, chance, timeout: TIMEOUT };
+        let probe = &mut Probe { world: self, majority, chance, timeout: TIMEOUT, within };
         let is_up = |probe: &mut Probe<'_>| match probe.world.informed(probe.majority) {
             Some(_) => Ok(()),
             None => Err(Miss::Retry("no node serves".into())),
@@ -116,7 +127,7 @@ impl Probe<'_> {
         grace: Nanos,
         mut attempt: impl FnMut(&mut Self) -> Attempt<T>,
     ) -> Result<Option<T>, Failure> {
-        let (began, bound) = (self.world.now, self.world.availability_bound() + grace);
+        let (began, bound) = (self.world.now, self.world.availability_bound(self.within) + grace);
         self.timeout = TIMEOUT + 20 * self.world.scenario.pace.sync;
         loop {
             if !self.is_possible(needs) {
@@ -262,6 +273,36 @@ impl Probe<'_> {
             let response: FetchResponse =
                 probe.ask(&wire::fetch(topic, index, start, 1000, 0), 12)?;
             require(first(first(response.responses)?.partitions)?.error_code)
+        })?;
+        self.find_last_acknowledged(topic, index)
+    }
+
+    /// The fork is dropped, so only this shows a record that the majority's failover has lost.
+    fn find_last_acknowledged(&mut self, topic: &str, index: i32) -> Result<(), Failure> {
+        let ledger = &self.world.ledger;
+        let known = ledger.named(topic).find(|topic| ledger.topics[usize::from(topic.0)].known);
+        let Some(part) = known.map(|topic| Part { topic, partition: index }) else { return Ok(()) };
+        let sent = ledger.sent().filter(|(_, sent)| sent.part == part);
+        let Some((offset, id)) = sent.filter_map(|(id, sent)| Some((sent.sure()?, id))).max()
+        else {
+            return Ok(());
+        };
+        let may_be_gone = offset < ledger.start_max(part);
+        let what = format!("Fetch of the last acknowledged record of {topic}-{index}");
+        self.operation(&what, &[Need::Records(topic, index)], 0, |probe| {
+            let response: FetchResponse =
+                probe.ask(&wire::fetch(topic, index, offset, 1, 0), 12)?;
+            let data = first(first(response.responses)?.partitions)?;
+            match wire::brought(&data, part, own_or_probe)? {
+                Err(1) if may_be_gone => Ok(()),
+                Err(code) => require(code),
+                Ok(view) if view.records.is_empty() => Err(Miss::Retry("no records".into())),
+                Ok(view) if view.at(offset) == Some(id) => Ok(()),
+                Ok(_) => {
+                    let what = format!("after a failover, {id:?} is not at {offset} of {part:?}");
+                    Err(Miss::Fatal(Failure::new("acked_durability", what)))
+                }
+            }
         })?;
         Ok(())
     }

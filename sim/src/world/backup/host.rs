@@ -61,12 +61,15 @@ impl<'a> Machine<'a> {
         self.chance.borrow_mut().below(bound)
     }
 
-    /// The load has outrun a backup, which may have used up most of the time. The operator stops
-    /// the writers, and begins again.
+    /// The load has outrun a backup. The operator stops the writers, and begins again.
     pub fn stop_writers(&self) {
         let world = &mut **self.world.borrow_mut();
         world.clients.iter_mut().for_each(|client| client.making = false);
-        self.deadline.set(world.now + PATIENCE);
+    }
+
+    /// A tool is started.
+    pub fn start_clock(&self) {
+        self.deadline.set(self.world.borrow().now + PATIENCE);
     }
 
     /// Lets the world go on.

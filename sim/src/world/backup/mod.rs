@@ -197,6 +197,7 @@ impl Trial<'_> {
             })
         };
         files.arm(trap);
+        self.machine.start_clock();
         let may_die = may_fail && self.machine.odds(1, 4);
         self.machine.die_after.set(may_die.then(|| self.machine.below(20)));
         let error = tool().err().map(|error| format!("{error:#}"));

@@ -1,0 +1,159 @@
+//! Why a client may get an error: what the simulator did to clocks, disks and requests.
+//!
+//! A workload accepts fencing, eviction or a storage error only while one of these explains it.
+//! Each acceptance is counted, so that a campaign shows how often it looked away.
+
+use super::Ledger;
+use crate::heap::{MS, Nanos};
+use sordini_btree::{BTreeMap, BTreeSet};
+
+/// The rate of a correct clock, in parts per million.
+const CORRECT_PACE: u64 = 1_000_000;
+
+/// Brokers count in whole milliseconds, and may lose so many to rounding.
+const ROUNDING_MS: u64 = 2;
+
+/// How often each tolerance was used.
+pub type Tolerated = BTreeMap<&'static str, u64>;
+
+/// See the module.
+#[derive(Clone, Debug, Default)]
+pub struct Causes {
+    /// Requests that were corrupted in transit, by client and correlation ID.
+    pub flipped: BTreeSet<(u32, i32)>,
+    /// When a process last ended, or a leadership began or ended.
+    pub failover_at: Nanos,
+    /// When a node last replaced segments by compacted ones.
+    pub compacted_at: Option<Nanos>,
+    /// Whether a disk was destroyed, or swapped for an older copy.
+    pub has_lost_disk: bool,
+    /// The lowest rate that any clock has had, if one has drifted.
+    pub slowest_pace: Option<u64>,
+    /// The partitions of a single node in which corrupt records were read.
+    pub damaged: BTreeSet<(String, i32)>,
+    /// What was accepted so far.
+    pub tolerated: Tolerated,
+}
+
+/// After how long idle state expires, ms. `None` if no expiry pass runs within a scenario.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Expiry {
+    /// Committed offsets.
+    pub offsets_ms: Option<i64>,
+    /// Producer IDs.
+    pub producers_ms: Option<i64>,
+    /// Transactional IDs.
+    pub ids_ms: Option<i64>,
+    /// Whether a producer ID may have expired while clients were at work.
+    pub has_hit_producers: bool,
+}
+
+/// Requests that each take an identity from its last holder: InitProducerId for a transactional ID,
+/// or the first JoinGroup of a static member's process.
+#[derive(Clone, Debug, Default)]
+pub struct Claims {
+    /// For each claim: the number of claims that had been sent when it ended.
+    ended: Vec<Option<usize>>,
+    /// How many more fences the claims without a response explain.
+    delayed: u32,
+}
+
+impl Claims {
+    /// A claim is sent. Returns its number.
+    pub fn send(&mut self) -> usize {
+        self.ended.push(None);
+        self.ended.len() - 1
+    }
+
+    /// It got a response.
+    pub fn answer(&mut self, claim: usize) {
+        self.ended[claim] = Some(self.ended.len());
+    }
+
+    /// Its connection is gone. It may still arrive, abort a transaction and then take the identity.
+    pub fn lose(&mut self, claim: usize) {
+        self.answer(claim);
+        self.delayed += 2;
+    }
+
+    /// Whether another claim may have taken effect after this one.
+    pub fn has_rival(&mut self, claim: usize) -> bool {
+        let overlaps = |(other, ended): (usize, &Option<usize>)| {
+            other != claim && ended.is_none_or(|sent| sent > claim)
+        };
+        if self.ended.iter().enumerate().rev().any(overlaps) {
+            return true;
+        }
+        let is_delayed = self.delayed > 0;
+        self.delayed -= u32::from(is_delayed);
+        is_delayed
+    }
+}
+
+impl Ledger {
+    /// Counts a tolerance if it applies, and returns whether it does.
+    pub fn tolerates(&mut self, name: &'static str, applies: bool) -> bool {
+        if applies {
+            *self.causes.tolerated.entry(name).or_default() += 1;
+        }
+        applies
+    }
+
+    /// The least virtual time in which some broker's clock can advance by `ms`.
+    pub fn soonest(&self, ms: u64) -> Nanos {
+        ms.saturating_sub(ROUNDING_MS) * CORRECT_PACE / self.fastest_pace.max(CORRECT_PACE) * MS
+    }
+
+    /// The virtual time in which every broker's clock has advanced by `ms`.
+    pub fn latest(&self, ms: u64) -> Nanos {
+        let pace = self.causes.slowest_pace.map_or(CORRECT_PACE, |pace| pace.min(CORRECT_PACE));
+        (ms + ROUNDING_MS) * MS * CORRECT_PACE / pace
+    }
+
+    /// Whether a broker's wall clock can have shown `limit_ms` or more for a span of virtual time.
+    pub fn may_age(&self, span: Nanos, limit_ms: Option<i64>) -> bool {
+        let age_ms = (span / MS + ROUNDING_MS) as i64 + self.ahead_ms + self.behind_ms;
+        limit_ms.is_some_and(|limit_ms| age_ms >= limit_ms)
+    }
+
+    /// Whether a producer ID may have expired by now.
+    pub fn may_have_expired_producers(&self, now: Nanos) -> bool {
+        self.may_age(now, self.expiry.producers_ms)
+    }
+
+    /// Whether corrupt records were read in any partition of a topic.
+    pub fn is_topic_damaged(&self, topic: &str) -> bool {
+        self.causes.damaged.iter().any(|(name, _)| name == topic)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_overlapping_or_lost_claim_is_a_rival() {
+        let mut claims = Claims::default();
+        let first = claims.send();
+        claims.answer(first);
+        let second = claims.send();
+        assert!(claims.has_rival(first));
+        claims.answer(second);
+        assert!(!claims.has_rival(second));
+        let (third, fourth) = (claims.send(), claims.send());
+        claims.answer(third);
+        claims.lose(fourth);
+        assert!(claims.has_rival(third) && claims.has_rival(fourth));
+        let fifth = claims.send();
+        claims.answer(fifth);
+        assert_eq!([(); 3].map(|()| claims.has_rival(fifth)), [true, true, false]);
+    }
+
+    #[test]
+    fn a_drifting_clock_widens_both_bounds() {
+        let mut ledger = Ledger::default();
+        assert_eq!((ledger.soonest(102), ledger.latest(98)), (100 * MS, 100 * MS));
+        (ledger.fastest_pace, ledger.causes.slowest_pace) = (2_000_000, Some(250_000));
+        assert_eq!((ledger.soonest(102), ledger.latest(98)), (50 * MS, 400 * MS));
+    }
+}

@@ -1,0 +1,277 @@
+//! A user on a SASL listener: it authenticates with PLAIN or SCRAM, re-authenticates or lets its
+//! session expire, tries its permissions, and produces against its quota.
+//!
+//! Each verdict must follow from what the `access` workload had set at some moment of the request.
+
+mod probes;
+
+use super::access::salted_password;
+use super::{Ask, Asked, ClientContext, Load, Outcome, Row, wire};
+use crate::chance::Chance;
+use crate::failure::Failure;
+use crate::heap::{MS, Nanos};
+use crate::ledger::access::{ACCESS, ALICE, BOB, NAMES, PASSWORD, PASSWORDS, QUOTA};
+use crate::routing::Destination;
+use crate::scenario::{BadInput, Params};
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
+use hmac::{Hmac, KeyInit, Mac};
+use probes::{PROBES, Probe};
+use sha2::{Digest, Sha256};
+use sordini_wire::message::sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
+use sordini_wire::message::sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
+use sordini_wire::primitive::{Reader, Str};
+use std::sync::Arc;
+
+/// Its row.
+pub const ROW: Row = Row {
+    name: "login",
+    about: "authenticates with SASL, re-authenticates, and tries its ACLs and its quota",
+    parameters: &[("scram", "true", "alice with SCRAM-SHA-256, or else bob with PLAIN")],
+    make,
+    draw,
+};
+
+const SESSION_MS: u64 = 500;
+const SETTINGS: &[(&str, &str)] = &[
+    ("listeners", "PLAINTEXT://:9092,SASL_PLAINTEXT://:9093"),
+    ("sasl.enabled.mechanisms", "PLAIN,SCRAM-SHA-256"),
+    (
+        "listener.name.sasl_plaintext.plain.sasl.jaas.config",
+        "org.apache.kafka.common.security.plain.PlainLoginModule required user_bob=\"secret\";",
+    ),
+    ("connections.max.reauth.ms", "500"),
+];
+
+const AUTHENTICATION_FAILED: i16 = 58;
+/// Covers the delay of a failed authentication, and the longest throttle time that it waits for.
+const PATIENCE_MS: u64 = 500;
+const CLIENT_FIRST: &str = "n=alice,r=nonce";
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+enum Stage {
+    #[default]
+    Handshake,
+    /// PLAIN's only message, or SCRAM's first.
+    First,
+    /// SCRAM's last message, after this one of the server.
+    Final(String),
+    Authenticated,
+    /// The broker is about to close the connection.
+    Refused,
+}
+
+#[derive(Clone, Debug, Default)]
+struct Login {
+    is_scram: bool,
+    wanted: Option<(Probe, &'static str)>,
+    is_asking: bool,
+    stage: Stage,
+    /// Whether this exchange uses a wrong password.
+    is_wrong: bool,
+    /// When the exchange began, by the wall clock, ms.
+    began_ms: i64,
+    /// When the last authentication was confirmed.
+    authenticated: Nanos,
+    /// After a throttled response, the broker serves nothing on this connection before then.
+    muted_until: Nanos,
+}
+
+fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
+    Ok(Arc::new(Login { is_scram: params.flag("scram")?.unwrap_or(true), ..Login::default() }))
+}
+
+fn draw(chance: &mut Chance) -> String {
+    format!("scram = {}\n", chance.odds(2, 3))
+}
+
+fn wrong(what: String) -> Failure {
+    Failure::new(crate::check::ACCESS, what)
+}
+
+fn hmac(key: &[u8], message: &str) -> Vec<u8> {
+    let mac = Hmac::<Sha256>::new_from_slice(key).expect("any key will do");
+    mac.chain_update(message).finalize().into_bytes().to_vec()
+}
+
+fn attribute<'a>(message: &'a str, prefix: &str) -> &'a str {
+    message.split(',').find_map(|part| part.strip_prefix(prefix)).unwrap_or_default()
+}
+
+/// The client-final-message of RFC 5802.
+fn client_final(server_first: &str, password: &str) -> String {
+    let bare = format!("c=biws,r={}", attribute(server_first, "r="));
+    let key = hmac(&salted_password(password), "Client Key");
+    let signature = hmac(&Sha256::digest(&key), &format!("{CLIENT_FIRST},{server_first},{bare}"));
+    let proof: Vec<u8> = key.iter().zip(signature).map(|(key, byte)| key ^ byte).collect();
+    format!("{bare},p={}", BASE64_STANDARD.encode(proof))
+}
+
+impl Login {
+    fn user(&self) -> &'static str {
+        if self.is_scram { ALICE } else { BOB }
+    }
+
+    fn request(
+        &mut self,
+        ctx: &mut ClientContext<'_>,
+        (probe, name): (Probe, &str),
+    ) -> Option<Ask> {
+        let token = match &self.stage {
+            Stage::Refused => return None,
+            Stage::Authenticated => return Some(probe.request(ctx, name)),
+            Stage::Handshake => {
+                (self.is_wrong, self.began_ms) = (ctx.chance.odds(1, 8), ctx.wall_ms);
+                let mechanism = Str::of(if self.is_scram { "SCRAM-SHA-256" } else { "PLAIN" });
+                return Some(ctx.ask(
+                    &SaslHandshakeRequest { mechanism, ..Default::default() },
+                    1,
+                    0,
+                ));
+            }
+            Stage::First if self.is_scram => format!("n,,{CLIENT_FIRST}"),
+            Stage::First => format!("\0{BOB}\0{}", if self.is_wrong { "wrong" } else { "secret" }),
+            Stage::Final(first) => {
+                // The iteration count names the password.
+                let is_chosen =
+                    |password: &&&str| (**password == attribute(first, "i=")) != self.is_wrong;
+                client_final(first, PASSWORDS.iter().find(is_chosen).unwrap_or(&"unknown"))
+            }
+        };
+        let auth_bytes = token.into();
+        Some(ctx.ask(&SaslAuthenticateRequest { auth_bytes, ..Default::default() }, 2, 0))
+    }
+
+    fn authenticated(
+        &mut self,
+        ctx: &mut ClientContext<'_>,
+        response: SaslAuthenticateResponse,
+    ) -> Result<Outcome, Failure> {
+        if self.is_scram && self.stage == Stage::First && response.error_code == 0 {
+            self.stage = Stage::Final(String::from_utf8_lossy(&response.auth_bytes).into_owned());
+            return Ok(Outcome::Step);
+        }
+        let used = match &self.stage {
+            Stage::Final(first) => attribute(first, "i="),
+            _ => "",
+        };
+        let possible = || ctx.ledger.configs.within((ACCESS, PASSWORD), self.began_ms, ctx.wall_ms);
+        let may_pass = !self.is_wrong && (!self.is_scram || possible().any(|p| p == Some(used)));
+        let may_fail = self.is_wrong || self.is_scram && possible().any(|p| p != Some(used));
+        match response.error_code {
+            0 if may_pass && response.session_lifetime_ms == SESSION_MS as i64 => {
+                (self.stage, self.authenticated) = (Stage::Authenticated, ctx.now);
+                Ok(Outcome::Step)
+            }
+            AUTHENTICATION_FAILED if may_fail => {
+                (self.stage, self.wanted) = (Stage::Refused, None);
+                Ok(Outcome::Refused(AUTHENTICATION_FAILED))
+            }
+            _ => {
+                let possible: Vec<_> = possible().collect();
+                Err(wrong(format!(
+                    "{self:?} got {response:?}; the password is one of {possible:?}"
+                )))
+            }
+        }
+    }
+
+    fn probed(
+        &mut self,
+        ctx: &mut ClientContext<'_>,
+        asked: &Asked,
+        body: &mut Reader,
+    ) -> Result<Outcome, Failure> {
+        let (probe, name) = self.wanted.take().expect("a request was sent");
+        let (is_allowed, throttle_ms) = probe.response(asked, body)?;
+        let (ledger, user, within) =
+            (&*ctx.ledger, self.user(), (ctx.asked_ms(asked), ctx.wall_ms));
+        let expected = match ledger.checks_rights {
+            true => ledger.is_authorized(user, probe.action(), probe.resource(name), within),
+            false => Some(true),
+        };
+        let what = if expected == Some(!is_allowed) {
+            if is_allowed { "was allowed" } else { "was denied" }
+        } else if asked.at > self.authenticated + ledger.latest(SESSION_MS) {
+            "was served after the session had expired"
+        } else if throttle_ms > 0 && !(self.is_scram && ledger.presence(QUOTA, within).0) {
+            "was throttled without a quota"
+        } else {
+            self.muted_until = asked.at + ledger.soonest(throttle_ms);
+            // A new connection is not muted.
+            return Ok(if throttle_ms < PATIENCE_MS {
+                Outcome::Success
+            } else {
+                Outcome::Unknown(0)
+            });
+        };
+        Err(wrong(format!("{probe:?} of {name} by {user} {what}")))
+    }
+}
+
+impl Load for Login {
+    fn fork(&self) -> Box<dyn Load> {
+        Box::new(self.clone())
+    }
+
+    fn sample(&mut self, ctx: &mut ClientContext<'_>) {
+        if self.wanted.is_some() {
+            return;
+        }
+        ctx.ledger.tally.begun += 1;
+        self.wanted = Some((*ctx.chance.pick(PROBES), *ctx.chance.pick(NAMES)));
+        let is_due = ctx.now > self.authenticated + SESSION_MS * MS * 3 / 4;
+        if self.stage == Stage::Authenticated && is_due && ctx.chance.odds(1, 2) {
+            self.stage = Stage::Handshake;
+        }
+    }
+
+    fn send(&mut self, ctx: &mut ClientContext<'_>) -> Option<Ask> {
+        let mut ask = self.request(ctx, self.wanted.filter(|_| !self.is_asking)?)?;
+        // The session belongs to the connection to the bootstrap node.
+        (self.is_asking, ask.to) = (true, Destination::Any);
+        ask.asked.patience = ctx.ledger.latest(PATIENCE_MS);
+        Some(ask)
+    }
+
+    fn classify(
+        &mut self,
+        ctx: &mut ClientContext<'_>,
+        asked: &Asked,
+        body: &mut Reader,
+    ) -> Result<Outcome, Failure> {
+        self.is_asking = false;
+        if ctx.now < self.muted_until && ctx.ledger.fastest_pace == 0 {
+            return Err(wrong(format!("{asked:?} was served within the throttle time")));
+        }
+        match self.stage {
+            Stage::Authenticated => self.probed(ctx, asked, body),
+            Stage::Handshake => {
+                let response: SaslHandshakeResponse = wire::decoded(body, asked.version)?;
+                self.stage = Stage::First;
+                match response.error_code {
+                    0 => Ok(Outcome::Step),
+                    code => Err(wrong(format!("SaslHandshake returned error {code}"))),
+                }
+            }
+            _ => self.authenticated(ctx, wire::decoded(body, asked.version)?),
+        }
+    }
+
+    fn lost(&mut self, ctx: &mut ClientContext<'_>) {
+        ctx.ledger.tally.unknown += u64::from(std::mem::take(&mut self.is_asking));
+        (self.stage, self.muted_until) = (Stage::Handshake, 0);
+    }
+
+    fn is_finished(&self) -> bool {
+        self.wanted.is_none()
+    }
+
+    fn listener(&self) -> u8 {
+        1
+    }
+
+    fn settings(&self) -> &'static [(&'static str, &'static str)] {
+        SETTINGS
+    }
+}

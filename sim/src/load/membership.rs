@@ -1,0 +1,95 @@
+//! What a group member knows of its membership, and the causes for which it may be evicted.
+
+use super::{Asked, ClientContext};
+use crate::failure::Failure;
+use crate::heap::Nanos;
+use sordini_wire::error::ErrorCode;
+
+/// The membership of one member ID.
+#[derive(Clone, Debug, Default)]
+pub struct Membership {
+    /// No timeout that could evict the member began before then. `None` until it joins.
+    anchor: Option<Nanos>,
+    /// Since when the coordinator's log has the member.
+    stored: Option<Nanos>,
+    /// When it first asked to join.
+    joined: Nanos,
+    /// Whether a request went unanswered.
+    pub has_lost: bool,
+    /// Whether that was a join, which may still arrive and give up the member's partitions.
+    pub has_lost_join: bool,
+    /// Whether it has asked to leave.
+    pub has_left: bool,
+}
+
+impl Membership {
+    /// A join is sent.
+    pub fn join(&mut self, now: Nanos) {
+        if self.anchor.is_none() {
+            (self.anchor, self.joined) = (Some(now), now);
+        }
+    }
+
+    /// The member will join again with the same ID.
+    pub fn restart(&mut self) {
+        (self.anchor, self.stored) = (None, None);
+    }
+
+    /// A heartbeat has succeeded, and the coordinator waits for nothing else from the member.
+    pub fn renew(&mut self, asked: &Asked) {
+        if !asked.is_stale_coordinator {
+            self.anchor = Some(asked.at);
+        }
+    }
+
+    /// A request has succeeded that only a stored member can make.
+    pub fn confirm(&mut self, ctx: &mut ClientContext<'_>, asked: &Asked, group: u32, id: &str) {
+        if !asked.is_stale_coordinator {
+            let since = *self.stored.get_or_insert(ctx.now);
+            ctx.ledger.groups.members.prove(group, ctx.client, id, (since, asked.at));
+        }
+    }
+
+    /// No timeout of `timeout_ms` or more can evict the member before then.
+    pub fn safe_until(&self, ctx: &ClientContext<'_>, timeout_ms: u64) -> Nanos {
+        self.anchor.map_or(0, |anchor| anchor + ctx.ledger.soonest(timeout_ms))
+    }
+
+    /// Until when nobody else may be given the member's partitions.
+    pub fn lease(&self, ctx: &ClientContext<'_>, timeout_ms: u64) -> Nanos {
+        if self.has_lost_join { 0 } else { self.safe_until(ctx, timeout_ms) }
+    }
+
+    /// The member is unknown or fenced, which needs a cause; the workload may know an `other`.
+    pub fn evicted(
+        &self,
+        ctx: &mut ClientContext<'_>,
+        (asked, code): (&Asked, i16),
+        (group, timeout_ms): (u32, u64),
+        other: impl FnOnce(&mut ClientContext<'_>) -> Option<&'static str>,
+    ) -> Result<(), Failure> {
+        let (groups, failover_at) = (&ctx.ledger.groups, ctx.ledger.causes.failover_at);
+        let may_forget = self.has_lost || failover_at >= self.joined || groups.may_restart(group);
+        let cause = if ctx.now >= self.safe_until(ctx, timeout_ms) {
+            Some("eviction after a session or rebalance timeout")
+        } else if self.has_left {
+            Some("eviction after a repeated leave")
+        } else if self.stored.is_none() && may_forget {
+            Some("eviction of a member that was not stored yet")
+        } else if asked.is_stale_coordinator {
+            Some("eviction by a deposed coordinator")
+        } else if groups.is_damaged(group) {
+            Some("eviction by a coordinator whose log is corrupt")
+        } else {
+            other(ctx)
+        };
+        let Some(cause) = cause else {
+            let (client, code) = (ctx.client, ErrorCode(code));
+            let what =
+                format!("client {client} got {code} for {asked:?} without a cause: {self:?}");
+            return Err(Failure::new("groups", what));
+        };
+        ctx.ledger.tolerates(cause, true);
+        Ok(())
+    }
+}

@@ -1,0 +1,114 @@
+//! Records the causes that the simulator creates, and judges the errors that need one.
+
+use super::World;
+use crate::check::CAUSED;
+use crate::failure::Failure;
+use crate::heap::{Nanos, SECOND};
+use crate::load::{Asked, Outcome};
+use crate::routing::Destination;
+use sordini_core::node::coordinators::partition_of;
+use sordini_core::node::groups::OFFSETS_TOPIC;
+use sordini_core::node::transactions::TRANSACTION_TOPIC;
+use sordini_wire::error::ErrorCode;
+use sordini_wire::message::Message;
+use sordini_wire::message::fetch::FetchRequest;
+
+/// No disk of this size fills up in a run.
+const AMPLE_BYTES: u64 = 1 << 30;
+
+/// A node notices within this time, by its own clock, that it has space again, ms.
+const SPACE_RETRY_MS: u64 = 6000;
+
+/// Faults that cut links, and so disturb both ends.
+const OF_LINKS: &[&str] = &["depose", "peer_link"];
+
+/// After so long, a node has recovered from a fault.
+const RECOVERY: Nanos = 3 * SECOND;
+
+impl World {
+    /// Before a turn: whether the node's disk is nearly full, or has refused a write.
+    pub(super) fn note_space(&mut self, id: u32) {
+        let node = &mut self.nodes[id as usize];
+        let refusals = node.platter.counts.full + node.platter.counts.refused;
+        let has_refused = std::mem::replace(&mut node.space_refusals, refusals) != refusals;
+        if has_refused || node.platter.capacity < AMPLE_BYTES {
+            node.short_of_space_at = Some(self.now);
+        }
+    }
+
+    /// A fault affects a node until then.
+    pub(super) fn disturb(&mut self, id: u32, fault: &str, until: Nanos) {
+        for node in self.nodes.iter_mut().filter(|n| n.id == id || OF_LINKS.contains(&fault)) {
+            node.disturbed_until = node.disturbed_until.max(Some(until));
+        }
+    }
+
+    /// Whether no fault has recently affected any node that is running.
+    pub(super) fn are_running_nodes_calm(&self) -> bool {
+        let running = self.nodes.iter().filter(|node| node.up);
+        running.filter_map(|node| node.disturbed_until).all(|until| until + RECOVERY < self.now)
+    }
+
+    /// Whether a fault has ever corrupted data, or failed a disk operation.
+    pub(super) fn has_harmed_a_disk(&self) -> bool {
+        self.nodes.iter().any(|node| {
+            let (platter, counts) = (&node.platter, node.platter.counts);
+            counts.faults + counts.bites > 0 || !platter.is_sound() || node.has_garbled_journal
+        })
+    }
+
+    /// Whether replicas may be gone for good: with their disk, or their node's registration.
+    pub(super) fn may_have_lost_replicas(&self) -> bool {
+        let fleet = &self.ledger.fleet;
+        self.ledger.causes.has_lost_disk || fleet.operator.is_some() || !fleet.leaving.is_empty()
+    }
+
+    /// Whether `to` is a coordinator, and `node` is not its latest leader.
+    pub(super) fn is_stale_coordinator(&self, node: u32, to: &Destination) -> bool {
+        let Destination::Coordinator(kind, key) = to else { return false };
+        let (topic, partitions) = match kind {
+            0 => (OFFSETS_TOPIC, self.ledger.groups.coordinators),
+            _ => (TRANSACTION_TOPIC, self.ledger.transactions.coordinators),
+        };
+        !self.is_current_leader(node, topic, partition_of(key, partitions))
+    }
+
+    /// Whether a storage error in response to this request has a cause.
+    fn explains_storage_error(&self, asked: &Asked) -> bool {
+        let since = asked.at.saturating_sub(self.ledger.latest(SPACE_RETRY_MS));
+        let is_full = self.nodes.iter().any(|node| node.short_of_space_at >= Some(since));
+        match asked.key {
+            FetchRequest::API_KEY => self.has_harmed_a_disk(),
+            _ => is_full || self.has_harmed_a_disk(),
+        }
+    }
+
+    /// Counts an error that a workload has accepted, and fails if it needs a cause and has none.
+    pub(super) fn judge_error(
+        &mut self,
+        client: u32,
+        asked: &Asked,
+        outcome: Outcome,
+    ) -> Result<(), Failure> {
+        let (Outcome::Unknown(code) | Outcome::Refused(code)) = outcome else { return Ok(()) };
+        let (name, is_explained) = match ErrorCode(code) {
+            ErrorCode::CORRUPT_MESSAGE => {
+                let is_flipped = self.ledger.causes.flipped.contains(&(client, asked.correlation));
+                ("CORRUPT_MESSAGE after a bit flip", is_flipped)
+            }
+            ErrorCode::KAFKA_STORAGE_ERROR => {
+                ("KAFKA_STORAGE_ERROR after a disk fault", self.explains_storage_error(asked))
+            }
+            ErrorCode::UNKNOWN_TOPIC_OR_PARTITION if outcome == Outcome::Unknown(code) => {
+                ("an unknown topic while metadata lag", true)
+            }
+            _ if code != 0 && outcome == Outcome::Unknown(code) => ("other retriable errors", true),
+            _ => return Ok(()),
+        };
+        if self.ledger.tolerates(name, is_explained) {
+            return Ok(());
+        }
+        let what = format!("client {client} got {} for {asked:?} without a cause", ErrorCode(code));
+        Err(Failure::new(CAUSED, what))
+    }
+}
