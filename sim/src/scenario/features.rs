@@ -124,8 +124,8 @@ fn moments(chance: &mut Chance, out: &mut String, shape: &Shape) {
         let own = own(chance, kind);
         let garbles =
             shape.is_cluster() && own.contains("over = true") && !shape.allows(GARBLED_JOURNAL);
-        if !garbles && !own.contains("while =") && !(shape.is_destructive && own.contains("drawn"))
-        {
+        let is_excluded = garbles || shape.is_destructive && own.contains("drawn");
+        if !is_excluded && !own.contains("while =") {
             let own = format!("{own}on = \"{}\"\n", on.join(" "));
             write_fault(out, kind, 1 + chance.below(3), (0, span_s), "20ms..500ms", &own);
         }
