@@ -3,6 +3,7 @@
 Every rewrite keeps the type of its expression, so the result compiles without type analysis.
 """
 
+import re
 from collections.abc import Iterator
 from dataclasses import dataclass
 
@@ -65,6 +66,8 @@ class Rewriter:
         self.path, self.source, self.mutants = path, source, mutants
         self.root = PARSER.parse(source).root_node
         self.mutable = {node.id for node in walk(self.root)}
+        # If the statement that consumes such an iterator were conditional, its borrow would last.
+        self.drains = re.findall(rb"let (?:mut )?(\w+) =[^;]*\.(?:drain|extract_if)\(", source)
 
     def rewrite(self) -> str:
         return self.source[: self.root.start_byte].decode() + self.render(self.root)
@@ -73,6 +76,9 @@ class Rewriter:
         code = " ".join(text(node).decode().split())[:100]
         self.mutants.append(Mutant(self.path, node.start_point[0] + 1, change.format(code)))
         return len(self.mutants) - 1
+
+    def drains_in(self, node: Node) -> bool:
+        return any(n.type == "identifier" and text(n) in self.drains for n in walk(node))
 
     def force(self, node: Node, wrong: str) -> str:
         number = self.add(node, f"`{{}}` is {wrong}")
@@ -91,7 +97,7 @@ class Rewriter:
             return text(node).decode()
         if node.type == "binary_expression":
             return self.binary(node)
-        if node.type == "expression_statement" and is_effect(node):
+        if node.type == "expression_statement" and is_effect(node) and not self.drains_in(node):
             number = self.add(node, "`{}` is left out")
             return f"if !{SWITCH}::hit({number}) {{ {self.children(node, {})} }}"
         condition = node.child_by_field_name("condition") if node.type == "if_expression" else None
