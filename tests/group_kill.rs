@@ -172,9 +172,9 @@ fn no_commit_is_lost_and_no_record_is_skipped_over_kill_9() {
         let texts: Vec<String> = texts.filter_map(whole).collect();
         texts.iter().flat_map(|text| text.lines()).map(|l| l.parse().expect("a number")).collect()
     };
-    while printed().len() < produced as usize {
-        let missing = (0..produced).find(|job| !printed().contains(job));
-        assert!(since.elapsed() < PATIENCE, "{missing:?} of {produced} was never printed");
+    let first_missing = |printed: BTreeSet<u32>| (0..produced).find(|job| !printed.contains(job));
+    while let Some(missing) = first_missing(printed()) {
+        assert!(since.elapsed() < PATIENCE, "{missing} of {produced} was never printed");
         std::thread::sleep(Duration::from_millis(100));
     }
     drop(members);

@@ -175,7 +175,8 @@ impl Commit {
         let mut memory = Aligned::new(bytes_max, 0);
         let mut writers = Vec::new();
         let mut at = 0;
-        while Instant::now() < until {
+        // At least two groups: a writer has counted the first once it is in the second.
+        while self.durable.load(Ordering::SeqCst) < 2 || Instant::now() < until {
             let mut gathered = self.lock();
             while gathered.records.is_empty() {
                 gathered = self.ready.wait(gathered).expect("a writer does not panic");
