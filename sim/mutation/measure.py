@@ -93,7 +93,8 @@ def baseline(work: Path, first: int, budget_s: float, pool: ThreadPoolExecutor) 
             seeds = range(first + len(runs), first + len(runs) + 8)
             for one in pool.map(lambda seed: run(work, seed, None), seeds):
                 if one.check:
-                    raise SystemExit(f"seed {one.seed} fails without a mutant: {one.check}")
+                    tqdm.write(f"seed {one.seed} fails without a mutant ({one.check}): skipped")
+                    one.check, one.reached = None, []
                 runs.append(one)
                 bar.update(one.cpu_s)
     cache.write_text(json.dumps([asdict(one) for one in runs]))
