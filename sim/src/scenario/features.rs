@@ -131,10 +131,15 @@ fn moments(chance: &mut Chance, out: &mut String, shape: &Shape) {
         }
     }
     // A small journal makes checkpoints frequent, and the first write after one is delicate.
-    if out.contains("group_bytes_max = 8192") && chance.odds(1, 4) {
-        *out += "[[load]]\nkind = \"produce\"\nrate = \"40/s\"\ntimeout = \"500ms\"\n\
-                 backoff = \"1ms\"\nrecords = \"1..8\"\nbytes = \"900..1100\"\n";
-        let over = !shape.is_cluster() || shape.allows(GARBLED_JOURNAL);
+    let over = !shape.is_cluster() || shape.allows(GARBLED_JOURNAL);
+    if out.contains("group_bytes_max = 8192") && chance.odds(1, if over { 2 } else { 8 }) {
+        // In a topic of its own, no small batch comes first.
+        let (from, to) = ("topic = { name = \"t\"", "topic = [{ name = \"t\"");
+        let line = out.lines().find(|line| line.starts_with(from)).expect("it is drawn first");
+        *out = out.replacen(line, &(line.replace(from, to) + ", { name = \"direct\" }]"), 1);
+        *out += "[[load]]\nkind = \"produce\"\ntopic = \"direct\"\nrate = \"40/s\"\n\
+                 timeout = \"500ms\"\nbackoff = \"1ms\"\nrecords = \"1..8\"\n\
+                 bytes = \"900..1100\"\n";
         let own = format!("over = {over}\non = \"DirectWriteBegun\"\n");
         let times = if shape.is_cluster() { 3 } else { 16 };
         write_fault(out, "torn_tail", times, (200, span_s), "1ms..20ms", &own);

@@ -28,6 +28,8 @@ use std::time::Duration;
 pub const LIVE: &str = "/live";
 /// A tool that is still waiting after so long hangs.
 const PATIENCE: Nanos = 120 * SECOND;
+/// Besides, it may use the network so often: twenty passes that fetch one batch at a time.
+const TRIPS_MAX: u64 = 30_000;
 /// One response in so many is lost.
 const LOSS_ONE_IN: u64 = 40;
 
@@ -69,7 +71,8 @@ impl<'a> Machine<'a> {
 
     /// A tool is started.
     pub fn start_clock(&self) {
-        self.deadline.set(self.world.borrow().now + PATIENCE);
+        let world = self.world.borrow();
+        self.deadline.set(world.now + PATIENCE + TRIPS_MAX * world.scenario.pace.net);
     }
 
     /// Lets the world go on.

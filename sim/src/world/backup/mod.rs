@@ -36,12 +36,13 @@ use std::time::Duration;
 const TARGET: &str = "/new";
 /// A directory that looks like a log's, and is the operator's.
 const FOREIGN: &str = "saved-1";
-/// The broker that starts on the result.
+/// The broker that starts on the result. It deletes nothing, not even what the restore has aborted.
 const RESTORED_BROKER: &str = r#"
 title = "a restored broker"
 [storage]
 size = "tiny"
 [broker]
+"log.cleaner.enable" = false
 "log.retention.ms" = -1
 "#;
 
