@@ -37,17 +37,13 @@ impl Membership {
 
     /// A heartbeat has succeeded, and the coordinator waits for nothing else from the member.
     pub fn renew(&mut self, asked: &Asked) {
-        if !asked.is_stale_coordinator {
-            self.anchor = Some(asked.at);
-        }
+        self.anchor = Some(asked.at);
     }
 
     /// A request has succeeded that only a stored member can make.
     pub fn confirm(&mut self, ctx: &mut ClientContext<'_>, asked: &Asked, group: u32, id: &str) {
-        if !asked.is_stale_coordinator {
-            let since = *self.stored.get_or_insert(ctx.now);
-            ctx.ledger.groups.members.prove(group, ctx.client, id, (since, asked.at));
-        }
+        let since = *self.stored.get_or_insert(ctx.now);
+        ctx.ledger.groups.members.prove(group, ctx.client, id, (since, asked.at));
     }
 
     /// No timeout of `timeout_ms` or more can evict the member before then.
@@ -76,8 +72,6 @@ impl Membership {
             Some("eviction after a repeated leave")
         } else if self.stored.is_none() && may_forget {
             Some("eviction of a member that was not stored yet")
-        } else if asked.is_stale_coordinator {
-            Some("eviction by a deposed coordinator")
         } else if groups.is_damaged(group) {
             Some("eviction by a coordinator whose log is corrupt")
         } else {

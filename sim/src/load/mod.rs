@@ -160,8 +160,6 @@ pub struct Asked {
     /// A Fetch that went to a follower or a deposed leader. As in Kafka, it returns only committed
     /// records, but the high watermark and the log start offset may be stale.
     pub is_stale_fetch: bool,
-    /// A request for a coordinator that went to another node, which may be deposed unawares.
-    pub is_stale_coordinator: bool,
 }
 
 impl fmt::Debug for Asked {
@@ -184,7 +182,6 @@ impl Asked {
             at,
             accepted: 0,
             is_stale_fetch: false,
-            is_stale_coordinator: false,
         }
     }
 }

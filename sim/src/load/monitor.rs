@@ -104,12 +104,7 @@ impl Monitor {
         let (version, within) = (asked.version, (asked.at, ctx.now));
         let empty = || Failure::new("wire", format!("the response to {asked:?} is empty"));
         let listed = |ctx: &mut ClientContext<'_>, group, api, members| {
-            if !ctx
-                .ledger
-                .tolerates("a description by a deposed coordinator", asked.is_stale_coordinator)
-            {
-                ctx.ledger.groups.members.listings.push(Listing { group, within, members, api });
-            }
+            ctx.ledger.groups.members.listings.push(Listing { group, within, members, api });
         };
         Ok(match act {
             Act::Offsets { group, is_stable } => {
@@ -152,7 +147,7 @@ impl Monitor {
                 if !matches!(found.error_code, 0 | TRANSACTIONAL_ID_NOT_FOUND) {
                     return Ok(found.error_code);
                 }
-                let may_be_older = asked.is_stale_coordinator || ctx.ledger.is_id_damaged(&id);
+                let may_be_older = ctx.ledger.is_id_damaged(&id);
                 if told.is_some_and(is_older) && !may_be_older {
                     let what =
                         format!("{found:?} is older than {told:?}, which a client was given");

@@ -5,10 +5,6 @@ use crate::check::CAUSED;
 use crate::failure::Failure;
 use crate::heap::{Nanos, SECOND};
 use crate::load::{Asked, Outcome};
-use crate::routing::Destination;
-use sordini_core::node::coordinators::partition_of;
-use sordini_core::node::groups::OFFSETS_TOPIC;
-use sordini_core::node::transactions::TRANSACTION_TOPIC;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::Message;
 use sordini_wire::message::fetch::FetchRequest;
@@ -61,16 +57,6 @@ impl World {
     pub(super) fn may_have_lost_replicas(&self) -> bool {
         let fleet = &self.ledger.fleet;
         self.ledger.causes.has_lost_disk || fleet.operator.is_some() || !fleet.leaving.is_empty()
-    }
-
-    /// Whether `to` is a coordinator, and `node` is not its latest leader.
-    pub(super) fn is_stale_coordinator(&self, node: u32, to: &Destination) -> bool {
-        let Destination::Coordinator(kind, key) = to else { return false };
-        let (topic, partitions) = match kind {
-            0 => (OFFSETS_TOPIC, self.ledger.groups.coordinators),
-            _ => (TRANSACTION_TOPIC, self.ledger.transactions.coordinators),
-        };
-        !self.is_current_leader(node, topic, partition_of(key, partitions))
     }
 
     /// Whether a storage error in response to this request has a cause.

@@ -359,7 +359,6 @@ impl World {
             asked.is_stale_fetch =
                 asked.key == FetchRequest::API_KEY && !self.is_current_leader(node, topic, *index);
         }
-        asked.is_stale_coordinator = self.is_stale_coordinator(node, &to);
         let conn = self.connection(id, node);
         if !asked.is_silent {
             let pending = Pending { asked, conn, since: self.now, response: None, unrouted };
