@@ -134,9 +134,11 @@ fn moments(chance: &mut Chance, out: &mut String, shape: &Shape) {
     let over = !shape.is_cluster() || shape.allows(GARBLED_JOURNAL);
     if out.contains("group_bytes_max = 8192") && chance.odds(1, if over { 2 } else { 8 }) {
         // In a topic of its own, no small batch comes first.
-        let (from, to) = ("topic = { name = \"t\"", "topic = [{ name = \"t\"");
-        let line = out.lines().find(|line| line.starts_with(from)).expect("it is drawn first");
-        *out = out.replacen(line, &(line.replace(from, to) + ", { name = \"direct\" }]"), 1);
+        let line = out.lines().find_map(|line| line.strip_prefix("topic = "));
+        let first = line.expect("it is drawn first");
+        // With as many partitions, since a client may have it created automatically.
+        let both = format!("[{first}, {}]", first.replace("\"t\"", "\"direct\""));
+        *out = out.replacen(first, &both, 1);
         *out += "[[load]]\nkind = \"produce\"\ntopic = \"direct\"\nrate = \"40/s\"\n\
                  timeout = \"500ms\"\nbackoff = \"1ms\"\nrecords = \"1..8\"\n\
                  bytes = \"900..1100\"\n";
