@@ -91,6 +91,19 @@ fn a_longer_replica_is_repaired_from_a_shorter_one() {
 }
 
 #[test]
+fn a_shorter_compacted_replica_does_not_hide_the_end_of_a_damaged_one() {
+    let dir = scratch();
+    let long = node(dir.path(), 1, &[&batches(0, 0..6)]);
+    let short = node(dir.path(), 2, &[&batches(0, 0..5)]);
+    for node in [&long, &short] {
+        fs::write(node.join("cleaner-offset-checkpoint"), "0\n1\nt 0 6\n").expect("written");
+    }
+    (1..4).for_each(|offset| damage(&long, offset, 65));
+    let refused = import(&[&short, &long], "a", &[]).err().expect("an error");
+    assert!(refused.contains("--skip-damaged"), "{refused}");
+}
+
+#[test]
 fn a_diverged_replica_gives_only_what_precedes_its_divergence() {
     let dir = scratch();
     let leader = node(dir.path(), 1, &[&[batches(0, 0..2), batches(1, 2..4)].concat()]);

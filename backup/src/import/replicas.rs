@@ -191,7 +191,9 @@ pub fn repair(disk: &dyn Disk, best: &KafkaLog, course: &Course) -> Result<Optio
         is_excerpt: true,
         ..stretch.segment.clone()
     };
-    let end = pieces.last().map_or(start, |(_, _, offsets)| offsets.end).max(best.end);
+    // The pieces may stop short of the best replica's end, where they cannot change back to it.
+    let best_end = best.end.max(surveys[0].end);
+    let end = pieces.last().map_or(start, |(_, _, offsets)| offsets.end).max(best_end);
     let compacted = pieces.iter().map(|(replica, ..)| surveys[*replica].log.compacted_through);
     let mut log = KafkaLog {
         start,
@@ -219,7 +221,7 @@ fn lost(surveys: &[Survey<'_>], pieces: &[Piece<'_>], all: Range<u64>) -> Vec<Ra
 }
 
 /// Kafka does not store where a log ends. An unreadable tail is made up for only if the repaired
-/// log has at least as many bytes from there on.
+/// log has at least as many bytes from there on. Below the clean point, sizes prove nothing.
 fn torn(
     disk: &dyn Disk,
     surveys: &[Survey<'_>],
@@ -236,7 +238,7 @@ fn torn(
             found += if batch.next_offset() as u64 > *end { batch.size() as u64 } else { 0 };
             Ok(ControlFlow::Continue(()))
         })?;
-        if found < unread {
+        if found < unread || *end < log.compacted_through {
             return Ok(damage.places.last().cloned());
         }
     }
