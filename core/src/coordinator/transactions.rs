@@ -288,6 +288,10 @@ impl Coordinators {
         if !self.transactions.is_loaded() || host.local.is_clustered() {
             return;
         }
+        // Such a state may be that of an earlier transaction, whose markers end no later one.
+        if self.transactions.runtime.states().any(Transactions::has_doubtful) {
+            return;
+        }
         self.transactions.is_swept = true;
         let known: BTreeMap<i64, &Saved> = self
             .transactions

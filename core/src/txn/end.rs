@@ -104,6 +104,11 @@ impl Transactions {
         !self.ending.is_empty()
     }
 
+    /// Whether a transaction is ending whose later records may be lost.
+    pub(crate) fn has_doubtful(&self) -> bool {
+        self.ending.iter().any(|id| self.by_id[id].is_doubtful)
+    }
+
     /// What partitions are to be told now of the transactions that are ending. The log is committed
     /// up to `committed`: what is not decided for good must not be told.
     pub fn carry_on(
