@@ -184,6 +184,7 @@ impl Shard {
             let client = Client { host: Some(session.peer.ip()), ..Client::default() };
             let request_context = RequestContext {
                 stalled_ms,
+                held_since: session.stalled_since,
                 bytes: frame.len(),
                 client,
                 principal: session.principal.clone(),

@@ -5,7 +5,7 @@ use crate::auth::Principal;
 use crate::base::ListenerId;
 use crate::group::Client;
 use crate::seam::{DiskOp, Fact, Job};
-use sordini_log::{LogId, Now, Offset};
+use sordini_log::{LogId, Mono, Now, Offset};
 
 /// The time of a step, and where its effects go.
 pub struct TurnContext<'a> {
@@ -26,6 +26,8 @@ pub struct TurnContext<'a> {
 pub struct RequestContext {
     /// How long it has been stalled or held, ms.
     pub stalled_ms: u64,
+    /// When it was first stalled or held.
+    pub(crate) held_since: Option<Mono>,
     /// Its size.
     pub bytes: usize,
     /// Its client id and address.

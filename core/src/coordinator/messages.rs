@@ -94,7 +94,7 @@ impl Coordinators {
             return None;
         }
         let joined = &mut replicas.partitions.leadership_mut(log)?.joined;
-        let answer = joined.answer(producer);
+        let answer = joined.answer_since(producer, ctx.request.held_since.unwrap_or(ctx.now.mono));
         if answer.is_none() {
             let number = self.barriers.next_number();
             if joined.ask(producer, number, ctx.now.mono) {

@@ -14,6 +14,8 @@ pub const ASK_AGAIN_MS: u64 = 200;
 const ASK_AGAIN_MS_MAX: u64 = 12_800;
 /// Nobody waits so long for an answer, ms.
 const FORGET_MS: u64 = 60_000;
+/// Refusals are dropped early once there are so many entries.
+const PRUNE_AT_MIN: usize = 64;
 
 /// What a coordinator has said.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,34 +34,69 @@ struct Question {
     at: Mono,
     interval_ms: u64,
     said: Said,
+    /// The refusal of the question before, and when that was asked.
+    earlier: Option<(Mono, Refusal)>,
     /// Whether each transaction of the producer has its own epoch (KIP-890).
     has_own_epoch: bool,
+}
+
+impl Question {
+    /// The latest refusal, and when its question was asked.
+    fn refusal(&self) -> Option<(Mono, Refusal)> {
+        match self.said {
+            Said::Nothing => self.earlier,
+            Said::Part(_) => None,
+            Said::Refused(why) => Some((self.at, why)),
+        }
+    }
 }
 
 /// Questions and answers, by id and epoch of the producer: one that was shut out may ask beside the
 /// one that has followed it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Joined(BTreeMap<(i64, i16), Question>);
+pub struct Joined {
+    questions: BTreeMap<(i64, i16), Question>,
+    /// How many entries the last pruning left.
+    pruned_to: usize,
+}
 
 impl Joined {
     /// Whether the partition is part of the producer's transaction.
     pub fn has(&self, Producer { id, epoch }: Producer) -> bool {
-        self.0.get(&(id, epoch)).is_some_and(|question| matches!(question.said, Said::Part(_)))
+        self.questions
+            .get(&(id, epoch))
+            .is_some_and(|question| matches!(question.said, Said::Part(_)))
     }
 
     /// Whether the sequence numbers of the producer's transaction are known to start at 0.
     pub fn starts_at_zero(&self, Producer { id, epoch }: Producer) -> bool {
-        self.0.get(&(id, epoch)).is_some_and(|question| question.has_own_epoch)
+        self.questions.get(&(id, epoch)).is_some_and(|question| question.has_own_epoch)
     }
 
-    /// What the coordinator has said of a producer; `None` if it must answer first. A refusal is
-    /// told once: there may be another answer the next time.
+    /// The answer for a request that has waited `since`; `None` if the coordinator must be asked.
+    ///
+    /// A refusal counts only if its question was asked during that wait, because the client may have
+    /// added the partition before it sent the request. Reading it does not use it up: a request for
+    /// two partitions could otherwise ask for each in turn, for ever.
+    pub fn answer_since(
+        &self,
+        Producer { id, epoch }: Producer,
+        since: Mono,
+    ) -> Option<Result<(), Refusal>> {
+        let question = self.questions.get(&(id, epoch))?;
+        if matches!(question.said, Said::Part(_)) {
+            return Some(Ok(()));
+        }
+        question.refusal().filter(|(asked, _)| *asked >= since).map(|(_, why)| Err(why))
+    }
+
+    /// The same for a caller that does not know since when it waits. It uses a refusal up.
     pub fn answer(&mut self, Producer { id, epoch }: Producer) -> Option<Result<(), Refusal>> {
-        match self.0.get(&(id, epoch))?.said {
+        match self.questions.get(&(id, epoch))?.said {
             Said::Nothing => None,
             Said::Part(_) => Some(Ok(())),
             Said::Refused(why) => {
-                self.0.remove(&(id, epoch));
+                self.questions.remove(&(id, epoch));
                 Some(Err(why))
             }
         }
@@ -67,18 +104,29 @@ impl Joined {
 
     /// Notes that the coordinator is asked now. False if it was a moment ago.
     pub fn ask(&mut self, Producer { id, epoch }: Producer, number: u64, now: Mono) -> bool {
-        let open = self.0.get(&(id, epoch)).filter(|known| known.said == Said::Nothing);
+        self.prune(now);
+        let known = self.questions.get(&(id, epoch));
+        let earlier = known.and_then(Question::refusal);
+        let open = known.filter(|known| known.said == Said::Nothing);
         if open.is_some_and(|open| now.ms_since(open.at) < open.interval_ms) {
             return false;
         }
         let (first, interval_ms) =
             open.map_or((number, ASK_AGAIN_MS), |open| (open.numbers.0, open.interval_ms));
         let (numbers, said) = ((first, number), Said::Nothing);
-        self.0.insert(
+        self.questions.insert(
             (id, epoch),
-            Question { numbers, at: now, interval_ms, said, has_own_epoch: false },
+            Question { numbers, at: now, interval_ms, said, earlier, has_own_epoch: false },
         );
         true
+    }
+
+    /// Bounds the refusals of made-up producers. A request that still needs one asks again.
+    fn prune(&mut self, now: Mono) {
+        if self.questions.len() >= PRUNE_AT_MIN.max(2 * self.pruned_to) {
+            self.questions.retain(|_, q| !matches!(q.said, Said::Refused(_)) || q.at == now);
+            self.pruned_to = self.questions.len();
+        }
     }
 
     /// The coordinator has responded. Returns whether the response counts.
@@ -88,7 +136,7 @@ impl Joined {
     /// refusal counts only for the last one: the client may have added the partition since.
     pub fn said(&mut self, join: &Join, done: Result<Offset, Refusal>) -> bool {
         let Producer { id, epoch } = join.producer;
-        let Some(question) = self.0.get_mut(&(id, epoch)) else { return false };
+        let Some(question) = self.questions.get_mut(&(id, epoch)) else { return false };
         let (first, last) = question.numbers;
         let is_overtaken = (first..last).contains(&join.number) && question.said == Said::Nothing;
         if is_overtaken && done.is_err() {
@@ -108,16 +156,16 @@ impl Joined {
     pub fn ended(&mut self, producer_id: i64, decided: Offset) -> bool {
         let all = (producer_id, i16::MIN)..=(producer_id, i16::MAX);
         let is_later = |known: &Question| matches!(known.said, Said::Part(at) if at >= decided);
-        let is_late = self.0.range(all.clone()).any(|(_, known)| is_later(known));
+        let is_late = self.questions.range(all.clone()).any(|(_, known)| is_later(known));
         if !is_late {
-            self.0.extract_if(all, |_, _| true).for_each(drop);
+            self.questions.extract_if(all, |_, _| true).for_each(drop);
         }
         !is_late
     }
 
     /// Forgets questions that nobody waits for any more.
     pub fn expire(&mut self, now: Mono) {
-        self.0.retain(|_, known| {
+        self.questions.retain(|_, known| {
             matches!(known.said, Said::Part(_)) || now.ms_since(known.at) < FORGET_MS
         });
     }
@@ -183,6 +231,30 @@ mod tests {
         assert!(joined.ended(WHO.id, Offset(6)));
         joined.said(&question(1), Ok(Offset(5)));
         assert!(!joined.has(WHO), "an answer that comes twice says nothing of what comes next");
+    }
+
+    #[test]
+    fn a_refusal_counts_for_all_requests_that_waited_when_it_was_asked_for() {
+        let (mut joined, refused) = (Joined::default(), Some(Err(Refusal::NotAdded)));
+        joined.ask(WHO, 1, at(5));
+        joined.said(&question(1), Err(Refusal::NotAdded));
+        let answers = |joined: &Joined| [4, 5, 6].map(|since| joined.answer_since(WHO, at(since)));
+        assert_eq!(answers(&joined), [refused, refused, None]);
+        assert!(joined.ask(WHO, 2, at(6)));
+        assert_eq!(answers(&joined), [refused, refused, None]);
+        joined.said(&question(2), Ok(Offset(9)));
+        assert_eq!(answers(&joined), [Some(Ok(())); 3]);
+    }
+
+    #[test]
+    fn refusals_of_many_producers_are_pruned() {
+        let mut joined = Joined::default();
+        for n in 0..1000 {
+            let producer = Producer { id: n as i64, epoch: 0 };
+            joined.ask(producer, n, at(n));
+            joined.said(&Join { producer, ..question(n) }, Err(Refusal::OtherProducer));
+        }
+        assert!(joined.questions.len() <= PRUNE_AT_MIN);
     }
 
     #[test]

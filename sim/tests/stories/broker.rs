@@ -207,17 +207,7 @@ impl Broker {
 
     /// Sends a request. Nothing but the broker's turn on it happens.
     pub fn send<M: Message>(&mut self, conn: ConnId, request: &M, version: i16) {
-        let header = RequestHeader {
-            request_api_key: M::API_KEY,
-            request_api_version: version,
-            ..RequestHeader::default()
-        };
-        let head = request_header_version(ApiKey(M::API_KEY), version).expect("an API we know");
-        let (header, body) = (header.to_bytes(head), request.to_bytes(version));
-        let mut bytes = BytesMut::new();
-        bytes.extend_from_slice(&((header.len() + body.len()) as i32).to_be_bytes());
-        bytes.extend_from_slice(&header);
-        bytes.extend_from_slice(&body);
+        let bytes = frame(request, version);
         self.turn(vec![Event::Bytes { conn, bytes }]);
     }
 
@@ -325,6 +315,22 @@ impl Broker {
         }
         Ok(Fetched { error: data.error_code, records })
     }
+}
+
+/// A request as it arrives.
+pub fn frame<M: Message>(request: &M, version: i16) -> BytesMut {
+    let header = RequestHeader {
+        request_api_key: M::API_KEY,
+        request_api_version: version,
+        ..RequestHeader::default()
+    };
+    let head = request_header_version(ApiKey(M::API_KEY), version).expect("an API we know");
+    let (header, body) = (header.to_bytes(head), request.to_bytes(version));
+    let mut bytes = BytesMut::new();
+    bytes.extend_from_slice(&((header.len() + body.len()) as i32).to_be_bytes());
+    bytes.extend_from_slice(&header);
+    bytes.extend_from_slice(&body);
+    bytes
 }
 
 /// What a fetch brought.

@@ -13,6 +13,7 @@ mod relaxed;
 mod stuck;
 mod trio;
 mod unclean;
+mod verification;
 
 use sordini_log::journal::JournalConfig;
 use sordini_log::storage::StorageConfig;

@@ -148,14 +148,11 @@ impl Node {
         producer: Producer,
         adds: bool,
     ) -> Option<Result<(), txn::Refusal>> {
-        self.coordinators.verify_partition(
-            &mut self.replicas,
-            &self.local,
-            ctx,
-            log,
-            (id, producer),
-            adds,
-        )
+        let known = self.replicas.partitions.leadership_mut(log)?.joined.answer(producer);
+        let (replicas, local) = (&mut self.replicas, &self.local);
+        known.or_else(|| {
+            self.coordinators.verify_partition(replicas, local, ctx, log, (id, producer), adds)
+        })
     }
 
     /// What a request for a busy transactional id waits for: the next commit in its log.
