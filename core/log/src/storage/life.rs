@@ -14,7 +14,7 @@ use super::remove::Removals;
 use super::replay::Rebuilt;
 use super::{Note, Recovered, Storage};
 use crate::disk::{BootStep, DiskError, DiskOp, DiskResult};
-use crate::id::{BootNumber, Epoch, GroupSeq};
+use crate::id::{BootNumber, Epoch, GroupSeq, Offset};
 use crate::io_errors::{Purpose, Verdict, verdict};
 use crate::journal::Frame;
 use crate::time::Now;
@@ -110,7 +110,8 @@ impl Storage {
         for log in logs.values() {
             self.cached_bytes += log.cache.bytes();
             self.space.unwritten_bytes += log.appended_bytes - log.written_bytes;
-            for batch in log.cache.from(log.written) {
+            // Those below the log start offset count as written, and must expire too.
+            for batch in log.cache.from(Offset(0)) {
                 self.cached.push(log.dir.log, batch.next, now.mono, self.config.cache_age_ms_max);
             }
         }
