@@ -137,3 +137,19 @@ fn a_missing_file_with_an_abort_marker_commits_nothing() {
     let (_, shell) = import(&[&holed, &other], "b", &[]).expect("imported");
     assert_eq!(shell.ok("consume t --committed --format %o,"), "2,4,");
 }
+
+#[test]
+fn damage_below_the_log_start_offset_does_not_count() {
+    let dir = scratch();
+    let only = node(dir.path(), 1, &[&batches(0, 0..5)]);
+    let start_at = |offset: u32| {
+        let lines = format!("0\n1\nt 0 {offset}\n");
+        fs::write(only.join("log-start-offset-checkpoint"), lines).expect("written");
+    };
+    damage(&only, 1, 65);
+    start_at(1);
+    assert!(import(&[&only], "a", &[]).is_err());
+    start_at(2);
+    let (_, shell) = import(&[&only], "b", &[]).expect("imported");
+    assert_eq!(shell.ok(RECORDS), "2=0,3=0,4=0,");
+}

@@ -95,7 +95,7 @@ impl<'a> Reader<'a, '_> {
             return Ok(self.damaged(from, "the file is missing"));
         }
         let (mut bytes, mut at, mut wanted) = (Vec::new(), from.position, PIECE_BYTES);
-        let known = self.damage.len();
+        let mut known = self.damage.len();
         while at < from.bytes {
             ensure!(!self.course.is_over.load(Relaxed), "cancelled");
             bytes.resize(wanted.min((from.bytes - at) as usize), 0);
@@ -119,6 +119,11 @@ impl<'a> Reader<'a, '_> {
                 if let Some(what) = self.wrong(&batch, from, position) {
                     let _ = self.damaged(from, &format!("the batch at byte {position}: {what}"));
                     continue;
+                }
+                // Whatever precedes this batch was deleted, so its damage loses nothing.
+                if base <= self.log.first() {
+                    self.damage.truncate(self.passed);
+                    known = known.min(self.passed);
                 }
                 let follows_damage = self.follows_damage(base);
                 if take(&batch, Origin { segment: from, position, follows_damage })?.is_break() {
