@@ -30,6 +30,8 @@ pub const LIVE: &str = "/live";
 const PATIENCE: Nanos = 120 * SECOND;
 /// Besides, it may use the network so often: twenty passes that fetch one batch at a time.
 const TRIPS_MAX: u64 = 30_000;
+/// After so long, the operator stops writers whose deletions make a backup repeat its passes.
+const LOADED_MAX: Nanos = 20 * SECOND;
 /// One response in so many is lost.
 const LOSS_ONE_IN: u64 = 40;
 
@@ -45,6 +47,8 @@ pub struct Machine<'a> {
     /// The number after which the tool is, perhaps while it has paused commits.
     pub die_after: Cell<Option<u64>>,
     deadline: Cell<Nanos>,
+    /// When the tool began, and how much retention and compaction had removed by then.
+    begun: Cell<(Nanos, u128)>,
 }
 
 impl<'a> Machine<'a> {
@@ -52,7 +56,8 @@ impl<'a> Machine<'a> {
         let (deadline, chance) = (Cell::new(world.now + PATIENCE), RefCell::new(chance));
         let (world, failure) = (RefCell::new(world), RefCell::default());
         let (kill_after, die_after) = (Cell::default(), Cell::default());
-        Machine { world, files, chance, failure, kill_after, die_after, deadline }
+        let begun = Cell::default();
+        Machine { world, files, chance, failure, kill_after, die_after, deadline, begun }
     }
 
     pub fn odds(&self, n: u64, m: u64) -> bool {
@@ -73,6 +78,7 @@ impl<'a> Machine<'a> {
     pub fn start_clock(&self) {
         let world = self.world.borrow();
         self.deadline.set(world.now + PATIENCE + TRIPS_MAX * world.scenario.pace.net);
+        self.begun.set((world.now, super::audit::removed(&world)));
     }
 
     /// Lets the world go on.
@@ -85,6 +91,11 @@ impl<'a> Machine<'a> {
             }
         }
         world.now = world.now.max(end);
+        // Where writers are faster than the copy, each pass takes longer than the one before.
+        let (begun, removed) = self.begun.get();
+        if end > begun + LOADED_MAX && super::audit::removed(world) != removed {
+            world.clients.iter_mut().for_each(|client| client.making = false);
+        }
         if end > self.deadline.get() {
             self.fail(super::failure("the tool is still waiting for the brokers"));
         }
