@@ -1,6 +1,6 @@
 //! `sordini sim nightly`: everything that can be run without thinking, for as long as one has time.
 //!
-//! Every scenario with its seeds; swarms of single nodes and of clusters, on seeds that nobody has run before; and some of
+//! Every scenario with its seeds; the swarm, then its clusters alone, on seeds that nobody has run before; and some of
 //! these seeds in two processes.
 //! What none of all these runs ever came to is named, and is a failure if there were enough of them. The first seed is printed, so that a night can be had again. With `--evidence` what the swarm came to is written down, on
 //! top of what the same program wrote there before.
@@ -32,7 +32,7 @@ pub fn run(args: &NightlyArgs) -> Result<Verdict> {
         marks: false,
     })?;
     let mut verdicts = vec![scenarios];
-    for (clusters, of_what) in [(false, "single nodes"), (true, "clusters")] {
+    for (clusters, of_what) in [(false, "single nodes and clusters"), (true, "clusters")] {
         let time = args.time / 2;
         print(&format!(
             "\nswarm of {of_what} for {} s, starting at seed {from}\n",

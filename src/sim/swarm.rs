@@ -5,8 +5,9 @@ use super::{INTERRUPTED, SWARM, Seeds, SwarmArgs, Verdict, repeat};
 use crate::interrupt;
 use crate::output::{Progress, print};
 use anyhow::Result;
-use sordini_sim::run::{Outcome, Watch, run as run_one};
+use sordini_sim::run::{Outcome, Watch, run as run_one, words};
 use sordini_sim::scenario::{FIRST_CLUSTER, Scenario, draw};
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, mpsc};
@@ -117,7 +118,12 @@ impl Workers<'_> {
                         let take = |seed| (seed < self.seeds.to).then(|| seed + 1);
                         let taken = next.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take);
                         let Ok(seed) = taken else { break };
-                        let outcome = run_one(&scenario(seed), seed, Watch::default());
+                        let drawn = catch_unwind(AssertUnwindSafe(|| scenario(seed)));
+                        let drawn = drawn.unwrap_or_else(|panic| {
+                            eprintln!("sordini: seed {seed} has no scenario: {}", words(&*panic));
+                            resume_unwind(panic)
+                        });
+                        let outcome = run_one(&drawn, seed, Watch::default());
                         if told.send((seed, outcome)).is_err() {
                             break;
                         }
