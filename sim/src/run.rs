@@ -99,7 +99,11 @@ pub fn run(scenario: &Arc<Scenario>, seed: u64, watch: Watch) -> Outcome {
 fn live(world: &mut World, watch: Watch) -> Result<(), Failure> {
     let span = world.scenario.span;
     let until = watch.until.unwrap_or(Nanos::MAX);
+    let mut report_at = Some(world.damage_report_at());
     while world.next().is_some_and(|(at, _)| at <= span.min(until)) {
+        if report_at.take_if(|at| *at <= world.now).is_some() {
+            world.check_damage_report()?;
+        }
         world.step()?;
     }
     if until < span {

@@ -48,6 +48,7 @@ pub enum Purpose {
     FileSystem,
     Features,
     Moments,
+    Journal,
 }
 
 impl Chance {

@@ -109,14 +109,15 @@ pub const OF_THE_RUN: &[(&str, &str)] = &[
         "rightly_elected",
         "a leader has durable votes from a majority whose logs are not ahead of its own",
     ),
-    ("one_leader", "election safety: at most one leader per partition and epoch"),
+    ("one_leader", "one leader per partition and epoch, and a deposed coordinator serves no reads"),
     ("leader_has_all", "leader completeness: a leader has every committed record"),
     ("logs_match", "log matching: an epoch starts at the same offset on all replicas"),
     ("majority_holds", "committed records are durable on a majority of replicas"),
     (COPIES, "an acks=all write is on min.insync.replicas disks when it is acknowledged"),
     (QUORUMS, "the quorums of successive replica sets intersect"),
     (SURVIVOR, "an unclean election chooses the longest log among the running voters"),
-    (INDEXES, "index files have an entry for each interval, and each entry is right"),
+    (INDEXES, "index files obey their interval and size limit, and each entry is right"),
+    (REPORTED, "an idle journal is sealed, and recovery reports a corrupt commit batch"),
     (CAUSED, "fencing, eviction and storage errors occur only while the simulator knows a cause"),
     (ACCESS, "logins, session lifetimes, ACLs and quotas are enforced as they were set"),
     ("disk_remembers", "durable state survives a restart"),
@@ -156,6 +157,8 @@ pub const QUORUMS: &str = "quorums_intersect";
 pub const SURVIVOR: &str = "best_survivor";
 /// The check of offset and time index files.
 pub const INDEXES: &str = "indexes_true";
+/// The check that corruption of the journal is never silent.
+pub const REPORTED: &str = "damage_reported";
 /// The check that an error has a cause.
 pub const CAUSED: &str = "errors_caused";
 /// The check of authentication, authorization and quotas.
@@ -215,7 +218,7 @@ pub fn idle(looks: &AllLooks, only_clusters: bool) -> Vec<&'static str> {
     let applies = |runs| runs == Runs::All || only_clusters && runs == Runs::Clusters;
     let is_excluded = |name| EXCLUSIONS.iter().any(|e| applies(e.runs) && e.names.contains(&name));
     let inline = ["answered_in_time", "disk_remembers", AVAILABLE, ELECTIONS, METADATA_TRUE];
-    let inline = inline.into_iter().chain([RESTORED, COPIES, QUORUMS, INDEXES]);
+    let inline = inline.into_iter().chain([RESTORED, COPIES, QUORUMS, INDEXES, REPORTED]);
     let names = CHECKS.iter().map(|check| check.name).chain(inline);
     let is_idle = |name| looks.get(name).is_none_or(|looks: &Looks| looks.judged == 0);
     names.filter(|name| !is_excluded(*name) && is_idle(*name)).collect()

@@ -81,7 +81,9 @@ impl Fault for Missing {
             // A replica may mark what it appends behind a hole too, and has that repaired.
             let is_open = is_cluster && last.next >= storage.checkpointed(log);
             let to = if is_open { u64::MAX } else { last.next.0 };
-            platter.lose(Damaged { log, from: first.base.0, to });
+            // A directory also has the files that a cleaning has replaced, for an older checkpoint.
+            let from = if matches!(self, Missing::Directory) { 0 } else { first.base.0 };
+            platter.lose(Damaged { log, from, to });
         }
         if !is_cluster {
             files.iter().filter(|path| path.ends_with(".log")).for_each(|path| platter.touch(path));

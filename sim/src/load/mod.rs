@@ -27,12 +27,14 @@ mod monitor;
 mod moves;
 mod new_topics;
 pub(crate) mod offsets;
+mod old_epochs;
 pub(crate) mod operator;
 mod pipelined;
 mod poll;
 mod produce;
 mod producer_ids;
 mod recreate;
+mod resubscribe;
 pub(crate) mod rights;
 mod seek;
 mod single;
@@ -261,12 +263,14 @@ pub const LOADS: &[Row] = &[
     monitor::ROW,
     moves::ROW,
     new_topics::ROW,
+    old_epochs::ROW,
     operator::ROW,
     pipelined::ROW,
     poll::ROW,
     produce::ROW,
     producer_ids::ROW,
     recreate::ROW,
+    resubscribe::ROW,
     rights::ROW,
     seek::ROW,
     spread::ROW,

@@ -368,6 +368,11 @@ pub fn topic(segment_ms: i64, tombstone_ms: i64) -> String {
     format!("{TRANSACTIONS}tables-{segment_ms}-{tombstone_ms}")
 }
 
+/// The `delete.retention.ms` of such a topic.
+pub fn tombstone_ms(topic: &str) -> Option<i64> {
+    topic.strip_prefix(TRANSACTIONS)?.strip_prefix("tables-")?.split_once('-')?.1.parse().ok()
+}
+
 fn id(ctx: &ClientContext<'_>) -> Str {
     Str::from(format!("table-{}", ctx.client))
 }

@@ -10,7 +10,8 @@ use crate::marks::MarkSet;
 use std::fmt::Write;
 
 /// The loads that are drawn here, and not with the others.
-pub(super) const DRAWN_HERE: &[&str] = &["access", "group_admin", "login", "monitor", "pipelined"];
+pub(super) const DRAWN_HERE: &[&str] =
+    &["access", "group_admin", "login", "monitor", "old_epochs", "pipelined", "resubscribe"];
 
 /// Faults that end a process or a leadership, which most rare moments are sensitive to.
 const ENDINGS: &[&str] = &["power_loss", "power_loss", "process_crash", "depose", "pause"];
@@ -62,6 +63,20 @@ pub(super) fn draw(seed: u64, out: &mut String, shape: &Shape) {
         let own = "role = \"segment\"\nspots = 3\neven = true\nbeside = true\n";
         write_fault(out, "bit_rot", 4, (1000, shape.span_s), "100ms..3s", own);
     }
+    if chance.odds(1, 10) {
+        add(chance, out, shape, "resubscribe");
+    }
+    if chance.odds(1, 10) {
+        // After a pause, the requests of all clients share a turn.
+        *out += "[[load]]\nkind = \"old_epochs\"\nclients = 3\nbackoff = \"20ms\"\n";
+        write_fault(out, "pause", 2, (500, shape.span_s), "100ms..200ms", "");
+    }
+    if shape.is_cluster() && shape.replicas == 2 && shape.allows("disk_lost") {
+        write_fault(out, "disk_lost", 3, (1000, shape.span_s), "100ms..500ms", "");
+    }
+    if !shape.is_cluster() && shape.allows("bit_rot") && chance.odds(1, 2) {
+        damage_and_restart(out, shape);
+    }
     moments(&mut Chance::of(seed, Entity::World, Purpose::Moments), out, shape);
 }
 
@@ -88,6 +103,22 @@ fn members(chance: &mut Chance, out: &mut String, shape: &Shape) {
         "1ms..50ms",
         own,
     );
+}
+
+/// A single node restarts on corrupt logs, with open transactions and while records are deleted.
+fn damage_and_restart(out: &mut String, shape: &Shape) {
+    for (kind, own) in [
+        ("consume", ""),
+        ("delete_records", "rate = \"10/s\"\nmost = 20\n"),
+        ("produce", ""),
+        ("transactions", "clients = 3\n"),
+    ] {
+        let _ = write!(out, "[[load]]\nkind = \"{kind}\"\nbackoff = \"20ms\"\n{own}");
+    }
+    write_fault(out, "process_crash", 8, (1000, shape.span_s), "1ms..20ms", "");
+    write_fault(out, "checkpoint", 8, (500, shape.span_s), "1ms..20ms", "");
+    let own = "role = \"segment\"\nspots = 30\neven = true\nrestart = true\nstays = true\n";
+    write_fault(out, "bit_rot", 4, (1000, shape.span_s), "1ms..20ms", own);
 }
 
 /// Producer and transactional IDs expire after the run, unless a clock jumps; offsets only then.

@@ -51,6 +51,10 @@ pub(super) fn draw(seed: u64, out: &mut String, shape: &Shape) {
         *out += "[[load]]\nkind = \"recreate\"\nrate = \"30/s\"\ntimeout = \"500ms\"\n\
                  backoff = \"20ms\"\nedge_names = true\n";
         let _ = writeln!(out, "names = {}", chance.pick(&[2, 3, 5]));
+        // So that the audit sees whether the caches of deleted logs were released.
+        if !out.contains("cache_age_ms_max") {
+            *out = out.replacen("[storage]\n", "[storage]\ncache_age_ms_max = 1000\n", 1);
+        }
     }
     for kind in DRAWN_HERE {
         if chance.odds(1, 3) {

@@ -46,6 +46,20 @@ const FOCUSES: &[Focus] = &[
             { kind = "depose", where = "NODE", when = "3400ms..3700ms", mend = "800ms..1s" },
         ]
     "# },
+    // A deposed coordinator with a slow clock still has clients after its successor is elected.
+    Focus { span_s: 4, is_destructive: false, fragment: r#"
+        broker = { "offsets.topic.num.partitions" = 3 }
+        load = [
+            { kind = "consumer_groups", group = 0, rate = "30/s", timeout = "200ms", backoff = "20ms" },
+            { kind = "consumer_groups", group = 1, rate = "30/s", timeout = "200ms", backoff = "20ms" },
+            { kind = "monitor", clients = 6, rate = "10/s", timeout = "200ms", backoff = "20ms" },
+            { kind = "old_epochs", clients = 3, rate = "5/s", timeout = "200ms", backoff = "20ms" },
+        ]
+        fault = [
+            { kind = "clock_drift", where = "NODE", ppm = -900000, when = "1200ms..1210ms", mend = "2500ms..2600ms" },
+            { kind = "depose", where = "NODE", when = "1200ms..1210ms", mend = "2500ms..2600ms" },
+        ]
+    "# },
     // Trimmed logs gain, lose and regain replicas.
     Focus { span_s: 4, is_destructive: false, fragment: r#"
         replicas = <1|1|2|3>

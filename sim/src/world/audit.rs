@@ -80,11 +80,16 @@ impl World {
         self.audit_image()?;
         self.stop_replacing_dead_nodes()?;
         self.come_to_rest()?;
+        self.audit_seals()?;
+        self.audit_caches()?;
+        self.audit_trimmed_segments()?;
+        self.nodes.iter().filter(|n| n.listening).try_for_each(Node::audit_trimmed_state)?;
         self.ledger.replicas.clear();
         self.ledger.censuses.clear();
         self.audit_replicas()?;
         self.audit_indexes()?;
         self.take_census("at rest")?;
+        self.clone().audit_closed_segments()?;
         // A node that dies from now on has nothing left to lose: that excuses nothing.
         let lives = self.ledger.lives.clone();
         self.be_reborn()?;
@@ -93,10 +98,12 @@ impl World {
             self.ledger.reread = self.views(Some(&views))?;
             self.take_census("after the restarts")?;
             self.audit_replicas()?;
+            self.await_open_transactions()?;
         }
         let scenario = std::sync::Arc::clone(&self.scenario);
         self.marks.count(Mark::TailLost, check::lost_tail(&self.ledger, &views));
-        check::all(&scenario.checks, &self.ledger, &views, &mut self.looks)
+        check::all(&scenario.checks, &self.ledger, &views, &mut self.looks)?;
+        self.audit_tombstones()
     }
 
     /// Reads every partition that clients know of; with `known`, only the last records of those, which a recovery has to do with.

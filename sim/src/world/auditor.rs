@@ -47,7 +47,7 @@ impl World {
     }
 
     /// Lets time pass.
-    fn pause(&mut self, span: Nanos) -> Result<(), Failure> {
+    pub(super) fn pause(&mut self, span: Nanos) -> Result<(), Failure> {
         let end = self.now + span;
         while self.next().is_some_and(|(at, _)| at <= end) {
             self.step()?;

@@ -62,7 +62,10 @@ impl World {
     }
 
     /// A whole partition, once every transaction in it has ended or timed out.
-    fn read_committed_log(&mut self, name: &LogName) -> Result<Option<CommittedLog>, Failure> {
+    pub(super) fn read_committed_log(
+        &mut self,
+        name: &LogName,
+    ) -> Result<Option<CommittedLog>, Failure> {
         let (topic, partition) = name;
         let (mut log, mut next) = (CommittedLog::default(), None);
         loop {

@@ -38,6 +38,8 @@ struct Pending {
     response: Option<Bytes>,
     /// Of a route lookup: the request that waits for it.
     unrouted: Option<Box<Ask>>,
+    /// The node that it was sent to, if that was a deposed coordinator.
+    deposed: Option<u32>,
 }
 
 /// A client.
@@ -361,7 +363,9 @@ impl World {
         }
         let conn = self.connection(id, node);
         if !asked.is_silent {
-            let pending = Pending { asked, conn, since: self.now, response: None, unrouted };
+            let deposed = self.is_deposed_coordinator(node, &to).then_some(node);
+            let pending =
+                Pending { asked, conn, since: self.now, response: None, unrouted, deposed };
             self.clients[id as usize].waiting.push_back(pending);
         }
         self.tell_as(Kind::Ask, Actor::Client(id), || {
@@ -422,7 +426,7 @@ impl World {
     }
 
     fn handle_responses(&mut self, id: u32) -> Result<(), Failure> {
-        while let Some(Pending { asked, response: Some(frame), unrouted, .. }) =
+        while let Some(Pending { asked, response: Some(frame), unrouted, deposed, .. }) =
             self.clients[id as usize].waiting.pop_front_if(|first| first.response.is_some())
         {
             let mut body = wire::opened(frame, &asked)?;
@@ -431,7 +435,9 @@ impl World {
                 self.send_request(id, *ask, None);
                 continue;
             }
-            match self.understand(id, &asked, &mut body)? {
+            let outcome = self.understand(id, &asked, &mut body)?;
+            deposed.map_or(Ok(()), |node| self.judge_deposed(node, &asked, outcome))?;
+            match outcome {
                 Outcome::Unknown(_) => self.give_up(id),
                 Outcome::Success | Outcome::Refused(_) => self.clients[id as usize].losses = 0,
                 Outcome::Step => {}

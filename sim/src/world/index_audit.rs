@@ -6,9 +6,11 @@ use super::{Node, World};
 use crate::check::INDEXES;
 use crate::failure::Failure;
 use sordini_btree::BTreeMap;
+use sordini_core::config::topic::TopicConfig;
 use sordini_log::LogId;
 use sordini_log::disk::{FileName, LogFile};
 use sordini_log::segment::{IndexEntry, Segment, TimeEntry};
+use sordini_marks::Mark;
 use sordini_wire::batch::walk;
 
 const DEFAULT_INTERVAL: u64 = 4096;
@@ -29,6 +31,8 @@ impl World {
         let touched = self.ledger.configs.touched().filter(|(_, key)| *key == INTERVAL);
         let all = touched.flat_map(|setting| self.ledger.numbers(setting, 0, (0, i64::MAX)));
         let interval = all.fold(default, i64::max) as u64;
+        let is_changed = |(_, key): (_, &str)| key.contains("index");
+        let is_constant = !self.ledger.configs.touched().any(is_changed);
         let looks = self.looks.entry(INDEXES).or_default();
         for node in self.nodes.iter().filter(|node| node.listening) {
             let counts = node.platter.counts;
@@ -43,7 +47,13 @@ impl World {
             for (log, partition) in node.shard.node().partitions() {
                 let segments = node.shard.node().storage().segments(*log).iter();
                 for segment in segments.filter(|s| s.bytes > 0 && s.next > partition.start()) {
-                    compare(node, *log, segment, interval).map_err(|what| {
+                    let mut compared = compare(node, *log, segment, interval);
+                    // A truncated segment keeps the entries of the batches that it has lost.
+                    let is_plain = node.life == 1 && node.marks.of(Mark::LogTruncated) == 0;
+                    if is_constant && is_plain && *log != LogId::METADATA {
+                        compared = compared.and_then(|()| obeys_limits(segment, &partition.config));
+                    }
+                    compared.map_err(|what| {
                         let (id, name, index) = (node.id, &partition.name, partition.index);
                         let what = format!("node {id}, {name}-{index}: {what}; {segment:?}");
                         Failure::new(INDEXES, what)
@@ -53,6 +63,19 @@ impl World {
         }
         Ok(())
     }
+}
+
+fn obeys_limits(segment: &Segment, config: &TopicConfig) -> Result<(), String> {
+    let (entries, interval) = (u64::from(segment.index_entries), config.index_interval_bytes);
+    // Compaction rewrites a segment whole, however many entries that takes.
+    let is_large = entries * size_of::<u64>() as u64 > u64::from(config.segment_index_bytes);
+    if is_large && !config.cleanup_compact {
+        return Err(format!("the offset index exceeds {} bytes", config.segment_index_bytes));
+    }
+    if entries.saturating_sub(2) * u64::from(interval) > segment.bytes {
+        return Err(format!("the offset index is too dense for an interval of {interval}"));
+    }
+    Ok(())
 }
 
 fn compare(node: &Node, log: LogId, segment: &Segment, interval: u64) -> Result<(), String> {

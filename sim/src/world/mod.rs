@@ -22,6 +22,9 @@
 //! | `audit` | an auditor who reads everything through the wire |
 //! | `census`, `auditor` | the same for transactions, tables, offsets and settings |
 //! | `index_audit` | index files against their segments |
+//! | `idle_audit` | what an idle node must have let go |
+//! | `journal_audit` | seals, and the report of a corrupt commit batch |
+//! | `deposed` | reads from a coordinator that was replaced |
 //! | `causes` | what explains an error |
 //! | `rest` | everybody leaves, and what is left is written down |
 //! | `restart_audit` | processes die and others begin, and what each knows is written down |
@@ -46,11 +49,14 @@ mod causes;
 mod census;
 pub mod client;
 mod death;
+mod deposed;
 mod disk;
 mod fleet;
 mod health;
 mod held;
+mod idle_audit;
 mod index_audit;
+mod journal_audit;
 mod levels;
 mod net;
 mod node;
@@ -429,8 +435,11 @@ fn note_settings(scenario: &Scenario, ledger: &mut Ledger) {
         has_hit_producers: false,
     };
     // With too small a key map, a cleaning takes many passes, and each awaits a checkpoint.
+    // Small pieces on a slow disk or slow workers throttle it too.
+    let piece_ms = (scenario.pace.disk + scenario.pace.work) / MS;
     let is_throttled = given("log.cleaner.io.max.bytes.per.second").is_some()
-        || scenario.limits.compaction_keys_max < 100;
+        || scenario.limits.compaction_keys_max < 100
+        || scenario.limits.compaction_piece_bytes.max(100) < 50 * piece_ms;
     ledger.intervals = Intervals {
         retention_ms: config.retention_check_ms as i64,
         producers_ms: config.producer_check_ms as i64,

@@ -443,7 +443,10 @@ impl World {
             let node = &mut self.nodes[id as usize];
             match &fact {
                 Fact::Fatal(_) if is_outdated => fatal = Some(Remedy::Upgrade),
-                Fact::Recovered { .. } => node.knows_the_time = true,
+                Fact::Recovered { .. } => {
+                    node.knows_the_time = true;
+                    node.audit_trimmed_state()?;
+                }
                 Fact::HighWatermark { log, offset } => {
                     self.watermarks.insert((id, *log), *offset);
                     continue;

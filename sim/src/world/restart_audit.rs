@@ -12,7 +12,7 @@ use crate::platter::Fates;
 use sordini_core::partition::Partition;
 
 /// Every start reads the whole ring: with a larger one these would take longer than the run.
-const RING_BYTES_MAX: u64 = 32 << 20;
+pub(super) const RING_BYTES_MAX: u64 = 32 << 20;
 
 impl World {
     /// Every process that is up is followed by others.
@@ -130,8 +130,7 @@ impl World {
 
 impl Node {
     fn starts_quickly(&self) -> bool {
-        let ring = self.platter.list().into_iter().filter(|(path, _)| path.starts_with("journal/"));
-        self.up && ring.map(|(_, bytes)| bytes).sum::<u64>() <= RING_BYTES_MAX
+        self.up && self.platter.journal_bytes() <= RING_BYTES_MAX
     }
 
     fn has_started(&self) -> bool {

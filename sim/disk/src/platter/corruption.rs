@@ -209,6 +209,42 @@ impl Platter {
         spots
     }
 
+    /// Whether any of the first `bytes` of a file wait for a sync.
+    pub fn is_dirty(&self, path: &str, bytes: u64) -> bool {
+        let file = self.names.find(path).and_then(|file| self.files.get(&file));
+        file.is_some_and(|file| file.is_dirty(0..bytes.div_ceil(SECTOR_BYTES)))
+    }
+
+    /// The size of the journal's files.
+    pub fn journal_bytes(&self) -> u64 {
+        let files = self.list().into_iter().filter(|(path, _)| path.starts_with("journal/"));
+        files.map(|(_, bytes)| bytes).sum()
+    }
+
+    /// The blocks of the journal's complete commit batches, by their sequence numbers.
+    pub fn commit_batches(&self) -> BTreeMap<u64, Vec<Spot>> {
+        let mut batches: BTreeMap<u64, (u32, Vec<Spot>)> = BTreeMap::new();
+        for (path, file) in self.names.paths() {
+            let content = self.files.get(&file).filter(|_| role_of(&path) == Some(Role::Journal));
+            // Block 0 is the file's header.
+            for n in 1..content.map_or(0, |content| content.len() / BLOCK_BYTES as u64) {
+                let spot = Spot { file, sectors: n * 8..n * 8 + 8 };
+                let Some(head) = self.head(&spot) else { continue };
+                batches.entry(head.group.0).or_insert((head.blocks, Vec::new())).1.push(spot);
+            }
+        }
+        let whole = batches.into_iter().filter(|(_, (count, all))| *count as usize == all.len());
+        whole.map(|(seq, (_, blocks))| (seq, blocks)).collect()
+    }
+
+    /// Whether the journal's last commit batch is a seal.
+    pub fn is_journal_sealed(&self) -> bool {
+        self.commit_batches().last_key_value().is_some_and(|(_, blocks)| {
+            let frames = self.frames_at(blocks[0].file, blocks[0].sectors.start);
+            frames.iter().any(|frame| matches!(frame, Frame::Seal))
+        })
+    }
+
     /// The path of each file that has a name.
     pub fn paths(&self) -> Vec<(NodeId, String)> {
         self.names.paths().into_iter().map(|(path, file)| (file, path)).collect()
