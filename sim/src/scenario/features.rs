@@ -77,6 +77,10 @@ pub(super) fn draw(seed: u64, out: &mut String, shape: &Shape) {
     if !shape.is_cluster() && shape.allows("bit_rot") && chance.odds(1, 2) {
         damage_and_restart(out, shape);
     }
+    let has_short_journal = out.contains("journal_file_bytes = 20480");
+    if !shape.is_cluster() && !shape.is_destructive && has_short_journal && chance.odds(1, 3) {
+        unsynced_checkpoints(out, shape);
+    }
     moments(&mut Chance::of(seed, Entity::World, Purpose::Moments), out, shape);
 }
 
@@ -119,6 +123,17 @@ fn damage_and_restart(out: &mut String, shape: &Shape) {
     write_fault(out, "checkpoint", 8, (500, shape.span_s), "1ms..20ms", "");
     let own = "role = \"segment\"\nspots = 30\neven = true\nrestart = true\nstays = true\n";
     write_fault(out, "bit_rot", 4, (1000, shape.span_s), "1ms..20ms", own);
+}
+
+/// A process dies before a checkpoint's name is durable, and its successors lose power.
+fn unsynced_checkpoints(out: &mut String, shape: &Shape) {
+    *out += "[[load]]\nkind = \"produce\"\nrate = \"100/s\"\nclients = 3\ntimeout = \"500ms\"\n\
+             bytes = \"0..1000\"\n";
+    let when = (300, shape.span_s.min(4));
+    let own = "verb = \"sync_dir\"\nrole = \"checkpoint\"\nend = \"kill\"\nrest = \"1us\"\n";
+    write_fault(out, "crash_at", 16, when, "2s", own);
+    let own = "every = \"2ms..80ms\"\npower = 16\nrest = \"1ms..2ms\"\n";
+    write_fault(out, "crash_storm", 8, when, "1s..2s", own);
 }
 
 /// Producer and transactional IDs expire after the run, unless a clock jumps; offsets only then.
