@@ -117,8 +117,26 @@ macro_rules! with_api_messages { ($callback:ident) => { $callback! {
     ListTransactions: list_transactions ListTransactionsRequest ListTransactionsResponse;
     ConsumerGroupHeartbeat: consumer_group_heartbeat ConsumerGroupHeartbeatRequest ConsumerGroupHeartbeatResponse;
     ConsumerGroupDescribe: consumer_group_describe ConsumerGroupDescribeRequest ConsumerGroupDescribeResponse;
+    GetTelemetrySubscriptions: get_telemetry_subscriptions
+        GetTelemetrySubscriptionsRequest GetTelemetrySubscriptionsResponse;
+    PushTelemetry: push_telemetry PushTelemetryRequest PushTelemetryResponse;
     ListConfigResources: list_config_resources ListConfigResourcesRequest ListConfigResourcesResponse;
     DescribeTopicPartitions: describe_topic_partitions DescribeTopicPartitionsRequest DescribeTopicPartitionsResponse;
+    ShareGroupHeartbeat: share_group_heartbeat
+        ShareGroupHeartbeatRequest ShareGroupHeartbeatResponse;
+    ShareGroupDescribe: share_group_describe ShareGroupDescribeRequest ShareGroupDescribeResponse;
+    ShareFetch: share_fetch ShareFetchRequest ShareFetchResponse;
+    ShareAcknowledge: share_acknowledge ShareAcknowledgeRequest ShareAcknowledgeResponse;
+    StreamsGroupHeartbeat: streams_group_heartbeat
+        StreamsGroupHeartbeatRequest StreamsGroupHeartbeatResponse;
+    StreamsGroupDescribe: streams_group_describe
+        StreamsGroupDescribeRequest StreamsGroupDescribeResponse;
+    DescribeShareGroupOffsets: describe_share_group_offsets
+        DescribeShareGroupOffsetsRequest DescribeShareGroupOffsetsResponse;
+    AlterShareGroupOffsets: alter_share_group_offsets
+        AlterShareGroupOffsetsRequest AlterShareGroupOffsetsResponse;
+    DeleteShareGroupOffsets: delete_share_group_offsets
+        DeleteShareGroupOffsetsRequest DeleteShareGroupOffsetsResponse;
 } }; }
 
 macro_rules! modules {
