@@ -10,12 +10,12 @@ const LAYERS: [(&str, bool); 9] = [
     ("acl auth config metadata quota seam", true),
     (
         "context fetch group introduction offsets partition partition_answers peers response \
-         session txn waits",
+         session share telemetry txn waits",
         true,
     ),
     ("replicas", false),
     ("admission controller", false),
-    ("coordinator maintenance read", false),
+    ("coordinator delivery maintenance read", false),
     ("node", false),
     ("api", false),
     ("report shard snapshot trace", true),

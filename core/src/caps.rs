@@ -10,6 +10,8 @@ pub struct Caps {
     pub group_bytes: u64,
     /// `max.transaction.state.bytes`: transactional ids and their partitions.
     pub transaction_bytes: u64,
+    /// `max.share.state.bytes`: share sessions, and the windows of the partitions that are led.
+    pub share_bytes: u64,
     /// `max.producer.states`: pairs of a producer id and a partition.
     pub producer_states: u64,
     /// `max.incremental.fetch.session.cache.partitions`: partitions in all fetch sessions.

@@ -7,6 +7,24 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
+/// What became of the records of share groups on this node.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ShareCounts {
+    /// Deliveries, and those among them that were not a record's first.
+    pub acquired: u64,
+    pub redelivered: u64,
+    pub accepted: u64,
+    /// Released by a member, or at the end of its session.
+    pub released: u64,
+    pub rejected: u64,
+    /// Locks that have expired.
+    pub expired: u64,
+    /// Given up at the delivery count limit.
+    pub exhausted: u64,
+    /// Written to a dead letter queue.
+    pub dead_lettered: u64,
+}
+
 /// What a partition has taken and given.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Traffic {

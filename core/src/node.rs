@@ -11,6 +11,7 @@ mod lifecycle;
 mod metadata;
 mod peers;
 mod replication;
+mod shares;
 mod state;
 
 pub use crate::context::{RequestContext, Stage, Ticket, TurnContext};
@@ -25,6 +26,7 @@ use crate::config::broker::BrokerConfig;
 use crate::context::Local;
 use crate::controller::{Controller, Drafting};
 use crate::coordinator::{Coordinators, Host, LoadRead};
+use crate::delivery::Deliveries;
 use crate::fetch::ReadError;
 use crate::limits::Limits;
 use crate::maintenance::Maintenance;
@@ -34,6 +36,7 @@ use crate::quota::Meters;
 use crate::read::Reads;
 use crate::replicas::Replicas;
 use crate::seam::{Completion, DiskError, Done, FileSlice, Lane, Outbox};
+use crate::telemetry::Telemetry;
 use crate::validation::Unfit;
 use crate::waits::{Served, Wait, Waits};
 use dynamic::DynamicSettings;
@@ -64,6 +67,8 @@ pub struct Node {
     pub(crate) coordinators: Coordinators,
     maintenance: Maintenance,
     pub(crate) reads: Reads,
+    pub(crate) deliveries: Deliveries,
+    pub(crate) telemetry: Telemetry,
     pub(crate) accounts: Accounts,
     settings: DynamicSettings,
     /// When the next tick of the cluster is due.
@@ -94,6 +99,8 @@ impl Node {
             coordinators: Coordinators::default(),
             maintenance: Maintenance::default(),
             reads: Reads::default(),
+            deliveries: Deliveries::default(),
+            telemetry: Telemetry::default(),
             settings: DynamicSettings::default(),
             tick_at: Mono::default(),
         }
@@ -200,6 +207,10 @@ impl Node {
                     LoadRead { index, log, result },
                 )
             }
+            Ticket::Share(number) => {
+                let (deliveries, mut env) = self.lend_deliveries(ctx);
+                deliveries.on_read(&mut env, number, result)
+            }
             Ticket::Groups(..) | Ticket::Transactions(..) => unreachable!("loads use `Load`"),
             Ticket::Follower(log, to) => {
                 self.replicas.on_follower_read(&self.local, &mut self.peers, ctx, (log, to), result)
@@ -298,6 +309,7 @@ impl Node {
             &mut self.waits,
             ctx,
         );
+        self.flush_shares(ctx);
         let (coordinators, controller, replicas, mut host) = self.lend_coordinators();
         coordinators.flush(controller, replicas, &mut host, ctx);
         self.maintenance.compact(&mut self.replicas, &self.local, ctx);
@@ -315,6 +327,8 @@ impl Node {
             self.waits.deadline(),
             self.cluster_deadline(),
             self.coordinators.deadline(),
+            self.coordinators.has_share_messages().then_some(Mono::default()),
+            self.deliveries.deadline(),
             self.maintenance.deadline(&self.replicas, &self.local),
         ];
         deadlines.into_iter().flatten().min()
@@ -359,12 +373,15 @@ impl Node {
     pub fn forget(&mut self, conn: ConnId) {
         self.waits.forget(conn);
         self.coordinators.connection_closed(conn);
+        self.deliveries.connection_closed(conn);
+        self.telemetry.connection_closed(conn);
     }
 
     /// Begins the last checkpoint, and responds to fetches with what there is.
     fn drain(&mut self, ctx: &mut TurnContext<'_>) {
         self.replicas.checkpoints.request(self.local.stage);
         self.local.stage = Stage::Draining;
+        self.deliveries.drain();
         self.reads.complete_idle_fetches(
             &mut self.replicas,
             &self.local,

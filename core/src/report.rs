@@ -7,11 +7,12 @@
 mod cluster;
 
 pub use crate::base::rows::{BrokerRow, GroupPlace, GroupRow, OffsetRow, PartitionRow, Row};
-pub use crate::base::rows::{ClusterRow, LedRow, ReplicationRow};
+pub use crate::base::rows::{ClientMetricsRow, ClusterRow, LedRow, ReplicationRow, ShareRow};
 pub use crate::base::{Condition, Readiness};
 use crate::node::Node;
 use crate::shard::Shard;
 use sordini_log::{LogId, Now, Room};
+use sordini_wire::primitive::Uuid;
 use std::ops::Bound;
 use std::sync::Arc;
 
@@ -31,6 +32,10 @@ pub enum Place {
     Replication(Arc<str>, usize),
     /// In this partition of `__consumer_offsets`, from its first group on or from where it says.
     Groups(i32, Option<GroupPlace>),
+    /// Behind the share partition with this number.
+    Shares(i64),
+    /// At or behind this client instance.
+    Clients(Bound<Uuid>),
     /// All was shown.
     End,
 }
@@ -52,6 +57,8 @@ impl Shard {
                     cluster::replication(node, (&topic, index), &mut left, into)
                 }
                 Place::Groups(index, within) => groups(node, index, within, &mut left, into),
+                Place::Shares(after) => shares(node, after, &mut left, into),
+                Place::Clients(after) => clients(node, now, after, &mut left, into),
                 Place::End => Place::End,
             };
         }
@@ -78,6 +85,9 @@ impl Shard {
             deleted: node.replicas.partitions.deleted_traffic(),
             refusals: self.refusals(),
             state_bytes: node.coordinators.coordinator_memory(),
+            shares: node.deliveries.counts(),
+            share_sessions: node.deliveries.sessions(),
+            share_bytes: node.deliveries.memory(),
         }
     }
 }
@@ -113,10 +123,10 @@ fn groups(
     left: &mut usize,
     into: &mut Vec<Row>,
 ) -> Place {
-    let Some((found, groups)) = node.groups().from(index) else { return Place::End };
+    let Some((found, groups)) = node.groups().from(index) else { return Place::Shares(0) };
     let within = within.filter(|_| found == index);
     let before = into.len();
-    let rest = groups.show(within, *left, into);
+    let rest = groups.show_all(node.metadata(), within, *left, into);
     for row in &mut into[before..] {
         if let Row::Offset(row) = row {
             let topic = node.metadata().topic(&row.topic);
@@ -129,6 +139,35 @@ fn groups(
     *left = left.saturating_sub((into.len() - before).max(1));
     match rest {
         Some(place) => Place::Groups(found, Some(place)),
-        None => found.checked_add(1).map_or(Place::End, |next| Place::Groups(next, None)),
+        None => found.checked_add(1).map_or(Place::Shares(0), |next| Place::Groups(next, None)),
     }
+}
+
+fn shares(node: &Node, after: i64, left: &mut usize, into: &mut Vec<Row>) -> Place {
+    for (number, row) in node.deliveries.rows(&node.replicas, after) {
+        into.push(Row::Share(row));
+        *left -= 1;
+        if *left == 0 {
+            return Place::Shares(number);
+        }
+    }
+    Place::Clients(Bound::Unbounded)
+}
+
+fn clients(
+    node: &Node,
+    now: Now,
+    after: Bound<Uuid>,
+    left: &mut usize,
+    into: &mut Vec<Row>,
+) -> Place {
+    for row in node.telemetry.rows(now.mono, after) {
+        let place = Place::Clients(Bound::Excluded(row.instance));
+        into.push(Row::ClientMetrics(row));
+        *left -= 1;
+        if *left == 0 {
+            return place;
+        }
+    }
+    Place::End
 }

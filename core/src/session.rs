@@ -168,7 +168,7 @@ impl Session {
     /// It is known who it is.
     pub fn let_in(&mut self, principal: Principal, proof: Proof, limits: &Limits) {
         self.principal = principal;
-        self.entry = Entry { stage: Stage::Open, proof: Some(proof) };
+        self.entry = Entry { stage: Stage::Open, proof: Some(proof), ..Entry::default() };
         self.splitter.limit(limits.request_bytes_max);
     }
 

@@ -190,6 +190,8 @@ impl Shard {
                 principal: session.principal.clone(),
                 listener: session.listener,
                 has_waited: session.has_waited,
+                port: session.peer.port(),
+                has_delegation_token: session.entry.has_delegation_token,
                 ..RequestContext::default()
             };
             let mut ctx = TurnContext { request: request_context, ..context(now, out) };
@@ -287,6 +289,7 @@ impl Shard {
     /// Hands the node's answers to their sessions. A session that has got room again is taken up in the same step.
     fn answer(&mut self, now: Now, out: &mut Outbox) {
         self.charge(now);
+        self.add_token_hmacs();
         let (sessions, requests) = (&mut self.sessions, &mut self.requests);
         let mut done = |key, since| requests.add(key, now.mono - since);
         let mut of_peers = Vec::new();

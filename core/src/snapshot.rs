@@ -25,6 +25,8 @@ pub struct Snapshot {
     pub queued: usize,
     /// Fetches that wait for data or for reads.
     pub fetches: usize,
+    /// What share sessions and their partitions take, in bytes.
+    pub share_memory: u64,
     /// Lookups of offsets that wait for reads.
     pub lookups: usize,
     /// Members that wait for others of their group.
@@ -85,7 +87,8 @@ impl Snapshot {
             parked,
             queued: node.replicas.validation.batches(),
             reads: node.replicas.disk_tasks.count(),
-            fetches,
+            fetches: fetches + node.deliveries.waiting(),
+            share_memory: node.deliveries.memory(),
             lookups,
             members,
             storage: node.storage().holdings(),

@@ -33,6 +33,8 @@ pub enum Served {
     Close(String),
     /// The request waits for something else.
     Waits(Wait),
+    /// Share delivery keeps the request, and completes it.
+    Later,
 }
 
 impl Served {
@@ -122,12 +124,15 @@ pub struct MovedLogs {
     pub for_sessions: Vec<LogId>,
     /// For the messages of coordinators.
     pub for_messages: Vec<LogId>,
+    /// For share delivery.
+    pub for_shares: Vec<LogId>,
 }
 
 impl MovedLogs {
     fn add(&mut self, log: LogId) {
         self.for_sessions.push(log);
         self.for_messages.push(log);
+        self.for_shares.push(log);
     }
 }
 
@@ -367,6 +372,7 @@ impl Waits {
 
     /// More can be said of a log than before: fetches that watch it look again.
     pub fn look_again(&mut self, log: LogId) {
+        self.moved_logs.for_shares.push(log);
         let watching = self.logs.get(&log).map(|of_log| &of_log.watching);
         self.moved.extend(watching.into_iter().flatten());
     }

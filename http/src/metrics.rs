@@ -4,7 +4,9 @@
 //! `kafka_exporter`. Metrics that Kafka lacks begin with `sordini_`. The format is simple enough to
 //! write here.
 
+mod clients;
 mod cluster;
+mod shares;
 
 use crate::process;
 use sordini_broker::Certificates;
@@ -154,6 +156,11 @@ pub fn page(
     levels(&mut text, broker);
     guards(&mut text, broker);
     of_certificates(&mut text, certificates);
+    let shares = report.rows().filter_map(|r| if let Row::Share(r) = r { Some(r) } else { None });
+    shares::write(&mut text, broker, &shares.collect::<Vec<_>>());
+    let pushed =
+        report.rows().filter_map(|r| if let Row::ClientMetrics(r) = r { Some(r) } else { None });
+    clients::write(&mut text, &pushed.collect::<Vec<_>>());
     text.one(
         "sordini_report_seconds",
         "gauge",

@@ -164,7 +164,7 @@ fn enter_group(
 ) -> Result<()> {
     let resource = Resource { kind: ResourceKind::Group, name: name.to_owned() };
     for (key, value) in settings {
-        let row = group::row(key).and_then(|row| table::broker(row.source));
+        let row = group::row(key).map(|row| row.spec());
         match row.is_some_and(|row| row.parse(value).is_ok()) {
             true => set(metadata, &resource, key, value)?,
             false => {
@@ -196,7 +196,10 @@ pub fn enter_topic(
         notes.push(format!("{name}: records that are only in tiered storage were not imported"));
     }
     if name == "__share_group_state" {
-        notes.push("share groups are not supported: their state is copied, but not used".into());
+        notes.push(
+            "the positions of share groups were not imported: set them with `sordini group reset`"
+                .into(),
+        );
     }
     for (key, value) in &settings {
         match table::topic(key).is_some_and(|row| row.parse(value).is_ok()) {

@@ -78,6 +78,10 @@ pub const FORMATS: &[Format] = &[
         // Written only from feature level 2 on.
         (Part::Section(section::METADATA), 2), (Part::Record(40), 0),
     ] },
+    // Written only from feature level 3 on.
+    Format { released: None, parts: &[
+        (Part::Section(section::METADATA), 3), (Part::Record(32), 0), (Part::Record(33), 0),
+    ] },
 ];
 
 /// Number of the format that this program writes.

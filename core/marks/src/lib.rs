@@ -78,6 +78,11 @@ table! {
     UncleanlyElected "a surviving replica continued a partition after an unclean election";
     DirectWriteBegun "a direct write to a segment was submitted";
     LogTruncated "a replica truncated or emptied its log";
+    ShareWindowLoaded "a leader loaded a share group's stored window";
+    ShareWriteSent "a leader began to write a share group's window";
+    ShareWindowFenced "a leader's write of a window was fenced";
+    ShareLockExpired "a share group member's lock expired";
+    DeadLettersSent "records were sent to a dead letter queue";
 }
 
 /// How often each was reached.

@@ -387,6 +387,46 @@ pub const MUTANTS: &[Mutant] = &[
         known_from: "Rust's own maps, and Go's",
     },
     Mutant {
+        id: "Q01",
+        change: "an acknowledgement is answered before its commit",
+        known_from: "any response sent from memory",
+    },
+    Mutant {
+        id: "Q02",
+        change: "a fenced leader's write of a share window is accepted",
+        known_from: "any state without an epoch",
+    },
+    Mutant {
+        id: "Q03",
+        change: "a lock's timer releases a record that was acknowledged",
+        known_from: "apache/kafka#20286",
+    },
+    Mutant {
+        id: "Q04",
+        change: "a share group delivers before its first position is stored",
+        known_from: "any lazy initialization",
+    },
+    Mutant {
+        id: "Q05",
+        change: "a record is archived without reaching its dead letter queue",
+        known_from: "any best-effort dead letter queue",
+    },
+    Mutant {
+        id: "Q06",
+        change: "a read_committed share group gets aborted records",
+        known_from: "any filter that is left to the client",
+    },
+    Mutant {
+        id: "Q07",
+        change: "a streams task is assigned while another member runs it",
+        known_from: "any assignment without revocation",
+    },
+    Mutant {
+        id: "Q08",
+        change: "a standby is placed in the process of its active task",
+        known_from: "any assignor that sees only members",
+    },
+    Mutant {
         id: "R01",
         change: "a Produce outlives its leader epoch and acknowledges a truncated record",
         known_from: "Sordini b834833",

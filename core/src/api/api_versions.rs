@@ -12,8 +12,10 @@ use super::{Stop, TABLE};
 use crate::base::Call;
 use crate::metadata::FeatureLevel;
 use crate::node::{Node, TurnContext};
+use crate::telemetry;
 use crate::txn::OWN_EPOCHS;
 use crate::waits::Served;
+use sordini_wire::api::ApiKey;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::api_versions::{
     ApiVersion, ApiVersionsRequest, ApiVersionsResponse, FinalizedFeatureKey, SupportedFeatureKey,
@@ -33,9 +35,12 @@ pub(super) const FIXED_FEATURES: [(&str, i16); 3] = [
     ("transaction.version", OWN_EPOCHS),
 ];
 
+/// Those that are enabled from feature level 3 on (KIP-932, KIP-1071).
+pub(super) const QUEUE_FEATURES: [(&str, i16); 2] = [("share.version", 1), ("streams.version", 1)];
+
 /// Kafka's other features. They are not advertised, which means level 0.
-pub(super) const DISABLED_FEATURES: [&str; 4] =
-    ["eligible.leader.replicas.version", "kraft.version", "share.version", "streams.version"];
+pub(super) const DISABLED_FEATURES: [&str; 2] =
+    ["eligible.leader.replicas.version", "kraft.version"];
 
 /// Serves a request.
 pub fn handle(
@@ -60,6 +65,9 @@ pub fn handle(
     let answer = if let Some(code) = refused {
         ApiVersionsResponse { error_code: code.0, ..ApiVersionsResponse::default() }
     } else {
+        if telemetry::is_subscribed(node.metadata()) {
+            node.telemetry.note_software(call.id.conn, software);
+        }
         describe(node)
     };
     Ok(Served::now(answer))
@@ -69,13 +77,22 @@ fn describe(node: &Node) -> ApiVersionsResponse {
     let (range, level) = (node.local.supported_levels(), node.metadata().feature_level());
     let own = (FeatureLevel::NAME, [range.min, range.max, level].map(|level| level.0 as i16));
     let fixed = FIXED_FEATURES.map(|(name, level)| (name, [level; 3]));
+    let has_queues = level >= FeatureLevel::QUEUES;
+    let queues = QUEUE_FEATURES.map(|(name, level)| (name, [level; 3]));
+    let queues = queues.into_iter().filter(|_| has_queues);
+    let mut api_keys = all();
+    // Some clients mishandle these APIs, so only a subscription exposes them.
+    if !telemetry::is_subscribed(node.metadata()) {
+        let hidden = [ApiKey::GET_TELEMETRY_SUBSCRIPTIONS.0, ApiKey::PUSH_TELEMETRY.0];
+        api_keys.retain(|api| !hidden.contains(&api.api_key));
+    }
     let mut response = ApiVersionsResponse {
-        api_keys: all(),
+        api_keys,
         // Clients keep the features with the highest epoch.
         finalized_features_epoch: i64::from(level.0 - FeatureLevel::BASE.0),
         ..ApiVersionsResponse::default()
     };
-    for (name, [min_version, max_version, level]) in fixed.into_iter().chain([own]) {
+    for (name, [min_version, max_version, level]) in fixed.into_iter().chain(queues).chain([own]) {
         response.supported_features.push(SupportedFeatureKey {
             name: Str::of(name),
             min_version,

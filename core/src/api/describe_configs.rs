@@ -10,6 +10,7 @@
 use super::alter_configs::permit;
 use super::refusal::Refusal;
 use crate::acl::Operation;
+use crate::config::client_metrics;
 use crate::config::group::{self, GroupRow};
 use crate::config::lookup::{Layer, Synonym};
 use crate::config::table::{self, Row, Type};
@@ -138,9 +139,10 @@ fn describe(admin: &Admin<'_>, asked: &DescribeConfigsResource) -> Result<Vec<En
             Err(Refusal::invalid("Group name must not be empty"))
         }
         Some(ResourceKind::Group) => Ok(of_group(admin, name)),
-        Some(ResourceKind::ClientMetrics) => {
-            Err(Refusal::invalid("client metrics are not supported"))
+        Some(ResourceKind::ClientMetrics) if name.is_empty() => {
+            Err(Refusal::invalid("Client metrics subscription name must not be empty"))
         }
+        Some(ResourceKind::ClientMetrics) => Ok(of_subscription(admin, name)),
         None => Err(Refusal::invalid(format!("unknown resource type {}", asked.resource_type))),
     }
 }
@@ -196,7 +198,7 @@ fn of_topic(admin: &Admin<'_>, asked: &DescribeConfigsResource) -> Vec<Entry> {
 }
 
 /// A broker's key; `value` is what is said, not parsed.
-fn broker_entry(row: &'static Row, said: Option<&str>, synonyms: Vec<Synonym>) -> Entry {
+fn broker_entry(row: &Row, said: Option<&str>, synonyms: Vec<Synonym>) -> Entry {
     let shown = |said: &str| row.parse(said).map_or(said.to_owned(), |value| value.to_string());
     let value = said.filter(|_| !row.sensitive()).map(shown);
     let read_only = !row.is_dynamic();
@@ -234,11 +236,15 @@ fn of_group(admin: &Admin<'_>, name: &str) -> Vec<Entry> {
     let resource = Resource { kind: ResourceKind::Group, name: name.to_owned() };
     let set = admin.metadata().configs(&resource);
     let entry = |row: &'static GroupRow| {
-        let source = table::broker(row.source).expect("a source is a broker's key");
+        let (spec, own) = (row.spec(), set.get(row.name));
         let mut synonyms = admin.lookup().synonyms(row.source);
-        let own = set.get(row.name);
-        let said = own.map(String::as_str).or(admin.lookup().broker(row.source).map(|(v, _)| v));
-        let mut entry = broker_entry(source, said, Vec::new());
+        if row.source.is_empty() {
+            let value = spec.default.map(str::to_owned);
+            synonyms = vec![Synonym { name: row.name.into(), value, layer: Layer::Default }];
+        }
+        let inherited = admin.lookup().broker(row.source).map(|(value, _)| value);
+        let said = own.map(String::as_str).or(inherited).or(spec.default);
+        let mut entry = broker_entry(&spec, said, Vec::new());
         if own.is_some() {
             let (name, value, layer) = (row.name.into(), entry.value.clone(), Layer::Group);
             synonyms.insert(0, Synonym { name, value, layer });
@@ -248,6 +254,18 @@ fn of_group(admin: &Admin<'_>, name: &str) -> Vec<Entry> {
         entry
     };
     group::GROUP.iter().map(entry).collect()
+}
+
+fn of_subscription(admin: &Admin<'_>, name: &str) -> Vec<Entry> {
+    let resource = Resource { kind: ResourceKind::ClientMetrics, name: name.to_owned() };
+    let entry = |row: &Row| {
+        let own = admin.metadata().configs(&resource).get(row.name);
+        let layer = if own.is_some() { Layer::ClientMetrics } else { Layer::Default };
+        let said = own.map(String::as_str).or(row.default);
+        let synonym = Synonym { name: row.name.into(), value: said.map(str::to_owned), layer };
+        Entry { read_only: false, ..broker_entry(row, said, vec![synonym]) }
+    };
+    client_metrics::KEYS.iter().map(entry).collect()
 }
 
 #[cfg(test)]

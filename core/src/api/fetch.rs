@@ -174,7 +174,7 @@ fn key(by_id: bool, name: &Str, id: Uuid) -> TopicKey {
 }
 
 /// The most bytes that a client's quota lets it get at once, and whether it has exceeded the quota.
-fn allowance(node: &mut Node, ctx: &TurnContext<'_>) -> (u64, bool) {
+pub(super) fn allowance(node: &mut Node, ctx: &TurnContext<'_>) -> (u64, bool) {
     let client = Client { user: &ctx.request.principal.name, id: &ctx.request.client.id };
     let Some(account) = quota::account(node.metadata().quotas(), Limit::Fetched, client) else {
         return (u64::MAX, false);

@@ -28,7 +28,7 @@ use sordini_wire::message::find_coordinator::{
 };
 use sordini_wire::primitive::Str;
 
-/// Keys that name share partitions: there are none.
+/// Keys that name share partitions. Their state is with their group, and no client asks for it.
 const SHARE: i8 = 2;
 /// Versions from this one on ask for several keys.
 const SEVERAL: i16 = 4;

@@ -1,6 +1,6 @@
 //! ListConfigResources (key 74, versions 0-1): the resources that have a configuration (KIP-1142).
 //!
-//! 0: only client metrics subscriptions, of which there are none. 1: any type. All topics and live
+//! 0: only client metrics subscriptions. 1: any type. All topics and live
 //! brokers are listed, and the groups on which something is set. An unknown type is
 //! UNSUPPORTED_VERSION, as in Kafka.
 

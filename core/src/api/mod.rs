@@ -2,8 +2,7 @@
 //!
 //! A handler is thin: it checks, calls the components and builds the response. Only handlers and
 //! response builders turn domain errors into Kafka's error codes. ApiVersions advertises what
-//! [`TABLE`] lists. All of it works, but the delegation token APIs only reject requests, as in
-//! Kafka's default configuration.
+//! [`TABLE`] lists. The telemetry APIs are left out while no subscription exists.
 
 pub mod add_offsets_to_txn;
 pub mod add_partitions_to_txn;
@@ -11,6 +10,7 @@ pub mod alter_client_quotas;
 pub mod alter_configs;
 pub mod alter_partition_reassignments;
 pub mod alter_replica_log_dirs;
+pub mod alter_share_group_offsets;
 pub mod alter_user_scram_credentials;
 pub mod api_versions;
 pub mod consumer_group_describe;
@@ -22,6 +22,7 @@ pub mod create_topics;
 pub mod delete_acls;
 pub mod delete_groups;
 pub mod delete_records;
+pub mod delete_share_group_offsets;
 pub mod delete_topics;
 pub mod describe_acls;
 pub mod describe_client_quotas;
@@ -32,6 +33,7 @@ pub mod describe_groups;
 pub mod describe_log_dirs;
 pub mod describe_producers;
 pub mod describe_quorum;
+pub mod describe_share_group_offsets;
 pub mod describe_topic_partitions;
 pub mod describe_transactions;
 pub mod describe_user_scram_credentials;
@@ -40,6 +42,8 @@ pub mod end_txn;
 pub mod expire_delegation_token;
 pub mod fetch;
 pub mod find_coordinator;
+pub mod get_telemetry_subscriptions;
+mod groups;
 pub mod heartbeat;
 pub mod incremental_alter_configs;
 pub mod init_producer_id;
@@ -56,13 +60,21 @@ pub mod offset_delete;
 pub mod offset_fetch;
 pub mod offset_for_leader_epoch;
 pub mod produce;
+pub mod push_telemetry;
 pub mod refusal;
 pub mod renew_delegation_token;
 mod row;
 pub mod sasl_authenticate;
 pub mod sasl_handshake;
 mod serve;
+pub mod share_acknowledge;
+pub mod share_fetch;
+pub mod share_group_describe;
+pub mod share_group_heartbeat;
+pub mod streams_group_describe;
+pub mod streams_group_heartbeat;
 pub mod sync_group;
+pub(crate) mod tokens;
 pub mod transactions;
 pub mod txn_offset_commit;
 pub mod unregister_broker;
@@ -87,7 +99,7 @@ use sordini_wire::primitive::Reader;
 // Reasons why no workload of the simulator varies a request.
 const RECORDED: &str = "its workload sends one form; recorded responses of Kafka test the others";
 const FOR_OPERATORS: &str = "its workload sends the form that administrators use";
-const NO_TOKENS: &str = "delegation tokens are not supported, so every request is rejected";
+const NOT_YET: &str = "no workload sends it";
 
 // `row.rs` explains the columns. Versions are those of Kafka 4.3.
 apis! {
@@ -316,30 +328,30 @@ apis! {
     // As in Kafka, an owner without a principal type is -1.
     38 CreateDelegationToken in create_delegation_token, versions 1..=3 {
         acls: [CreateTokens User],
-        errors: [-1, 61, 64, 65, 67],
+        errors: [-1, 35, 44, 61, 64, 65, 67],
         secrets: none,
-        no_workload: NO_TOKENS,
+        no_workload: NOT_YET,
         serve: decoded(create_delegation_token::handle),
     }
     39 RenewDelegationToken in renew_delegation_token, versions 1..=2 {
         acls: [],
-        errors: [61, 64],
+        errors: [35, 61, 62, 63, 64, 66],
         secrets: (|r| vec![r.hmac]),
-        no_workload: NO_TOKENS,
+        no_workload: NOT_YET,
         serve: decoded(renew_delegation_token::handle),
     }
     40 ExpireDelegationToken in expire_delegation_token, versions 1..=2 {
         acls: [],
-        errors: [61, 64],
+        errors: [35, 61, 62, 63, 64, 66],
         secrets: (|r| vec![r.hmac]),
-        no_workload: NO_TOKENS,
+        no_workload: NOT_YET,
         serve: decoded(expire_delegation_token::handle),
     }
     41 DescribeDelegationToken in describe_delegation_token, versions 1..=3 {
-        acls: [],
-        errors: [61, 64],
+        acls: [Describe DelegationToken | DescribeTokens User],
+        errors: [35, 61, 64],
         secrets: none,
-        no_workload: NO_TOKENS,
+        no_workload: NOT_YET,
         serve: decoded(describe_delegation_token::handle),
     }
     42 DeleteGroups in delete_groups, versions 0..=3 {
@@ -475,6 +487,20 @@ apis! {
         secrets: none,
         serve: decoded(consumer_group_describe::handle),
     }
+    71 GetTelemetrySubscriptions in get_telemetry_subscriptions, versions 0..=0 {
+        acls: [],
+        errors: [42, 89],
+        secrets: none,
+        no_workload: NOT_YET,
+        serve: decoded(get_telemetry_subscriptions::handle),
+    }
+    72 PushTelemetry in push_telemetry, versions 0..=0 {
+        acls: [],
+        errors: [42, 76, 87, 89, 117, 118],
+        secrets: none,
+        no_workload: NOT_YET,
+        serve: decoded(push_telemetry::handle),
+    }
     74 ListConfigResources in list_config_resources, versions 0..=1 {
         acls: [DescribeConfigs Cluster],
         errors: [31, 35],
@@ -487,6 +513,69 @@ apis! {
         errors: [3, 5, 17, 29, 42, 100],
         secrets: none,
         serve: administered(|a, r, _| describe_topic_partitions::answer(a, r)),
+    }
+    76 ShareGroupHeartbeat in share_group_heartbeat, versions 1..=1 {
+        acls: [Read Group, Describe Topic],
+        errors: [14, 15, 16, 18, 25, 29, 30, 35, 42, 44, 69, 81, 110],
+        secrets: none,
+        no_workload: NOT_YET,
+        serve: decoded(share_group_heartbeat::handle),
+    }
+    77 ShareGroupDescribe in share_group_describe, versions 1..=1 {
+        acls: [Describe Group, Describe Topic],
+        errors: [14, 15, 16, 24, 29, 30, 35, 42, 69],
+        secrets: none,
+        no_workload: NOT_YET,
+        serve: decoded(share_group_describe::handle),
+    }
+    78 ShareFetch in share_fetch, versions 1..=2 {
+        acls: [Read Group, Read Topic],
+        errors: [2, 3, 6, 7, 29, 30, 35, 42, 44, 56, 100, 121, 122, 123, 133],
+        secrets: none,
+        no_workload: NOT_YET,
+        serve: decoded(share_fetch::handle),
+    }
+    79 ShareAcknowledge in share_acknowledge, versions 1..=2 {
+        acls: [Read Group, Read Topic],
+        errors: [3, 6, 7, 29, 30, 35, 42, 56, 100, 121, 122, 123],
+        secrets: none,
+        no_workload: NOT_YET,
+        serve: decoded(share_acknowledge::handle),
+    }
+    88 StreamsGroupHeartbeat in streams_group_heartbeat, versions 0..=0 {
+        acls: [Read Group, Describe Topic, Create Cluster | Create Topic],
+        errors: [14, 15, 16, 18, 25, 29, 30, 31, 35, 42, 44, 69, 81, 82, 110, 111, 130, 131, 132],
+        secrets: none,
+        no_workload: NOT_YET,
+        serve: decoded(streams_group_heartbeat::handle),
+    }
+    89 StreamsGroupDescribe in streams_group_describe, versions 0..=0 {
+        acls: [Describe Group, Describe Topic],
+        errors: [14, 15, 16, 24, 29, 30, 35, 42, 69],
+        secrets: none,
+        no_workload: NOT_YET,
+        serve: decoded(streams_group_describe::handle),
+    }
+    90 DescribeShareGroupOffsets in describe_share_group_offsets, versions 0..=1 {
+        acls: [Describe Group, Describe Topic],
+        errors: [14, 15, 16, 24, 29, 30, 35, 42, 69],
+        secrets: none,
+        no_workload: NOT_YET,
+        serve: decoded(describe_share_group_offsets::handle),
+    }
+    91 AlterShareGroupOffsets in alter_share_group_offsets, versions 0..=0 {
+        acls: [Read Group, Read Topic],
+        errors: [3, 14, 15, 16, 18, 24, 29, 30, 35, 42, 44, 56, 68, 69],
+        secrets: none,
+        no_workload: NOT_YET,
+        serve: decoded(alter_share_group_offsets::handle),
+    }
+    92 DeleteShareGroupOffsets in delete_share_group_offsets, versions 0..=0 {
+        acls: [Delete Group, Read Topic],
+        errors: [3, 14, 15, 16, 24, 29, 30, 35, 42, 56, 68, 69],
+        secrets: none,
+        no_workload: NOT_YET,
+        serve: decoded(delete_share_group_offsets::handle),
     }
 }
 

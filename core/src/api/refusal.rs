@@ -1,7 +1,7 @@
 //! Domain errors of the admin APIs and of groups as Kafka's error codes: one table for each.
 
 use crate::acl::{Operation, Rights};
-use crate::auth::Principal;
+use crate::config::client_metrics::SubscriptionError;
 use crate::metadata::draft::Admin;
 use crate::metadata::settings::AlterError;
 use crate::metadata::topics::{NameError, TopicError};
@@ -9,14 +9,11 @@ use crate::node::{Node, TurnContext};
 use sordini_wire::error::ErrorCode;
 use sordini_wire::primitive::Str;
 
-/// Why a delegation token request fails. Kafka first rejects clients that have authenticated with
-/// neither SASL nor a certificate, and then finds that tokens are disabled.
+/// Why a delegation token request fails on a broker without a secret key.
 pub fn token_error(node: &Node, ctx: &TurnContext<'_>) -> ErrorCode {
-    let has_sasl = node.config().sasl(ctx.request.listener).is_some();
-    match has_sasl || ctx.request.principal != Principal::default() {
-        true => ErrorCode::DELEGATION_TOKEN_AUTH_DISABLED,
-        false => ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED,
-    }
+    super::tokens::check_client(node, ctx)
+        .err()
+        .unwrap_or(ErrorCode::DELEGATION_TOKEN_AUTH_DISABLED)
 }
 
 /// The timestamps in a rejection: Kafka's controller leaves them 0, and its broker sets -1.
@@ -37,6 +34,11 @@ impl Refusal {
     /// With words.
     pub fn new(code: ErrorCode, message: impl Into<String>) -> Refusal {
         Refusal { code, message: Some(message.into()) }
+    }
+
+    /// Without words.
+    pub fn bare(code: ErrorCode) -> Refusal {
+        Refusal { code, message: None }
     }
 
     /// A request that contradicts itself, or makes no sense.
@@ -109,7 +111,10 @@ impl From<AlterError> for Refusal {
         use ErrorCode as Code;
         let code = match e {
             AlterError::Name(_) => Code::INVALID_TOPIC_EXCEPTION,
-            AlterError::TooMuch => Code::POLICY_VIOLATION,
+            AlterError::Subscription(SubscriptionError::Pattern(..)) => Code::INVALID_CONFIG,
+            AlterError::Subscription(SubscriptionError::TooMany) | AlterError::TooMuch => {
+                Code::POLICY_VIOLATION
+            }
             AlterError::UnknownTopic(_) => Code::UNKNOWN_TOPIC_OR_PARTITION,
             AlterError::Topic(_)
             | AlterError::Group(_)
@@ -123,6 +128,7 @@ impl From<AlterError> for Refusal {
             | AlterError::PerBroker(_)
             | AlterError::UnknownBrokerKey(_)
             | AlterError::DefaultGroup
+            | AlterError::Subscription(_)
             | AlterError::Nothing(_) => Code::INVALID_REQUEST,
         };
         Refusal::new(code, e.to_string())

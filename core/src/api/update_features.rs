@@ -6,7 +6,7 @@
 //! is applied completely or not at all. Rejected with INVALID_UPDATE_VERSION: downgrades, unknown
 //! features, and a level that some registered node is not known to support.
 
-use super::api_versions::{DISABLED_FEATURES, FIXED_FEATURES};
+use super::api_versions::{DISABLED_FEATURES, FIXED_FEATURES, QUEUE_FEATURES};
 use super::refusal::Refusal;
 use super::{Stop, due, everywhere, needs_controller, wait_for_room};
 use crate::acl::Operation;
@@ -93,6 +93,13 @@ fn check_update(
     let (name, wanted) = (&*update.feature, update.max_version_level);
     if !(UPGRADE..=UNSAFE_DOWNGRADE).contains(&update.upgrade_type) {
         return Err(format!("unknown upgrade type {}", update.upgrade_type));
+    }
+    if let Some((_, level)) = QUEUE_FEATURES.iter().find(|(known, _)| *known == name) {
+        return match admin.metadata().require_level(FeatureLevel::QUEUES, name) {
+            Err(_) if wanted == 0 => Ok(None),
+            Ok(()) if wanted != *level => Err(format!("Sordini supports only level {level}")),
+            enabled => enabled.map(|()| None),
+        };
     }
     if name != FeatureLevel::NAME {
         let fixed =

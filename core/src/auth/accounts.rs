@@ -5,12 +5,13 @@
 //! same.
 
 use super::confidence::Hidden;
+use super::delegation::Token;
 pub use super::mechanism::Mechanism;
 use super::scram::{Challenge, Credential, Greeting, Hash, ITERATIONS_MIN, Malformed, SALT_BYTES};
 use super::token::{Bearer, Keys, UNKNOWN_KEY};
 use crate::base::ListenerId;
 use crate::config::broker::BrokerConfig;
-use crate::config::listener::SaslConfig;
+use crate::config::listener::{SaslConfig, Secret};
 use crate::metadata::Metadata;
 use bytes::Bytes;
 use hmac::{Hmac, KeyInit, Mac};
@@ -75,6 +76,8 @@ pub struct Accounts {
     credentials: BTreeMap<(ListenerId, Hash, String), Credential>,
     /// Whose signatures count, by listener.
     keys: BTreeMap<ListenerId, Keys>,
+    /// `delegation.token.secret.key`.
+    token_key: Option<Secret>,
 }
 
 impl std::fmt::Debug for Accounts {
@@ -92,7 +95,8 @@ impl Accounts {
         let mut secret = [0; 32];
         chance.fill_bytes(&mut secret);
         let (passwords, credentials, keys) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
-        let mut accounts = Accounts { chance, secret, passwords, credentials, keys };
+        let token_key = config.tokens.key.clone();
+        let mut accounts = Accounts { chance, secret, passwords, credentials, keys, token_key };
         for (listener, n) in config.listeners.iter().zip(0..) {
             let listener = (ListenerId(n), listener.sasl.iter().flat_map(|sasl| &sasl.users));
             for ((mechanism, user), password) in listener.1 {
@@ -193,7 +197,11 @@ impl Accounts {
                 let Ok(greeting) = Greeting::read(token) else { return NO_SCRAM };
                 let of_listener = (listener, hash, greeting.user.clone());
                 let given = self.credentials.get(&of_listener);
-                let known = given.or_else(|| metadata.credential(&greeting.user, hash)).cloned();
+                let known = match greeting.has_token {
+                    true => self.token(metadata, &greeting.user, hash, now).map(|(_, known)| known),
+                    false => given.or_else(|| metadata.credential(&greeting.user, hash)),
+                };
+                let known = known.cloned();
                 let nobody = || Credential::of_nobody(hash, &self.secret, &greeting.user);
                 let credential = known.unwrap_or_else(nobody);
                 let mut chance = [0; NONCE_BYTES];
@@ -204,6 +212,17 @@ impl Accounts {
                 Verdict::More(word.into())
             }
             Exchange::Challenged(challenge) => match challenge.judge(token) {
+                // The token may have been revoked since the challenge.
+                Ok(Some(word)) if challenge.has_token() => {
+                    match self.token(metadata, challenge.user(), challenge.hash(), now) {
+                        Some((token, _)) => Verdict::Known {
+                            user: token.owner.name.to_string(),
+                            word: word.into(),
+                            until: Some(Wall(token.expires_ms)),
+                        },
+                        None => wrong(challenge.user()),
+                    }
+                }
                 Ok(Some(word)) => {
                     let (user, word) = (challenge.user().to_owned(), word.into());
                     Verdict::Known { user, word, until: None }
@@ -219,6 +238,18 @@ impl Accounts {
                 Err(Malformed) => NO_SCRAM,
             },
         }
+    }
+
+    /// A delegation token that is valid now, and its credential.
+    fn token<'a>(
+        &self,
+        metadata: &'a Metadata,
+        id: &str,
+        hash: Hash,
+        now: Wall,
+    ) -> Option<(&'a Token, &'a Credential)> {
+        let token = metadata.tokens().get(id)?;
+        Some((token, token.login(self.token_key.as_ref()?, hash, now)?))
     }
 
     fn judge_plain(&self, listener: ListenerId, token: &[u8]) -> Verdict {

@@ -11,6 +11,8 @@ pub struct Entry {
     pub stage: Stage,
     /// How it has proved who it is, if it had to.
     pub proof: Option<Proof>,
+    /// Whether that was with a delegation token.
+    pub has_delegation_token: bool,
 }
 
 /// What is expected of a connection.
@@ -40,7 +42,7 @@ pub struct Proof {
 impl Entry {
     /// Of a connection that has to say who it is.
     pub fn guarded() -> Entry {
-        Entry { stage: Stage::Asked, proof: None }
+        Entry { stage: Stage::Asked, ..Entry::default() }
     }
 
     /// Whether nobody knows yet who it is, though somebody wants to.

@@ -4,6 +4,7 @@
 
 pub mod accounts;
 pub mod confidence;
+pub mod delegation;
 pub mod entry;
 pub mod jaas;
 mod java_regex;

@@ -1,10 +1,11 @@
 //! The rows of the broker's report, from which metrics and the web page are made.
 
 use super::{Condition, Readiness};
-use crate::counts::{Errors, Refusals, Requests, Traffic};
+use crate::counts::{Errors, Refusals, Requests, ShareCounts, Traffic};
 use sordini_log::Offset;
 use sordini_raft::NodeId;
-use sordini_wire::primitive::Str;
+use sordini_wire::codec::Codec;
+use sordini_wire::primitive::{Bytes, Str, Uuid};
 use std::sync::Arc;
 
 /// Where the groups of one coordinator go on: with this group, and if an offset is named, behind it.
@@ -24,6 +25,10 @@ pub enum Row {
     Group(GroupRow),
     /// How far a group has read a partition.
     Offset(OffsetRow),
+    /// A share group's deliveries in a partition that this node leads.
+    Share(ShareRow),
+    /// The last metrics that a client has pushed to this node.
+    ClientMetrics(ClientMetricsRow),
 }
 
 /// The broker itself.
@@ -63,6 +68,12 @@ pub struct BrokerRow {
     pub refusals: Refusals,
     /// What counts towards `max.group.state.bytes` and `max.transaction.state.bytes`.
     pub state_bytes: (u64, u64),
+    /// What became of the records of share groups since the start.
+    pub shares: ShareCounts,
+    /// Open share sessions.
+    pub share_sessions: usize,
+    /// What counts towards `max.share.state.bytes`.
+    pub share_bytes: u64,
 }
 
 /// A node's view of its cluster.
@@ -154,4 +165,28 @@ pub struct OffsetRow {
     /// Records that it has not read, as Kafka's tools count them: below 0 if it has said that it read
     /// more than there is. None if this node has no replica of the partition.
     pub lag: Option<i64>,
+}
+
+/// A share group's deliveries in a partition, in records.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ShareRow {
+    pub group: Str,
+    pub topic: Arc<str>,
+    pub partition: i32,
+    /// Held by members.
+    pub acquired: u64,
+    /// Unsettled after a failed delivery.
+    pub retrying: u64,
+    /// Waiting for the dead letter queue.
+    pub dead: u64,
+}
+
+/// A client's metrics (KIP-714), as it has sent them.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ClientMetricsRow {
+    pub instance: Uuid,
+    pub client_id: Str,
+    pub codec: Codec,
+    /// An OpenTelemetry `MetricsData` message, compressed and unchecked.
+    pub payload: Bytes,
 }

@@ -4,10 +4,14 @@ use super::connections::{self, ConnectionLimits, OVERRIDES};
 use super::consumer_groups::ConsumerSettings;
 use super::fate::{self, RACK_SELECTOR, Verdict};
 use super::group_coordinator::GroupSettings;
+use super::listener::Secret;
 use super::listener::{ListenerConfig, SaslConfig};
+use super::share::ShareSettings;
+use super::streams::StreamsSettings;
 use super::table::{self, Value, ValueError};
 use super::transaction_coordinator::TransactionSettings;
 use crate::acl::Authorizer;
+use crate::auth::delegation::TokenSettings;
 use crate::base::ListenerId;
 use crate::caps::Caps;
 use crate::metadata::NodeId;
@@ -110,6 +114,10 @@ pub struct BrokerConfig {
     pub caps: Caps,
     /// What holds for groups.
     pub groups: GroupSettings,
+    /// What holds for delegation tokens.
+    pub tokens: TokenSettings,
+    /// `telemetry.max.bytes`.
+    pub telemetry_bytes_max: usize,
     /// `feature.level.max`.
     pub feature_level_max: u16,
     /// `journal.bypass.bytes`.
@@ -343,6 +351,7 @@ impl BrokerConfig {
             },
             describe_partitions_max: small("max.request.partition.size.limit"),
             caps: Caps {
+                share_bytes: number("max.share.state.bytes") as u64,
                 group_bytes: number("max.group.state.bytes") as u64,
                 transaction_bytes: number("max.transaction.state.bytes") as u64,
                 producer_states: number("max.producer.states") as u64,
@@ -360,7 +369,15 @@ impl BrokerConfig {
                 partitions: number("offsets.topic.num.partitions") as i32,
                 segment_bytes: number("offsets.topic.segment.bytes"),
                 consumer: ConsumerSettings::read(value),
+                share: ShareSettings::read(&value),
+                streams: StreamsSettings::read(&value),
             },
+            tokens: TokenSettings {
+                key: text("delegation.token.secret.key").map(Secret),
+                renewal_ms: number("delegation.token.expiry.time.ms"),
+                lifetime_ms: number("delegation.token.max.lifetime.ms"),
+            },
+            telemetry_bytes_max: small("telemetry.max.bytes") as usize,
             feature_level_max: number("feature.level.max") as u16,
             journal_bypass_bytes: number("journal.bypass.bytes") as u64,
             journal_bytes: number("journal.bytes") as u64,

@@ -1,6 +1,8 @@
 //! Settings of the group coordinator.
 
 use super::consumer_groups::ConsumerSettings;
+use super::share::ShareSettings;
+use super::streams::StreamsSettings;
 
 /// Settings of the coordinator; each is a key of the broker.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,4 +28,8 @@ pub struct GroupSettings {
     pub segment_bytes: i64,
     /// Those of groups of the new protocol.
     pub consumer: ConsumerSettings,
+    /// Those of share groups.
+    pub share: ShareSettings,
+    /// Those of streams groups.
+    pub streams: StreamsSettings,
 }

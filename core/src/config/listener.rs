@@ -93,7 +93,7 @@ pub fn tls_setting<'a>(
 
 /// A text that is never shown.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Secret(String);
+pub struct Secret(pub(super) String);
 
 impl Secret {
     /// The text, for whoever must know it.

@@ -4,6 +4,7 @@
 //! it runs, set for all brokers while they run, given at the start, default.
 
 pub mod broker;
+pub mod client_metrics;
 pub mod connections;
 pub mod consumer_groups;
 pub mod fate;
@@ -11,6 +12,8 @@ pub mod group;
 pub mod group_coordinator;
 pub mod listener;
 pub mod lookup;
+pub mod share;
+pub mod streams;
 pub mod table;
 pub mod throttle;
 pub mod topic;

@@ -58,6 +58,8 @@ pub struct TopicConfig {
     pub cleanable_dirty_millionths_min: u32,
     /// `unclean.leader.election.enable`.
     pub unclean_leader_election: bool,
+    /// `errors.deadletterqueue.group.enable`.
+    pub is_dead_letter_queue: bool,
     /// `leader.replication.throttled.replicas`.
     pub throttled_leaders: ThrottledReplicas,
     /// `follower.replication.throttled.replicas`.
@@ -178,6 +180,7 @@ impl TopicConfig {
             compaction_lag_ms_max: positive("max.compaction.lag.ms"),
             cleanable_dirty_millionths_min: dirty,
             unclean_leader_election: text("unclean.leader.election.enable") == "true",
+            is_dead_letter_queue: text("errors.deadletterqueue.group.enable") == "true",
             throttled_leaders: throttled("leader.replication.throttled.replicas"),
             throttled_followers: throttled("follower.replication.throttled.replicas"),
         }

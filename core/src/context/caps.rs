@@ -13,6 +13,7 @@ pub(crate) enum Cap {
     Groups,
     Transactions,
     Producers,
+    Shares,
 }
 
 /// Limits the rate of the warnings about one cap.
@@ -37,12 +38,18 @@ impl CapWarning {
                 "transactional ids",
                 "Lower transactional.id.expiration.ms",
             ),
+            Cap::Shares => (
+                "max.share.state.bytes",
+                "share sessions and records",
+                "Lower share.partition.max.record.locks",
+            ),
             Cap::Producers => {
                 ("max.producer.states", "producers", "Lower producer.id.expiration.ms")
             }
         };
+        let fate = if matches!(cap, Cap::Shares) { "must wait" } else { "get POLICY_VIOLATION" };
         ctx.facts.push(Fact::Warning(format!(
-            "{key} is reached: new {what} get POLICY_VIOLATION. {remedy}, or raise the cap"
+            "{key} is reached: new {what} {fate}. {remedy}, or raise the cap"
         )));
     }
 }

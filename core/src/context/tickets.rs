@@ -26,6 +26,8 @@ pub enum Ticket {
     Follower(LogId, ReplicaId),
     /// The repair with this number.
     Repair(u64),
+    /// The share partition with this number.
+    Share(i64),
     /// The scrubber.
     Scrub(Suspicion),
 }

@@ -34,6 +34,10 @@ pub struct RequestContext {
     pub client: Client,
     /// The authenticated principal.
     pub principal: Principal,
+    /// The client's port; 0 if another node has forwarded the request.
+    pub port: u16,
+    /// Whether the client has logged in with a delegation token.
+    pub has_delegation_token: bool,
     /// The operations that its API may check.
     pub asks: Asks,
     /// What its ACL checks have denied.

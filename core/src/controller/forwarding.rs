@@ -6,7 +6,7 @@
 use super::Controller;
 use crate::auth::Principal;
 use crate::base::{ConnId, RequestId};
-use crate::context::TurnContext;
+use crate::context::{RequestContext, TurnContext};
 use crate::peers::Peers;
 use crate::peers::frame::Frame;
 use crate::replicas::Replicas;
@@ -16,9 +16,14 @@ use bytes::Bytes;
 use sordini_btree::BTreeMap;
 use sordini_log::{LogId, Mono};
 use sordini_raft::NodeId;
+use sordini_wire::message::Message;
+use sordini_wire::message::create_topics::{CreatableTopic, CreateTopicsRequest};
+use sordini_wire::message::header::RequestHeader;
 
 /// How long the controller may take over a client's request, ms.
 const FORWARDED_MS: u64 = 30_000;
+/// The connection of a request that the broker has made itself.
+const NO_CLIENT: ConnId = ConnId(u64::MAX);
 
 /// Requests between this node and the controller.
 #[derive(Clone, Debug, Default)]
@@ -77,6 +82,41 @@ impl Controller {
         let (principal, request) = (ctx.request.principal.clone(), request.clone());
         let due = Some(ctx.now.mono.after_ms(FORWARDED_MS));
         self.forward(peers, to, ForwardedRequest { id, listener, host, principal, request, due });
+    }
+
+    /// Has the controller create topics in the name of a client. Nobody waits for the response: the
+    /// caller asks again while they are missing.
+    pub(crate) fn request_topics(
+        &mut self,
+        replicas: &Replicas,
+        peers: &mut Peers,
+        now: Mono,
+        client: &RequestContext,
+        topics: Vec<CreatableTopic>,
+    ) {
+        const VERSION: i16 = 7;
+        let header = RequestHeader {
+            request_api_key: CreateTopicsRequest::API_KEY,
+            request_api_version: VERSION,
+            client_id: Some(client.client.id.clone()),
+            ..Default::default()
+        };
+        let timeout_ms = FORWARDED_MS as i32;
+        let body = CreateTopicsRequest { topics, timeout_ms, ..Default::default() };
+        self.forwarding.next += 1;
+        let request = ForwardedRequest {
+            id: RequestId { conn: NO_CLIENT, seq: self.forwarding.next },
+            listener: client.listener.0,
+            host: client.client.host,
+            principal: client.principal.clone(),
+            request: [header.to_bytes(2), body.to_bytes(VERSION)].concat().into(),
+            due: Some(now.after_ms(FORWARDED_MS)),
+        };
+        match remote_controller(replicas, peers) {
+            _ if replicas.is_controller() => self.forwarding.received.push(request),
+            Some(to) => self.forward(peers, to, request),
+            None => {}
+        }
     }
 
     fn forward(&mut self, peers: &mut Peers, to: NodeId, forwarded: ForwardedRequest) {

@@ -41,7 +41,14 @@ pub(super) struct MessageQueue {
     /// Markers for partitions that the metadata lack, until it is known that they were deleted.
     unplaced: Vec<(Barrier, End)>,
     /// Those that come late, by when they do.
-    late: BTreeMap<(Mono, u64), Message>,
+    late: BTreeMap<(Mono, u64), Late>,
+}
+
+/// A message that the simulator delays.
+#[derive(Clone, Debug)]
+pub(super) enum Late {
+    Message(Message),
+    Query(NodeId, Query),
 }
 
 /// What is sent once its needs are met.
@@ -131,8 +138,12 @@ impl Coordinators {
             }
             let late = self.messages.late.first_entry();
             if let Some(late) = late.filter(|late| late.key().0 <= ctx.now.mono) {
-                let message = late.remove();
-                self.deliver(controller, replicas, host, ctx, message);
+                match late.remove() {
+                    Late::Message(message) => {
+                        self.deliver(controller, replicas, host, ctx, message)
+                    }
+                    Late::Query(to, query) => self.send_query(replicas, host, ctx, to, query),
+                }
                 continue;
             }
             self.serve_joins(controller, replicas, host.local, host.peers, ctx);
@@ -143,6 +154,9 @@ impl Coordinators {
             for outgoing in ready {
                 match outgoing {
                     Outgoing::Message(message) => self.messages.sent.push_back(message),
+                    Outgoing::Response(to, Query::Share(response)) => {
+                        self.send_share(replicas, host, ctx, to, response)
+                    }
                     Outgoing::Response(to, response) => {
                         self.send_query(replicas, host, ctx, to, response)
                     }
@@ -162,6 +176,28 @@ impl Coordinators {
         }
     }
 
+    /// Whether a message is sent now. The simulator loses, delays or duplicates some.
+    pub(super) fn is_on_time(
+        &mut self,
+        replicas: &mut Replicas,
+        host: &mut Host<'_>,
+        ctx: &TurnContext<'_>,
+        copy: impl FnOnce() -> Late,
+    ) -> bool {
+        let astray = host.local.limits.messages_astray;
+        if astray == 0 || !host.rng.next_u64().is_multiple_of(astray) {
+            return true;
+        }
+        replicas.store.marks().mark(Mark::MessageAstray);
+        let fate = host.rng.next_u64();
+        // One in three is lost, one comes late, and one comes in time and again.
+        if !fate.is_multiple_of(3) {
+            let at = ctx.now.mono.after_ms((fate >> 8) % LATE_MS_MAX);
+            self.messages.late.insert((at, self.barriers.next_number()), copy());
+        }
+        fate % 3 == 2
+    }
+
     /// Sends a message to its receiver, unless the simulator loses, delays or duplicates it.
     fn route(
         &mut self,
@@ -171,19 +207,8 @@ impl Coordinators {
         ctx: &mut TurnContext<'_>,
         message: Message,
     ) {
-        let astray = host.local.limits.messages_astray;
-        if astray > 0 && host.rng.next_u64().is_multiple_of(astray) {
-            replicas.store.marks().mark(Mark::MessageAstray);
-            let fate = host.rng.next_u64();
-            // One in three is lost, one comes late, and one comes in time and again.
-            if !fate.is_multiple_of(3) {
-                let at = ctx.now.mono.after_ms((fate >> 8) % LATE_MS_MAX);
-                let number = self.barriers.next_number();
-                self.messages.late.insert((at, number), message.clone());
-            }
-            if fate % 3 < 2 {
-                return;
-            }
+        if !self.is_on_time(replicas, host, ctx, || Late::Message(message.clone())) {
+            return;
         }
         match self.receiver(replicas, host.local, &message) {
             Receiver::Here => self.deliver(controller, replicas, host, ctx, message),

@@ -11,6 +11,7 @@ mod orphans;
 mod outgoing;
 mod queries;
 pub(crate) mod runtime;
+mod shares;
 pub(crate) mod transactions;
 
 pub(crate) use kinds::LoadRead;
@@ -18,11 +19,13 @@ pub(crate) use kinds::LoadRead;
 use crate::context::Local;
 use crate::metadata::Metadata;
 use crate::peers::Peers;
+use crate::share::messages::Message;
 use crate::waits::Waits;
 use barriers::Barriers;
 use groups::GroupCoordinators;
 use messages::MessageQueue;
 use rand_chacha::ChaCha8Rng;
+use sordini_raft::NodeId;
 use sordini_wire::api::ApiKey;
 use transactions::TransactionCoordinators;
 
@@ -53,6 +56,8 @@ pub(crate) struct Coordinators {
     messages: MessageQueue,
     barriers: Barriers,
     commit_gate: commit_gate::CommitGate,
+    /// Messages for share delivery, with their senders.
+    share_inbox: Vec<(NodeId, Message)>,
 }
 
 impl Coordinators {
@@ -76,6 +81,9 @@ impl Coordinators {
             "Fetch" | "OffsetFetch" | "ConsumerGroupHeartbeat" => {
                 100_000 + partitions + coordinated
             }
+            // A type for each offset of the largest window, in many partitions.
+            "ShareFetch" | "ShareAcknowledge" => 200_000 + partitions,
+            "StreamsGroupHeartbeat" => 100_000 + partitions,
             "FindCoordinator" => 60_000 + coordinated * nodes,
             "CreateTopics" | "CreatePartitions" => 50_000,
             "AlterUserScramCredentials" => 5000,

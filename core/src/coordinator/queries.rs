@@ -53,6 +53,7 @@ impl Coordinators {
             Query::OutcomeResponse(question, outcome) => {
                 self.on_outcome(replicas, host, ctx, &question, outcome);
             }
+            Query::Share(message) => self.on_share_message(replicas, host, ctx, from, message),
             Query::Join(join, log) => self.on_join(replicas, join, log),
         }
     }

@@ -2,8 +2,10 @@
 
 use super::classic::Classic;
 use super::consumer::show;
-use super::{Group, Groups, Members, Turn};
+use super::{Group, Groups, Members, Turn, share, streams};
 use crate::base::rows::{GroupPlace, GroupRow, OffsetRow, Row};
+use crate::metadata::Metadata;
+use crate::share::stored;
 use sordini_wire::message::consumer_group_describe::DescribedGroup;
 use sordini_wire::message::describe_groups::DescribedGroupMember;
 use sordini_wire::primitive::Str;
@@ -42,6 +44,12 @@ impl Group {
             Members::Consumer(_) => {
                 (show::state(&self.saved.consumer), self.saved.consumer.members.len())
             }
+            Members::Share(_) => {
+                (share::show::state(&self.saved.share), self.saved.share.members.len())
+            }
+            Members::Streams(group) => {
+                (group.state(&self.saved.streams), self.saved.streams.members.len())
+            }
         };
         GroupRow { group: id.clone(), state, members }
     }
@@ -55,7 +63,7 @@ impl Groups {
     pub fn describe(&self, id: &str) -> Result<Described, String> {
         match self.groups.get(id).map(|group| &group.members) {
             Some(Members::Classic(classic)) => Ok(classic.describe()),
-            Some(Members::Consumer(_)) => Err(format!("Group {id} is not a classic group.")),
+            Some(_) => Err(format!("Group {id} is not a classic group.")),
             None => Err(format!("Group {id} not found.")),
         }
     }
@@ -116,6 +124,32 @@ impl Groups {
         None
     }
 
+    /// Like [`Groups::show`], with the progress of share groups. Their offset is the start offset
+    /// plus what is settled beyond it, so that its distance from the log's end is the lag.
+    pub fn show_all(
+        &self,
+        metadata: &Metadata,
+        from: Option<GroupPlace>,
+        rows_max: usize,
+        into: &mut Vec<Row>,
+    ) -> Option<GroupPlace> {
+        let mut rows = Vec::new();
+        let rest = self.show(from, rows_max, &mut rows);
+        for row in rows {
+            let id = if let Row::Group(group) = &row { Some(group.group.clone()) } else { None };
+            into.push(row);
+            let Some(id) = id else { continue };
+            for ((topic, partition), value) in &self.groups[&id].saved.share.windows {
+                let topic = metadata.topic_by_id((*topic).into());
+                let Some((topic, window)) = topic.zip(stored::decode(value)) else { continue };
+                let committed = (window.start() + window.count(|entry| entry.is_done())) as i64;
+                let (group, topic, partition) = (id.clone(), (&*topic.name).into(), *partition);
+                into.push(Row::Offset(OffsetRow { group, topic, partition, committed, lag: None }));
+            }
+        }
+        rest
+    }
+
     /// All groups, sorted by id.
     pub fn list(&self) -> impl Iterator<Item = Listed> {
         self.groups.iter().map(|(id, group)| {
@@ -126,6 +160,8 @@ impl Groups {
                 Members::Consumer(_) => {
                     (Str::of(show::KIND), show::state(&group.saved.consumer), show::KIND)
                 }
+                Members::Share(_) => (Str::of(share::KIND), group.row(id).state, share::KIND),
+                Members::Streams(_) => (Str::of(streams::KIND), group.row(id).state, streams::KIND),
             };
             Listed { id: id.clone(), protocol_type, state, kind }
         })

@@ -37,7 +37,10 @@ impl Groups {
                 for (topic, partition) in expired(members, draft.saved, wall.0, retention_ms) {
                     draft.put(Change::Offset { topic, partition, committed: None });
                 }
-                let is_left = members.is_idle() && draft.saved.offsets.is_empty();
+                // A queue that has lost its position would skip or repeat records, so windows stay.
+                let has_progress =
+                    !draft.saved.offsets.is_empty() || !draft.saved.share.windows.is_empty();
+                let is_left = members.is_idle() && !has_progress;
                 if is_left {
                     members.forget(draft);
                 }
@@ -56,6 +59,8 @@ fn expired(members: &Members, saved: &Saved, now: i64, retention_ms: i64) -> Vec
     let (empty_since, is_at_work) = match members {
         Members::Classic(classic) => (classic.empty_since(), classic.is_at_work()),
         Members::Consumer(_) => (show::empty_since(&saved.consumer), true),
+        Members::Streams(_) => (saved.streams.empty_since(), true),
+        Members::Share(_) => (None, true),
     };
     let is_old = |topic: &Str, committed: &OffsetCommitValue| {
         if committed.expire_timestamp >= 0 {

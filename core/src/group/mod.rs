@@ -11,7 +11,8 @@
 //! none.
 //!
 //! Members of the classic protocol ([`classic`]) assign the partitions among themselves, those of
-//! the new one ([`consumer`]) are told by the coordinator what to read.
+//! the new one ([`consumer`]) are told by the coordinator what to read. So are those of [`share`]
+//! and [`streams`] groups.
 
 mod by_topic;
 pub mod classic;
@@ -19,9 +20,14 @@ mod conns;
 pub mod consumer;
 pub mod describe;
 mod expire;
+mod liveness;
 pub mod offsets;
 pub mod pending;
+mod rules;
 pub mod saved;
+pub mod share;
+pub mod stored;
+pub mod streams;
 
 mod timers;
 
@@ -42,14 +48,17 @@ use conns::Conns;
 use consumer::Consumers;
 use pending::Pending;
 use rand_chacha::ChaCha8Rng;
+pub use rules::Beat;
 use saved::{Change, Record, Saved};
 use settings::GroupSettings;
-use sordini_btree::BTreeMap;
+use share::ShareGroup;
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::{Mono, Now};
 use sordini_wire::message::join_group::JoinGroupResponse;
 use sordini_wire::message::sync_group::SyncGroupResponse;
 use sordini_wire::primitive::{Bytes, Str};
 use std::net::IpAddr;
+use streams::StreamsGroup;
 use timers::{Timer, Timers};
 
 /// Memory of a group without members and offsets, beside its id, in bytes.
@@ -94,6 +103,8 @@ pub enum Refusal {
     Capped,
     /// A record would be too long for the log.
     TooLarge,
+    /// The request contradicts the group, or exceeds a record.
+    Invalid,
 }
 
 /// The answer to a request that may have waited for other members.
@@ -209,6 +220,11 @@ impl Draft<'_, '_> {
         self.by_topic.apply(self.id, self.saved, change);
     }
 
+    /// Whether the group ID is free for any type of group.
+    fn is_unused(&self, members: &Members) -> bool {
+        self.saved.is_empty() && members.is_idle() && !self.pending.has_group(self.id)
+    }
+
     fn set_timer(&mut self, at: Mono, timer: Timer) {
         self.timers.set(at, self.id, timer);
     }
@@ -238,19 +254,28 @@ enum Members {
     Classic(Classic),
     /// They are told what to read.
     Consumer(Consumers),
+    /// They share the records of their partitions.
+    Share(ShareGroup),
+    /// They are told which tasks to run.
+    Streams(Box<StreamsGroup>),
+}
+
+impl Default for Members {
+    fn default() -> Members {
+        Members::Classic(Classic::default())
+    }
 }
 
 impl Group {
     fn new(lasts: bool) -> Group {
-        let members = Members::Classic(Classic::default());
-        Group { saved: Saved::default(), members, lasts, memory: 0 }
+        Group { saved: Saved::default(), members: Members::default(), lasts, memory: 0 }
     }
 
     /// Brings its share of a total up to date.
     fn charge(&mut self, id: &str, total: &mut u64) {
         let members = match &self.members {
             Members::Classic(classic) => classic.memory(id),
-            Members::Consumer(_) => 0,
+            _ => 0,
         };
         let memory = GROUP_BYTES + id.len() as u64 + self.saved.memory(id) + members;
         *total = *total + memory - std::mem::replace(&mut self.memory, memory);
@@ -268,6 +293,8 @@ impl Members {
         match self {
             Members::Classic(classic) => classic.has_members(),
             Members::Consumer(group) => group.has_members(),
+            Members::Share(group) => group.has_members(),
+            Members::Streams(group) => group.has_members(),
         }
     }
 
@@ -275,7 +302,7 @@ impl Members {
     fn is_idle(&self) -> bool {
         match self {
             Members::Classic(classic) => classic.is_idle(),
-            Members::Consumer(group) => !group.has_members(),
+            _ => !self.any(),
         }
     }
 
@@ -286,6 +313,61 @@ impl Members {
         }
         if let Members::Consumer(group) = self {
             group.end(draft);
+        }
+        share::end(draft);
+        streams::end(draft);
+    }
+
+    /// The group's generation or epoch.
+    fn epoch(&self, saved: &Saved) -> i32 {
+        match self {
+            Members::Classic(classic) => classic.generation(),
+            Members::Consumer(_) => saved.consumer.epoch(),
+            Members::Share(_) => saved.share.epoch(),
+            Members::Streams(_) => saved.streams.epoch(),
+        }
+    }
+
+    /// Makes an empty streams group a classic one, for a member of another protocol that joins.
+    fn leave_streams(&mut self, draft: &mut Draft<'_, '_>) {
+        if matches!(self, Members::Streams(group) if !group.has_members()) {
+            let epoch = self.epoch(draft.saved);
+            streams::end(draft);
+            *self = Members::Classic(Classic::after(draft, epoch));
+        }
+    }
+
+    /// The members that the log says a group has. An import can bring records of a share or streams
+    /// group, which earlier releases have ignored while the ID was in other use.
+    fn restore(draft: &mut Draft<'_, '_>) -> Members {
+        let saved = &*draft.saved;
+        let is_older = saved.classic.is_some() || saved.consumer.group.is_some();
+        let is_streams = !is_older && saved.streams.group.is_some();
+        let has_share_epoch = saved.share.group.is_some() && saved.offsets.is_empty();
+        // Windows are progress that cannot be derived again, so they outlast a lost epoch.
+        let is_share =
+            !is_older && !is_streams && (has_share_epoch || !saved.share.windows.is_empty());
+        // Without its epoch, which a damaged record may have held, no member can go on.
+        if saved.consumer.group.is_none() {
+            saved
+                .consumer
+                .ends()
+                .into_iter()
+                .for_each(|change| draft.put(Change::Consumer(change)));
+        }
+        if !is_streams {
+            streams::end(draft);
+        }
+        if !is_share {
+            share::end(draft);
+        }
+        match () {
+            () if is_share => Members::Share(ShareGroup::restore(draft)),
+            () if is_streams => Members::Streams(Box::new(StreamsGroup::restore(draft))),
+            () if draft.saved.consumer.group.is_some() => {
+                Members::Consumer(Consumers::restore(draft))
+            }
+            () => Members::Classic(Classic::restore(draft)),
         }
     }
 }
@@ -298,6 +380,8 @@ pub struct Groups {
     conns: Conns,
     pending: Pending,
     by_topic: ByTopic,
+    /// The groups that have windows, which go with their topics.
+    share_groups: BTreeSet<Str>,
     /// The sum of what the groups are charged.
     memory: u64,
 }
@@ -309,6 +393,7 @@ impl Groups {
     }
 
     fn remove(&mut self, id: &str) {
+        self.share_groups.remove(id);
         self.memory -= self.groups.remove(id).map_or(0, |group| group.memory);
     }
 
@@ -334,18 +419,7 @@ impl Groups {
     pub fn open(&mut self, turn: &mut Turn<'_>) {
         let ids: Vec<Str> = self.groups.keys().cloned().collect();
         for id in ids {
-            self.with(turn, &id, false, |members, draft| {
-                *members = match draft.saved.consumer.group {
-                    Some(_) => Members::Consumer(Consumers::restore(draft)),
-                    None => {
-                        // Its epoch is gone with a damaged record: nobody can go on where he was.
-                        for change in draft.saved.consumer.ends() {
-                            draft.put(Change::Consumer(change));
-                        }
-                        Members::Classic(Classic::restore(draft))
-                    }
-                };
-            });
+            self.with(turn, &id, false, |members, draft| *members = Members::restore(draft));
         }
         self.forget_topics(turn);
     }
@@ -369,6 +443,9 @@ impl Groups {
         let group = self.groups.get_mut(id).expect("it was lent");
         group.lasts |= !group.saved.is_empty();
         group.charge(id, &mut self.memory);
+        if !group.saved.share.windows.is_empty() && !self.share_groups.contains(id) {
+            self.share_groups.insert(id.detached());
+        }
         if group.is_nothing() && !group.lasts {
             self.remove(id);
         }
@@ -387,6 +464,8 @@ impl Groups {
             self.with(turn, &id, false, |members, draft| match members {
                 Members::Classic(classic) => classic.timer(draft, timer),
                 Members::Consumer(group) => group.timer(draft, timer),
+                Members::Share(group) => group.timer(draft, timer),
+                Members::Streams(group) => group.timer(draft, timer),
             });
         }
     }
@@ -445,7 +524,7 @@ impl Groups {
     pub fn waiting(&self) -> usize {
         let waiting = |group: &Group| match &group.members {
             Members::Classic(classic) => classic.waiting(),
-            Members::Consumer(_) => 0, // they wait for nobody
+            _ => 0, // they wait for nobody
         };
         self.groups.values().map(waiting).sum()
     }

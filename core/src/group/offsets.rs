@@ -106,6 +106,8 @@ impl Groups {
         let done = self.with(turn, group, false, |members, draft| match members {
             Members::Classic(classic) => classic.may_commit(draft, who),
             Members::Consumer(group) => group.may_commit(&draft.saved.consumer, who, commits),
+            Members::Streams(_) => draft.saved.streams.may_commit(who, commits),
+            Members::Share(_) => Err(Refusal::NotFound),
         });
         done.unwrap_or(match who.generation {
             // Whoever is in no generation needs no group: one comes to be with its offsets.
@@ -121,6 +123,9 @@ impl Groups {
         match self.groups.get(group) {
             Some(Group { members: Members::Consumer(group), saved, .. }) => {
                 group.may_fetch(&saved.consumer, member, epoch)
+            }
+            Some(Group { members: Members::Streams(_), saved, .. }) => {
+                saved.streams.may_fetch(member, epoch)
             }
             _ => Ok(()),
         }
@@ -178,6 +183,8 @@ impl Groups {
             && self.groups.values().all(|Group { saved, .. }| {
                 let mut offsets = saved.offsets.iter();
                 saved.consumer.agrees_with(topics)
+                    && saved.share.agrees_with(topics)
+                    && saved.streams.agrees_with(topics)
                     && offsets.all(|(topic, all)| all.values().all(|c| is_known(topic, c)))
             })
     }
@@ -190,6 +197,7 @@ impl Groups {
 
     /// The same for these topics only.
     pub fn forget_named_topics(&mut self, turn: &mut Turn<'_>, names: &[Str]) {
+        self.forget_windows(turn);
         let mut gone = BTreeSet::new();
         for topic in names {
             for id in self.by_topic.groups(topic) {
@@ -212,6 +220,8 @@ impl Members {
         match self {
             Members::Classic(classic) => classic.subscribed(),
             Members::Consumer(_) => Some(show::subscribed(&saved.consumer)),
+            Members::Streams(_) => Some(saved.streams.subscribed()),
+            Members::Share(_) => Some(BTreeSet::new()),
         }
     }
 }

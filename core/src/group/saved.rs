@@ -1,6 +1,8 @@
 //! What of a group outlasts a crash, and the records that say it, in Kafka's formats.
 
 use super::consumer::saved as consumer;
+use super::share::saved as share;
+use super::streams::saved as streams;
 pub use crate::base::Record;
 use sordini_btree::BTreeMap;
 use sordini_wire::message::Message;
@@ -27,6 +29,10 @@ pub enum Change {
     Classic(Option<GroupMetadataValue>),
     /// Something of a group of the new protocol.
     Consumer(consumer::Change),
+    /// Something of a share group.
+    Share(share::Change),
+    /// Something of a streams group.
+    Streams(streams::Change),
 }
 
 /// What the log says of one group. Nothing in it keeps a request or a batch alive.
@@ -36,6 +42,10 @@ pub struct Saved {
     pub classic: Option<GroupMetadataValue>,
     /// What there is of a group of the new protocol.
     pub consumer: consumer::Saved,
+    /// What there is of a share group.
+    pub share: share::Saved,
+    /// What there is of a streams group.
+    pub streams: streams::Saved,
     /// Committed offsets by topic and partition; a topic without any is absent.
     pub offsets: BTreeMap<Str, BTreeMap<i32, OffsetCommitValue>>,
     /// How many records say all this, and the bytes in them that vary.
@@ -52,6 +62,8 @@ impl Saved {
         match change {
             Change::Classic(group) => self.classic = group,
             Change::Consumer(change) => self.consumer.apply(change),
+            Change::Share(change) => self.share.apply(change),
+            Change::Streams(change) => self.streams.apply(change),
             Change::Offset { topic, partition, committed: Some(committed) } => {
                 match self.offsets.get_mut(&topic) {
                     Some(partitions) => drop(partitions.insert(partition, committed)),
@@ -84,6 +96,8 @@ impl Saved {
                 (self.classic.as_ref().map(classic_size), group.as_ref().map(classic_size))
             }
             Change::Consumer(change) => self.consumer.sizes(change),
+            Change::Share(change) => self.share.sizes(change),
+            Change::Streams(change) => self.streams.sizes(change),
         }
     }
 
@@ -103,7 +117,14 @@ impl Saved {
             })
         });
         let consumer = self.consumer.changes().map(Change::Consumer);
-        classic.chain(consumer).chain(offsets).map(|change| change.record(group))
+        let share = self.share.changes(true).into_iter().map(Change::Share);
+        let streams = self.streams.changes(true).into_iter().map(Change::Streams);
+        classic
+            .chain(consumer)
+            .chain(share)
+            .chain(streams)
+            .chain(offsets)
+            .map(|change| change.record(group))
     }
 
     /// About how many bytes these records have.
@@ -113,7 +134,7 @@ impl Saved {
 
     /// Whether the log might as well never have heard of the group.
     pub fn is_empty(&self) -> bool {
-        self.classic.is_none() && self.consumer.is_empty() && self.offsets.is_empty()
+        self.records == 0
     }
 }
 
@@ -137,6 +158,8 @@ impl Change {
                 Record { key: key.to_key(), value }
             }
             Change::Consumer(change) => change.record(group),
+            Change::Share(change) => change.record(group),
+            Change::Streams(change) => change.record(group),
         }
     }
 
@@ -168,6 +191,12 @@ impl Change {
             GroupRecordKey::GroupMetadata(key) => {
                 let group = decoded::<GroupMetadataKey>(value)?;
                 (key.group.detached(), Change::Classic(group.map(detached)))
+            }
+            key if let Some((group, change)) = share::Change::read(&key, value.clone()) => {
+                (group, Change::Share(change))
+            }
+            key if let Some((group, change)) = streams::Change::read(&key, value.clone()) => {
+                (group, Change::Streams(change))
             }
             key => {
                 let (group, change) = consumer::Change::read(key, value)?;

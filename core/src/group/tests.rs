@@ -63,6 +63,8 @@ impl Rig {
                 partitions: 1,
                 segment_bytes: 1 << 20,
                 consumer: BrokerConfig::default().groups.consumer,
+                share: BrokerConfig::default().groups.share,
+                streams: BrokerConfig::default().groups.streams,
             },
             chance: ChaCha8Rng::from_seed([7; 32]),
             topics,

@@ -23,8 +23,11 @@ impl FeatureLevel {
     pub const JOIN: FeatureLevel = FeatureLevel(2);
     /// A partition can continue without a majority of its replicas.
     pub const UNCLEAN_ELECTION: FeatureLevel = FeatureLevel(2);
+    /// Share groups, streams groups, client metrics and delegation tokens; version 3 of the
+    /// metadata section.
+    pub const QUEUES: FeatureLevel = FeatureLevel(3);
     /// The highest level that this build supports.
-    pub const LATEST: FeatureLevel = FeatureLevel(2);
+    pub const LATEST: FeatureLevel = FeatureLevel(3);
 }
 
 impl Default for FeatureLevel {

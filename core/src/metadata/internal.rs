@@ -51,7 +51,7 @@ pub(crate) const TRANSACTIONS: InternalTopic = InternalTopic {
     keys: Some(CoordinatorKeys { key_type: 1, resource: Kind::TransactionalId }),
 };
 
-/// Reserved, so that no client's records are there once share groups are supported.
+/// Reserved, since an import may bring Kafka's. Share groups keep their state in [`OFFSETS`].
 const SHARE_STATE: InternalTopic =
     InternalTopic { name: "__share_group_state", layout: TRANSACTIONS.layout, keys: None };
 

@@ -20,6 +20,7 @@ pub mod records;
 mod save;
 mod section_cache;
 pub mod settings;
+mod tokens;
 pub mod topics;
 pub mod unclean;
 mod users;
@@ -259,6 +260,7 @@ pub struct Metadata {
     acls: Acls,
     /// Users with passwords.
     users: Users,
+    tokens: tokens::Tokens,
     /// How much somebody may ask.
     quotas: Quotas,
     /// The next log to be given out. All living and all dead ones are below; never 0, the metadata log.
@@ -545,6 +547,14 @@ impl Fold for Metadata {
                     return contradiction(format!(
                         "removal of a password that {name} does not have"
                     ));
+                }
+            }
+            MetadataRecord::TokenSet { token } => {
+                self.tokens.insert(token.id.clone(), (**token).clone());
+            }
+            MetadataRecord::TokenRemoved { id } => {
+                if self.tokens.remove(id).is_none() {
+                    return contradiction(format!("removal of the unknown token {id}"));
                 }
             }
             MetadataRecord::NodeJoined { node, life } => self.node_joined(*node, *life)?,

@@ -17,6 +17,7 @@ use super::users::{put_credential, put_user};
 use super::{Compaction, FeatureLevel, NodeId, Resource, ResourceKind, TopicId};
 use crate::acl::{Acl, Grant, Kind, Operation, Pattern};
 use crate::auth::Principal;
+use crate::auth::delegation::Token;
 use crate::auth::scram::{Credential, Hash};
 use crate::base::replica_set;
 use crate::quota::{Amount, Entity, Limit};
@@ -68,6 +69,10 @@ pub enum MetadataRecord {
     UserSet { name: String, hash: Hash, credential: Credential },
     /// A user lost a password.
     UserRemoved { name: String, hash: Hash },
+    /// A delegation token was issued, or has a new expiry time.
+    TokenSet { token: Box<Token> },
+    /// A delegation token was revoked, or has expired.
+    TokenRemoved { id: String },
 }
 
 /// Why bytes are no metadata record.
@@ -132,6 +137,8 @@ const QUOTA_SET: u16 = 22;
 const QUOTA_REMOVED: u16 = 23;
 const USER_SET: u16 = 30;
 const USER_REMOVED: u16 = 31;
+const TOKEN_SET: u16 = 32;
+const TOKEN_REMOVED: u16 = 33;
 const FEATURE_LEVEL_RAISED: u16 = 40;
 
 impl MetadataRecord {
@@ -227,6 +234,14 @@ impl MetadataRecord {
                 put_user(&mut out, name, *hash);
                 put_credential(&mut out, credential);
             }
+            MetadataRecord::TokenSet { token } => {
+                head(&mut out, TOKEN_SET);
+                super::tokens::put_token(&mut out, token);
+            }
+            MetadataRecord::TokenRemoved { id } => {
+                head(&mut out, TOKEN_REMOVED);
+                put_str(&mut out, id);
+            }
             MetadataRecord::UserRemoved { name, hash } => {
                 head(&mut out, USER_REMOVED);
                 put_user(&mut out, name, *hash);
@@ -300,6 +315,8 @@ impl MetadataRecord {
                 let (name, hash) = r.user()?;
                 MetadataRecord::UserRemoved { name, hash }
             }
+            (TOKEN_SET, 0) => MetadataRecord::TokenSet { token: Box::new(r.token()?) },
+            (TOKEN_REMOVED, 0) => MetadataRecord::TokenRemoved { id: r.str("token ID")? },
             _ => return Err(RecordError::Unknown { kind, version }),
         };
         r.finish()?;

@@ -1,7 +1,7 @@
 //! The fold in a checkpoint: what is committed, and the records behind it.
 //!
 //! ```text
-//! u16 = 1, or 2 in version 2
+//! u16 version, but 1 in version 0
 //! u64 end | u64 log_next | i64 producer_id_next
 //! u8 has cluster id | str cluster id
 //! members of the metadata log
@@ -12,15 +12,16 @@
 //! u32 entries of access control lists, as in their records
 //! u32 quotas, as in their records
 //! u32 passwords of users, as in their records
-//! in version 2: u16 feature level
+//! from version 2 on: u16 feature level
+//! from version 3 on: u32 delegation tokens, as in their records
 //! u32 records that are not committed: u32 length | the record
 //! ```
 //!
 //! A compaction is three offsets, u64 each, and an i64; members are those of hard states. Version 0
 //! has neither, but `u32 replicas: i32 node`, and no nodes, no lists and no records. Integers, `str`
 //! and `text` are those of [`super::records`]. Topics come sorted by id, the rest by name, so that
-//! equal states have equal bytes. Version 2 is written from feature level 2 on, so that a node can
-//! be rolled back until then.
+//! equal states have equal bytes. Versions 2 and 3 are written from the same feature level on, so
+//! that a node can be rolled back until then.
 
 use super::quotas::put_quotas;
 use super::records::{Reader, put_acl, put_compaction, put_nodes, put_resource, put_str, put_text};
@@ -38,7 +39,7 @@ use sordini_log::format::section;
 use sordini_log::{LogId, Offset};
 
 /// The newest version of the section.
-const VERSION: u16 = 2;
+const VERSION: u16 = 3;
 
 impl Committed<Metadata> {
     /// Offset of the next record, whether those before it are committed or not.
@@ -112,7 +113,8 @@ impl Metadata {
     }
 
     pub(super) fn version(&self) -> u16 {
-        if self.feature_level >= FeatureLevel::STORED { 2 } else { 1 }
+        let levels = [FeatureLevel::STORED, FeatureLevel::QUEUES];
+        1 + levels.into_iter().filter(|level| self.feature_level >= *level).count() as u16
     }
 
     fn put(&self, out: &mut BytesMut) {
@@ -143,7 +145,7 @@ impl Metadata {
         out.put_u32(self.topics.len() as u32);
     }
 
-    /// ACLs, quotas, users and the feature level.
+    /// ACLs, quotas, users, the feature level and tokens.
     pub(super) fn put_access(&self, out: &mut BytesMut) {
         out.put_u32(self.acls.iter().count() as u32);
         self.acls.iter().for_each(|acl| put_acl(out, &acl));
@@ -151,6 +153,10 @@ impl Metadata {
         put_users(out, &self.users);
         if self.version() >= 2 {
             out.put_u16(self.feature_level.0);
+        }
+        if self.version() >= 3 {
+            out.put_u32(self.tokens.len() as u32);
+            self.tokens.values().for_each(|token| super::tokens::put_token(out, token));
         }
     }
 
@@ -192,6 +198,10 @@ impl Metadata {
         metadata.users = if version > 0 { r.users()? } else { Users::new() };
         if front >= 2 {
             metadata.feature_level = r.level()?;
+        }
+        for _ in 0..if front >= 3 { r.u32("number of tokens")? } else { 0 } {
+            let token = r.token()?;
+            metadata.tokens.insert(token.id.clone(), token);
         }
         metadata.changing = metadata.find_changing();
         Ok(metadata)

@@ -53,6 +53,8 @@ impl SectionCache {
             | Record::QuotaRemoved { .. }
             | Record::UserSet { .. }
             | Record::UserRemoved { .. }
+            | Record::TokenSet { .. }
+            | Record::TokenRemoved { .. }
             | Record::FeatureLevelRaised { .. } => self.access = None,
             // These are in the head, which is always encoded.
             Record::ClusterId { .. }

@@ -7,8 +7,10 @@ use super::draft::Admin;
 use super::members::nodes::{CORDONED, DECOMMISSION, is_true};
 use super::{FeatureLevel, MetadataRecord, NodeId, Resource, ResourceKind};
 use crate::config::broker::{BrokerConfig, GivenError};
+use crate::config::client_metrics::{self, SubscriptionError};
 use crate::config::connections::ConnectionLimits;
 use crate::config::group::{self, GroupError};
+use crate::config::share::QUEUE_ENABLE;
 use crate::config::table::{self, Mode, Type, ValueError};
 use crate::config::topic::{self, SettingsError};
 use crate::metadata::topics::{NameError, check_name};
@@ -32,6 +34,9 @@ pub enum AlterError {
     /// Settings that a group cannot have.
     #[error(transparent)]
     Group(#[from] GroupError),
+    /// A subscription to client metrics is invalid.
+    #[error(transparent)]
+    Subscription(#[from] SubscriptionError),
     /// A value that a broker's key does not take.
     #[error(transparent)]
     Broker(#[from] ValueError),
@@ -106,7 +111,10 @@ impl Admin<'_> {
             ResourceKind::Group if name.is_empty() => Err(AlterError::DefaultGroup),
             ResourceKind::Group => Ok(()),
             ResourceKind::BrokerLogger => Err(AlterError::Nothing("loggers")),
-            ResourceKind::ClientMetrics => Err(AlterError::Nothing("client metrics")),
+            ResourceKind::ClientMetrics if name.is_empty() => {
+                Err(SubscriptionError::Unnamed.into())
+            }
+            ResourceKind::ClientMetrics => Ok(()),
         }
     }
 
@@ -128,6 +136,7 @@ impl Admin<'_> {
                 let default = row.and_then(|row| row.default).map(str::to_owned);
                 (row, set.get(key).cloned().or(default))
             }
+            ResourceKind::ClientMetrics => (client_metrics::row(key), set.get(key).cloned()),
             _ => (None, None),
         };
         if row.is_none_or(|row| row.kind != Type::List) {
@@ -153,12 +162,29 @@ impl Admin<'_> {
         self.check_level(old, new)?;
         match resource.kind {
             ResourceKind::Topic => Ok(topic::check(self.lookup(), new)?),
-            ResourceKind::Group => Ok(group::check(self.lookup(), new)?),
-            ResourceKind::Broker => self.check_broker(resource, new),
-            ResourceKind::BrokerLogger | ResourceKind::ClientMetrics => {
-                unreachable!("refused before")
+            ResourceKind::Group => {
+                let is_new =
+                    |key: &&String| !key.starts_with("consumer.") && !old.contains_key(*key);
+                group::check(self.lookup(), new)?;
+                new.keys().find(is_new).map_or(Ok(()), |key| self.require_queues(key))
             }
+            ResourceKind::Broker => self.check_broker(resource, new),
+            ResourceKind::ClientMetrics => {
+                self.require_queues("a client metrics subscription")?;
+                let all = self.metadata().configured(resource.kind).count();
+                match old.is_empty() && !new.is_empty() && all >= client_metrics::SUBSCRIPTIONS_MAX
+                {
+                    true => Err(SubscriptionError::TooMany.into()),
+                    false => Ok(client_metrics::check(new)?),
+                }
+            }
+            ResourceKind::BrokerLogger => unreachable!("refused before"),
         }
+    }
+
+    fn require_queues(&self, what: &str) -> Result<(), AlterError> {
+        let required = self.metadata().require_level(FeatureLevel::QUEUES, what);
+        Ok(required.map_err(SettingsError::Level)?)
     }
 
     /// Refuses a new value that an earlier release in the cluster would not obey.
@@ -166,7 +192,11 @@ impl Admin<'_> {
         let is_set = |key: &&str| new.get(*key).is_some_and(|value| old.get(*key) != Some(value));
         let key = table::RESIZING_KEYS.into_iter().find(is_set).filter(|_| self.nodes.len() > 1);
         let required = key.map(|key| self.metadata().require_level(FeatureLevel::JOIN, key));
-        required.unwrap_or(Ok(())).map_err(SettingsError::Level)
+        let queues = || self.metadata().require_level(FeatureLevel::QUEUES, QUEUE_ENABLE);
+        required
+            .or_else(|| is_set(&QUEUE_ENABLE).then(queues))
+            .unwrap_or(Ok(()))
+            .map_err(SettingsError::Level)
     }
 
     fn check_broker(&self, resource: &Resource, new: &Settings) -> Result<(), AlterError> {

@@ -34,6 +34,7 @@ mod handshake;
 mod membership;
 mod query;
 mod replica;
+mod share;
 mod transaction;
 mod unclean;
 

@@ -6,7 +6,8 @@
 //! does not know the outcome then, as with a stalled disk.
 
 use super::Replicas;
-use crate::base::Record;
+use crate::base::{Need, Needs, Record};
+use crate::config::topic::TimestampType;
 use crate::context::{Local, TurnContext};
 use crate::partition::produce::{Refusal, Stale, Taken};
 use crate::partition::queue::Asker;
@@ -245,6 +246,26 @@ impl Replicas {
         if builder.records_count() > 0 {
             partition.append_trusted(now, builder.build_batch(), None, producers_max, storage);
         }
+    }
+
+    /// Appends a batch that a broker has built to a user's topic, as for `acks=all`.
+    pub(crate) fn append_own(
+        &mut self,
+        local: &Local,
+        now: Now,
+        log: LogId,
+        batch: Batch,
+    ) -> Needs {
+        self.note_append(log);
+        let partition = self.partitions.get_mut(&log).expect("checked by the caller");
+        let is_stamped = partition.config.timestamp_type == TimestampType::LogAppendTime;
+        let (time, max) =
+            (is_stamped.then_some(now.wall.0), local.limits.producers_per_partition_max);
+        partition.append_trusted(now, batch, time, max, &mut self.store.storage);
+        let copied = Need::Copied { log, epoch: partition.epoch(), end: partition.end() };
+        // Also under flush=relaxed: the source is archived on the strength of this response.
+        let committed = [partition.all_committed()].into_iter();
+        committed.chain(partition.copies_wanted().map(|_| copied)).collect()
     }
 
     /// Appends the marker of a coordinator's message, unless a later transaction has begun since.

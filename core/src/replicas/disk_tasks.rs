@@ -42,6 +42,7 @@ impl Scope {
             | Ticket::Compaction(_)
             | Ticket::Aborted(_)
             | Ticket::Repair(_)
+            | Ticket::Share(_)
             | Ticket::Scrub(_) => Scope::Process,
         }
     }
@@ -90,9 +91,9 @@ impl DiskTasks {
     /// The number of the oldest operation that a client, a coordinator or a follower waits for.
     /// They wait for a repair too, since they cannot read past corrupt records.
     pub(super) fn oldest_awaited(&self) -> Option<u64> {
-        use Ticket::{Follower, Load, Repair, Request};
+        use Ticket::{Follower, Load, Repair, Request, Share};
         let is_awaited = |ticket: &Ticket| {
-            matches!(ticket, Request { .. } | Load { .. } | Follower(..) | Repair(_))
+            matches!(ticket, Request { .. } | Load { .. } | Follower(..) | Repair(_) | Share(_))
         };
         self.tasks.iter().find(|(_, (ticket, _))| is_awaited(ticket)).map(|(number, _)| *number)
     }

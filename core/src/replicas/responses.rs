@@ -27,6 +27,7 @@ impl Partitions {
             }
             Served::Silence => waits.respond(call.id, Reply::Silence),
             Served::Close(why) => waits.respond(call.id, Reply::Close(why)),
+            Served::Later => {}
             Served::Waits(wait) => waits.keep(call.id, wait.due(), wait),
         }
     }

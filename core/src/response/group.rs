@@ -58,6 +58,7 @@ impl From<Refusal> for ErrorCode {
             Refusal::InstanceTaken => ErrorCode::UNRELEASED_INSTANCE_ID,
             Refusal::Capped => ErrorCode::POLICY_VIOLATION,
             Refusal::TooLarge => ErrorCode::RECORD_LIST_TOO_LARGE,
+            Refusal::Invalid => ErrorCode::INVALID_REQUEST,
             Refusal::Version => ErrorCode::UNSUPPORTED_VERSION,
         }
     }

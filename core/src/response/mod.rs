@@ -23,6 +23,7 @@ macro_rules! stored {
     (FindCoordinator, $type:ty) => { Box<$type> };
     (JoinGroup, $type:ty) => { Box<$type> };
     (CreateDelegationToken, $type:ty) => { Box<$type> };
+    (StreamsGroupHeartbeat, $type:ty) => { Box<$type> };
     ($other:ident, $type:ty) => { $type };
 }
 

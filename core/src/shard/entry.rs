@@ -14,6 +14,7 @@ use crate::auth::entry::{Proof, Stage};
 use crate::auth::mechanism::Mechanism;
 use crate::base::{ConnId, RequestId};
 use crate::node::Node;
+use crate::response::Reply;
 use crate::seam::{Body, CloseReason, Fact, Now, Outbox};
 use bytes::{BufMut, Bytes, BytesMut};
 use sordini_log::Mono;
@@ -150,6 +151,8 @@ impl Shard {
                 verdict =
                     Verdict::Unknown(Str::of("the principal changed during reauthentication"));
             } else {
+                // Among SCRAM logins, only those with a delegation token expire.
+                let is_delegated = until.is_some() && matches!(mechanism, Mechanism::Scram(_));
                 // A token has an end of its own.
                 let left_ms = until.map(|until| (until.0 - now.wall.0).max(1) as u64);
                 let reauth_ms = listener.1.reauth_ms.get(&mechanism).copied();
@@ -157,6 +160,7 @@ impl Shard {
                 let until = shortest_ms.map(|ms| now.mono.after_ms(ms));
                 lifetime_ms = shortest_ms.unwrap_or(0);
                 session.let_in(principal, Proof { mechanism, until }, self.node.limits());
+                session.entry.has_delegation_token = is_delegated;
             }
         }
         let answer = said(&verdict, lifetime_ms).map(Body::secret);
@@ -172,6 +176,17 @@ impl Shard {
         let answer = answer.map(|answer| (id.seq, answer));
         let dismissal = Dismissal { answer, why: "authentication failed".into() };
         self.dismissals.insert((due, id.conn), dismissal);
+    }
+
+    /// Completes the responses that show delegation tokens.
+    pub(super) fn add_token_hmacs(&mut self) {
+        let Some(key) = &self.node.local.config.tokens.key else { return };
+        for (id, reply) in self.node.waits.replies_mut() {
+            let asked = self.sessions.get(&id.conn).and_then(|session| session.asked(id.seq));
+            if let (Some((api, version, _)), Reply::Answer(body)) = (asked, reply) {
+                api::tokens::add_hmacs(key, (api, version), body);
+            }
+        }
     }
 
     /// Ends the connections of those who were not known, or came too often.

@@ -20,6 +20,7 @@ use std::time::Duration;
 
 const PRODUCE: i16 = 0;
 const FETCH: i16 = 1;
+const SHARE_FETCH: i16 = 78;
 /// What the controller has counted already: CreateTopics, DeleteTopics, CreatePartitions.
 const MUTATIONS: [i16; 3] = [19, 20, 37];
 
@@ -55,7 +56,7 @@ impl Shard {
             let mut wait = take(Limit::Time, 100.0 * time).min(windows.one);
             match key {
                 PRODUCE => wait = wait.max(take(Limit::Produced, came.into())),
-                FETCH => {
+                FETCH | SHARE_FETCH => {
                     wait = wait.max(take(Limit::Fetched, left as f64));
                     session.has_waited = false;
                 }

@@ -12,6 +12,7 @@ pub fn state(report: &Report, status: &Status, messages: bool) -> Value {
     let (mut broker, mut topics, mut groups) = (Value::Null, Map::new(), Map::new());
     for row in report.rows() {
         match row {
+            Row::Share(_) | Row::ClientMetrics(_) => {}
             Row::Broker(row) => broker = of_broker(row, status, messages),
             Row::Partition(row) => {
                 local.insert((&row.topic, row.partition), row);

@@ -12,12 +12,18 @@ pub struct Client<'a> {
     password: &'a str,
     /// Chance, without commas.
     nonce: &'a str,
+    extension: &'static str,
 }
 
 impl<'a> Client<'a> {
     /// With chance for this exchange alone.
     pub fn new(hash: Hash, user: &'a str, password: &'a str, nonce: &'a str) -> Client<'a> {
-        Client { hash, user, password, nonce }
+        Client { hash, user, password, nonce, extension: "" }
+    }
+
+    /// The user is the ID of a delegation token, and the password its HMAC in base64.
+    pub fn with_token(self) -> Client<'a> {
+        Client { extension: ",tokenauth=true", ..self }
     }
 
     /// The first message.
@@ -26,7 +32,7 @@ impl<'a> Client<'a> {
     }
 
     fn bare(&self) -> String {
-        format!("n={},r={}", escaped(self.user), self.nonce)
+        format!("n={},r={}{}", escaped(self.user), self.nonce, self.extension)
     }
 
     /// The last message, and what a broker answers that knows the user.

@@ -57,14 +57,14 @@ impl Hash {
         Hash::ALL.into_iter().find(|hash| hash.code() == code)
     }
 
-    fn digest(self, bytes: &[u8]) -> Vec<u8> {
+    pub(super) fn digest(self, bytes: &[u8]) -> Vec<u8> {
         match self {
             Hash::Sha256 => Sha256::digest(bytes).to_vec(),
             Hash::Sha512 => Sha512::digest(bytes).to_vec(),
         }
     }
 
-    fn hmac(self, key: &[u8], bytes: &[u8]) -> Vec<u8> {
+    pub(super) fn hmac(self, key: &[u8], bytes: &[u8]) -> Vec<u8> {
         const ANY_KEY: &str = "a key of any length will do";
         match self {
             Hash::Sha256 => {
@@ -149,6 +149,8 @@ pub struct Malformed;
 pub struct Greeting {
     /// Who he says he is.
     pub user: String,
+    /// Whether `user` is the ID of a delegation token.
+    pub has_token: bool,
     /// Chance of the client's.
     nonce: String,
     /// What stands before the rest, and is said again later.
@@ -182,7 +184,8 @@ impl Greeting {
             return Err(Malformed);
         }
         let header = text[..text.len() - bare.len()].to_owned();
-        Ok(Greeting { user, nonce: nonce.to_owned(), header, bare: bare.to_owned() })
+        let has_token = fields.any(|field| field.eq_ignore_ascii_case("tokenauth=true"));
+        Ok(Greeting { user, has_token, nonce: nonce.to_owned(), header, bare: bare.to_owned() })
     }
 }
 
@@ -234,6 +237,11 @@ impl Challenge {
     /// What the client is told.
     pub fn message(&self) -> &str {
         &self.said
+    }
+
+    /// Whether the client logs in with a delegation token.
+    pub fn has_token(&self) -> bool {
+        self.greeting.has_token
     }
 
     /// Who is to prove it.

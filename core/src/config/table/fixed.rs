@@ -4,7 +4,7 @@
 use super::Check::{Any, Min};
 use super::Mode::{ClusterWide, PerBroker, ReadOnly};
 use super::Satisfied::{All, Also, AtLeast, AtMost, Default};
-use super::Type::{Boolean, Class, Int, List, Password, Short, String};
+use super::Type::{Boolean, Class, Int, List, Short, String};
 use super::{Check, Mode, Row, Satisfied, Type, inert};
 
 const fn row(
@@ -38,8 +38,6 @@ pub const FIXED: &[Row] = &[
         "The nodes listed in the configuration join the cluster automatically, and no others do."),
     row("create.topic.policy.class.name", Class, None, Any, ReadOnly, Default,
         "Java policy classes cannot be loaded; restrict CREATE with ACLs and remove the key."),
-    row("delegation.token.secret.key", Password, None, Any, ReadOnly, Default,
-        "Delegation tokens are not supported; use SCRAM or OAUTHBEARER and remove the key."),
     row("early.start.listeners", List, None, Any, ReadOnly, All,
         "No listener serves a client before the ACLs are loaded."),
     row("offsets.topic.replication.factor", Short, Some("3"), Min(1), ReadOnly, AtMost(3),

@@ -33,11 +33,9 @@ pub const CHECKPOINTS: &str =
     "Offsets and high watermarks are stored in the journal, not in checkpoint files.";
 pub const ONE_DIR: &str =
     "There is one data directory, so replicas never move between directories.";
-pub const SHARE: &str = "Share groups are not supported; their APIs are not advertised.";
-pub const STREAMS: &str =
-    "Streams groups are not supported; Kafka Streams uses the classic group protocol.";
+pub const SHARE: &str =
+    "There is no share coordinator: the group coordinator stores the state of share groups.";
 pub const TIERED: &str = "Tiered storage is not supported.";
-pub const TOKENS: &str = "Delegation tokens are not supported.";
 pub const KERBEROS: &str = "Kerberos (GSSAPI) is not supported.";
 pub const LOGIN: &str =
     "The broker never acts as a SASL client; nodes authenticate each other with mutual TLS.";
@@ -69,9 +67,7 @@ pub const INERT: &[Row] = &[
     row("controller.quorum.request.timeout.ms", Int, Some("2000"), Min(0), ReadOnly, RAFT),
     row("controller.quorum.retry.backoff.ms", Int, Some("20"), Min(0), ReadOnly, RAFT),
     row("controller.socket.timeout.ms", Int, Some("30000"), Any, ReadOnly, RAFT),
-    row("delegation.token.expiry.check.interval.ms", Long, Some("3600000"), Min(1), ReadOnly, TOKENS),
-    row("delegation.token.expiry.time.ms", Long, Some("86400000"), Min(1), ReadOnly, TOKENS),
-    row("delegation.token.max.lifetime.ms", Long, Some("604800000"), Min(1), ReadOnly, TOKENS),
+    row("delegation.token.expiry.check.interval.ms", Long, Some("3600000"), Min(1), ReadOnly, "A token is checked at each use, and expired ones are removed when another is issued."),
     row("delete.records.purgatory.purge.interval.requests", Int, Some("1"), Any, ReadOnly, BUFFERS),
     row("fetch.purgatory.purge.interval.requests", Int, Some("1000"), Any, ReadOnly, BUFFERS),
     row("follower.fetch.last.tiered.offset.enable", Boolean, Some("false"), Any, ClusterWide, TIERED),
@@ -81,42 +77,15 @@ pub const INERT: &[Row] = &[
     row("group.coordinator.append.linger.ms", Int, Some("-1"), Min(-1), ReadOnly, COORDINATOR),
     row("group.coordinator.background.threads", Int, Some("2"), Min(1), ReadOnly, THREADS),
     row("group.coordinator.cached.buffer.max.bytes", Int, Some("1048588"), Min(524_288), ClusterWide, COORDINATOR),
-    row("group.coordinator.rebalance.protocols", List, Some("classic,consumer,streams"), Each(&["consumer", "classic", "share", "streams"]), ReadOnly, "The classic and the consumer group protocol are always available; clients choose."),
+    row("group.coordinator.rebalance.protocols", List, Some("classic,consumer,streams"), Each(&["consumer", "classic", "share", "streams"]), ReadOnly, "All group protocols are always available; clients choose."),
     row("group.coordinator.threads", Int, Some("4"), Min(1), ReadOnly, THREADS),
-    row("group.share.assignment.interval.ms", Int, Some("1000"), Min(0), ClusterWide, SHARE),
-    row("group.share.assignors", List, Some("simple"), Any, ReadOnly, SHARE),
-    row("group.share.delivery.count.limit", Int, Some("5"), Range(2, 10), ReadOnly, SHARE),
-    row("group.share.heartbeat.interval.ms", Int, Some("5000"), Min(1), ReadOnly, SHARE),
-    row("group.share.max.assignment.interval.ms", Int, Some("15000"), Min(0), ReadOnly, SHARE),
-    row("group.share.max.delivery.count.limit", Int, Some("10"), Range(5, 25), ReadOnly, SHARE),
-    row("group.share.max.heartbeat.interval.ms", Int, Some("15000"), Min(1), ReadOnly, SHARE),
-    row("group.share.max.partition.max.record.locks", Int, Some("4000"), Range(2000, 10_000), ReadOnly, SHARE),
-    row("group.share.max.record.lock.duration.ms", Int, Some("60000"), Range(30_000, 3_600_000), ReadOnly, SHARE),
-    row("group.share.max.session.timeout.ms", Int, Some("60000"), Min(1), ReadOnly, SHARE),
-    row("group.share.max.share.sessions", Int, Some("2000"), Min(1), ReadOnly, SHARE),
-    row("group.share.max.size", Int, Some("200"), Range(1, 1000), ReadOnly, SHARE),
-    row("group.share.min.assignment.interval.ms", Int, Some("0"), Min(0), ReadOnly, SHARE),
-    row("group.share.min.delivery.count.limit", Int, Some("2"), Range(2, 5), ReadOnly, SHARE),
-    row("group.share.min.heartbeat.interval.ms", Int, Some("5000"), Min(1), ReadOnly, SHARE),
-    row("group.share.min.partition.max.record.locks", Int, Some("100"), Range(100, 2000), ReadOnly, SHARE),
-    row("group.share.min.record.lock.duration.ms", Int, Some("15000"), Range(1000, 30_000), ReadOnly, SHARE),
-    row("group.share.min.session.timeout.ms", Int, Some("45000"), Min(1), ReadOnly, SHARE),
-    row("group.share.partition.max.record.locks", Int, Some("2000"), Range(100, 10_000), ReadOnly, SHARE),
-    row("group.share.record.lock.duration.ms", Int, Some("30000"), Range(1000, 3_600_000), ReadOnly, SHARE),
-    row("group.share.session.timeout.ms", Int, Some("45000"), Min(1), ReadOnly, SHARE),
-    row("group.streams.assignment.interval.ms", Int, Some("1000"), Min(0), ClusterWide, STREAMS),
-    row("group.streams.heartbeat.interval.ms", Int, Some("5000"), Min(1), ReadOnly, STREAMS),
-    row("group.streams.initial.rebalance.delay.ms", Int, Some("3000"), Min(0), ReadOnly, STREAMS),
-    row("group.streams.max.assignment.interval.ms", Int, Some("15000"), Min(0), ReadOnly, STREAMS),
-    row("group.streams.max.heartbeat.interval.ms", Int, Some("15000"), Min(1), ReadOnly, STREAMS),
-    row("group.streams.max.session.timeout.ms", Int, Some("60000"), Min(1), ReadOnly, STREAMS),
-    row("group.streams.max.size", Int, Some("2147483647"), Min(1), ReadOnly, STREAMS),
-    row("group.streams.max.standby.replicas", Int, Some("2"), Min(0), ReadOnly, STREAMS),
-    row("group.streams.min.assignment.interval.ms", Int, Some("0"), Min(0), ReadOnly, STREAMS),
-    row("group.streams.min.heartbeat.interval.ms", Int, Some("5000"), Min(1), ReadOnly, STREAMS),
-    row("group.streams.min.session.timeout.ms", Int, Some("45000"), Min(1), ReadOnly, STREAMS),
-    row("group.streams.num.standby.replicas", Int, Some("0"), Min(0), ReadOnly, STREAMS),
-    row("group.streams.session.timeout.ms", Int, Some("45000"), Min(1), ReadOnly, STREAMS),
+    row("group.share.assignment.interval.ms", Int, Some("1000"), Min(0), ClusterWide, ASSIGNMENT),
+    row("group.share.assignors", List, Some("simple"), Any, ReadOnly, "There is one assignor, which gives all subscribers an equal share of each topic."),
+    row("group.share.max.assignment.interval.ms", Int, Some("15000"), Min(0), ReadOnly, ASSIGNMENT),
+    row("group.share.min.assignment.interval.ms", Int, Some("0"), Min(0), ReadOnly, ASSIGNMENT),
+    row("group.streams.assignment.interval.ms", Int, Some("1000"), Min(0), ClusterWide, ASSIGNMENT),
+    row("group.streams.max.assignment.interval.ms", Int, Some("15000"), Min(0), ReadOnly, ASSIGNMENT),
+    row("group.streams.min.assignment.interval.ms", Int, Some("0"), Min(0), ReadOnly, ASSIGNMENT),
     row("initial.broker.registration.timeout.ms", Int, Some("60000"), Any, ReadOnly, RAFT),
     row("kafka.metrics.polling.interval.secs", Int, Some("10"), Min(1), ReadOnly, METRICS),
     row("kafka.metrics.reporters", List, Some(""), Any, ReadOnly, METRICS),
@@ -229,14 +198,12 @@ pub const INERT: &[Row] = &[
     row("share.coordinator.state.topic.replication.factor", Short, Some("3"), Min(1), ReadOnly, SHARE),
     row("share.coordinator.state.topic.segment.bytes", Int, Some("104857600"), Min(1), ReadOnly, SHARE),
     row("share.coordinator.threads", Int, Some("1"), Min(1), ReadOnly, SHARE),
-    row("share.coordinator.write.timeout.ms", Int, Some("5000"), Min(1), ReadOnly, SHARE),
-    row("share.fetch.purgatory.purge.interval.requests", Int, Some("1000"), Any, ReadOnly, SHARE),
+    row("share.fetch.purgatory.purge.interval.requests", Int, Some("1000"), Any, ReadOnly, "A completed request is removed at once."),
     row("socket.connection.setup.timeout.max.ms", Long, Some("30000"), Any, ReadOnly, RAFT),
     row("socket.connection.setup.timeout.ms", Long, Some("10000"), Any, ReadOnly, RAFT),
     row("socket.listen.backlog.size", Int, Some("50"), Min(1), ReadOnly, SOCKETS),
     row("socket.receive.buffer.bytes", Int, Some("102400"), Any, ReadOnly, SOCKETS),
     row("socket.send.buffer.bytes", Int, Some("102400"), Any, ReadOnly, SOCKETS),
-    row("telemetry.max.bytes", Int, Some("1048576"), Min(1), ReadOnly, "Clients cannot push metrics; those APIs are not advertised."),
     row("transaction.abort.timed.out.transaction.cleanup.interval.ms", Int, Some("10000"), Min(1), ReadOnly, "Each transaction has a timer and is aborted as soon as it times out."),
     row("transaction.state.log.load.buffer.size", Int, Some("5242880"), Min(1), ReadOnly, COORDINATOR),
 ];

@@ -208,6 +208,18 @@ impl std::fmt::Display for Value {
 }
 
 impl Row {
+    /// A key of a group or a subscription, which inherits from no broker key.
+    pub(super) const fn own(
+        name: &'static str,
+        kind: Type,
+        default: &'static str,
+        check: Check,
+        doc: &'static str,
+    ) -> Row {
+        let (default, mode, fate) = (Some(default), Mode::ClusterWide, Fate::Obeyed);
+        Row { name, kind, default, check, sources: &[], mode, nasty: "", doc, fate }
+    }
+
     const fn irrelevant(self) -> Row {
         Row { fate: Fate::Irrelevant, ..self }
     }
@@ -238,12 +250,13 @@ impl Row {
         self.kind == Type::Password
     }
 
-    /// Whether this is a key of ours that Kafka does not have.
+    /// Whether this is a key of ours that Kafka 4.3 does not have.
     pub fn ours(&self) -> bool {
         matches!(
             self.name,
             "batch.check" | "flush" | "log.batch.check" | "log.flush" | "log.scrub.interval.ms"
         ) || RESIZING_KEYS.contains(&self.name)
+            || self.name.starts_with("errors.deadletterqueue.")
             || self.name.starts_with("journal.")
             || self.name.starts_with("rest.")
     }

@@ -37,6 +37,9 @@ impl Groups {
     ) {
         let is_new = request.member_id.is_empty();
         let done = self.with(turn, &request.group_id, is_new, |members, draft| {
+            if is_new {
+                members.leave_streams(draft);
+            }
             if let Members::Consumer(group) = members {
                 if group.has_members() {
                     return group.join(draft, call, client, request);
@@ -46,7 +49,9 @@ impl Groups {
                 }
                 Consumers::give_up(members, draft);
             }
-            let Members::Classic(classic) = members else { unreachable!("just made one") };
+            let Members::Classic(classic) = members else {
+                return refuse(draft.turn, call, &request.member_id, Refusal::Protocol);
+            };
             classic.join(draft, call, client, request);
         });
         if done.is_none() {

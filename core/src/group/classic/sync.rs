@@ -18,6 +18,7 @@ impl Groups {
         let done = self.with(turn, &request.group_id, false, |members, draft| match members {
             Members::Classic(classic) => classic.sync(draft, call, request),
             Members::Consumer(group) => group.sync(draft, call, request),
+            Members::Share(_) | Members::Streams(_) => Err(Refusal::UnknownMember),
         });
         if let Err(why) = done.unwrap_or(Err(Refusal::UnknownMember)) {
             turn.answer(call, Leaves::Now, Reply::Sync(Err(why)));
@@ -34,6 +35,7 @@ impl Groups {
             let classic = match members {
                 Members::Classic(classic) => classic,
                 Members::Consumer(group) => return group.heartbeat(draft, request),
+                Members::Share(_) | Members::Streams(_) => return Err(Refusal::UnknownMember),
             };
             let instance = request.group_instance_id.as_deref();
             classic.check_member(&request.member_id, instance)?;
@@ -61,6 +63,8 @@ impl Groups {
             let classic = match members {
                 Members::Classic(classic) => classic,
                 Members::Consumer(group) => return group.leave_classic(draft, leaving),
+                Members::Streams(group) => return group.dismiss(draft, leaving),
+                Members::Share(_) => return vec![Err(Refusal::UnknownMember); leaving.len()],
             };
             let before = classic.members.len();
             let left = leaving.iter().map(|member| classic.leave(draft, member)).collect();

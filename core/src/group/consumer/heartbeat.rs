@@ -59,6 +59,7 @@ impl Groups {
         }
         let done = self.with(turn, id, joins, |members, draft| {
             if joins {
+                members.leave_streams(draft);
                 Consumers::take_over(members, draft)?;
             }
             let Members::Consumer(group) = members else {

@@ -122,9 +122,7 @@ impl Consumers {
 
     /// Forgets everything, in the log and beside it.
     pub fn end(&mut self, draft: &mut Draft<'_, '_>) {
-        for (id, live) in std::mem::take(&mut self.live) {
-            live.end(draft, &id);
-        }
+        self.live.clear(draft);
         for change in draft.saved.consumer.ends() {
             put(draft, change);
         }

@@ -30,12 +30,13 @@ pub use heartbeat::{Heard, Refused};
 pub(super) use migrate::Mover;
 pub use patterns::check as check_pattern;
 
+use super::liveness::Liveness;
 use super::offsets::{Commit, Committer};
 use super::timers::Timer;
 use super::{Change as GroupChange, Draft, Refusal, Turn};
 use saved::{Change, HeldParts, Saved, member_size};
 use sordini_btree::{BTreeMap, BTreeSet};
-use sordini_log::{Mono, Offset};
+use sordini_log::Offset;
 use sordini_mutant::mutant;
 use sordini_wire::primitive::{Str, Uuid};
 use sordini_wire::record::group::ConsumerGroupMemberMetadataValue;
@@ -48,34 +49,10 @@ const CHOSEN_ID_BYTES: usize = 32;
 /// What a member said of itself.
 type Member = ConsumerGroupMemberMetadataValue;
 
-/// What of a member ends with the process.
-#[derive(Clone, Copy, Debug, Default)]
-struct Live {
-    /// It is dead if nothing is heard of it until then.
-    expires: Mono,
-    /// When its timer looks at that.
-    timer: Option<Mono>,
-    /// Until when it must have done what it was asked to, if anything.
-    owes: Option<Mono>,
-}
-
-impl Live {
-    /// Nothing is due for the member any more.
-    fn end(self, draft: &mut Draft<'_, '_>, id: &Str) {
-        if let Some(at) = self.timer {
-            draft.unset_timer(at, Timer::Member(id.clone()));
-        }
-        if let Some(at) = self.owes {
-            draft.unset_timer(at, Timer::Duty(id.clone()));
-        }
-    }
-}
-
 /// What of a group ends with the process; the rest is in the log.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Consumers {
-    /// By the ids of the members.
-    live: BTreeMap<Str, Live>,
+    live: Liveness,
     /// Ids of static members by their instance ids.
     instances: BTreeMap<Str, Str>,
     /// End of the metadata log when the group's topics were last looked at.
@@ -101,7 +78,7 @@ impl Consumers {
         for id in ids {
             group.note(draft, &id);
             let ms = session_ms(draft, &id);
-            group.expect(draft, &id, mutant!(G07, ms, 0));
+            group.live.expect(draft, &id, mutant!(G07, ms, 0));
             group.owe_revocation(draft, &id);
         }
         group
@@ -119,70 +96,31 @@ impl Consumers {
             self.instances.insert(instance.clone(), id.clone());
         }
         self.classics += usize::from(is_classic(said));
-        self.live.insert(id.clone(), Live::default());
+        self.live.insert(id);
     }
 
     /// A member is alive: its session begins anew. A timer that is set looks again by itself, so
     /// that a heartbeat moves none.
     fn heard(&mut self, draft: &mut Draft<'_, '_>, id: &Str) {
         let ms = session_ms(draft, id);
-        self.expect(draft, id, ms);
+        self.live.expect(draft, id, ms);
     }
 
-    fn expect(&mut self, draft: &mut Draft<'_, '_>, id: &Str, ms: u64) {
-        let live = self.live.get_mut(id).expect("a member");
-        live.expires = draft.turn.now.mono.after_ms(ms);
-        if live.timer.is_some_and(|at| at <= live.expires) {
-            return;
-        }
-        if let Some(at) = live.timer.replace(live.expires) {
-            draft.unset_timer(at, Timer::Member(id.clone()));
-        }
-        draft.set_timer(live.expires, Timer::Member(id.detached()));
-    }
-
-    /// A member must have done what it is asked to within its rebalance timeout. What it owes
-    /// already is not put off.
+    /// A member must have done what it is asked to within its rebalance timeout.
     fn owe(&mut self, draft: &mut Draft<'_, '_>, id: &Str) {
-        let live = self.live.get_mut(id).expect("a member");
-        if live.owes.is_none() {
-            let ms = draft.saved.consumer.members[id].rebalance_timeout_ms;
-            let at = draft.turn.now.mono.after_ms(ms.max(1) as u64);
-            live.owes = Some(at);
-            draft.set_timer(at, Timer::Duty(id.detached()));
-        }
+        let ms = draft.saved.consumer.members[id].rebalance_timeout_ms;
+        self.live.owe(draft, id, ms);
     }
 
     /// A member has done what it was asked to.
     fn settled(&mut self, draft: &mut Draft<'_, '_>, id: &Str) {
-        if let Some(at) = self.live.get_mut(id).and_then(|live| live.owes.take()) {
-            draft.unset_timer(at, Timer::Duty(id.clone()));
-        }
+        self.live.settled(draft, id);
     }
 
-    /// Something is due. Timers of the time before the group moved here find nobody.
+    /// Something is due.
     pub fn timer(&mut self, draft: &mut Draft<'_, '_>, timer: Timer) {
-        let now = draft.turn.now.mono;
-        match timer {
-            Timer::Member(id) => {
-                let Some(live) = self.live.get_mut(&id) else { return };
-                if live.timer.is_none_or(|at| at > now) {
-                    return;
-                }
-                live.timer = None;
-                if live.expires > now {
-                    live.timer = Some(live.expires);
-                    return draft.set_timer(live.expires, Timer::Member(id));
-                }
-                self.remove(draft, &[id]);
-            }
-            Timer::Duty(id) => {
-                let Some(live) = self.live.get_mut(&id) else { return };
-                if live.owes.take_if(|at| *at <= now).is_some() {
-                    self.remove(draft, &[id]);
-                }
-            }
-            Timer::Join | Timer::Sync | Timer::Promise(_) => {}
+        if let Some(id) = self.live.on_timer(draft, timer) {
+            self.remove(draft, &[id]);
         }
     }
 
@@ -198,9 +136,7 @@ impl Consumers {
 
     /// Forgets a member, in the log and beside it.
     fn take_out(&mut self, draft: &mut Draft<'_, '_>, id: &Str) {
-        if let Some(live) = self.live.remove(id) {
-            live.end(draft, id);
-        }
+        self.live.remove(draft, id);
         if let Some(said) = draft.saved.consumer.members.get(id) {
             self.classics -= usize::from(is_classic(said));
             self.release_instance(id, said);

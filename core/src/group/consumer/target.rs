@@ -3,7 +3,7 @@
 use super::assignor::{self, Assignor, Task};
 use super::saved::{Change, Saved};
 use super::{Consumers, Member, patterns, put};
-use crate::group::Draft;
+use crate::group::{Draft, rules};
 use crate::metadata::Metadata;
 use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_wire::primitive::{Str, Uuid};
@@ -138,17 +138,5 @@ fn task<'a>(saved: &'a Saved, metadata: &Metadata) -> Task<'a> {
 /// A number that changes when the topics do that members want to read: their names, ids and numbers
 /// of partitions (FNV-1a). It is in the log; if it were another one, one more epoch would follow.
 fn topics_hash(saved: &Saved, metadata: &Metadata) -> i64 {
-    let topics = wanted_by_any(saved).into_iter().filter_map(|name| metadata.topic(name));
-    let mut hash = 0xcbf2_9ce4_8422_2325_u64;
-    let mut add = |bytes: &[u8]| {
-        for byte in bytes {
-            hash = (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3);
-        }
-    };
-    for topic in topics {
-        add(topic.name.as_bytes());
-        add(&topic.id.0);
-        add(&(topic.partitions.len() as u32).to_be_bytes());
-    }
-    hash as i64
+    rules::topics_hash(wanted_by_any(saved).into_iter(), metadata)
 }

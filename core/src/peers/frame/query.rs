@@ -2,6 +2,7 @@
 
 use super::transaction::{end, join, producer, put_end, put_join, put_producer};
 use super::{flag, name, put_text};
+use crate::share::messages::Message as ShareMessage;
 use crate::txn::messages::Join;
 use crate::txn::outcomes::{Outcome, Question};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
@@ -21,6 +22,8 @@ pub enum Query {
     OutcomeResponse(Question, Outcome),
     /// A [`Join`] with the log of its partition, since topic names are reused.
     Join(Join, LogId),
+    /// A message about a share group, from feature level 3 on.
+    Share(ShareMessage),
 }
 
 pub(super) fn put_query(out: &mut BytesMut, query: &Query) {
@@ -43,6 +46,10 @@ pub(super) fn put_query(out: &mut BytesMut, query: &Query) {
             put_question(out, question);
             put_outcome(out, outcome);
         }
+        Query::Share(message) => {
+            out.put_u8(6);
+            super::share::put(out, message);
+        }
         Query::Join(join, log) => {
             out.put_u8(5);
             put_join(out, join);
@@ -60,6 +67,7 @@ pub(super) fn query(bytes: &mut Bytes) -> Option<Query> {
         }
         3 => Query::OutcomeRequest(question(bytes)?),
         4 => Query::OutcomeResponse(question(bytes)?, outcome(bytes)?),
+        6 => Query::Share(super::share::read(bytes)?),
         5 => Query::Join(join(bytes)?, LogId(bytes.try_get_u64().ok()?)),
         _ => return None,
     })

@@ -9,11 +9,20 @@ use crate::acl::{ANY, CLUSTER, Kind, Operation};
 use crate::api::{Row, TABLE, acl_tests};
 use crate::auth::Principal;
 use sordini_wire::message::add_partitions_to_txn::*;
+use sordini_wire::message::alter_share_group_offsets::AlterShareGroupOffsetsResponse;
 use sordini_wire::message::consumer_group_heartbeat::*;
 use sordini_wire::message::create_acls::{AclCreation, CreateAclsRequest, CreateAclsResponse};
+use sordini_wire::message::create_delegation_token::*;
 use sordini_wire::message::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
 use sordini_wire::message::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
 use sordini_wire::message::offset_commit::*;
+use sordini_wire::message::share_fetch::{FetchTopic, ShareFetchRequest, ShareFetchResponse};
+use sordini_wire::message::share_group_heartbeat::{
+    ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse,
+};
+use sordini_wire::message::streams_group_heartbeat::{
+    StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse,
+};
 use sordini_wire::primitive::{Str, Uuid};
 use sordini_wire::table::UnknownTags;
 use sordini_wire::table::visit::{FieldName, Visitor};
@@ -21,6 +30,9 @@ use sordini_wire::table::visit::{FieldName, Visitor};
 pub const TOPIC: &str = "plans";
 pub const GROUP: &str = "team";
 pub const NEW_GROUP: &str = "crew";
+pub const SHARE_GROUP: &str = "workers";
+pub const IDLE_SHARE_GROUP: &str = "sleepers";
+pub const STREAMS_GROUP: &str = "counters";
 pub const TRANSACTION: &str = "copier";
 /// What others have written, and nobody without a right may be sent.
 const SECRETS: [&str; 2] = ["launch at dawn", "notes in the margin"];
@@ -38,6 +50,8 @@ pub enum Denial {
     NoOperations,
     /// Done, but the settings of what was made are not shown.
     Done(i16),
+    /// Done in part, with a text that says what is missing.
+    Says(&'static str),
 }
 
 pub const TOPIC_DENIED: Denial = Denial::Code(29);
@@ -119,6 +133,7 @@ fn broker(denied: &[(Operation, Kind)]) -> Rig {
     let given = [
         ("authorizer.class.name", crate::acl::authorizer::CLASS),
         ("super.users", "User:root"),
+        ("delegation.token.secret.key", "key"),
         ("offsets.topic.num.partitions", "1"),
         ("transaction.state.log.num.partitions", "1"),
         ("group.initial.rebalance.delay.ms", "0"),
@@ -148,9 +163,61 @@ fn broker(denied: &[(Operation, Kind)]) -> Rig {
     let request = add_partitions(answer.producer_id, answer.producer_epoch);
     let answer: AddPartitionsToTxnResponse = rig.ask(&request, 3);
     assert_eq!(answer.results_by_topic_v3_and_below[0].results_by_partition.len(), 1);
+    add_queues(&mut rig);
     grant(&mut rig, denied);
     rig.turn(opened(STRANGER));
     be(&mut rig, STRANGER, "mallory");
+    // A session that the stranger's acknowledgements can continue.
+    let opening = ShareFetchRequest { topics: Vec::new(), ..share_fetch(0) };
+    assert_eq!(rig.ask::<_, ShareFetchResponse>(&opening, 2).error_code, 0);
+    rig
+}
+
+/// Share groups with and without a member, a streams group, and a delegation token.
+fn add_queues(rig: &mut Rig) {
+    assert_eq!(
+        rig.ask::<_, ShareGroupHeartbeatResponse>(&join_share(SHARE_GROUP), 1).error_code,
+        0
+    );
+    let join = join_streams(STREAMS_GROUP, None);
+    assert_eq!(rig.ask::<_, StreamsGroupHeartbeatResponse>(&join, 0).error_code, 0);
+    let reset = super::shares::reset_request(IDLE_SHARE_GROUP, TOPIC, 0);
+    assert_eq!(rig.ask::<_, AlterShareGroupOffsetsResponse>(&reset, 0).error_code, 0);
+    let create = CreateDelegationTokenRequest::default();
+    assert_eq!(rig.ask::<_, CreateDelegationTokenResponse>(&create, 3).error_code, 0);
+}
+
+pub fn join_share(group: &str) -> ShareGroupHeartbeatRequest {
+    ShareGroupHeartbeatRequest {
+        group_id: group.into(),
+        member_id: "member".into(),
+        subscribed_topic_names: Some(vec![TOPIC.into()]),
+        ..Default::default()
+    }
+}
+
+pub fn join_streams(group: &str, changelog: Option<&str>) -> StreamsGroupHeartbeatRequest {
+    super::streams::join_request(group, "member", "process", TOPIC, changelog)
+}
+
+/// A fetch from the topic, whose ID the seed of every test's broker decides.
+pub fn share_fetch(epoch: i32) -> ShareFetchRequest {
+    let topic_id = unsecured().shard.node().metadata().topic(TOPIC).expect("created").id.into();
+    let topic = FetchTopic { topic_id, partitions: vec![Default::default()], ..Default::default() };
+    ShareFetchRequest {
+        group_id: Some(SHARE_GROUP.into()),
+        member_id: Some("member".into()),
+        share_session_epoch: epoch,
+        max_records: 10,
+        topics: vec![topic],
+        ..Default::default()
+    }
+}
+
+fn unsecured() -> Rig {
+    let (config, storage) = (BrokerConfig::default(), StorageConfig::default());
+    let mut rig = Rig::of(Shard::new(config, Limits::default(), storage, [7; 32]));
+    rig.create(TOPIC, &[]);
     rig
 }
 
@@ -201,11 +268,12 @@ fn refused(row: &Row, case: &Case, denied: &[(Operation, Kind)], label: &str) {
     match case.denial {
         Denial::Code(code) => assert!(seen.codes.contains(&code), "{label}: {seen:?}"),
         Denial::Nothing(name) => assert!(!contains(&answer, name), "{label}: {name} is told"),
+        Denial::Says(text) => assert!(contains(&answer, text), "{label}: no reason is given"),
         Denial::NoOperations => assert_eq!(seen.cluster_operations, Some(0), "{label}"),
         Denial::Done(code) => assert!(seen.codes.contains(&code), "{label}: {seen:?}"),
     }
     assert!(SECRETS.iter().all(|secret| !contains(&answer, secret)), "{label}: a secret is told");
-    if !matches!(case.denial, Denial::Done(_)) {
+    if !matches!(case.denial, Denial::Done(_) | Denial::Says(_)) {
         assert_eq!(state(&rig), before, "{label}: something has changed");
     }
 }
@@ -217,6 +285,7 @@ fn served(row: &Row, case: &Case, label: &str) {
     match case.denial {
         Denial::Nothing(name) => assert!(contains(&answer, name), "{label}, with all: no {name}"),
         Denial::NoOperations => assert!(seen.cluster_operations > Some(0), "{label}, with all"),
+        Denial::Says(text) => assert!(!contains(&answer, text), "{label}, with all: {text}"),
         Denial::Code(_) | Denial::Done(_) => {}
     }
 }

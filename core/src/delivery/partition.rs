@@ -1,0 +1,287 @@
+//! One group's window at the leader of a partition, and how it is loaded and written.
+//!
+//! Loading takes a new lease at the group's coordinator, which fences the previous leader. After
+//! that the whole window is written, one write at a time; later changes share the next. A change is
+//! never rolled back: its write is repeated until it is committed or fenced.
+
+use super::dead_letters::DeadLetters;
+use super::position::Search;
+use super::{Common, Env, Output};
+use crate::config::share::ShareConfig;
+use crate::metadata::internal::{OFFSETS_TOPIC, partition_of};
+use crate::replicas::Replicas;
+use crate::seam::Fact;
+use crate::share::messages::{Message, StateError, StateRequest, Tag, WindowKey};
+use crate::share::stored;
+use crate::share::window::{Rules, Window};
+use sordini_btree::BTreeSet;
+use sordini_log::{Epoch, LogId, Mono, Offset};
+use sordini_marks::Mark;
+use sordini_wire::record::group::ShareWindowValue;
+
+/// The first and the longest pause before a request to the coordinator is repeated, ms.
+const RETRY_MS: (u64, u64) = (100, 1000);
+/// How long a refused load stands, ms.
+const REFUSAL_MS: u64 = 200;
+/// How often a window in use checks that it was not reset or deleted, ms.
+const VALIDATION_MS: u64 = 5000;
+/// By how many records a batch may take the window beyond the lock limit.
+const OVERSHOOT_MAX: u64 = 10_000;
+/// Memory of a partition, and of a record in its window if each has a range of its own.
+pub(super) const PARTITION_BYTES: u64 = 1024;
+const RECORD_BYTES: u64 = 48;
+
+#[derive(Clone, Debug)]
+pub(super) enum Phase {
+    Loading,
+    /// The load was refused, and a fetch may repeat it from this time on.
+    Refused(StateError, Mono),
+    /// The group has no position here yet.
+    Positioning(Search),
+    Open,
+    /// Another lease has replaced this one.
+    Fenced,
+}
+
+/// A request that is repeated until it has a response.
+#[derive(Clone, Debug)]
+pub(super) struct Retry {
+    pub sequence: i64,
+    message: Message,
+    pub at: Mono,
+    /// The next pause and the longest, ms.
+    pause_ms: (u64, u64),
+}
+
+impl Retry {
+    pub fn new(sequence: i64, message: Message, pause_ms: (u64, u64)) -> Retry {
+        Retry { sequence, message, at: Mono::default(), pause_ms }
+    }
+
+    /// Sends the request to the leader of `log`, if that is due.
+    pub fn send(&mut self, env: &Env<'_, '_>, common: &mut Common, log: Option<LogId>) {
+        if self.at <= env.now() {
+            let (pause, longest) = self.pause_ms;
+            (self.at, self.pause_ms.0) = (env.now().after_ms(pause), longest.min(2 * pause));
+            let to = log.and_then(|log| env.leader_of(log));
+            common.output.extend(to.map(|to| Output::Send(to, self.message.clone())));
+        }
+    }
+}
+
+/// See the module.
+#[derive(Clone, Debug)]
+pub(super) struct SharePartition {
+    pub number: i64,
+    pub key: WindowKey,
+    /// The leader epoch that it ends with.
+    pub epoch: Epoch,
+    pub phase: Phase,
+    pub window: Window,
+    /// Nothing is delivered before this version, the first position, is committed.
+    pub ready_at: u64,
+    lease: i64,
+    /// The request to the coordinator, and the version that it writes.
+    request: Option<(Retry, u64)>,
+    validated_at: Mono,
+    /// No lock expires earlier.
+    pub expiry: Option<Mono>,
+    /// When a failed read may be repeated.
+    pub reread_at: Option<Mono>,
+    /// When its cached piece of the log is dropped.
+    pub piece_until: Option<Mono>,
+    pub dead_letters: DeadLetters,
+    /// The sessions that use it.
+    pub sessions: usize,
+    /// The requests that wait for it.
+    pub waiters: BTreeSet<i64>,
+    /// Its entry among the timers.
+    pub due: Option<Mono>,
+    pub memory: u64,
+}
+
+impl SharePartition {
+    pub fn new(number: i64, key: WindowKey, epoch: Epoch) -> SharePartition {
+        SharePartition {
+            number,
+            key,
+            epoch,
+            phase: Phase::Loading,
+            window: Window::default(),
+            ready_at: 0,
+            lease: 0,
+            request: None,
+            validated_at: Mono::default(),
+            expiry: None,
+            reread_at: None,
+            piece_until: None,
+            dead_letters: DeadLetters::default(),
+            sessions: 0,
+            waiters: BTreeSet::new(),
+            due: None,
+            memory: 0,
+        }
+    }
+
+    pub fn is_live(&self, replicas: &Replicas) -> bool {
+        let epoch = replicas.partitions.get(&self.key.log).and_then(|partition| partition.leads());
+        epoch == Some(self.epoch) && !matches!(self.phase, Phase::Fenced)
+    }
+
+    pub fn is_open(&self) -> bool {
+        matches!(self.phase, Phase::Open)
+    }
+
+    /// Whether dropping it would lose or delay anything.
+    pub fn is_needed(&self) -> bool {
+        self.sessions > 0
+            || !self.waiters.is_empty()
+            || self.window.committed() < self.window.version()
+            || self.dead_letters.is_busy()
+    }
+
+    pub fn deadline(&self) -> Option<Mono> {
+        let retry = self.request.as_ref().map(|(retry, _)| retry.at);
+        let all = [retry, self.expiry, self.reread_at, self.piece_until, self.dead_letters.due()];
+        all.into_iter().flatten().min()
+    }
+
+    pub fn rules(&self, env: &Env<'_, '_>, config: &ShareConfig) -> Rules {
+        let fits = stored::records_max(env.replicas.record_bytes_max(), &self.key.group);
+        Rules {
+            attempts_max: config.attempts_max,
+            locks_max: config.locks_max,
+            records_max: fits.min(config.locks_max + OVERSHOOT_MAX),
+            has_dead_letter_queue: config.dead_letter_topic.is_some(),
+        }
+    }
+
+    /// A lock was taken or renewed.
+    pub fn note_lock(&mut self, until: Mono) {
+        self.expiry = Some(self.expiry.map_or(until, |known| known.min(until)));
+    }
+
+    pub fn charge(&mut self, common: &mut Common) {
+        let bytes = PARTITION_BYTES + RECORD_BYTES * self.window.records();
+        common.charge(&mut self.memory, bytes + self.key.group.len() as u64);
+    }
+
+    /// A fetch wants records. Returns whether the coordinator is to be asked again.
+    pub fn refresh(&mut self, now: Mono) -> bool {
+        match self.phase {
+            Phase::Refused(_, until) if until <= now => self.phase = Phase::Loading,
+            Phase::Open if now.ms_since(self.validated_at) >= VALIDATION_MS => {
+                self.validated_at = now;
+                self.window.touch();
+            }
+            _ => return false,
+        }
+        true
+    }
+
+    /// Does what is due, and sends the next requests.
+    pub fn advance(&mut self, env: &mut Env<'_, '_>, common: &mut Common) {
+        let (now, config) = (env.now(), env.config(&self.key.group));
+        self.reread_at.take_if(|at| *at <= now);
+        if self.piece_until.take_if(|at| *at <= now).is_some() {
+            common.pieces.forget(self.number);
+        }
+        self.find_position(env, config.reset);
+        if self.is_open() {
+            if self.expiry.is_some_and(|at| at <= now) {
+                let (rules, before) = (self.rules(env, &config), common.counts.expired);
+                self.expiry = self.window.expire(now, rules, &mut common.counts);
+                let marks = env.replicas.store.marks();
+                marks.mark_if(Mark::ShareLockExpired, common.counts.expired > before);
+            }
+            self.send_dead_letters(env, common, &config);
+        }
+        if self.request.is_none() {
+            self.request = self.next_request(env, common);
+        }
+        if let Some((retry, _)) = &mut self.request {
+            let offsets = env.replicas.metadata.topic(OFFSETS_TOPIC).map(|t| &t.partitions);
+            let log = offsets.map(|all| all[partition_of(&self.key.group, all.len()) as usize].log);
+            retry.send(env, common, log);
+        }
+        self.charge(common);
+    }
+
+    fn next_request(&self, env: &mut Env<'_, '_>, common: &mut Common) -> Option<(Retry, u64)> {
+        let is_dirty = self.window.committed() < self.window.version();
+        if !(matches!(self.phase, Phase::Loading) || self.is_open() && is_dirty) {
+            return None;
+        }
+        let (sequence, owner) = (common.next_number(env.rng), common.owner);
+        let request = match self.phase {
+            Phase::Loading => StateRequest::Load { owner, leader_epoch: self.epoch.0 },
+            _ => {
+                env.replicas.store.marks().mark(Mark::ShareWriteSent);
+                let (value, lease) = (stored::encode(&self.window), self.lease);
+                let log = env.replicas.partition(self.key.log);
+                let last = stored::end(&value) - 1;
+                let last = Some(Offset(last as u64)).filter(|_| last >= log.start().wire());
+                let end_epoch = last.and_then(|last| log.epoch_of(last)).map_or(-1, |e| e as i32);
+                StateRequest::Write(ShareWindowValue { lease, owner, sequence, end_epoch, ..value })
+            }
+        };
+        let tag = Tag { window: self.number, sequence };
+        let message = Message::State(tag, self.key.clone(), request);
+        Some((Retry::new(sequence, message, RETRY_MS), self.window.version()))
+    }
+
+    /// Takes a response of the coordinator or the dead letter queue, unless it is outdated.
+    pub fn on_response(
+        &mut self,
+        env: &mut Env<'_, '_>,
+        common: &mut Common,
+        sequence: i64,
+        response: Message,
+    ) {
+        let Some((_, version)) = self.request.take_if(|(retry, _)| retry.sequence == sequence)
+        else {
+            return self.on_dead_letters_stored(common, sequence);
+        };
+        self.validated_at = env.now();
+        match response {
+            Message::Loaded(_, value) if self.is_live(env.replicas) => self.open(env, &value),
+            Message::Committed(_) => self.window.commit(version),
+            Message::Refused(_, why) if matches!(self.phase, Phase::Loading) => {
+                self.phase = Phase::Refused(why, env.now().after_ms(REFUSAL_MS));
+            }
+            _ => {
+                env.replicas.store.marks().mark(Mark::ShareWindowFenced);
+                self.phase = Phase::Fenced;
+            }
+        }
+    }
+
+    fn open(&mut self, env: &mut Env<'_, '_>, value: &ShareWindowValue) {
+        self.lease = value.lease;
+        let Some(window) = stored::decode(value) else {
+            self.phase = Phase::Positioning(Search::default());
+            return;
+        };
+        (self.window, self.phase) = (window, Phase::Open);
+        // After an unclean election, other records may have the offsets that were settled.
+        let log = env.replicas.partition(self.key.log);
+        let epoch = u32::try_from(value.end_epoch).ok();
+        let end = epoch.and_then(|epoch| log.end_of(epoch, log.end())).map(|(_, end)| end);
+        let end = end.unwrap_or(log.end()).clamp(log.start(), log.end()).0;
+        if end < self.window.end() {
+            warn_of_truncation(env, &self.key, end, self.window.end());
+            self.window.truncate(end);
+        }
+        self.ready_at = self.window.version();
+        env.replicas.store.marks().mark(Mark::ShareWindowLoaded);
+    }
+}
+
+fn warn_of_truncation(env: &mut Env<'_, '_>, key: &WindowKey, end: u64, known: u64) {
+    let log = env.replicas.partition(key.log);
+    env.ctx.facts.push(Fact::Warning(format!(
+        "share group {:?} is at offset {known} of {}-{}, but the log it has read ends at {end}: \
+         it continues from there",
+        &*key.group, log.name, log.index
+    )));
+}

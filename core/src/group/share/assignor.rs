@@ -1,0 +1,53 @@
+//! Kafka's `simple` assignor, in spirit: every subscriber gets an equal share of each topic.
+
+use super::saved::Saved;
+use crate::metadata::Metadata;
+use sordini_btree::BTreeMap;
+use sordini_wire::message::share_group_heartbeat::TopicPartitions;
+use sordini_wire::primitive::Str;
+use std::ops::Range;
+
+/// The partitions of each member.
+pub(super) fn assign(saved: &Saved, metadata: &Metadata) -> BTreeMap<Str, Vec<TopicPartitions>> {
+    let mut subscribers: BTreeMap<&Str, Vec<&Str>> = BTreeMap::new();
+    for (id, member) in &saved.members {
+        for name in &member.subscribed_topic_names {
+            subscribers.entry(name).or_default().push(id);
+        }
+    }
+    let mut target: BTreeMap<Str, Vec<TopicPartitions>> = BTreeMap::new();
+    for (name, members) in subscribers {
+        let Some(topic) = metadata.topic(name) else { continue };
+        for (index, id) in members.iter().enumerate() {
+            let share = share(index, members.len(), topic.partitions.len());
+            target.entry((*id).clone()).or_default().push(TopicPartitions {
+                topic_id: topic.id.into(),
+                partitions: share.map(|partition| partition as i32).collect(),
+                ..Default::default()
+            });
+        }
+    }
+    target
+}
+
+/// Lays members and partitions along one line; a member gets the partitions that it overlaps. So
+/// the load is even although the counts do not divide, and one more member moves few partitions.
+fn share(member: usize, members: usize, partitions: usize) -> Range<usize> {
+    member * partitions / members..((member + 1) * partitions).div_ceil(members)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::share;
+
+    #[test]
+    fn every_partition_has_a_member_and_every_member_a_partition() {
+        for (members, partitions) in (1..=12).flat_map(|m| (1..=12).map(move |p| (m, p))) {
+            let shares: Vec<_> = (0..members).map(|m| share(m, members, partitions)).collect();
+            let fair = partitions.div_ceil(members);
+            assert!(shares.iter().all(|share| (fair..=fair + 1).contains(&share.len())));
+            assert!((0..partitions).all(|p| shares.iter().any(|share| share.contains(&p))));
+            assert!(shares.iter().all(|share| share.end <= partitions));
+        }
+    }
+}

@@ -1,0 +1,261 @@
+//! Membership of share groups (KIP-932), and their stored windows.
+//!
+//! Members may read the same partition at once, so an assignment takes effect with the next
+//! heartbeat and nothing is revoked. It follows from the subscriptions alone, and is not stored as
+//! a target.
+
+mod assignor;
+pub mod saved;
+pub mod show;
+mod windows;
+
+use super::consumer::Refused;
+use super::liveness::Liveness;
+use super::rules::{self, Beat};
+use super::stored::Stored;
+use super::timers::Timer;
+use super::{Change as GroupChange, Client, Draft, Groups, Members, Turn};
+use crate::metadata::Metadata;
+use saved::{Change, Saved};
+use sordini_btree::{BTreeMap, BTreeSet};
+use sordini_log::Offset;
+use sordini_wire::message::share_group_heartbeat::{
+    Assignment, ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse, TopicPartitions,
+};
+use sordini_wire::primitive::Str;
+use sordini_wire::record::group::{
+    ShareGroupCurrentMemberAssignmentValue, ShareGroupMemberMetadataValue, ShareGroupMetadataValue,
+};
+
+/// The group type, as Kafka calls it.
+pub const KIND: &str = "share";
+/// The epoch of a member that joins.
+const JOINS: i32 = 0;
+
+/// What of a share group ends with its coordinator.
+#[derive(Clone, Debug, Default)]
+pub(super) struct ShareGroup {
+    live: Liveness,
+    /// The end of the metadata log when the topics were last compared.
+    looked_at: Option<Offset>,
+    /// The assignment of the current epoch, once it was needed.
+    target: Option<BTreeMap<Str, Vec<TopicPartitions>>>,
+}
+
+impl Groups {
+    /// Serves a heartbeat whose form was checked.
+    pub fn share_heartbeat(
+        &mut self,
+        turn: &mut Turn<'_>,
+        client: &Client,
+        request: &ShareGroupHeartbeatRequest,
+    ) -> Result<Beat<ShareGroupHeartbeatResponse>, Refused> {
+        let (id, joins) = (&request.group_id, request.member_epoch == JOINS);
+        let done = self.with(turn, id, joins, |members, draft| {
+            let group = ShareGroup::of(members, draft, joins)?;
+            let done = group.heartbeat(draft, client, request);
+            if draft.saved.share.is_empty() {
+                *members = Members::default();
+            }
+            done
+        });
+        done.unwrap_or_else(|| Err(rules::not_found(id)))
+    }
+}
+
+impl ShareGroup {
+    /// The share group that `members` are. With `creates`, an unused group ID becomes one.
+    fn of<'a>(
+        members: &'a mut Members,
+        draft: &Draft<'_, '_>,
+        creates: bool,
+    ) -> Result<&'a mut ShareGroup, Refused> {
+        if creates && draft.is_unused(members) {
+            *members = Members::Share(ShareGroup::default());
+        }
+        match members {
+            Members::Share(group) => Ok(group),
+            _ => Err(rules::wrong_type(draft.id, KIND)),
+        }
+    }
+
+    /// The group as the log has it. Its members get one session timeout to send a heartbeat.
+    pub fn restore(draft: &mut Draft<'_, '_>) -> ShareGroup {
+        let (mut group, saved) = (ShareGroup::default(), &draft.saved.share);
+        let ids: BTreeSet<Str> =
+            saved.members.keys().chain(saved.assignments.keys()).cloned().collect();
+        for id in ids {
+            group.live.insert(&id);
+            group.extend_session(draft, &id);
+        }
+        group
+    }
+
+    pub fn has_members(&self) -> bool {
+        !self.live.is_empty()
+    }
+
+    pub fn timer(&mut self, draft: &mut Draft<'_, '_>, timer: Timer) {
+        if let Some(id) = self.live.on_timer(draft, timer) {
+            self.remove(draft, &id);
+        }
+    }
+
+    fn heartbeat(
+        &mut self,
+        draft: &mut Draft<'_, '_>,
+        client: &Client,
+        request: &ShareGroupHeartbeatRequest,
+    ) -> Result<Beat<ShareGroupHeartbeatResponse>, Refused> {
+        let (id, sent) = (&request.member_id.detached(), request.member_epoch);
+        let drafted = draft.turn.records.len();
+        check_member(draft, id, sent)?;
+        let mut response =
+            ShareGroupHeartbeatResponse { member_id: Some(id.clone()), ..Default::default() };
+        if sent < JOINS {
+            self.remove(draft, id);
+            response.member_epoch = sent;
+            return Ok(Beat { response, is_news: true });
+        }
+        let has_resubscribed = update_member(draft, id, client, request)?;
+        self.live.insert(id);
+        self.extend_session(draft, id);
+        let looked_at = self.looked_at.replace(draft.turn.topics.end());
+        let may_differ = looked_at != self.looked_at;
+        if has_resubscribed || may_differ && !draft.saved.share.has_topics_of(draft.turn.topics) {
+            self.begin_epoch(draft);
+        }
+        self.assign(draft, id);
+        let current = &draft.saved.share.assignments[id];
+        // An older epoch means that a response was lost, and with it the assignment.
+        let tells = sent != current.member_epoch || request.subscribed_topic_names.is_some();
+        response.member_epoch = current.member_epoch;
+        response.heartbeat_interval_ms =
+            draft.turn.settings.share.heartbeat_ms(draft.turn.topics, draft.id);
+        response.assignment = tells.then(|| Assignment {
+            topic_partitions: current.assigned_partitions.clone(),
+            ..Default::default()
+        });
+        Ok(Beat { response, is_news: tells || draft.turn.records.len() > drafted })
+    }
+
+    /// Brings a member to the group's epoch.
+    fn assign(&mut self, draft: &mut Draft<'_, '_>, id: &Str) {
+        let saved = &draft.saved.share;
+        let previous_member_epoch = saved.assignments.get(id).map_or(0, |own| own.member_epoch);
+        if previous_member_epoch == saved.epoch() && saved.assignments.contains_key(id) {
+            return;
+        }
+        let target = self.target.get_or_insert_with(|| assignor::assign(saved, draft.turn.topics));
+        let current = ShareGroupCurrentMemberAssignmentValue {
+            member_epoch: saved.epoch(),
+            previous_member_epoch,
+            assigned_partitions: target.get(id).cloned().unwrap_or_default(),
+            ..Default::default()
+        };
+        put(draft, Change::Assignment(id.clone(), Some(Stored::new(&current))));
+    }
+
+    fn extend_session(&mut self, draft: &mut Draft<'_, '_>, id: &Str) {
+        let ms = draft.turn.settings.share.session_ms(draft.turn.topics, draft.id);
+        self.live.expect(draft, id, ms as u64);
+    }
+
+    fn remove(&mut self, draft: &mut Draft<'_, '_>, id: &Str) {
+        self.live.remove(draft, id);
+        put(draft, Change::Assignment(id.clone(), None));
+        put(draft, Change::Member(id.clone(), None));
+        self.begin_epoch(draft);
+    }
+
+    fn begin_epoch(&mut self, draft: &mut Draft<'_, '_>) {
+        let saved = &draft.saved.share;
+        let group = ShareGroupMetadataValue {
+            epoch: saved.epoch().max(1).saturating_add(1),
+            metadata_hash: saved.topics_hash(draft.turn.topics),
+            ..Default::default()
+        };
+        put(draft, Change::Group(Some(Stored::new(&group))));
+        self.target = None;
+    }
+}
+
+/// Whether a member may join, or go on with the epoch that it sends.
+fn check_member(draft: &Draft<'_, '_>, id: &Str, sent: i32) -> Result<(), Refused> {
+    let (saved, members_max) = (&draft.saved.share, draft.turn.settings.share.members_max);
+    let epochs = saved.assignments.get(id).map(|own| (own.member_epoch, own.previous_member_epoch));
+    let (epoch, previous) = epochs.unwrap_or_default();
+    match saved.members.contains_key(id) {
+        false if sent != JOINS => Err(rules::unknown_member(draft.id, id)),
+        false if saved.members.len() >= members_max => Err(rules::full(members_max)),
+        true if sent > JOINS && sent != epoch && sent != previous => {
+            Err(rules::fenced_epoch(sent, epoch))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Stores what a member has sent about itself. Returns whether its subscription is new.
+fn update_member(
+    draft: &mut Draft<'_, '_>,
+    id: &Str,
+    client: &Client,
+    request: &ShareGroupHeartbeatRequest,
+) -> Result<bool, Refused> {
+    let known = draft.saved.share.members.get(id);
+    let names = request.subscribed_topic_names.as_ref();
+    let names = names.map(|names| names.iter().cloned().collect::<BTreeSet<Str>>());
+    let member = ShareGroupMemberMetadataValue {
+        rack_id: request.rack_id.clone().or(known.and_then(|known| known.rack_id.clone())),
+        client_id: client.id.clone(),
+        client_host: client.host(),
+        subscribed_topic_names: match (names, known) {
+            (None, Some(known)) => known.subscribed_topic_names.clone(),
+            (names, _) => names.into_iter().flatten().collect(),
+        },
+        ..Default::default()
+    };
+    if known.is_some_and(|known| **known == member) {
+        return Ok(false);
+    }
+    let is_new =
+        known.is_none_or(|known| known.subscribed_topic_names != member.subscribed_topic_names);
+    let (member, ids) = (Stored::new(&member), draft.id.len() + id.len());
+    let size = (member.encoded_len(), member.memory());
+    rules::check_size(draft.turn, ids, known.map(Stored::memory), size)?;
+    put(draft, Change::Member(id.clone(), Some(member)));
+    Ok(is_new)
+}
+
+impl Saved {
+    /// The topics that any member is subscribed to.
+    pub fn subscribed(&self) -> BTreeSet<&Str> {
+        self.members.values().flat_map(|member| &member.subscribed_topic_names).collect()
+    }
+
+    fn topics_hash(&self, metadata: &Metadata) -> i64 {
+        rules::topics_hash(self.subscribed().into_iter(), metadata)
+    }
+
+    /// Whether the subscribed topics are as they were when the epoch began.
+    fn has_topics_of(&self, metadata: &Metadata) -> bool {
+        self.group.as_ref().is_some_and(|group| group.metadata_hash == self.topics_hash(metadata))
+    }
+
+    /// Whether the metadata have every topic as the group knew it.
+    pub fn agrees_with(&self, metadata: &Metadata) -> bool {
+        self.windows.keys().all(|(topic, _)| metadata.topic_by_id((*topic).into()).is_some())
+            && (self.members.is_empty() || self.has_topics_of(metadata))
+    }
+}
+
+/// Deletes all records of the group.
+pub(super) fn end(draft: &mut Draft<'_, '_>) {
+    for change in draft.saved.share.changes(false) {
+        put(draft, change);
+    }
+}
+
+fn put(draft: &mut Draft<'_, '_>, change: Change) {
+    draft.put(GroupChange::Share(change));
+}

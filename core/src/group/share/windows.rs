@@ -1,0 +1,160 @@
+//! The stored windows of share groups: loads and writes by partition leaders, and resets.
+//!
+//! Each load and each reset draws a new lease, and only writes under the current lease count. So a
+//! leader that has missed either is fenced, whatever the order of messages.
+
+use super::saved::Change;
+use super::{ShareGroup, put};
+use crate::group::consumer::Refused;
+use crate::group::saved::ENTRY_BYTES;
+use crate::group::stored::Stored;
+use crate::group::{Draft, Groups, Members, Refusal, Turn, rules};
+use crate::share::messages::{PartitionKey, StateError, WindowKey};
+use rand_core::Rng;
+use sordini_mutant::mutant;
+use sordini_wire::primitive::{Str, Uuid};
+use sordini_wire::record::group::ShareWindowValue;
+
+impl Groups {
+    /// Gives a window to the leader that asks. `None` if that has sent a later request since.
+    pub fn load_window(
+        &mut self,
+        turn: &mut Turn<'_>,
+        key: &WindowKey,
+        (owner, sequence): (i64, i64),
+    ) -> Result<Option<ShareWindowValue>, StateError> {
+        let topic = turn.topics.topic_by_id(key.partition.0.into()).ok_or(StateError::Unknown)?;
+        let done = self.with(turn, &key.group, false, |_, draft| {
+            let saved = &draft.saved.share;
+            let known = saved.windows.get(&key.partition).map(|known| (**known).clone());
+            let mut subscriptions = saved.members.values().flat_map(|m| &m.subscribed_topic_names);
+            let known = match known {
+                Some(known) if known.owner == owner && known.sequence >= sequence => {
+                    return Ok((known.sequence == sequence).then_some(known));
+                }
+                Some(known) => known,
+                None if subscriptions.any(|name| **name == *topic.name) => Default::default(),
+                None => return Err(StateError::Unknown),
+            };
+            let value = ShareWindowValue { lease: new_lease(draft), owner, sequence, ..known };
+            store(draft, key.partition, &value).map(|()| Some(value))
+        });
+        done.unwrap_or(Err(StateError::Unknown))
+    }
+
+    /// Replaces a window, unless the write is outdated or changes nothing.
+    pub fn write_window(
+        &mut self,
+        turn: &mut Turn<'_>,
+        key: &WindowKey,
+        value: ShareWindowValue,
+    ) -> Result<(), StateError> {
+        let done = self.with(turn, &key.group, false, |_, draft| {
+            let known = draft.saved.share.windows.get(&key.partition).ok_or(StateError::Fenced)?;
+            if known.lease != value.lease {
+                return mutant!(Q02, Err(StateError::Fenced), store(draft, key.partition, &value));
+            }
+            let is_same =
+                (known.start_offset, &known.ranges) == (value.start_offset, &value.ranges);
+            match value.sequence <= known.sequence || is_same {
+                true => Ok(()),
+                false => store(draft, key.partition, &value),
+            }
+        });
+        done.unwrap_or(Err(StateError::Fenced))
+    }
+
+    /// Sets start offsets in an empty group, which is created if need be. A negative one leaves the
+    /// choice to `share.auto.offset.reset`.
+    pub fn reset_windows(
+        &mut self,
+        turn: &mut Turn<'_>,
+        id: &Str,
+        starts: &[(PartitionKey, i64)],
+    ) -> Result<(), Refused> {
+        let done = self.with(turn, id, !starts.is_empty(), |members, draft| {
+            let is_new = |(key, _): &&(_, i64)| !draft.saved.share.windows.contains_key(key);
+            let new = starts.iter().filter(is_new).count() * (2 * ENTRY_BYTES + id.len());
+            if !draft.turn.budget.admits(new as u64, 0) {
+                let why = "The broker has reached max.group.state.bytes.";
+                return Err(Refused::new(Refusal::Capped, why.into()));
+            }
+            let group = empty_group(members, draft, !starts.is_empty())?;
+            if draft.saved.share.group.is_none() {
+                group.begin_epoch(draft);
+            }
+            for (key, start) in starts {
+                let (lease, start_offset) = (new_lease(draft), (*start).max(-1));
+                let value = ShareWindowValue { lease, start_offset, ..Default::default() };
+                put(draft, Change::Window(*key, Some(Stored::new(&value))));
+            }
+            Ok(())
+        });
+        done.unwrap_or(Ok(()))
+    }
+
+    /// Deletes an empty group's windows in these topics. Returns whether each had any.
+    pub fn delete_windows(
+        &mut self,
+        turn: &mut Turn<'_>,
+        id: &Str,
+        topics: &[Uuid],
+    ) -> Result<Vec<bool>, Refused> {
+        let done = self.with(turn, id, false, |members, draft| {
+            empty_group(members, draft, false)?;
+            Ok(topics.iter().map(|topic| delete_topic(draft, *topic)).collect())
+        });
+        done.unwrap_or_else(|| Err(rules::not_found(id)))
+    }
+
+    /// Deletes the windows of deleted topics.
+    pub(in crate::group) fn forget_windows(&mut self, turn: &mut Turn<'_>) {
+        let mut gone: Vec<(Str, Uuid)> = Vec::new();
+        for id in &self.share_groups {
+            let topics = self.groups[id].saved.share.windows.keys().map(|(topic, _)| *topic);
+            let topics = topics.filter(|topic| turn.topics.topic_by_id((*topic).into()).is_none());
+            gone.extend(topics.map(|topic| (id.clone(), topic)));
+        }
+        gone.dedup();
+        for (id, topic) in gone {
+            self.with(turn, &id, false, |_, draft| delete_topic(draft, topic));
+        }
+    }
+}
+
+fn empty_group<'a>(
+    members: &'a mut Members,
+    draft: &Draft<'_, '_>,
+    creates: bool,
+) -> Result<&'a mut ShareGroup, Refused> {
+    match ShareGroup::of(members, draft, creates)? {
+        group if group.has_members() => {
+            Err(Refused::new(Refusal::NotEmpty, "The group is not empty.".into()))
+        }
+        group => Ok(group),
+    }
+}
+
+fn delete_topic(draft: &mut Draft<'_, '_>, topic: Uuid) -> bool {
+    let windows = draft.saved.share.windows.range((topic, i32::MIN)..=(topic, i32::MAX));
+    let keys: Vec<PartitionKey> = windows.map(|(key, _)| *key).collect();
+    keys.iter().for_each(|key| put(draft, Change::Window(*key, None)));
+    !keys.is_empty()
+}
+
+fn new_lease(draft: &mut Draft<'_, '_>) -> i64 {
+    draft.turn.chance.next_u64() as i64
+}
+
+fn store(
+    draft: &mut Draft<'_, '_>,
+    key: PartitionKey,
+    value: &ShareWindowValue,
+) -> Result<(), StateError> {
+    let (value, known) = (Stored::new(value), draft.saved.share.windows.get(&key));
+    let size = (value.encoded_len(), value.memory());
+    rules::check_size(draft.turn, draft.id.len(), known.map(Stored::memory), size)
+        .map_err(|_| StateError::Capped)?;
+    put(draft, Change::Window(key, Some(value)));
+    Ok(())
+}

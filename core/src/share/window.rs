@@ -1,0 +1,495 @@
+//! The delivery state of one group in one partition.
+//!
+//! Everything below the start offset is settled, and nothing beyond the end was delivered yet. In
+//! between, adjacent offsets with the same state form one range.
+//!
+//! Each durable change raises the version. A released record is delivered again only once that
+//! version is committed, so its delivery count never falls. Acquisition is not durable.
+
+use crate::counts::ShareCounts;
+use sordini_log::Mono;
+use sordini_mutant::mutant;
+use std::ops::Range;
+
+/// Offsets.
+pub type Span = Range<u64>;
+
+/// A record's last attempt is delivered alone only after this many failures.
+const FAILURES_BEFORE_ISOLATION: i16 = 2;
+
+/// The share session that holds a lock.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Holder(pub i64);
+
+/// The state of an offset.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum State {
+    /// To be delivered.
+    Available,
+    /// Locked by a member.
+    Acquired { holder: Holder, until: Mono },
+    /// Accepted or archived.
+    Settled,
+    /// Nothing to deliver: a gap, a marker, or an aborted or deleted record. It takes no lock.
+    Void,
+    /// To be copied to the dead letter queue, and then settled.
+    Dead(Cause),
+}
+
+/// Why a record is given up.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Cause {
+    Rejected,
+    Exhausted,
+}
+
+/// What a range says of each of its offsets.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Entry {
+    pub state: State,
+    /// Deliveries, including the current one.
+    pub count: i16,
+    /// The version that must be committed before anything more happens to it; 0 if it is.
+    awaits: u64,
+}
+
+impl Entry {
+    pub fn new(state: State, count: i16) -> Entry {
+        Entry { state, count, awaits: 0 }
+    }
+
+    pub fn is_done(self) -> bool {
+        matches!(self.state, State::Settled | State::Void)
+    }
+
+    fn is_deliverable(self) -> bool {
+        self.state == State::Available && self.awaits == 0
+    }
+
+    fn is_held_by(self, member: Holder) -> bool {
+        matches!(self.state, State::Acquired { holder, .. } if holder == member)
+    }
+}
+
+/// A member's verdict on records.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Ack {
+    /// The client has found no record there.
+    Gap,
+    Accept,
+    Release,
+    Reject,
+    Renew,
+}
+
+/// The group's settings, as far as a window needs them.
+#[derive(Clone, Copy, Debug)]
+pub struct Rules {
+    /// Deliveries after which a record is given up.
+    pub attempts_max: i16,
+    /// With this many records in the window, no further batch is begun.
+    pub locks_max: u64,
+    /// The window never has more records, even to complete a batch.
+    pub records_max: u64,
+    pub has_dead_letter_queue: bool,
+}
+
+/// What one fetch may still acquire.
+#[derive(Clone, Debug)]
+pub struct Claim {
+    pub holder: Holder,
+    /// When its locks expire.
+    pub until: Mono,
+    pub records_left: u64,
+    /// Whether the limits apply inside a batch too (KIP-1206).
+    pub is_strict: bool,
+    /// Whether it has acquired anything in any partition.
+    pub has_records: bool,
+    /// What it has acquired in this partition, with the delivery counts.
+    pub acquired: Vec<(Span, i16)>,
+}
+
+impl Claim {
+    fn add(&mut self, span: Span, count: i16) {
+        self.records_left = self.records_left.saturating_sub(span.end - span.start);
+        self.has_records = true;
+        match self.acquired.last_mut() {
+            Some((last, same)) if last.end == span.start && *same == count => last.end = span.end,
+            _ => self.acquired.push((span, count)),
+        }
+    }
+}
+
+/// An acknowledgement names a record that the member does not hold.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct NotHeld(pub u64);
+
+/// See the module.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Window {
+    start: u64,
+    /// The end of each range, ascending. Neighbours differ, and the first is not done.
+    ranges: Vec<(u64, Entry)>,
+    /// Offsets in the ranges that are not void.
+    records: u64,
+    version: u64,
+    committed: u64,
+}
+
+impl Window {
+    /// A window of adjacent ranges, each given by its length.
+    pub fn new(start: u64, ranges: impl IntoIterator<Item = (u64, Entry)>) -> Window {
+        let mut window = Window { start, ..Window::default() };
+        for (length, entry) in ranges.into_iter().filter(|(length, _)| *length > 0) {
+            window.push(window.end().saturating_add(length), entry);
+        }
+        window.advance();
+        window
+    }
+
+    pub fn start(&self) -> u64 {
+        self.start
+    }
+
+    pub fn end(&self) -> u64 {
+        self.ranges.last().map_or(self.start, |(end, _)| *end)
+    }
+
+    /// The records between start and end, which the lock limit bounds.
+    pub fn records(&self) -> u64 {
+        self.records
+    }
+
+    pub fn version(&self) -> u64 {
+        self.version
+    }
+
+    pub fn committed(&self) -> u64 {
+        self.committed
+    }
+
+    /// All ranges, ascending.
+    pub fn ranges(&self) -> impl Iterator<Item = (Span, Entry)> + '_ {
+        self.within(self.start..self.end())
+    }
+
+    /// The number of offsets whose entry passes a test.
+    pub fn count(&self, test: impl Fn(Entry) -> bool) -> u64 {
+        self.ranges().filter(|(_, entry)| test(*entry)).map(|(span, _)| span.end - span.start).sum()
+    }
+
+    /// The unsettled offsets among those that a log has.
+    pub fn lag(&self, log: Span) -> u64 {
+        let log = log.start.max(self.start)..log.end;
+        let done = self.within(log.clone()).filter(|(_, entry)| entry.is_done());
+        log.end.saturating_sub(log.start) - done.map(|(span, _)| span.end - span.start).sum::<u64>()
+    }
+
+    /// Asks for a write, and returns the version that it will have.
+    pub fn touch(&mut self) -> u64 {
+        self.version += 1;
+        self.version
+    }
+
+    /// A version is committed.
+    pub fn commit(&mut self, version: u64) {
+        self.committed = version;
+        if self.ranges.iter().any(|(_, entry)| entry.awaits != 0) {
+            self.update(self.start..self.end(), |entry, _| match entry.awaits <= version {
+                true => Entry { awaits: 0, ..entry },
+                false => entry,
+            });
+        }
+    }
+
+    /// Forgets the offsets from `end` on, which the log has lost.
+    pub fn truncate(&mut self, end: u64) {
+        if end < self.end() {
+            let kept = self.within(self.start..end).map(|(span, e)| (span.end - span.start, e));
+            let (version, committed) = (self.version + 1, self.committed);
+            *self = Window { version, committed, ..Window::new(self.start.min(end), kept) };
+        }
+    }
+
+    /// The first offset from `from` on that may be acquired, if the log has it.
+    pub fn next_from(&self, from: u64, rules: Rules) -> Option<u64> {
+        let again = self.within(from..self.end()).find(|(_, entry)| entry.is_deliverable());
+        let has_room = self.records < rules.locks_max.min(rules.records_max);
+        again.map(|(span, _)| span.start).or(has_room.then(|| self.end()))
+    }
+
+    /// The log has nothing to deliver in `span`, which must not begin beyond the end.
+    pub fn skip(&mut self, span: Span) {
+        debug_assert!(span.start <= self.end() || span.is_empty());
+        let void = Entry::new(State::Void, 0);
+        if self.within(span.clone()).any(|(_, entry)| entry.state == State::Available) {
+            let change =
+                |entry: Entry, _| if entry.state == State::Available { void } else { entry };
+            self.update(span.clone(), change);
+            self.touch();
+        }
+        if !span.is_empty() && span.end > self.end() {
+            self.push(span.end, void);
+            self.touch();
+        }
+        self.advance();
+    }
+
+    /// Acquires from one batch, which covers `batch` and has deliverable records in `runs`. Returns
+    /// whether the claim may go on behind it.
+    pub fn acquire(
+        &mut self,
+        batch: Span,
+        runs: &[Span],
+        claim: &mut Claim,
+        rules: Rules,
+        counts: &mut ShareCounts,
+    ) -> bool {
+        let completes_batch = !claim.is_strict && self.records < rules.locks_max;
+        let limit = if completes_batch { u64::MAX } else { rules.locks_max };
+        let rules = Rules { records_max: limit.min(rules.records_max), ..rules };
+        let mut at = batch.start;
+        for run in runs.iter().filter(|run| run.end > batch.start) {
+            self.skip(at..run.start);
+            if !self.acquire_run(run.start.max(at)..run.end, claim, rules, counts) {
+                return false;
+            }
+            at = run.end;
+        }
+        self.skip(at..batch.end);
+        claim.records_left > 0
+    }
+
+    fn acquire_run(
+        &mut self,
+        run: Span,
+        claim: &mut Claim,
+        rules: Rules,
+        counts: &mut ShareCounts,
+    ) -> bool {
+        let locked = State::Acquired { holder: claim.holder, until: claim.until };
+        let allowed = |claim: &Claim| if claim.is_strict { claim.records_left } else { u64::MAX };
+        let again = self.within(run.clone()).filter(|(_, entry)| entry.is_deliverable());
+        for (span, entry) in again.collect::<Vec<_>>() {
+            if entry.count >= rules.attempts_max {
+                // The limit was lowered after its release.
+                let version = self.touch();
+                self.update(span, |entry, n| released(entry, n, version, rules, counts));
+                self.advance();
+                continue;
+            }
+            // A record that crashes its consumer must not use up its neighbours' last attempt.
+            let is_alone =
+                entry.count + 1 == rules.attempts_max && entry.count >= FAILURES_BEFORE_ISOLATION;
+            let most = if is_alone { u64::from(!claim.has_records) } else { allowed(claim) };
+            let taken = span.start..span.start + most.min(span.end - span.start);
+            if !taken.is_empty() {
+                counts.acquired += taken.end - taken.start;
+                counts.redelivered += (taken.end - taken.start) * u64::from(entry.count > 0);
+                self.update(taken.clone(), |_, _| Entry::new(locked, entry.count + 1));
+                claim.add(taken.clone(), entry.count + 1);
+            }
+            if is_alone || taken.end < span.end {
+                claim.records_left = 0;
+                return false;
+            }
+        }
+        let room = rules.records_max.saturating_sub(self.records);
+        let fresh = run.end.saturating_sub(self.end()).min(room).min(allowed(claim));
+        if fresh > 0 {
+            counts.acquired += fresh;
+            claim.add(self.end()..self.end() + fresh, 1);
+            self.push(self.end() + fresh, Entry::new(locked, 1));
+        }
+        run.end <= self.end()
+    }
+
+    /// Applies acknowledgements for disjoint spans: all of them, or none. Renewed locks last
+    /// `until` then.
+    pub fn acknowledge(
+        &mut self,
+        (holder, until): (Holder, Mono),
+        acks: &[(Span, Ack)],
+        rules: Rules,
+        counts: &mut ShareCounts,
+    ) -> Result<(), NotHeld> {
+        for (span, _) in acks.iter().filter(|(_, ack)| *ack != Ack::Gap) {
+            if span.start < self.start {
+                return Err(NotHeld(span.start));
+            }
+            let is_foreign = |entry: Entry| entry.state != State::Void && !entry.is_held_by(holder);
+            if let Some((foreign, _)) = self.within(span.clone()).find(|(_, e)| is_foreign(*e)) {
+                return Err(NotHeld(foreign.start));
+            }
+            if span.end > self.end() {
+                return Err(NotHeld(span.start.max(self.end())));
+            }
+        }
+        let is_durable = acks.iter().any(|(_, ack)| *ack != Ack::Renew);
+        let version = if is_durable { self.touch() } else { self.version };
+        for (span, ack) in acks {
+            self.update(span.clone(), |entry, n| match ack {
+                _ if !entry.is_held_by(holder) => entry,
+                Ack::Renew => Entry { state: State::Acquired { holder, until }, ..entry },
+                Ack::Gap => Entry::new(State::Settled, 0),
+                Ack::Accept => {
+                    counts.accepted += n;
+                    Entry::new(State::Settled, 0)
+                }
+                Ack::Reject => {
+                    counts.rejected += n;
+                    given_up(entry, Cause::Rejected, version, rules)
+                }
+                Ack::Release => {
+                    counts.released += n;
+                    released(entry, n, version, rules, counts)
+                }
+            });
+        }
+        self.advance();
+        Ok(())
+    }
+
+    /// Releases the records of a session that has ended.
+    pub fn release(&mut self, holder: Holder, rules: Rules, counts: &mut ShareCounts) {
+        counts.released += self.release_if(|entry| entry.is_held_by(holder), rules, counts);
+    }
+
+    /// Releases the records whose locks have expired. Returns when the next lock does.
+    pub fn expire(&mut self, now: Mono, rules: Rules, counts: &mut ShareCounts) -> Option<Mono> {
+        let until = |entry: Entry| match entry.state {
+            State::Acquired { until, .. } => Some(until),
+            _ => None,
+        };
+        let is_due = |entry: Entry| {
+            until(entry).is_some_and(|until| until <= now)
+                || mutant!(Q03, false, entry.state == State::Settled)
+        };
+        counts.expired += self.release_if(is_due, rules, counts);
+        self.ranges.iter().filter_map(|(_, entry)| until(*entry)).min()
+    }
+
+    fn release_if(
+        &mut self,
+        test: impl Fn(Entry) -> bool,
+        rules: Rules,
+        counts: &mut ShareCounts,
+    ) -> u64 {
+        let found = self.count(&test);
+        if found > 0 {
+            let version = self.touch();
+            self.update(self.start..self.end(), |entry, n| match test(entry) {
+                true => released(entry, n, version, rules, counts),
+                false => entry,
+            });
+            self.advance();
+        }
+        found
+    }
+
+    /// The ranges that are durably given up and wait for the dead letter queue.
+    pub fn dead(&self) -> impl Iterator<Item = (Span, Cause, i16)> + '_ {
+        self.ranges().filter_map(|(span, entry)| match entry.state {
+            State::Dead(cause) if entry.awaits == 0 => Some((span, cause, entry.count)),
+            _ => None,
+        })
+    }
+
+    /// These dead records need not wait any longer.
+    pub fn archive(&mut self, spans: &[Span]) {
+        for span in spans {
+            self.update(span.clone(), |entry, _| match entry.state {
+                State::Dead(_) => Entry::new(State::Settled, 0),
+                _ => entry,
+            });
+        }
+        self.touch();
+        self.advance();
+    }
+
+    /// The parts of the ranges that lie in `span`.
+    fn within(&self, span: Span) -> impl Iterator<Item = (Span, Entry)> + '_ {
+        let first = self.ranges.partition_point(|(end, _)| *end <= span.start);
+        let mut at = span.start.max(self.start);
+        self.ranges[first..].iter().map_while(move |(end, entry)| {
+            let part = at..span.end.min(*end);
+            at = *end;
+            (!part.is_empty()).then_some((part, *entry))
+        })
+    }
+
+    /// Replaces the entries in `span`. `change` also gets the number of offsets.
+    fn update(&mut self, span: Span, mut change: impl FnMut(Entry, u64) -> Entry) {
+        // One more range on each side, so that equal neighbours merge.
+        let first = self.ranges.partition_point(|(end, _)| *end <= span.start).saturating_sub(1);
+        let last = self.ranges.partition_point(|(end, _)| *end < span.end);
+        let last = self.ranges.len().min(last + 2);
+        let mut at = first.checked_sub(1).map_or(self.start, |before| self.ranges[before].0);
+        let mut new = Vec::new();
+        for &(end, old) in &self.ranges[first..last] {
+            let (from, to) = (span.start.clamp(at, end), span.end.clamp(at, end));
+            if at < from {
+                merge(&mut new, from, old);
+            }
+            if from < to {
+                let entry = change(old, to - from);
+                if old.state != State::Void && entry.state == State::Void {
+                    self.records -= to - from;
+                }
+                merge(&mut new, to, entry);
+            }
+            if to < end {
+                merge(&mut new, end, old);
+            }
+            at = end;
+        }
+        self.ranges.splice(first..last, new);
+    }
+
+    fn push(&mut self, end: u64, entry: Entry) {
+        if entry.state != State::Void {
+            self.records += end - self.end();
+        }
+        merge(&mut self.ranges, end, entry);
+    }
+
+    /// Moves the start offset past what is done.
+    fn advance(&mut self) {
+        let done = self.ranges.iter().take_while(|(_, entry)| entry.is_done()).count();
+        for (end, entry) in self.ranges.drain(..done) {
+            if entry.state != State::Void {
+                self.records -= end - self.start;
+            }
+            self.start = end;
+        }
+    }
+}
+
+fn merge(ranges: &mut Vec<(u64, Entry)>, end: u64, entry: Entry) {
+    match ranges.last_mut() {
+        Some(last) if last.1 == entry => last.0 = end,
+        _ => ranges.push((end, entry)),
+    }
+}
+
+/// What becomes of `records` whose delivery has failed.
+fn released(
+    entry: Entry,
+    records: u64,
+    version: u64,
+    rules: Rules,
+    counts: &mut ShareCounts,
+) -> Entry {
+    if entry.count < rules.attempts_max {
+        return Entry { state: State::Available, awaits: version, ..entry };
+    }
+    counts.exhausted += records;
+    given_up(entry, Cause::Exhausted, version, rules)
+}
+
+fn given_up(entry: Entry, cause: Cause, version: u64, rules: Rules) -> Entry {
+    match rules.has_dead_letter_queue {
+        true => Entry { state: State::Dead(cause), awaits: version, ..entry },
+        false => Entry::new(State::Settled, 0),
+    }
+}
