@@ -28,7 +28,7 @@ const ATTEMPT_TIMEOUT_MIN: Duration = Duration::from_secs(1);
 const NOTICE_DELAY: Duration = Duration::from_secs(1);
 
 /// How the first connection is made.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 enum Bootstrap {
     /// Through bootstrap brokers.
     Servers(Brokers),
@@ -42,6 +42,40 @@ impl Bootstrap {
         let Bootstrap::Local(local) = self else { return None };
         let own = || (local.node == node).then(|| local.connector.clone());
         local.connector.of_node(node).map(Arc::from).or_else(own)
+    }
+}
+
+/// Opens connections to the nodes of a cluster, independently of its [`Cluster`].
+#[derive(Debug)]
+pub(crate) struct Dialer {
+    bootstrap: Bootstrap,
+    security: Security,
+    /// The broker that has advertised the nodes.
+    entry: Address,
+}
+
+impl Dialer {
+    /// Connects to the node that Metadata names at `address`.
+    pub(crate) fn open(&self, node: i32, address: &Address, wait: Duration) -> Result<Connection> {
+        let (connector, security) = (self.bootstrap.connector(node), &self.security);
+        let opened = match (&connector, &self.bootstrap) {
+            (Some(connector), _) => Connection::local(&**connector, wait),
+            (None, Bootstrap::Local(local)) => {
+                local.connector.open_remote(node, address, security, wait)
+            }
+            (None, Bootstrap::Servers(_)) => Connection::open(address, security, wait),
+        };
+        opened.map_err(|error| {
+            // Then the address is not the cause.
+            if connector.is_some() || error.is::<AuthenticationFailed>() || is_untrusted(&error) {
+                return error.context(format!("cannot connect to node {node}"));
+            }
+            error.context(format!(
+                "{} advertises node {node} at {address}; if that is wrong, correct the node's \
+                 --advertise (advertised.listeners)",
+                self.entry
+            ))
+        })
     }
 }
 
@@ -212,6 +246,16 @@ impl Cluster {
         &self.config
     }
 
+    pub(crate) fn dialer(&self) -> Dialer {
+        let (bootstrap, security) = (self.bootstrap.clone(), self.config.security.clone());
+        Dialer { bootstrap, security, entry: self.entry.address().clone() }
+    }
+
+    /// The brokers of the latest Metadata response.
+    pub(crate) fn known_nodes(&self) -> &BTreeMap<i32, Address> {
+        &self.brokers
+    }
+
     pub(crate) fn is_cancelled(&self) -> bool {
         (self.config.is_cancelled)()
     }
@@ -257,27 +301,7 @@ impl Cluster {
                 anyhow!(Disconnected)
                     .context(format!("node {node} is no longer in the cluster's metadata"))
             })?;
-            let connector = self.bootstrap.connector(node);
-            let (security, wait) = (&self.config.security, self.response_timeout);
-            let opened = match (&connector, &self.bootstrap) {
-                (Some(connector), _) => Connection::local(&**connector, wait),
-                (None, Bootstrap::Local(local)) => {
-                    local.connector.open_remote(node, address, security, wait)
-                }
-                (None, Bootstrap::Servers(_)) => Connection::open(address, security, wait),
-            };
-            let mut opened = opened.map_err(|error| {
-                // Then the address is not the cause.
-                if connector.is_some() || error.is::<AuthenticationFailed>() || is_untrusted(&error)
-                {
-                    return error.context(format!("cannot connect to node {node}"));
-                }
-                error.context(format!(
-                    "{} advertises node {node} at {address}; if that is wrong, correct the node's \
-                     --advertise (advertised.listeners)",
-                    self.entry.address()
-                ))
-            })?;
+            let mut opened = self.dialer().open(node, address, self.response_timeout)?;
             opened.set_read_timeout(self.response_timeout)?;
             self.open.insert(node, opened);
         }

@@ -1,7 +1,8 @@
 //! A small blocking Kafka client: producer, consumer, admin operations, TLS and SASL.
 //!
 //! It works with any Kafka-compatible broker and needs no async runtime. Start with
-//! [`Cluster::connect`], then pass the cluster to a [`Producer`] or a [`Consumer`].
+//! [`Cluster::connect`], then pass the cluster to a [`Producer`], a [`Consumer`] or a
+//! [`ShareConsumer`].
 //!
 //! ```no_run
 //! use sordini_client::{ClientConfig, Cluster, Consumer, Producer, Record, Start};
@@ -37,6 +38,8 @@ pub mod producer;
 pub mod properties;
 mod request;
 mod security;
+pub mod share;
+pub mod share_offsets;
 pub mod time;
 pub mod tls;
 pub mod transport;
@@ -51,6 +54,7 @@ pub use offsets::Start;
 pub use producer::{Producer, ProducerConfig, Record};
 pub use request::Request;
 pub use security::{AuthenticationFailed, Credentials, Security, bearer_message};
+pub use share::{Acknowledgement, ShareConsumer, ShareConsumerConfig, ShareRecord};
 pub use sordini_wire::codec::Codec;
 pub use sordini_wire::error::ErrorCode;
 pub use sordini_wire::primitive::Str;

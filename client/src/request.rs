@@ -2,15 +2,17 @@
 
 use sordini_wire::message::Message;
 use sordini_wire::message::{
-    add_partitions_to_txn, alter_partition_reassignments, alter_user_scram_credentials,
-    api_versions, consumer_group_describe, create_acls, create_partitions, create_topics,
-    delete_acls, delete_groups, delete_records, delete_topics, describe_acls, describe_cluster,
-    describe_configs, describe_groups, describe_log_dirs, describe_quorum,
+    add_partitions_to_txn, alter_partition_reassignments, alter_share_group_offsets,
+    alter_user_scram_credentials, api_versions, consumer_group_describe, create_acls,
+    create_partitions, create_topics, delete_acls, delete_groups, delete_records,
+    delete_share_group_offsets, delete_topics, describe_acls, describe_cluster, describe_configs,
+    describe_groups, describe_log_dirs, describe_quorum, describe_share_group_offsets,
     describe_user_scram_credentials, elect_leaders, end_txn, fetch, find_coordinator, heartbeat,
     incremental_alter_configs, init_producer_id, join_group, leave_group, list_groups,
     list_offsets, list_partition_reassignments, metadata, offset_commit, offset_fetch,
-    offset_for_leader_epoch, produce, sasl_authenticate, sasl_handshake, sync_group,
-    update_features,
+    offset_for_leader_epoch, produce, sasl_authenticate, sasl_handshake, share_acknowledge,
+    share_fetch, share_group_describe, share_group_heartbeat, streams_group_describe,
+    streams_group_heartbeat, sync_group, update_features,
 };
 
 /// A request that the client can send.
@@ -63,6 +65,16 @@ pairs! {
     offset_fetch: OffsetFetchRequest => OffsetFetchResponse;
     offset_for_leader_epoch: OffsetForLeaderEpochRequest => OffsetForLeaderEpochResponse;
     produce: ProduceRequest => ProduceResponse;
+    share_acknowledge: ShareAcknowledgeRequest => ShareAcknowledgeResponse;
+    share_fetch: ShareFetchRequest => ShareFetchResponse;
+    share_group_describe: ShareGroupDescribeRequest => ShareGroupDescribeResponse;
+    share_group_heartbeat: ShareGroupHeartbeatRequest => ShareGroupHeartbeatResponse;
+    alter_share_group_offsets: AlterShareGroupOffsetsRequest => AlterShareGroupOffsetsResponse;
+    delete_share_group_offsets: DeleteShareGroupOffsetsRequest => DeleteShareGroupOffsetsResponse;
+    describe_share_group_offsets: DescribeShareGroupOffsetsRequest
+        => DescribeShareGroupOffsetsResponse;
+    streams_group_describe: StreamsGroupDescribeRequest => StreamsGroupDescribeResponse;
+    streams_group_heartbeat: StreamsGroupHeartbeatRequest => StreamsGroupHeartbeatResponse;
     sync_group: SyncGroupRequest => SyncGroupResponse;
     update_features: UpdateFeaturesRequest => UpdateFeaturesResponse;
     sasl_handshake: SaslHandshakeRequest => SaslHandshakeResponse;

@@ -1,4 +1,4 @@
-//! Configs of topics and brokers.
+//! Configs of topics, brokers and groups.
 
 use crate::{Cluster, check_code};
 use anyhow::{Context, Result};
@@ -14,6 +14,7 @@ use std::fmt;
 /// Resource types of the config APIs.
 const RESOURCE_TOPIC: i8 = 2;
 const RESOURCE_BROKER: i8 = 4;
+const RESOURCE_GROUP: i8 = 32;
 /// Operations of IncrementalAlterConfigs.
 const OPERATION_SET: i8 = 0;
 const OPERATION_DELETE: i8 = 1;
@@ -74,29 +75,33 @@ impl ConfigResource<'_> {
         configs: impl Iterator<Item = (&'a str, Option<&'a str>)>,
         validate_only: bool,
     ) -> Result<()> {
-        let config = |(name, value): (&str, Option<&str>)| AlterableConfig {
-            name: Str::from(name),
-            config_operation: if value.is_some() { OPERATION_SET } else { OPERATION_DELETE },
-            value: value.map(Str::from),
-            ..Default::default()
-        };
-        let (resource_type, resource_name) = self.type_and_name();
-        let configs = configs.map(config).collect();
-        let resources = vec![AlterConfigsResource {
-            resource_type,
-            resource_name,
-            configs,
-            ..Default::default()
-        }];
-        let request =
-            IncrementalAlterConfigsRequest { resources, validate_only, ..Default::default() };
-        for result in cluster.call_controller(&request)?.responses {
-            check_code(result.error_code, result.error_message.as_deref(), || {
-                format!("alter the configs of {self}")
-            })?;
-        }
-        Ok(())
+        alter(cluster, (self.type_and_name(), &self), configs, validate_only)
     }
+}
+
+/// Alters the configs of a resource, given with its description for errors.
+fn alter<'a>(
+    cluster: &mut Cluster,
+    ((resource_type, resource_name), shown): ((i8, Str), &dyn fmt::Display),
+    configs: impl Iterator<Item = (&'a str, Option<&'a str>)>,
+    validate_only: bool,
+) -> Result<()> {
+    let config = |(name, value): (&str, Option<&str>)| AlterableConfig {
+        name: Str::from(name),
+        config_operation: if value.is_some() { OPERATION_SET } else { OPERATION_DELETE },
+        value: value.map(Str::from),
+        ..Default::default()
+    };
+    let configs = configs.map(config).collect();
+    let resources =
+        vec![AlterConfigsResource { resource_type, resource_name, configs, ..Default::default() }];
+    let request = IncrementalAlterConfigsRequest { resources, validate_only, ..Default::default() };
+    for result in cluster.call_controller(&request)?.responses {
+        check_code(result.error_code, result.error_message.as_deref(), || {
+            format!("alter the configs of {shown}")
+        })?;
+    }
+    Ok(())
 }
 
 impl fmt::Display for ConfigResource<'_> {
@@ -125,4 +130,14 @@ pub fn alter_configs<'a>(
     configs: impl Iterator<Item = (&'a str, Option<&'a str>)>,
 ) -> Result<()> {
     ConfigResource::Topic(topic).alter(cluster, configs, false)
+}
+
+/// Sets configs of a group, such as `share.auto.offset.reset`. The group need not exist. A value of
+/// `None` restores the default.
+pub fn alter_group_configs<'a>(
+    cluster: &mut Cluster,
+    group: &str,
+    configs: impl Iterator<Item = (&'a str, Option<&'a str>)>,
+) -> Result<()> {
+    alter(cluster, ((RESOURCE_GROUP, group.into()), &format!("the group {group}")), configs, false)
 }

@@ -1,10 +1,15 @@
-//! Groups: their list, their state and members in either protocol, and where their partitions end.
+//! Groups of all types: their list, their state and members, and where their partitions end.
 //!
-//! Groups of the new protocol (KIP-848) are described by ConsumerGroupDescribe. A broker that does
-//! not have it, or whose group is another, is asked with DescribeGroups.
+//! Each type has its own API to describe it, which does not find groups of the other types. They
+//! are tried in turn: those of consumer, classic, share and streams groups.
+
+mod share;
+mod streams;
+
+pub use streams::{Subtopology, Task, Tasks, Topology};
 
 use crate::offsets::{LATEST, list_all};
-use crate::{Cluster, Connection, TopicPartition, check_code};
+use crate::{Cluster, Connection, TopicPartition, check_code, error_code};
 use anyhow::Result;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::consumer_group_describe as new;
@@ -17,6 +22,11 @@ use sordini_wire::record::group::subscription::{
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+/// The [`Group::kind`] of a share group.
+pub const SHARE: &str = "share";
+/// The [`Group::kind`] of a streams group.
+pub const STREAMS: &str = "streams";
+
 /// The protocol type of those who read topics.
 const CONSUMERS: &str = "consumer";
 /// What older brokers call a group that does not exist.
@@ -24,12 +34,14 @@ const DEAD: &str = "Dead";
 /// The type of a member that uses the classic protocol (KIP-1099).
 const CLASSIC_MEMBER: i8 = 0;
 
+type Described = Vec<(Str, Result<Group>)>;
+
 /// A group as its coordinator describes it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Group {
     /// What it is doing, in Kafka's words.
     pub state: Str,
-    /// The protocol of its members: `classic` or `consumer`.
+    /// Its type: `classic`, `consumer`, [`SHARE`] or [`STREAMS`].
     pub kind: &'static str,
     /// What its members are: `consumer`, `connect`; empty if it never had any.
     pub protocol: Str,
@@ -37,6 +49,8 @@ pub struct Group {
     pub assignor: Str,
     /// Its members, by id.
     pub members: BTreeMap<Str, Member>,
+    /// The topology of a streams group.
+    pub topology: Option<Topology>,
 }
 
 /// A member of a group.
@@ -50,10 +64,13 @@ pub struct Member {
     pub host: Str,
     /// Topics that it wants to read, and the regular expression for them.
     pub wants: Vec<Str>,
-    /// The partitions that it reads, by topic.
+    /// The partitions that it reads, by topic. In a streams group they follow from its active
+    /// tasks, so a topic with fewer partitions than its subtopology has tasks may lack some.
     pub owns: BTreeMap<Str, Vec<i32>>,
     /// Whether it uses the classic protocol in a group of the consumer protocol.
     pub is_classic: bool,
+    /// Its tasks, in a streams group.
+    pub tasks: Option<Tasks>,
 }
 
 /// All groups with the node IDs of their coordinators, sorted by name.
@@ -119,7 +136,26 @@ pub fn describe_on(link: &mut Connection, groups: Vec<Str>) -> Result<Vec<(Str, 
         let groups = link.call(&request)?.groups;
         found.extend(groups.into_iter().map(|group| (group.group_id.clone(), of_classic(group))));
     }
+    for describe in [share::describe, streams::describe] {
+        let missing = found.iter().filter(|(_, group)| is_missing(group));
+        let missing: Vec<Str> = missing.map(|(name, _)| name.clone()).collect();
+        if missing.is_empty() {
+            break;
+        }
+        let mut others: BTreeMap<_, _> = describe(link, missing)?.into_iter().collect();
+        for (name, group) in &mut found {
+            if let Some(other) = others.remove(name).filter(|other| !is_missing(other)) {
+                *group = other;
+            }
+        }
+    }
     Ok(found)
+}
+
+/// Whether a group is not of the type that was asked for, or that type is disabled.
+fn is_missing(group: &Result<Group>) -> bool {
+    let code = group.as_ref().err().and_then(error_code);
+    matches!(code, Some(ErrorCode::GROUP_ID_NOT_FOUND | ErrorCode::UNSUPPORTED_VERSION))
 }
 
 fn refused(code: i16, why: Option<&Str>, group: &Str) -> Result<()> {
@@ -141,6 +177,7 @@ fn of_new(group: new::DescribedGroup) -> Result<Group> {
                 .collect(),
             owns: partitions.map(|topic| (topic.topic_name, topic.partitions)).collect(),
             is_classic: member.member_type == CLASSIC_MEMBER,
+            tasks: None,
         };
         (member.member_id, shown)
     };
@@ -149,6 +186,7 @@ fn of_new(group: new::DescribedGroup) -> Result<Group> {
         kind: "consumer",
         protocol: Str::of(CONSUMERS),
         assignor: group.assignor_name,
+        topology: None,
         members: group.members.into_iter().map(member).collect(),
     })
 }
@@ -172,6 +210,7 @@ fn of_classic(group: classic::DescribedGroup) -> Result<Group> {
             wants: wants.ok().filter(|_| reads).unwrap_or_default().topics,
             owns: owns.map(|topic| (topic.topic, topic.partitions)).collect(),
             is_classic: false,
+            tasks: None,
         };
         (member.member_id, shown)
     };
@@ -180,6 +219,7 @@ fn of_classic(group: classic::DescribedGroup) -> Result<Group> {
         kind: "classic",
         protocol: group.protocol_type,
         assignor: group.protocol_data,
+        topology: None,
         members: group.members.into_iter().map(member).collect(),
     })
 }
