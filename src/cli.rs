@@ -53,7 +53,7 @@ enum Command {
     /// Create, list, describe, alter, trim and delete topics
     #[command(subcommand, after_help = TOPIC_EXAMPLES)]
     Topic(topic::TopicCommand),
-    /// List, describe, reset and delete consumer groups
+    /// List, describe, reset and delete consumer, share and streams groups
     #[command(subcommand, after_help = GROUP_EXAMPLES)]
     Group(group::GroupCommand),
     /// Show a cluster's nodes, leaders, replicas and unhealthy partitions
@@ -286,8 +286,10 @@ Examples:
   sordini consume orders --from @2026-11-20T18:00:00Z --count 5
   sordini consume orders --partition 3 --from 1000 --format '%o %k: %v\\n'
   sordini consume orders --group billing --follow          as a member of a consumer group
+  sordini consume jobs --share workers --follow            as a member of a share group
 
-With --group, offsets are committed after their records are printed, and Ctrl-C leaves the group.";
+With --group or --share, records are committed or accepted after they are printed, and Ctrl-C leaves
+the group.";
 
 const BENCH_EXAMPLES: &str = "\
 Examples:

@@ -5,6 +5,7 @@
 
 pub mod format;
 mod group;
+mod share;
 mod writer;
 
 use crate::cli::BrokerArg;
@@ -35,6 +36,10 @@ pub struct ConsumeArgs {
     /// printed records
     #[arg(long, short, value_name = "NAME")]
     group: Option<String>,
+    /// Join this share group, whose members divide the records among them, and accept the printed
+    /// records
+    #[arg(long, value_name = "NAME")]
+    share: Option<String>,
     /// Start position: beginning, end, OFFSET, -N (N before the end), or @TIME (Unix milliseconds,
     /// RFC 3339, or relative such as @-1h); with --group, only for partitions without a committed
     /// offset [default: -X auto.offset.reset, beginning]
@@ -59,6 +64,9 @@ pub struct ConsumeArgs {
     /// Skip aborted transactions and stop before open ones (-X isolation.level=read_committed)
     #[arg(long)]
     committed: bool,
+    /// Whether `-X isolation.level=read_uncommitted` was given.
+    #[arg(skip)]
+    uncommitted: bool,
     /// Output template: %k key, %v or %s value, %o offset, %p partition, %t time, %T time in ms, %h
     /// headers, %n topic, %K and %V lengths
     #[arg(long, value_name = "FORMAT", default_value = "%v\\n")]
@@ -80,13 +88,14 @@ impl ConsumeArgs {
         self.group = self.group.take().or(self.broker.take(&["group.id"])?);
         let reset = self.broker.take(&["auto.offset.reset"])?;
         self.from = self.from.or(self.from_beginning.then_some(Start::Beginning)).or(reset);
-        self.committed |= match self.broker.take::<String>(&["isolation.level"])?.as_deref() {
-            None | Some("read_uncommitted") => false,
-            Some("read_committed") => true,
+        match self.broker.take::<String>(&["isolation.level"])?.as_deref() {
+            None => {}
+            Some("read_uncommitted") => self.uncommitted = true,
+            Some("read_committed") => self.committed = true,
             Some(other) => {
                 bail!("-X isolation.level={other}: expected read_committed or read_uncommitted")
             }
-        };
+        }
         Ok(())
     }
 
@@ -111,6 +120,9 @@ struct Printer {
 /// Runs the command.
 pub fn run(mut args: ConsumeArgs) -> Result<()> {
     args.normalize()?;
+    if let Some(name) = &args.share {
+        return share::run(&args, name);
+    }
     if args.group.is_some() {
         group::check(&args)?;
     }

@@ -1,19 +1,17 @@
 //! `sordini group describe`: how far groups have read, and who reads what.
 
-use super::{all, named, word};
+use super::{all, named, share, streams, word};
 use crate::cli::BrokerArg;
 use crate::output::{combine_errors, count, json_text, print, table, visible};
 use anyhow::Result;
 use clap::Args;
 use serde_json::{Map, Value, json};
 use sordini_client::Cluster;
-use sordini_client::admin::groups::{self, Group, Member};
+use sordini_client::admin::groups::{self, Group, Member, SHARE, STREAMS};
 use sordini_client::group_offsets::{self, Offsets};
+use sordini_client::share_offsets::{self, ShareOffsets};
 use sordini_wire::primitive::Str;
 use std::collections::{BTreeMap, BTreeSet};
-
-/// Groups whose members share single records, or are Kafka Streams: they have no such assignment.
-const OTHER_KINDS: [&str; 2] = ["share", "streams"];
 
 /// `sordini group describe`
 #[derive(Args, Debug)]
@@ -49,56 +47,77 @@ impl Row<'_> {
 }
 
 /// The ends of partitions, by topic and partition.
-type Ends = BTreeMap<(Str, i32), i64>;
+pub type Ends = BTreeMap<(Str, i32), i64>;
+
+/// How far a group has read.
+enum Positions {
+    Committed(Offsets),
+    Share(ShareOffsets),
+}
 
 /// Runs the command.
 pub fn run(args: DescribeArgs) -> Result<()> {
     let mut cluster = args.broker.connect()?;
     let wait = args.broker.timeout();
     let names = match args.names.is_empty() {
-        true => all(&mut cluster, wait)?
-            .into_iter()
-            .filter(|group| !OTHER_KINDS.contains(&group.group_type.to_lowercase().as_str()))
-            .map(|group| group.group_id)
-            .collect(),
+        true => all(&mut cluster, wait)?.into_iter().map(|group| group.group_id).collect(),
         false => named(&args.names),
     };
     if names.is_empty() {
         eprintln!("there are no groups; `sordini consume TOPIC --group NAME` creates one");
     }
     let (mut groups, mut refused) = (Vec::new(), Vec::new());
-    let mut committed = group_offsets::committed(&mut cluster, names.clone(), wait)?;
-    for (name, group) in groups::describe(&mut cluster, names, wait)? {
-        let committed = committed.remove(&name).expect("both were asked for the same groups");
-        match group.and_then(|group| Ok((group, committed?))) {
-            Ok((group, committed)) => groups.push((name, group, committed)),
+    let described = groups::describe(&mut cluster, names, wait)?;
+    let of_type = |is_share: bool| -> BTreeSet<Str> {
+        let found = described.iter().filter_map(|(name, group)| Some((name, group.as_ref().ok()?)));
+        found.filter(|(_, g)| (g.kind == SHARE) == is_share).map(|(name, _)| name.clone()).collect()
+    };
+    let mut positions = BTreeMap::new();
+    if let Some(names) = Some(of_type(false)).filter(|names| !names.is_empty()) {
+        let found = group_offsets::committed(&mut cluster, names, wait)?.into_iter();
+        positions.extend(found.map(|(name, found)| (name, found.map(Positions::Committed))));
+    }
+    if let Some(names) = Some(of_type(true)).filter(|names| !names.is_empty()) {
+        let found = share_offsets::list(&mut cluster, names, wait)?.into_iter();
+        positions.extend(found.map(|(name, found)| (name, found.map(Positions::Share))));
+    }
+    for (name, group) in described {
+        match group.and_then(|g| Ok((g, positions.remove(&name).expect("it was asked for")?))) {
+            Ok((group, positions)) => groups.push((name, group, positions)),
             Err(error) => refused.push(error),
         }
     }
     let ends = ends(&mut cluster, &groups)?;
-    match args.json {
-        true => {
-            let shown = groups.iter().map(|(name, group, committed)| {
-                in_json(name, group, &rows(group, committed, &ends))
-            });
-            let shown: Vec<Value> = shown.collect();
-            print(&json_text(shown))?;
-        }
-        false => {
-            let shown = groups.iter().map(|(name, group, committed)| {
-                in_words(name, group, &rows(group, committed, &ends))
-            });
-            print(&shown.collect::<Vec<String>>().join("\n"))?;
-        }
+    if args.json {
+        let shown = groups.iter().map(|(name, group, positions)| match positions {
+            Positions::Committed(all) => in_json(name, group, &rows(group, all, &ends)),
+            Positions::Share(all) => {
+                let mut shown = in_json(name, group, &[]);
+                shown["partitions"] = share::to_json(group, all, &ends);
+                shown
+            }
+        });
+        print(&json_text(shown.collect::<Vec<Value>>()))?;
+    } else {
+        let shown = groups.iter().map(|(name, group, positions)| match positions {
+            Positions::Committed(all) => in_words(name, group, &rows(group, all, &ends)),
+            Positions::Share(all) => {
+                heading(name, group) + &share::to_text(group, all, &ends) + &members(group)
+            }
+        });
+        print(&shown.collect::<Vec<String>>().join("\n"))?;
     }
     combine_errors(refused)
 }
 
 /// Where the partitions end that these groups read or have read.
-fn ends(cluster: &mut Cluster, groups: &[(Str, Group, Offsets)]) -> Result<Ends> {
+fn ends(cluster: &mut Cluster, groups: &[(Str, Group, Positions)]) -> Result<Ends> {
     let mut wanted: BTreeSet<(Str, i32)> = BTreeSet::new();
-    for (_, group, committed) in groups {
-        wanted.extend(committed.keys().cloned());
+    for (_, group, positions) in groups {
+        match positions {
+            Positions::Committed(all) => wanted.extend(all.keys().cloned()),
+            Positions::Share(all) => wanted.extend(all.keys().cloned()),
+        }
         for (topic, partitions) in group.members.values().flat_map(|member| &member.owns) {
             wanted.extend(partitions.iter().map(|partition| (topic.clone(), *partition)));
         }
@@ -131,10 +150,12 @@ fn rows<'a>(group: &'a Group, committed: &'a Offsets, ends: &Ends) -> Vec<Row<'a
             }
         }
     }
+    // A task's partition need not exist in every topic that its subtopology reads.
+    rows.retain(|_, row| group.kind != STREAMS || row.committed.or(row.end).is_some());
     rows.into_values().collect()
 }
 
-fn in_words(name: &Str, group: &Group, rows: &[Row<'_>]) -> String {
+fn heading(name: &Str, group: &Group) -> String {
     let mut text = format!("group {name}, {}, type {}", group.state, group.kind);
     if !group.protocol.is_empty() {
         text += &format!(", protocol {}", group.protocol);
@@ -142,8 +163,16 @@ fn in_words(name: &Str, group: &Group, rows: &[Row<'_>]) -> String {
     if !group.assignor.is_empty() {
         text += &format!(", assignor {}", group.assignor);
     }
-    text = format!("{}, {}\n", visible(&text), count(group.members.len() as u64, "member"));
-    let number = |number: Option<i64>| number.map_or("-".to_owned(), |n| n.to_string());
+    format!("{}, {}\n", visible(&text), count(group.members.len() as u64, "member"))
+}
+
+/// A figure that may be unknown.
+pub fn number(number: Option<i64>) -> String {
+    number.map_or("-".to_owned(), |n| n.to_string())
+}
+
+fn in_words(name: &Str, group: &Group, rows: &[Row<'_>]) -> String {
+    let mut text = heading(name, group);
     let headings =
         ["topic", "partition", "committed", "end", "lag", "client", "host", "member", "metadata"];
     let cells = |row: &Row<'_>| {
@@ -166,6 +195,11 @@ fn in_words(name: &Str, group: &Group, rows: &[Row<'_>]) -> String {
         text += "\n";
         text += &table(&headings, &rows.iter().map(cells).collect::<Vec<_>>());
     }
+    text + &if group.kind == STREAMS { streams::to_text(group) } else { members(group) }
+}
+
+fn members(group: &Group) -> String {
+    let mut text = String::new();
     if !group.members.is_empty() {
         let cells = |(id, member): (&Str, &Member)| {
             vec![
@@ -185,7 +219,7 @@ fn in_words(name: &Str, group: &Group, rows: &[Row<'_>]) -> String {
 }
 
 /// Partitions as `orders:0-2,5 payments:1`.
-fn places(owns: &BTreeMap<Str, Vec<i32>>) -> String {
+pub fn places(owns: &BTreeMap<Str, Vec<i32>>) -> String {
     let topic = |(topic, partitions): (&Str, &Vec<i32>)| {
         let mut sorted = partitions.clone();
         sorted.sort_unstable();
@@ -213,10 +247,16 @@ fn in_json(name: &Str, group: &Group, rows: &[Row<'_>]) -> Value {
                 "client": &*member.client, "host": &*member.host, "subscribed": subscribed,
                 "reads": reads.collect::<Map<_, _>>() })
     };
-    json!({ "name": &**name, "state": &*group.state, "type": group.kind,
-            "protocol": &*group.protocol, "assignor": &*group.assignor,
-            "partitions": rows.iter().map(partition).collect::<Vec<_>>(),
-            "members": group.members.iter().map(member).collect::<Vec<_>>() })
+    let mut shown = json!({
+        "name": &**name, "state": &*group.state, "type": group.kind,
+        "protocol": &*group.protocol, "assignor": &*group.assignor,
+        "partitions": rows.iter().map(partition).collect::<Vec<_>>(),
+        "members": group.members.iter().map(member).collect::<Vec<_>>(),
+    });
+    if group.kind == STREAMS {
+        streams::add_json(group, &mut shown);
+    }
+    shown
 }
 
 #[cfg(test)]
@@ -234,6 +274,7 @@ mod tests {
             protocol: "consumer".into(),
             assignor: "range".into(),
             members: BTreeMap::from([("m".into(), member)]),
+            topology: None,
         };
         let committed = Committed { offset: 5, metadata: "note".into() };
         let committed = Offsets::from([

@@ -1,7 +1,9 @@
-//! `sordini group`: list, describe, reset and delete consumer groups.
+//! `sordini group`: list, describe, reset and delete groups.
 
 mod describe;
 mod reset;
+mod share;
+mod streams;
 
 use crate::cli::BrokerArg;
 use crate::output::{combine_errors, json_text, print, table, visible};
@@ -16,19 +18,19 @@ use sordini_wire::primitive::Str;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// What to do with consumer groups.
+/// What to do with groups.
 #[derive(Debug, Subcommand)]
 pub enum GroupCommand {
     /// List the groups with their state, type and protocol
     #[command(after_help = LIST_EXAMPLES)]
     List(ListArgs),
-    /// Show committed offsets, consumer lag and member assignments
+    /// Show offsets, lag and member assignments
     #[command(after_help = DESCRIBE_EXAMPLES)]
     Describe(describe::DescribeArgs),
-    /// Reset a group's committed offsets; only previews the change without --execute
+    /// Reset a group's offsets; only previews the change without --execute
     #[command(after_help = RESET_EXAMPLES)]
     Reset(reset::ResetArgs),
-    /// Delete empty groups and their committed offsets
+    /// Delete empty groups and their offsets
     #[command(after_help = DELETE_EXAMPLES)]
     Delete(DeleteArgs),
 }
@@ -151,7 +153,8 @@ const DESCRIBE_EXAMPLES: &str = "Examples:
   sordini group describe billing audit --json
   sordini group describe                                   all groups
 
-The lag is the partition's end offset minus the group's committed offset.";
+The lag is the partition's end offset minus the group's committed offset. In a share group it is
+the number of records that are not yet accepted, rejected or out of delivery attempts.";
 
 const RESET_EXAMPLES: &str = "Examples:
   sordini group reset billing --to beginning               preview the change
@@ -161,6 +164,8 @@ const RESET_EXAMPLES: &str = "Examples:
   sordini group reset billing --to 1000 --topic orders:0,3 two partitions
   sordini group reset billing --to -10                     replay the last ten of each partition
   sordini group reset billing --shift -100                 go back 100 offsets
+  sordini group reset workers --share --topic jobs --to beginning
+                                                           for a new share group
 
 The group must be empty, because active members would overwrite the new offsets.";
 

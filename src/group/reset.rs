@@ -8,11 +8,10 @@ use crate::output::{count, json_text, print, table, visible};
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
 use serde_json::json;
-use sordini_client::admin::groups::{self, Group};
-use sordini_client::group_offsets::{self, Offsets};
+use sordini_client::admin::groups::{self, Group, SHARE};
 use sordini_client::offsets::Start;
 use sordini_client::offsets::{OffsetRange, resolve};
-use sordini_client::{BrokerError, Cluster};
+use sordini_client::{BrokerError, Cluster, TopicPartition, group_offsets, share_offsets};
 use sordini_wire::error::ErrorCode;
 use sordini_wire::primitive::Str;
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,6 +26,9 @@ pub struct ResetArgs {
     /// Group name; a missing group is created
     #[arg(value_name = "GROUP")]
     name: String,
+    /// It is a share group; needed only to create one
+    #[arg(long)]
+    share: bool,
     /// New position: beginning, end, OFFSET, -N (N before the end), or @TIME (Unix milliseconds,
     /// RFC 3339, or relative such as @-1h)
     #[arg(
@@ -36,11 +38,11 @@ pub struct ResetArgs {
         required_unless_present = "shift"
     )]
     to: Option<Start>,
-    /// Shift the committed offsets by N, which may be negative
+    /// Shift the offsets by N, which may be negative
     #[arg(long, value_name = "N", allow_hyphen_values = true, conflicts_with = "to")]
     shift: Option<i64>,
     /// Topic, optionally with partitions as in orders:0,3; may be repeated [default: all partitions
-    /// with a committed offset]
+    /// in which the group has an offset]
     #[arg(long = "topic", value_name = "TOPIC[:PARTITIONS]", value_parser = chosen)]
     topics: Vec<(String, Vec<i32>)>,
     /// Apply the change instead of previewing it
@@ -74,6 +76,8 @@ struct Change {
     new: i64,
 }
 
+/// Committed offsets, or the start offsets of a share group.
+type Offsets = BTreeMap<TopicPartition, i64>;
 type Plan = BTreeMap<(Str, i32), Change>;
 
 /// Runs the command.
@@ -81,16 +85,33 @@ pub fn run(args: ResetArgs) -> Result<()> {
     let mut cluster = args.broker.connect()?;
     let wait = args.broker.timeout();
     let name = Str::from(args.name.as_str());
-    let mut committed = group_offsets::committed(&mut cluster, [name.clone()].into(), wait)?;
-    let committed = committed.remove(&name).expect("it was asked for")?;
-    let in_use = in_use(&mut cluster, &name, wait)?;
+    let group = describe(&mut cluster, &name, wait)?;
+    if let Some(Group { kind, .. }) = group.as_ref().filter(|g| args.share && g.kind != SHARE) {
+        bail!("{} is a {kind} group, not a share group; remove --share", visible(&name));
+    }
+    let is_share = group.as_ref().map_or(args.share, |group| group.kind == SHARE);
+    let committed: Offsets = match (is_share, &group) {
+        (true, None) => Offsets::new(),
+        (true, Some(_)) => {
+            let all = share_offsets::of_group(&mut cluster, &name, wait)?.into_iter();
+            all.filter_map(|(partition, progress)| Some((partition, progress.start?))).collect()
+        }
+        (false, _) => {
+            let mut all = group_offsets::committed(&mut cluster, [name.clone()].into(), wait)?;
+            let all = all.remove(&name).expect("it was asked for")?.into_iter();
+            all.map(|(partition, committed)| (partition, committed.offset)).collect()
+        }
+    };
+    let in_use = group.filter(|group| !group.members.is_empty());
+    let in_use = in_use.map(|group| visible(&busy(&name, &group)));
     if let Some(why) = in_use.as_ref().filter(|_| args.execute) {
         bail!("{why}");
     }
     let plan = plan(&mut cluster, &args, &committed)?;
     if args.execute {
         let new = plan.iter().map(|(place, change)| (place.clone(), change.new)).collect();
-        group_offsets::set(&mut cluster, &name, &new, wait).map_err(|error| {
+        let set = if is_share { share_offsets::set } else { group_offsets::set };
+        set(&mut cluster, &name, &new, wait).map_err(|error| {
             let refusal = error.downcast_ref::<BrokerError>();
             match refusal.is_some_and(|r| r.code == ErrorCode::UNKNOWN_MEMBER_ID) {
                 true => error.context(
@@ -111,17 +132,16 @@ pub fn run(args: ResetArgs) -> Result<()> {
     Ok(())
 }
 
-/// Why the offsets cannot be set now: whoever is a member goes on where it is.
-fn in_use(cluster: &mut Cluster, name: &Str, wait: Duration) -> Result<Option<String>> {
+/// The group, unless it does not exist.
+fn describe(cluster: &mut Cluster, name: &Str, wait: Duration) -> Result<Option<Group>> {
     let group = groups::describe(cluster, [name.clone()].into(), wait)?.remove(name);
     match group.expect("it was asked for") {
-        Ok(group) if group.members.is_empty() => Ok(None),
-        Ok(group) => Ok(Some(visible(&busy(name, &group)))),
         Err(error) if super::is_missing(&error) => Ok(None),
-        Err(error) => Err(error),
+        group => group.map(Some),
     }
 }
 
+/// Why the offsets cannot be set now.
 fn busy(name: &Str, group: &Group) -> String {
     let clients: BTreeSet<String> =
         group.members.values().map(|m| format!("{} on {}", m.client, m.host)).collect();
@@ -167,7 +187,7 @@ fn plan(cluster: &mut Cluster, args: &ResetArgs, committed: &Offsets) -> Result<
         let start = args.to.unwrap_or(Start::Beginning);
         for (index, place) in resolve(cluster, &topic, &indexes, start)? {
             let at = (topic.name.clone(), index);
-            let old = committed.get(&at).map(|known| known.offset);
+            let old = committed.get(&at).copied();
             let new = match args.shift {
                 None => place.start,
                 Some(shift) => {

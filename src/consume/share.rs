@@ -1,0 +1,205 @@
+//! `sordini consume --share`: prints records as a member of a share group.
+//!
+//! A record is accepted only after it was written out. While a slow reader holds up the output, the
+//! locks of the remaining records are renewed.
+
+use super::writer::{Text, Writer};
+use super::{ConsumeArgs, format};
+use crate::interrupt;
+use crate::output::{count, story, visible};
+use anyhow::{Result, ensure};
+use sordini_client::share::{AcquireMode, CommitResult, Outcome};
+use sordini_client::{
+    Acknowledgement, Cluster, ConsumerRecord, ShareConsumer, ShareConsumerConfig, ShareRecord, Str,
+    TopicPartition, offsets, share_offsets,
+};
+use std::collections::BTreeMap;
+use std::io::{self, IsTerminal};
+use std::time::{Duration, Instant};
+
+/// How often written records are accepted while the output is blocked.
+const ACCEPT_EVERY: Duration = Duration::from_millis(200);
+/// How often a busy member checks whether the group has reached the end.
+const CHECK_EVERY: Duration = Duration::from_secs(1);
+/// How long a partition without a start offset must deliver nothing to count as read. Kafka reports
+/// none until the group has acknowledged a record there.
+const UNPOSITIONED_WAIT: Duration = Duration::from_secs(5);
+/// How long a slow reader is waited for after Ctrl-C.
+const LEAVE_MAX: Duration = Duration::from_secs(1);
+/// The writer's marks count records of a poll, not offsets of a partition.
+const POLLED: (usize, i32) = (0, 0);
+
+const LEAVING: &str = "leaving the group; press Ctrl-C again to exit now";
+
+/// Refuses the options that the group decides.
+fn check(args: &ConsumeArgs, name: &str) -> Result<()> {
+    ensure!(
+        args.group.is_none(),
+        "--group (-X group.id) cannot be combined with --share, which names the group"
+    );
+    ensure!(
+        args.partition.is_empty(),
+        "--partition cannot be combined with --share, because the group assigns the partitions"
+    );
+    ensure!(
+        args.from.is_none(),
+        "--from (-X auto.offset.reset) cannot be combined with --share, because all members share \
+         one position; set it with `sordini group reset {name} --share --topic TOPIC --to WHERE`"
+    );
+    ensure!(
+        !args.committed && !args.uncommitted,
+        "--committed (-X isolation.level) cannot be combined with --share, because all members \
+         share one isolation level; set the group config share.isolation.level"
+    );
+    Ok(())
+}
+
+/// Reads as a member of the share group `name`.
+pub fn run(args: &ConsumeArgs, name: &str) -> Result<()> {
+    check(args, name)?;
+    let mut cluster = args.broker.connect()?;
+    let mut ends = BTreeMap::new();
+    for topic in &args.topics {
+        let topic = cluster.topic(topic, false, args.broker.timeout())?;
+        let all = topic.select_partitions(&[])?;
+        for (index, end) in offsets::list(&mut cluster, &topic, &all, offsets::LATEST)? {
+            ends.insert((topic.name.clone(), index), end.offset);
+        }
+    }
+    let mut config = ShareConsumerConfig::default();
+    if args.count.is_some() {
+        // A record that is acquired and not printed would use up a delivery attempt.
+        config.acquire_mode = AcquireMode::RecordLimit;
+    }
+    let consumer = ShareConsumer::join(args.broker.connect()?, name, &args.topics, config)?;
+    interrupt::heed(LEAVING);
+    let writer = Writer::new(io::stdout());
+    let mut member =
+        Member { args, name: name.into(), cluster, consumer, writer, ends, printed: 0 };
+    let done = member.read_all();
+    let Member { consumer, writer, printed, ends, .. } = member;
+    let closed = consumer.close();
+    done.and(closed)?;
+    if interrupt::came().is_some() {
+        return Ok(());
+    }
+    writer.finish()?;
+    if io::stderr().is_terminal() && !args.follow {
+        eprintln!("{}", count(printed, "record"));
+        if printed == 0 && ends.values().any(|end| *end > 0) {
+            eprintln!("a new share group starts at the end; `sordini group reset` moves it");
+        }
+    }
+    Ok(())
+}
+
+struct Member<'a> {
+    args: &'a ConsumeArgs,
+    name: Str,
+    cluster: Cluster,
+    consumer: ShareConsumer,
+    writer: Writer,
+    /// The end offsets when the command began.
+    ends: BTreeMap<TopicPartition, i64>,
+    printed: u64,
+}
+
+impl Member<'_> {
+    fn read_all(&mut self) -> Result<()> {
+        let (limit, poll_max) = (self.args.count, self.consumer.config.max_records as u64);
+        let (mut checked, mut idle_since) = (Instant::now(), Instant::now());
+        while limit != Some(self.printed) && interrupt::came().is_none() {
+            let left = limit.map_or(poll_max, |limit| limit - self.printed);
+            self.consumer.config.max_records = left.min(poll_max) as i32;
+            let records = self.consumer.poll()?;
+            self.print(&records)?;
+            if !records.is_empty() || self.consumer.assignment().is_empty() {
+                idle_since = Instant::now();
+            }
+            if !self.args.follow && (records.is_empty() || checked.elapsed() >= CHECK_EVERY) {
+                checked = Instant::now();
+                if self.is_at_end(idle_since.elapsed())? {
+                    break;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether this member's partitions have nothing left of what was there at the beginning,
+    /// except for records that other members hold.
+    fn is_at_end(&mut self, idle: Duration) -> Result<bool> {
+        let (name, wait) = (&self.name, self.args.broker.timeout());
+        let all = self
+            .cluster
+            .with_retries(wait, |cluster| share_offsets::of_group(cluster, name, wait))?;
+        let assigned = self.consumer.assignment();
+        let is_done = |partition: &TopicPartition| {
+            let progress = all.get(partition).copied().unwrap_or_default();
+            let end = self.ends.get(partition).copied().unwrap_or(0);
+            progress.start.map_or(idle >= UNPOSITIONED_WAIT, |start| start >= end)
+                || progress.lag.is_some_and(|lag| lag <= progress.in_flight.unwrap_or(0))
+        };
+        if assigned.is_empty() {
+            // Without this, a member would wait forever for a deleted topic.
+            for topic in &self.args.topics {
+                self.cluster.topic(topic, false, wait)?;
+            }
+        }
+        Ok(!assigned.is_empty() && assigned.iter().all(is_done))
+    }
+
+    /// Writes records out and accepts them. On Ctrl-C or an output error, the rest stay locked.
+    fn print(&mut self, records: &[ShareRecord]) -> Result<()> {
+        let mut text = Text::default();
+        for (record, count) in records.iter().zip(1..) {
+            let (topic, partition) = (&*record.topic, record.partition);
+            let record = ConsumerRecord { topic, partition, record: &record.view() };
+            match self.args.json {
+                true => format::write_json(&record, &mut text.bytes),
+                false => self.args.format.write(&record, &mut text.bytes),
+            }
+            text.mark(POLLED, count);
+        }
+        self.writer.give(text);
+        let (mut accepted, mut renewed) = (0, Some(Instant::now()));
+        while accepted < records.len() {
+            let is_interrupted = interrupt::came().is_some();
+            let waited = self.writer.wait(0, if is_interrupted { LEAVE_MAX } else { ACCEPT_EVERY });
+            let written = self.writer.written().get(&POLLED).map_or(accepted, |n| *n as usize);
+            for result in self.commit(&records[accepted..written], Acknowledgement::Accept) {
+                warn(&result, "may be delivered again");
+            }
+            self.printed += (written - accepted) as u64;
+            accepted = written;
+            waited?;
+            if is_interrupted {
+                break;
+            }
+            let period = self.consumer.lock_duration().unwrap_or(Duration::MAX) / 3;
+            if renewed.is_some_and(|at| at.elapsed() >= period) {
+                let now = Instant::now();
+                let failed = self.commit(&records[accepted..], Acknowledgement::Renew);
+                failed.iter().for_each(|result| warn(result, "cannot be kept locked"));
+                renewed = failed.is_empty().then_some(now);
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the results that are not known to have succeeded.
+    fn commit(&mut self, records: &[ShareRecord], kind: Acknowledgement) -> Vec<CommitResult> {
+        records.iter().for_each(|record| self.consumer.acknowledge(record, kind));
+        let mut results = self.consumer.commit();
+        results.retain(|result| !matches!(result.outcome, Outcome::Committed));
+        results
+    }
+}
+
+fn warn(result: &CommitResult, consequence: &str) {
+    if let Outcome::Failed(error) | Outcome::Unknown(error) = &result.outcome {
+        let records = count(result.offsets.len() as u64, "record");
+        let partition = visible(&format!("{}-{}", result.topic, result.partition));
+        eprintln!("sordini: {records} of {partition} {consequence}: {}", story(error));
+    }
+}
