@@ -117,7 +117,7 @@ impl History {
             let committed = Vec::from_iter(group.committed.iter().flatten());
             offsets += committed.len();
             for same in committed.chunk_by(|a, b| a.0.0 == b.0.0) {
-                let total: Total = same.iter().map(|(id, at)| lag::lag(&ends, id, **at)).collect();
+                let total: Total = same.iter().map(|(id, _)| group.lag_in(&ends, id)).collect();
                 let series = (group.name().to_string(), same[0].0.0.to_string());
                 lags.insert(series, total.exact().unwrap_or(UNKNOWN));
             }

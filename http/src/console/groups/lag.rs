@@ -1,11 +1,12 @@
-//! Finds the groups of all coordinators, their committed offsets and their lag.
+//! Finds the groups of all coordinators, their offsets and their lag.
 
 use crate::caller::{Kind, Operation};
 use crate::console::listing::Total;
 use crate::console::partitions::{self, Lookup, Numbers};
 use crate::console::survey::Survey;
 use anyhow::Result;
-use sordini_client::admin::groups::{Member, describe_on};
+use sordini_client::admin::groups::{Member, SHARE, Topology, describe_on};
+use sordini_client::share_offsets::{self, Progress, ShareOffsets};
 use sordini_client::{Connection, Str, TopicPartition, check_code};
 use sordini_wire::message::list_groups::{ListGroupsRequest, ListedGroup};
 use sordini_wire::message::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup};
@@ -13,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The last OffsetFetch version with topic names.
 const BY_NAME: i16 = 9;
-/// Groups per OffsetFetch request.
+/// Groups per request for offsets.
 const REQUEST_GROUPS_MAX: usize = 50;
 
 /// A group, and what has been found out about it.
@@ -22,8 +23,12 @@ pub struct Group {
     pub listed: ListedGroup,
     /// The node that coordinates it.
     pub coordinator: i32,
-    /// Its committed offsets, if they are known.
+    /// Its committed offsets, or a share group's start offsets, if they are known.
     pub committed: Option<Numbers>,
+    /// A share group's progress in the partitions of `committed`.
+    pub progress: ShareOffsets,
+    /// The topology of a streams group, if it is known.
+    pub topology: Option<Topology>,
     /// Its members by ID, if they are known.
     pub members: Option<BTreeMap<Str, Member>>,
 }
@@ -34,22 +39,38 @@ impl Group {
         &self.listed.group_id
     }
 
-    /// The lag in the partitions with a committed offset, of all topics or of one.
+    /// Whether it is a share group.
+    pub fn is_share(&self) -> bool {
+        self.listed.group_type.eq_ignore_ascii_case(SHARE)
+    }
+
+    /// The lag in the partitions with an offset, of all topics or of one.
     pub fn lag(&self, ends: &Numbers, topic: Option<&str>) -> Total {
+        self.sum(topic, |id| self.lag_in(ends, id))
+    }
+
+    /// The lag in one partition. An offset beyond the end counts as none.
+    pub fn lag_in(&self, ends: &Numbers, id: &TopicPartition) -> Option<i64> {
+        match self.is_share() {
+            true => self.progress.get(id)?.lag,
+            false => Some(ends.get(id)?.saturating_sub(*self.committed.as_ref()?.get(id)?).max(0)),
+        }
+    }
+
+    /// Adds up a figure of a share group's progress, in all topics or in one.
+    pub fn total(&self, topic: Option<&str>, figure: fn(&Progress) -> Option<i64>) -> Total {
+        self.sum(topic, |id| figure(self.progress.get(id)?))
+    }
+
+    fn sum(&self, topic: Option<&str>, term: impl Fn(&TopicPartition) -> Option<i64>) -> Total {
         let Some(committed) = &self.committed else { return Total::from_iter([None]) };
-        let wanted = committed.iter().filter(|(id, _)| topic.is_none_or(|name| *id.0 == *name));
-        wanted.map(|(id, offset)| lag(ends, id, *offset)).collect()
+        committed.keys().filter(|id| topic.is_none_or(|name| *id.0 == *name)).map(term).collect()
     }
 }
 
 /// The partitions that are assigned to a member.
 pub fn assigned(member: &Member) -> impl Iterator<Item = TopicPartition> {
     member.owns.iter().flat_map(|(name, all)| all.iter().map(|index| (name.clone(), *index)))
-}
-
-/// The lag in one partition. An offset beyond the end counts as none.
-pub fn lag(ends: &Numbers, id: &TopicPartition, committed: i64) -> Option<i64> {
-    ends.get(id).map(|end| end.saturating_sub(committed).max(0))
 }
 
 /// The groups that the caller may list, sorted. Unlike FindCoordinator, this creates no topic.
@@ -75,30 +96,54 @@ pub fn list(survey: &Survey) -> Result<Vec<Group>> {
     let mut all = BTreeMap::new();
     for (coordinator, groups) in found {
         for listed in groups {
-            let group = Group { listed, coordinator, committed: None, members: None };
+            let group = Group {
+                listed,
+                coordinator,
+                committed: None,
+                progress: ShareOffsets::new(),
+                topology: None,
+                members: None,
+            };
             all.insert(group.name().clone(), group);
         }
     }
     Ok(all.into_values().collect())
 }
 
-/// Asks the coordinators for the committed offsets of groups.
+/// Asks the coordinators for the offsets of groups.
 pub fn add_offsets(survey: &Survey, groups: &mut [Group]) {
-    let found = survey.each("Committed offsets", by_coordinator(groups), fetch_offsets);
+    let (share, others): (Vec<_>, Vec<_>) = groups.iter_mut().partition(|group| group.is_share());
+    let work = by_coordinator(others.iter().map(|group| &**group));
+    let found = survey.each("Committed offsets", work, fetch_offsets);
     let mut found: BTreeMap<_, _> = found.into_values().flatten().collect();
-    for group in groups {
+    for group in others {
         let offsets = found.remove(group.name());
         group.committed = offsets.and_then(|one| survey.or_note("Committed offsets", one));
+    }
+    let work = by_coordinator(share.iter().map(|group| &**group));
+    let found = survey.each("Start offsets", work, |link, names| {
+        let chunks = names.chunks(REQUEST_GROUPS_MAX);
+        chunks.map(|chunk| share_offsets::list_on(link, chunk.to_vec())).collect::<Result<Vec<_>>>()
+    });
+    let mut found: BTreeMap<_, _> = found.into_values().flatten().flatten().collect();
+    for group in share {
+        let progress = found.remove(group.name());
+        let Some(progress) = progress.and_then(|one| survey.or_note("Start offsets", one)) else {
+            continue;
+        };
+        let starts = progress.iter().filter_map(|(id, one)| Some((id.clone(), one.start?)));
+        (group.committed, group.progress) = (Some(starts.collect()), progress);
     }
 }
 
 /// Asks the coordinators for the members of groups.
 pub fn add_members(survey: &Survey, groups: &mut [Group]) {
-    let found = survey.each("Members", by_coordinator(groups), describe_on);
+    let found = survey.each("Members", by_coordinator(&*groups), describe_on);
     let mut found: BTreeMap<_, _> = found.into_values().flatten().collect();
     for group in &mut *groups {
         let described = found.remove(group.name()).and_then(|one| survey.or_note("Members", one));
-        group.members = described.map(|one| one.members);
+        let (members, topology) = described.map(|one| (one.members, one.topology)).unzip();
+        (group.members, group.topology) = (members, topology.flatten());
     }
     // DescribeGroups passes on classic assignments unfiltered.
     let members = groups.iter().flat_map(|group| &group.members).flat_map(BTreeMap::values);
@@ -114,9 +159,11 @@ pub fn add_members(survey: &Survey, groups: &mut [Group]) {
     }
 }
 
-fn by_coordinator(groups: &[Group]) -> BTreeMap<i32, Vec<Str>> {
+fn by_coordinator<'a>(groups: impl IntoIterator<Item = &'a Group>) -> BTreeMap<i32, Vec<Str>> {
     let mut work = BTreeMap::<i32, Vec<_>>::new();
-    groups.iter().for_each(|one| work.entry(one.coordinator).or_default().push(one.name().clone()));
+    for group in groups {
+        work.entry(group.coordinator).or_default().push(group.name().clone());
+    }
     work
 }
 

@@ -1,4 +1,4 @@
-//! Consumer groups: members, lag, its history, and offset resets.
+//! Groups of all types: members, lag, its history, and offset resets.
 
 pub mod history;
 mod lag;
@@ -13,8 +13,9 @@ use crate::error::ApiError;
 use lag::Group;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use sordini_client::admin::groups::Member;
-use std::collections::BTreeMap;
+use sordini_client::Str;
+use sordini_client::admin::groups::{Member, Task, Topology};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The most groups whose offsets are fetched at once.
 const GROUPS_MAX: usize = 2000;
@@ -57,12 +58,17 @@ pub fn list(survey: &Survey, query: &GroupsQuery) -> Result<Value, ApiError> {
 }
 
 fn summary(group: &Group, ends: &Numbers, topic: Option<&str>) -> Value {
-    json!({
+    let mut summary = json!({
         "name": &**group.name(), "state": &*group.listed.group_state,
         "type": &*group.listed.group_type, "coordinator": group.coordinator,
         "member_count": group.members.as_ref().map(BTreeMap::len),
         "lag": group.lag(ends, topic).to_json(),
-    })
+    });
+    if group.is_share() {
+        summary["in_flight"] = group.total(topic, |one| one.in_flight).to_json();
+        summary["redelivering"] = group.total(topic, |one| one.redelivering).to_json();
+    }
+    summary
 }
 
 /// One group with its offsets and members.
@@ -86,40 +92,76 @@ pub fn detail(survey: &Survey, query: &DetailQuery) -> Result<Value, ApiError> {
     let groups = find(survey, &query.name)?;
     let (ends, [group]) = (lag::ends(survey, &groups), &groups);
     let members = Vec::from_iter(group.members.iter().flatten());
-    let mut rows = BTreeMap::<_, (Option<i64>, Option<&Member>)>::new();
+    let mut rows = BTreeMap::<_, (Option<i64>, Vec<&Member>)>::new();
     for (id, offset) in group.committed.iter().flatten() {
         rows.entry(id.clone()).or_default().0 = Some(*offset);
     }
     for (_, member) in &members {
-        lag::assigned(member).for_each(|id| rows.entry(id).or_default().1 = Some(member));
+        lag::assigned(member).for_each(|id| rows.entry(id).or_default().1.push(member));
+    }
+    // A task's partition need not exist in every topic that its subtopology reads.
+    if group.topology.is_some() {
+        rows.retain(|id, (committed, _)| committed.is_some() || ends.contains_key(id));
     }
     let rows = Vec::from_iter(rows);
     let mut topics: Vec<&str> = rows.iter().map(|(id, _)| &*id.0).collect();
     topics.dedup();
     let (page, paging) = ListQuery::new("", query.page).cut(&rows);
-    let partitions = page.iter().map(|(id, (committed, member))| {
-        json!({
+    let partitions = page.iter().map(|(id, (committed, readers))| {
+        let mut row = json!({
             "topic": &*id.0, "partition": id.1, "committed": long(*committed),
-            "end": long(ends.get(id).copied()),
-            "lag": long(committed.and_then(|offset| lag::lag(&ends, id, offset))),
-            "client": member.map(|member| &*member.client),
-        })
+            "end": long(ends.get(id).copied()), "lag": long(group.lag_in(&ends, id)),
+            "client": readers.last().filter(|_| !group.is_share()).map(|member| &*member.client),
+        });
+        if group.is_share() {
+            let progress = group.progress.get(id).copied().unwrap_or_default();
+            row["in_flight"] = long(progress.in_flight);
+            row["redelivering"] = long(progress.redelivering);
+            row["member_count"] = json!(readers.len());
+        }
+        row
     });
     if members.len() > MEMBERS_MAX {
         survey.note(format!("Only the first {MEMBERS_MAX} members are listed."));
     }
     let members = members.iter().take(MEMBERS_MAX).map(|(id, member)| {
-        json!({
+        let mut row = json!({
             "id": &***id, "instance": member.instance.as_deref(), "client": &*member.client,
             "host": &*member.host, "partitions": lag::assigned(member).count(),
-        })
+        });
+        if let Some(tasks) = &member.tasks {
+            row["tasks"] = json!({
+                "active": task_ids(&tasks.active), "standby": task_ids(&tasks.standby),
+                "warmup": task_ids(&tasks.warmup),
+            });
+        }
+        row
     });
     let mut response = summary(group, &ends, None);
     response["members"] = members.collect();
+    response["topology"] = json!(group.topology.as_ref().map(topology));
     response["topics"] = json!(topics);
     response["partitions"] = partitions.collect();
     response["paging"] = paging;
     response["may_reset"] =
         json!(survey.context.writes && survey.may(Operation::Read, Kind::Group, &query.name)?);
     Ok(response)
+}
+
+/// Tasks as Kafka Streams writes them: `0_3` is partition 3 of subtopology 0.
+fn task_ids(tasks: &BTreeSet<Task>) -> Vec<String> {
+    tasks.iter().map(|(subtopology, index)| format!("{subtopology}_{index}")).collect()
+}
+
+/// The coordinator describes a topology only to those who may describe all its topics.
+fn topology(topology: &Topology) -> Value {
+    let names = |topics: &[Str]| Vec::from_iter(topics.iter().map(ToString::to_string));
+    let parts = topology.subtopologies.iter().map(|(id, part)| {
+        json!({
+            "id": &**id, "sources": names(&part.sources),
+            "repartition_sinks": names(&part.repartition_sinks),
+            "changelogs": names(&part.changelogs),
+        })
+    });
+    json!({ "epoch": topology.epoch, "subtopologies": parts.collect::<Value>() })
 }

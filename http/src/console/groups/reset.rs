@@ -9,7 +9,7 @@ use crate::console::survey::{Survey, TIMEOUT, refusal};
 use crate::error::ApiError;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use sordini_client::{ErrorCode, Str, error_code, group_offsets};
+use sordini_client::{ErrorCode, Str, error_code, group_offsets, share_offsets};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The query of a preview.
@@ -95,9 +95,10 @@ pub fn apply(survey: &Survey, reset: &Reset) -> Result<Value, ApiError> {
     if let Some((topic, index)) = offsets.keys().find(|id| !existing.contains(id)) {
         return Err(ApiError::new(404, format!("the partition {topic}-{index} does not exist")));
     }
-    let commit = |cluster: &mut _| group_offsets::set(cluster, group.name(), &offsets, TIMEOUT);
+    let set = if group.is_share() { share_offsets::set } else { group_offsets::set };
+    let commit = |cluster: &mut _| set(cluster, group.name(), &offsets, TIMEOUT);
     survey.caller.with_cluster(commit).map_err(|error| match error_code(&error) {
-        Some(ErrorCode::UNKNOWN_MEMBER_ID) => active(),
+        Some(ErrorCode::UNKNOWN_MEMBER_ID | ErrorCode::NON_EMPTY_GROUP) => active(),
         _ => refusal(error),
     })?;
     Ok(json!({ "committed": offsets.len() }))

@@ -1,4 +1,4 @@
-// Consumer groups with their members and lag.
+// Consumer, share and streams groups with their members and lag.
 
 import { get } from "./api.js";
 import { lagChart } from "./chart.js";
@@ -20,6 +20,8 @@ import { resetOffsets } from "./writes.js";
  * @property {number} coordinator
  * @property {number | null} member_count
  * @property {Total} lag
+ * @property {Total} [in_flight] of a share group
+ * @property {Total} [redelivering] of a share group
  */
 /**
  * @typedef {object} Position
@@ -29,6 +31,9 @@ import { resetOffsets } from "./writes.js";
  * @property {Long | null} end
  * @property {Long | null} lag
  * @property {string | null} client
+ * @property {Long | null} [in_flight] of a share group
+ * @property {Long | null} [redelivering] of a share group
+ * @property {number} [member_count] of a share group
  */
 /**
  * @typedef {object} Member
@@ -37,12 +42,21 @@ import { resetOffsets } from "./writes.js";
  * @property {string} client
  * @property {string} host
  * @property {number} partitions
+ * @property {Record<"active" | "standby" | "warmup", string[]>} [tasks] in a streams group
+ */
+/**
+ * @typedef {object} Subtopology
+ * @property {string} id
+ * @property {string[]} sources
+ * @property {string[]} repartition_sinks
+ * @property {string[]} changelogs
  */
 /**
  * @typedef {object} Details
  * @property {Member[]} members
  * @property {Position[]} partitions
  * @property {string[]} topics
+ * @property {{epoch: number, subtopologies: Subtopology[]} | null} topology
  * @property {Paging} paging
  * @property {boolean} may_reset
  */
@@ -61,8 +75,28 @@ const POSITION_COLUMNS = [
   ["Partition", (one) => one.partition, "number"],
   ["Committed offset", (one) => one.committed ?? quiet("none"), "number"],
   ["End offset", (one) => one.end ?? UNKNOWN, "number"],
-  ["Lag", (one) => (one.committed === null ? quiet("n/a") : count(one.lag)), "number"],
+  ["Lag", (one) => figure(one, one.lag), "number"],
   ["Client", (one) => one.client ?? quiet("none")],
+];
+
+/** @type {Column<Position>[]} */
+const SHARE_COLUMNS = [
+  ["Topic", (one) => link(["topics", one.topic], one.topic)],
+  ["Partition", (one) => one.partition, "number"],
+  ["Start offset", (one) => one.committed ?? quiet("none"), "number"],
+  ["End offset", (one) => one.end ?? UNKNOWN, "number"],
+  ["Lag", (one) => figure(one, one.lag), "number"],
+  ["In flight", (one) => figure(one, one.in_flight), "number"],
+  ["Redelivering", (one) => figure(one, one.redelivering), "number"],
+  ["Members", (one) => count(one.member_count ?? null), "number"],
+];
+
+/** @type {Column<Subtopology>[]} */
+const SUBTOPOLOGY_COLUMNS = [
+  ["Subtopology", (one) => one.id],
+  ["Reads", (one) => topicLinks(one.sources)],
+  ["Repartitions to", (one) => topicLinks(one.repartition_sinks)],
+  ["Changelogs", (one) => topicLinks(one.changelogs)],
 ];
 
 /** @type {Column<Member>[]} */
@@ -73,6 +107,34 @@ const MEMBER_COLUMNS = [
   ["Partitions", (one) => count(one.partitions), "number"],
 ];
 
+/** @type {Column<Member>[]} */
+const TASK_COLUMNS = [
+  ...MEMBER_COLUMNS.slice(0, -1),
+  ["Active tasks", (one) => one.tasks?.active.join(" ") || quiet("none")],
+  ["Standby tasks", (one) => one.tasks?.standby.join(" ") || quiet("none")],
+  ["Warm-up tasks", (one) => one.tasks?.warmup.join(" ") || quiet("none")],
+];
+
+/**
+ * A figure that exists only where the group has an offset.
+ * @param {Position} position
+ * @param {Long | null} [value]
+ */
+function figure({ committed }, value) {
+  return committed === null ? quiet("n/a") : count(value ?? null);
+}
+
+/** @param {Total} [sum] */
+function optional(sum) {
+  return sum ? total(sum) : quiet("n/a");
+}
+
+/** @param {string[]} names */
+function topicLinks(names) {
+  const links = names.map((name, at) => [at > 0 && ", ", link(["topics", name], name)]);
+  return links.length ? links : quiet("none");
+}
+
 /** @param {Route} route */
 export function groupsView(route) {
   const [, name] = route.path;
@@ -82,6 +144,11 @@ export function groupsView(route) {
 /** @param {Group} group */
 function state(group) {
   return badge(group.state, group.state === "Stable" ? "good" : "plain");
+}
+
+/** @param {Group} group */
+function isShare(group) {
+  return group.in_flight !== undefined;
 }
 
 /**
@@ -99,10 +166,18 @@ export function groupList(route, topic = undefined) {
     ["State", state, "badges"],
     ["Members", (one) => count(one.member_count), "number"],
     [topic ? "Lag in this topic" : "Lag", (one) => total(one.lag), "number"],
+    ["Type", (one) => one.type],
     ["Coordinator", (one) => `Node ${one.coordinator}`, "number"],
   ];
+  /** @type {Column<Group>[]} */
+  const withShare = [
+    ...columns.slice(0, -2),
+    ["In flight", (one) => optional(one.in_flight), "number"],
+    ["Redelivering", (one) => optional(one.redelivering), "number"],
+    ...columns.slice(-2),
+  ];
   const region = live(route, load, ({ groups, paging }) => [
-    table("Groups", groups, columns, "No group was found."),
+    table("Groups", groups, groups.some(isShare) ? withShare : columns, "No group was found."),
     pager(route, paging),
   ]);
   return [filterForm(route, "Name"), region];
@@ -116,14 +191,15 @@ function detail(route, name) {
   const actions = el("span");
   /** @type {string[]} */
   let topics = [];
-  const reset = button("Reset offsets", () => resetOffsets(name, topics));
+  let shares = false;
+  const reset = button("Reset offsets", () => resetOffsets(name, topics, shares));
   const load = async () => {
     /** @type {[Group & Details, History]} */
     const [group, history] = await Promise.all([
       get("console/group", { name, page: route.query.page }, route.signal),
       get("console/group-history", { name }, route.signal),
     ]);
-    topics = group.topics;
+    [topics, shares] = [group.topics, isShare(group)];
     if (group.may_reset !== actions.hasChildNodes()) {
       fill(actions, group.may_reset && reset);
     }
@@ -133,19 +209,41 @@ function detail(route, name) {
     facts([
       ["State", state(group)],
       ["Lag", total(group.lag)],
+      ...deliveries(group),
       ["Members", count(group.member_count)],
-      ["Protocol", group.type],
+      ["Type", group.type],
       ["Coordinator", `Node ${group.coordinator}`],
     ]),
     el("h2", {}, "Lag over time"),
     lagHistory(group.history),
     el("h2", {}, "Partitions"),
-    table("Partitions", group.partitions, POSITION_COLUMNS, "No committed offset was found."),
+    isShare(group)
+      ? table("Partitions", group.partitions, SHARE_COLUMNS, "No start offset was found.")
+      : table("Partitions", group.partitions, POSITION_COLUMNS, "No committed offset was found."),
     pager(route, group.paging),
+    group.topology && [
+      el("h2", {}, `Topology, epoch ${group.topology.epoch}`),
+      table("Topology", group.topology.subtopologies, SUBTOPOLOGY_COLUMNS, "It is not ready."),
+    ],
     el("h2", {}, "Members"),
-    table("Members", group.members, MEMBER_COLUMNS, "No member was found."),
+    table("Members", group.members, memberColumns(group.members), "No member was found."),
   ]);
   return [heading(name, actions), region];
+}
+
+/** @param {Member[]} members */
+function memberColumns(members) {
+  return members.some((one) => one.tasks) ? TASK_COLUMNS : MEMBER_COLUMNS;
+}
+
+/**
+ * @param {Group} group
+ * @returns {[string, string][]}
+ */
+function deliveries({ in_flight, redelivering }) {
+  return in_flight && redelivering
+    ? [["In flight", total(in_flight)], ["Redelivering", total(redelivering)]]
+    : [];
 }
 
 /** @param {History} history */

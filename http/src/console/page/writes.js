@@ -166,12 +166,13 @@ export function produce(topic, session) {
 /**
  * @param {string} group
  * @param {string[]} topics
+ * @param {boolean} isShare
  */
-export function resetOffsets(group, topics) {
+export function resetOffsets(group, topics, isShare) {
   /** @type {[string, string][]} */
   const choices = topics.map((name) => [name, name]);
   const fields = [
-    field("Topic", select("topic", [["", "All with committed offsets"], ...choices])),
+    field("Topic", select("topic", [["", "All with offsets"], ...choices])),
     field("Partitions", input("partitions", "", { placeholder: "all, or 0,2-4" })),
     field("New position", input("to", "", { required: true })),
     note("beginning, end, an offset, -N before the end, -1h, or 2026-01-31T12:00:00Z"),
@@ -194,10 +195,11 @@ export function resetOffsets(group, topics) {
         offset: one.new,
       }));
       await post("console/reset", { group, offsets: all });
-      return [`Committed ${plural(offsets.length, "offset")}.`];
+      return [`${isShare ? "Set" : "Committed"} ${plural(offsets.length, "offset")}.`];
     };
     const scope = [`This sets ${plural(offsets.length, "offset")} of `, el("bdi", {}, group), "."];
     const cut = offsets.length > PREVIEW_ROWS_MAX && ` The first ${PREVIEW_ROWS_MAX} are listed.`;
-    return { summary: [el("p", {}, scope, cut), rows], apply };
+    const loss = isShare && " It discards their acknowledgements and delivery counts.";
+    return { summary: [el("p", {}, scope, loss, cut), rows], apply };
   });
 }

@@ -8,7 +8,7 @@ use crate::error::ApiError;
 use crate::rest::records::RETRIABLE;
 use anyhow::Context;
 use serde_json::{Value, json};
-use sordini_client::admin::groups::{self, Group, Member};
+use sordini_client::admin::groups::{self, Group, Member, SHARE, STREAMS};
 use sordini_client::{ErrorCode, Str, error_code, group_offsets};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -31,6 +31,7 @@ pub(super) fn list(call: &Call<'_>) -> Response {
         for (name, group) in groups::describe(cluster, nodes.keys().cloned().collect(), NO_WAIT)? {
             match group {
                 Err(error) if error_code(&error) == Some(ErrorCode::GROUP_ID_NOT_FOUND) => {}
+                Ok(group) if !is_consumer_group(&group) => {}
                 group => found.push((name, group?)),
             }
         }
@@ -47,6 +48,9 @@ pub(super) fn get(call: &Call<'_>, name: &str, path: &[&str]) -> Response {
         let found = groups::describe(cluster, [name.clone()].into(), NO_WAIT)?.remove(&name);
         found.context("the response omits the group")?
     })?;
+    if !is_consumer_group(&group) {
+        return Err(not_found(format!("{name} is a {} group, not a consumer group", group.kind)));
+    }
     let view = View { call, name: &name, group: &group };
     let place = view.place();
     match path {
@@ -69,6 +73,10 @@ pub(super) fn get(call: &Call<'_>, name: &str, path: &[&str]) -> Response {
         ["lag-summary"] => view.summary().map(Value::into),
         _ => Err(call.request.unknown()),
     }
+}
+
+fn is_consumer_group(group: &Group) -> bool {
+    ![SHARE, STREAMS].contains(&group.kind)
 }
 
 /// A group's progress in a partition.
