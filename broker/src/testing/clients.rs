@@ -4,14 +4,18 @@ use super::TIMEOUT;
 use super::operator::Shared;
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
-use sordini_client::admin::groups::describe_on;
+use sordini_client::admin::groups::{SHARE, STREAMS, describe_on};
 use sordini_client::producer::Transaction;
-use sordini_client::{Cluster, ErrorCode, Producer, ProducerConfig, Record, Security, Str};
+use sordini_client::{
+    Cluster, Connection, ErrorCode, Producer, ProducerConfig, Record, Security, Str,
+};
 use sordini_client::{check_code, error_code};
 use sordini_core::node::coordinators::partition_of;
 use sordini_core::node::transactions::TRANSACTION_TOPIC;
 use sordini_wire::message::find_coordinator::FindCoordinatorRequest;
 use sordini_wire::message::leave_group::{LeaveGroupRequest, MemberIdentity};
+use sordini_wire::message::share_group_heartbeat::ShareGroupHeartbeatRequest;
+use sordini_wire::message::streams_group_heartbeat::StreamsGroupHeartbeatRequest;
 use std::time::Duration;
 
 /// How long to wait for one response. A node that was just cut off may never send it.
@@ -29,11 +33,11 @@ impl Shared {
         self.retry(|| work(&mut self.client()?))
     }
 
-    /// Evicts a member of a group of either protocol.
+    /// Evicts a member of a group of any type.
     pub fn rebalance(&self, group: &str, member: Option<&str>) -> Result<Value> {
         let group_id = Str::from(group);
         let whom = member.map_or_else(String::new, |member| format!(" {member}"));
-        let mut chosen = None;
+        let (mut chosen, mut kind) = (None, "");
         self.with_client(|cluster| {
             let coordinator = cluster.coordinator(&group_id)?;
             let link = cluster.broker(coordinator)?;
@@ -43,7 +47,10 @@ impl Shared {
                     Some((_, Err(e))) if error_code(&e) != Some(ErrorCode::GROUP_ID_NOT_FOUND) => {
                         return Err(e);
                     }
-                    Some((_, Ok(described))) => described.members,
+                    Some((_, Ok(described))) => {
+                        kind = described.kind;
+                        described.members
+                    }
                     _ => Default::default(),
                 };
                 chosen = members.into_iter().find(|(id, found)| {
@@ -52,14 +59,7 @@ impl Shared {
             }
             let (member_id, found) =
                 chosen.clone().with_context(|| format!("the group {group} has no member{whom}"))?;
-            let identity = MemberIdentity {
-                member_id: member_id.clone(),
-                group_instance_id: found.instance,
-                ..Default::default()
-            };
-            let (group_id, members) = (group_id.clone(), vec![identity]);
-            let left = link.call(&LeaveGroupRequest { group_id, members, ..Default::default() })?;
-            let code = left.members.first().map_or(left.error_code, |member| member.error_code);
+            let code = leave(link, kind, group_id.clone(), (member_id.clone(), found.instance))?;
             if code != ErrorCode::UNKNOWN_MEMBER_ID.0 {
                 check_code(code, None, || format!("remove {member_id} from the group {group}"))?;
             }
@@ -123,4 +123,42 @@ impl Shared {
             Transaction::begin(cluster, id, Duration::from_millis(ms.into()))
         })
     }
+}
+
+/// Leaves a group in a member's name, and returns the error code.
+fn leave(
+    link: &mut Connection,
+    kind: &str,
+    group_id: Str,
+    (member_id, instance_id): (Str, Option<Str>),
+) -> Result<i16> {
+    let member_epoch = -1;
+    Ok(match kind {
+        SHARE => {
+            let request = ShareGroupHeartbeatRequest {
+                group_id,
+                member_id,
+                member_epoch,
+                ..Default::default()
+            };
+            link.call(&request)?.error_code
+        }
+        STREAMS => {
+            let request = StreamsGroupHeartbeatRequest {
+                group_id,
+                member_id,
+                member_epoch,
+                instance_id,
+                ..Default::default()
+            };
+            link.call(&request)?.error_code
+        }
+        _ => {
+            let group_instance_id = instance_id;
+            let members =
+                vec![MemberIdentity { member_id, group_instance_id, ..Default::default() }];
+            let left = link.call(&LeaveGroupRequest { group_id, members, ..Default::default() })?;
+            left.members.first().map_or(left.error_code, |member| member.error_code)
+        }
+    })
 }

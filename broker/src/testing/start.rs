@@ -24,12 +24,22 @@ use std::time::Duration;
 const NODES_MAX: u16 = 9;
 
 /// Defaults that shorten what tests wait for.
-const DEFAULTS: [(&str, &str); 6] = [
+const DEFAULTS: [(&str, &str); 16] = [
     ("group.consumer.heartbeat.interval.ms", "200"),
     ("group.consumer.min.heartbeat.interval.ms", "10"),
     ("group.consumer.min.session.timeout.ms", "100"),
     ("group.consumer.session.timeout.ms", "10000"),
     ("group.min.session.timeout.ms", "100"),
+    ("group.share.heartbeat.interval.ms", "200"),
+    ("group.share.min.heartbeat.interval.ms", "10"),
+    ("group.share.min.record.lock.duration.ms", "1000"),
+    ("group.share.min.session.timeout.ms", "100"),
+    ("group.share.session.timeout.ms", "10000"),
+    ("group.streams.heartbeat.interval.ms", "200"),
+    ("group.streams.initial.rebalance.delay.ms", "0"),
+    ("group.streams.min.heartbeat.interval.ms", "10"),
+    ("group.streams.min.session.timeout.ms", "100"),
+    ("group.streams.session.timeout.ms", "10000"),
     ("log.cleaner.backoff.ms", "500"),
 ];
 

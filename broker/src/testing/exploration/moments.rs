@@ -55,6 +55,9 @@ const TRANSACTION_REJECTED: &[&str] = &[
     "CONCURRENT_TRANSACTIONS",
 ];
 
+pub const FETCHES: &[&str] = &["Fetch", "ShareFetch"];
+const HEARTBEATS: &[&str] =
+    &["Heartbeat", "ConsumerGroupHeartbeat", "ShareGroupHeartbeat", "StreamsGroupHeartbeat"];
 const COMMITS: &[&str] = &["OffsetCommit", "TxnOffsetCommit"];
 
 const fn moment(
@@ -89,9 +92,9 @@ pub const MOMENTS: &[Moment] = &[
         "Before a client's {} write is stored"),
     moment(8, (After, &["Produce"]), About::Partition, WRITE_UNCONFIRMED,
         "After a client's {} write is stored, and before its response").with_records(),
-    moment(2, (Before, &["Fetch"]), About::Partition, READ_REJECTED,
+    moment(2, (Before, FETCHES), About::Partition, READ_REJECTED,
         "Before a client's {} fetch"),
-    moment(4, (After, &["Fetch"]), About::Partition, &[],
+    moment(4, (After, FETCHES), About::Partition, &[],
         "While a client's {} fetch with records is on its way").with_records(),
     moment(1, (Before, &["ListOffsets"]), About::Partition, READ_REJECTED,
         "Before a client's {} offset lookup").at_start(),
@@ -100,7 +103,7 @@ pub const MOMENTS: &[Moment] = &[
         "Between a fetch and a client's {} offset commit"),
     moment(5, (After, COMMITS), About::Group, COORDINATOR_UNCONFIRMED,
         "After a client's {} offset commit is stored, and before its response"),
-    moment(4, (Before, &["Heartbeat", "ConsumerGroupHeartbeat"]), About::Group,
+    moment(4, (Before, HEARTBEATS), About::Group,
         COORDINATOR_UNCONFIRMED, "At a member's {} heartbeat"),
     moment(1, (Before, &["JoinGroup"]), About::Group, COORDINATOR_REJECTED,
         "During a rebalance, before a member's {} JoinGroup").at_start(),

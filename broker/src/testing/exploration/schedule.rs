@@ -3,7 +3,7 @@
 //! Each seed enables only some kinds of fault (swarm testing), so that schedules differ in
 //! character. Every fault ends, and at most one takes a node away, so a majority remains.
 
-use super::moments::{About, MOMENTS, Moment, NEED_ACKS_ALL};
+use super::moments::{About, FETCHES, MOMENTS, Moment, NEED_ACKS_ALL};
 use crate::testing::{Action, Fault, FaultKind, When};
 use serde_json::{Value, json};
 use sordini_sim_disk::chance::Chance;
@@ -75,7 +75,7 @@ impl Kind {
             // Requests that keep taking effect without a response are not an outage.
             Kind::Outage => moment.when == When::Before,
             // The client must be a member already. Its fetches are aimed at its group too.
-            Kind::Rebalance if moment.apis == ["Fetch"] => moment.has_records,
+            Kind::Rebalance if moment.apis == FETCHES => moment.has_records,
             Kind::Rebalance => moment.about == About::Group && moment.apis != ["JoinGroup"],
             Kind::Restart | Kind::Move => moment.about != About::Cluster,
             Kind::Disconnect | Kind::Delay | Kind::NodeFailure => true,

@@ -6,6 +6,7 @@
 use super::rule::{Effect, Rule};
 use super::{ByClient, Fault, When, glob_matches};
 use crate::testing::history::IncomingRequest;
+use crate::testing::responses::concerns_acknowledgements;
 use crate::testing::responses::{Item, Scope};
 use sordini_sim_disk::chance::Chance;
 use sordini_wire::api::ApiKey;
@@ -130,6 +131,15 @@ impl ActiveFault {
             true => (probe.with_records)(),
             false => subject.items.clone(),
         };
+        let needs_acknowledgements = request.key == ApiKey::SHARE_FETCH
+            && matches!(self.rule.effect, Effect::Error(code) if concerns_acknowledgements(code));
+        if needs_acknowledgements {
+            let acknowledged = &subject.acknowledged;
+            items.retain(|item| {
+                item.partition
+                    .is_some_and(|index| acknowledged.contains(&(item.key.clone(), index)))
+            });
+        }
         items.retain_mut(|item| {
             item.partition = item.partition.or(implied);
             let is_named = matches.topic.is_none() || item.topic.is_some();
@@ -137,7 +147,10 @@ impl ActiveFault {
                 && fits(&matches.topic, item.topic.as_deref().unwrap_or_default())
                 && matches.partition.is_none_or(|partition| item.partition == Some(partition))
         });
-        let is_narrow = matches.topic.is_some() || matches.partition.is_some() || matches.records;
+        let is_narrow = matches.topic.is_some()
+            || matches.partition.is_some()
+            || matches.records
+            || needs_acknowledgements;
         (!is_narrow || !items.is_empty())
             .then(|| Scope::new(items, is_narrow, groups, transactional_ids))
     }

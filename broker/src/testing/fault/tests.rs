@@ -144,7 +144,7 @@ fn a_fault_that_cannot_work_is_refused_with_the_cause() {
         (r#"{"api": ["Produce", "EndTxn"], "topic": "a"}"#, "match.topic never matches EndTxn"),
         (r#"{"api": "Fetch", "group": "g"}"#, "match.group never matches Fetch"),
         (r#"{"api": "FindCoordinator", "group": "g", "transactional_id": "t"}"#, "never both"),
-        (r#"{"group": "g", "records": true}"#, "no request has all of group, records"),
+        (r#"{"group": "g", "acks": 1}"#, "no request has all of group, acks"),
         (r#"{"records": true}"#, "needs when=after"),
         (r#"{"partition": -1}"#, "0 or more"),
     ];

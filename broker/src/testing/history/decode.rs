@@ -15,6 +15,8 @@ use sordini_wire::message::list_offsets::ListOffsetsResponse;
 use sordini_wire::message::offset_commit::{OffsetCommitRequest, OffsetCommitResponse};
 use sordini_wire::message::offset_fetch::OffsetFetchResponse;
 use sordini_wire::message::produce::{ProduceRequest, ProduceResponse};
+use sordini_wire::message::share_acknowledge::{ShareAcknowledgeRequest, ShareAcknowledgeResponse};
+use sordini_wire::message::share_fetch::{FetchTopic, ShareFetchRequest, ShareFetchResponse};
 use sordini_wire::message::txn_offset_commit::{TxnOffsetCommitRequest, TxnOffsetCommitResponse};
 use sordini_wire::message::{MESSAGES, Message};
 use sordini_wire::primitive::{Reader, Records, Str, Uuid};
@@ -62,9 +64,20 @@ pub(super) struct Batch {
 /// What a request asks for.
 pub(super) enum Request {
     Produce(Vec<Batch>),
-    Fetch { offsets: Vec<(Partition, i64)>, read_uncommitted: bool },
-    Commit { offsets: Vec<(Partition, i64)>, transaction: Option<ProducerId> },
-    EndTxn { transaction: ProducerId, commit: bool },
+    Fetch {
+        offsets: Vec<(Partition, i64)>,
+        read_uncommitted: bool,
+    },
+    Commit {
+        offsets: Vec<(Partition, i64)>,
+        transaction: Option<ProducerId>,
+    },
+    EndTxn {
+        transaction: ProducerId,
+        commit: bool,
+    },
+    /// How many offsets a ShareFetch or ShareAcknowledge acknowledges in each partition.
+    Share(Vec<(Partition, u64)>),
     Other,
 }
 
@@ -75,7 +88,7 @@ pub(super) struct PartitionResult {
     pub error: i16,
     /// The base offset of a Produce, or the result of a lookup; else -1.
     pub offset: i64,
-    /// The offsets of the batches in a Fetch response.
+    /// The offsets of the batches in a Fetch response, or those that a ShareFetch has acquired.
     pub batches: Option<Range<i64>>,
     /// The group of an OffsetFetch.
     pub group: Option<Arc<str>>,
@@ -150,8 +163,27 @@ pub(super) fn request(key: ApiKey, version: i16, body: &Bytes, shard: &Shard) ->
             let transaction = (request.producer_id, request.producer_epoch);
             Request::EndTxn { transaction, commit: request.committed }
         }
+        ApiKey::SHARE_FETCH => {
+            share(ShareFetchRequest::decode(reader, version).ok()?.topics, shard)
+        }
+        ApiKey::SHARE_ACKNOWLEDGE => {
+            share(ShareAcknowledgeRequest::decode(reader, version).ok()?.topics, shard)
+        }
         _ => Request::Other,
     })
+}
+
+fn share(topics: Vec<FetchTopic>, shard: &Shard) -> Request {
+    let mut all = Vec::new();
+    for t in topics {
+        let topic = resolve(shard, "", t.topic_id);
+        for p in t.partitions.iter().filter(|p| !p.acknowledgement_batches.is_empty()) {
+            let batches = p.acknowledgement_batches.iter();
+            let counts = batches.map(|b| b.last_offset.abs_diff(b.first_offset).saturating_add(1));
+            all.push((partition(&topic, p.partition_index), counts.fold(0, u64::saturating_add)));
+        }
+    }
+    Request::Share(all)
 }
 
 fn batches(request: ProduceRequest, shard: &Shard) -> Vec<Batch> {
@@ -239,6 +271,26 @@ fn results(
                     let plain = result(&topic, p.partition_index, p.error_code, -1);
                     all.push(PartitionResult { batches, ..plain });
                 }
+            }
+        }
+        ApiKey::SHARE_FETCH => {
+            for t in ShareFetchResponse::decode(reader, version).ok()?.responses {
+                let topic = resolve("", t.topic_id);
+                for p in t.partitions {
+                    let ranges =
+                        p.acquired_records.iter().map(|r| r.first_offset..r.last_offset + 1);
+                    let batches = ranges.reduce(|first, next| first.start..next.end);
+                    let error =
+                        if p.error_code == 0 { p.acknowledge_error_code } else { p.error_code };
+                    let plain = result(&topic, p.partition_index, error, -1);
+                    all.push(PartitionResult { batches, ..plain });
+                }
+            }
+        }
+        ApiKey::SHARE_ACKNOWLEDGE => {
+            for t in ShareAcknowledgeResponse::decode(reader, version).ok()?.responses {
+                let (topic, each) = (resolve("", t.topic_id), t.partitions.iter());
+                all.extend(each.map(|p| result(&topic, p.partition_index, p.error_code, -1)));
             }
         }
         ApiKey::LIST_OFFSETS => {

@@ -107,6 +107,9 @@ fn listed(request: &Request) -> Vec<LogPartition> {
             let offsets = offsets.iter().take(LISTED_MAX + 1);
             offsets.map(|(p, offset)| LogPartition { offset: Some(*offset), ..at(p) }).collect()
         }
+        Request::Share(all) => (all.iter().take(LISTED_MAX + 1))
+            .map(|(p, count)| LogPartition { acknowledged: Some(*count), ..at(p) })
+            .collect(),
         Request::EndTxn { .. } | Request::Other => Vec::new(),
     }
 }

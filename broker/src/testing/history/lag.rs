@@ -1,12 +1,12 @@
-//! How many records a consumer group has yet to commit.
+//! How many records a group has yet to commit or settle.
 
 use super::History;
 use super::scan::{self, LEADER_TIMEOUT, Leaders, POLL_INTERVAL, Unavailable};
 use crate::testing::TestBroker;
 use anyhow::{Context, Result, bail};
 use serde::Serialize;
-use sordini_client::admin::groups;
-use sordini_client::{Cluster, ErrorCode, Str, error_code, group_offsets};
+use sordini_client::admin::groups::{self, SHARE};
+use sordini_client::{Cluster, ErrorCode, Str, error_code, group_offsets, share_offsets};
 use sordini_wire::batch::Marker;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
@@ -28,9 +28,9 @@ pub struct PartitionLag {
     pub topic: String,
     /// The partition.
     pub partition: i32,
-    /// The group's committed offset, if it has one.
+    /// The group's committed offset, or a share group's start offset, if it has one.
     pub committed: Option<i64>,
-    /// The number of records from there on.
+    /// The number of records from there on, without those that a share group has settled.
     pub lag: u64,
 }
 
@@ -79,21 +79,28 @@ fn measure(
     named: &[&str],
 ) -> Result<Option<Lag>> {
     let only = || BTreeSet::from([Str::from(group)]);
-    let offsets = group_offsets::committed(cluster, only(), Duration::ZERO)?.pop_first();
-    let offsets = offsets.context("the response omits the group")?.1?;
+    let described = groups::describe(cluster, only(), Duration::ZERO)?.pop_first();
+    let described = match described.context("the response omits the group")?.1 {
+        Err(error) if error_code(&error) == Some(ErrorCode::GROUP_ID_NOT_FOUND) => None,
+        described => Some(described?),
+    };
+    // Each offset, and for a share group how many offsets beyond it are unsettled.
+    let offsets: BTreeMap<_, _> = if described.as_ref().is_some_and(|group| group.kind == SHARE) {
+        let all = share_offsets::of_group(cluster, &group.into(), Duration::ZERO)?.into_iter();
+        all.filter_map(|(id, one)| Some((id, (one.start?, one.lag)))).collect()
+    } else {
+        let all = group_offsets::committed(cluster, only(), Duration::ZERO)?.pop_first();
+        let all = all.context("the response omits the group")?.1?.into_iter();
+        all.map(|(id, one)| (id, (one.offset, None))).collect()
+    };
     let mut topics = Vec::new();
     for name in named.iter().collect::<BTreeSet<_>>() {
         topics.push(scan::existing(cluster, name)?);
     }
     if named.is_empty() {
         let mut names: BTreeSet<Str> = offsets.keys().map(|(name, _)| name.clone()).collect();
-        for described in groups::describe(cluster, only(), Duration::ZERO)?.into_values() {
-            let members = match described {
-                Err(error) if error_code(&error) == Some(ErrorCode::GROUP_ID_NOT_FOUND) => continue,
-                described => described?.members.into_values(),
-            };
-            names.extend(members.flat_map(|m| m.wants.into_iter().chain(m.owns.into_keys())));
-        }
+        let members = described.into_iter().flat_map(|group| group.members.into_values());
+        names.extend(members.flat_map(|m| m.wants.into_iter().chain(m.owns.into_keys())));
         // A subscription may also be a regular expression.
         let is_name = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
         for name in names.iter().filter(|name| name.chars().all(is_name)) {
@@ -103,8 +110,10 @@ fn measure(
     let mut all = Lag::default();
     for topic in &topics {
         for &place @ (partition, _) in &topic.partitions {
-            let committed = offsets.get(&(topic.name.clone(), partition)).map(|one| one.offset);
+            let (committed, unsettled) =
+                offsets.get(&(topic.name.clone(), partition)).copied().unzip();
             let lag = count(cluster, history, topic, place, committed.unwrap_or(0))?;
+            let lag = unsettled.flatten().map_or(lag, |unsettled| lag.min(unsettled as u64));
             if lag > 0 {
                 let topic = topic.name.to_string();
                 all.partitions.push(PartitionLag { topic, partition, committed, lag });

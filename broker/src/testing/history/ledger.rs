@@ -170,6 +170,7 @@ impl Ledger {
                 self.commit(&ticket, group, offsets, transaction)
             }
             Request::EndTxn { transaction, commit } => Entries::EndTxn { transaction, commit },
+            Request::Share(_) => Entries::None,
             Request::Other if seen.key == ApiKey::OFFSET_FETCH => Entries::OffsetFetch { group },
             Request::Other => {
                 // Clients begin with it, and a restarted node reuses the numbers of connections.

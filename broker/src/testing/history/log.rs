@@ -90,12 +90,15 @@ pub struct LogPartition {
     /// The offset that was assigned to the first record, fetched from, committed or looked up.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub offset: Option<i64>,
-    /// The offset after the last one that was stored, or that is in the Fetch response.
+    /// The offset after the last one that was stored, fetched or acquired.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub end_offset: Option<i64>,
     /// The number of records in a Produce request.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub records: Option<usize>,
+    /// The number of offsets that a ShareFetch or ShareAcknowledge acknowledges.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub acknowledged: Option<u64>,
     /// The broker's own error.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<&'static str>,

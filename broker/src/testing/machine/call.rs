@@ -50,7 +50,8 @@ impl Call {
 
     /// Whether the broker may keep it for long, waiting for other clients.
     pub fn is_long_poll(&self) -> bool {
-        [ApiKey::FETCH, ApiKey::JOIN_GROUP, ApiKey::SYNC_GROUP].contains(&self.request.key)
+        [ApiKey::FETCH, ApiKey::SHARE_FETCH, ApiKey::JOIN_GROUP, ApiKey::SYNC_GROUP]
+            .contains(&self.request.key)
     }
 
     /// The fault that strikes before the broker, or after it if there is a `response`.
@@ -85,10 +86,11 @@ impl Call {
     }
 
     /// The request that the broker gets, if any.
-    pub fn for_broker(&mut self) -> Option<Request> {
-        let remainder = match &self.error {
-            Some((scope, _)) => responses::remainder(&self.request, &self.subject, scope),
-            None => Remainder::Rest(self.request.clone()),
+    pub fn for_broker(&mut self, session: &mut FetchSession) -> Option<Request> {
+        let error = self.error.as_ref().map(|(scope, code)| (scope, *code));
+        let remainder = match self.is_valid {
+            true => responses::remainder(&self.request, &self.subject, error, session),
+            false => Remainder::Rest(self.request.clone()),
         };
         self.is_handled = matches!(remainder, Remainder::Rest(_));
         match remainder {

@@ -192,7 +192,7 @@ impl Connection {
 
     /// Gives the broker what is left of a request.
     fn forward(&mut self, mut call: Box<Call>, context: &mut Context<'_>) -> Progress {
-        let Some(request) = call.for_broker() else {
+        let Some(request) = call.for_broker(&mut self.session) else {
             let response = call.for_client(None, &mut self.session);
             self.stage = Stage::Sending(call, Box::new(response), None);
             return Progress::Again;

@@ -7,6 +7,7 @@ use super::fetch::FetchSession;
 use super::frame::{Files, Request};
 use super::partitions::{complete, replace, select, set};
 use super::scope::{Scope, TopicKey};
+use super::share;
 use sordini_core::seam::Body;
 use sordini_wire::api::ApiKey;
 use sordini_wire::error::ErrorCode;
@@ -31,6 +32,8 @@ use sordini_wire::message::offset_fetch::*;
 use sordini_wire::message::offset_for_leader_epoch::*;
 use sordini_wire::message::produce::{PartitionProduceResponse, ProduceResponse};
 use sordini_wire::message::sasl_authenticate::*;
+use sordini_wire::message::share_group_heartbeat::ShareGroupHeartbeatResponse;
+use sordini_wire::message::streams_group_heartbeat::StreamsGroupHeartbeatResponse;
 use sordini_wire::message::sync_group::*;
 use sordini_wire::message::txn_offset_commit::*;
 use sordini_wire::primitive::{Str, Uuid};
@@ -131,6 +134,15 @@ pub fn with_error(
         }
         ApiKey::CONSUMER_GROUP_HEARTBEAT => {
             frame.replace(with!(ConsumerGroupHeartbeatResponse { error_code }))
+        }
+        ApiKey::SHARE_GROUP_HEARTBEAT => {
+            frame.replace(with!(ShareGroupHeartbeatResponse { error_code }))
+        }
+        ApiKey::STREAMS_GROUP_HEARTBEAT => {
+            frame.replace(with!(StreamsGroupHeartbeatResponse { error_code }))
+        }
+        ApiKey::SHARE_FETCH | ApiKey::SHARE_ACKNOWLEDGE => {
+            share::with_error(request, response.expect("it is always forwarded"), scope, code)
         }
         other => unreachable!("an error for {other} is refused when it is injected"),
     }

@@ -6,6 +6,7 @@
 use super::frame::{Decoded, Files, Request};
 use super::partitions::{complete, select, set};
 use super::scope::{Scope, TopicKey};
+use super::share::ShareSession;
 use sordini_core::seam::{Body, Part};
 use sordini_wire::batch::Header;
 use sordini_wire::error::ErrorCode;
@@ -30,13 +31,15 @@ pub struct FetchSession {
     /// Entries that an error replaced. The broker believes that the client has their watermarks,
     /// and does not repeat them.
     withheld: Vec<(TopicKey, PartitionData)>,
+    /// The connection's share session.
+    pub share: ShareSession,
 }
 
 impl FetchSession {
     /// Applies a request, and returns all partitions that it reads.
     pub(super) fn on_request(&mut self, mut request: FetchRequest) -> Vec<(TopicKey, i32)> {
         if request.session_epoch <= 0 || self.id == 0 || request.session_id != self.id {
-            *self = FetchSession::default();
+            *self = FetchSession { share: std::mem::take(&mut self.share), ..Default::default() };
         }
         let named = select(&mut request.topics, |_| true).into_iter();
         self.partitions.extend(named.map(|(key, partition)| match key {
@@ -124,13 +127,15 @@ pub fn without_wait(request: &Request) -> Request {
 
 /// The partitions for which a response has records, as opposed to nothing or only markers.
 pub fn returned(request: &Request, response: &Body) -> BTreeSet<(TopicKey, i32)> {
-    let has_records = |entry: &mut PartitionData| {
-        entry.records.iter().flat_map(|records| &records.parts).any(|part| match part {
-            RecordsPart::Bytes(bytes) => has_data_batch(bytes),
-            RecordsPart::External { .. } => true,
-        })
-    };
-    select(&mut decode(request, response).message.responses, has_records).into_iter().collect()
+    let has_any = |entry: &mut PartitionData| entry.records.as_ref().is_some_and(has_records);
+    select(&mut decode(request, response).message.responses, has_any).into_iter().collect()
+}
+
+pub(super) fn has_records(records: &Records) -> bool {
+    records.parts.iter().any(|part| match part {
+        RecordsPart::Bytes(bytes) => has_data_batch(bytes),
+        RecordsPart::External { .. } => true,
+    })
 }
 
 fn has_data_batch(mut batches: &[u8]) -> bool {

@@ -8,6 +8,7 @@ mod partitions;
 mod produce;
 mod remainder;
 mod scope;
+mod share;
 mod subject;
 
 pub use errors::with_error;
@@ -18,6 +19,7 @@ pub use remainder::{Remainder, remainder};
 #[cfg(test)]
 pub use scope::TopicKey;
 pub use scope::{Item, Scope};
+pub use share::concerns_acknowledgements;
 pub use subject::Subject;
 
 use sordini_core::seam::Body;
@@ -63,6 +65,10 @@ const KNOWN: &[(ApiKey, &[Field])] = {
         (ApiKey::SASL_AUTHENTICATE, &[]),
         (ApiKey::CREATE_PARTITIONS, &[Topic]),
         (ApiKey::CONSUMER_GROUP_HEARTBEAT, &[Group]),
+        (ApiKey::SHARE_GROUP_HEARTBEAT, &[Group]),
+        (ApiKey::SHARE_FETCH, &[Topic, Partition, Group, Records]),
+        (ApiKey::SHARE_ACKNOWLEDGE, &[Topic, Partition, Group]),
+        (ApiKey::STREAMS_GROUP_HEARTBEAT, &[Group]),
     ]
 };
 
@@ -77,6 +83,7 @@ pub fn with_records(request: &Request, subject: &Subject, response: &Body) -> Ve
     let found = match request.key {
         ApiKey::PRODUCE => produce::stored(request, response),
         ApiKey::FETCH => fetch::returned(request, response),
+        ApiKey::SHARE_FETCH => share::acquired(request, response),
         _ => return Vec::new(),
     };
     let has_records = |item: &&Item| {

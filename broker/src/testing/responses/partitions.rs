@@ -3,9 +3,10 @@
 use super::scope::{Scope, TopicKey};
 use sordini_wire::message::{
     add_partitions_to_txn as add, delete_records, fetch, list_offsets, offset_commit, offset_fetch,
-    offset_for_leader_epoch as epoch, produce, txn_offset_commit as txn,
+    offset_for_leader_epoch as epoch, produce, share_acknowledge, share_fetch,
+    txn_offset_commit as txn,
 };
-use sordini_wire::primitive::Uuid;
+use sordini_wire::primitive::{Str, Uuid};
 use std::collections::BTreeMap;
 
 /// A topic of a request or response, with an entry for each partition.
@@ -18,21 +19,21 @@ pub trait Partitioned: Default {
     fn index(entry: &Self::Entry) -> i32;
 }
 
-/// Each row is `Topic { name, id; entries: Entry => index }`, where the ID is optional, and the
-/// index is omitted if the entry is nothing else.
+/// Each row is `Topic { name, id; entries: Entry => index }`, where the name or the ID may be
+/// absent, and the index is omitted if the entry is nothing else.
 macro_rules! partitioned {
     ($($Topic:ty {
-        $name:ident $(, $id:ident)?; $entries:ident: $Entry:ty $(=> $index:ident)?
+        $($name:ident)? $(, $id:ident)?; $entries:ident: $Entry:ty $(=> $index:ident)?
     })*) => {$(
         impl Partitioned for $Topic {
             type Entry = $Entry;
 
             fn key(&self) -> TopicKey {
-                TopicKey::new(&self.$name, [$(self.$id,)? Uuid::ZERO][0])
+                TopicKey::new([$(&self.$name,)? &Str::EMPTY][0], [$(self.$id,)? Uuid::ZERO][0])
             }
 
             fn set_key(&mut self, key: &TopicKey) {
-                self.$name = key.fields().0;
+                $(self.$name = key.fields().0;)?
                 $(self.$id = key.fields().1;)?
             }
 
@@ -59,6 +60,16 @@ partitioned! {
     fetch::ForgottenTopic { topic, topic_id; partitions: i32 }
     fetch::FetchableTopicResponse {
         topic, topic_id; partitions: fetch::PartitionData => partition_index
+    }
+    share_fetch::FetchTopic {
+        , topic_id; partitions: share_fetch::FetchPartition => partition_index
+    }
+    share_fetch::ForgottenTopic { , topic_id; partitions: i32 }
+    share_fetch::ShareFetchableTopicResponse {
+        , topic_id; partitions: share_fetch::PartitionData => partition_index
+    }
+    share_acknowledge::ShareAcknowledgeTopicResponse {
+        , topic_id; partitions: share_acknowledge::PartitionData => partition_index
     }
     list_offsets::ListOffsetsTopic {
         name; partitions: list_offsets::ListOffsetsPartition => partition_index

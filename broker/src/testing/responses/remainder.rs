@@ -1,11 +1,13 @@
 //! What the broker still gets of a request that an error hits beforehand.
 
-use super::fetch;
+use super::fetch::{self, FetchSession};
 use super::frame::Request;
 use super::partitions::{Partitioned, remove};
 use super::scope::Scope;
+use super::share;
 use super::subject::Subject;
 use sordini_wire::api::ApiKey;
+use sordini_wire::error::ErrorCode;
 use sordini_wire::message::Message;
 use sordini_wire::message::add_partitions_to_txn::AddPartitionsToTxnRequest;
 use sordini_wire::message::create_partitions::CreatePartitionsRequest;
@@ -31,8 +33,28 @@ pub enum Remainder {
     Lookup(Request),
 }
 
+/// What the broker gets of a well-formed request, given the error that has hit it.
+pub fn remainder(
+    request: &Request,
+    subject: &Subject,
+    error: Option<(&Scope, ErrorCode)>,
+    session: &mut FetchSession,
+) -> Remainder {
+    if ![ApiKey::SHARE_FETCH, ApiKey::SHARE_ACKNOWLEDGE].contains(&request.key) {
+        let whole = || Remainder::Rest(request.clone());
+        return error.map_or_else(whole, |(scope, _)| without(request, subject, scope));
+    }
+    let rest = session.share.for_broker(request, error);
+    let is_all = |(scope, code): (&Scope, ErrorCode)| {
+        let failing: usize = scope.topics.values().map(BTreeSet::len).sum();
+        let fetches = request.key == ApiKey::SHARE_FETCH && share::concerns_acknowledgements(code);
+        share::fails_whole(scope, code) || failing == subject.items.len() && !fetches
+    };
+    if error.is_some_and(is_all) { Remainder::Lookup(rest) } else { Remainder::Rest(rest) }
+}
+
 /// Takes `scope` out of a request.
-pub fn remainder(request: &Request, subject: &Subject, scope: &Scope) -> Remainder {
+fn without(request: &Request, subject: &Subject, scope: &Scope) -> Remainder {
     let keeps = |name: Option<&Str>, id| scope.topic(name, id).is_none();
     let read = |read| {
         let failing: usize = scope.topics.values().map(|indexes| indexes.len().max(1)).sum();

@@ -4,6 +4,7 @@ use super::fetch::FetchSession;
 use super::frame::Request;
 use super::partitions::{Partitioned, select};
 use super::scope::{Item, TopicKey};
+use super::share;
 use sordini_wire::api::ApiKey;
 use sordini_wire::message::add_offsets_to_txn::AddOffsetsToTxnRequest;
 use sordini_wire::message::add_partitions_to_txn::AddPartitionsToTxnRequest;
@@ -25,6 +26,10 @@ use sordini_wire::message::offset_fetch::OffsetFetchRequest;
 use sordini_wire::message::offset_for_leader_epoch::OffsetForLeaderEpochRequest;
 use sordini_wire::message::produce::ProduceRequest;
 use sordini_wire::message::sasl_authenticate::SaslAuthenticateRequest;
+use sordini_wire::message::share_acknowledge::ShareAcknowledgeRequest;
+use sordini_wire::message::share_fetch::ShareFetchRequest;
+use sordini_wire::message::share_group_heartbeat::ShareGroupHeartbeatRequest;
+use sordini_wire::message::streams_group_heartbeat::StreamsGroupHeartbeatRequest;
 use sordini_wire::message::sync_group::SyncGroupRequest;
 use sordini_wire::message::txn_offset_commit::TxnOffsetCommitRequest;
 use sordini_wire::primitive::{DecodeError, Str, Uuid};
@@ -36,11 +41,13 @@ const TRANSACTION_KEY: i8 = 1;
 /// The resources that a request names.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Subject {
-    /// Its topics or partitions; for a Fetch, all of its session.
+    /// Its topics or partitions; for a Fetch or ShareFetch, all of its session.
     pub items: Vec<Item>,
+    /// The partitions for which a ShareFetch has acknowledgements.
+    pub acknowledged: Vec<(TopicKey, i32)>,
     /// The names of their topics, each once.
     pub topics: Vec<Str>,
-    /// The consumer groups; OffsetFetch and FindCoordinator can name several.
+    /// The groups; OffsetFetch and FindCoordinator can name several.
     pub groups: Vec<Str>,
     /// The first of them.
     pub group: Option<Str>,
@@ -172,6 +179,26 @@ impl Subject {
             ApiKey::CONSUMER_GROUP_HEARTBEAT => {
                 let r: ConsumerGroupHeartbeatRequest = request.decode()?;
                 self.add_member(r.group_id, r.member_id);
+            }
+            ApiKey::SHARE_GROUP_HEARTBEAT => {
+                let r: ShareGroupHeartbeatRequest = request.decode()?;
+                self.add_member(r.group_id, r.member_id);
+            }
+            ApiKey::STREAMS_GROUP_HEARTBEAT => {
+                let r: StreamsGroupHeartbeatRequest = request.decode()?;
+                self.add_member(r.group_id, r.member_id);
+            }
+            ApiKey::SHARE_FETCH => {
+                let mut r: ShareFetchRequest = request.decode()?;
+                let (group, member) = (r.group_id.take(), r.member_id.take());
+                self.add_member(group.unwrap_or_default(), member.unwrap_or_default());
+                self.acknowledged = share::acknowledged(&mut r.topics);
+                self.add_keys(session.share.on_request(r));
+            }
+            ApiKey::SHARE_ACKNOWLEDGE => {
+                let r: ShareAcknowledgeRequest = request.decode()?;
+                self.add_member(r.group_id.unwrap_or_default(), r.member_id.unwrap_or_default());
+                self.add_partitions(r.topics);
             }
             ApiKey::CREATE_TOPICS => {
                 let topics = request.decode::<CreateTopicsRequest>()?.topics;

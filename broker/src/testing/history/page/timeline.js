@@ -2,7 +2,7 @@
 
 /**
  * @typedef {{topic: string, partition: number, offset?: number, end_offset?: number,
- *   records?: number}} Partition
+ *   records?: number, acknowledged?: number}} Partition
  * @typedef {{line: number, ms: number, completed_ms?: number, node: number, client: string,
  *   api: string, group?: string, topics?: string[], partitions?: Partition[], errors?: string[],
  *   injected_errors?: string[], fault?: number, effect?: {when: string, do: unknown},
@@ -16,8 +16,11 @@ const [LANE_HEIGHT, AXIS_HEIGHT, RIGHT_MARGIN] = [22, 22, 14];
 /** In the order of drawing, so that problems are on top. */
 const KINDS = ["idle", "other", "read", "write", "commit", "error", "fault", "event"];
 const PROBLEMS = ["error", "fault", "event"];
-const POLLS = ["Fetch", "Heartbeat", "ConsumerGroupHeartbeat"];
-const COMMITS = ["OffsetCommit", "TxnOffsetCommit", "EndTxn"];
+const FETCHES = ["Fetch", "ShareFetch"];
+const POLLS = [
+  ...FETCHES, "Heartbeat", "ConsumerGroupHeartbeat", "ShareGroupHeartbeat", "StreamsGroupHeartbeat",
+];
+const COMMITS = ["OffsetCommit", "TxnOffsetCommit", "EndTxn", "ShareAcknowledge"];
 /** Clients get these in the ordinary course of connecting and joining. */
 const ROUTINE_ERRORS = ["MEMBER_ID_REQUIRED", "UNSUPPORTED_VERSION"];
 
@@ -44,6 +47,8 @@ function kindOf(line) {
     return line.lost ? "error" : isWrite ? "write" : "commit";
   } else if (line.partitions?.some((partition) => partition.end_offset !== undefined)) {
     return "read";
+  } else if (line.partitions?.some((partition) => partition.acknowledged)) {
+    return "commit";
   }
   return POLLS.includes(line.api) ? "idle" : "other";
 }
@@ -93,7 +98,8 @@ function words(value) {
 function request(line) {
   const all = line.partitions ?? [];
   const withRecords = all.filter((partition) => partition.end_offset !== undefined);
-  const partitions = (line.api === "Fetch" && withRecords.length ? withRecords : all).map((p) => {
+  const isFetch = FETCHES.includes(line.api);
+  const partitions = (isFetch && withRecords.length ? withRecords : all).map((p) => {
     const last = (p.end_offset ?? 0) - 1;
     const range = p.offset === undefined ? "" : ` @${p.offset}${last > p.offset ? `-${last}` : ""}`;
     return `${p.topic}-${p.partition}${range}`;
