@@ -66,6 +66,7 @@ mod schemas;
 mod secured_cluster;
 mod security;
 mod serve;
+mod share_tools;
 mod shell;
 mod slow;
 mod stop;

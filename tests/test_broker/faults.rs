@@ -5,6 +5,7 @@ mod connections;
 mod errors;
 mod holds;
 mod sessions;
+mod share;
 
 use crate::process::DEADLINE;
 use crate::wire::Wire;
