@@ -1,14 +1,18 @@
-//! The committed offsets in a partition of `__consumer_offsets`, read while it is copied.
+//! The committed offsets and share windows in a partition of `__consumer_offsets`, read while it is copied.
 
 use bytes::Bytes;
 use sordini_core::group::saved::Change;
+use sordini_core::group::share::saved::Change as ShareChange;
+use sordini_core::group::stored::Stored;
 use sordini_core::metadata::TopicId;
 use sordini_core::partition::marker_of;
+use sordini_core::share::messages::PartitionKey;
+use sordini_core::share::stored;
 use sordini_log::segment::OPENED_BYTES_MAX;
 use sordini_wire::batch::{Batch, BatchBuilder, BatchView, Marker};
 use sordini_wire::codec::Codec;
 use sordini_wire::primitive::Str;
-use sordini_wire::record::group::OffsetCommitValue;
+use sordini_wire::record::group::{OffsetCommitValue, ShareWindowValue};
 use std::collections::BTreeMap;
 
 /// The ID of each topic, and the end offsets of its partitions.
@@ -25,6 +29,8 @@ pub struct Commits {
     latest: BTreeMap<Key, Commit>,
     /// Those of open transactions, by producer ID.
     pending: BTreeMap<i64, BTreeMap<Key, Commit>>,
+    /// The windows of share groups.
+    windows: BTreeMap<(Str, PartitionKey), ShareWindowValue>,
     /// Records that the group coordinator will ignore.
     pub unknown: u64,
     /// A line for each offset that was clamped.
@@ -55,6 +61,10 @@ impl Commits {
                     };
                     all.insert((group, topic.detached(), partition), (record.offset, committed));
                 }
+                Some((group, Change::Share(ShareChange::Window(key, window)))) => match window {
+                    Some(window) => drop(self.windows.insert((group, key), (*window).clone())),
+                    None => drop(self.windows.remove(&(group, key))),
+                },
                 Some(_) => {}
                 None => self.unknown += u64::from(!is_tombstone),
             }
@@ -79,9 +89,30 @@ impl Commits {
             ));
             let committed = Some(OffsetCommitValue { offset, leader_epoch: -1, ..old.clone() });
             let change = Change::Offset { topic: topic.clone(), partition: *partition, committed };
-            let (record, mut batch) = (change.record(group), BatchBuilder::new(Codec::None));
-            batch.push(now_ms, Some(&record.key), record.value.as_deref(), &[]);
-            batches.push(batch);
+            batches.push(batch_of(group, &change, now_ms));
+        }
+        batches.extend(self.clamp_windows(ends, now_ms));
+        batches
+    }
+
+    fn clamp_windows(&mut self, ends: &Ends, now_ms: i64) -> Vec<BatchBuilder> {
+        let by_id: BTreeMap<TopicId, _> =
+            ends.iter().map(|(name, (id, ends))| (*id, (name, ends))).collect();
+        let mut batches = Vec::new();
+        for ((group, key @ (topic, partition)), value) in &self.windows {
+            let Some((topic, ends)) = by_id.get(&(*topic).into()) else { continue };
+            let known = stored::decode(value).zip(ends.get(*partition as usize));
+            let Some((mut window, end)) = known.filter(|(window, end)| **end < window.end()) else {
+                continue;
+            };
+            self.clamped.push(format!(
+                "share group {group}: its progress in {topic}-{partition} was moved from {} to \
+                 {end}, the end of the partition",
+                window.end()
+            ));
+            window.truncate(*end);
+            let change = ShareChange::Window(*key, Some(Stored::new(&stored::encode(&window))));
+            batches.push(batch_of(group, &Change::Share(change), now_ms));
         }
         batches
     }
@@ -94,5 +125,31 @@ impl Commits {
         let mut groups: Vec<String> = old.map(|((group, ..), _)| group.to_string()).collect();
         groups.dedup();
         groups
+    }
+}
+
+fn batch_of(group: &Str, change: &Change, now_ms: i64) -> BatchBuilder {
+    let (record, mut batch) = (change.record(group), BatchBuilder::new(Codec::None));
+    batch.push(now_ms, Some(&record.key), record.value.as_deref(), &[]);
+    batch
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use sordini_wire::primitive::Uuid;
+
+    #[test]
+    fn a_share_window_beyond_the_end_is_cut() {
+        let (key, mut commits) = ((Uuid([1; 16]), 0), Commits::default());
+        let see =
+            |commits: &mut Commits, batch: BatchBuilder| commits.see(&batch.build_batch().view());
+        let window = ShareWindowValue { start_offset: 10, ..Default::default() };
+        let change = Change::Share(ShareChange::Window(key, Some(Stored::new(&window))));
+        see(&mut commits, batch_of(&"workers".into(), &change, 0));
+        let ends = |end| Ends::from([("jobs".to_owned(), (key.0.into(), vec![end]))]);
+        assert!(commits.clamp(&ends(10), 0).is_empty());
+        commits.clamp(&ends(7), 0).into_iter().for_each(|batch| see(&mut commits, batch));
+        assert_eq!(commits.windows[&("workers".into(), key)].start_offset, 7);
     }
 }

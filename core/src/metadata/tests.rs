@@ -5,6 +5,7 @@ use super::*;
 use crate::acl::{Acl, Asker, Grant, Kind, Operation, Pattern};
 use crate::auth::Principal;
 use crate::auth::confidence::Confidence;
+use crate::auth::delegation::Token;
 use crate::auth::scram::{Credential, Hash};
 use crate::base::ListenerId;
 use crate::config::broker::BrokerConfig;
@@ -327,6 +328,16 @@ fn one_of_each() -> Vec<MetadataRecord> {
     let credential = Credential::of_salted(hash, b"salted", salt, 4096);
     let voters = vec![ReplicaId { node: NodeId(2), life: 1 << 30 | 2 }];
     let members = Configuration { version: 2, voters, ..Configuration::default() };
+    let token = Token {
+        id: "ticket".into(),
+        owner: Principal::user("alice"),
+        requester: Principal::user("admin"),
+        renewers: vec![Principal::user("bob")],
+        issued_ms: 1,
+        expires_ms: 2,
+        ends_ms: 3,
+        credentials: Hash::ALL.map(|hash| Credential::of_salted(hash, b"hmac", salt, 4096)),
+    };
     vec![
         MetadataRecord::ClusterId { id: "castle".into() },
         MetadataRecord::TopicCreated { topic, name: "orders".into() },
@@ -351,6 +362,9 @@ fn one_of_each() -> Vec<MetadataRecord> {
         MetadataRecord::MembersChanged { topic, partition: 0, members },
         MetadataRecord::NodeLeft { node: NodeId(2) },
         MetadataRecord::TopicDeleted { topic },
+        MetadataRecord::FeatureLevelRaised { level: FeatureLevel::QUEUES },
+        MetadataRecord::TokenSet { token: Box::new(token) },
+        MetadataRecord::TokenRemoved { id: "ticket".into() },
     ]
 }
 
@@ -376,8 +390,8 @@ fn a_record_of_a_newer_program_is_refused_by_name() {
     assert_eq!(error, RecordError::Unknown { kind: 99, version: 0 });
     let error = MetadataRecord::decode(&[0, 1, 0, 7]).unwrap_err();
     assert_eq!(error, RecordError::Unknown { kind: 1, version: 7 });
-    let error = Committed::load(3, &Metadata::new().save()).unwrap_err();
-    assert_eq!(error, RecordError::UnknownSave { version: 3 });
+    let error = Committed::load(4, &Metadata::new().save()).unwrap_err();
+    assert_eq!(error, RecordError::UnknownSave { version: 4 });
 }
 
 #[test]
@@ -398,6 +412,7 @@ fn a_record_that_contradicts_the_state_is_refused_and_changes_nothing() {
             MetadataRecord::ConfigSet { .. }
                 | MetadataRecord::QuotaSet { .. }
                 | MetadataRecord::UserSet { .. }
+                | MetadataRecord::TokenSet { .. }
                 | MetadataRecord::PartitionMoves { .. }
         );
         if !sets {

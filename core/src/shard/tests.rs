@@ -12,7 +12,10 @@ mod report;
 mod scans;
 mod sequences;
 mod settings;
+mod shares;
 mod shutdown;
+mod streams;
+mod telemetry;
 mod tokens;
 mod work;
 

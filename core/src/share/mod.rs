@@ -6,3 +6,6 @@
 pub mod messages;
 pub mod stored;
 pub mod window;
+
+#[cfg(test)]
+mod tests;

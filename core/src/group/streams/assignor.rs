@@ -126,3 +126,42 @@ fn loads(members: &[Member], load: impl Fn(usize) -> usize) -> BTreeSet<(usize, 
     }
     loads
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+
+    proptest! {
+        #[test]
+        fn assignments_are_complete_balanced_and_stable(
+            processes in prop::collection::vec(0..4u8, 2..9),
+            (stateful, stateless, standbys) in (0..20, 0..20, 0..3usize),
+        ) {
+            let tasks = |id, count| (0..count).map(|p| (Str::of(id), p)).collect::<Vec<Task>>();
+            let (stateful, stateless) = (tasks("s", stateful), tasks("t", stateless));
+            let member = |process: &u8| (Str::from(process.to_string()), Part::default());
+            let mut members: Vec<Member> = processes.iter().map(member).collect();
+            // All but the last member, then all, then all again.
+            for (count, is_repeated) in [(members.len() - 1, false), (members.len(), false), (members.len(), true)] {
+                let members = &mut members[..count];
+                let parts = assign(members, &stateful, &stateless, standbys);
+                let sizes = || parts.iter().map(|part| part.active.len());
+                prop_assert_eq!(sizes().sum::<usize>(), stateful.len() + stateless.len());
+                prop_assert!(sizes().max() <= sizes().min().map(|min| min + 1));
+                let distinct: BTreeSet<&Str> = members.iter().map(|(process, _)| process).collect();
+                for task in &stateful {
+                    let has = |part: &Part| part.active.contains(task) || part.standby.contains(task);
+                    let hosts = members.iter().zip(&parts).filter(|(_, part)| has(part));
+                    let hosts: Vec<&Str> = hosts.map(|((process, _), _)| process).collect();
+                    prop_assert_eq!(hosts.len(), distinct.len().min(standbys + 1));
+                    prop_assert_eq!(hosts.iter().collect::<BTreeSet<_>>().len(), hosts.len());
+                }
+                for ((_, before), part) in members.iter_mut().zip(parts) {
+                    prop_assert!(!is_repeated || before.active == part.active);
+                    *before = part;
+                }
+            }
+        }
+    }
+}

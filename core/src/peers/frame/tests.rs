@@ -5,10 +5,13 @@ use crate::base::Condition;
 use crate::metadata::TopicId;
 use crate::peers::history::Position;
 use crate::peers::status::Link;
+use crate::share::messages as share;
 use crate::txn::messages::{End, Join, Marker};
 use crate::txn::{Producer, Refusal};
 use sordini_raft::consensus::ReplicaId;
 use sordini_raft::consensus::{Ack, Append, Body, Candidacy, Holding, Span};
+use sordini_wire::primitive::Uuid;
+use sordini_wire::record::group::ShareWindowValue;
 
 fn relay(frame: Frame) -> Frame {
     Frame::Relay { from: NodeId(1), to: NodeId(2), frame: Box::new(frame) }
@@ -128,7 +131,27 @@ fn all() -> Vec<Frame> {
         Frame::Rebuild { topic: TopicId([7; 16]), partition: 2, loss: Loss::Own(3) },
         Frame::Rebuild { topic: TopicId([7; 16]), partition: 2, loss: Loss::Partner(3) },
     ];
-    bodies.into_iter().map(of_log).chain(rest).collect()
+    let shares = share_messages().map(|message| Frame::Query(Query::Share(message)));
+    bodies.into_iter().map(of_log).chain(rest).chain(shares).collect()
+}
+
+fn share_messages() -> [share::Message; 8] {
+    let (log, group) = (LogId(7), Str::from("workers"));
+    let tag = share::Tag { window: -5, sequence: 6 };
+    let key = share::WindowKey { group: group.clone(), partition: (Uuid([3; 16]), 2), log };
+    let value = ShareWindowValue { lease: 1, owner: 2, start_offset: 40, ..Default::default() };
+    let status = share::Status { log, log_start: 1, high_watermark: 9, acquired: 3, retrying: 2 };
+    let load = share::StateRequest::Load { owner: 2, leader_epoch: 4 };
+    [
+        share::Message::State(tag, key.clone(), load),
+        share::Message::State(tag, key, share::StateRequest::Write(value.clone())),
+        share::Message::Loaded(tag, value),
+        share::Message::Committed(tag),
+        share::Message::Refused(tag, share::StateError::Capped),
+        share::Message::DeadLetters(tag, log, Bytes::from_static(b"batch")),
+        share::Message::StatusRequest(group.clone(), vec![log, LogId(8)]),
+        share::Message::StatusResponse(group, vec![status]),
+    ]
 }
 
 #[test]

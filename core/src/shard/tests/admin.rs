@@ -44,19 +44,22 @@ fn a_new_broker_has_the_latest_level_and_no_feature_can_be_lowered() {
         ("group.version", [1; 3]),
         ("metadata.version", [30; 3]),
         ("transaction.version", [2; 3]),
-        ("sordini.version", [1, 2, 2]),
+        ("share.version", [1; 3]),
+        ("streams.version", [1; 3]),
+        ("sordini.version", [1, 3, 3]),
     ];
     assert_eq!(features(&mut rig), expected.map(|(name, levels)| (name.to_owned(), levels)));
-    let same = [("sordini.version", 2, 1), ("transaction.version", 2, 1), ("share.version", 0, 2)];
+    let same = [("sordini.version", 3, 1), ("share.version", 1, 1), ("kraft.version", 0, 2)];
     assert_eq!(update(&mut rig, &same).0, 0);
     for (wanted, cause) in [
         (("sordini.version", 1, 3), "cannot be lowered"),
         (("sordini.version", -1, 1), "cannot be lowered"),
-        (("sordini.version", 3, 1), "supports feature levels 1 to 2"),
-        (("sordini.version", 3, 2), "no downgrade"),
-        (("sordini.version", 2, 9), "unknown upgrade type"),
+        (("sordini.version", 4, 1), "supports feature levels 1 to 3"),
+        (("sordini.version", 4, 2), "no downgrade"),
+        (("sordini.version", 3, 9), "unknown upgrade type"),
         (("transaction.version", 1, 2), "only level 2"),
-        (("share.version", 1, 1), "does not support"),
+        (("share.version", 0, 2), "only level 1"),
+        (("kraft.version", 1, 1), "does not support"),
         (("typo.version", 1, 1), "unknown feature"),
     ] {
         let (code, why) = update(&mut rig, &[wanted]);
@@ -72,7 +75,7 @@ fn a_limited_broker_stays_at_level_1_and_writes_its_checkpoint_version() {
     let (code, why) = update(&mut rig, &[("sordini.version", 2, 1)]);
     assert!(code == INVALID_UPDATE_VERSION && why.contains("feature.level.max"), "{why}");
     assert_eq!(rig.shard.node().metadata().section().version, 1);
-    assert_eq!(Rig::new().shard.node().metadata().section().version, 2);
+    assert_eq!(Rig::new().shard.node().metadata().section().version, 3);
 }
 
 #[test]

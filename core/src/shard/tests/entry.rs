@@ -63,8 +63,11 @@ fn token_of(token: &str) -> SaslAuthenticateRequest {
 
 /// Proves a password; the code of the last answer.
 pub(super) fn prove(rig: &mut Rig, user: &str, password: &str) -> Option<i16> {
+    prove_as(rig, &Client::new(Hash::Sha256, user, password, "nonce"))
+}
+
+pub(super) fn prove_as(rig: &mut Rig, client: &Client<'_>) -> Option<i16> {
     assert_eq!(rig.choose("SCRAM-SHA-256", 1).error_code, 0);
-    let client = Client::new(Hash::Sha256, user, password, "nonce");
     let challenge = rig.say(&client.greeting());
     assert_eq!(challenge.error_code, 0, "who is known does not show yet");
     let challenge = String::from_utf8(challenge.auth_bytes.to_vec()).expect("text");

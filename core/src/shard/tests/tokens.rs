@@ -1,8 +1,10 @@
-//! Delegation token requests get the responses of a Kafka 4.3.1 without a secret key.
+//! Delegation tokens. Without a secret key, requests get the responses of Kafka 4.3.1.
 
-use super::entry::{asking, prove};
+use super::entry::{asking, prove, prove_as};
 use super::*;
 use crate::auth::Principal;
+use crate::auth::scram::{Hash, client::Client};
+use base64::Engine;
 use sordini_wire::message::create_delegation_token::*;
 use sordini_wire::message::describe_delegation_token::*;
 use sordini_wire::message::expire_delegation_token::*;
@@ -66,4 +68,73 @@ fn create_checks_the_connection_then_the_owner_then_the_renewers() {
     assert_eq!(create(&mut rig, user, "alice", "Group"), (67, -1, "alice by alice".into()));
     assert_eq!(create(&mut rig, user, "alice", "User"), (DISABLED, 0, "alice by alice".into()));
     assert_eq!(create(&mut rig, None, "bob", "User"), (-1, -1, "ANONYMOUS by ANONYMOUS".into()));
+}
+
+const KEY: [(&str, &str); 2] =
+    [("delegation.token.secret.key", "key"), ("delegation.token.expiry.time.ms", "10000")];
+
+fn issue(rig: &mut Rig) -> CreateDelegationTokenResponse {
+    let request = CreateDelegationTokenRequest { max_lifetime_ms: 15_000, ..Default::default() };
+    let token: CreateDelegationTokenResponse = rig.ask(&request, 3);
+    assert_eq!((token.error_code, token.hmac.len()), (0, 64));
+    token
+}
+
+/// Logs in on a new connection, and returns whether that succeeds.
+fn log_in(rig: &mut Rig, token: Option<&CreateDelegationTokenResponse>) -> bool {
+    rig.turn(Event::Closed { conn: CONN, why: CloseReason::Shutdown });
+    rig.turn(opened(CONN));
+    let Some(token) = token else { return prove(rig, "alice", "wonder") == Some(0) };
+    let password = base64::engine::general_purpose::STANDARD.encode(&token.hmac);
+    let client = Client::new(Hash::Sha256, &token.token_id, &password, "nonce").with_token();
+    let is_in = prove_as(rig, &client) == Some(0);
+    rig.wait(100);
+    rig.answers.clear();
+    is_in
+}
+
+fn renew(rig: &mut Rig, hmac: &Bytes) -> RenewDelegationTokenResponse {
+    rig.ask(&RenewDelegationTokenRequest { hmac: hmac.clone(), ..Default::default() }, 2)
+}
+
+#[test]
+fn a_token_stands_for_its_owner_but_cannot_extend_itself() {
+    let rig = &mut alice(&KEY);
+    let token = issue(rig);
+    let all = DescribeDelegationTokenRequest { owners: None, ..Default::default() };
+    assert_eq!(rig.ask::<_, DescribeDelegationTokenResponse>(&all, 1).tokens[0].hmac, token.hmac);
+    assert!(!rig.shard.node().metadata().save().windows(64).any(|bytes| bytes == token.hmac));
+    assert!(log_in(rig, Some(&token)));
+    assert_eq!(rig.shard.sessions[&CONN].principal, Principal::user("alice"));
+    assert_eq!(create(rig, None, "", "User").0, NOT_ALLOWED);
+    assert_eq!(renew(rig, &token.hmac).error_code, NOT_ALLOWED);
+    assert_eq!(rig.ask::<_, DescribeDelegationTokenResponse>(&all, 3).error_code, NOT_ALLOWED);
+    let forged = CreateDelegationTokenResponse { hmac: vec![0; 64].into(), ..token };
+    assert!(!log_in(rig, Some(&forged)));
+}
+
+#[test]
+fn a_token_ends_at_its_time_or_when_it_is_revoked() {
+    let rig = &mut alice(&KEY);
+    let [renewed, forgotten, revoked] = [issue(rig), issue(rig), issue(rig)];
+    let hmac = revoked.hmac.clone();
+    let revoke =
+        ExpireDelegationTokenRequest { hmac, expiry_time_period_ms: -1, ..Default::default() };
+    rig.shard.sessions.get_mut(&CONN).expect("open").principal = Principal::user("bob");
+    assert_eq!(rig.ask::<_, ExpireDelegationTokenResponse>(&revoke, 2).error_code, 63);
+    assert!(log_in(rig, None));
+    assert_eq!(rig.ask::<_, ExpireDelegationTokenResponse>(&revoke, 2).error_code, 0);
+    assert_eq!(renew(rig, &revoked.hmac).error_code, 62);
+    rig.wait(9000);
+    assert_eq!(renew(rig, &renewed.hmac).expiry_timestamp_ms, renewed.max_timestamp_ms);
+    rig.wait(2000);
+    assert_eq!(renew(rig, &forgotten.hmac).error_code, 66);
+    assert_eq!(
+        [&renewed, &forgotten, &revoked].map(|t| log_in(rig, Some(t))),
+        [true, false, false]
+    );
+    rig.wait(4000);
+    assert!(!log_in(rig, Some(&renewed)) && log_in(rig, None));
+    issue(rig);
+    assert_eq!(rig.shard.node().metadata().tokens().len(), 1);
 }
