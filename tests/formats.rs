@@ -16,7 +16,7 @@ use serde_json::Value;
 use sordini_core::metadata::FeatureLevel;
 use sordini_log::Section;
 use sordini_log::checkpoint::Checkpoint;
-use sordini_log::format::{FORMATS, NEWEST};
+use sordini_log::format::FORMATS;
 use sordini_wire::batch::{Batch, BatchBuilder, split_prefix};
 use sordini_wire::codec::Codec;
 use sordini_wire::message::describe_configs::{
@@ -356,7 +356,7 @@ fn goes_on(format: u32, name: &str) {
     }
     for dir in &dirs {
         let number = fs::read_to_string(dir.join(".sordini")).expect("a format");
-        assert_eq!(number.lines().next(), Some(&*format!("format {NEWEST}")));
+        assert_eq!(number.lines().next(), Some("format 3"), "119bbe5 could not be rolled back to");
     }
 }
 

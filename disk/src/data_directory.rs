@@ -10,7 +10,7 @@
 use crate::os;
 use rustix::fs::{Access, AtFlags, Dir, Mode, OFlags, accessat, openat};
 use rustix::io::Errno;
-use sordini_log::format::NEWEST;
+use sordini_log::format::MARKED;
 use std::fs::{File, TryLockError};
 use std::io::{Read, Seek, Write};
 use std::os::fd::OwnedFd;
@@ -131,7 +131,7 @@ pub fn check_format(dir: &Path) -> Result<(), OpenError> {
     let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
     let root = rustix::fs::open(dir, flags, Mode::empty())
         .map_err(|errno| explain(dir, dir, "open directory", errno))?;
-    format_of(dir, &root, NEWEST).map(|_| ())
+    format_of(dir, &root, MARKED).map(|_| ())
 }
 
 fn open_root(dir: &Path) -> Result<OwnedFd, OpenError> {

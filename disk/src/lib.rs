@@ -55,7 +55,7 @@ use remove::Removals;
 use sordini_log::disk::{
     Completion, Disk, DiskError, DiskErrorKind, DiskOk, DiskOp, DiskResult, Done, Lane, OpKind,
 };
-use sordini_log::format::NEWEST;
+use sordini_log::format::MARKED;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -146,7 +146,7 @@ impl RealDisk {
         options: Options,
         wake: Arc<dyn Fn() + Send + Sync>,
     ) -> Result<RealDisk, OpenError> {
-        RealDisk::open_in(NEWEST, dir, options, wake)
+        RealDisk::open_in(MARKED, dir, options, wake)
     }
 
     /// The same for a program whose newest format has this number.

@@ -26,7 +26,7 @@ impl Rig {
     }
 
     fn over(dir: tempfile::TempDir, options: Options) -> Rig {
-        Rig::of_format(NEWEST, dir, options)
+        Rig::of_format(MARKED, dir, options)
     }
 
     /// A program that writes this format.
@@ -390,9 +390,9 @@ fn a_directory_that_is_not_ours_is_refused_and_left_alone() {
     assert!(matches!(e, OpenError::NotADirectory { .. }), "{e}");
     let e = open(&dir.path().join("meta.properties/below"));
     assert!(matches!(e, OpenError::NotADirectory { .. }), "{e}");
-    std::fs::write(dir.path().join(".sordini"), format!("format {}\n", NEWEST + 1)).unwrap();
+    std::fs::write(dir.path().join(".sordini"), format!("format {}\n", MARKED + 1)).unwrap();
     let e = open(dir.path());
-    assert!(matches!(&e, OpenError::NewerFormat { known: NEWEST, .. }), "{e}");
+    assert!(matches!(&e, OpenError::NewerFormat { known: MARKED, .. }), "{e}");
     for garbage in [&b""[..], b"format 0\n", b"format one\n", b"\xff\xfe\n"] {
         std::fs::write(dir.path().join(".sordini"), garbage).unwrap();
         let e = open(dir.path()).to_string();
@@ -412,11 +412,11 @@ fn an_older_format_becomes_the_newest_before_the_first_change_and_not_by_reading
     let rig = Rig::new(Options::default());
     let dir = rig.dir;
     drop(rig.disk);
-    let mut rig = Rig::of_format(NEWEST + 1, dir, Options::default());
+    let mut rig = Rig::of_format(MARKED + 1, dir, Options::default());
     let said = |rig: &Rig| std::fs::read_to_string(rig.dir.path().join(".sordini")).unwrap();
     rig.ok(OpKind::List { dir: DirName::Root });
     rig.ok(OpKind::SyncDir { dir: DirName::Root });
-    assert_eq!(said(&rig), format!("format {NEWEST}\n"));
+    assert_eq!(said(&rig), format!("format {MARKED}\n"));
 
     // Where the number cannot be written, nothing else may be.
     let blocker = rig.dir.path().join(".sordini-new");
@@ -427,7 +427,7 @@ fn an_older_format_becomes_the_newest_before_the_first_change_and_not_by_reading
 
     std::fs::remove_dir(&blocker).unwrap();
     rig.ok(OpKind::MakeDir { dir: DirName::Journal });
-    assert_eq!(said(&rig), format!("format {}\n", NEWEST + 1));
+    assert_eq!(said(&rig), format!("format {}\n", MARKED + 1));
     let dir = rig.dir;
     drop(rig.disk);
     let error = RealDisk::open(dir.path(), Options::default(), Arc::new(|| ())).err();

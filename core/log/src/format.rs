@@ -1,15 +1,15 @@
 //! The formats of a data directory: what may be in one, and which format brought it.
 //!
-//! A directory has one number, which its file `.sordini` tells. This program writes [`NEWEST`], and
-//! reads it and all before it. Everything that is stored under a number of its own has a row here:
+//! This program reads all formats up to [`NEWEST`], and writes [`MARKED`] into the directory's file
+//! `.sordini`. Everything that is stored under a number of its own has a row here:
 //! a file's version, a kind of journal frame, a section of the checkpoint, a kind of record in the
 //! metadata log. Writers take the version from [`version`], and recovery passes everything that it
 //! reads through [`Part::known`] before it changes the directory ([`check`]).
 //!
 //! So whoever stores something new adds a row for it to the last format, or begins the next one if
-//! that has been released, and writes a reader beside the old one. The rest follows: the number in
-//! `.sordini` is raised before anything new is written, and older programs refuse the directory
-//! instead of dropping what they do not know. `docs/formats.md` lists what each format has.
+//! that has been released, and writes a reader beside the old one. Older programs then refuse the
+//! directory once it has the new part, instead of dropping what they do not know.
+//! `docs/formats.md` lists what each format has.
 
 pub use crate::compatibility::check;
 use std::fmt;
@@ -84,8 +84,12 @@ pub const FORMATS: &[Format] = &[
     ] },
 ];
 
-/// Number of the format that this program writes.
+/// Number of the newest format.
 pub const NEWEST: u32 = FORMATS.len() as u32;
+
+/// The number in `.sordini`. Later formats only add parts that wait for a feature level. Raising
+/// the number at startup would prevent a rollback, and [`check`] refuses those parts anyway.
+pub const MARKED: u32 = 3;
 
 /// Something that only a newer program can have written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
