@@ -95,6 +95,31 @@ const SETS: [Set; 8] = [
     },
 ];
 
+/// Share groups, streams groups and client metrics. An error may have a message where Kafka's has
+/// none.
+const QUEUE_SETS: [Set; 2] = [
+    Set {
+        cases: include_str!("data/cases_queues.jsonl"),
+        answers: include_bytes!("data/answers_queues.jsonl.gz"),
+        frames: include_bytes!("data/frames_queues.jsonl.gz"),
+        settings: &[
+            "--set",
+            "group.streams.initial.rebalance.delay.ms=0",
+            "--set",
+            "group.consumer.min.heartbeat.interval.ms=100",
+            "--set",
+            "group.consumer.min.session.timeout.ms=1000",
+        ],
+    },
+    Set {
+        cases: include_str!("data/cases_share_fetch.jsonl"),
+        answers: include_bytes!("data/answers_share_fetch.jsonl.gz"),
+        frames: include_bytes!("data/frames_share_fetch.jsonl.gz"),
+        settings: &["--set", "group.streams.initial.rebalance.delay.ms=0"],
+    },
+];
+const QUEUES_SAME_PERCENT_MIN: f64 = 90.0;
+
 /// The settings that all cases assume.
 const SETTINGS: [&str; 8] = [
     "--set",
@@ -397,17 +422,33 @@ fn put(set: &Set, broker: &Broker) -> Results {
 #[test]
 fn answers_are_kafkas() {
     let known = known::read(include_str!("../docs/differences.md"));
-    let mut tally = Tally::default();
     // The cases mostly sleep, and the first set sleeps as long as all others together.
-    let results = std::thread::scope(|scope| {
-        let first = scope.spawn(|| run_set(&SETS[0], &known));
-        let rest: Vec<_> = SETS[1..].iter().flat_map(|set| run_set(set, &known)).collect();
-        [first.join().expect("the first set runs"), rest].concat()
+    let (results, mut queues) = std::thread::scope(|scope| {
+        let run = |sets: &[Set]| sets.iter().flat_map(|set| run_set(set, &known)).collect();
+        let first = scope.spawn(move || run(&SETS[..1]));
+        let queues = scope.spawn(move || run(&QUEUE_SETS));
+        let rest: Results = run(&SETS[1..]);
+        let first = first.join().expect("the first set runs");
+        ([first, rest].concat(), queues.join().expect("the sets run"))
     });
-    for (case, differences) in &results {
-        tally.count(case, differences, &known);
+    for (_, differences) in &mut queues {
+        differences.retain(|difference| !compare::is_added_message(difference));
     }
+    let different = [
+        judge(&results, &known, SAME_PERCENT_MIN),
+        judge(&queues, &known, QUEUES_SAME_PERCENT_MIN),
+    ];
+    let stale = known.iter().filter(|k| !different.iter().flatten().any(|case| k.lists(case)));
+    let stale: Vec<_> = stale.map(known::Known::pattern).collect();
+    assert!(stale.is_empty(), "docs/differences.md lists what is equal: {stale:?}");
+}
 
+/// Returns the cases that differ, all of which must be known.
+fn judge(results: &Results, known: &[known::Known], percent_min: f64) -> Vec<String> {
+    let mut tally = Tally::default();
+    for (case, differences) in results {
+        tally.count(case, differences, known);
+    }
     let Tally { same, on_purpose, later_same, later, .. } = tally;
     println!(
         "{same} same ({:.1} %), {on_purpose} different on purpose, {} unexplained; \
@@ -417,11 +458,9 @@ fn answers_are_kafkas() {
     );
     let wrong = tally.unexplained;
     assert!(wrong.is_empty(), "{} answers differ unexplained:\n{}", wrong.len(), wrong.join("\n"));
-    let stale = known.iter().filter(|k| !tally.different.iter().any(|case| k.lists(case)));
-    let stale: Vec<_> = stale.map(known::Known::pattern).collect();
-    assert!(stale.is_empty(), "docs/differences.md lists what is equal: {stale:?}");
     let percent = same as f64 * 100.0 / (same + on_purpose) as f64;
-    assert!(percent >= SAME_PERCENT_MIN, "{percent:.1} % of the answers are Kafka's");
+    assert!(percent >= percent_min, "{percent:.1} % of the answers are Kafka's");
+    tally.different
 }
 
 /// What the cases left behind is told in the same words by a broker that reads it back.

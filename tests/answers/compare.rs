@@ -30,6 +30,12 @@ pub fn differences(recorded: &Value, got: &Value) -> Vec<String> {
     all
 }
 
+/// Whether a difference is only a message where Kafka has none.
+pub fn is_added_message(difference: &str) -> bool {
+    let field = difference.split_once(" null got \"").and_then(|(at, _)| at.rsplit('/').next());
+    matches!(field, Some("errorMessage" | "acknowledgeErrorMessage"))
+}
+
 /// The error code counts, and each API must have a range of versions inside Kafka's.
 fn api_versions(recorded: &Value, got: &Value, all: &mut Vec<String>) {
     compare(&recorded["errorCode"], &got["errorCode"], "/errorCode", all);
@@ -116,6 +122,8 @@ fn scalar(key: &str, value: &Value) -> Value {
         // The time of a batch, or of the marker that came behind it.
         "lastTimestamp" => at_least(MADE_BY_BROKER) || value.is_string(),
         "errorMessage"
+        | "acknowledgeErrorMessage"
+        | "statusDetail"
         | "batchIndexErrorMessage"
         | "documentation"
         | "host"

@@ -17,6 +17,7 @@ use sordini_wire::message::alter_share_group_offsets::{
     AlterShareGroupOffsetsResponsePartition as ResponsePartition,
     AlterShareGroupOffsetsResponseTopic as ResponseTopic,
 };
+use sordini_wire::primitive::Str;
 
 /// Serves a request.
 pub fn handle(
@@ -41,7 +42,7 @@ fn alter(
     request: &Request,
 ) -> Result<(Need, Vec<ResponseTopic>), Refusal> {
     let id = &request.group_id;
-    groups::admit_named(node, ctx, Operation::Read, id)?;
+    groups::admit_named(node, ctx, Operation::Read, id).map_err(Refusal::explained)?;
     if node.room() == Room::ReadOnly {
         return Err(group::Refusal::NotAvailable.into());
     }
@@ -64,6 +65,7 @@ fn alter(
             partitions.push(ResponsePartition {
                 partition_index,
                 error_code,
+                error_message: (error_code != 0).then(|| Str::of(code.message())),
                 ..Default::default()
             });
         }

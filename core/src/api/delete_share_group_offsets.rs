@@ -48,7 +48,10 @@ fn delete(
                 response.error_code = ErrorCode::TOPIC_AUTHORIZATION_FAILED.0;
             }
             Some(topic) => response.topic_id = topic.id.into(),
-            None => response.error_code = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION.0,
+            None => {
+                response.error_code = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION.0;
+                response.error_message = Some(Str::of("The topic does not exist."));
+            }
         }
         responses.push(response);
     }
@@ -57,6 +60,7 @@ fn delete(
         node.coordinate(ctx, id, |groups, turn| groups.delete_windows(turn, id, &topics))?;
     for (response, had_state) in responses.iter_mut().zip(done?) {
         if response.error_code == 0 && !had_state {
+            response.topic_id = Uuid::default();
             response.error_code = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION.0;
             response.error_message = Some(Str::of("The group has no offsets in this topic."));
         }

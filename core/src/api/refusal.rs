@@ -41,6 +41,11 @@ impl Refusal {
         Refusal { code, message: None }
     }
 
+    /// The same, with the code's own message if it has no other.
+    pub fn explained(self) -> Refusal {
+        Refusal::new(self.code, self.message.unwrap_or_else(|| self.code.message().into()))
+    }
+
     /// A request that contradicts itself, or makes no sense.
     pub fn invalid(message: impl Into<String>) -> Refusal {
         Refusal::new(ErrorCode::INVALID_REQUEST, message)

@@ -6,7 +6,7 @@
 use super::acknowledge::{Acks, Outcome};
 use super::partition::{PARTITION_BYTES, Phase, SharePartition};
 use super::response::{self, Fetched, Results};
-use super::sessions::{CLOSES, Entry, SessionError, SessionKey};
+use super::sessions::{CLOSES, Entry, OPENS, SessionError, SessionKey};
 use super::{Deliveries, Due, Env, Failure};
 use crate::base::{Call, ListenerId, Needs};
 use crate::config::share::ShareConfig;
@@ -62,6 +62,8 @@ pub(super) struct Pending {
     session: SessionKey,
     acks: Vec<(PartitionKey, Outcome)>,
     acks_due: Mono,
+    /// The partitions of a request that opens its session. Its response has them all.
+    listed: Vec<PartitionKey>,
     denied: Denied,
     fetch: Option<FetchLimits>,
     /// The share partitions that wake it, and its entry among the timers.
@@ -123,6 +125,7 @@ impl Deliveries {
             session,
             acks,
             acks_due: env.now().after_ms(env.local.config.groups.share.write_timeout_ms),
+            listed: if epoch == OPENS { added } else { Vec::new() },
             denied,
             fetch,
             watched: Vec::new(),
@@ -184,6 +187,7 @@ impl Deliveries {
                 Outcome::Applied { .. } => unreachable!("the request waits for it"),
             };
             results.acks = pending.acks.into_iter().map(done).collect();
+            results.listed = pending.listed;
             let to = (pending.call, pending.listener);
             return Some(Served::after(needs, response::build(env, to, config.lock_ms, results)));
         };

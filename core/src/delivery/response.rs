@@ -87,6 +87,8 @@ pub(super) struct Fetched {
 pub(super) struct Results {
     pub fetched: BTreeMap<PartitionKey, Result<Fetched, Failure>>,
     pub acks: Vec<(PartitionKey, Result<(), Failure>)>,
+    /// Partitions that the response has even without records or an error.
+    pub listed: Vec<PartitionKey>,
     pub has_nothing_to_wait_for: bool,
 }
 
@@ -110,7 +112,8 @@ pub(super) fn build(
     lock_ms: u64,
     results: Results,
 ) -> Response {
-    let mut partitions: BTreeMap<PartitionKey, PartitionData> = BTreeMap::new();
+    let mut partitions: BTreeMap<PartitionKey, PartitionData> =
+        results.listed.into_iter().map(|key| (key, PartitionData::default())).collect();
     for (key, fetched) in results.fetched {
         let data = partitions.entry(key).or_default();
         match fetched {

@@ -31,6 +31,8 @@ use sordini_wire::record::group::{
 pub const KIND: &str = "share";
 /// The epoch of a member that joins.
 const JOINS: i32 = 0;
+/// The epoch of a group's first assignment in Kafka, where two others precede it.
+const FIRST_EPOCH: i32 = 3;
 
 /// What of a share group ends with its coordinator.
 #[derive(Clone, Debug, Default)]
@@ -171,7 +173,7 @@ impl ShareGroup {
     fn begin_epoch(&mut self, draft: &mut Draft<'_, '_>) {
         let saved = &draft.saved.share;
         let group = ShareGroupMetadataValue {
-            epoch: saved.epoch().max(1).saturating_add(1),
+            epoch: saved.epoch().saturating_add(1).max(FIRST_EPOCH),
             metadata_hash: saved.topics_hash(draft.turn.topics),
             ..Default::default()
         };

@@ -4,6 +4,7 @@ use super::*;
 use sordini_wire::batch::{Batch, split};
 use sordini_wire::message::alter_share_group_offsets::*;
 use sordini_wire::message::describe_share_group_offsets::*;
+use sordini_wire::message::fetch::FetchResponse;
 use sordini_wire::message::find_coordinator::*;
 use sordini_wire::message::incremental_alter_configs::*;
 use sordini_wire::message::share_acknowledge::{ShareAcknowledgeRequest, ShareAcknowledgeResponse};

@@ -75,7 +75,7 @@ fn tasks_wait_for_their_topics_and_standbys_avoid_their_process() {
     rig.create("in", &[]);
     assert_eq!(statuses(&members[0].beat(rig)), [3]);
     for _ in 0..3 {
-        members.iter_mut().for_each(|member| assert_eq!(statuses(&member.beat(rig)), []));
+        members.iter_mut().for_each(|member| assert_eq!(statuses(&member.beat(rig)), [0; 0]));
     }
     assert_eq!(members.each_ref().map(Member::tasks), [(1, 0), (0, 0), (0, 1)]);
     let endpoints =
