@@ -92,6 +92,8 @@ class Kafka(Cluster):
             "ssl.keystore.location": str(certificates.keystore(run.scratch)),
             "ssl.keystore.type": "PEM",
             "offsets.topic.replication.factor": str(nodes),
+            "share.coordinator.state.topic.replication.factor": str(nodes),
+            "share.coordinator.state.topic.min.isr": str(min(nodes, 2)),
             **RETENTION,
             **(PAUSE if is_paused else {}),
             **dict(run.options.kafka_settings),

@@ -21,11 +21,12 @@ PARTS = {
     "rates": "latency at fixed rates",
     "cold": "producers beside a reader of uncached data (one node)",
     "tools": "Kafka's producer, consumer and end-to-end tools",
+    "shares": "Kafka's share consumer tool, with 8 consumers",
     "threads": "the machine thread's CPU per request, inline and threaded (Sordini, one node)",
     "budget": "the loads within a memory budget (Sordini, one node)",
     "idle": "a small load beside many idle partitions (Sordini, one node)",
 }
-WITH_KAFKA = {"startup", "loads", "tls", "rates", "cold", "tools"}
+WITH_KAFKA = {"startup", "loads", "tls", "rates", "cold", "tools", "shares"}
 ONE_NODE = {"startup", "cold", "threads", "budget", "idle"}
 # The parts that an option affects, by its flag and its field.
 AFFECTED = {

@@ -8,7 +8,7 @@ from .cluster import Cluster
 from .errors import BenchError
 from .kafka import Kafka
 from .options import Options
-from .parts import cold, loads, rates, rest, startup, tools, variants, warmup
+from .parts import cold, loads, rates, rest, shares, startup, tools, variants, warmup
 from .results import Measurement, nodes_title
 from .run import FREE_BYTES_MIN, Run
 from .sordini import Sordini
@@ -66,11 +66,15 @@ def shared_steps(options: Options, nodes: int) -> list[Step]:
         steps.append(warm_up(options, nodes, tls=True))
         seconds = turns(options, options.seconds, brokers)
         steps += [Step(f"tls: {x.title}", seconds, partial(loads.tls, x)) for x in options.loads]
-    # Last, because the consumer leaves __consumer_offsets behind.
+    # Last, because consumers leave __consumer_offsets behind.
     if "tools" in only:
         seconds = turns(options, TOOLS_START + TOOLS_FULL * tools.scale(options), brokers)
         rehearsal = 0 if options.alone or not options.warm_up else TOOLS_START + TURN + 5
         steps.append(Step("tools", seconds + rehearsal, tools.measure))
+    if "shares" in only:
+        each = TOOLS_START + TOOLS_FULL * tools.scale(options)
+        first = 0 if options.alone or not options.warm_up else each + TURN
+        steps.append(Step("shares", turns(options, each, brokers) + first, shares.measure))
     if not steps:
         return []
     before, after = (

@@ -21,7 +21,8 @@ from .workloads import PARTITIONS, SEGMENT_BYTES
 
 
 def needs_java(options: Options) -> bool:
-    return "tools" in options.only or (not options.alone and bool(WITH_KAFKA & set(options.only)))
+    parts = {"tools", "shares"} if options.alone else WITH_KAFKA
+    return bool(parts & set(options.only))
 
 
 def require(tool: str, remedy: str) -> None:
@@ -35,7 +36,7 @@ def programs(options: Options) -> tuple[Path, Path]:
     require("findmnt", "install util-linux")
     require("setpriv", "install util-linux")
     if needs_java(options):
-        require("java", "install Java 17 or newer, or use --alone without the part `tools`")
+        require("java", "install Java 17 or newer, or use --alone without `tools` and `shares`")
         if not any(kafka.JARS.glob("kafka_2.13-*.jar")):
             require("mvn", "install Maven, which downloads Kafka")
             brokers.fetch_kafka(kafka.JARS)

@@ -96,6 +96,17 @@ SECTIONS = [
         ],
     ),
     Section(
+        "shares",
+        "Share groups",
+        "`kafka-share-consumer-perf-test` with 8 consumers and default settings, on records of"
+        " 1 KiB that were produced before.",
+        [
+            Column("records", "records", whole),
+            Column("consumed/s", "consumed_per_second", whole),
+            CORES,
+        ],
+    ),
+    Section(
         "rest",
         "At rest",
         "Sums over the nodes, with no clients.",

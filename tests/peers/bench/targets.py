@@ -118,6 +118,11 @@ def evaluate(results: Results) -> Iterator[Target]:
             yield from bulk(results, nodes, load)
     yield single(results)
     for nodes in (1, 3):
+        key = "consumed_per_second"
+        rates = (results.median("shares", nodes, "", who, key) for who in (SORDINI, KAFKA))
+        measure = f"8 share consumers, {nodes_title(nodes)}: rate / Kafka's"
+        yield Target(measure, ratio(*rates), 1.5, True, doubt_about_kafka(results, nodes))
+    for nodes in (1, 3):
         value = results.median("loads", nodes, MEDIUM.title, SORDINI, "written_per_byte")
         measure = f"{MEDIUM.title}, {nodes_title(nodes)}: bytes written per byte and replica"
         yield Target(measure, value, 1.2, False)

@@ -135,5 +135,10 @@ class ToolOutputTest(unittest.TestCase):
         self.assertEqual(tool_output.consumer(output, 800), {"consumed_per_second": 800})
         self.assertRaises(BenchError, tool_output.consumer, output, 801)
 
+    def test_the_share_consumers_rate_precedes_their_count(self) -> None:
+        output = "2000-01-01 00:00:00:000, 2000-01-01 00:00:04:000, 1.0, 0.25, 200.0, 800, 4000\n"
+        self.assertEqual(tool_output.share_consumer(output, 800), {"consumed_per_second": 200})
+        self.assertRaises(BenchError, tool_output.share_consumer, output, 801)
+
     def test_output_without_a_summary_is_an_error(self) -> None:
         self.assertRaises(BenchError, tool_output.end_to_end, "0\t413.4\n")

@@ -33,6 +33,13 @@ def consumer(output: str, records: int) -> dict[str, float]:
     return {"consumed_per_second": rate}
 
 
+def share_consumer(output: str, records: int) -> dict[str, float]:
+    """The rate includes joining the group, which the tool does not report."""
+    rate, consumed = numbers(r"^(?:[^,\n]+, ){4}#, #, \d+$", output)
+    check_count("consumed", consumed, records)
+    return {"consumed_per_second": rate}
+
+
 def end_to_end(output: str) -> dict[str, float]:
     """The tool truncates its percentiles to whole milliseconds."""
     mean, p99 = numbers(r"^Avg latency: # ms\nPercentiles: 50th = \d+, 99th = #,", output)

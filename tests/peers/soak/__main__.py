@@ -1,8 +1,9 @@
 """Runs three real nodes through kills, link cuts and reassignments, and audits the result.
 
-An idempotent producer writes numbers, a group copies them in transactions, and another group reads
-both topics. Nothing may be lost, duplicated, reordered or wrongly visible, and no committed offset
-may go back. The seed fixes the sequence of faults; the timing of real processes varies.
+An idempotent producer writes numbers, a group copies them in transactions, and a consumer group and
+a share group read both topics. Nothing may be lost, duplicated, reordered or wrongly visible, no
+committed offset may go back, and no record may be delivered after its accept was confirmed. The
+seed fixes the sequence of faults; the timing of real processes varies.
 """
 
 import argparse
@@ -25,6 +26,7 @@ from .clients import COPIERS, READERS, Client, Copier, Numbers, OffsetMonitor, R
 from .cluster import Cluster
 from .faults import Cuts, Kills, Reassignments
 from .security import Security, secured
+from .workers import Worker, configure
 
 # Seconds for each step of the recovery, once the faults have ended.
 RECOVERY = 120
@@ -35,6 +37,8 @@ WORK = [
     "aborted transactions",
     "offset commits",
     "offset checks",
+    "accepts",
+    "releases",
 ]
 
 
@@ -86,9 +90,11 @@ def soak(args: argparse.Namespace, cluster: Cluster, history: History) -> None:
     cluster.start()
     cluster.wait_until_whole()
     cluster.provision()
+    configure(cluster)
     producer = Numbers(cluster, history, args.rate)
     members: list[Client] = [Copier(n, cluster, history, args.seed) for n in range(2)]
     members.append(Reader("reader", cluster, history))
+    members += [Worker(n, cluster, history, args.seed) for n in range(3)]
     monitors = [OffsetMonitor(group, cluster, history) for group in (COPIERS, READERS)]
     for client in [producer, *members, *monitors]:
         client.start()
@@ -119,6 +125,7 @@ def soak(args: argparse.Namespace, cluster: Cluster, history: History) -> None:
     stop(history, [producer])
     logs = history.consumed.values()
     wait(history, "the groups to catch up", lambda: sum(map(len, logs)) >= 2 * history.sent)
+    wait(history, "the share group to catch up", lambda: len(history.processed) >= 2 * history.sent)
     stop(history, members)
     stop(history, monitors)
     history.violations += audit(history, read_logs(cluster, history))
@@ -153,7 +160,7 @@ def main() -> int:
             f"FAILED with seed {args.seed}; see {directory}", *history.violations[:20], sep="\n  "
         )
         return 1
-    print("passed: nothing lost, duplicated or wrongly visible, and no offset went back")
+    print("passed: nothing lost, duplicated or wrongly visible, and no offset or accept was undone")
     if not args.keep:
         shutil.rmtree(directory)
     return 0

@@ -11,6 +11,8 @@ Partition = tuple[str, int]
 # Values by offset. A number is `N`, and its copy `N TRANSACTION`.
 Logs = dict[Partition, dict[int, str]]
 Offsets = dict[Partition, int]
+# A record, by its offset.
+Place = tuple[Partition, int]
 
 ALL: list[Partition] = [(topic, index) for topic in TOPICS for index in range(PARTITIONS)]
 
@@ -33,6 +35,10 @@ class History:
         # By group: the highest offsets known to be committed, and the highest that may be.
         self.floor: dict[str, Offsets] = {}
         self.ceiling: dict[str, Offsets] = {}
+        # The share group: what it was given, what it tried to accept, and when that was confirmed.
+        self.delivered: Logs = {partition: {} for partition in ALL}
+        self.processed: set[Place] = set()
+        self.accepted: dict[Place, float] = {}
 
     def count(self, what: str) -> None:
         with self.lock:
@@ -58,6 +64,17 @@ class History:
                 self.violations.append(f"{where} is {offset}, which nobody committed")
         self.advance(self.floor, group, offsets)
 
+    def acquired(self, place: Place, after: float) -> None:
+        """Checks a delivery to the share group that began after a certain time."""
+        if self.accepted.get(place, after) < after:
+            self.violations.append(f"{place} was delivered after its accept was confirmed")
+
+    def confirmed(self, place: Place, now: float) -> None:
+        with self.lock:
+            if place in self.accepted:
+                self.violations.append(f"two accepts of {place} were confirmed")
+            self.accepted[place] = now
+
 
 def report(what: str, items: Iterable[object]) -> Iterator[str]:
     if found := list(items):
@@ -75,10 +92,16 @@ def audit(history: History, logs: Logs) -> Iterator[str]:
         if numbers != sorted(numbers):
             yield f"{partition} is out of order"
         consumed = history.consumed[partition]
-        for verb, told in [("acknowledged", history.acknowledged[partition]), ("read", consumed)]:
+        for verb, told in [
+            ("acknowledged", history.acknowledged[partition]),
+            ("read", consumed),
+            ("delivered", history.delivered[partition]),
+        ]:
             gone = sorted(told.items() - log.items())
             yield from report(f"{partition} {verb} but not committed at that offset", gone)
         yield from report(f"{partition} skipped by the group", sorted(log.keys() - consumed.keys()))
+        left = (offset for offset in log if (partition, offset) not in history.processed)
+        yield from report(f"{partition} lost by the share group", left)
     copies = (value for index in range(PARTITIONS) for value in logs[COPIES, index].values())
     visible = Counter(value.split()[1] for value in copies)
     torn = (name for name, size in history.requested.items() if visible[name] not in (0, size))

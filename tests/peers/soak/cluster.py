@@ -71,6 +71,7 @@ class Cluster(failover.Cluster):
             resources = [f"--topic={topic}" for topic in TOPICS]
             resources += ["--group=soak-*", "--transactional-id=soak-*"]
             self.ask("acl", "add", user, "read,write", *resources)
+            self.ask("acl", "add", user, "alter-configs", "--group=soak-*")
 
     def check_alive(self) -> None:
         for node, process in self.running.items():

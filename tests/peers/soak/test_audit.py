@@ -16,6 +16,8 @@ class AuditTest(unittest.TestCase):
             history.note(history.consumed, (NUMBERS, index), offset, str(number))
             history.note(history.consumed, (COPIES, index), offset, f"{number} t")
         self.logs = copy.deepcopy(history.consumed)
+        history.delivered = copy.deepcopy(history.consumed)
+        history.processed = {(p, offset) for p, log in self.logs.items() for offset in log}
 
     def test_a_correct_history_passes(self) -> None:
         self.assertEqual(list(audit(self.history, self.logs)), [])
@@ -29,6 +31,8 @@ class AuditTest(unittest.TestCase):
             (NUMBERS, {0: "0", 2: "3"}, "acknowledged but not"),
             (COPIES, {0: "0 t", 2: "3 t"}, "read but not"),
             (COPIES, {0: "0 t", 2: "3 t"}, "skipped"),
+            (COPIES, {0: "0 t", 2: "3 t"}, "delivered but not"),
+            (COPIES, {0: "0 t", 2: "3 t"}, "lost by the share group"),
             (COPIES, {0: "0 t"}, "partly visible"),
             (COPIES, {0: "0 t", 1: "3 u"}, "visible aborted"),
         ]:
@@ -48,3 +52,15 @@ class AuditTest(unittest.TestCase):
         back, ahead = history.violations
         self.assertIn("went back from 5 to 4", back)
         self.assertIn("6, which nobody committed", ahead)
+
+    def test_a_confirmed_accept_is_final(self) -> None:
+        history, place = self.history, ((NUMBERS, 0), 1)
+        history.acquired(place, 1.0)
+        history.confirmed(place, 2.0)
+        history.acquired(place, 1.5)
+        self.assertEqual(history.violations, [])
+        history.acquired(place, 3.0)
+        history.confirmed(place, 4.0)
+        delivered, twice = history.violations
+        self.assertIn("delivered after its accept", delivered)
+        self.assertIn("two accepts", twice)
