@@ -14,6 +14,7 @@ mod groups;
 mod java;
 mod monitoring;
 mod orders;
+mod queues;
 mod record;
 mod report;
 mod security;
