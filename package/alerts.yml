@@ -157,6 +157,26 @@ groups:
           summary: "{{ $labels.consumergroup }} lags on {{ $labels.topic }} and does not advance"
           description: "`sordini group describe` shows the partitions and their members."
 
+      - alert: SordiniDeadLettersBlocked
+        # With a busy queue the gauge may be above 0 too, but it changes.
+        expr: |
+          max by (job, consumergroup, topic) (
+            sordini_share_pending_dead_letters > 0
+            and changes(sordini_share_pending_dead_letters[2m]) == 0
+          )
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The dead letter queue of {{ $labels.consumergroup }} takes no records"
+          description: The log of the source partition's leader names the cause.
+
+      - alert: SordiniRecordsExhausted
+        expr: sum by (job) (increase(sordini_share_records_total{event="exhausted"}[15m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Records of share groups in {{ $labels.job }} ran out of delivery attempts"
+          description: Check the consumers. Only a dead letter queue keeps track of these records.
+
       - alert: SordiniCertificateExpiring
         expr: sordini_certificate_days_left < 14
         for: 5m

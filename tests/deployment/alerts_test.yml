@@ -241,6 +241,38 @@ tests:
         eval_time: 50m
         exp_samples: []
 
+  - name: a dead letter queue works, then takes nothing
+    interval: 1m
+    input_series:
+      - series: >-
+          sordini_share_pending_dead_letters{
+          job="s", instance="a", consumergroup="g", topic="t", partition="0"}
+        values: 1+1x10 40x20
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 10m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="SordiniDeadLettersBlocked"}', value: 1}
+
+  - name: a record runs out of attempts
+    interval: 1m
+    input_series:
+      - series: sordini_share_records_total{job="s", instance="a", event="exhausted"}
+        values: 0x5 1x30
+      - series: sordini_share_records_total{job="s", instance="a", event="accepted"}
+        values: 0+100x35
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 8m
+        exp_samples:
+          - {labels: '{alertname="SordiniRecordsExhausted"}', value: 1}
+      - expr: *firing
+        eval_time: 30m
+        exp_samples: []
+
   - name: a certificate expires
     interval: 1m
     input_series:
