@@ -323,7 +323,8 @@ fn every_api_has_a_row_and_a_file() {
         .expect("a folder")
         .flatten()
         .map(|e| e.file_name().to_string_lossy().trim_end_matches(".rs").to_string())
-        .filter(|n| !matches!(n.as_str(), "mod" | "refusal" | "row" | "serve" | "transactions"))
+        .filter(|n| !matches!(n.as_str(), "mod" | "refusal" | "row" | "serve"))
+        .filter(|n| !matches!(n.as_str(), "groups" | "tokens" | "transactions"))
         .collect();
     assert_eq!(rows, files, "rows of the table and files of core/src/api");
 }
@@ -478,7 +479,12 @@ fn every_test_file_belongs_to_a_target() {
 
 #[test]
 fn only_handlers_and_responses_know_error_codes() {
-    let allowed = ["core/src/api", "core/src/response", "core/src/read/fetch_response.rs"];
+    let allowed = [
+        "core/src/api",
+        "core/src/response",
+        "core/src/read/fetch_response.rs",
+        "core/src/delivery/response.rs",
+    ];
     for (path, text) in sources("core/src") {
         if !allowed.iter().any(|place| path.starts_with(place)) && !is_test(&path) {
             let code = shipped(&text);

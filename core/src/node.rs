@@ -4,6 +4,7 @@
 //! higher one is returned as an event, and handled here. Handlers and the shard call the
 //! components directly.
 
+mod clients;
 mod compat;
 mod dynamic;
 mod lending;
@@ -19,7 +20,6 @@ pub use crate::response::Reply;
 pub use compat::*;
 
 use crate::admission::Admission;
-use crate::auth::accounts::Accounts;
 use crate::auth::confidence::Confidence;
 use crate::base::ConnId;
 use crate::config::broker::BrokerConfig;
@@ -32,13 +32,12 @@ use crate::limits::Limits;
 use crate::maintenance::Maintenance;
 use crate::peers::Peers;
 use crate::peers::listeners::Listeners;
-use crate::quota::Meters;
 use crate::read::Reads;
 use crate::replicas::Replicas;
 use crate::seam::{Completion, DiskError, Done, FileSlice, Lane, Outbox};
-use crate::telemetry::Telemetry;
 use crate::validation::Unfit;
 use crate::waits::{Served, Wait, Waits};
+use clients::Clients;
 use dynamic::DynamicSettings;
 use rand_chacha::ChaCha8Rng;
 use rand_core::SeedableRng;
@@ -57,8 +56,7 @@ pub struct Node {
     /// The requests that wait, and the responses that are ready.
     pub(crate) waits: Waits,
     pub(crate) rng: ChaCha8Rng,
-    /// How much of their quotas clients have used.
-    pub(crate) meters: Meters,
+    pub(crate) clients: Clients,
     /// Results that depend on secrets, which a recording stores in place of those.
     pub(crate) confidence: Confidence,
     pub(crate) replicas: Replicas,
@@ -68,8 +66,6 @@ pub struct Node {
     maintenance: Maintenance,
     pub(crate) reads: Reads,
     pub(crate) deliveries: Deliveries,
-    pub(crate) telemetry: Telemetry,
-    pub(crate) accounts: Accounts,
     settings: DynamicSettings,
     /// When the next tick of the cluster is due.
     tick_at: Mono,
@@ -87,12 +83,11 @@ impl Node {
         let peers = Peers::new(config.node_id, others).with_roster(config.roster.clone());
         Node {
             replicas: Replicas::new(storage, !config.members.is_empty()),
-            accounts: Accounts::new(&config, seed),
+            clients: Clients::new(&config, seed),
             peers: peers.with_listeners(Listeners::of(&config)),
             local: Local { config, limits, stage: Stage::Booting },
             waits: Waits::default(),
             rng: ChaCha8Rng::from_seed(seed),
-            meters: Meters::default(),
             confidence: Confidence::default(),
             admission: Admission::default(),
             controller: Controller::new(),
@@ -100,7 +95,6 @@ impl Node {
             maintenance: Maintenance::default(),
             reads: Reads::default(),
             deliveries: Deliveries::default(),
-            telemetry: Telemetry::default(),
             settings: DynamicSettings::default(),
             tick_at: Mono::default(),
         }
@@ -118,8 +112,14 @@ impl Node {
     pub(crate) fn lend_controller(
         &mut self,
     ) -> (&mut Controller, &mut Replicas, &Local, &mut Peers, Drafting<'_>) {
-        let Node { controller, replicas, local, peers, rng, meters, confidence, .. } = self;
-        (controller, replicas, local, peers, Drafting { rng, meters, confidence })
+        let Node { controller, replicas, local, peers, rng, clients, confidence, .. } = self;
+        (
+            controller,
+            replicas,
+            local,
+            peers,
+            Drafting { rng, meters: &mut clients.meters, confidence },
+        )
     }
 
     /// Puts changed dynamic broker settings into effect.
@@ -374,7 +374,7 @@ impl Node {
         self.waits.forget(conn);
         self.coordinators.connection_closed(conn);
         self.deliveries.connection_closed(conn);
-        self.telemetry.connection_closed(conn);
+        self.clients.telemetry.connection_closed(conn);
     }
 
     /// Begins the last checkpoint, and responds to fetches with what there is.

@@ -161,7 +161,7 @@ fn clients(
     left: &mut usize,
     into: &mut Vec<Row>,
 ) -> Place {
-    for row in node.telemetry.rows(now.mono, after) {
+    for row in node.clients.telemetry.rows(now.mono, after) {
         let place = Place::Clients(Bound::Excluded(row.instance));
         into.push(Row::ClientMetrics(row));
         *left -= 1;

@@ -559,7 +559,7 @@ impl Machine for Shard {
                 self.count_connection(now, conn);
             }
             Event::Keys { listener, keys } => match Keys::read(&keys) {
-                Ok(keys) => self.node.accounts.trust(listener, keys),
+                Ok(keys) => self.node.clients.accounts.trust(listener, keys),
                 Err(why) => {
                     let key = "sasl.oauthbearer.jwks.endpoint.url";
                     out.facts

@@ -66,7 +66,7 @@ pub fn handle(
         ApiVersionsResponse { error_code: code.0, ..ApiVersionsResponse::default() }
     } else {
         if telemetry::is_subscribed(node.metadata()) {
-            node.telemetry.note_software(call.id.conn, software);
+            node.clients.telemetry.note_software(call.id.conn, software);
         }
         describe(node)
     };

@@ -181,7 +181,7 @@ pub(super) fn allowance(node: &mut Node, ctx: &TurnContext<'_>) -> (u64, bool) {
     };
     let window = node.config().quota_windows.requests;
     let bytes = (account.rate * window.as_secs_f64()) as u64;
-    (bytes, !node.meters.purse(ctx.now.mono, window, Some(account)).owed().is_zero())
+    (bytes, !node.clients.meters.purse(ctx.now.mono, window, Some(account)).owed().is_zero())
 }
 
 fn targets(request: &FetchRequest, by_id: bool) -> Vec<Target> {

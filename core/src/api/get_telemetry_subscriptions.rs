@@ -29,7 +29,7 @@ pub fn handle(
         node.rng.fill_bytes(&mut instance.0);
     }
     let sender = Sender { instance, conn: call.id.conn, request: &ctx.request, now: ctx.now.mono };
-    Ok(Served::now(match node.telemetry.subscribe(&node.replicas.metadata, &sender) {
+    Ok(Served::now(match node.clients.telemetry.subscribe(&node.replicas.metadata, &sender) {
         Ok(subscription) => GetTelemetrySubscriptionsResponse {
             client_instance_id: instance,
             subscription_id: subscription.id,

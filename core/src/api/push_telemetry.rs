@@ -34,7 +34,10 @@ pub fn handle(
         Some(&codec) => {
             let (subscription, is_last) = (request.subscription_id, request.terminating);
             let push = Push { subscription, is_last, codec, payload };
-            node.telemetry.push(&node.replicas.metadata, &sender, push).map_err(ErrorCode::from)
+            node.clients
+                .telemetry
+                .push(&node.replicas.metadata, &sender, push)
+                .map_err(ErrorCode::from)
         }
     };
     let error_code = done.err().map_or(0, |code| code.0);

@@ -72,8 +72,8 @@ impl Deliveries {
         super::requests::led_log(env, key)?;
         let lost = Failure::NotHeld(acks.first().map_or(0, |(span, _)| span.start));
         let session = self.sessions.get_mut(session).expect("the request has just used it");
-        let entry = session.partitions.get_mut(&key).ok_or(lost)?;
-        let partition = entry.number.and_then(|number| self.partitions.get_mut(&number));
+        let entry = session.entries.get_mut(&key).ok_or(lost)?;
+        let partition = entry.number.and_then(|number| self.shares.get_mut(&number));
         let partition = partition.filter(|p| p.is_open() && p.is_live(env.replicas)).ok_or(lost)?;
         let renews = acks.iter().any(|(_, ack)| *ack == Ack::Renew);
         if renews && !config.may_renew {

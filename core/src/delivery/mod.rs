@@ -117,7 +117,7 @@ pub(crate) struct Deliveries {
     common: Common,
     sessions: sessions::Sessions,
     /// By their numbers, which are never reused.
-    partitions: BTreeMap<i64, SharePartition>,
+    shares: BTreeMap<i64, SharePartition>,
     by_log: BTreeMap<LogId, BTreeMap<Str, i64>>,
     /// The requests that wait, in the order of their arrival.
     requests: BTreeMap<i64, requests::Pending>,
@@ -181,7 +181,7 @@ impl Deliveries {
             }
             Message::StatusResponse(group, all) => self.statuses.receive(env, &group, all),
             Message::Loaded(tag, _) | Message::Committed(tag) | Message::Refused(tag, _) => {
-                if let Some(partition) = self.partitions.get_mut(&tag.window) {
+                if let Some(partition) = self.shares.get_mut(&tag.window) {
                     partition.on_response(env, &mut self.common, tag.sequence, message);
                     self.woken.insert(tag.window);
                 }
@@ -195,7 +195,7 @@ impl Deliveries {
             let Some(groups) = self.by_log.get(&log) else { continue };
             let epoch = env.replicas.partitions.get(&log).and_then(|partition| partition.leads());
             let cares = |number: &&i64| {
-                let partition = &self.partitions[*number];
+                let partition = &self.shares[*number];
                 !partition.waiters.is_empty() || epoch != Some(partition.epoch)
             };
             self.woken.extend(groups.values().filter(cares));
@@ -228,7 +228,7 @@ impl Deliveries {
 
     /// Advances a partition, or removes it.
     fn attend(&mut self, env: &mut Env<'_, '_>, number: i64, wakes_waiters: bool) {
-        let Some(partition) = self.partitions.get_mut(&number) else { return };
+        let Some(partition) = self.shares.get_mut(&number) else { return };
         let is_live = partition.is_live(env.replicas);
         if is_live {
             partition.advance(env, &mut self.common);
@@ -249,7 +249,7 @@ impl Deliveries {
 
     /// Removes a partition. Its waiters, woken by the caller, find it missing.
     fn remove(&mut self, number: i64) {
-        let mut partition = self.partitions.remove(&number).expect("the caller has seen it");
+        let mut partition = self.shares.remove(&number).expect("the caller has seen it");
         self.common.charge(&mut partition.memory, 0);
         self.common.pieces.forget(number);
         let groups = self.by_log.get_mut(&partition.key.log).expect("it was indexed");

@@ -152,7 +152,7 @@ impl Deliveries {
     pub fn on_read(&mut self, env: &mut Env<'_, '_>, number: i64, result: DiskResult) {
         let pieces = &mut self.common.pieces;
         let read = pieces.reading.remove(&number);
-        let partition = self.partitions.get_mut(&number).filter(|p| p.is_live(env.replicas));
+        let partition = self.shares.get_mut(&number).filter(|p| p.is_live(env.replicas));
         match (partition, read) {
             (Some(partition), Some(mut read)) => {
                 let ticket = Ticket::Share(number);

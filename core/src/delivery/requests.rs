@@ -87,7 +87,7 @@ pub(super) fn led_log(env: &Env<'_, '_>, key: PartitionKey) -> Result<(LogId, Ep
 impl Deliveries {
     /// The topics of a session, with repetitions.
     pub fn session_topics(&mut self, key: &SessionKey) -> Vec<Uuid> {
-        let partitions = self.sessions.get_mut(key).into_iter().flat_map(|s| s.partitions.keys());
+        let partitions = self.sessions.get_mut(key).into_iter().flat_map(|s| s.entries.keys());
         partitions.map(|(topic, _)| *topic).collect()
     }
 
@@ -144,7 +144,7 @@ impl Deliveries {
         let Some(mut pending) = self.requests.remove(&number) else { return };
         self.timers.remove(&(pending.due, Due::Request(number)));
         for watched in pending.watched.drain(..) {
-            let Some(partition) = self.partitions.get_mut(&watched) else { continue };
+            let Some(partition) = self.shares.get_mut(&watched) else { continue };
             partition.waiters.remove(&number);
             self.woken.extend((!partition.is_needed()).then_some(watched));
         }
@@ -192,7 +192,7 @@ impl Deliveries {
             return Some(Served::after(needs, response::build(env, to, config.lock_ms, results)));
         };
         for watched in &pending.watched {
-            self.partitions.get_mut(watched).expect("just seen").waiters.insert(number);
+            self.shares.get_mut(watched).expect("just seen").waiters.insert(number);
         }
         pending.due = due;
         self.timers.insert((due, Due::Request(number)));
@@ -204,12 +204,12 @@ impl Deliveries {
     fn check_acks(&mut self, now: Mono, pending: &mut Pending) {
         for (key, outcome) in &mut pending.acks {
             let Outcome::Applied { partition, version } = *outcome else { continue };
-            *outcome = Outcome::Done(match self.partitions.get(&partition) {
+            *outcome = Outcome::Done(match self.shares.get(&partition) {
                 Some(found) if found.window.committed() >= version => Ok(()),
                 None => Err(Failure::NotLeader),
                 Some(_) if pending.acks_due <= now => {
                     let session = self.sessions.get_mut(&pending.session);
-                    if let Some(entry) = session.and_then(|s| s.partitions.get_mut(key)) {
+                    if let Some(entry) = session.and_then(|s| s.entries.get_mut(key)) {
                         entry.timed_out.1 = true;
                     }
                     Err(Failure::TimedOut)
@@ -232,7 +232,7 @@ impl Deliveries {
     ) -> Results {
         let session = self.sessions.get_mut(&pending.session).expect("the caller has seen it");
         let (holder, served) = (session.holder, session.served);
-        let mut entries = std::mem::take(&mut session.partitions);
+        let mut entries = std::mem::take(&mut session.entries);
         let (mut results, mut ready) = (Results::default(), Vec::new());
         for (key, entry) in entries.iter_mut().filter(|(_, entry)| entry.is_fetched) {
             let attached = check_access(&pending.denied, *key)
@@ -248,16 +248,15 @@ impl Deliveries {
         let first = ready.partition_point(|(key, _)| Some(*key) <= served);
         ready.rotate_left(first);
         let is_over = limits.deadline <= env.now() || results.is_urgent();
-        let available = |(_, number): &(_, i64)| {
-            self.partitions[number].available(env, config, limits.bytes_min)
-        };
+        let available =
+            |(_, number): &(_, i64)| self.shares[number].available(env, config, limits.bytes_min);
         let has_enough = limits.bytes_min <= 1
             || is_over
             || ready.iter().map(available).sum::<u64>() >= limits.bytes_min;
         let last =
             has_enough.then(|| self.acquire(env, (holder, limits), config, &ready, &mut results));
         let session = self.sessions.get_mut(&pending.session).expect("seen above");
-        (session.partitions, session.served) = (entries, last.flatten().or(served));
+        (session.entries, session.served) = (entries, last.flatten().or(served));
         results
     }
 
@@ -283,7 +282,7 @@ impl Deliveries {
             if claim.records_left == 0 {
                 break;
             }
-            let partition = self.partitions.get_mut(number).expect("it is attached");
+            let partition = self.shares.get_mut(number).expect("it is attached");
             let before = (partition.window.version(), partition.deadline());
             let read =
                 partition.acquire(env, &mut self.common, config, &mut claim, &mut bytes_left);
@@ -320,7 +319,7 @@ impl Deliveries {
                 let key = WindowKey { group: group.clone(), partition: key, log };
                 let mut partition = SharePartition::new(number, key, epoch);
                 partition.charge(&mut self.common);
-                self.partitions.insert(number, partition);
+                self.shares.insert(number, partition);
                 self.by_log.entry(log).or_default().insert(group.clone(), number);
                 self.woken.insert(number);
                 number
@@ -328,7 +327,7 @@ impl Deliveries {
         };
         if entry.number != Some(number) {
             *entry = Entry { is_fetched: true, number: Some(number), ..Entry::default() };
-            self.partitions.get_mut(&number).expect("just seen").sessions += 1;
+            self.shares.get_mut(&number).expect("just seen").sessions += 1;
         }
         Ok(number)
     }
@@ -340,7 +339,7 @@ impl Deliveries {
         number: i64,
         entry: &mut Entry,
     ) -> Result<bool, Failure> {
-        let partition = self.partitions.get_mut(&number).expect("it is attached");
+        let partition = self.shares.get_mut(&number).expect("it is attached");
         let refusal = match &partition.phase {
             Phase::Refused(StateError::Capped, _) => Err(Failure::Capped),
             Phase::Refused(..) => Err(Failure::UnknownGroup),

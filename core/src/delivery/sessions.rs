@@ -48,7 +48,7 @@ pub(super) struct Session {
     conn: ConnId,
     /// The epoch of its next request.
     epoch: i32,
-    pub partitions: BTreeMap<PartitionKey, Entry>,
+    pub entries: BTreeMap<PartitionKey, Entry>,
     /// The partition that was served last. The next fetch begins behind it.
     pub served: Option<PartitionKey>,
     /// Its latest request.
@@ -99,7 +99,7 @@ impl Deliveries {
                     holder: Holder(self.common.next_number(env.rng)),
                     conn,
                     epoch,
-                    partitions: BTreeMap::new(),
+                    entries: BTreeMap::new(),
                     served: None,
                     request: 0,
                     memory: 0,
@@ -112,7 +112,7 @@ impl Deliveries {
         let session = all.get_mut(&key).expect("just seen");
         match epoch {
             // The member keeps its locks, as in Kafka.
-            OPENS => session.partitions.values_mut().for_each(|entry| entry.is_fetched = false),
+            OPENS => session.entries.values_mut().for_each(|entry| entry.is_fetched = false),
             CLOSES => {}
             _ if epoch != session.epoch => return Err(SessionError::Epoch),
             _ => {}
@@ -135,19 +135,19 @@ impl Deliveries {
     ) -> Result<(), SessionError> {
         let session = self.sessions.get_mut(key).expect("the request has just used it");
         for partition in added {
-            let entry = session.partitions.entry(*partition).or_default();
+            let entry = session.entries.entry(*partition).or_default();
             if !std::mem::replace(&mut entry.is_fetched, true) {
                 entry.ready_at = None;
             }
         }
         for partition in forgotten {
-            let Some(entry) = session.partitions.get_mut(partition) else { continue };
+            let Some(entry) = session.entries.get_mut(partition) else { continue };
             entry.is_fetched = false;
-            if entry.number.is_none_or(|number| !self.partitions.contains_key(&number)) {
-                session.partitions.remove(partition);
+            if entry.number.is_none_or(|number| !self.shares.contains_key(&number)) {
+                session.entries.remove(partition);
             }
         }
-        let entries = ENTRY_BYTES * session.partitions.len() as u64;
+        let entries = ENTRY_BYTES * session.entries.len() as u64;
         let bytes = SESSION_BYTES + key.0.len() as u64 + entries;
         let has_grown = bytes > session.memory;
         self.common.charge(&mut session.memory, bytes);
@@ -167,8 +167,8 @@ impl Deliveries {
         self.common.charge(&mut session.memory, 0);
         self.woken_requests.insert(session.request);
         let config = env.config(&key.0);
-        for number in session.partitions.values().filter_map(|entry| entry.number) {
-            let Some(partition) = self.partitions.get_mut(&number) else { continue };
+        for number in session.entries.values().filter_map(|entry| entry.number) {
+            let Some(partition) = self.shares.get_mut(&number) else { continue };
             partition.sessions -= 1;
             let rules = partition.rules(env, &config);
             partition.window.release(session.holder, rules, &mut self.common.counts);

@@ -35,7 +35,7 @@ impl Deliveries {
         let partition = replicas.partitions.get(&log).filter(|p| p.leads().is_some())?;
         let number = self.by_log.get(&log).and_then(|groups| groups.get(group));
         let count = |test: fn(Entry) -> bool| {
-            number.map_or(0, |number| self.partitions[number].window.count(test))
+            number.map_or(0, |number| self.shares[number].window.count(test))
         };
         Some(Status {
             log,
@@ -97,7 +97,7 @@ impl Deliveries {
     ) -> impl Iterator<Item = (i64, ShareRow)> + 'a {
         let is_shown =
             |partition: &&SharePartition| partition.is_open() && partition.is_live(replicas);
-        let all = self.partitions.range(after + 1..).map(|(_, partition)| partition);
+        let all = self.shares.range(after + 1..).map(|(_, partition)| partition);
         all.filter(is_shown).map(|SharePartition { number, key, window, .. }| {
             let log = replicas.partition(key.log);
             let row = ShareRow {

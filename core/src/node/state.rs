@@ -21,7 +21,7 @@ use sordini_raft::NodeId;
 impl Node {
     /// The users of the configuration, and the keys that sign tokens.
     pub fn accounts(&self) -> &Accounts {
-        &self.accounts
+        &self.clients.accounts
     }
 
     /// This node's id.

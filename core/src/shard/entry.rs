@@ -135,7 +135,8 @@ impl Shard {
             unreachable!("a token is taken only where one is expected");
         };
         let mechanism = exchange.mechanism();
-        let Node { accounts, confidence, local, replicas, .. } = &mut self.node;
+        let Node { clients, confidence, local, replicas, .. } = &mut self.node;
+        let accounts = &mut clients.accounts;
         let (config, metadata) = (&local.config, &replicas.metadata);
         let listener = (session.listener, config.sasl(session.listener));
         let listener = (listener.0, listener.1.expect("it asks who he is"));

@@ -32,7 +32,8 @@ impl Shard {
     /// Charges whoever asked for the answers that are about to leave.
     pub(super) fn charge(&mut self, now: Now) {
         let windows = self.node.config().quota_windows;
-        let (quotas, meters) = (self.node.replicas.metadata.quotas(), &mut self.node.meters);
+        let (quotas, meters) =
+            (self.node.replicas.metadata.quotas(), &mut self.node.clients.meters);
         if quotas.is_empty() {
             return;
         }
@@ -84,7 +85,8 @@ impl Shard {
     /// Charges the Produce requests of a connection that closes before their responses.
     pub(super) fn charge_unanswered(&mut self, now: Mono, conn: ConnId) {
         let window = self.node.config().quota_windows.requests;
-        let (quotas, meters) = (self.node.replicas.metadata.quotas(), &mut self.node.meters);
+        let (quotas, meters) =
+            (self.node.replicas.metadata.quotas(), &mut self.node.clients.meters);
         let session = &self.sessions[&conn];
         let client = Client { user: &session.principal.name, id: &session.client_id };
         if session.listener != ListenerId::OWN
@@ -113,7 +115,8 @@ impl Shard {
     /// earlier ones. Returns whether it does.
     pub(super) fn inherit_debt(&mut self, now: Mono, conn: ConnId, frame: &Bytes) -> bool {
         let window = self.node.config().quota_windows.requests;
-        let (quotas, meters) = (self.node.replicas.metadata.quotas(), &mut self.node.meters);
+        let (quotas, meters) =
+            (self.node.replicas.metadata.quotas(), &mut self.node.clients.meters);
         if quotas.is_empty() {
             return false;
         }
@@ -144,7 +147,8 @@ impl Shard {
     /// later.
     pub(super) fn count_connection(&mut self, now: Now, conn: ConnId) {
         let window = self.node.config().quota_windows.requests;
-        let (quotas, meters) = (self.node.replicas.metadata.quotas(), &mut self.node.meters);
+        let (quotas, meters) =
+            (self.node.replicas.metadata.quotas(), &mut self.node.clients.meters);
         if quotas.is_empty() {
             return;
         }

@@ -50,12 +50,12 @@ pub struct Entry {
     /// Deliveries, including the current one.
     pub count: i16,
     /// The version that must be committed before anything more happens to it; 0 if it is.
-    awaits: u64,
+    needs_commit: u64,
 }
 
 impl Entry {
     pub fn new(state: State, count: i16) -> Entry {
-        Entry { state, count, awaits: 0 }
+        Entry { state, count, needs_commit: 0 }
     }
 
     pub fn is_done(self) -> bool {
@@ -63,7 +63,7 @@ impl Entry {
     }
 
     fn is_deliverable(self) -> bool {
-        self.state == State::Available && self.awaits == 0
+        self.state == State::Available && self.needs_commit == 0
     }
 
     fn is_held_by(self, member: Holder) -> bool {
@@ -194,9 +194,9 @@ impl Window {
     /// A version is committed.
     pub fn commit(&mut self, version: u64) {
         self.committed = version;
-        if self.ranges.iter().any(|(_, entry)| entry.awaits != 0) {
-            self.update(self.start..self.end(), |entry, _| match entry.awaits <= version {
-                true => Entry { awaits: 0, ..entry },
+        if self.ranges.iter().any(|(_, entry)| entry.needs_commit != 0) {
+            self.update(self.start..self.end(), |entry, _| match entry.needs_commit <= version {
+                true => Entry { needs_commit: 0, ..entry },
                 false => entry,
             });
         }
@@ -390,7 +390,7 @@ impl Window {
     /// The ranges that are durably given up and wait for the dead letter queue.
     pub fn dead(&self) -> impl Iterator<Item = (Span, Cause, i16)> + '_ {
         self.ranges().filter_map(|(span, entry)| match entry.state {
-            State::Dead(cause) if entry.awaits == 0 => Some((span, cause, entry.count)),
+            State::Dead(cause) if entry.needs_commit == 0 => Some((span, cause, entry.count)),
             _ => None,
         })
     }
@@ -481,7 +481,7 @@ fn released(
     counts: &mut ShareCounts,
 ) -> Entry {
     if entry.count < rules.attempts_max {
-        return Entry { state: State::Available, awaits: version, ..entry };
+        return Entry { state: State::Available, needs_commit: version, ..entry };
     }
     counts.exhausted += records;
     given_up(entry, Cause::Exhausted, version, rules)
@@ -489,7 +489,7 @@ fn released(
 
 fn given_up(entry: Entry, cause: Cause, version: u64, rules: Rules) -> Entry {
     match rules.has_dead_letter_queue {
-        true => Entry { state: State::Dead(cause), awaits: version, ..entry },
+        true => Entry { state: State::Dead(cause), needs_commit: version, ..entry },
         false => Entry::new(State::Settled, 0),
     }
 }

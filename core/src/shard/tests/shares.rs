@@ -70,7 +70,7 @@ fn queue(broker: &[(&str, &str)], group: &[(&str, &str)]) -> Rig {
     let mut rig = coordinating(broker);
     rig.create(TOPIC, &[]);
     let mut batch = BatchBuilder::new(Codec::Lz4);
-    (0..10).for_each(|n| batch.push(0, Some(b"key"), Some(&[n]), &[(b"own", None)]));
+    (0..10).for_each(|n| batch.push(rig.now.wall.0, Some(b"key"), Some(&[n]), &[(b"own", None)]));
     assert_eq!(rig.produce(TOPIC, batch.build()), 0);
     let set = [group, &[("share.auto.offset.reset", "earliest")]].concat();
     assert_eq!(configure(&mut rig, (32, GROUP), &set), 0);
