@@ -4,7 +4,9 @@ mod configs;
 pub mod groups;
 mod topics;
 
-pub use configs::{ConfigResource, alter_configs, alter_group_configs, describe_configs};
+pub use configs::{
+    ConfigResource, alter_configs, alter_group_configs, describe_configs, describe_group_configs,
+};
 pub use topics::{describe_topic, describe_topics};
 
 use crate::{Cluster, Connection, Topic, check_code};

@@ -1,5 +1,6 @@
-//! `sordini group`: list, describe, reset and delete groups.
+//! `sordini group`: list, describe, configure, reset and delete groups.
 
+mod config;
 mod describe;
 mod reset;
 mod share;
@@ -27,6 +28,9 @@ pub enum GroupCommand {
     /// Show offsets, lag and member assignments
     #[command(after_help = DESCRIBE_EXAMPLES)]
     Describe(describe::DescribeArgs),
+    /// Show or change a group's configs
+    #[command(after_help = CONFIG_EXAMPLES)]
+    Config(config::ConfigArgs),
     /// Reset a group's offsets; only previews the change without --execute
     #[command(after_help = RESET_EXAMPLES)]
     Reset(reset::ResetArgs),
@@ -63,6 +67,7 @@ pub fn run(command: GroupCommand) -> Result<()> {
     match command {
         GroupCommand::List(args) => list(args),
         GroupCommand::Describe(args) => describe::run(args),
+        GroupCommand::Config(args) => config::run(args),
         GroupCommand::Reset(args) => reset::run(args),
         GroupCommand::Delete(args) => delete(args),
     }
@@ -155,6 +160,12 @@ const DESCRIBE_EXAMPLES: &str = "Examples:
 
 The lag is the partition's end offset minus the group's committed offset. In a share group it is
 the number of records that are not yet accepted, rejected or out of delivery attempts.";
+
+const CONFIG_EXAMPLES: &str = "\
+Examples:
+  sordini group config workers
+  sordini group config workers --set share.auto.offset.reset=earliest
+  sordini group config workers --unset errors.deadletterqueue.topic.name";
 
 const RESET_EXAMPLES: &str = "Examples:
   sordini group reset billing --to beginning               preview the change

@@ -143,3 +143,17 @@ fn a_streams_group_is_shown_reset_and_deleted() {
     assert_eq!((&app["type"], &app["partitions"][0]["lag"]), (&json!("streams"), &json!(6)));
     assert_eq!(shell.ok("group delete app"), "deleted group app\n");
 }
+
+#[test]
+fn a_group_is_configured_before_it_exists() {
+    let dir = scratch();
+    let shell = filled(dir.path());
+    let key = "share.auto.offset.reset";
+    let shown = || serde_json::from_str::<Value>(&shell.ok("group config workers --json")).unwrap();
+    assert!(shell.refused(&format!("group config workers --set {key}=first")).contains("earliest"));
+    shell.ok(&format!("group config workers --set {key}=earliest"));
+    assert_eq!(shown()[key], json!({ "value": "earliest", "source": "group" }));
+    assert_eq!(shell.ok("consume jobs --share workers"), lines(0..10));
+    shell.ok(&format!("group config workers --unset {key}"));
+    assert_eq!(shown()[key], json!({ "value": "latest", "source": "broker" }));
+}

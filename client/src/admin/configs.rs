@@ -45,27 +45,8 @@ impl ConfigResource<'_> {
         cluster: &mut Cluster,
         keys: Option<Vec<Str>>,
     ) -> Result<Vec<DescribeConfigsResourceResult>> {
-        let (resource_type, resource_name) = self.type_and_name();
-        let resource = DescribeConfigsResource {
-            resource_type,
-            resource_name,
-            configuration_keys: keys,
-            ..Default::default()
-        };
-        let resources = vec![resource];
-        let request =
-            DescribeConfigsRequest { resources, include_synonyms: true, ..Default::default() };
-        let mut response = match self {
-            ConfigResource::Broker(node) => cluster.broker(node)?.call(&request)?,
-            ConfigResource::Topic(_) | ConfigResource::Cluster => cluster.call(&request)?,
-        };
-        let result = response.results.pop();
-        let result =
-            result.with_context(|| format!("the DescribeConfigs response omits {self}"))?;
-        check_code(result.error_code, result.error_message.as_deref(), || {
-            format!("read the configs of {self}")
-        })?;
-        Ok(result.configs)
+        let node = if let ConfigResource::Broker(node) = self { Some(node) } else { None };
+        describe(cluster, node, (self.type_and_name(), &self), keys)
     }
 
     /// Sets all of these configs or none. A value of `None` restores the default.
@@ -77,6 +58,34 @@ impl ConfigResource<'_> {
     ) -> Result<()> {
         alter(cluster, (self.type_and_name(), &self), configs, validate_only)
     }
+}
+
+/// Asks `node`, or any broker, for the configs of a resource.
+fn describe(
+    cluster: &mut Cluster,
+    node: Option<i32>,
+    ((resource_type, resource_name), shown): ((i8, Str), &dyn fmt::Display),
+    keys: Option<Vec<Str>>,
+) -> Result<Vec<DescribeConfigsResourceResult>> {
+    let resource = DescribeConfigsResource {
+        resource_type,
+        resource_name,
+        configuration_keys: keys,
+        ..Default::default()
+    };
+    let resources = vec![resource];
+    let request =
+        DescribeConfigsRequest { resources, include_synonyms: true, ..Default::default() };
+    let mut response = match node {
+        Some(node) => cluster.broker(node)?.call(&request)?,
+        None => cluster.call(&request)?,
+    };
+    let result = response.results.pop();
+    let result = result.with_context(|| format!("the DescribeConfigs response omits {shown}"))?;
+    check_code(result.error_code, result.error_message.as_deref(), || {
+        format!("read the configs of {shown}")
+    })?;
+    Ok(result.configs)
 }
 
 /// Alters the configs of a resource, given with its description for errors.
@@ -140,4 +149,12 @@ pub fn alter_group_configs<'a>(
     configs: impl Iterator<Item = (&'a str, Option<&'a str>)>,
 ) -> Result<()> {
     alter(cluster, ((RESOURCE_GROUP, group.into()), &format!("the group {group}")), configs, false)
+}
+
+/// Describes all configs of a group, which need not exist.
+pub fn describe_group_configs(
+    cluster: &mut Cluster,
+    group: &str,
+) -> Result<Vec<DescribeConfigsResourceResult>> {
+    describe(cluster, None, ((RESOURCE_GROUP, group.into()), &format!("the group {group}")), None)
 }
