@@ -53,7 +53,7 @@ pub(super) struct DeadLetters {
 
 impl DeadLetters {
     pub fn is_busy(&self) -> bool {
-        matches!(self.progress, Progress::Reading | Progress::Sending(..))
+        !matches!(self.progress, Progress::Idle)
     }
 
     pub fn due(&self) -> Option<Mono> {
@@ -142,6 +142,8 @@ impl SharePartition {
     fn block(&mut self, env: &mut Env<'_, '_>, why: &str) {
         let (now, log) = (env.now(), env.replicas.partition(self.key.log));
         self.dead_letters.progress = Progress::Blocked(now.after_ms(BLOCKED_MS));
+        // There may be no fetch to notice that the group was reset or deleted.
+        self.refresh(now);
         if self.dead_letters.next_warning <= now {
             self.dead_letters.next_warning = now.after_ms(WARNING_MS);
             env.ctx.facts.push(Fact::Warning(format!(

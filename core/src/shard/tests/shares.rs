@@ -236,6 +236,7 @@ fn the_last_attempt_comes_alone_and_then_goes_to_the_dead_letter_queue() {
         assert_eq!(member.fetch(rig, 10), [(offset, offset, 3)]);
         assert_eq!(member.ack(rig, &[(offset, offset, &[verdict])]), 0);
     }
+    member.disconnect(rig);
     assert_eq!(position(rig), (0, 10), "nothing is archived without its letter");
     assert!(rig.warnings.iter().any(|warning| warning.contains("does not exist")));
     rig.create("dlq.jobs", &[("errors.deadletterqueue.group.enable", "true")]);
@@ -255,6 +256,21 @@ fn the_last_attempt_comes_alone_and_then_goes_to_the_dead_letter_queue() {
         "Some([1]) own|jobs|0|1|workers|3|rejected by a consumer",
     ];
     assert_eq!(letters.collect::<Vec<_>>(), expected);
+}
+
+#[test]
+fn blocked_dead_letters_end_with_their_position() {
+    let rig = &mut queue(&[], &[("errors.deadletterqueue.topic.name", "dlq.missing")]);
+    let mut member = Member::new(rig, 2);
+    assert_eq!(member.fetch(rig, 1), [(0, 0, 1)]);
+    assert_eq!(member.ack(rig, &[(0, 0, &[REJECT])]), 0);
+    member.disconnect(rig);
+    assert_eq!(heartbeat(rig, -1).error_code, 0);
+    assert!(rig.shard.snapshot().share_memory > 0);
+    let reset: AlterShareGroupOffsetsResponse = rig.ask(&reset_request(GROUP, TOPIC, 10), 0);
+    assert_eq!(reset.error_code, 0);
+    (0..12).for_each(|_| rig.wait(500));
+    assert_eq!(rig.shard.snapshot().share_memory, 0);
 }
 
 #[test]
