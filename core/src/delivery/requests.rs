@@ -119,13 +119,14 @@ impl Deliveries {
         if epoch == CLOSES {
             self.close_session(env, &session);
         }
+        let wants_records = fetch.is_some_and(|limits| limits.records_max > 0);
         let pending = Pending {
             call,
             listener: env.ctx.request.listener,
             session,
             acks,
             acks_due: env.now().after_ms(env.local.config.groups.share.write_timeout_ms),
-            listed: if epoch == OPENS { added } else { Vec::new() },
+            listed: if epoch == OPENS && wants_records { added } else { Vec::new() },
             denied,
             fetch,
             watched: Vec::new(),

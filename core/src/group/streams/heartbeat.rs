@@ -43,6 +43,9 @@ impl Groups {
                 return Err(rules::wrong_type(id, KIND));
             }
             let twin = check_member(draft, request)?;
+            if let Members::Streams(group) = members {
+                check_tasks(&draft.saved.streams, &group.layout, request)?;
+            }
             let updates = check_updates(draft, client, request, twin.as_ref())?;
             if !matches!(members, Members::Streams(_)) {
                 convert(members, draft);
@@ -110,6 +113,31 @@ fn check_member(draft: &Draft<'_, '_>, request: &Request) -> Result<Option<Str>,
     match sent <= JOINS || sent == current.member_epoch || has_missed() {
         true => Ok(None),
         false => Err(rules::fenced_epoch(sent, current.member_epoch)),
+    }
+}
+
+/// Refuses a task that the topology lacks, unless the member still has it from an earlier one.
+fn check_tasks(saved: &Saved, layout: &Layout, request: &Request) -> Result<(), Refused> {
+    let current = saved.current.get(&request.member_id);
+    let current = current.filter(|current| current.member_epoch == request.member_epoch);
+    let (Some(current), Some(owned)) = (current, owned(request)) else { return Ok(()) };
+    let given = [
+        &current.active_tasks,
+        &current.standby_tasks,
+        &current.active_tasks_pending_revocation,
+        &current.standby_tasks_pending_revocation,
+    ];
+    let given: tasks::Assigned = given.into_iter().flat_map(|ids| tasks::each(ids)).collect();
+    let exists = |(subtopology, partition): &tasks::Task| {
+        layout.tasks.get(subtopology).is_some_and(|(count, _)| (0..*count).contains(partition))
+    };
+    let mut all = owned.active.iter().chain(&owned.standby);
+    match all.find(|task| !given.contains_key(*task) && !exists(task)) {
+        Some((subtopology, partition)) if !layout.tasks.is_empty() => {
+            let why = format!("The topology has no task {subtopology}_{partition}.");
+            Err(Refused::new(Refusal::Invalid, why))
+        }
+        _ => Ok(()),
     }
 }
 
