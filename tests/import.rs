@@ -289,6 +289,7 @@ fn dynamic_configs_are_carried_over_and_everything_else_is_listed() {
         config(4, "4", "log.retention.bytes", "5"),
         config(32, "readers", "consumer.session.timeout.ms", "50000"),
         config(32, "readers", "share.auto.offset.reset", "earliest"),
+        config(32, "readers", "consumer.assignment.interval.ms", "5"),
         config(16, "all", "interval.ms", "1000"),
         config(2, "orders", "remote.storage.enable", "true"),
         told(14, &[&[2], &short("user"), &short("ann"), &[0], &short("odd_rate"), &BYTES, &[0]]),
@@ -306,7 +307,7 @@ fn dynamic_configs_are_carried_over_and_everything_else_is_listed() {
     for expected in [
         "ssl.key.password was skipped",
         "dynamic configs of broker 4 were skipped: log.retention.bytes",
-        "group readers: share.auto.offset.reset=earliest is not supported",
+        "group readers: consumer.assignment.interval.ms=5 is not supported",
         "client metrics subscription all",
         "orders: records that are only in tiered storage",
         "the quota odd_rate of user=ann is not supported",
@@ -327,6 +328,7 @@ fn dynamic_configs_are_carried_over_and_everything_else_is_listed() {
     assert_eq!(shell.ok("consume old").lines().count(), 10);
     assert!(shell.ok("topic describe orders --json").contains("replication.factor"));
     assert!(shell.ok("group describe readers").contains("  105  "));
+    assert!(shell.ok("group config readers").contains("earliest"));
 }
 
 #[test]

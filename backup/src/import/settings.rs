@@ -10,7 +10,9 @@ use sordini_core::config::fate::Verdict;
 use sordini_core::config::table;
 use sordini_core::config::{group, throttle};
 use sordini_core::metadata::settings::Settings;
-use sordini_core::metadata::{Metadata, MetadataRecord, Resource, ResourceKind, is_internal};
+use sordini_core::metadata::{
+    FeatureLevel, Metadata, MetadataRecord, Resource, ResourceKind, is_internal,
+};
 use sordini_core::seam::NodeId;
 
 /// The topic config to which the controller grows a topic as nodes join.
@@ -87,7 +89,7 @@ pub fn enter_cluster(
     }
     if !kafka.tokens.is_empty() {
         let tokens = count(kafka.tokens.len() as u64, "delegation token");
-        notes.push(format!("{tokens}: not supported; skipped"));
+        notes.push(format!("{tokens}: not imported; issue new ones"));
     }
     let own = source.nodes.iter().find(|id| **id == node.0).or(source.nodes.first());
     let own = own.map(ToString::to_string);
@@ -106,7 +108,9 @@ pub fn enter_cluster(
             }
             Some(ResourceKind::Broker) => inherited.extend(settings.clone()),
             Some(ResourceKind::ClientMetrics) => {
-                notes.push(format!("client metrics subscription {name}: not supported; skipped"));
+                notes.push(format!(
+                    "client metrics subscription {name}: not imported; set it again"
+                ));
             }
             _ => notes.push(format!("configs of {name} (type {kind}) were skipped: {keys}")),
         }
@@ -165,7 +169,12 @@ fn enter_group(
     let resource = Resource { kind: ResourceKind::Group, name: name.to_owned() };
     for (key, value) in settings {
         let row = group::row(key).map(|row| row.spec());
+        let is_enabled =
+            key.starts_with("consumer.") || metadata.feature_level() >= FeatureLevel::QUEUES;
         match row.is_some_and(|row| row.parse(value).is_ok()) {
+            true if !is_enabled => {
+                notes.push(format!("group {name}: {key} needs feature level 3 and was skipped"));
+            }
             true => set(metadata, &resource, key, value)?,
             false => {
                 notes.push(format!("group {name}: {key}={value} is not supported and was skipped"));
