@@ -64,6 +64,7 @@ mod schema_languages;
 mod schema_workers;
 mod schemas;
 mod secured_cluster;
+mod secured_queues;
 mod security;
 mod serve;
 mod share_tools;

@@ -29,6 +29,8 @@ use std::sync::Arc;
 pub struct Security {
     tls: Option<Arc<ClientConfig>>,
     login: Option<(Mechanism, Credentials)>,
+    /// The user name and the password are those of a delegation token.
+    is_delegated: bool,
     /// The value of `bootstrap.servers`, if the properties had one.
     pub brokers: Option<String>,
 }
@@ -79,7 +81,7 @@ impl Security {
         mechanism: Mechanism,
         credentials: Credentials,
     ) -> Security {
-        Security { tls, login: Some((mechanism, credentials)), brokers: None }
+        Security { tls, login: Some((mechanism, credentials)), ..Security::default() }
     }
 
     /// The TLS settings, if any.
@@ -118,6 +120,7 @@ impl Security {
         } else {
             None
         };
+        let mut is_delegated = false;
         let login = if protocol.sasl {
             let named = keys("sasl.mechanism").unwrap_or_default();
             let mechanism = Mechanism::parse(named).with_context(|| {
@@ -134,11 +137,19 @@ impl Security {
                 value.with_context(|| format!("sasl.jaas.config has no {name}"))
             };
             let (user, password) = (option("username")?, option("password")?);
+            is_delegated = option("tokenauth").is_ok_and(|is| is.eq_ignore_ascii_case("true"));
+            let is_scram = matches!(mechanism, Mechanism::Scram(_));
+            ensure!(is_scram || !is_delegated, "tokenauth needs a SCRAM sasl.mechanism");
             Some((mechanism, Credentials::Password { user, password }))
         } else {
             None
         };
-        Ok(Security { tls, login, brokers: keys("bootstrap.servers").map(str::to_owned) })
+        Ok(Security {
+            tls,
+            login,
+            is_delegated,
+            brokers: keys("bootstrap.servers").map(str::to_owned),
+        })
     }
 
     /// Wraps a socket in TLS, if configured.
@@ -181,6 +192,7 @@ impl Security {
         source.context("cannot read /dev/urandom")?;
         let nonce = STANDARD.encode(random);
         let client = Client::new(hash, user, password, &nonce);
+        let client = if self.is_delegated { client.with_token() } else { client };
         let challenge = exchange_token(connection, user, &client.greeting())?;
         let (proof, expected) = client.prove(&challenge)?;
         let last = exchange_token(connection, user, &proof)?;
