@@ -2,10 +2,13 @@
 
 use crate::certificates::path;
 use crate::members::lines;
+use crate::process::until;
 use crate::secured_cluster::SecuredCluster;
+use crate::share_tools::{join, settle, take};
 use crate::shell::{Shell, sordini, text};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use sordini_client::Acknowledgement;
 use sordini_wire::message::create_delegation_token::CreateDelegationTokenRequest;
 use std::fs;
 
@@ -34,4 +37,29 @@ fn a_share_group_continues_after_a_kill_with_a_token_and_after_a_restore() {
     let out = sordini(["restore", &backup, "--data", &restored], "");
     assert!(out.status.success(), "{}", text(&out.stderr));
     assert_eq!(Shell::new(restored.as_ref()).ok("consume jobs --share workers"), lines(6..9));
+}
+
+#[test]
+fn dead_letters_are_written_after_a_restart_without_any_member() {
+    let mut cluster = SecuredCluster::found(|_, _| Vec::new());
+    cluster.ok(1, "topic create jobs --replicas 3", "");
+    cluster.ok(1, "produce jobs", &lines(0..3));
+    let keys = ["topic.name=dlq.jobs", "copy.record.enable=true"];
+    let set = keys.map(|key| format!("--set errors.deadletterqueue.{key}")).join(" ");
+    cluster.ok(1, &format!("group config workers {set}"), "");
+    let mut consumer = join(cluster.client(1), "workers");
+    let records = take(&mut consumer, 3);
+    settle(&mut consumer, &records[..2], Acknowledgement::Reject);
+    settle(&mut consumer, &records[2..], Acknowledgement::Release);
+    consumer.close().expect("it leaves");
+
+    for id in 1..=3 {
+        cluster.kill(id);
+        cluster.restart(id, &[]);
+        cluster.ok(id, "cluster check --wait 60", "");
+    }
+    cluster.ok(2, "topic create dlq.jobs --config errors.deadletterqueue.group.enable=true", "");
+    until("the dead letters", || cluster.ok(2, "consume dlq.jobs", "").starts_with(&lines(0..2)));
+    let shown = cluster.ok(2, "group describe workers --json", "");
+    assert!(shown.contains("\"redelivering\": 1"), "{shown}");
 }

@@ -272,8 +272,9 @@ impl GroupMember {
             Some(ErrorCode::INCONSISTENT_GROUP_PROTOCOL) => {
                 let names = ASSIGNORS.map(Assignor::name).join(" nor ");
                 return Err(error.context(format!(
-                    "the members of {} support neither {names} as assignor; use another group, or \
-                     add one of these to their partition.assignment.strategy",
+                    "the members of {} support neither {names} as assignor, or it is a share or \
+                     streams group; use another group, or add one of these to their \
+                     partition.assignment.strategy",
                     self.group
                 )));
             }

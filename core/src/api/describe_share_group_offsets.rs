@@ -15,7 +15,7 @@ use crate::metadata::Metadata;
 use crate::node::{Node, TurnContext};
 use crate::share::messages::Status;
 use crate::share::stored;
-use crate::share::window::Window;
+use crate::share::window::{State, Window};
 use crate::waits::Served;
 use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::LogId;
@@ -145,7 +145,10 @@ fn partition(window: &Window, status: Option<&Status>, wants_more: bool) -> Resp
     if let Some(status) = status {
         partition.lag = window.lag(status.log_start..status.high_watermark) as i64;
         if wants_more {
-            let counts = [status.acquired, status.retrying].map(u64::to_be_bytes).concat();
+            // The leader knows none while the group has no session there.
+            let stored = window.count(|entry| entry.state == State::Available && entry.count > 0);
+            let counts =
+                [status.acquired, status.retrying.max(stored)].map(u64::to_be_bytes).concat();
             partition.unknown_tags.insert(DELIVERY_TAG, counts.into());
         }
     }

@@ -239,7 +239,10 @@ impl Coordinators {
                 );
                 self.open_groups_if_loaded(replicas, host, ctx, index, loading);
                 if loading == Loading::Idle {
-                    self.with_groups(replicas, host, ctx, index, |groups, turn| groups.tick(turn));
+                    let done = self.with_groups(replicas, host, ctx, index, Groups::tick);
+                    for key in done.into_iter().flat_map(|(reminders, _)| reminders) {
+                        self.remind_leader(replicas, host, ctx, key);
+                    }
                 }
             }
         }

@@ -26,6 +26,23 @@ impl Coordinators {
         }
     }
 
+    /// Tells the leader of a partition that a group's window there has dead letters.
+    pub(super) fn remind_leader(
+        &mut self,
+        replicas: &mut Replicas,
+        host: &mut Host<'_>,
+        ctx: &mut TurnContext<'_>,
+        key: WindowKey,
+    ) {
+        let leader = match host.local.is_clustered() {
+            true => replicas.leader_of(key.log).map(|(node, _)| node),
+            false => Some(host.local.me()),
+        };
+        if let Some(leader) = leader {
+            self.send_share(replicas, host, ctx, leader, Message::Resume(key));
+        }
+    }
+
     /// Sends a response once its needs are met.
     pub(crate) fn respond_share(&mut self, needs: Needs, to: NodeId, message: Message) {
         self.messages.respond(needs, to, Query::Share(message));

@@ -128,7 +128,10 @@ impl SharePartition {
         }
         let Some(topic) = metadata.topic(name) else {
             common.output.extend(settings.creates_queues.then(|| Output::CreateQueue(name.into())));
-            return Err(format!("does not exist yet; create it with {QUEUE_ENABLE}=true"));
+            return Err(match settings.creates_queues {
+                true => "is being created".into(),
+                false => format!("does not exist; create it with {QUEUE_ENABLE}=true"),
+            });
         };
         let config = TopicConfig::resolve(metadata, &env.local.config, name);
         if !config.is_dead_letter_queue {

@@ -179,6 +179,7 @@ impl Deliveries {
                 let response = Message::StatusResponse(group.clone(), all.collect());
                 self.common.output.push(Output::Send(from, response));
             }
+            Message::Resume(key) => self.resume_dead_letters(env, &key),
             Message::StatusResponse(group, all) => self.statuses.receive(env, &group, all),
             Message::Loaded(tag, _) | Message::Committed(tag) | Message::Refused(tag, _) => {
                 if let Some(partition) = self.shares.get_mut(&tag.window) {

@@ -91,6 +91,8 @@ pub(super) struct SharePartition {
     /// When its cached piece of the log is dropped.
     pub piece_until: Option<Mono>,
     pub dead_letters: DeadLetters,
+    /// The coordinator has asked for the load, so it goes on without a session.
+    pub is_resumed: bool,
     /// The sessions that use it.
     pub sessions: usize,
     /// The requests that wait for it.
@@ -116,6 +118,7 @@ impl SharePartition {
             reread_at: None,
             piece_until: None,
             dead_letters: DeadLetters::default(),
+            is_resumed: false,
             sessions: 0,
             waiters: BTreeSet::new(),
             due: None,
@@ -138,6 +141,7 @@ impl SharePartition {
             || !self.waiters.is_empty()
             || self.window.committed() < self.window.version()
             || self.dead_letters.is_busy()
+            || self.is_resumed && matches!(self.phase, Phase::Loading)
     }
 
     pub fn deadline(&self) -> Option<Mono> {

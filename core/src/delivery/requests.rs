@@ -17,7 +17,7 @@ use crate::share::window::{Claim, Holder};
 use crate::waits::Served;
 use sordini_btree::BTreeMap;
 use sordini_log::{Epoch, LogId, Mono};
-use sordini_wire::primitive::Uuid;
+use sordini_wire::primitive::{Str, Uuid};
 
 /// The topics that a client may not read, and whether each exists.
 type Denied = BTreeMap<Uuid, bool>;
@@ -308,29 +308,48 @@ impl Deliveries {
         ((group, _), key): (&SessionKey, PartitionKey),
         entry: &mut Entry,
     ) -> Result<i64, Failure> {
+        let number = self.load(env, group, key)?;
+        if entry.number != Some(number) {
+            *entry = Entry { is_fetched: true, number: Some(number), ..Entry::default() };
+            self.shares.get_mut(&number).expect("just seen").sessions += 1;
+        }
+        Ok(number)
+    }
+
+    /// Loads a window whose dead letters an earlier leader has left.
+    pub(super) fn resume_dead_letters(&mut self, env: &mut Env<'_, '_>, key: &WindowKey) {
+        if env.local.stage == Stage::Serving
+            && let Ok(number) = self.load(env, &key.group, key.partition)
+        {
+            self.shares.get_mut(&number).expect("just seen").is_resumed = true;
+        }
+    }
+
+    /// The number of a share partition, which begins to load if it is new.
+    fn load(
+        &mut self,
+        env: &mut Env<'_, '_>,
+        group: &Str,
+        key: PartitionKey,
+    ) -> Result<i64, Failure> {
         let (log, epoch) = led_log(env, key)?;
         let known = self.by_log.get(&log).and_then(|groups| groups.get(group)).copied();
-        let number = match known {
+        Ok(match known {
             Some(number) => number,
             None if self.common.memory + PARTITION_BYTES > env.local.config.caps.share_bytes => {
                 return Err(Failure::Capped);
             }
             None => {
                 let number = self.common.next_number(env.rng);
-                let key = WindowKey { group: group.clone(), partition: key, log };
+                let key = WindowKey { group: group.detached(), partition: key, log };
                 let mut partition = SharePartition::new(number, key, epoch);
                 partition.charge(&mut self.common);
                 self.shares.insert(number, partition);
-                self.by_log.entry(log).or_default().insert(group.clone(), number);
+                self.by_log.entry(log).or_default().insert(group.detached(), number);
                 self.woken.insert(number);
                 number
             }
-        };
-        if entry.number != Some(number) {
-            *entry = Entry { is_fetched: true, number: Some(number), ..Entry::default() };
-            self.shares.get_mut(&number).expect("just seen").sessions += 1;
-        }
-        Ok(number)
+        })
     }
 
     /// Whether a session may acquire from a share partition now.

@@ -102,7 +102,7 @@ impl Liveness {
             }
             Timer::Duty(id) => self.0.get_mut(&id)?.owes.take_if(|at| *at <= now).map(|_| id),
             // Left from the time when the group had another type.
-            Timer::Join | Timer::Sync | Timer::Promise(_) => None,
+            Timer::Join | Timer::Sync | Timer::Promise(_) | Timer::DeadLetters => None,
         }
     }
 }

@@ -41,6 +41,7 @@ use crate::base::{Call, ConnId};
 use crate::caps::Budget;
 pub use crate::config::group_coordinator as settings;
 use crate::metadata::Metadata;
+use crate::share::messages::WindowKey;
 use crate::txn::Producer;
 use by_topic::ByTopic;
 use classic::Classic;
@@ -457,17 +458,22 @@ impl Groups {
         self.timers.first()
     }
 
-    /// Does what is due.
-    pub fn tick(&mut self, turn: &mut Turn<'_>) {
+    /// Does what is due. Returns the windows whose leaders are to be reminded of dead letters.
+    pub fn tick(&mut self, turn: &mut Turn<'_>) -> Vec<WindowKey> {
+        let mut reminders = Vec::new();
         // What is set now for now has its turn in the next step.
         for (id, timer) in self.timers.due(turn.now.mono) {
             self.with(turn, &id, false, |members, draft| match members {
+                Members::Share(group) if timer == Timer::DeadLetters => {
+                    reminders.extend(group.remind(draft));
+                }
                 Members::Classic(classic) => classic.timer(draft, timer),
                 Members::Consumer(group) => group.timer(draft, timer),
                 Members::Share(group) => group.timer(draft, timer),
                 Members::Streams(group) => group.timer(draft, timer),
             });
         }
+        reminders
     }
 
     /// Forgets a group without members, and its offsets.

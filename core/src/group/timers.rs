@@ -17,6 +17,8 @@ pub(super) enum Timer {
     Duty(Str),
     /// An id was handed out and perhaps not used.
     Promise(Str),
+    /// A share group may have dead letters that no leader is writing.
+    DeadLetters,
 }
 
 /// See the module.

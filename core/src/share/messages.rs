@@ -71,6 +71,8 @@ pub enum Message {
     DeadLetters(Tag, LogId, Bytes),
     StatusRequest(Str, Vec<LogId>),
     StatusResponse(Str, Vec<Status>),
+    /// From the coordinator: this window has dead letters, so it must be loaded.
+    Resume(WindowKey),
 }
 
 // No message has a floating-point field.

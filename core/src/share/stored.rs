@@ -52,6 +52,12 @@ pub fn encode(window: &Window) -> ShareWindowValue {
     ShareWindowValue { start_offset: window.start() as i64, ranges, ..Default::default() }
 }
 
+/// Whether a record has offsets that await their dead letter queue.
+pub fn has_dead_letters(value: &ShareWindowValue) -> bool {
+    let state = |range: &ShareRange| STATES.get(range.state as usize);
+    value.ranges.iter().any(|range| matches!(state(range), Some(State::Dead(_))))
+}
+
 /// The offset behind the last one that a record covers.
 pub fn end(value: &ShareWindowValue) -> i64 {
     value.ranges.iter().fold(value.start_offset, |end, range| end.saturating_add(range.length))

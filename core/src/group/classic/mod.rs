@@ -236,7 +236,7 @@ impl Classic {
             Timer::Sync => self.sync_due(draft),
             Timer::Member(id) => self.member_due(draft, &id),
             Timer::Promise(id) => self.promise_due(draft, &id),
-            Timer::Duty(_) => {} // of the time before the group moved here
+            Timer::Duty(_) | Timer::DeadLetters => {} // of the time before the group moved here
         }
     }
 

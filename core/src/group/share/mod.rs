@@ -16,9 +16,10 @@ use super::stored::Stored;
 use super::timers::Timer;
 use super::{Change as GroupChange, Client, Draft, Groups, Members, Turn};
 use crate::metadata::Metadata;
+use crate::share::stored::has_dead_letters;
 use saved::{Change, Saved};
 use sordini_btree::{BTreeMap, BTreeSet};
-use sordini_log::Offset;
+use sordini_log::{Mono, Offset};
 use sordini_wire::message::share_group_heartbeat::{
     Assignment, ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse, TopicPartitions,
 };
@@ -38,6 +39,8 @@ const FIRST_EPOCH: i32 = 3;
 #[derive(Clone, Debug, Default)]
 pub(super) struct ShareGroup {
     live: Liveness,
+    /// When the leaders are next reminded of dead letters.
+    reminder: Option<Mono>,
     /// The end of the metadata log when the topics were last compared.
     looked_at: Option<Offset>,
     /// The assignment of the current epoch, once it was needed.
@@ -89,6 +92,9 @@ impl ShareGroup {
         for id in ids {
             group.live.insert(&id);
             group.extend_session(draft, &id);
+        }
+        if draft.saved.share.windows.values().any(|window| has_dead_letters(window)) {
+            group.plan_reminder(draft);
         }
         group
     }

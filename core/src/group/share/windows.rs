@@ -8,12 +8,17 @@ use super::{ShareGroup, put};
 use crate::group::consumer::Refused;
 use crate::group::saved::ENTRY_BYTES;
 use crate::group::stored::Stored;
+use crate::group::timers::Timer;
 use crate::group::{Draft, Groups, Members, Refusal, Turn, rules};
 use crate::share::messages::{PartitionKey, StateError, WindowKey};
+use crate::share::stored::has_dead_letters;
 use rand_core::Rng;
 use sordini_mutant::mutant;
 use sordini_wire::primitive::{Str, Uuid};
 use sordini_wire::record::group::ShareWindowValue;
+
+/// The pause between two reminders of dead letters, ms.
+const REMINDER_MS: u64 = 1000;
 
 impl Groups {
     /// Gives a window to the leader that asks. `None` if that has sent a later request since.
@@ -49,7 +54,12 @@ impl Groups {
         key: &WindowKey,
         value: ShareWindowValue,
     ) -> Result<(), StateError> {
-        let done = self.with(turn, &key.group, false, |_, draft| {
+        let done = self.with(turn, &key.group, false, |members, draft| {
+            if let Members::Share(group) = members
+                && has_dead_letters(&value)
+            {
+                group.plan_reminder(draft);
+            }
             let known = draft.saved.share.windows.get(&key.partition).ok_or(StateError::Fenced)?;
             if known.lease != value.lease {
                 return mutant!(Q02, Err(StateError::Fenced), store(draft, key.partition, &value));
@@ -119,6 +129,33 @@ impl Groups {
         for (id, topic) in gone {
             self.with(turn, &id, false, |_, draft| delete_topic(draft, topic));
         }
+    }
+}
+
+impl ShareGroup {
+    pub(super) fn plan_reminder(&mut self, draft: &mut Draft<'_, '_>) {
+        if self.reminder.is_none() {
+            let at = *self.reminder.insert(draft.turn.now.mono.after_ms(REMINDER_MS));
+            draft.set_timer(at, Timer::DeadLetters);
+        }
+    }
+
+    /// The windows with dead letters. A new leader would not load one until a member fetches.
+    pub(in crate::group) fn remind(&mut self, draft: &mut Draft<'_, '_>) -> Vec<WindowKey> {
+        if self.reminder.take_if(|at| *at <= draft.turn.now.mono).is_none() {
+            return Vec::new();
+        }
+        let key = |(&partition, _): (&PartitionKey, _)| {
+            let log =
+                draft.turn.topics.topic_by_id(partition.0.into())?.partition(partition.1)?.log;
+            Some(WindowKey { group: draft.id.clone(), partition, log })
+        };
+        let windows = draft.saved.share.windows.iter();
+        let keys: Vec<_> = windows.filter(|(_, w)| has_dead_letters(w)).filter_map(key).collect();
+        if !keys.is_empty() {
+            self.plan_reminder(draft);
+        }
+        keys
     }
 }
 

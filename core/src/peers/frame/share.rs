@@ -37,6 +37,10 @@ pub(super) fn put(out: &mut BytesMut, message: &Message) {
             out.put_u64(log.0);
             out.put_slice(batch);
         }
+        Message::Resume(key) => {
+            out.put_u8(8);
+            put_key(out, key);
+        }
         Message::StatusRequest(group, logs) => {
             out.put_u8(6);
             put_text(out, group);
@@ -68,6 +72,7 @@ pub(super) fn read(bytes: &mut Bytes) -> Option<Message> {
         5 => Message::DeadLetters(tag(bytes)?, log(bytes)?, std::mem::take(bytes)),
         6 => Message::StatusRequest(name(bytes)?, rest(bytes, log)?),
         7 => Message::StatusResponse(name(bytes)?, rest(bytes, status)?),
+        8 => Message::Resume(key(bytes)?),
         _ => return None,
     })
 }

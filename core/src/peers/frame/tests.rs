@@ -135,7 +135,7 @@ fn all() -> Vec<Frame> {
     bodies.into_iter().map(of_log).chain(rest).chain(shares).collect()
 }
 
-fn share_messages() -> [share::Message; 8] {
+fn share_messages() -> [share::Message; 9] {
     let (log, group) = (LogId(7), Str::from("workers"));
     let tag = share::Tag { window: -5, sequence: 6 };
     let key = share::WindowKey { group: group.clone(), partition: (Uuid([3; 16]), 2), log };
@@ -143,6 +143,7 @@ fn share_messages() -> [share::Message; 8] {
     let status = share::Status { log, log_start: 1, high_watermark: 9, acquired: 3, retrying: 2 };
     let load = share::StateRequest::Load { owner: 2, leader_epoch: 4 };
     [
+        share::Message::Resume(key.clone()),
         share::Message::State(tag, key.clone(), load),
         share::Message::State(tag, key, share::StateRequest::Write(value.clone())),
         share::Message::Loaded(tag, value),
