@@ -98,7 +98,7 @@ pub fn enter_cluster(
     for ((kind, name), settings) in kafka.configs.iter().filter(|(_, set)| !set.is_empty()) {
         let keys = names(settings.keys());
         match ResourceKind::from_code(*kind) {
-            Some(ResourceKind::Group) => enter_group(metadata, name, settings, notes)?,
+            Some(ResourceKind::Group) => enter_group(metadata, (name, settings), is_new, notes)?,
             Some(ResourceKind::Broker) if !name.is_empty() && Some(name) != own.as_ref() => {
                 notes.push(format!("dynamic configs of broker {name} were skipped: {keys}"));
             }
@@ -162,17 +162,17 @@ fn enter_broker(
 
 fn enter_group(
     metadata: &mut Metadata,
-    name: &str,
-    settings: &Settings,
+    (name, settings): (&str, &Settings),
+    is_new: bool,
     notes: &mut Vec<String>,
 ) -> Result<()> {
     let resource = Resource { kind: ResourceKind::Group, name: name.to_owned() };
+    // A new directory gets the latest level afterwards.
+    let has_queues = is_new || metadata.feature_level() >= FeatureLevel::QUEUES;
     for (key, value) in settings {
         let row = group::row(key).map(|row| row.spec());
-        let is_enabled =
-            key.starts_with("consumer.") || metadata.feature_level() >= FeatureLevel::QUEUES;
         match row.is_some_and(|row| row.parse(value).is_ok()) {
-            true if !is_enabled => {
+            true if !has_queues && !key.starts_with("consumer.") => {
                 notes.push(format!("group {name}: {key} needs feature level 3 and was skipped"));
             }
             true => set(metadata, &resource, key, value)?,
