@@ -20,6 +20,7 @@ mod record_id;
 pub mod relaxed;
 pub mod releases;
 pub mod replicas;
+pub mod shares;
 pub mod tables;
 pub mod transactions;
 mod weight;
@@ -256,6 +257,8 @@ pub struct Ledger {
     pub epochs: epochs::Epochs,
     /// What members of groups committed, were told and were given.
     pub groups: groups::Groups,
+    /// What members of share groups acquired and acknowledged.
+    pub shares: shares::Shares,
     /// What readers of compacted logs found.
     pub tables: Vec<tables::KeyRead>,
     /// What the keys of each compacted topic may have come to, by topic and client.

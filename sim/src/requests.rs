@@ -36,6 +36,10 @@ const ONE_TOPIC: &str = "the clients of a load share one topic";
 const ONE_NODE: &str = "the broker decides about replicas";
 const FOR_BROKERS: &str = "only brokers and administrators ask so";
 const NO_SECURITY: &str = "everybody may do everything here; the load rights looks at the rest";
+const ONE_USER: &str = "the tokens load is one user, who owns and renews its tokens";
+const SHARE_ADMIN: &str = "`share_admin` varies them once members have made a group";
+const ONLY_EXTREME: &str = "only `sim requests` varies them";
+const SOURCES: &str = "`share` names several topics when it is given `sources`";
 const WORDS: &str = "words for people";
 const TESTED_BESIDE: &str = "recorded answers of Kafka test it";
 
@@ -250,6 +254,27 @@ pub const REQUESTS: &[Request] = &[
         varied: &[("topics", "topics topics.name topics.count timeout_ms validate_only")],
         fixed: &[(ONE_NODE, "topics.assignments topics.assignments.broker_ids")],
     },
+    Request {
+        api: "CreateDelegationToken",
+        varied: &[("tokens", "max_lifetime_ms")],
+        fixed: &[(ONE_USER, "owner_principal_type owner_principal_name renewers \
+                             renewers.principal_type renewers.principal_name")],
+    },
+    Request {
+        api: "RenewDelegationToken",
+        varied: &[("tokens", "hmac renew_period_ms")],
+        fixed: &[],
+    },
+    Request {
+        api: "ExpireDelegationToken",
+        varied: &[("tokens", "hmac")],
+        fixed: &[("short lifetimes cover a later expiry", "expiry_time_period_ms")],
+    },
+    Request {
+        api: "DescribeDelegationToken",
+        varied: &[],
+        fixed: &[(ONE_USER, "owners owners.principal_type owners.principal_name")],
+    },
     Request { api: "ElectLeaders", varied: &[], fixed: &[(ONE_ELECTION, "election_type topic_partitions topic_partitions.topic topic_partitions.partitions timeout_ms")] },
     Request {
         api: "IncrementalAlterConfigs",
@@ -282,9 +307,124 @@ pub const REQUESTS: &[Request] = &[
         fixed: &[("`monitor` names one group at a time", "group_ids"), (NO_SECURITY, "include_authorized_operations")],
     },
     Request {
+        api: "GetTelemetrySubscriptions",
+        varied: &[],
+        fixed: &[("each request begins a new instance", "client_instance_id")],
+    },
+    Request {
+        api: "PushTelemetry",
+        varied: &[("telemetry", "client_instance_id subscription_id metrics")],
+        fixed: &[(ONLY_EXTREME, "terminating compression_type")],
+    },
+    Request {
         api: "DescribeTopicPartitions",
         varied: &[("look", "response_partition_limit cursor.partition_index")],
         fixed: &[(ONE_TOPIC, "topics topics.name"), ("topics have one page each", "cursor cursor.topic_name")],
+    },
+    Request {
+        api: "ShareGroupHeartbeat",
+        varied: &[("share", "group_id member_id member_epoch")],
+        fixed: &[(SOURCES, "subscribed_topic_names"), (ONLY_EXTREME, "rack_id")],
+    },
+    Request {
+        api: "ShareGroupDescribe",
+        varied: &[],
+        fixed: &[(SHARE_ADMIN, "group_ids"), (NO_SECURITY, "include_authorized_operations")],
+    },
+    Request {
+        api: "ShareFetch",
+        varied: &[("share", "group_id member_id share_session_epoch max_wait_ms min_bytes \
+                             max_bytes max_records batch_size share_acquire_mode is_renew_ack \
+                             topics.topic_id topics.partitions topics.partitions.partition_index \
+                             topics.partitions.acknowledgement_batches \
+                             topics.partitions.acknowledgement_batches.first_offset \
+                             topics.partitions.acknowledgement_batches.last_offset \
+                             topics.partitions.acknowledgement_batches.acknowledge_types \
+                             forgotten_topics_data forgotten_topics_data.topic_id")],
+        fixed: &[
+            (SOURCES, "topics"),
+            ("each forgotten partition has its own entry", "forgotten_topics_data.partitions"),
+        ],
+    },
+    Request {
+        api: "ShareAcknowledge",
+        varied: &[("share", "group_id member_id share_session_epoch is_renew_ack \
+                             topics.topic_id topics.partitions topics.partitions.partition_index \
+                             topics.partitions.acknowledgement_batches \
+                             topics.partitions.acknowledgement_batches.first_offset \
+                             topics.partitions.acknowledgement_batches.last_offset \
+                             topics.partitions.acknowledgement_batches.acknowledge_types")],
+        fixed: &[(SOURCES, "topics")],
+    },
+    Request {
+        api: "StreamsGroupHeartbeat",
+        varied: &[("streams", "group_id member_id member_epoch endpoint_information_epoch \
+                               instance_id rebalance_timeout_ms process_id user_endpoint.port \
+                               active_tasks active_tasks.subtopology_id active_tasks.partitions \
+                               standby_tasks standby_tasks.subtopology_id \
+                               standby_tasks.partitions")],
+        fixed: &[
+            ("all members have the same topology; `sim requests` varies it", "\
+                topology topology.epoch topology.subtopologies \
+                topology.subtopologies.subtopology_id topology.subtopologies.source_topics \
+                topology.subtopologies.source_topic_regex \
+                topology.subtopologies.repartition_sink_topics \
+                topology.subtopologies.state_changelog_topics \
+                topology.subtopologies.state_changelog_topics.name \
+                topology.subtopologies.state_changelog_topics.partitions \
+                topology.subtopologies.state_changelog_topics.replication_factor \
+                topology.subtopologies.state_changelog_topics.topic_configs \
+                topology.subtopologies.state_changelog_topics.topic_configs.key \
+                topology.subtopologies.state_changelog_topics.topic_configs.value \
+                topology.subtopologies.repartition_source_topics \
+                topology.subtopologies.repartition_source_topics.name \
+                topology.subtopologies.repartition_source_topics.partitions \
+                topology.subtopologies.repartition_source_topics.replication_factor \
+                topology.subtopologies.repartition_source_topics.topic_configs \
+                topology.subtopologies.repartition_source_topics.topic_configs.key \
+                topology.subtopologies.repartition_source_topics.topic_configs.value \
+                topology.subtopologies.copartition_groups \
+                topology.subtopologies.copartition_groups.source_topics \
+                topology.subtopologies.copartition_groups.source_topic_regex \
+                topology.subtopologies.copartition_groups.repartition_source_topics"),
+            (ONLY_EXTREME, "rack_id user_endpoint user_endpoint.host shutdown_application \
+                            warmup_tasks warmup_tasks.subtopology_id warmup_tasks.partitions \
+                            client_tags client_tags.key client_tags.value \
+                            task_offsets task_offsets.subtopology_id task_offsets.partition \
+                            task_offsets.offset task_end_offsets task_end_offsets.subtopology_id \
+                            task_end_offsets.partition task_end_offsets.offset"),
+        ],
+    },
+    Request {
+        api: "StreamsGroupDescribe",
+        varied: &[],
+        fixed: &[
+            ("a member has one group", "group_ids"),
+            (NO_SECURITY, "include_authorized_operations"),
+        ],
+    },
+    Request {
+        api: "DescribeShareGroupOffsets",
+        varied: &[],
+        fixed: &[
+            (SHARE_ADMIN, "groups.group_id"),
+            (ONLY_EXTREME, "groups groups.topics groups.topics.topic_name \
+                            groups.topics.partitions"),
+        ],
+    },
+    Request {
+        api: "AlterShareGroupOffsets",
+        varied: &[],
+        fixed: &[
+            (SHARE_ADMIN, "group_id topics.partitions topics.partitions.partition_index \
+                           topics.partitions.start_offset"),
+            (ONE_TOPIC, "topics topics.topic_name"),
+        ],
+    },
+    Request {
+        api: "DeleteShareGroupOffsets",
+        varied: &[],
+        fixed: &[(SHARE_ADMIN, "group_id"), (ONE_TOPIC, "topics topics.topic_name")],
     },
 ];
 

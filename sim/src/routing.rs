@@ -22,6 +22,8 @@ const TRANSACTION: i8 = 1;
 pub enum Destination {
     /// Any broker serves or forwards it.
     Any,
+    /// The broker with this ID, which holds the client's share session.
+    Broker(u32),
     /// The leader of a partition.
     Leader(String, i32),
     /// The partition's preferred read replica if its leader named one (KIP-392), else the leader.
@@ -34,6 +36,7 @@ impl std::fmt::Display for Destination {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Destination::Any => write!(f, "any broker"),
+            Destination::Broker(node) => write!(f, "broker {node}"),
             Destination::Leader(topic, index) => write!(f, "the leader of {topic}-{index}"),
             Destination::ReadReplica(topic, index) => write!(f, "a replica of {topic}-{index}"),
             Destination::Coordinator(_, key) => write!(f, "the coordinator of {key}"),
@@ -54,7 +57,7 @@ impl Destination {
             Ask { asked, frame: wire::framed(request, version, correlation), to: Destination::Any }
         }
         match self {
-            Destination::Any => None,
+            Destination::Any | Destination::Broker(_) => None,
             Destination::Leader(topic, _) | Destination::ReadReplica(topic, _) => {
                 Some(ask(&wire::describe_topic(topic, false), 12, correlation, now))
             }
@@ -96,6 +99,12 @@ fn destination(request: &dyn Any) -> Option<Destination> {
     }
     first_key!(GROUP, groups: api::describe_groups::DescribeGroupsRequest);
     first_key!(GROUP, group_ids: api::consumer_group_describe::ConsumerGroupDescribeRequest);
+    first_key!(GROUP, group_ids: api::share_group_describe::ShareGroupDescribeRequest);
+    first_key!(GROUP, group_ids: api::streams_group_describe::StreamsGroupDescribeRequest);
+    use api::describe_share_group_offsets::DescribeShareGroupOffsetsRequest;
+    if let Some(request) = request.downcast_ref::<DescribeShareGroupOffsetsRequest>() {
+        return Some(Destination::Coordinator(GROUP, request.groups.first()?.group_id.to_string()));
+    }
     first_key!(GROUP, groups_names: api::delete_groups::DeleteGroupsRequest);
     first_key!(TRANSACTION, transactional_ids:
         api::describe_transactions::DescribeTransactionsRequest);
@@ -123,6 +132,10 @@ fn destination(request: &dyn Any) -> Option<Destination> {
     leader!(api::delete_records::DeleteRecordsRequest, topics, name, partitions, partition_index);
     leader!(OffsetForLeaderEpochRequest, topics, topic, partitions, partition);
     coordinator!(GROUP, group_id:
+        api::alter_share_group_offsets::AlterShareGroupOffsetsRequest,
+        api::delete_share_group_offsets::DeleteShareGroupOffsetsRequest,
+        api::share_group_heartbeat::ShareGroupHeartbeatRequest,
+        api::streams_group_heartbeat::StreamsGroupHeartbeatRequest,
         api::consumer_group_heartbeat::ConsumerGroupHeartbeatRequest,
         api::heartbeat::HeartbeatRequest,
         api::join_group::JoinGroupRequest,
@@ -164,6 +177,7 @@ impl Routes {
             Destination::Leader(topic, index) | Destination::ReadReplica(topic, index) => {
                 self.last_leader(topic, *index).filter(|_| self.fresh.contains(topic))
             }
+            Destination::Broker(node) => Some(*node),
             Destination::Any | Destination::Coordinator(..) => None,
         })
     }

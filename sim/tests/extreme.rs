@@ -9,13 +9,10 @@ fn extreme_requests_break_nothing_and_reach_every_api() {
     for seed in 0..24 {
         sum.add(&run(seed).unwrap_or_else(|failure| panic!("seed {seed}: {failure}")));
     }
-    // No node of these clusters is ever gone for good, and delegation tokens are not supported.
+    // No node of these clusters is ever gone for good.
     let mut refused =
         TABLE.iter().map(|api| api.name).filter(|api| !sum.accepted.contains_key(api));
-    assert!(
-        refused.all(|api| api == "UnregisterBroker" || api.ends_with("DelegationToken")),
-        "{sum:?}"
-    );
+    assert!(refused.all(|api| api == "UnregisterBroker"), "{sum:?}");
 }
 
 #[test]

@@ -99,7 +99,6 @@ use sordini_wire::primitive::Reader;
 // Reasons why no workload of the simulator varies a request.
 const RECORDED: &str = "its workload sends one form; recorded responses of Kafka test the others";
 const FOR_OPERATORS: &str = "its workload sends the form that administrators use";
-const NOT_YET: &str = "no workload sends it";
 
 // `row.rs` explains the columns. Versions are those of Kafka 4.3.
 apis! {
@@ -330,28 +329,24 @@ apis! {
         acls: [CreateTokens User],
         errors: [-1, 35, 44, 61, 64, 65, 67],
         secrets: none,
-        no_workload: NOT_YET,
         serve: decoded(create_delegation_token::handle),
     }
     39 RenewDelegationToken in renew_delegation_token, versions 1..=2 {
         acls: [],
         errors: [35, 61, 62, 63, 64, 66],
         secrets: (|r| vec![r.hmac]),
-        no_workload: NOT_YET,
         serve: decoded(renew_delegation_token::handle),
     }
     40 ExpireDelegationToken in expire_delegation_token, versions 1..=2 {
         acls: [],
         errors: [35, 61, 62, 63, 64, 66],
         secrets: (|r| vec![r.hmac]),
-        no_workload: NOT_YET,
         serve: decoded(expire_delegation_token::handle),
     }
     41 DescribeDelegationToken in describe_delegation_token, versions 1..=3 {
         acls: [Describe DelegationToken | DescribeTokens User],
         errors: [35, 61, 64],
         secrets: none,
-        no_workload: NOT_YET,
         serve: decoded(describe_delegation_token::handle),
     }
     42 DeleteGroups in delete_groups, versions 0..=3 {
@@ -491,14 +486,12 @@ apis! {
         acls: [],
         errors: [42, 89],
         secrets: none,
-        no_workload: NOT_YET,
         serve: decoded(get_telemetry_subscriptions::handle),
     }
     72 PushTelemetry in push_telemetry, versions 0..=0 {
         acls: [],
         errors: [42, 76, 87, 89, 117, 118],
         secrets: none,
-        no_workload: NOT_YET,
         serve: decoded(push_telemetry::handle),
     }
     74 ListConfigResources in list_config_resources, versions 0..=1 {
@@ -518,63 +511,54 @@ apis! {
         acls: [Read Group, Describe Topic],
         errors: [14, 15, 16, 18, 25, 29, 30, 35, 42, 44, 69, 81, 110],
         secrets: none,
-        no_workload: NOT_YET,
         serve: decoded(share_group_heartbeat::handle),
     }
     77 ShareGroupDescribe in share_group_describe, versions 1..=1 {
         acls: [Describe Group, Describe Topic],
         errors: [14, 15, 16, 24, 29, 30, 35, 42, 69],
         secrets: none,
-        no_workload: NOT_YET,
         serve: decoded(share_group_describe::handle),
     }
     78 ShareFetch in share_fetch, versions 1..=2 {
         acls: [Read Group, Read Topic],
         errors: [2, 3, 6, 7, 29, 30, 35, 42, 44, 56, 100, 121, 122, 123, 133],
         secrets: none,
-        no_workload: NOT_YET,
         serve: decoded(share_fetch::handle),
     }
     79 ShareAcknowledge in share_acknowledge, versions 1..=2 {
         acls: [Read Group, Read Topic],
         errors: [3, 6, 7, 29, 30, 35, 42, 56, 100, 121, 122, 123],
         secrets: none,
-        no_workload: NOT_YET,
         serve: decoded(share_acknowledge::handle),
     }
     88 StreamsGroupHeartbeat in streams_group_heartbeat, versions 0..=0 {
         acls: [Read Group, Describe Topic, Create Cluster | Create Topic],
         errors: [14, 15, 16, 18, 25, 29, 30, 31, 35, 42, 44, 69, 81, 82, 110, 111, 130, 131, 132],
         secrets: none,
-        no_workload: NOT_YET,
         serve: decoded(streams_group_heartbeat::handle),
     }
     89 StreamsGroupDescribe in streams_group_describe, versions 0..=0 {
         acls: [Describe Group, Describe Topic],
         errors: [14, 15, 16, 24, 29, 30, 35, 42, 69],
         secrets: none,
-        no_workload: NOT_YET,
         serve: decoded(streams_group_describe::handle),
     }
     90 DescribeShareGroupOffsets in describe_share_group_offsets, versions 0..=1 {
         acls: [Describe Group, Describe Topic],
         errors: [14, 15, 16, 24, 29, 30, 35, 42, 69],
         secrets: none,
-        no_workload: NOT_YET,
         serve: decoded(describe_share_group_offsets::handle),
     }
     91 AlterShareGroupOffsets in alter_share_group_offsets, versions 0..=0 {
         acls: [Read Group, Read Topic],
         errors: [3, 14, 15, 16, 18, 24, 29, 30, 35, 42, 44, 56, 68, 69],
         secrets: none,
-        no_workload: NOT_YET,
         serve: decoded(alter_share_group_offsets::handle),
     }
     92 DeleteShareGroupOffsets in delete_share_group_offsets, versions 0..=0 {
         acls: [Delete Group, Read Topic],
         errors: [3, 14, 15, 16, 24, 29, 30, 35, 42, 56, 68, 69],
         secrets: none,
-        no_workload: NOT_YET,
         serve: decoded(delete_share_group_offsets::handle),
     }
 }

@@ -49,6 +49,7 @@ pub enum Purpose {
     Features,
     Moments,
     Journal,
+    Queues,
 }
 
 impl Chance {

@@ -25,6 +25,7 @@ mod recovery_idempotent;
 mod replicas_equal;
 mod resources;
 mod retention;
+mod shares;
 mod transactions;
 
 use crate::failure::Failure;
@@ -97,6 +98,7 @@ pub const CHECKS: &[Check] = &[
     resources::ROW,
     over_budget::ROW,
     reclaimed::ROW,
+    shares::ROW,
 ];
 
 /// What a run fails by besides, while it runs: name, and what is demanded. They have no file: whoever sees it says so.

@@ -44,6 +44,7 @@ fn memory(remains: &Leftovers) -> Result<(), String> {
         ("responses awaiting durability", snapshot.parked),
         ("batches queued for workers", snapshot.queued),
         ("fetches", snapshot.fetches),
+        ("bytes of share sessions and windows", snapshot.share_memory as usize),
         ("lookups", snapshot.lookups),
         ("members awaiting a rebalance", snapshot.members),
         ("reads", snapshot.reads),

@@ -5,6 +5,7 @@ mod compaction;
 mod groups;
 mod restarts;
 mod retention;
+mod shares;
 
 use super::{CHECKS, Check, Looks};
 use crate::ledger::relaxed::Death;

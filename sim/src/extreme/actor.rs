@@ -20,6 +20,12 @@ pub const ADD_OFFSETS_TO_TXN: i16 = 25;
 pub const END_TXN: i16 = 26;
 pub const TXN_OFFSET_COMMIT: i16 = 28;
 pub const CONSUMER_GROUP_HEARTBEAT: i16 = 68;
+pub const GET_TELEMETRY_SUBSCRIPTIONS: i16 = 71;
+pub const PUSH_TELEMETRY: i16 = 72;
+pub const SHARE_GROUP_HEARTBEAT: i16 = 76;
+pub const SHARE_FETCH: i16 = 78;
+pub const SHARE_ACKNOWLEDGE: i16 = 79;
+pub const STREAMS_GROUP_HEARTBEAT: i16 = 88;
 
 /// The tables of an API's request and response.
 pub fn tables(key: i16) -> (&'static Descriptor, &'static Descriptor) {
@@ -46,6 +52,16 @@ pub struct Actor {
     pub sequence: i32,
     /// Id and next epoch of its fetch session.
     pub session: (i32, i32),
+    /// Its member epochs in a share group and in a streams group.
+    pub share_epoch: i32,
+    pub streams_epoch: i32,
+    /// The next epoch of its share session, and the first range that it has last acquired.
+    pub share_session: i32,
+    pub acquired: Option<(i64, i64)>,
+    /// The HMAC of its delegation token.
+    pub token: Bytes,
+    /// The ID of its client metrics subscription.
+    pub subscription: i64,
     /// The API that a real client would use next.
     pub next: Option<i16>,
 }
@@ -60,6 +76,7 @@ pub struct Response {
     numbers: Vec<(&'static str, i64)>,
     /// The client's own member id comes first.
     member_ids: Vec<String>,
+    hmac: Option<Bytes>,
 }
 
 impl Response {
@@ -100,7 +117,7 @@ impl Visitor for Response {
     fn int(&mut self, value: i64) {
         if self.error == 0 && self.field.ends_with("error_code") {
             self.error = value as i16;
-        } else if self.depth == 1 {
+        } else if self.depth == 1 || matches!(self.field, "first_offset" | "last_offset") {
             self.numbers.push((self.field, value));
         }
     }
@@ -111,19 +128,64 @@ impl Visitor for Response {
         }
     }
 
+    fn bytes(&mut self, value: &[u8]) {
+        if self.field == "hmac" {
+            self.hmac = Some(Bytes::copy_from_slice(value));
+        }
+    }
+
     fn begin_array(&mut self, _: usize) {}
     fn end_array(&mut self) {}
     fn null(&mut self) {}
     fn bool(&mut self, _: bool) {}
     fn float(&mut self, _: f64) {}
     fn uuid(&mut self, _: Uuid) {}
-    fn bytes(&mut self, _: &[u8]) {}
     fn records(&mut self, _: &Records) {}
 }
 
 impl Actor {
+    /// The group that it uses with an API. Each type of group has its own ID.
+    pub fn group_for(&self, api: &str) -> String {
+        let letter = if api.contains("Share") { "s" } else { "r" };
+        match api.contains("Share") || api.contains("Streams") {
+            true => format!("{letter}{}", &self.group[1..]),
+            false => self.group.clone(),
+        }
+    }
+
+    /// Takes in a response about share groups, streams groups or telemetry; false for any other.
+    fn learn_queues(&mut self, key: i16, response: &Response) -> bool {
+        let epoch = response.number("member_epoch").unwrap_or(0).max(0) as i32;
+        self.next = match key {
+            SHARE_GROUP_HEARTBEAT => {
+                self.share_epoch = epoch;
+                Some(SHARE_FETCH)
+            }
+            SHARE_FETCH | SHARE_ACKNOWLEDGE => {
+                let is_lost = matches!(response.error, 122 | 123);
+                self.share_session = if is_lost { 0 } else { self.share_session + 1 };
+                self.acquired = response.number("first_offset").zip(response.number("last_offset"));
+                Some(if self.acquired.is_some() { SHARE_ACKNOWLEDGE } else { SHARE_FETCH })
+            }
+            STREAMS_GROUP_HEARTBEAT => {
+                self.streams_epoch = epoch;
+                Some(key)
+            }
+            GET_TELEMETRY_SUBSCRIPTIONS => {
+                self.subscription = response.number("subscription_id").unwrap_or(0);
+                Some(PUSH_TELEMETRY)
+            }
+            _ => return false,
+        };
+        true
+    }
+
     /// Takes in a response.
     pub fn learn(&mut self, key: i16, response: &Response) {
+        if self.learn_queues(key, response) {
+            return;
+        }
+        self.token = response.hmac.clone().unwrap_or_else(|| self.token.clone());
         let error = ErrorCode(response.error);
         let joins = matches!(key, JOIN_GROUP | CONSUMER_GROUP_HEARTBEAT);
         if let Some((own, all)) = response.member_ids.split_first().filter(|_| joins) {

@@ -101,7 +101,7 @@ impl Generator<'_> {
         let is_null = nullable && self.is_extreme() && self.chance.odds(1, 2);
         match kind {
             Type::Nullable(inner @ Type::Struct(_)) if nullable => {
-                let is_there = self.is_extreme();
+                let is_there = self.is_extreme() != self.ordinary.has_struct(at);
                 w.i8(if is_there { 1 } else { -1 });
                 if is_there {
                     self.value(w, inner, at, false, form);
@@ -124,6 +124,11 @@ impl Generator<'_> {
     ) {
         let flexible = form.1;
         match kind {
+            Type::Bool
+                if matches!(at.field, "is_renew_ack" | "terminating" | "shutdown_application") =>
+            {
+                w.bool(self.is_extreme())
+            }
             Type::Bool => {
                 w.bool(self.chance.odds(1, if at.field.ends_with("_only") { 4 } else { 2 }))
             }
@@ -214,6 +219,9 @@ impl Generator<'_> {
             || at.field.contains("producer_id");
         let item = self.item;
         match item {
+            Some(n) if at.parent == "acknowledgement_batches" && at.field.ends_with("offset") => {
+                n as i64
+            }
             Some(n) if is_key && at.parent != "assignments" => n as i64,
             _ if self.is_extreme() => extreme_number(self.chance, usual, bits),
             _ => usual,

@@ -17,6 +17,7 @@ pub mod timing;
 
 use crate::chance::Chance;
 use crate::failure::Failure;
+use crate::load::wire;
 use actor::{Actor, Response};
 use cluster::{Cluster, Received, Setup};
 use generate::{Generator, LONGEST_STRING};
@@ -29,6 +30,9 @@ use sordini_core::node::groups::OFFSETS_TOPIC;
 use sordini_core::node::transactions::TRANSACTION_TOPIC;
 use sordini_core::seam::{ConnId, ListenerId};
 use sordini_log::StorageConfig;
+use sordini_wire::message::incremental_alter_configs::IncrementalAlterConfigsResponse;
+use sordini_wire::message::sasl_authenticate::SaslAuthenticateRequest;
+use sordini_wire::message::sasl_handshake::SaslHandshakeRequest;
 use sordini_wire::primitive::Uuid;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -98,7 +102,10 @@ fn setup(nodes: usize) -> Setup {
             "listener.name.sasl_plaintext.plain.sasl.jaas.config",
             "PlainLoginModule required user_alice=\"secret\";",
         ),
+        ("delegation.token.secret.key", "secret"),
+        ("errors.deadletterqueue.auto.create.topics.enable", "true"),
         ("group.initial.rebalance.delay.ms", "0"),
+        ("group.streams.initial.rebalance.delay.ms", "0"),
         ("offsets.topic.num.partitions", &coordinators),
         ("transaction.state.log.num.partitions", &coordinators),
     ];
@@ -117,6 +124,7 @@ fn draw_setup(chance: &mut Chance) -> Setup {
     let cap = *chance.pick(&["30000", "1000000", "30000000"]);
     set("max.group.state.bytes", cap);
     set("max.transaction.state.bytes", cap);
+    set("max.share.state.bytes", cap);
     set("max.producer.states", chance.pick::<&str>(&["10", "10000"]));
     set("max.incremental.fetch.session.cache.partitions", chance.pick::<&str>(&["5", "10000"]));
     let journal = &mut setup.storage.journal;
@@ -139,6 +147,8 @@ struct Clients {
     waiting: BTreeMap<ConnId, (usize, &'static Row, i16)>,
     /// The SASL connection that has made its handshake.
     greeted: Option<ConnId>,
+    /// By actor: the connection that keeps its share session alive.
+    share_conns: BTreeMap<usize, ConnId>,
     tally: Tally,
     last: (&'static str, i16),
 }
@@ -169,6 +179,7 @@ impl Clients {
             names: names.map(String::from).into(),
             waiting: BTreeMap::new(),
             greeted: None,
+            share_conns: BTreeMap::new(),
             tally: Tally::default(),
             last: ("", 0),
         }
@@ -177,6 +188,7 @@ impl Clients {
     fn live(&mut self) -> Result<(), Failure> {
         self.cluster.prepare(&TOPICS)?;
         self.cluster.serve_bystander(0)?;
+        self.configure()?;
         // Requests about the coordinators' topics may rightly destroy their state.
         let is_audited = self.chance.odds(7, 8);
         if !is_audited {
@@ -196,6 +208,37 @@ impl Clients {
             }
         }
         self.cluster.run(2000)
+    }
+
+    /// Subscribes to client metrics, and has share groups read everything and keep dead letters.
+    fn configure(&mut self) -> Result<(), Failure> {
+        let metrics = [("metrics", "*".into()), ("interval.ms", "100".into())];
+        let mut requests =
+            vec![wire::set_configs((wire::CLIENT_METRICS_RESOURCE, "all"), &metrics)];
+        let mut configs = vec![("share.auto.offset.reset", "earliest".to_owned())];
+        for actor in &self.actors[..2] {
+            let group = actor.group_for("Share");
+            requests.push(wire::set_configs((wire::GROUP_RESOURCE, &group), &configs));
+            configs.push(("errors.deadletterqueue.topic.name", "dlq.all".into()));
+        }
+        for request in &requests {
+            let _: IncrementalAlterConfigsResponse = self.cluster.ask(0, request, 1)?;
+        }
+        Ok(())
+    }
+
+    /// A connection on which alice has logged in, as the token APIs require.
+    fn log_in(&mut self, node: usize) -> Result<ConnId, Failure> {
+        let conn = self.cluster.connect(node, ListenerId(1));
+        let handshake = SaslHandshakeRequest { mechanism: "PLAIN".into(), ..Default::default() };
+        let auth_bytes = b"\0alice\0secret"[..].into();
+        let proof = SaslAuthenticateRequest { auth_bytes, ..Default::default() };
+        for frame in [wire::framed(&handshake, 1, 0), wire::framed(&proof, 2, 0)] {
+            self.cluster.send(conn, &frame[4..]);
+            self.cluster.run(2)?;
+        }
+        self.cluster.received.retain(|(at, _)| *at != conn);
+        Ok(conn)
     }
 
     /// Takes down a coordinator until another has loaded its state, or all nodes.
@@ -222,9 +265,10 @@ impl Clients {
     fn request(&mut self) -> Result<(), Failure> {
         let n = self.chance.index(ACTORS);
         let next = self.actors[n].next.filter(|_| self.chance.odds(2, 3));
-        let key = match self.chance.below(8) {
+        let key = match self.chance.below(12) {
             0 => actor::JOIN_GROUP,
             1 => *self.chance.pick(&[actor::CONSUMER_GROUP_HEARTBEAT, actor::INIT_PRODUCER_ID]),
+            2 => *self.chance.pick(&[actor::SHARE_GROUP_HEARTBEAT, actor::STREAMS_GROUP_HEARTBEAT]),
             _ => self.chance.pick(TABLE).key,
         };
         let key = self.greeted.map(|_| SASL_AUTHENTICATE).or(next).unwrap_or(key);
@@ -232,8 +276,10 @@ impl Clients {
         let (first, last) = (*api.versions.start(), *api.versions.end());
         let version = last - self.chance.below((last - first + 1) as u64) as i16;
         let extremes = *self.chance.pick(&[0, 0, 30, 100, 300]);
-        let request = self.generator(n, extremes).request(api, version);
-        self.send(n, api, version, &request);
+        let mut generator = self.generator(n, extremes);
+        generator.ordinary.mixes = true;
+        let request = generator.request(api, version);
+        self.send(n, api, version, &request)?;
         let pause_ms = if self.chance.odds(1, 50) { 700 } else { self.chance.below(10) };
         self.cluster.run(pause_ms)?;
         self.receive()
@@ -255,12 +301,19 @@ impl Clients {
     }
 
     /// Sends a request to the node that serves it, most of the time.
-    fn send(&mut self, n: usize, api: &'static Row, version: i16, request: &[u8]) -> ConnId {
+    fn send(
+        &mut self,
+        n: usize,
+        api: &'static Row,
+        version: i16,
+        request: &[u8],
+    ) -> Result<ConnId, Failure> {
         let (actor, cluster) = (&self.actors[n], &mut self.cluster);
         let asks = |kind| api.asks.iter().any(|any| any.iter().any(|(_, of)| *of == kind));
-        let is_for_group = asks(Kind::Group) && api.key != actor::ADD_OFFSETS_TO_TXN;
+        let elsewhere = [actor::ADD_OFFSETS_TO_TXN, actor::SHARE_FETCH, actor::SHARE_ACKNOWLEDGE];
+        let is_for_group = asks(Kind::Group) && !elsewhere.contains(&api.key);
         let node = match () {
-            () if is_for_group => cluster.coordinator(OFFSETS_TOPIC, &actor.group),
+            () if is_for_group => cluster.coordinator(OFFSETS_TOPIC, &actor.group_for(api.name)),
             () if asks(Kind::TransactionalId) && api.key != actor::PRODUCE => {
                 cluster.coordinator(TRANSACTION_TOPIC, &actor.transactional_id)
             }
@@ -269,7 +322,12 @@ impl Clients {
         let any = self.chance.index(cluster.len());
         let node = node.filter(|_| self.chance.odds(9, 10)).unwrap_or(any);
         let listener = ListenerId(u16::from(api.key == SASL_HANDSHAKE));
-        let conn = self.greeted.take().unwrap_or_else(|| cluster.connect(node, listener));
+        let conn = match self.greeted.take() {
+            Some(conn) => conn,
+            None if api.name.ends_with("DelegationToken") => self.log_in(node)?,
+            None => cluster.connect(node, listener),
+        };
+        let cluster = &mut self.cluster;
         cluster.send(conn, request);
         self.waiting.insert(conn, (n, api, version));
         if self.waiting.len() > WAITING_MAX {
@@ -279,7 +337,7 @@ impl Clients {
         self.last = (api.name, version);
         self.tally.requests += 1;
         self.tally.bytes += request.len() as u64;
-        conn
+        Ok(conn)
     }
 
     fn receive(&mut self) -> Result<(), Failure> {
@@ -296,6 +354,11 @@ impl Clients {
             }
             match (api.key, version, response.error) {
                 (SASL_HANDSHAKE, 1.., 0) => self.greeted = Some(conn),
+                (actor::SHARE_FETCH | actor::SHARE_ACKNOWLEDGE, ..) => {
+                    if let Some(previous) = self.share_conns.insert(n, conn) {
+                        self.cluster.close(previous);
+                    }
+                }
                 _ => self.cluster.close(conn),
             }
         }

@@ -15,6 +15,7 @@ use sordini_wire::record::write_versioned;
 
 const TOPIC_RESOURCE: i64 = 2;
 const BROKER_RESOURCE: i64 = 4;
+const METRICS_RESOURCE: i64 = 16;
 const GROUP_RESOURCE: i64 = 32;
 
 /// Where a field is.
@@ -32,6 +33,8 @@ pub struct Ordinary<'a> {
     pub actor: &'a Actor,
     pub nodes: u64,
     pub wall_ms: i64,
+    /// Whether a request may name a group of another type, or leave its group.
+    pub mixes: bool,
     /// The resource type and the configuration key that the following fields belong to.
     resource: i64,
     key: Option<&'static Row>,
@@ -39,7 +42,8 @@ pub struct Ordinary<'a> {
 
 impl<'a> Ordinary<'a> {
     pub fn new(actor: &'a Actor, nodes: usize, wall_ms: i64) -> Ordinary<'a> {
-        Ordinary { actor, nodes: nodes as u64, wall_ms, resource: TOPIC_RESOURCE, key: None }
+        let (nodes, resource) = (nodes as u64, TOPIC_RESOURCE);
+        Ordinary { actor, nodes, wall_ms, mixes: false, resource, key: None }
     }
 
     /// `None` is null.
@@ -47,7 +51,25 @@ impl<'a> Ordinary<'a> {
         let actor = self.actor;
         let own = |text: &String| Some(text.clone());
         let choices: &[&str] = match (at.parent, at.field) {
-            (_, "group_id" | "group_ids" | "groups" | "groups_names") => return own(&actor.group),
+            (_, "group_id" | "group_ids" | "groups" | "groups_names") => {
+                // Sometimes the group is of another type.
+                let other = *chance.pick(&["", "Share", "Streams"]);
+                return Some(actor.group_for(if self.mixes && chance.odds(1, 6) {
+                    other
+                } else {
+                    at.api
+                }));
+            }
+            (_, "member_id") if at.api.starts_with("Share") || at.api.starts_with("Streams") => {
+                return Some(actor.transactional_id.trim_start_matches('x').to_owned());
+            }
+            (_, "subtopology_id") => &["0"],
+            (_, "process_id" | "host") if at.api.starts_with("Streams") => &["p0", "p1"],
+            ("state_changelog_topics", "name") => &["changelog"],
+            ("repartition_source_topics", "name") | (_, "repartition_sink_topics") => &["shuffled"],
+            ("topic_configs", "key") => &["cleanup.policy"],
+            ("topic_configs", "value") => &["compact"],
+            (_, "source_topics") => &["t0"],
             (_, "key" | "coordinator_keys") if at.api == "FindCoordinator" => {
                 return own(&actor.group);
             }
@@ -72,7 +94,20 @@ impl<'a> Ordinary<'a> {
             (_, "server_assignor") => &["uniform", "range"],
             ("configs", "name") | (_, "configuration_keys") if self.resource == GROUP_RESOURCE => {
                 self.key = None;
-                &["consumer.session.timeout.ms", "consumer.heartbeat.interval.ms"]
+                &[
+                    "consumer.session.timeout.ms",
+                    "consumer.heartbeat.interval.ms",
+                    "errors.deadletterqueue.topic.name",
+                    "share.auto.offset.reset",
+                    "share.record.lock.duration.ms",
+                    "streams.num.standby.replicas",
+                ]
+            }
+            ("configs", "name") | (_, "configuration_keys")
+                if self.resource == METRICS_RESOURCE =>
+            {
+                self.key = None;
+                &["interval.ms", "match", "metrics"]
             }
             ("configs", "name") | (_, "configuration_keys") => {
                 let rows = if self.resource == BROKER_RESOURCE { BROKER } else { TOPIC };
@@ -85,7 +120,8 @@ impl<'a> Ordinary<'a> {
             (_, "resource_name" | "resource_name_filter") => match self.resource {
                 TOPIC_RESOURCE => return own(&actor.topic),
                 BROKER_RESOURCE => &["", "0"],
-                _ => return own(&actor.group),
+                METRICS_RESOURCE => &["spare"],
+                _ => return Some(actor.group_for(chance.pick::<&str>(&["", "Share", "Streams"]))),
             },
             (_, "principal" | "principal_filter") => &["User:ANONYMOUS", "User:alice", "User:*"],
             (_, "principal_type" | "owner_principal_type") => &["User"],
@@ -100,7 +136,7 @@ impl<'a> Ordinary<'a> {
             (_, "states_filter" | "state_filters") => &["Stable", "Empty", "Ongoing"],
             (_, "feature") => &["sordini.version", "transaction.version"],
             (_, "path") => &["/tmp/kafka-logs"],
-            (_, "types_filter") => &["classic", "consumer"],
+            (_, "types_filter") => &["classic", "consumer", "share", "streams"],
             (_, "topic_name") if at.api == "DescribeQuorum" => &["__cluster_metadata"],
             // Deleting the topic that groups read should be the exception.
             (_, "name" | "topic_names")
@@ -122,7 +158,19 @@ impl<'a> Ordinary<'a> {
         match at.field {
             "generation_id_or_member_epoch" if actor.member.is_empty() => -1,
             "member_epoch" if at.api == "OffsetFetch" => -1,
-            "member_epoch" if chance.odds(1, 10) => *chance.pick(&[0, -1, -2]),
+            "member_epoch" if self.mixes && chance.odds(1, 10) => *chance.pick(&[0, -1, -2]),
+            "member_epoch" if at.api == "ShareGroupHeartbeat" => actor.share_epoch.into(),
+            "member_epoch" if at.api == "StreamsGroupHeartbeat" => actor.streams_epoch.into(),
+            "share_session_epoch" => actor.share_session.into(),
+            "first_offset" => actor.acquired.map_or(0, |(first, _)| first),
+            "last_offset" => actor.acquired.map_or(0, |(_, last)| last),
+            "acknowledge_types" => 1 + chance.below(3) as i64,
+            "share_acquire_mode" => chance.below(2) as i64,
+            "max_records" | "batch_size" => *chance.pick(&[1, 500]),
+            "max_wait_ms" if at.api == "ShareFetch" => 5,
+            "subscription_id" => actor.subscription,
+            "max_lifetime_ms" | "renew_period_ms" | "expiry_time_period_ms" => 60_000,
+            "partitions" if at.parent.ends_with("_topics") && at.api.starts_with("Streams") => 0,
             "generation_id" | "generation_id_or_member_epoch" | "member_epoch" => {
                 actor.generation.into()
             }
@@ -146,7 +194,9 @@ impl<'a> Ordinary<'a> {
             "num_partitions" | "count" | "committed_offset" => 1 + chance.below(6) as i64,
             "resource_type" | "resource_type_filter" => {
                 let group = if at.api.ends_with("Acls") { 3 } else { GROUP_RESOURCE };
+                let rare = if at.api.ends_with("Acls") { 6 } else { METRICS_RESOURCE };
                 self.resource = *chance.pick(&[TOPIC_RESOURCE, BROKER_RESOURCE, group]);
+                self.resource = if self.mixes && chance.odds(1, 4) { rare } else { self.resource };
                 self.resource
             }
             "resource_pattern_type" | "pattern_type_filter" => *chance.pick(&[3, 4]),
@@ -155,7 +205,7 @@ impl<'a> Ordinary<'a> {
             "permission_type" => 3,
             "iterations" => 4096,
             "mechanism" | "endpoint_type" | "upgrade_type" => 1,
-            "max_version_level" => 2,
+            "max_version_level" => 3,
             "resource_types" => *chance.pick(&[TOPIC_RESOURCE, BROKER_RESOURCE, GROUP_RESOURCE]),
             "isolation_level" | "key_type" | "election_type" => chance.below(2) as i64,
             "config_operation" => chance.below(4) as i64,
@@ -170,10 +220,19 @@ impl<'a> Ordinary<'a> {
             ("ConsumerGroupHeartbeat", "topic_partitions")
             | ("CreateTopics", "assignments")
             | (_, "forgotten_topics_data") => Some(0),
-            ("CreatePartitions", "assignments") => None,
+            ("CreatePartitions", "assignments") | (_, "task_offsets" | "task_end_offsets") => None,
+            (_, "acknowledgement_batches") => Some(usize::from(self.actor.acquired.is_some())),
+            (_, "active_tasks" | "standby_tasks" | "warmup_tasks" | "source_topic_regex")
+            | (_, "repartition_sink_topics" | "repartition_source_topics")
+            | (_, "copartition_groups") => Some(0),
             (_, "deletions" | "configs") => Some(chance.index(2)),
             _ => Some(1),
         }
+    }
+
+    /// Whether a nullable struct is present.
+    pub fn has_struct(&self, at: Place) -> bool {
+        at.field == "user_endpoint" || at.field == "topology" && self.actor.streams_epoch == 0
     }
 
     pub fn bytes(&self, at: Place, size: usize) -> Bytes {
@@ -199,6 +258,8 @@ impl<'a> Ordinary<'a> {
                 };
                 write_versioned(&value, 1)
             }
+            "hmac" if size == 0 => self.actor.token.clone(),
+            "metrics" if size == 0 => Bytes::from_static(&[0x0a, 0]),
             "auth_bytes" if size == 0 => Bytes::from_static(b"\0alice\0secret"),
             _ => vec![7; size.max(32)].into(),
         }

@@ -108,7 +108,7 @@ fn measure_one(
         items = items * 19 / 20;
     };
     (clients.cluster.stopwatch, clients.cluster.longest_turn) = (stopwatch, 0);
-    let conn = clients.send(0, api, version, &request);
+    let conn = clients.send(0, api, version, &request)?;
     clients.cluster.run(1000)?;
     let response_bytes = clients.cluster.received.iter().find_map(|received| match received {
         (at, Received::Response(frame)) if *at == conn => Some(frame.len()),
@@ -119,11 +119,14 @@ fn measure_one(
     Ok(Some(Timed { api: api.name, version, shape, items, response_bytes, longest_turn }))
 }
 
-/// Gives the first actor a group with committed offsets and an open transaction.
+/// Gives the first actor a share session, a group with committed offsets and an open transaction.
 fn warm_up(clients: &mut Clients) -> Result<(), Failure> {
     clients.actors[0].topic = "t0".into();
     clients.cluster.prepare(&[("t0", PARTITIONS)])?;
+    clients.configure()?;
     let steps = [
+        (actor::SHARE_GROUP_HEARTBEAT, 1),
+        (actor::SHARE_FETCH, 2),
         (actor::JOIN_GROUP, 3),
         (actor::SYNC_GROUP, 3),
         (actor::OFFSET_COMMIT, 8),
@@ -135,12 +138,12 @@ fn warm_up(clients: &mut Clients) -> Result<(), Failure> {
     for (key, version) in steps {
         let api = api::row(key).expect("a served API");
         let mut generator = clients.generator(0, 0);
-        if matches!(key, actor::OFFSET_COMMIT | actor::ADD_PARTITIONS_TO_TXN) {
+        if matches!(key, actor::OFFSET_COMMIT | actor::ADD_PARTITIONS_TO_TXN | actor::SHARE_FETCH) {
             generator.huge =
                 Some(Huge { array: 1, items: PARTITIONS as usize, fill: Fill::Distinct });
         }
         let request = generator.request(api, version);
-        clients.send(0, api, version, &request);
+        clients.send(0, api, version, &request)?;
         clients.cluster.run(50)?;
         clients.receive()?;
         if !clients.tally.accepted.contains_key(api.name) {

@@ -100,6 +100,10 @@ pub struct Groups {
     pub instances: BTreeMap<(u32, String), Claims>,
     /// Groups for which DeleteGroups was sent. Their generations may start over.
     pub deleted: BTreeSet<u32>,
+    /// Streams groups by ID, with their source topic.
+    pub streams: BTreeMap<String, TopicNo>,
+    /// Those that a classic member has asked to join.
+    pub converted: BTreeSet<u32>,
     /// Whether an expiry pass runs, which also removes empty groups without offsets.
     pub are_swept: bool,
     /// How often one of those two explained an old generation.

@@ -169,6 +169,9 @@ impl Ledger {
 /// Partitions of each of these topics.
 pub const PARTITIONS: i32 = 2;
 
+/// The prefix of the ordinary names.
+pub const RECREATED: &str = "again-";
+
 /// How a name is written.
 pub fn shared_name(name: Name) -> String {
     let longest = |letter: &str| letter.repeat(249);
@@ -178,7 +181,7 @@ pub fn shared_name(name: Name) -> String {
         Some(2) => longest("e"),
         Some(3) => ".edge".into(),
         Some(4) => longest("E"),
-        _ => format!("again-{}", name.1),
+        _ => format!("{RECREATED}{}", name.1),
     }
 }
 

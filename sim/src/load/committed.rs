@@ -3,7 +3,7 @@
 use crate::failure::Failure;
 use crate::ledger::census::CommittedRecord;
 use sordini_btree::BTreeSet;
-use sordini_wire::batch::{Batch, Marker, split};
+use sordini_wire::batch::{Batch, Marker, Record, split};
 use sordini_wire::message::fetch::PartitionData;
 use sordini_wire::primitive::Records;
 
@@ -32,6 +32,22 @@ pub fn committed_records(
     data: &PartitionData,
     floor: &mut i64,
 ) -> Result<Vec<CommittedRecord>, Failure> {
+    let visible = all_records(data, floor)?.into_iter().filter(|(_, is_aborted)| !is_aborted);
+    let named = |(record, _): (Record, bool)| {
+        let value = match record.value.as_deref().map(<[u8]>::as_chunks::<4>) {
+            None => None,
+            Some(([client, number], [])) => {
+                Some((u32::from_be_bytes(*client), u32::from_be_bytes(*number)))
+            }
+            Some(_) => return Err(Failure::new("served_bytes", "a value that no client produced")),
+        };
+        Ok(CommittedRecord { offset: record.offset, key: record.key, value })
+    };
+    visible.map(named).collect()
+}
+
+/// Every record from `floor` on but the markers, and whether it is aborted. Moves `floor` behind.
+pub fn all_records(data: &PartitionData, floor: &mut i64) -> Result<Vec<(Record, bool)>, Failure> {
     let wrong = |what: String| Failure::new("served_bytes", what);
     let bytes = data.records.as_ref().and_then(Records::contiguous).unwrap_or_default();
     let mut aborted: Vec<(i64, i64)> = data
@@ -56,18 +72,11 @@ pub fn committed_records(
             if is_abort(&batch) {
                 passed_by.remove(&batch.producer_id());
             }
-        } else if !passed_by.contains(&batch.producer_id()) {
+        } else {
             for record in records {
                 let record = record.map_err(|e| wrong(e.to_string()))?;
-                let value = match record.value.as_deref().map(<[u8]>::as_chunks::<4>) {
-                    None => None,
-                    Some(([client, number], [])) => {
-                        Some((u32::from_be_bytes(*client), u32::from_be_bytes(*number)))
-                    }
-                    Some(_) => return Err(wrong("a value that no client produced".to_owned())),
-                };
                 if record.offset >= *floor {
-                    found.push(CommittedRecord { offset: record.offset, key: record.key, value });
+                    found.push((record, passed_by.contains(&batch.producer_id())));
                 }
             }
         }

@@ -33,7 +33,7 @@ pub const ROW: Row = Row {
 };
 
 const SESSION_MS: u64 = 500;
-const SETTINGS: &[(&str, &str)] = &[
+pub(super) const SETTINGS: &[(&str, &str)] = &[
     ("listeners", "PLAINTEXT://:9092,SASL_PLAINTEXT://:9093"),
     ("sasl.enabled.mechanisms", "PLAIN,SCRAM-SHA-256"),
     (

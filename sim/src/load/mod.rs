@@ -37,11 +37,16 @@ mod recreate;
 mod resubscribe;
 pub(crate) mod rights;
 mod seek;
+pub(crate) mod share;
+mod share_admin;
 mod single;
 mod spread;
 mod stranger;
+pub(crate) mod streams;
 pub(crate) mod tables;
+mod telemetry;
 mod tenure;
+mod tokens;
 mod topics;
 pub(crate) mod transactional;
 mod transactions;
@@ -59,9 +64,13 @@ use crate::world::client::BACKOFF_MAX;
 use bytes::BytesMut;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::Message;
+use sordini_wire::message::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
+use sordini_wire::message::incremental_alter_configs::IncrementalAlterConfigsResponse;
 use sordini_wire::primitive::Reader;
 use std::fmt;
 use std::sync::Arc;
+
+const INVALID_CONFIG: i16 = ErrorCode::INVALID_CONFIG.0;
 
 /// What a client does.
 pub trait Load: fmt::Debug + Send + Sync {
@@ -273,9 +282,14 @@ pub const LOADS: &[Row] = &[
     resubscribe::ROW,
     rights::ROW,
     seek::ROW,
+    share::ROW,
+    share_admin::ROW,
     spread::ROW,
     stranger::ROW,
+    streams::ROW,
     tables::ROW,
+    telemetry::ROW,
+    tokens::ROW,
     topics::ROW,
     transactions::ROW,
     unclean::ROW,
@@ -381,6 +395,62 @@ impl ClientContext<'_> {
     pub fn is_passing(&self, asked: &Asked, code: i16) -> bool {
         matches!(code, 2 | 5 | 6 | 7 | 14 | 15 | 16 | 19 | 51 | 56 | 88)
             || self.is_retriable(asked, code)
+    }
+
+    /// The meaning of a code that must be 0, or ask for a retry.
+    pub fn outcome(&self, asked: &Asked, code: i16) -> Result<Outcome, Failure> {
+        match code {
+            0 => Ok(Outcome::Success),
+            _ if self.is_passing(asked, code) => Ok(Outcome::Unknown(code)),
+            _ => {
+                let what = format!("{asked:?} returned {}", ErrorCode(code));
+                Err(Failure::new("legal_answers", what))
+            }
+        }
+    }
+
+    /// The same for a request that needs the latest feature level.
+    pub fn outcome_at_latest_level(
+        &mut self,
+        asked: &Asked,
+        code: i16,
+    ) -> Result<Outcome, Failure> {
+        let is_early = code == ErrorCode::UNSUPPORTED_VERSION.0
+            && self.ledger.releases.may_lack_latest(asked.at);
+        if self.ledger.tolerates("a request above the feature level", is_early) {
+            return Ok(Outcome::Refused(code));
+        }
+        if code == 0 && !self.ledger.releases.has_latest {
+            return Err(Failure::new(
+                "levels_kept",
+                format!("{asked:?} was served below its level"),
+            ));
+        }
+        self.outcome(asked, code)
+    }
+
+    /// The outcome of [`wire::set_configs`] for keys of the latest feature level.
+    pub fn configured(&mut self, asked: &Asked, body: &mut Reader) -> Result<Outcome, Failure> {
+        let response: IncrementalAlterConfigsResponse = wire::decoded(body, asked.version)?;
+        match response.responses.first().map_or(-1, |resource| resource.error_code) {
+            0 => Ok(Outcome::Success),
+            INVALID_CONFIG if self.ledger.releases.may_lack_latest(asked.at) => {
+                self.ledger.tolerates("a request above the feature level", true);
+                Ok(Outcome::Refused(INVALID_CONFIG))
+            }
+            code => self.outcome(asked, code),
+        }
+    }
+
+    /// Asks for a group's coordinator, which also has `__consumer_offsets` created.
+    pub fn find_coordinator(&mut self, group: &str) -> Ask {
+        self.ask(&FindCoordinatorRequest { key: group.into(), ..Default::default() }, 3, 0)
+    }
+
+    /// The outcome of that.
+    pub fn found_coordinator(&self, asked: &Asked, body: &mut Reader) -> Result<Outcome, Failure> {
+        let response: FindCoordinatorResponse = wire::decoded(body, asked.version)?;
+        self.outcome(asked, response.error_code)
     }
 
     /// Draws nothing for 0 percent, so that scenarios without a parameter keep their course.

@@ -14,6 +14,9 @@ use sordini_wire::message::fetch::{
     FetchPartition, FetchRequest, FetchResponse, FetchTopic, PartitionData,
 };
 use sordini_wire::message::header::{RequestHeader, ResponseHeader};
+use sordini_wire::message::incremental_alter_configs::{
+    AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
+};
 use sordini_wire::message::init_producer_id::InitProducerIdRequest;
 use sordini_wire::message::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
@@ -105,6 +108,30 @@ pub fn describe_topic(name: &str, creates: bool) -> MetadataRequest {
         allow_auto_topic_creation: creates,
         ..Default::default()
     }
+}
+
+/// The resource type of client metrics subscriptions.
+pub const CLIENT_METRICS_RESOURCE: i8 = 16;
+/// The resource type of groups.
+pub const GROUP_RESOURCE: i8 = 32;
+
+/// Sets keys of a resource, which is given by its type and name.
+pub fn set_configs(
+    (resource_type, name): (i8, &str),
+    configs: &[(&'static str, String)],
+) -> IncrementalAlterConfigsRequest {
+    let config = |(name, value): &(&'static str, String)| AlterableConfig {
+        name: Str::of(name),
+        value: Some(value.as_str().into()),
+        ..Default::default()
+    };
+    let resource = AlterConfigsResource {
+        resource_type,
+        resource_name: name.into(),
+        configs: configs.iter().map(config).collect(),
+        ..Default::default()
+    };
+    IncrementalAlterConfigsRequest { resources: vec![resource], ..Default::default() }
 }
 
 /// How long a broker may take over a batch, ms, if nobody says otherwise.

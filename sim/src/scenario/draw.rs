@@ -8,6 +8,7 @@ use super::Scenario;
 use super::features;
 use super::file_system::{self, DRAWN_HERE};
 use super::focus::Focus;
+use super::queues;
 use super::shape::{DESTRUCTIVE, GARBLED_JOURNAL, Shape};
 use crate::chance::{Chance, Entity, Purpose};
 use crate::fault::target::Trigger;
@@ -80,6 +81,7 @@ fn text(seed: u64) -> String {
     }
     features::draw(seed, &mut out, shape);
     file_system::draw(seed, &mut out, shape);
+    queues::draw(seed, &mut out, shape);
     out
 }
 
@@ -344,7 +346,8 @@ const STATEFUL: &[&str] =
 
 /// Always a producer; every other load in some runs.
 fn loads(chance: &mut Chance, out: &mut String, shape: &Shape) {
-    let is_allowed = |name| shape.allows(name) && !features::DRAWN_HERE.contains(&name);
+    let elsewhere = [features::DRAWN_HERE, queues::DRAWN_HERE].concat();
+    let is_allowed = |name| shape.allows(name) && !elsewhere.contains(&name);
     for row in LOADS.iter().filter(|row| is_allowed(row.name)) {
         let one_in = match row.name {
             "produce" => 1,

@@ -1,6 +1,6 @@
 //! File systems: the `[disk]` table of a scenario, and what the swarm draws about them.
 //!
-//! It has its own RNG stream and comes last in a scenario, so it changes no other draw of a seed.
+//! It has its own RNG stream and comes late in a scenario, so it changes no other draw of a seed.
 
 use super::draw::{own, write_fault};
 use super::shape::Shape;

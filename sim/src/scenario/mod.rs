@@ -35,6 +35,7 @@ mod features;
 mod file_system;
 mod focus;
 mod params;
+mod queues;
 mod shape;
 mod sizes;
 mod tool;

@@ -78,6 +78,8 @@ impl World {
         });
         self.ledger.expiry.has_hit_producers = self.ledger.may_have_expired_producers(self.now);
         self.audit_image()?;
+        self.drain_share_groups()?;
+        self.audit_streams_groups()?;
         self.stop_replacing_dead_nodes()?;
         self.come_to_rest()?;
         self.audit_seals()?;
@@ -103,6 +105,7 @@ impl World {
         let scenario = std::sync::Arc::clone(&self.scenario);
         self.marks.count(Mark::TailLost, check::lost_tail(&self.ledger, &views));
         check::all(&scenario.checks, &self.ledger, &views, &mut self.looks)?;
+        self.audit_share_resets()?;
         self.audit_tombstones()
     }
 

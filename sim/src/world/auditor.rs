@@ -33,7 +33,7 @@ impl World {
     fn log_of(&self, to: &Destination) -> Option<LogId> {
         let metadata = self.nodes[self.home(0) as usize].shard.node().metadata();
         let (topic, index) = match to {
-            Destination::Any => return Some(LogId::METADATA),
+            Destination::Any | Destination::Broker(_) => return Some(LogId::METADATA),
             Destination::Leader(topic, index) | Destination::ReadReplica(topic, index) => {
                 (metadata.topic(topic)?, *index)
             }
@@ -44,6 +44,17 @@ impl World {
         };
         let is_damaged = self.ledger.causes.damaged.contains(&(topic.name.to_string(), index));
         Some(topic.partition(index).filter(|_| !is_damaged)?.log)
+    }
+
+    /// The node that serves `to` once all logs have leaders; `None` as for [`World::query`].
+    pub(super) fn server_of(&mut self, to: &Destination) -> Result<Option<u32>, Failure> {
+        self.run_until(PATIENCE, "liveness", "the election of all leaders", World::is_led)?;
+        let node = self.log_of(to).and_then(|log| match self.scenario.cluster {
+            true => self.leader(log).map(|leader| leader.id),
+            false => self.nodes[0].listening.then_some(0),
+        });
+        self.ledger.tolerates("a log that the final audit cannot read", node.is_none());
+        Ok(node)
     }
 
     /// Lets time pass.
@@ -67,15 +78,7 @@ impl World {
         let to = Destination::of(request);
         let end = self.now + PATIENCE + self.ledger.transactions.timeout_ms_max * MS;
         loop {
-            self.run_until(PATIENCE, "liveness", "the election of all leaders", World::is_led)?;
-            let node = self.log_of(&to).and_then(|log| match self.scenario.cluster {
-                true => self.leader(log).map(|leader| leader.id),
-                false => self.nodes[0].listening.then_some(0),
-            });
-            let Some(node) = node else {
-                self.ledger.tolerates("a log that the final audit cannot read", true);
-                return Ok(None);
-            };
+            let Some(node) = self.server_of(&to)? else { return Ok(None) };
             let conn = self.connect(None, node);
             let why = match self.ask(conn, request, version, M::API_KEY) {
                 Ok(mut body) => accept(wire::decoded(&mut body, version)?),

@@ -8,6 +8,7 @@ use crate::load::{Asked, Outcome};
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::Message;
 use sordini_wire::message::fetch::FetchRequest;
+use sordini_wire::message::share_fetch::ShareFetchRequest;
 
 /// No disk of this size fills up in a run.
 const AMPLE_BYTES: u64 = 1 << 30;
@@ -64,7 +65,7 @@ impl World {
         let since = asked.at.saturating_sub(self.ledger.latest(SPACE_RETRY_MS));
         let is_full = self.nodes.iter().any(|node| node.short_of_space_at >= Some(since));
         match asked.key {
-            FetchRequest::API_KEY => self.has_harmed_a_disk(),
+            FetchRequest::API_KEY | ShareFetchRequest::API_KEY => self.has_harmed_a_disk(),
             _ => is_full || self.has_harmed_a_disk(),
         }
     }

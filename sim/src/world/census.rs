@@ -17,10 +17,14 @@ use sordini_wire::message::describe_transactions::{
     DescribeTransactionsRequest, DescribeTransactionsResponse,
 };
 use sordini_wire::message::describe_user_scram_credentials::DescribeUserScramCredentialsResponse;
-use sordini_wire::message::fetch::FetchResponse;
+use sordini_wire::message::fetch::{FetchResponse, PartitionData};
 use sordini_wire::message::list_offsets::ListOffsetsResponse;
 use sordini_wire::message::offset_fetch::OffsetFetchResponse;
 use sordini_wire::primitive::Records;
+use std::ops::Range;
+
+/// The offsets of a partition, and its records.
+type Contents<T> = (Range<i64>, Vec<T>);
 
 const TRANSACTIONS: &str = "transactions";
 const SETTINGS: &str = "metadata_linearizable";
@@ -38,6 +42,7 @@ impl World {
         let taken = (self.audit_logs(&mut census))
             .and_then(|()| self.audit_ids(&mut census))
             .and_then(|()| self.audit_offsets(&mut census))
+            .and_then(|()| self.audit_share_offsets())
             .and_then(|()| self.audit_configs())
             .and_then(|()| self.audit_access());
         self.ledger.censuses.push(census);
@@ -66,8 +71,17 @@ impl World {
         &mut self,
         name: &LogName,
     ) -> Result<Option<CommittedLog>, Failure> {
-        let (topic, partition) = name;
-        let (mut log, mut next) = (CommittedLog::default(), None);
+        let read = self.read_log(name, committed_records)?;
+        Ok(read.map(|(Range { start, end }, records)| CommittedLog { start, end, records }))
+    }
+
+    /// The same as its offsets and what `parse` makes of each response.
+    pub(super) fn read_log<T>(
+        &mut self,
+        (topic, partition): &LogName,
+        parse: fn(&PartitionData, &mut i64) -> Result<Vec<T>, Failure>,
+    ) -> Result<Option<Contents<T>>, Failure> {
+        let (mut log, mut records, mut next) = (0..0, Vec::new(), None);
         loop {
             let Some(at) = next else {
                 let request = wire::list_offsets(topic, &[(*partition, -2)]);
@@ -76,7 +90,7 @@ impl World {
                     require(found.error_code).map(|()| found.offset)
                 })?;
                 let Some(start) = next else { return Ok(None) };
-                log = CommittedLog { start, ..CommittedLog::default() };
+                (log, records) = (start..start, Vec::new());
                 continue;
             };
             let mut request = wire::fetch(topic, *partition, at, 1 << 20, 0);
@@ -101,10 +115,10 @@ impl World {
                 continue;
             };
             let mut floor = at;
-            log.records.extend(committed_records(&data, &mut floor)?);
+            records.extend(parse(&data, &mut floor)?);
             (log.end, next) = (data.high_watermark, Some(floor));
             if floor >= log.end || floor == at {
-                return Ok(Some(log));
+                return Ok(Some((log, records)));
             }
         }
     }

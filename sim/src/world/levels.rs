@@ -9,7 +9,7 @@ use crate::failure::Failure;
 use bytes::Bytes;
 use sordini_btree::BTreeSet;
 use sordini_core::metadata::{FeatureLevel, NodeId};
-use sordini_core::peers::frame::{EXTENSION, Frame};
+use sordini_core::peers::frame::{EXTENSION, Frame, Query};
 use sordini_log::format::section;
 use sordini_log::{LogId, Recovered, Replayed};
 use sordini_wire::batch::{self, Batch};
@@ -79,6 +79,15 @@ impl World {
         if is_level_1 && is_raised {
             return fail(format!("node {id} has stored a higher level"));
         }
+        let releases = &mut self.ledger.releases;
+        releases.has_latest |= node.metadata().drafted_level() == FeatureLevel::LATEST;
+        if machine.listening {
+            releases.note_level(
+                id,
+                node.metadata().feature_level() == FeatureLevel::LATEST,
+                self.now,
+            );
+        }
         let met = self.nodes.iter().filter(|peer| peer.up && self.is_level_1(peer.id));
         let met = met.filter(|peer| {
             let began = node.peers().hello(NodeId(peer.id as i32)).map(|hello| hello.began);
@@ -127,6 +136,7 @@ fn check_frame(frame: &[u8]) -> Result<(), String> {
             batch::split(batches).unwrap_or_default().iter().try_for_each(check_records)
         }
         Ok(Frame::State { log: LogId::METADATA, at: 0, bytes, .. }) => check_snapshot(&bytes),
+        Ok(Frame::Query(Query::Share(_))) => Err("a message about a share group".into()),
         _ => Ok(()),
     }
 }

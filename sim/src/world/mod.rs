@@ -21,6 +21,7 @@
 //! | `held` | what the data directory holds that a run began on |
 //! | `audit` | an auditor who reads everything through the wire |
 //! | `census`, `auditor` | the same for transactions, tables, offsets and settings |
+//! | `share_audit`, `streams_audit` | last members, who must get every record and every task |
 //! | `index_audit` | index files against their segments |
 //! | `idle_audit` | what an idle node must have let go |
 //! | `journal_audit` | seals, and the report of a corrupt commit batch |
@@ -69,7 +70,9 @@ mod replicas;
 mod resizing;
 mod restart_audit;
 pub mod scheduled_crashes;
+mod share_audit;
 pub mod stands;
+mod streams_audit;
 mod strikes;
 pub mod trace;
 pub mod wires;

@@ -1,0 +1,383 @@
+//! Members of a share group (KIP-932): they acquire records, acknowledge them in every way, stall,
+//! vanish and leave.
+//!
+//! The first member configures the group. A member keeps a share session with each leader
+//! ([`session`]), and may go on using it after it has left the group, as a slow client does.
+
+pub(crate) mod requests;
+mod session;
+
+use super::membership::Membership;
+use super::{Ask, Asked, ClientContext, Load, Outcome, Row, unclean, wire};
+use crate::chance::Chance;
+use crate::failure::Failure;
+use crate::heap::{MS, Nanos};
+use crate::ledger::shares::{PartitionKey, Settings, ShareGroup};
+use crate::scenario::{BadInput, Params};
+use session::{Call, Sessions};
+use sordini_btree::{BTreeMap, BTreeSet};
+use sordini_wire::error::ErrorCode;
+use sordini_wire::message::create_topics::CreateTopicsResponse;
+use sordini_wire::message::metadata::MetadataResponse;
+use sordini_wire::message::share_group_heartbeat::ShareGroupHeartbeatResponse;
+use sordini_wire::primitive::Reader;
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+/// Its row.
+pub const ROW: Row = Row {
+    name: "share",
+    about: "share group members that accept, release, reject, renew, stall and vanish",
+    parameters: &[
+        ("group", "0", "group number; its first member's parameters configure it"),
+        ("sources", "", "further topics to read, separated by spaces"),
+        ("reset", "\"earliest\"", "share.auto.offset.reset"),
+        ("read_committed", "false", "share.isolation.level"),
+        ("lock", "\"300ms\"", "share.record.lock.duration.ms"),
+        ("attempts", "5", "share.delivery.count.limit"),
+        ("locks", "100", "share.partition.max.record.locks"),
+        ("dead_letters", "false", "use a dead letter queue"),
+        ("copies", "true", "copy records to the dead letter queue"),
+        ("releases", "15", "percentage of records that are released"),
+        ("breaks", "false", "all members leave regularly, so that offsets can be reset"),
+    ],
+    make,
+    draw,
+};
+
+const SESSION_MS: u64 = 1000;
+const WRITE_TIMEOUT_MS: u64 = 500;
+const SETTINGS: &[(&str, &str)] = &[
+    ("group.share.heartbeat.interval.ms", "200"),
+    ("group.share.min.heartbeat.interval.ms", "1"),
+    ("group.share.min.partition.max.record.locks", "1"),
+    ("group.share.min.record.lock.duration.ms", "1"),
+    ("group.share.min.session.timeout.ms", "1"),
+    ("group.share.session.timeout.ms", "1000"),
+    ("share.coordinator.write.timeout.ms", "500"),
+];
+const HEARTBEAT: Nanos = 200 * MS;
+/// With `breaks`, members are away for the last part of each period.
+const PERIOD: Nanos = 1300 * MS;
+const BREAK: Nanos = 350 * MS;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Step {
+    Configure,
+    CreateQueue,
+    FindCoordinator,
+    Heartbeat,
+    /// Looks up names and leaders, if any are missing.
+    Locate,
+    Call(Call),
+    Leave,
+    /// A last heartbeat, after which the process dies.
+    Vanish,
+}
+
+#[derive(Clone, Debug, Default)]
+struct Member {
+    group: String,
+    /// Without the scenario's topic.
+    settings: Settings,
+    takes_breaks: bool,
+    /// The rest of the current operation.
+    plan: VecDeque<Step>,
+    is_asking: bool,
+    has_coordinator: bool,
+    stalls_until: Nanos,
+    membership: Membership,
+    /// Its earlier member IDs.
+    lives: u32,
+    /// 0 while it is no member.
+    epoch: i32,
+    heartbeat_due: Nanos,
+    assigned: BTreeSet<PartitionKey>,
+    /// The topic name and the leader of each partition.
+    leaders: BTreeMap<PartitionKey, (String, u32)>,
+    sessions: Sessions,
+}
+
+fn make(params: &mut Params<'_>) -> Result<Arc<dyn Load>, BadInput> {
+    let group = format!("share-{}", params.number("group", 0..1000)?.unwrap_or(0));
+    let sources = params.text("sources")?.unwrap_or_default();
+    let settings = Settings {
+        topics: sources.split_whitespace().map(str::to_owned).collect(),
+        reset: params.text("reset")?.unwrap_or_else(|| "earliest".into()),
+        read_committed: params.flag("read_committed")?.unwrap_or(false),
+        lock_ms: params.time("lock")?.unwrap_or(300 * MS) / MS,
+        attempts: params.number("attempts", 2..11)?.unwrap_or(5) as i16,
+        locks: params.number("locks", 1..4001)?.unwrap_or(100),
+        queue: params.flag("dead_letters")?.unwrap_or(false).then(|| format!("dlq.{group}")),
+        copies: params.flag("copies")?.unwrap_or(true),
+    };
+    let sessions = Sessions::new(&group, params.number("releases", 0..101)?.unwrap_or(15));
+    let takes_breaks = params.flag("breaks")?.unwrap_or(false);
+    Ok(Arc::new(Member { group, settings, takes_breaks, sessions, ..Member::default() }))
+}
+
+fn draw(chance: &mut Chance) -> String {
+    let resets = ["earliest", "earliest", "latest", "latest", "by_duration:PT0.2S"];
+    format!(
+        "group = {}\nreset = \"{}\"\nread_committed = {}\nlock = \"{}\"\nattempts = {}\n\
+         locks = {}\ndead_letters = {}\ncopies = {}\nreleases = {}\nbreaks = {}\n",
+        chance.below(3),
+        chance.pick(&resets),
+        chance.odds(1, 2),
+        chance.pick(&["100ms", "300ms", "2s"]),
+        chance.pick(&[2, 3, 5, 10]),
+        chance.pick(&[3, 20, 100, 2000]),
+        chance.odds(1, 3),
+        chance.odds(2, 3),
+        chance.pick(&[5, 15, 50]),
+        chance.odds(1, 3),
+    )
+}
+
+impl Member {
+    fn id(&self, ctx: &ClientContext<'_>) -> String {
+        format!("member-{}-{}", ctx.client, self.lives)
+    }
+
+    fn register(&self, ctx: &mut ClientContext<'_>) {
+        if !ctx.ledger.shares.groups.contains_key(&self.group) {
+            let mut settings = self.settings.clone();
+            settings.topics.insert(0, ctx.topic_name().to_owned());
+            let group = ShareGroup { settings, ..ShareGroup::default() };
+            ctx.ledger.shares.groups.insert(self.group.clone(), group);
+            ctx.ledger.shares.lossy.insert(unclean::TOPIC.into());
+        }
+    }
+
+    fn plan(&mut self, ctx: &mut ClientContext<'_>) -> Vec<Step> {
+        let group = ctx.ledger.share_group(&self.group);
+        let (configured_ms, lock_ms) = (group.configured_ms, group.settings.lock_ms);
+        let lacks_queue = group.settings.queue.is_some() && !group.has_queue;
+        if configured_ms.is_none() || !self.has_coordinator {
+            return vec![Step::FindCoordinator, Step::Configure, Step::Heartbeat];
+        }
+        // Sometimes records are given up before their queue exists.
+        if lacks_queue && ctx.chance.odds(1, 3) {
+            return vec![Step::CreateQueue];
+        }
+        if self.takes_breaks && ctx.now % PERIOD > PERIOD - BREAK {
+            return match ctx.chance.below(6) {
+                0..2 if self.epoch > 0 => vec![Step::Call(Call::Close), Step::Leave],
+                _ if self.epoch > 0 => vec![Step::Leave],
+                0 => vec![Step::Call(Call::Acknowledge)],
+                _ => Vec::new(),
+            };
+        }
+        let call = match ctx.chance.below(64) {
+            _ if !ctx.ledger.has_propagated(configured_ms, ctx.wall_ms) => None,
+            0 if self.epoch > 0 => return vec![Step::Leave],
+            1 => return vec![Step::Vanish],
+            2 | 3 => {
+                self.stalls_until = ctx.now + ctx.chance.below(2 * lock_ms.min(600)) * MS;
+                return Vec::new();
+            }
+            4..6 => Some(Call::Close),
+            6..11 => Some(Call::Renew),
+            11..22 => Some(Call::Acknowledge),
+            _ => Some(Call::Fetch),
+        };
+        let beat = (self.epoch == 0 || ctx.now >= self.heartbeat_due).then_some(Step::Heartbeat);
+        let rest = call.into_iter().flat_map(|call| [Step::Locate, Step::Call(call)]);
+        beat.into_iter().chain(rest).collect()
+    }
+
+    /// `None` if the step has nothing to do.
+    fn request(&mut self, ctx: &mut ClientContext<'_>, step: Step) -> Option<Ask> {
+        let settings = ctx.ledger.share_group(&self.group).settings.clone();
+        Some(match step {
+            Step::FindCoordinator => ctx.find_coordinator(&self.group),
+            Step::Configure if ctx.ledger.share_group(&self.group).configured_ms.is_some() => None?,
+            Step::Configure => ctx.ask(&requests::configure(&self.group, &settings), 1, 0),
+            Step::CreateQueue => ctx.ask(&requests::create_queue(settings.queue.as_ref()?), 7, 0),
+            Step::Heartbeat | Step::Vanish => {
+                if self.epoch == 0 {
+                    self.membership.join(ctx.now);
+                }
+                let says_all = self.epoch == 0 || self.membership.has_lost;
+                let (id, topics) = (self.id(ctx), says_all.then_some(&settings.topics[..]));
+                ctx.ask(&requests::heartbeat(&self.group, &id, self.epoch, topics), 1, 0)
+            }
+            Step::Leave => {
+                let request = requests::heartbeat(&self.group, &self.id(ctx), -1, None);
+                self.restart();
+                ctx.ask(&request, 1, 0)
+            }
+            Step::Locate if self.assigned.iter().all(|key| self.leaders.contains_key(key)) => None?,
+            Step::Locate => ctx.ask(&requests::locate(&settings.topics), 12, 0),
+            Step::Call(call) => {
+                let known = self.leaders.iter().filter(|(key, _)| self.assigned.contains(*key));
+                self.sessions.request(ctx, call, known)?
+            }
+        })
+    }
+
+    /// It goes on under a new member ID.
+    fn restart(&mut self) {
+        (self.lives, self.epoch, self.membership) = (self.lives + 1, 0, Membership::default());
+        self.assigned.clear();
+    }
+
+    fn on_heartbeat(
+        &mut self,
+        ctx: &mut ClientContext<'_>,
+        asked: &Asked,
+        response: ShareGroupHeartbeatResponse,
+    ) -> Result<Outcome, Failure> {
+        let (code, number) = (response.error_code, ctx.ledger.groups.number(&self.group));
+        if matches!(code, 25 | 69 | 110) && self.epoch > 0 {
+            let cause = code == 110 && self.membership.has_lost;
+            let cause =
+                |_: &mut ClientContext<'_>| cause.then_some("a fenced epoch after a lost response");
+            self.membership.evicted(ctx, (asked, code), (number, SESSION_MS), cause)?;
+            self.restart();
+            return Ok(Outcome::Refused(code));
+        }
+        let outcome = ctx.outcome_at_latest_level(asked, code)?;
+        if outcome != Outcome::Success {
+            self.membership.has_lost = true;
+            return Ok(outcome);
+        }
+        (self.epoch, self.heartbeat_due) = (response.member_epoch, ctx.now + HEARTBEAT);
+        self.membership.renew(asked);
+        self.membership.confirm(ctx, asked, number, &self.id(ctx));
+        if let Some(assignment) = response.assignment {
+            let topics = assignment.topic_partitions.iter();
+            let keys = topics.flat_map(|t| t.partitions.iter().map(|index| (t.topic_id.0, *index)));
+            self.assigned = keys.collect();
+        }
+        Ok(outcome)
+    }
+
+    fn on_metadata(&mut self, ctx: &ClientContext<'_>, response: MetadataResponse) {
+        self.leaders.clear();
+        for topic in response.topics {
+            let name = topic.name.as_deref().unwrap_or_default();
+            for partition in topic.partitions.iter().filter(|p| p.leader_id >= 0) {
+                let node = if ctx.ledger.is_cluster { partition.leader_id as u32 } else { 0 };
+                let key = (topic.topic_id.0, partition.partition_index);
+                self.leaders.insert(key, (name.to_owned(), node));
+            }
+        }
+    }
+
+    fn on_response(
+        &mut self,
+        ctx: &mut ClientContext<'_>,
+        step: Step,
+        asked: &Asked,
+        body: &mut Reader,
+    ) -> Result<Outcome, Failure> {
+        match step {
+            Step::FindCoordinator => {
+                let outcome = ctx.found_coordinator(asked, body)?;
+                self.has_coordinator = outcome == Outcome::Success;
+                Ok(outcome)
+            }
+            Step::Configure => {
+                let outcome = ctx.configured(asked, body)?;
+                if outcome == Outcome::Success {
+                    ctx.ledger.share_group(&self.group).configured_ms.get_or_insert(ctx.wall_ms);
+                }
+                Ok(outcome)
+            }
+            Step::CreateQueue => {
+                let response: CreateTopicsResponse = wire::decoded(body, asked.version)?;
+                let code = response.topics.first().map_or(-1, |topic| topic.error_code);
+                let exists = code == 0 || code == ErrorCode::TOPIC_ALREADY_EXISTS.0;
+                ctx.ledger.share_group(&self.group).has_queue |= exists;
+                Ok(if exists { Outcome::Success } else { Outcome::Unknown(code) })
+            }
+            Step::Heartbeat => self.on_heartbeat(ctx, asked, wire::decoded(body, asked.version)?),
+            Step::Vanish => {
+                self.on_heartbeat(ctx, asked, wire::decoded(body, asked.version)?)?;
+                self.restart();
+                Ok(Outcome::Unknown(0))
+            }
+            Step::Leave => {
+                let response: ShareGroupHeartbeatResponse = wire::decoded(body, asked.version)?;
+                match response.error_code {
+                    code @ (25 | 69) => Ok(Outcome::Refused(code)),
+                    code => ctx.outcome_at_latest_level(asked, code),
+                }
+            }
+            Step::Locate => {
+                self.on_metadata(ctx, wire::decoded(body, asked.version)?);
+                Ok(Outcome::Step)
+            }
+            Step::Call(_) => {
+                let outcome = self.sessions.on_response(ctx, asked, body)?;
+                if matches!(outcome, Outcome::Refused(3 | 6 | 100)) {
+                    self.leaders.clear();
+                }
+                Ok(outcome)
+            }
+        }
+    }
+}
+
+impl Load for Member {
+    fn fork(&self) -> Box<dyn Load> {
+        Box::new(self.clone())
+    }
+
+    fn sample(&mut self, ctx: &mut ClientContext<'_>) {
+        if self.plan.is_empty() && ctx.now >= self.stalls_until {
+            self.register(ctx);
+            self.plan = self.plan(ctx).into();
+            ctx.ledger.tally.begun += u64::from(!self.plan.is_empty());
+        }
+    }
+
+    fn send(&mut self, ctx: &mut ClientContext<'_>) -> Option<Ask> {
+        while !self.is_asking {
+            let ask = self.request(ctx, *self.plan.front()?);
+            self.is_asking = ask.is_some();
+            if self.is_asking {
+                return ask;
+            }
+            self.plan.pop_front();
+        }
+        None
+    }
+
+    fn classify(
+        &mut self,
+        ctx: &mut ClientContext<'_>,
+        asked: &Asked,
+        body: &mut Reader,
+    ) -> Result<Outcome, Failure> {
+        self.is_asking = false;
+        let step = self.plan.pop_front().expect("a request was sent");
+        let outcome = self.on_response(ctx, step, asked, body)?;
+        if matches!(outcome, Outcome::Refused(_) | Outcome::Unknown(_)) {
+            self.plan.clear();
+        }
+        Ok(outcome)
+    }
+
+    fn lost(&mut self, ctx: &mut ClientContext<'_>) {
+        if std::mem::take(&mut self.is_asking) {
+            ctx.ledger.tally.unknown += 1;
+            self.membership.has_lost |= self.plan.front() == Some(&Step::Heartbeat);
+            if self.plan.front() == Some(&Step::Vanish) {
+                self.restart();
+            }
+            self.plan.clear();
+        }
+        self.sessions.lost(ctx);
+        self.leaders.clear();
+    }
+
+    fn is_finished(&self) -> bool {
+        self.plan.is_empty()
+    }
+
+    fn settings(&self) -> &'static [(&'static str, &'static str)] {
+        SETTINGS
+    }
+}
