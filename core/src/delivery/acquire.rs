@@ -13,6 +13,9 @@ use sordini_mutant::mutant;
 use sordini_wire::batch::Batch;
 use sordini_wire::primitive::Records;
 
+/// Batches, and the aborted transactions among them.
+type Isolated = (Vec<Batch>, Vec<Aborted>);
+
 impl SharePartition {
     /// Acquires for `claim`, and returns the batches with its records. They are charged to
     /// `bytes_left`, which only the first batch of a response may exceed.
@@ -107,7 +110,7 @@ impl SharePartition {
         common: &mut Common,
         config: &ShareConfig,
         from: Offset,
-    ) -> Result<Option<(Vec<Batch>, Vec<Aborted>)>, Failure> {
+    ) -> Result<Option<Isolated>, Failure> {
         let (log, mut until) = (self.key.log, self.readable_end(env, config));
         if from >= until {
             return Ok(None);

@@ -40,7 +40,7 @@ pub(super) enum Progress {
     /// Their records are being read.
     Reading,
     /// These offsets are being appended to this log.
-    Sending(Retry, LogId, Vec<Span>),
+    Sending(Box<Retry>, LogId, Vec<Span>),
     /// Nothing can be sent before this time.
     Blocked(Mono),
 }
@@ -190,7 +190,7 @@ impl SharePartition {
         }
         let tag = Tag { window: self.number, sequence: common.next_number(env.rng) };
         let message = Message::DeadLetters(tag, queue.log, batch.build_batch().into_bytes());
-        Progress::Sending(Retry::new(tag.sequence, message, RETRY_MS), queue.log, spans)
+        Progress::Sending(Box::new(Retry::new(tag.sequence, message, RETRY_MS)), queue.log, spans)
     }
 
     /// The records of the batch that has `offset`; none if they are gone for good.

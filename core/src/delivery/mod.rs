@@ -131,9 +131,10 @@ pub(crate) struct Deliveries {
 impl Deliveries {
     /// When a turn is wanted.
     pub fn deadline(&self) -> Option<Mono> {
-        let has_work =
-            !(self.woken.is_empty() && self.woken_requests.is_empty() && self.closed.is_empty())
-                || !self.common.output.is_empty();
+        let has_work = !(self.woken.is_empty()
+            && self.woken_requests.is_empty()
+            && self.closed.is_empty()
+            && self.common.output.is_empty());
         has_work.then_some(Mono::default()).or(self.timers.first().map(|(at, _)| *at))
     }
 
