@@ -22,9 +22,11 @@ fn every_message_has_the_versions_of_its_api() {
     for message in MESSAGES.iter().filter(|m| m.api_key >= 0) {
         let api = ApiKey(message.api_key).api().expect("Kafka has it");
         assert!(message.name.starts_with(api.name), "{} {}", message.name, api.name);
+        // Version 1, of Kafka 4.4, is not served.
+        let is_streams = api.name.starts_with("StreamsGroup");
         assert_eq!(
             (&message.versions, message.flexible),
-            (&api.versions, api.flexible),
+            (if is_streams { &(0..=0) } else { &api.versions }, api.flexible),
             "{}",
             api.name
         );

@@ -208,7 +208,7 @@ fn transactions_are_kafkas_bytes() {
 
 #[test]
 fn what_is_not_ours_is_told_by_its_number() {
-    assert_eq!(Key::read(unhex("000b000167")), Ok(Key::Unknown(11)), "a share group");
+    assert_eq!(Key::read(unhex("0063000167")), Ok(Key::Unknown(99)));
     assert_eq!(Key::read(unhex("ffff")), Ok(Key::Unknown(-1)));
     let error = OffsetCommitKey::read_value(unhex("0005")).expect_err("a version of tomorrow");
     assert_eq!(error.to_string(), "OffsetCommitValue v5 at byte 2: expected version 0 to 4");
