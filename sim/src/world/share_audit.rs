@@ -63,6 +63,9 @@ impl World {
                     }
                 })?;
             }
+            if let Some(queue) = &settings.queue {
+                self.await_letters(&name, queue)?;
+            }
             let windows = self.ledger.share_group(&name).windows.iter();
             let logs: Vec<_> = windows.map(|(key, w)| (*key, (w.topic.clone(), key.1))).collect();
             for (key, log) in logs {
@@ -193,6 +196,36 @@ impl World {
         let seen = Progress { asked, answered: self.now, start: 0, queue_end: None };
         found.iter().for_each(|found| requests::record(self.ledger.share_group(name), found, seen));
         Ok(found)
+    }
+
+    /// Confirmed rejects reach the queue although no member fetches any more.
+    fn await_letters(&mut self, name: &str, queue: &str) -> Result<(), Failure> {
+        let end = self.now + PATIENCE;
+        loop {
+            self.read_letters(name, queue.to_owned())?;
+            let letters = self.ledger.share_group(name).letters.take();
+            let (ledger, group) = (&self.ledger, &self.ledger.shares.groups[name]);
+            let Some(letters) = letters.filter(|_| !group.met_defaults) else { return Ok(()) };
+            let topic = &group.settings.topics[0];
+            let is_owed = |ack: &Ack| {
+                ack.verdict == Verdict::Reject
+                    && ack.confirmed.is_some()
+                    && !group.may_be_reset(topic, (ack.of.opened, self.now))
+            };
+            let windows = group.windows.iter().filter(|((_, partition), window)| {
+                window.topic == *topic && !ledger.is_share_damaged(name, topic, *partition)
+            });
+            let mut owed = windows.flat_map(|((_, partition), window)| {
+                let dead = window.records.iter().filter(|(_, h)| h.acks.iter().any(is_owed));
+                dead.map(|(offset, _)| (topic.clone(), *partition, *offset))
+            });
+            let Some(missing) = owed.find(|key| !letters.contains_key(key)) else { return Ok(()) };
+            if self.now > end {
+                let what = format!("{name} sends no dead letter for {missing:?} without a fetch");
+                return Err(Failure::new(CHECK, what));
+            }
+            self.pause(500 * MS)?;
+        }
     }
 
     fn read_letters(&mut self, name: &str, queue: String) -> Result<(), Failure> {
