@@ -81,8 +81,8 @@ impl Coordinators {
             "Fetch" | "OffsetFetch" | "ConsumerGroupHeartbeat" => {
                 100_000 + partitions + coordinated
             }
-            // A type for each offset of the largest window, in many partitions.
-            "ShareFetch" | "ShareAcknowledge" => 200_000 + partitions,
+            // A type for each offset of the largest window, in several partitions.
+            "ShareFetch" | "ShareAcknowledge" => 100_000 + partitions,
             "StreamsGroupHeartbeat" => 100_000 + partitions,
             "FindCoordinator" => 60_000 + coordinated * nodes,
             "CreateTopics" | "CreatePartitions" => 50_000,

@@ -30,14 +30,22 @@ struct Oracle {
     defaults: fn(i16) -> Result<(Bytes, Bytes), String>,
 }
 
-macro_rules! oracles {
-    ($($module:ident: $($name:ident)*;)*) => { vec![$($(
-        Oracle {
+/// `None` for the messages of streams groups, which the other codec lacks.
+macro_rules! oracle {
+    (streams_group_heartbeat $name:ident) => {
+        None
+    };
+    (streams_group_describe $name:ident) => {
+        None
+    };
+    ($module:ident $name:ident) => {
+        Some(Oracle {
             name: stringify!($name),
             versions: theirs::$name::VERSIONS.min..=theirs::$name::VERSIONS.max,
             copy: |bytes, version| {
                 let mut rest = bytes;
-                let message = theirs::$name::decode(&mut rest, version).map_err(|e| e.to_string())?;
+                let message =
+                    theirs::$name::decode(&mut rest, version).map_err(|e| e.to_string())?;
                 if !rest.is_empty() {
                     return Err(format!("{} bytes are left over", rest.len()));
                 }
@@ -47,8 +55,14 @@ macro_rules! oracles {
                 let theirs = encoded(&theirs::$name::default(), version)?;
                 Ok((theirs, $module::$name::default().to_bytes(version)))
             },
-        },
-    )*)*] };
+        })
+    };
+}
+
+macro_rules! oracles {
+    ($($module:ident: $($name:ident)*;)*) => {
+        [$($(oracle!($module $name),)*)*].into_iter().flatten().collect()
+    };
 }
 
 fn encoded(message: &impl Encodable, version: i16) -> Result<Bytes, String> {
@@ -93,7 +107,8 @@ macro_rules! nested {
 fn common() -> Vec<(&'static Descriptor, Oracle, Vec<i16>)> {
     let oracles = oracles();
     let records = |m: &&Descriptor| m.name.ends_with("Key") || m.name.ends_with("Value");
-    let on_the_wire = MESSAGES.iter().filter(|m| !records(m)).count();
+    let is_known = |m: &&Descriptor| !records(m) && !m.name.starts_with("StreamsGroup");
+    let on_the_wire = MESSAGES.iter().filter(is_known).count();
     assert_eq!(oracles.len(), on_the_wire, "every message has an oracle");
     let with_versions = |oracle: Oracle| {
         let message = MESSAGES.iter().find(|m| m.name == oracle.name).expect("it has a table");
