@@ -2,10 +2,13 @@
 
 use super::saved::Saved;
 use crate::metadata::Metadata;
-use sordini_btree::BTreeMap;
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_wire::message::share_group_heartbeat::TopicPartitions;
 use sordini_wire::primitive::Str;
 use std::ops::Range;
+
+/// The most partitions of a topic that a member has beyond need.
+const KEPT_MAX: usize = 32;
 
 /// The partitions of each member.
 pub(super) fn assign(saved: &Saved, metadata: &Metadata) -> BTreeMap<Str, Vec<TopicPartitions>> {
@@ -30,6 +33,26 @@ pub(super) fn assign(saved: &Saved, metadata: &Metadata) -> BTreeMap<Str, Vec<To
     target
 }
 
+/// A member's target, and those of its present partitions that it keeps.
+///
+/// Sharing a partition costs little, whereas Kafka's Java client can drop the acknowledgements for
+/// one that it has just lost. That stalls the partition until their locks expire.
+pub(super) fn keep(
+    target: &[TopicPartitions],
+    present: &[TopicPartitions],
+) -> Vec<TopicPartitions> {
+    let present: BTreeMap<_, _> = present.iter().map(|of| (of.topic_id, &of.partitions)).collect();
+    let merge = |topic: &TopicPartitions| {
+        let present = present.get(&topic.topic_id).copied().into_iter().flatten();
+        let both: BTreeSet<i32> = topic.partitions.iter().chain(present).copied().collect();
+        match both.len() <= KEPT_MAX {
+            true => TopicPartitions { partitions: both.into_iter().collect(), ..topic.clone() },
+            false => topic.clone(),
+        }
+    };
+    target.iter().map(merge).collect()
+}
+
 /// Lays members and partitions along one line; a member gets the partitions that it overlaps. So
 /// the load is even although the counts do not divide, and one more member moves few partitions.
 fn share(member: usize, members: usize, partitions: usize) -> Range<usize> {
@@ -38,7 +61,17 @@ fn share(member: usize, members: usize, partitions: usize) -> Range<usize> {
 
 #[cfg(test)]
 mod tests {
-    use super::share;
+    use super::*;
+
+    #[test]
+    fn a_member_loses_partitions_only_if_it_has_many_or_has_unsubscribed() {
+        let of = |partitions: Range<i32>| {
+            vec![TopicPartitions { partitions: partitions.collect(), ..Default::default() }]
+        };
+        assert_eq!(keep(&of(4..6), &of(0..4)), of(0..6));
+        assert_eq!(keep(&of(4..6), &of(0..33)), of(4..6));
+        assert!(keep(&[], &of(0..4)).is_empty());
+    }
 
     #[test]
     fn every_partition_has_a_member_and_every_member_a_partition() {

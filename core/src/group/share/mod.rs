@@ -155,10 +155,11 @@ impl ShareGroup {
             return;
         }
         let target = self.target.get_or_insert_with(|| assignor::assign(saved, draft.turn.topics));
+        let present = saved.assignments.get(id).map_or(&[][..], |own| &own.assigned_partitions);
         let current = ShareGroupCurrentMemberAssignmentValue {
             member_epoch: saved.epoch(),
             previous_member_epoch,
-            assigned_partitions: target.get(id).cloned().unwrap_or_default(),
+            assigned_partitions: assignor::keep(target.get(id).map_or(&[], Vec::as_slice), present),
             ..Default::default()
         };
         put(draft, Change::Assignment(id.clone(), Some(Stored::new(&current))));
