@@ -350,7 +350,7 @@ fn conversions_have_their_own_workers_and_a_slow_one_moves_to_the_others() {
     signal(parser, Signal::CONT);
     signal(converters()[0], Signal::STOP);
     produce(2);
-    assert_eq!(converters(), [0; 0], "the stopped one was ended, and the parser took over");
+    until("the stopped one to end, and the parser to take over", || converters().is_empty());
     signal(parser, Signal::STOP);
     produce(1);
 }
