@@ -103,11 +103,15 @@ macro_rules! nested {
     )* };
 }
 
+/// Whether it is a record of an internal topic, which the other codec has none of.
+fn is_record(message: &Descriptor) -> bool {
+    message.name.ends_with("Key") || message.name.ends_with("Value")
+}
+
 /// Every version of a message that both know.
 fn common() -> Vec<(&'static Descriptor, Oracle, Vec<i16>)> {
     let oracles = oracles();
-    let records = |m: &&Descriptor| m.name.ends_with("Key") || m.name.ends_with("Value");
-    let is_known = |m: &&Descriptor| !records(m) && !m.name.starts_with("StreamsGroup");
+    let is_known = |m: &&Descriptor| !is_record(m) && !m.name.starts_with("StreamsGroup");
     let on_the_wire = MESSAGES.iter().filter(is_known).count();
     assert_eq!(oracles.len(), on_the_wire, "every message has an oracle");
     let with_versions = |oracle: Oracle| {
@@ -242,8 +246,9 @@ fn a_published_codec_has_the_same_defaults_inside() {
 #[test]
 fn most_versions_are_compared() {
     let count = |messages: &mut dyn Iterator<Item = usize>| messages.sum::<usize>();
-    let all = count(&mut MESSAGES.iter().map(|m| m.versions.clone().count()));
+    let on_the_wire = MESSAGES.iter().filter(|m| !is_record(m));
+    let all = count(&mut on_the_wire.map(|m| m.versions.clone().count()));
     let compared = count(&mut common().iter().map(|(_, _, versions)| versions.len()));
     println!("{compared} of {all} versions");
-    assert!(compared * 10 >= all * 9, "{compared} of {all}");
+    assert!(compared * 100 >= all * 95, "{compared} of {all}");
 }
