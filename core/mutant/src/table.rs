@@ -312,6 +312,11 @@ pub const MUTANTS: &[Mutant] = &[
         known_from: "KAFKA-4682, KIP-211",
     },
     Mutant {
+        id: "G10",
+        change: "a member ID expires with the connection that received it",
+        known_from: "Kafka's own request tests",
+    },
+    Mutant {
         id: "I01",
         change: "an import compares replicas by their last segment, and takes the shorter one",
         known_from: "Sordini 119bbe5",

@@ -11,6 +11,10 @@ use sordini_wire::message::alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse, ReassignablePartition,
     ReassignablePartitionResponse, ReassignableTopicResponse,
 };
+use sordini_wire::primitive::Str;
+
+/// Its name says it all, so it has no message.
+const NOT_MOVING: ErrorCode = ErrorCode::NO_REASSIGNMENT_IN_PROGRESS;
 
 /// The answer to a request.
 pub fn answer(
@@ -34,7 +38,10 @@ pub fn answer(
             partitions.push(ReassignablePartitionResponse {
                 partition_index: asked.partition_index,
                 error_code: done.as_ref().map_or_else(|why| why.code.0, |()| 0),
-                error_message: done.err().and_then(|why| why.text()),
+                error_message: done
+                    .err()
+                    .filter(|why| why.code != NOT_MOVING)
+                    .and_then(|why| why.text()),
                 ..ReassignablePartitionResponse::default()
             });
         }
@@ -46,7 +53,7 @@ pub fn answer(
     }
     AlterPartitionReassignmentsResponse {
         allow_replication_factor_change,
-        error_message: None,
+        error_message: request.topics.is_empty().then_some(Str::EMPTY),
         responses,
         ..AlterPartitionReassignmentsResponse::default()
     }
@@ -65,11 +72,11 @@ fn move_one(
     let partition = topic.partition(index);
     let partition =
         partition.ok_or_else(|| unknown(format!("Unable to find partition {name}:{index}.")))?;
-    let (id, moves, now) = (topic.id, !partition.target.is_empty(), partition.replicas.len());
+    let (id, moves) = (topic.id, !partition.target.is_empty());
+    let now = if moves { partition.target.len() } else { partition.replicas.len() };
     let Some(nodes) = &asked.replicas else {
-        let code = ErrorCode::NO_REASSIGNMENT_IN_PROGRESS;
         if !moves {
-            return Err(Refusal::new(code, code.message()));
+            return Err(Refusal::new(NOT_MOVING, NOT_MOVING.message()));
         }
         return Ok(admin.move_partition((id, index), &[])?);
     };
@@ -78,10 +85,8 @@ fn move_one(
         return Err(Refusal::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, words));
     }
     if !may_resize && nodes.len() != now {
-        let words = format!(
-            "The replication factor is changed from {now} to {}, which the request does not allow.",
-            nodes.len()
-        );
+        admin.check_target(partition, nodes)?;
+        let words = format!("The replication factor is changed from {now} to {}", nodes.len());
         return Err(Refusal::new(ErrorCode::INVALID_REPLICATION_FACTOR, words));
     }
     Ok(admin.move_partition((id, index), nodes)?)

@@ -11,12 +11,15 @@ use super::refusal::Refusal;
 use super::{Stop, needs_controller};
 use crate::acl::Operation;
 use crate::base::{Call, Condition};
+use crate::metadata::settings::elements;
 use crate::metadata::topics::METADATA_TOPIC;
 use crate::node::{Node, TurnContext};
 use crate::partition::replica::TICK_MS;
 use crate::waits::Served;
 use bytes::Bytes;
+use sordini_btree::BTreeSet;
 use sordini_log::LogId;
+use sordini_raft::NodeId;
 use sordini_raft::consensus::ReplicaId;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::describe_quorum::{
@@ -30,8 +33,10 @@ use sordini_wire::table::UnknownTags;
 /// topics (u64) under this tag, and each live replica the [`Condition`] of its node (u8).
 pub const HEALTH_TAG: u32 = 10_000;
 
-/// What the only listener that is told of is called.
-const LISTENER: &str = "CLIENT";
+/// The name of the peer port, unless `controller.listener.names` gives one.
+const PEER_LISTENER: &str = "CONTROLLER";
+/// The name of the client port, which a node without peers shows instead.
+const CLIENT_LISTENER: &str = "CLIENT";
 
 /// Serves a request.
 pub fn handle(
@@ -64,26 +69,45 @@ pub fn handle(
             ..QuorumTopic::default()
         });
     }
-    let brokers = node.read_metadata(ctx, |admin| admin.partitions.brokers(admin.listener));
-    let nodes = brokers.unwrap_or_default().into_iter().map(|broker| describe_quorum::Node {
-        node_id: broker.node.0,
-        listeners: vec![Listener {
-            name: Str::from(LISTENER),
-            host: broker.endpoint.host.as_str().into(),
-            port: broker.endpoint.port,
-            ..Listener::default()
-        }],
-        ..describe_quorum::Node::default()
-    });
+    let mut partitions = topics.iter().flat_map(|topic| &topic.partitions);
+    let is_described = partitions.any(|partition| !partition.current_voters.is_empty());
     Ok(Served::now(DescribeQuorumResponse {
-        error_message: None,
+        error_message: Some(Str::EMPTY),
         topics,
-        nodes: nodes.collect(),
+        nodes: if is_described { nodes(node) } else { Vec::new() },
         unknown_tags: health(wants_health.then(|| {
             Bytes::copy_from_slice(&(node.metadata().topic_count() as u64).to_be_bytes())
         })),
         ..DescribeQuorumResponse::default()
     }))
+}
+
+/// The voters, and where their peers reach them.
+fn nodes(node: &Node) -> Vec<describe_quorum::Node> {
+    let config = node.config();
+    let names = config.given.get("controller.listener.names");
+    let name = names.and_then(|names| elements(names).next()).unwrap_or(PEER_LISTENER);
+    let listener = |id: NodeId| {
+        let (name, host, port) = match node.peers().address(id) {
+            Some(address) => {
+                let (host, port) = address.rsplit_once(':')?;
+                (name, host.trim_matches(['[', ']']), port.parse().ok()?)
+            }
+            None => {
+                let own = config.endpoints.first().filter(|_| id == node.me())?;
+                (CLIENT_LISTENER, own.host.as_str(), own.port)
+            }
+        };
+        Some(Listener { name: name.into(), host: host.into(), port, ..Listener::default() })
+    };
+    let describe = |id: NodeId| {
+        let listeners = vec![listener(id)?];
+        Some(describe_quorum::Node { node_id: id.0, listeners, ..Default::default() })
+    };
+    let members = node.replicas.partitions.metadata_replicas();
+    let voters: BTreeSet<NodeId> =
+        members.voters.iter().chain(&members.incoming).map(|voter| voter.node).collect();
+    voters.into_iter().filter_map(describe).collect()
 }
 
 fn health(data: Option<Bytes>) -> UnknownTags {
@@ -142,7 +166,11 @@ fn quorum(node: &Node, ctx: &TurnContext<'_>, wants_health: bool) -> QuorumParti
     };
     QuorumPartition {
         error_code: code.0,
-        error_message: (leader_id < 0).then(|| Str::of("this node cannot reach a controller")),
+        error_message: Some(Str::of(if leader_id < 0 {
+            "this node cannot reach a controller"
+        } else {
+            ""
+        })),
         leader_id,
         leader_epoch: replica.epoch() as i32,
         high_watermark: node.replicas.partition(LogId::METADATA).high_watermark().wire(),

@@ -35,6 +35,23 @@ const CREATION_MS: u64 = 5000;
 /// Further topics of a request are created when it is served again, so that others get a turn.
 const PARTITIONS_PER_TURN: usize = 100;
 
+/// What is done about a topic that this node does not know.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Missing {
+    /// The controller creates it, if the configuration allows that.
+    Create,
+    /// The controller is asked.
+    Ask,
+    /// It is reported as unknown.
+    Unknown,
+}
+
+impl Missing {
+    fn of(request: &MetadataRequest) -> Missing {
+        if request.allow_auto_topic_creation { Missing::Create } else { Missing::Ask }
+    }
+}
+
 /// Serves a request.
 pub fn handle(
     node: &mut Node,
@@ -46,6 +63,12 @@ pub fn handle(
     if let Some(seen) = node.read_metadata(ctx, |admin| answer(admin, &request, version)) {
         return Ok(Served::now(seen));
     }
+    if has_majority_stopped(node) {
+        // No other node could respond better, so the connection stays open.
+        let local =
+            node.read_metadata(ctx, |admin| describe(admin, &request, version, Missing::Unknown));
+        return Ok(Served::now(local.expect("it wants no change")));
+    }
     needs_controller(node)?;
     // A partition has its leader once it is committed, so the request is served again then.
     if ctx.request.stalled_ms < CREATION_MS {
@@ -56,8 +79,7 @@ pub fn handle(
                 if admin.draft.logs_created() >= PARTITIONS_PER_TURN {
                     break;
                 }
-                let create = request.allow_auto_topic_creation;
-                exists_soon |= by_name(admin, &[], name, create).error_code == 0;
+                exists_soon |= by_name(admin, &[], name, Missing::of(&request)).error_code == 0;
             }
             exists_soon
         });
@@ -67,6 +89,13 @@ pub fn handle(
     }
     let (response, need) = node.propose(ctx, |admin| answer(admin, &request, version));
     Ok(Served::after(need, response))
+}
+
+/// Whether so many voters have shut down that the cluster can have no controller.
+fn has_majority_stopped(node: &Node) -> bool {
+    let voters = &node.replicas.partitions.metadata_replicas().voters;
+    let left = voters.iter().filter(|voter| !node.peers().has_stopped(voter.node)).count();
+    node.replicas.health.is_cut_off() && left <= voters.len() / 2 && left < voters.len()
 }
 
 /// The names in a request that no topic has.
@@ -88,12 +117,21 @@ fn admin_contact(admin: &Admin<'_>) -> Option<NodeId> {
 
 /// The answer to a request.
 pub fn answer(admin: &mut Admin<'_>, request: &MetadataRequest, version: i16) -> MetadataResponse {
+    describe(admin, request, version, Missing::of(request))
+}
+
+fn describe(
+    admin: &mut Admin<'_>,
+    request: &MetadataRequest,
+    version: i16,
+    missing: Missing,
+) -> MetadataResponse {
     if malformed(request, version) {
         return refused(request);
     }
     let alive = &admin.partitions.brokers(admin.listener);
     let mut topics = match &request.topics {
-        Some(asked) if !asked.is_empty() || version > 0 => some(admin, alive, request),
+        Some(asked) if !asked.is_empty() || version > 0 => some(admin, alive, request, missing),
         _ => {
             let rights = admin.rights().quiet();
             let may_see = |topic: &&Topic| {
@@ -168,6 +206,7 @@ fn some(
     admin: &mut Admin<'_>,
     alive: &[Broker],
     request: &MetadataRequest,
+    missing: Missing,
 ) -> Vec<MetadataResponseTopic> {
     let asked = request.topics.iter().flatten();
     let with_id = asked.clone().filter(|topic| !topic.topic_id.is_zero());
@@ -178,7 +217,7 @@ fn some(
     let names: BTreeSet<&str> = asked.filter_map(|topic| topic.name.as_deref()).collect();
     let mut topics = Vec::with_capacity(names.len());
     for name in names {
-        topics.push(by_name(admin, alive, name, request.allow_auto_topic_creation));
+        topics.push(by_name(admin, alive, name, missing));
         if admin.wants_change {
             break; // this response is not used
         }
@@ -203,7 +242,7 @@ fn by_name(
     admin: &mut Admin<'_>,
     alive: &[Broker],
     name: &str,
-    create: bool,
+    missing: Missing,
 ) -> MetadataResponseTopic {
     if !may_see(admin, name) {
         return denied(Some(name), TopicId::ZERO);
@@ -211,7 +250,7 @@ fn by_name(
     if let Some(topic) = admin.metadata().topic(name) {
         return known(admin, alive, topic);
     }
-    let create = create && admin.config.auto_create_topics;
+    let create = missing == Missing::Create && admin.config.auto_create_topics;
     if create && !may_create(admin, name) {
         return denied(Some(name), TopicId::ZERO);
     }
@@ -223,7 +262,7 @@ fn by_name(
             }
             Err(code) => code,
         },
-        Ok(()) if !admin.may_change && admin.nodes.len() > 1 => {
+        Ok(()) if missing != Missing::Unknown && !admin.may_change && admin.nodes.len() > 1 => {
             // It may be too new for this node to have heard of it: whoever decides knows.
             admin.wants_change = true;
             ErrorCode::UNKNOWN_TOPIC_OR_PARTITION

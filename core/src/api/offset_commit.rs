@@ -55,6 +55,9 @@ pub fn handle(
             () if rights.may(Operation::Read, Kind::Topic, name) => None,
             () => Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED),
         };
+        if topic.partitions.is_empty() && known.is_some() && denied.is_none() {
+            continue;
+        }
         let mut partitions = Vec::new();
         for partition in &topic.partitions {
             let checked = match denied {

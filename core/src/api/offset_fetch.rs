@@ -147,11 +147,18 @@ fn fetch(
     match found {
         Ok((Ok(mut told), need)) => {
             conceal(node, ctx, topics.is_none(), &mut told);
-            let topics = told;
+            let mut topics = told;
+            topics.sort_by_key(is_refused);
             (OffsetFetchResponseGroup { group_id, topics, ..Default::default() }, Some(need))
         }
         Ok((Err(why), _)) | Err(why) => (refused(version, group_id, topics, why.into()), None),
     }
+}
+
+/// Kafka lists such topics last.
+fn is_refused(topic: &OffsetFetchResponseTopics) -> bool {
+    let codes = [ErrorCode::UNKNOWN_TOPIC_ID.0, ErrorCode::TOPIC_AUTHORIZATION_FAILED.0];
+    topic.partitions.first().is_some_and(|partition| codes.contains(&partition.error_code))
 }
 
 fn refused(

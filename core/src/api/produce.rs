@@ -34,8 +34,9 @@ use crate::response::produce::{
 use crate::txn::Producer;
 use crate::waits::{Served, Wait};
 use sordini_btree::BTreeMap;
-use sordini_log::{Now, Room};
+use sordini_log::{LogId, Now, Room};
 use sordini_marks::Mark;
+use sordini_raft::consensus::ReplicaId;
 use sordini_wire::batch::Batch;
 use sordini_wire::batch::validate::from_client;
 use sordini_wire::error::ErrorCode;
@@ -182,17 +183,30 @@ fn hold_for_transfer(
     }
 }
 
+/// Whether a partition needs both of its two replicas, this is one, and the other is down. With more
+/// replicas there may be a leader elsewhere, which NOT_LEADER_OR_FOLLOWER makes clients look for.
+fn lacks_second_replica(node: &Node, log: LogId) -> bool {
+    let Some(partition) = node.replicas.partitions.get(&log) else { return false };
+    let members = &partition.replicated.replica.hard().configuration;
+    let is_down = |id: &&ReplicaId| id.node != node.me() && !node.peers().is_reachable(id.node);
+    partition.config.insync_replicas_min > 1
+        && members.voters.len() == 2
+        && members.incoming.is_empty()
+        && members.voters.iter().any(|id| id.node == node.me())
+        && members.voters.iter().filter(is_down).count() == 1
+}
+
 /// Whether a topic wants its records on more replicas than are in sync. Notes whether it wants
 /// more than a majority.
 fn lacks_copies(node: &Node, place: &Place, version: i16, produce: &mut Produce) -> bool {
     if !node.local.is_clustered() {
         return false;
     }
-    let log = node
-        .replicas
-        .metadata
-        .log_of(&place.topic(version), place.index)
-        .filter(|log| node.replicas.partitions.leads(*log));
+    let log = node.replicas.metadata.log_of(&place.topic(version), place.index);
+    if log.is_some_and(|log| lacks_second_replica(node, log)) {
+        return true;
+    }
+    let log = log.filter(|log| node.replicas.partitions.leads(*log));
     let wanted = log.and_then(|log| Some((log, node.replicas.partition(log).copies_wanted()?)));
     let Some((log, wanted)) = wanted else { return false };
     produce.wants_copies = true;

@@ -21,6 +21,7 @@ use sordini_wire::error::ErrorCode;
 use sordini_wire::message::update_features::{
     FeatureUpdateKey, UpdatableFeatureResult, UpdateFeaturesRequest, UpdateFeaturesResponse,
 };
+use sordini_wire::primitive::Str;
 
 const UPGRADE: i8 = 1;
 const UNSAFE_DOWNGRADE: i8 = 3;
@@ -71,15 +72,13 @@ fn check(
 ) -> Result<Option<FeatureLevel>, Refusal> {
     Refusal::unless_cluster(admin.rights(), Operation::Alter)?;
     let (mut raised, mut seen) = (None, BTreeSet::new());
-    for update in &request.feature_updates {
+    // Of several updates of one feature, the last counts.
+    for update in request.feature_updates.iter().rev().filter(|u| seen.insert(&u.feature)) {
         let level = check_update(admin, update, supported).map_err(|why| {
             let name: String = update.feature.chars().take(64).collect();
             let why = format!("cannot set {name} to {}: {why}", update.max_version_level);
             Refusal::new(ErrorCode::INVALID_UPDATE_VERSION, why)
         })?;
-        if !seen.insert(&update.feature) {
-            return Err(Refusal::invalid(format!("{} is named twice", update.feature)));
-        }
         raised = raised.or(level);
     }
     Ok(raised)
@@ -149,7 +148,7 @@ fn check_update(
 fn response(request: &UpdateFeaturesRequest, done: Result<(), Refusal>) -> UpdateFeaturesResponse {
     let result = |update: &FeatureUpdateKey| UpdatableFeatureResult {
         feature: update.feature.clone(),
-        error_message: None,
+        error_message: Some(Str::of("NONE")),
         ..Default::default()
     };
     match done {

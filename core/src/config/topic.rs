@@ -156,7 +156,10 @@ impl TopicConfig {
             },
             retention_ms: limit("retention.ms"),
             retention_bytes: limit("retention.bytes"),
-            segment_bytes: small("segment.bytes"),
+            segment_bytes: match small("internal.segment.bytes") {
+                0 => small("segment.bytes"),
+                bytes => bytes,
+            },
             segment_ms: positive("segment.ms"),
             segment_jitter_ms: positive("segment.jitter.ms"),
             segment_index_bytes: small("segment.index.bytes"),

@@ -35,7 +35,7 @@ struct Facts<'a> {
 }
 
 impl Facts<'_> {
-    /// This node, and the peers that are alive or were within the last `ms`.
+    /// This node, and the peers that are alive, or were within the last `ms` and have not shut down.
     fn heard_within(&self, ms: u64, listener: ListenerId) -> Vec<Broker> {
         let own = Broker {
             node: self.config.node_id,
@@ -44,7 +44,10 @@ impl Facts<'_> {
         };
         let ticks = u32::try_from(ms / TICK_MS).unwrap_or(u32::MAX);
         let of = |node| self.peers.recent_broker(node, listener, ticks);
-        let mut all: Vec<Broker> = self.peers.nodes().filter_map(of).chain([own]).collect();
+        // A node that is cut off would not notice their return.
+        let peers =
+            self.peers.nodes().filter(|node| self.is_cut_off || !self.peers.has_stopped(*node));
+        let mut all: Vec<Broker> = peers.filter_map(of).chain([own]).collect();
         all.sort_by_key(|broker| broker.node);
         all
     }

@@ -133,8 +133,7 @@ impl StateMachine for Transactions {
 impl From<Absent> for Refusal {
     fn from(why: Absent) -> Refusal {
         match why {
-            Absent::Topic => Refusal::NotAvailable,
-            Absent::Elsewhere => Refusal::NotCoordinator,
+            Absent::Topic | Absent::Elsewhere => Refusal::NotCoordinator,
             Absent::Loading => Refusal::Loading,
         }
     }

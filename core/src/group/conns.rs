@@ -1,5 +1,4 @@
-//! Member ids that nobody knows but the client at the other end of one connection, and perhaps not
-//! even that.
+//! Member IDs that a rebalance waits for only while the connection that requested them is open.
 
 use crate::base::ConnId;
 use sordini_btree::{BTreeMap, BTreeSet};
@@ -10,7 +9,7 @@ use sordini_wire::primitive::Str;
 pub(super) struct Conns(BTreeMap<ConnId, BTreeSet<(Str, Str)>>);
 
 impl Conns {
-    /// The id ends with the connection.
+    /// The group is told when the connection closes.
     pub fn tie(&mut self, conn: ConnId, group: &Str, member: &Str) {
         self.0.entry(conn).or_default().insert((group.detached(), member.clone()));
     }

@@ -496,7 +496,7 @@ impl Groups {
         done.unwrap_or(Err(Refusal::NotFound))
     }
 
-    /// A connection is gone. Ids that only it knew are nobody's now: nobody waits for them.
+    /// A connection has closed. Rebalances stop waiting for the IDs that it requested.
     pub fn forget(&mut self, turn: &mut Turn<'_>, conn: ConnId) {
         for (id, member) in self.conns.closed(conn) {
             self.with(turn, &id, false, |members, draft| {

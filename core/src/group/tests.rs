@@ -20,6 +20,8 @@ use sordini_wire::message::join_group::{
 use sordini_wire::message::leave_group::MemberIdentity;
 use sordini_wire::message::sync_group::{SyncGroupRequest, SyncGroupRequestAssignment};
 use sordini_wire::primitive::{Bytes, Str, Uuid};
+use sordini_wire::record::group::subscription::ConsumerProtocolSubscription;
+use sordini_wire::record::write_versioned;
 
 /// Session timeout of the members, ms.
 const SESSION: i32 = 10_000;
@@ -497,7 +499,7 @@ fn a_static_member_comes_back_without_a_rebalance_and_ends_its_twin() {
 }
 
 #[test]
-fn an_id_ends_with_the_only_connection_that_knows_it() {
+fn a_rebalance_does_not_wait_for_the_ids_of_a_closed_connection() {
     let mut rig = Rig::new();
     let first = rig.one();
     rig.ask(4, member("", &["range"]));
@@ -509,6 +511,50 @@ fn an_id_ends_with_the_only_connection_that_knows_it() {
     rig.turn(|groups, turn| groups.forget(turn, ConnId(1)));
     assert_eq!(rig.joined(again).unwrap().members.len(), 1, "those who have gone are not there");
     assert!(!rig.groups.knows(ConnId(1)));
+}
+
+#[test]
+fn an_id_outlasts_its_connection_until_the_session_timeout() {
+    for (pause_ms, is_accepted) in [(SESSION - 1, true), (SESSION, false)] {
+        let mut rig = Rig::new();
+        let asked = rig.ask(4, member("", &["range"]));
+        let Reply::Join { member: id, .. } = rig.answers[&asked].reply.clone() else { panic!() };
+        rig.turn(|groups, turn| groups.forget(turn, ConnId(1)));
+        rig.wait(pause_ms as u64);
+        let asked = rig.ask(4, member(&id, &["range"]));
+        assert_eq!(rig.joined(asked).is_ok(), is_accepted, "after {pause_ms} ms");
+    }
+}
+
+#[test]
+fn a_group_begins_with_an_empty_record() {
+    let mut rig = Rig::new();
+    rig.ask(4, member("", &["range"]));
+    let first = rig.known()[&GROUP].classic.clone().expect("a record");
+    assert_eq!((&*first.protocol_type, first.generation, first.members.len()), ("", 0, 0));
+}
+
+#[test]
+fn a_static_member_that_returns_with_other_topics_causes_a_rebalance() {
+    let join = |topics: &[&str], user_data: &'static [u8]| {
+        let subscription = ConsumerProtocolSubscription {
+            topics: topics.iter().map(|topic| Str::from(*topic)).collect(),
+            user_data: Some(Bytes::from_static(user_data)),
+            ..Default::default()
+        };
+        let mut request = member("", &["range"]);
+        request.protocols[0].metadata = write_versioned(&subscription, 0);
+        JoinGroupRequest { group_instance_id: Some(Str::of("kitchen")), ..request }
+    };
+    let mut rig = Rig::new();
+    let steps = [(&["a", "b"][..], b"1", 1), (&["b", "a"], b"2", 1), (&["a", "b", "c"], b"2", 2)];
+    for (topics, user_data, generation) in steps {
+        let asked = rig.ask(9, join(topics, user_data));
+        let joined = rig.joined(asked).unwrap();
+        assert_eq!(joined.generation_id, generation, "{topics:?}");
+        let synced = rig.syncs(&joined);
+        rig.synced(synced).unwrap();
+    }
 }
 
 #[test]

@@ -395,6 +395,15 @@ pub enum LeaveError {
 }
 
 impl Admin<'_> {
+    /// The nodes of a reassignment, if they can hold replicas of the partition.
+    pub fn check_target(
+        &self,
+        partition: &Partition,
+        nodes: &[i32],
+    ) -> Result<Vec<NodeId>, TopicError> {
+        Ok(self.replicas(nodes, &[&partition.replicas[..], &partition.target].concat())?)
+    }
+
     /// Has a partition, which exists, go to these nodes; to none: it stays where it is.
     pub fn move_partition(
         &mut self,
@@ -403,8 +412,8 @@ impl Admin<'_> {
     ) -> Result<(), TopicError> {
         let partition = self.metadata().topic_by_id(topic).and_then(|topic| topic.partition(index));
         let partition = partition.expect("the caller found it");
-        let now = [&partition.replicas[..], &partition.target].concat();
-        let target = if nodes.is_empty() { Vec::new() } else { self.replicas(nodes, &now)? };
+        let target =
+            if nodes.is_empty() { Vec::new() } else { self.check_target(partition, nodes)? };
         if target.is_empty() {
             self.check_cancellation(topic, partition)?;
         }

@@ -192,9 +192,9 @@ impl Admin<'_> {
         let is_set = |key: &&str| new.get(*key).is_some_and(|value| old.get(*key) != Some(value));
         let key = table::RESIZING_KEYS.into_iter().find(is_set).filter(|_| self.nodes.len() > 1);
         let required = key.map(|key| self.metadata().require_level(FeatureLevel::JOIN, key));
-        let queues = || self.metadata().require_level(FeatureLevel::QUEUES, QUEUE_ENABLE);
+        let latest = [QUEUE_ENABLE, "internal.segment.bytes"].into_iter().find(is_set);
         required
-            .or_else(|| is_set(&QUEUE_ENABLE).then(queues))
+            .or_else(|| latest.map(|key| self.metadata().require_level(FeatureLevel::QUEUES, key)))
             .unwrap_or(Ok(()))
             .map_err(SettingsError::Level)
     }

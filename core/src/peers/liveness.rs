@@ -211,6 +211,15 @@ impl Peers {
         self.is_alive(node) || self.all.values().any(|peer| peer.reaches(node))
     }
 
+    /// Whether a node has announced its shutdown, and then closed its connections.
+    pub fn has_stopped(&self, node: NodeId) -> bool {
+        self.all.get(&node).is_some_and(|peer| {
+            // Other peers vouch for it until their next status. Later, they mean its next process.
+            let is_back = peer.liveness.silence() >= SUSPECT_TICKS && self.is_reachable(node);
+            peer.condition() == Condition::Stopping && !self.is_alive(node) && !is_back
+        })
+    }
+
     /// The condition of a node that is alive.
     pub fn condition(&self, node: NodeId) -> Option<Condition> {
         self.all.get(&node).filter(|peer| peer.is_connected(GONE_TICKS)).map(Peer::condition)

@@ -255,7 +255,6 @@ impl Load for Member {
             ctx.ledger.tally.unknown += 1;
             self.membership.has_lost_join |= self.stage == Stage::Out;
         }
-        self.membership.has_lost = true;
         if let (claim, true) = self.claim {
             self.claims(ctx).lose(claim);
             self.claim.1 = false;
@@ -409,7 +408,9 @@ impl Member {
         match joined.error_code {
             79 => {
                 self.id = joined.member_id.detached();
-                return Ok(Outcome::Step);
+                // Some clients open a connection for each request.
+                let reconnects = ctx.chance.odds(1, 4);
+                return Ok(if reconnects { Outcome::Unknown(79) } else { Outcome::Step });
             }
             // The record of the group is as long as the log takes.
             81 => {

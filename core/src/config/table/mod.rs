@@ -257,6 +257,7 @@ impl Row {
             "batch.check" | "flush" | "log.batch.check" | "log.flush" | "log.scrub.interval.ms"
         ) || RESIZING_KEYS.contains(&self.name)
             || self.name.starts_with("errors.deadletterqueue.")
+            || self.name == "internal.segment.bytes"
             || self.name.starts_with("journal.")
             || self.name.starts_with("rest.")
     }

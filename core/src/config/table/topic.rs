@@ -52,6 +52,8 @@ pub const TOPIC: &[Row] = &[
         "Replicas that count against their node's follower.replication.throttled.rate while they are not in sync: PARTITION:BROKER pairs, or *."),
     row("index.interval.bytes", Int, "4096", Min(0), &[("log.index.interval.bytes", 1)], "0",
         "Minimum number of log bytes between two entries of a segment's offset index."),
+    row("internal.segment.bytes", Int, "0", Min(0), &[], "",
+        "For tests: replaces segment.bytes unless it is 0, and may be below 1 MiB."),
     row("leader.replication.throttled.replicas", List, "", Replicas, &[], "*",
         "Replicas that count against their node's leader.replication.throttled.rate while they lead and send to a replica that is not in sync: PARTITION:BROKER pairs, or *."),
     row("local.retention.bytes", Long, "-2", Min(-2), &[("log.local.retention.bytes", 1)], "",

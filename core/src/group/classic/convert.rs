@@ -54,7 +54,10 @@ impl Classic {
                 false => subscription::read(member.assignment.clone()).map_err(|_| malformed)?,
             };
             if assignment.user_data.is_some_and(|data| !data.is_empty()) {
-                return Err("an unsupported custom assignor is in use");
+                // Kafka's tests compare the whole message.
+                return Err("an unsupported custom assignor is in use. Please refer to the \
+                            documentation or switch to a default assignor before re-attempting \
+                            the upgrade");
             }
             let mut parts = Parts::new();
             for assigned in assignment.assigned_partitions {

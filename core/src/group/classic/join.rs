@@ -50,7 +50,7 @@ impl Groups {
                 Consumers::give_up(members, draft);
             }
             let Members::Classic(classic) = members else {
-                return refuse(draft.turn, call, &request.member_id, Refusal::Protocol);
+                return refuse(draft.turn, call, &Str::EMPTY, Refusal::Protocol);
             };
             classic.join(draft, call, client, request);
         });
@@ -97,6 +97,11 @@ impl Classic {
         }
         if !id.is_empty() {
             return self.add(draft, call, client, request, id.detached());
+        }
+        if draft.saved.is_empty() && self.is_idle() {
+            // As in Kafka, whose tools read this log, a group begins with an empty record.
+            self.enter(draft, Phase::Empty);
+            self.save(draft);
         }
         let new = new_id(draft, client, request);
         if let Some(old) = instance.and_then(|instance| self.instances.get(instance)).cloned() {
@@ -190,9 +195,14 @@ impl Classic {
         self.complete_if_all_joined(draft);
     }
 
-    /// The only one who could know an id is gone.
+    /// The connection that requested an ID has closed. A client that was told the ID may still join
+    /// with it on another connection.
     pub fn abandoned(&mut self, draft: &mut Draft<'_, '_>, id: &Str) {
-        if self.break_promise(draft, id) {
+        if let Some(promise) = self.promised.get_mut(id) {
+            draft.unset_timer(promise.held_until, Timer::Promise(id.clone()));
+            promise.held_until = Mono(0);
+            promise.expires = mutant!(G10, promise.expires, draft.turn.now.mono);
+            draft.set_timer(promise.expires, Timer::Promise(id.clone()));
             self.complete_if_all_joined(draft);
         } else if self.put_out(draft, id, Refusal::UnknownMember).is_some() {
             self.rebalance(draft);
@@ -316,15 +326,21 @@ impl Classic {
         let leader_before = self.leader.clone();
         let mut member = self.put_out(draft, old, Refusal::Fenced).expect("an instance's member");
         (member.is_new, member.timer) = (false, None);
+        let subscribed = member.topics(self.protocol.as_ref());
         self.insert(new.clone(), member);
         if led {
             self.leader = Some(new.clone());
         }
         self.heard(draft, &new);
         self.update(draft, call, request, &new);
+        // Without a rebalance, nobody would be assigned a topic that the new process adds.
+        let has_other_topics = self.is_of_consumers()
+            && self.members[&new].topics(self.protocol.as_ref()) != subscribed;
         match self.phase {
             Phase::Stable
-                if self.protocol == self.choose() && self.fits(draft, self.assigned_bytes()) =>
+                if self.protocol == self.choose()
+                    && !has_other_topics
+                    && self.fits(draft, self.assigned_bytes()) =>
             {
                 mutant!(G08, self.save(draft), ());
                 self.take_joining(&new);

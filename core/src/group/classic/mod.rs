@@ -109,7 +109,7 @@ struct Member {
 /// An id that was handed out and not used yet.
 #[derive(Clone, Copy, Debug)]
 struct Promise {
-    /// It ends with this connection.
+    /// The others stop waiting for it when this connection closes.
     conn: ConnId,
     /// The others wait for it until then.
     held_until: Mono,

@@ -69,11 +69,7 @@ impl Classic {
     pub fn subscribed(&self) -> Option<BTreeSet<Str>> {
         let mut topics = BTreeSet::new();
         for member in self.members.values() {
-            // The topics stand where the first version has them, whatever follows.
-            let mut metadata = Reader::new(member.metadata(self.protocol.as_ref()));
-            metadata.i16().ok()?;
-            let read = ConsumerProtocolSubscription::decode(&mut metadata, 0).ok()?;
-            topics.extend(read.topics.iter().map(Str::detached));
+            topics.extend(member.topics(self.protocol.as_ref())?.iter().map(Str::detached));
         }
         Some(topics)
     }
@@ -82,5 +78,16 @@ impl Classic {
     pub fn empty_since(&self) -> Option<i64> {
         let known = self.phase == Phase::Empty && self.protocol_type.is_some();
         Some(self.since).filter(|since| known && *since >= 0)
+    }
+}
+
+impl super::Member {
+    /// The topics of a consumer's subscription; `None` if it is malformed.
+    pub(super) fn topics(&self, protocol: Option<&Str>) -> Option<BTreeSet<Str>> {
+        // The topics stand where the first version has them, whatever follows.
+        let mut metadata = Reader::new(self.metadata(protocol));
+        metadata.i16().ok()?;
+        let read = ConsumerProtocolSubscription::decode(&mut metadata, 0).ok()?;
+        Some(read.topics.into_iter().collect())
     }
 }

@@ -52,19 +52,26 @@ impl Consumers {
         request: &JoinGroupRequest,
     ) -> Result<JoinGroupResponse, (Str, Refusal)> {
         let told = &request.member_id;
-        let refused = |why: Refusal| (told.clone(), why);
+        let refused = |why: Refusal| (Str::EMPTY, why);
+        let settings = &draft.turn.settings.consumer;
+        if !settings.upgrades && !settings.downgrades {
+            return Err(refused(Refusal::Protocol));
+        }
         let saved = &draft.saved.consumer;
         let instance = request.group_instance_id.as_ref();
         let twin = instance.and_then(|instance| self.instances.get(instance)).cloned();
         let is_new = !saved.members.contains_key(told) && twin.is_none();
         if is_new && saved.members.len() >= draft.turn.settings.consumer.members_max {
-            return Err((Str::EMPTY, Refusal::Full));
+            return Err(refused(Refusal::Full));
         }
-        let said = self.said(draft, client, request).ok_or(refused(Refusal::Protocol))?;
+        if !supports_protocols(draft, request) {
+            return Err(refused(Refusal::Protocol));
+        }
         let id = if told.is_empty() { new_id(draft, client, request) } else { told.detached() };
         if told.is_empty() && instance.is_none() && call.version >= ID_REQUIRED {
             return Err((id, Refusal::IdRequired));
         }
+        let said = self.said(draft, client, request).ok_or(refused(Refusal::Protocol))?;
         let known = draft.saved.consumer.members.get(twin.as_ref().unwrap_or(&id));
         check_size(draft.turn, (draft.id, &id), known, &said.0).map_err(refused)?;
         match twin {
@@ -93,20 +100,13 @@ impl Consumers {
         })
     }
 
-    /// What a JoinGroup says of a member, and what it reads. `None` if it is no consumer, or speaks
-    /// no protocol that all others like it speak.
+    /// What a JoinGroup says of a member, and what it reads. `None` if it is malformed.
     fn said(
         &self,
         draft: &Draft<'_, '_>,
         client: &Client,
         request: &JoinGroupRequest,
     ) -> Option<(Member, Vec<TopicPartitions>)> {
-        if *request.protocol_type != *CONSUMERS {
-            return None;
-        }
-        let common = common_protocols(draft.saved.consumer.members.values());
-        let spoken = |name: &Str| common.as_ref().is_none_or(|common| common.contains(name));
-        request.protocols.iter().find(|protocol| spoken(&protocol.name))?;
         let metadata = &request.protocols.first()?.metadata;
         let said: ConsumerProtocolSubscription = subscription::read(metadata.clone()).ok()?;
         let protocols = request.protocols.iter().map(|protocol| ClassicProtocol {
@@ -257,6 +257,13 @@ impl Consumers {
         self.remove(draft, &Vec::from_iter(gone));
         left
     }
+}
+
+/// Whether a JoinGroup is a consumer's, and names a protocol that all classic members support.
+fn supports_protocols(draft: &Draft<'_, '_>, request: &JoinGroupRequest) -> bool {
+    let common = common_protocols(draft.saved.consumer.members.values());
+    let is_common = |name: &Str| common.as_ref().is_none_or(|common| common.contains(name));
+    *request.protocol_type == *CONSUMERS && request.protocols.iter().any(|p| is_common(&p.name))
 }
 
 /// The version in which a member said what it wants: it understands an answer in the same.
