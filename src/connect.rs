@@ -3,11 +3,12 @@
 use crate::topic::pair;
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use clap::Args;
-use sordini_client::{Brokers, ClientConfig, Cluster, Security, properties};
-use std::collections::BTreeMap;
+use sordini_client::client_properties::{self, Properties};
+use sordini_client::{Brokers, ClientConfig, Cluster, Security};
 use std::fmt::Display;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::str::FromStr;
+use std::sync::Once;
 use std::time::Duration;
 
 /// The bootstrap broker if none is named.
@@ -20,30 +21,6 @@ const CONFIG_VARIABLE: &str = "SORDINI_COMMAND_CONFIG";
 const PROTOCOL: &str = "security.protocol";
 const PROTOCOLS: [&str; 4] = ["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"];
 
-/// The properties that `-X` accepts in every command, by their names in Kafka's Java client.
-const KEYS: &[&str] = &[
-    "bootstrap.servers",
-    PROTOCOL,
-    "sasl.jaas.config",
-    "sasl.mechanism",
-    "ssl.cipher.suites",
-    "ssl.enabled.protocols",
-    "ssl.endpoint.identification.algorithm",
-    "ssl.key.password",
-    "ssl.keystore.certificate.chain",
-    "ssl.keystore.key",
-    "ssl.keystore.location",
-    "ssl.keystore.password",
-    "ssl.truststore.certificates",
-    "ssl.truststore.location",
-    "ssl.truststore.password",
-    // The type of a store is detected from its contents.
-    "ssl.keystore.type",
-    "ssl.truststore.type",
-];
-
-type Properties = BTreeMap<String, String>;
-
 /// Which cluster to connect to, and how.
 #[derive(Args, Clone, Debug)]
 pub struct BrokerArg {
@@ -55,8 +32,8 @@ pub struct BrokerArg {
     /// How long to retry connection failures and retriable errors
     #[arg(long, value_name = "SECONDS", default_value_t = 30)]
     timeout: u32,
-    /// Kafka client properties file with security.protocol, sasl.* and ssl.* settings [default:
-    /// $SORDINI_COMMAND_CONFIG]
+    /// Java or librdkafka client properties file with security.protocol, sasl.* and ssl.*
+    /// settings [default: $SORDINI_COMMAND_CONFIG]
     #[arg(long, value_name = "FILE")]
     command_config: Option<PathBuf>,
     /// Set a client property, overriding --command-config: bootstrap.servers, security.protocol,
@@ -131,18 +108,20 @@ impl BrokerArg {
 
     fn resolve(&self) -> Result<(Brokers, Security)> {
         let file = config_file(self.command_config.clone());
-        let entries = file.as_deref().map(properties::read).transpose()?.unwrap_or_default();
-        let mut all: Properties = entries.into_iter().map(|e| (e.key, e.value)).collect();
-        let given = java_names(self.properties.iter().cloned().collect())?;
-        all.extend(given.clone());
-        all.retain(|key, value| !value.is_empty() || key != PROTOCOL && key != "bootstrap.servers");
+        let mut all = file.as_deref().map(read).transpose()?.unwrap_or_default();
+        let given: Properties = self.properties.iter().cloned().collect();
+        if let Some(key) = given.keys().find(|key| !client_properties::is_supported(key)) {
+            bail!("-X {key}: this command does not support that property; see its --help");
+        }
+        client_properties::merge(&mut all, &given);
+        all.retain(|key, value| !value.is_empty() || key != PROTOCOL);
         let variable = std::env::var_os(BROKER_VARIABLE).filter(|text| !text.is_empty());
         let Bootstrap { brokers, protocol } = match (&self.broker, variable) {
             (Some(bootstrap), _) => bootstrap.clone(),
-            (None, Some(text)) if !given.contains_key("bootstrap.servers") => {
+            (None, Some(text)) if client_properties::brokers(&given).is_none() => {
                 text.to_string_lossy().parse().context(BROKER_VARIABLE)?
             }
-            (None, _) => all.get("bootstrap.servers").map_or(BROKER, String::as_str).parse()?,
+            (None, _) => client_properties::brokers(&all).unwrap_or(BROKER).parse()?,
         };
         if let Some(protocol) = protocol {
             // Ignoring SASL_SSL:// could send a password in the clear.
@@ -162,59 +141,33 @@ impl BrokerArg {
 
 /// The security settings in `file`, or in the file that the environment names.
 pub fn security(file: Option<PathBuf>) -> Result<Security> {
-    config_file(file).map_or(Ok(Security::default()), |file| Security::read(&file))
+    let Some(file) = config_file(file) else { return Ok(Security::default()) };
+    Security::from_properties(&read(&file)?).with_context(|| format!("in {}", file.display()))
 }
 
 fn config_file(given: Option<PathBuf>) -> Option<PathBuf> {
     given.or(std::env::var_os(CONFIG_VARIABLE).filter(|path| !path.is_empty()).map(PathBuf::from))
 }
 
-/// Translates librdkafka's properties, which kcat users pass with `-X`, and rejects unknown ones.
-fn java_names(mut given: Properties) -> Result<Properties> {
-    for (theirs, ours) in [
-        ("metadata.broker.list", "bootstrap.servers"),
-        ("sasl.mechanisms", "sasl.mechanism"),
-        ("ssl.ca.location", "ssl.truststore.location"),
-    ] {
-        if let Some(value) = given.remove(theirs) {
-            given.insert(ours.into(), value);
-        }
+/// Reads a client's file. It may have any application's keys, so only the security settings that
+/// have no effect get a warning.
+fn read(file: &Path) -> Result<Properties> {
+    static WARNED: Once = Once::new();
+    let all = client_properties::read(file)?;
+    let is_security = |key: &str| key.split('.').any(|word| word == "ssl" || word == "sasl");
+    let keys = all.keys().map(String::as_str).filter(|key| !key.starts_with("schema.registry."));
+    let keys = keys.filter(|key| is_security(key) && !client_properties::is_supported(key));
+    let keys = crate::output::visible(&keys.collect::<Vec<_>>().join(", "));
+    if !keys.is_empty() {
+        let file = file.display();
+        WARNED.call_once(|| eprintln!("sordini: warning: in {file}, these have no effect: {keys}"));
     }
-    for (theirs, ours) in [
-        ("ssl.certificate.location", "ssl.keystore.certificate.chain"),
-        ("ssl.key.location", "ssl.keystore.key"),
-    ] {
-        if let Some(path) = given.remove(theirs) {
-            let pem = std::fs::read_to_string(&path);
-            given.insert(ours.into(), pem.with_context(|| format!("-X {theirs}={path}"))?);
-            // A key store of --command-config would take precedence.
-            given.insert("ssl.keystore.location".into(), String::new());
-        }
-    }
-    match (given.remove("sasl.username"), given.remove("sasl.password")) {
-        (Some(user), Some(password)) => {
-            let [user, password] =
-                [user, password].map(|text| text.replace('\\', r"\\").replace('"', "\\\""));
-            let line = format!("Login required username=\"{user}\" password=\"{password}\";");
-            given.insert("sasl.jaas.config".into(), line);
-        }
-        (None, None) => {}
-        _ => bail!("-X sasl.username and -X sasl.password must be given together"),
-    }
-    if let Some(key) = given.keys().find(|key| !KEYS.contains(&key.as_str())) {
-        bail!("-X {key}: this command does not support that property; see its --help");
-    }
-    Ok(given)
+    Ok(all)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sordini_core::auth::jaas::Login;
-
-    fn properties(pairs: &[(&str, &str)]) -> Properties {
-        pairs.iter().map(|(key, value)| (key.to_string(), value.to_string())).collect()
-    }
 
     #[test]
     fn an_address_may_begin_with_a_security_protocol() {
@@ -225,30 +178,5 @@ mod tests {
             let error = wrong.parse::<Bootstrap>().unwrap_err().to_string();
             assert!(error.starts_with("expected "), "{wrong}: {error}");
         }
-    }
-
-    #[test]
-    fn a_password_survives_its_translation_to_jaas() {
-        let password = r#"a "b" \n;"#;
-        let given = properties(&[("sasl.username", "alice"), ("sasl.password", password)]);
-        let login = Login::read(&java_names(given).unwrap()["sasl.jaas.config"]).unwrap();
-        assert_eq!((&*login.options["username"], &*login.options["password"]), ("alice", password));
-        assert!(java_names(properties(&[("sasl.username", "alice")])).is_err());
-    }
-
-    #[test]
-    fn librdkafkas_tls_files_become_kafkas_properties() {
-        let file = tempfile::NamedTempFile::new().unwrap();
-        std::fs::write(&file, "PEM").unwrap();
-        let path = file.path().to_str().unwrap();
-        let keys = ["ssl.ca.location", "ssl.certificate.location", "ssl.key.location"];
-        let expected = [
-            ("ssl.truststore.location", path),
-            ("ssl.keystore.certificate.chain", "PEM"),
-            ("ssl.keystore.key", "PEM"),
-            ("ssl.keystore.location", ""),
-        ];
-        let given = properties(&keys.map(|key| (key, path)));
-        assert_eq!(java_names(given).unwrap(), properties(&expected));
     }
 }

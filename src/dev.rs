@@ -64,6 +64,7 @@ pub fn run(args: &DevArgs) -> Result<()> {
     let builder =
         Builder::ephemeral().overrides(Overrides { listen, data, set, ..Default::default() });
     let http = args.http.as_ref().map(http::bind_for_development).transpose()?;
+    http::warn_of_unused_variables(http.is_some(), &[http::TOKEN_VARIABLE]);
     let cluster = builder.topics(args.topics.clone()).start_cluster(args.nodes)?;
     let serve = |http: HttpServer| http.serve(cluster.nodes()[0].monitor(), Default::default());
     let serving = http.map(serve).transpose()?;

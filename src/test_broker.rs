@@ -141,7 +141,7 @@ async fn serve(server: TestServer, ready: &str) -> Result<()> {
 }
 
 fn read_faults(path: &Path) -> Result<Vec<Fault>> {
-    let text = std::fs::read_to_string(path)
-        .with_context(|| format!("cannot read the faults in {}", path.display()))?;
+    let text = sordini_client::text::read(path).context("cannot read the faults")?;
+    let text = sordini_client::text::with_line_feeds(&text);
     parse_faults(&text).with_context(|| format!("in {}", path.display()))
 }

@@ -141,7 +141,7 @@ fn client_auth_applies_to_a_sasl_listener_only_with_its_prefix() {
 }
 
 #[test]
-fn a_version_1_certificate_is_refused_with_a_command_that_helps() {
+fn openssl_can_use_version_1_certificates_at_both_ends() {
     let scratch = scratch();
     let dir = scratch.path();
     make_certificates(dir);
@@ -155,16 +155,10 @@ fn a_version_1_certificate_is_refused_with_a_command_that_helps() {
     assert!(made.status.success(), "{}", text(&made.stderr));
     let config = "listeners=SSL://127.0.0.1:0\nssl.client.auth=required\n\
         ssl.truststore.location=authority.pem\nssl.keystore.location=";
-    let said = Node::launch(dir, "old", &format!("{config}old.pem")).refusal();
-    assert!(said.contains("the certificate in the keystore is of X.509 version 1"), "{said}");
-    let mut node = Node::launch(dir, "node", &format!("{config}broker.pem"));
-    let (addr, client) = (node.ready()[0], "-tls1_2 -cert old.crt -key broker.key");
-    assert!(!shakes_hands(dir, addr, client));
-    node.logs("its certificate is of X.509 version 1");
-    let remedy = &said[said.find("openssl x509").expect("a command")..];
-    let remedy = remedy.replace("NAME.csr", "broker.csr").replace("NAME", "old");
-    assert!(bash(dir, &remedy.replace("CA.", "authority.")).status.success(), "{remedy}");
-    assert!(shakes_hands(dir, addr, client));
+    let mut node = Node::launch(dir, "node", &format!("{config}old.pem"));
+    let addr = node.ready()[0];
+    assert!(shakes_hands(dir, addr, "-tls1_2 -cert old.crt -key broker.key"));
+    assert!(!shakes_hands(dir, addr, "-tls1_2"));
 }
 
 /// A connection from a loopback address; none if the broker closes it unanswered.

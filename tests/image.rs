@@ -260,3 +260,56 @@ fn values_are_properties_text() {
     }
     assert_eq!(read("a\\w\\\nb\\", "true"), ("a\\w\\\nb\\".to_owned(), false));
 }
+
+#[test]
+fn mounted_files_and_values_may_have_any_line_ending_and_a_byte_order_mark() {
+    let dir = scratch();
+    fs::create_dir_all(dir.path().join("etc/kafka/secrets")).expect("a directory");
+    for end in ["\n", "\r\n", "\r"] {
+        let file = "\u{feff}advertised.listeners=A://a:1,\\\n B://b:2\nlog.dirs=/d\n";
+        mount_config(dir.path(), &file.replace('\n', end));
+        let secret = format!("\u{feff}secret{end}");
+        fs::write(dir.path().join("etc/kafka/secrets/key"), secret).expect("written");
+        let continued = format!("one \\{end}  two");
+        let variables = [("KAFKA_SSL_KEY_CREDENTIALS", "key"), ("KAFKA_A", &continued)];
+        let (keys, _) = configured(dir.path(), &variables);
+        let read = ["listeners", "log.dirs", "ssl.key.password", "a"].map(|key| &keys[key]);
+        assert_eq!(read, ["A://:1,B://:2", "/d", "secret", "one two"], "{end:?}");
+        assert!(keys.contains_key("advertised.listeners"));
+    }
+}
+
+#[test]
+fn plain_users_come_from_the_jaas_file_unless_a_listener_has_its_own() {
+    let dir = scratch();
+    let module = "org.apache.kafka.common.security.plain.PlainLoginModule required";
+    let file = format!(
+        "KafkaServer {{\r\n {module}\r\n user_a=\"p\\\"w\" // user_b=pw\r\n;\r\n}};\n\
+         two.KafkaServer {{ {module} user_b=pw; }};\nClient {{ {module} user_c=pw; }};"
+    );
+    fs::write(dir.path().join("jaas.conf"), file).expect("written");
+    let ports @ [one, two, own] = free_ports();
+    let listeners = format!("ONE://127.0.0.1:{one},TWO://127.0.0.1:{two},OWN://127.0.0.1:{own}");
+    let map = ["ONE", "TWO", "OWN"].map(|name| format!("{name}:SASL_PLAINTEXT")).join(",");
+    let _running = Running::start(
+        image(dir.path())
+            .current_dir(dir.path())
+            .env("KAFKA_OPTS", "-Da=b -Djava.security.auth.login.config=jaas.conf -Xmx1g")
+            .env("KAFKA_LISTENERS", listeners)
+            .env("KAFKA_LISTENER_SECURITY_PROTOCOL_MAP", map)
+            .env("KAFKA_SECURITY_PROTOCOL", "SASL_PLAINTEXT")
+            .env("KAFKA_SASL_ENABLED_MECHANISMS", "PLAIN")
+            .env("KAFKA_LISTENER_NAME_OWN_PLAIN_SASL_JAAS_CONFIG", "P required \\\n user_c=pw;"),
+    );
+    let users = [("a", "p\"w"), ("b", "pw"), ("c", "pw")];
+    for (port, (admitted, _)) in ports.into_iter().zip(users) {
+        for (user, password) in users {
+            let words = format!(
+                "health --broker SASL_PLAINTEXT://127.0.0.1:{port} -X sasl.mechanisms=PLAIN \
+                 -X sasl.username={user} -X sasl.password={password}"
+            );
+            let done = sordini(words.split(' '), "");
+            assert_eq!(done.status.success(), user == admitted, "{words}: {}", text(&done.stderr));
+        }
+    }
+}

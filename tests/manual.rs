@@ -3,6 +3,7 @@
 
 mod reference;
 mod secured;
+mod self_signed;
 
 use crate::broker::Broker;
 use crate::shell::{root, scratch, text};

@@ -277,6 +277,30 @@ fn https_needs_a_trusted_certificate_and_never_falls_back_to_http() {
 }
 
 #[test]
+fn a_providers_self_signed_certificate_is_trusted_for_its_host_only() {
+    let dir = scratch();
+    let script = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes \
+                  -subj /CN=localhost -keyout own.key -out own.crt";
+    assert!(crate::configured::bash(dir.path(), script).status.success());
+    let certificate = CertificateDer::from_pem_file(dir.path().join("own.crt")).unwrap();
+    let key = PrivateKeyDer::from_pem_file(dir.path().join("own.key")).unwrap();
+    #[allow(deprecated)] // the only provider in this build is ring
+    let tls = ServerConfig::builder().with_no_client_auth();
+    let tls = Arc::new(tls.with_single_cert(vec![certificate], key).unwrap());
+    let provider = Provider::start(ok(&format!("\u{feff}{}", key_set(1))), Some(tls));
+    let trusted = path(dir.path(), "own.crt");
+    let start = |host: &str| {
+        let url = format!("https://{host}:{}/keys", provider.addr.port());
+        start(&dir.path().join(host), &url, &[], &[("SSL_CERT_FILE", &trusted)])
+    };
+    let unnamed = start("127.0.0.1");
+    provider.fetched_again();
+    assert!(login(&unnamed, 1).is_none());
+    let named = start("localhost");
+    until("the key", || login(&named, 1).is_some());
+}
+
+#[test]
 fn keys_rotate_in_a_cluster_with_a_node_down() {
     let dir = scratch();
     let provider = Provider::start(ok(&key_set(1)), None);

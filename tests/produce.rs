@@ -258,3 +258,17 @@ fn what_consume_prints_as_json_is_produced_again() {
     assert!(said.contains("stopped at line 4, all earlier lines were stored"), "{said}");
     assert_eq!(shell.ok("consume one --format %p%K,"), "0-1,01,00,");
 }
+
+#[test]
+fn json_lines_may_be_blank_and_any_lines_may_end_in_cr() {
+    let dir = scratch();
+    let shell = Shell::new(dir.path());
+    let lines = "\n{\"value\":\"a\"}\n \t\n{\"value\":\"b\"}\n\n";
+    for end in ["\n", "\r\n", "\r"] {
+        shell.fed("produce t --json", &lines.replace('\n', end));
+    }
+    shell.fed("produce t", "c\rd\r");
+    assert_eq!(shell.ok("consume t --format %v,"), "a,b,a,b,a,b,c,d,");
+    let said = text(&shell.run("produce t --json", &format!("{lines}oops")).stderr);
+    assert!(said.contains("stopped at line 6, all earlier lines were stored"), "{said}");
+}

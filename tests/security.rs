@@ -1,5 +1,9 @@
 //! Who gets in, and who reads along: client certificates, and secrets in recordings.
 
+mod lab;
+mod stores;
+mod trust;
+
 use crate::broker::Broker;
 use crate::certificates::{AUTHORIZER, block, make_certificates, path, write_config};
 use crate::http;

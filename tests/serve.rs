@@ -1,5 +1,7 @@
 //! `sordini serve`: how a broker starts, or says why it does not, and how it ends.
 
+mod existing_files;
+
 use crate::broker::Broker;
 use crate::ports::reserve;
 use crate::process::{DEADLINE, serve};

@@ -22,6 +22,7 @@ use bytes::Bytes;
 use rustls::{ServerConnection, StreamOwned};
 use serde::{Deserialize, Serialize};
 use sordini_client::Address;
+use sordini_client::tls::CertificateProblem;
 use sordini_client::transport::Transport;
 use sordini_core::peers::frame::ROSTER_REQUEST;
 use sordini_core::seam::{ListenerId, NodeId};
@@ -211,8 +212,10 @@ fn exchange(to: &Address, tls: Option<&ClientTls>, request: &[u8]) -> Result<Vec
         Some(tls) => Transport::encrypted(stream, tls.now(), &to.host)?,
         None => Transport::from(stream),
     };
-    write_frame(&mut link, request)?;
-    read_frame(&mut link, ROSTER_BYTES_MAX)
+    let response = write_frame(&mut link, request);
+    response.and_then(|()| read_frame(&mut link, ROSTER_BYTES_MAX)).map_err(|error| {
+        error.downcast_ref().and_then(CertificateProblem::of).map_or(error, Into::into)
+    })
 }
 
 /// Serves requests until `is_done`. Running nodes connect to this port too; their connections are

@@ -7,6 +7,7 @@
 use super::request::Request;
 use super::transport::Transport;
 use super::{Address, Security};
+use crate::tls::CertificateProblem;
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use bytes::Bytes;
 use sordini_wire::api::{Api, ApiKey};
@@ -124,10 +125,7 @@ impl Connection {
         connection.set_read_timeout(wait.min(RESPONSE_TIMEOUT))?;
         let response = connection.negotiate().map_err(|error| {
             if is_untrusted(&error) {
-                return error.context(format!(
-                    "the certificate of {address} is not trusted; set ssl.truststore.location or \
-                     ssl.ca.location"
-                ));
+                return error.context(format!("the TLS handshake with {address} failed"));
             }
             let kind =
                 if matches!(connection.link, Transport::Tls(_)) { "TLS" } else { "plaintext" };
@@ -359,16 +357,18 @@ pub fn is_disconnected(error: &anyhow::Error) -> bool {
     error.chain().any(|e| e.is::<Disconnected>() || e.is::<io::Error>())
 }
 
-/// Whether no trusted CA has signed the broker's certificate.
+/// Whether either end has rejected the other's certificate.
 pub(crate) fn is_untrusted(error: &anyhow::Error) -> bool {
-    format!("{error:#}").contains("UnknownIssuer")
+    error.chain().any(|cause| cause.is::<CertificateProblem>())
 }
 
 /// Explains a socket error. `wait` is the timeout that applied.
 fn lost(error: io::Error, wait: Duration) -> anyhow::Error {
     let text = match error.kind() {
         // A retry would fail the same way.
-        io::ErrorKind::InvalidData => return anyhow!("{error}"),
+        io::ErrorKind::InvalidData => {
+            return CertificateProblem::of(&error).map_or(anyhow!("{error}"), Into::into);
+        }
         io::ErrorKind::UnexpectedEof => "the broker closed the connection".to_owned(),
         io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut => {
             format!("the request timed out after {:.0} s", wait.as_secs_f64())

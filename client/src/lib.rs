@@ -27,6 +27,7 @@
 
 mod address;
 pub mod admin;
+pub mod client_properties;
 mod cluster;
 pub mod connection;
 pub mod consumer;
@@ -40,6 +41,7 @@ mod request;
 mod security;
 pub mod share;
 pub mod share_offsets;
+pub mod text;
 pub mod time;
 pub mod tls;
 pub mod transport;

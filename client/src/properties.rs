@@ -8,6 +8,7 @@
 //! The properties parser is our own: the only crate for it is unmaintained and drops a last line
 //! that ends with a backslash.
 
+use crate::text::{decode, with_line_feeds};
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use std::borrow::Cow;
 use std::fs::File;
@@ -73,32 +74,6 @@ fn parse(bytes: &[u8], is_toml: bool) -> Result<Vec<Entry>> {
     }
 }
 
-/// Decodes UTF-8, UTF-16 with a byte-order mark, or else Latin-1, Java's default for properties.
-fn decode(bytes: &[u8]) -> Result<Cow<'_, str>> {
-    let wide = |rest: &[u8], unit: fn([u8; 2]) -> u16| {
-        let units = rest.chunks(2).map(|pair| unit([pair[0], pair.get(1).copied().unwrap_or(0)]));
-        let text = char::decode_utf16(units).collect::<Result<String, _>>();
-        text.map_err(|_| {
-            anyhow!(
-                "the file has a UTF-16 byte-order mark but is not valid UTF-16; save it as UTF-8"
-            )
-        })
-    };
-    let text = match bytes {
-        [0xff, 0xfe, rest @ ..] => Cow::Owned(wide(rest, u16::from_le_bytes)?),
-        [0xfe, 0xff, rest @ ..] => Cow::Owned(wide(rest, u16::from_be_bytes)?),
-        [0xef, 0xbb, 0xbf, rest @ ..] | rest => match std::str::from_utf8(rest) {
-            Ok(text) => Cow::Borrowed(text),
-            Err(_) => Cow::Owned(rest.iter().map(|byte| char::from(*byte)).collect()),
-        },
-    };
-    ensure!(
-        !text.contains('\0'),
-        "the file contains NUL bytes and may be UTF-16 or UTF-32; save it as UTF-8"
-    );
-    Ok(text)
-}
-
 /// Whether the bytes are taken for Latin-1.
 fn is_latin(bytes: &[u8]) -> bool {
     !bytes.starts_with(&[0xff, 0xfe]) && !bytes.starts_with(&[0xfe, 0xff])
@@ -112,10 +87,14 @@ fn first_invalid_line(bytes: &[u8]) -> usize {
 
 /// The line number of a byte offset.
 fn line_at(text: &[u8], at: usize) -> usize {
-    1 + text[..at].iter().filter(|byte| **byte == b'\n').count()
+    let ends_line = |i: &usize| {
+        text[*i] == b'\n' || text[*i..].starts_with(b"\r") && !text[*i..].starts_with(b"\r\n")
+    };
+    1 + (0..at).filter(ends_line).count()
 }
 
 fn toml(text: &str) -> Result<Vec<Entry>> {
+    let text = &with_line_feeds(text);
     let table = DeTable::parse(text).map_err(|error| {
         let line = line_at(text.as_bytes(), error.span().map_or(0, |span| span.start));
         anyhow!("line {line}: {}", error.message())
@@ -161,7 +140,7 @@ fn flatten(text: &str, prefix: &str, table: &DeTable<'_>, into: &mut Vec<Entry>)
 
 /// Parses like Java's `Properties.load`. `not_toml` is the TOML error, if TOML was tried first.
 fn properties(text: &str, not_toml: Option<&anyhow::Error>) -> Result<Vec<Entry>> {
-    let text = text.replace("\r\n", "\n").replace('\r', "\n");
+    let text = with_line_feeds(text);
     let mut lines = text.split('\n').zip(1..);
     let mut entries = Vec::new();
     while let Some((first, line)) = lines.next() {
@@ -270,6 +249,10 @@ ms = 60_000
             entry(7, "log.retention.ms", "60000"),
         ];
         assert_eq!(read(text), expected);
+        for end in ["\r\n", "\r"] {
+            assert_eq!(read(String::from_utf8_lossy(text).replace('\n', end).as_bytes()), expected);
+        }
+        assert!(refused(b"a = 1\rb = 2\r\nc = '\xe9'", true).contains("line 3 is not UTF-8"));
     }
 
     #[test]

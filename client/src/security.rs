@@ -3,8 +3,7 @@
 use super::Address;
 use super::connection::Connection;
 use super::transport::Transport;
-use crate::properties;
-use crate::tls;
+use crate::{client_properties, tls};
 use anyhow::{Context, Result, bail, ensure};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -101,12 +100,12 @@ impl Security {
 
     /// Reads a client properties file. Keys unrelated to security are ignored.
     pub fn read(path: &Path) -> Result<Security> {
-        let keys =
-            properties::read(path)?.into_iter().map(|entry| (entry.key, entry.value)).collect();
+        let keys = client_properties::read(path)?;
         Security::from_properties(&keys).with_context(|| format!("in {}", path.display()))
     }
 
-    /// Reads `security.protocol` and the `sasl.*` and `ssl.*` properties.
+    /// Reads `security.protocol` and the `sasl.*` and `ssl.*` properties, by the names of Java's
+    /// client or of librdkafka.
     pub fn from_properties(given: &BTreeMap<String, String>) -> Result<Security> {
         let keys = |key: &str| given.get(key).map(String::as_str).filter(|text| !text.is_empty());
         let named = keys("security.protocol").unwrap_or("PLAINTEXT");
@@ -116,21 +115,26 @@ impl Security {
             )
         })?;
         let tls = if protocol.tls {
+            let given = client_properties::to_java(given, "ssl.")?;
             Some(Arc::new(tls::client(&|key| given.get(key).map(String::as_str))?))
         } else {
             None
         };
         let mut is_delegated = false;
         let login = if protocol.sasl {
+            let given = client_properties::to_java(given, "sasl.")?;
+            let keys = |key: &str| given.get(key).map(String::as_str).filter(|v| !v.is_empty());
             let named = keys("sasl.mechanism").unwrap_or_default();
-            let mechanism = Mechanism::parse(named).with_context(|| {
+            let mechanism = Mechanism::parse(&named.to_uppercase()).with_context(|| {
                 let known = Mechanism::ALL.map(Mechanism::name).join(", ");
                 match named {
                     "" => format!("sasl.mechanism is not set: expected {known}"),
                     _ => format!("sasl.mechanism={named}: expected {known}"),
                 }
             })?;
-            let line = keys("sasl.jaas.config").context("sasl.jaas.config is missing")?;
+            let line = keys("sasl.jaas.config").context(
+                "sasl.jaas.config is missing; set it, or sasl.username and sasl.password",
+            )?;
             let login = Login::read(line).context("sasl.jaas.config")?;
             let option = |name: &str| {
                 let value = login.options.get(name).map(|value| value.to_string());
@@ -148,7 +152,7 @@ impl Security {
             tls,
             login,
             is_delegated,
-            brokers: keys("bootstrap.servers").map(str::to_owned),
+            brokers: client_properties::brokers(given).map(str::to_owned),
         })
     }
 

@@ -15,10 +15,15 @@ root=${SORDINI_IMAGE_ROOT:-}
 
 warn() { echo "warning: $*" >&2; }
 
+# Standard input without a byte-order mark, and with LF after each line instead of CRLF or CR.
+as_text() {
+    LC_ALL=C awk 'NR == 1 { sub(/^\357\273\277/, "") } { sub(/\r$/, ""); gsub(/\r/, "\n"); print }'
+}
+
 # The last value of a key in the properties on standard input; empty if there is none.
 value_of() {
-    awk -v key="$1" '{
-        sub(/\r$/, ""); sub(/^[ \t]+/, "")
+    as_text | awk -v key="$1" '{
+        sub(/^[ \t]+/, "")
         if (line == "" && /^[#!]/) next
         line = line $0
         if (match(line, /\\+$/) && RLENGTH % 2) { sub(/\\$/, "", line); next }
@@ -41,17 +46,15 @@ print_secrets() {
             printf '%s\n' "$key.location=$secrets/$file" | sed 's/\\/&&/g'
         fi
         if file=$(printenv "KAFKA_SSL_${name}_CREDENTIALS"); then
-            password=$(cat "$secrets/$file") || exit
+            password=$(as_text < "$secrets/$file") || exit
             printf '%s\n' "$key.password=$password" | sed 's/\\/&&/g'
         fi
     done
 }
 
 print_variables() {
-    case "${KAFKA_OPTS:-}" in *java.security.auth.login.config*)
-        warn "the JAAS file in KAFKA_OPTS is not read; define its users in" \
-            "KAFKA_LISTENER_NAME_<LISTENER>_<MECHANISM>_SASL_JAAS_CONFIG" ;;
-    esac
+    printf '%s\n' "${KAFKA_OPTS:-}" | tr -d "\"'" |
+        sed -n 's/.*-D\(java\.security\.auth\.login\.config=\)=*\([^[:space:]]*\).*/\1\2/p'
     [ -z "${KAFKA_REST_LISTENERS:-}" ] ||
         warn "KAFKA_REST_LISTENERS is not read; for the REST proxy, run \`serve --http HOST:PORT\`"
     awk '
@@ -59,6 +62,7 @@ print_variables() {
     function as_property(name, text,    lines, count, i, rest, out) {
         if (ENVIRON["SORDINI_LITERAL_VALUES"] == "true") gsub(/\\/, "&&", text)
         gsub(/\r\n/, "\n", text)
+        if (ENVIRON["SORDINI_LITERAL_VALUES"] != "true") gsub(/\\\r/, "\\\n", text)
         rest = text; gsub(/\\\\/, "", rest)
         if (rest ~ /\\[^\n =:#!nu]/ || rest ~ /\\$/) {
             print "warning: a backslash in " name " starts an escape, as in a properties file;" \
@@ -120,7 +124,7 @@ print_default_directory() {
 print_config() {
     shared=$root/mnt/shared/config/server.properties
     given=$(
-        if [ -f "$shared" ]; then cat "$shared" && printf '\n\n' || exit; fi
+        if [ -f "$shared" ]; then as_text < "$shared" && printf '\n\n' || exit; fi
         print_secrets
         print_variables
     )

@@ -107,6 +107,11 @@ impl<R: BufRead> Input<R> {
         if piece.starts_with(UTF8_BOM) {
             piece.drain(..UTF8_BOM.len());
         }
+        // Without any LF, the lines end in CR. Beside an LF, a CR within a line is data.
+        if self.has_ended {
+            piece.pop_if(|last| *last == b'\r');
+            piece.iter_mut().filter(|byte| **byte == b'\r').for_each(|byte| *byte = b'\n');
+        }
         // An editor may write the mark into an empty file, which has no line.
         Ok(Some(piece).filter(|piece| !(piece.is_empty() && self.has_ended)))
     }
@@ -189,6 +194,8 @@ mod tests {
         assert_eq!(first(b"\xef\xbb\xbfa\nb").unwrap(), Some(b"a".to_vec()));
         assert_eq!(first(b"\xef\xbb\xbf\n").unwrap(), Some(Vec::new()));
         assert_eq!(first(b"\xef\xbb\xbf").unwrap(), None);
+        assert_eq!(first(b"a\r\rb\r").unwrap(), Some(b"a\n\nb".to_vec()));
+        assert_eq!(first(b"a\rb\n").unwrap(), Some(b"a\rb".to_vec()));
         assert!(first(b"\0\0\0\0\0\x01\n").is_ok(), "binary data is not UTF-16");
         for utf16 in [&b"\xff\xfea\0"[..], b"\xfe\xff\0a", b"a\0b\0c\0\n\0", b"\0a\0b\0c\0\n"] {
             assert!(first(utf16).unwrap_err().to_string().contains("UTF-16"), "{utf16:?}");

@@ -2,6 +2,7 @@
 //!
 //! Lines are batched while more of them are at hand, and sent as soon as none is.
 
+mod blanks;
 mod json;
 mod lines;
 
@@ -9,6 +10,7 @@ use crate::cli::BrokerArg;
 use crate::output::{Progress, count, size, story};
 use crate::topic::pair;
 use anyhow::{Context, Result, ensure};
+use blanks::BlankLines;
 use clap::Args;
 use json::JsonRecord;
 use lines::{Shape, separator};
@@ -37,8 +39,8 @@ pub struct ProduceArgs {
     /// Send an empty value as null: a tombstone in a compacted topic
     #[arg(long)]
     empty_is_null: bool,
-    /// Keep every byte except the LF: do not strip a byte-order mark or the CR of CRLF, and do not
-    /// reject UTF-16
+    /// Keep every byte except the LF: do not strip a byte-order mark or a CR that ends a line, and
+    /// do not reject UTF-16
     #[arg(long)]
     raw: bool,
     /// Read the output of `consume --json`, keeping keys, values, headers and timestamps
@@ -92,9 +94,10 @@ pub fn run(mut args: ProduceArgs) -> Result<()> {
         );
     }
     let since = Instant::now();
-    if let Err(error) = send_lines(&args, acks, &mut producer) {
+    let mut blanks = BlankLines::default();
+    if let Err(error) = send_lines(&args, acks, &mut producer, &mut blanks) {
         return Err(match producer.failed_record() {
-            Some(line) => error.context(stopped_at(line, producer.summary(), acks)),
+            Some(record) => error.context(stopped_at(record, &blanks, producer.summary(), acks)),
             None => error,
         });
     }
@@ -125,7 +128,12 @@ fn config(args: &mut ProduceArgs) -> Result<ProducerConfig> {
 }
 
 /// Sends each line of the input as one record.
-fn send_lines(args: &ProduceArgs, acks: Acks, producer: &mut Producer) -> Result<()> {
+fn send_lines(
+    args: &ProduceArgs,
+    acks: Acks,
+    producer: &mut Producer,
+    blanks: &mut BlankLines,
+) -> Result<()> {
     if args.file.is_none() && io::stdin().is_terminal() && !args.quiet {
         eprintln!("each line is a record; press Ctrl-D to finish");
     }
@@ -147,13 +155,21 @@ fn send_lines(args: &ProduceArgs, acks: Acks, producer: &mut Producer) -> Result
                 piece
             }
         };
-        let piece = piece.or_else(|error| stop(producer, acks, error))?;
+        let piece = piece.or_else(|error| stop(producer, blanks, acks, error))?;
         done += piece.len() as u64 + 1;
         for line in lines::split(&piece, args.raw) {
             number += 1;
+            if args.json && line.trim_ascii().is_empty() {
+                blanks.skip(number);
+                if blanks.is_full() {
+                    producer.flush()?;
+                    blanks.settle();
+                }
+                continue;
+            }
             if args.json {
                 let record = decode(line, args, producer.topic());
-                let record = record.or_else(|error| stop(producer, acks, error))?;
+                let record = record.or_else(|error| stop(producer, blanks, acks, error))?;
                 send_decoded(producer, &record, template)?;
                 continue;
             }
@@ -203,19 +219,25 @@ fn send_decoded(producer: &mut Producer, record: &JsonRecord, template: Record<'
 }
 
 /// Fails at a line that cannot be read, after storing the lines before it.
-fn stop<T>(producer: &mut Producer, acks: Acks, error: anyhow::Error) -> Result<T> {
+fn stop<T>(
+    producer: &mut Producer,
+    blanks: &BlankLines,
+    acks: Acks,
+    error: anyhow::Error,
+) -> Result<T> {
     producer.flush()?;
     let summary = producer.summary();
-    Err(error.context(stopped_at(summary.records + 1, summary, acks)))
+    Err(error.context(stopped_at(summary.records + 1, blanks, summary, acks)))
 }
 
 /// Says at which line the command ended, and what became of the lines before it.
-fn stopped_at(line: u64, summary: &Summary, acks: Acks) -> String {
+fn stopped_at(record: u64, blanks: &BlankLines, summary: &Summary, acks: Acks) -> String {
+    let line = blanks.line_of(record);
     let done = if acks == Acks::None { "sent" } else { "stored" };
     let lines = count(summary.records, "line");
     match summary.records {
         0 => format!("stopped at line {line}, nothing was {done}"),
-        records if records == line - 1 => {
+        records if records == record - 1 => {
             format!("stopped at line {line}, all earlier lines were {done} ({lines})")
         }
         _ => format!("stopped at line {line}; {done}: {lines}"),

@@ -8,6 +8,10 @@ use clap::Args;
 pub use server::{HttpServer, bind_for_development};
 use sordini_client::Address;
 
+/// The variables that hold the tokens, which a command line would show to other users.
+pub const TOKEN_VARIABLE: &str = "SORDINI_HTTP_TOKEN";
+const METRICS_TOKEN_VARIABLE: &str = "SORDINI_HTTP_METRICS_TOKEN";
+
 /// The HTTP options of `sordini serve`.
 #[derive(Args, Clone, Debug)]
 #[cfg_attr(not(feature = "http"), allow(dead_code))]
@@ -51,8 +55,33 @@ impl HttpArgs {
         Ok(())
     }
 
+    /// Warns of the `SORDINI_HTTP_*` variables that `serve` does not read.
+    pub fn warn_of_unused_variables(&self) {
+        warn_of_unused_variables(self.http.is_some(), &[TOKEN_VARIABLE, METRICS_TOKEN_VARIABLE]);
+    }
+
     /// Binds the port, if one is requested.
     pub fn bind(&self, has_users: bool) -> Result<Option<HttpServer>> {
         self.http.as_ref().map(|address| server::bind(address, self, has_users)).transpose()
+    }
+}
+
+/// Warns of each `SORDINI_HTTP_*` variable, unless there is an HTTP port and it is one of `read`.
+pub fn warn_of_unused_variables(has_port: bool, read: &[&str]) {
+    for (name, _) in std::env::vars_os().filter(|(_, value)| !value.is_empty()) {
+        let Some(name) = name.to_str().filter(|name| name.starts_with("SORDINI_HTTP_")) else {
+            continue;
+        };
+        // Kubernetes sets these for a service called sordini-http.
+        if name.contains("_PORT") || name.ends_with("_SERVICE_HOST") {
+            continue;
+        }
+        if cfg!(not(feature = "http")) {
+            tracing::warn!("{name} has no effect: this build lacks the Cargo feature http");
+        } else if !read.contains(&name) {
+            tracing::warn!("{name} has no effect: this command reads only {}", read.join(" and "));
+        } else if !has_port {
+            tracing::warn!("{name} has no effect without --http");
+        }
     }
 }

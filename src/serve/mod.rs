@@ -45,8 +45,9 @@ pub struct ServeArgs {
     #[arg(long, value_name = "FILE")]
     record: Option<PathBuf>,
     /// Maximum size of the recording; when it is reached, recording stops and the broker continues
-    #[arg(long, value_name = "BYTES", default_value_t = 1 << 30)]
-    record_bytes: u64,
+    /// [default: 1073741824]
+    #[arg(long, value_name = "BYTES")]
+    record_bytes: Option<u64>,
     /// Log format
     #[arg(long, value_name = "FORMAT", value_enum, default_value_t)]
     log_format: logs::LogFormat,
@@ -60,6 +61,7 @@ pub struct ServeArgs {
 pub fn run(args: &ServeArgs) -> Result<()> {
     logs::start(args.log_format, args.log.as_deref())?;
     args.http.check_build()?;
+    args.http.warn_of_unused_variables();
     let overrides = Overrides { https: args.http.is_tls(), ..args.overrides.get() };
     let mut builder =
         Builder::new().overrides(overrides).topics(args.topics.clone()).handle_signals();
@@ -73,7 +75,9 @@ pub fn run(args: &ServeArgs) -> Result<()> {
                  of a whole build of the same source"
             );
         }
-        builder = builder.record(path, args.record_bytes, build::name()?);
+        builder = builder.record(path, args.record_bytes.unwrap_or(1 << 30), build::name()?);
+    } else if args.record_bytes.is_some() {
+        tracing::warn!("--record-bytes has no effect without --record");
     }
     // All ports are bound before the data directory is touched.
     let bound = builder.bind()?;

@@ -364,8 +364,10 @@ fn subject(file: &Path, seed: Option<u64>) -> Result<(Arc<Scenario>, u64)> {
 
 /// The scenario in a file.
 fn scenario(file: &Path) -> Result<Arc<Scenario>> {
-    let text = std::fs::read_to_string(file)
-        .map_err(|e| anyhow::anyhow!("{}: cannot read the scenario: {e}", file.display()))?;
+    let text = sordini_client::text::read(file).map_err(|e| {
+        anyhow::anyhow!("{}: cannot read the scenario: {}", file.display(), e.root_cause())
+    })?;
+    let text = sordini_client::text::with_line_feeds(&text);
     let scenario = Scenario::parse(&file.display().to_string(), &text)?;
     scenario.warnings.iter().for_each(|warning| eprintln!("sordini: warning: {warning}"));
     Ok(Arc::new(scenario))

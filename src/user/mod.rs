@@ -98,7 +98,7 @@ fn password(name: &str) -> Result<String> {
     let mut line = String::new();
     if !stdin.is_terminal() {
         stdin.lock().read_line(&mut line).context("cannot read the password")?;
-        return Ok(line.trim_end_matches(['\r', '\n']).to_owned());
+        return Ok(line.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']).to_owned());
     }
     eprint!("Password for {}: ", visible(name));
     let shown = tcgetattr(&stdin)?;

@@ -13,11 +13,10 @@ use std::process::Command;
 /// Ends the nodes that a failed command leaves behind, and shows their logs.
 const CLEAN_UP: &str = "trap 'kill -9 $(jobs -p) 2> /dev/null && tail -n 50 node*.log >&2; :' EXIT";
 
-#[test]
-fn three_secured_nodes_serve_a_user_with_one_node_down() {
-    let commands = blocks(&read("docs/secured-cluster.md"), "sh").concat();
+/// Runs commands that start three nodes, and gives their directory, output and error output.
+pub fn session(commands: &str) -> (tempfile::TempDir, String, String) {
     let mut ports = BTreeMap::new();
-    let commands = Regex::new(r"\b19\d{3}\b").expect("valid").replace_all(&commands, {
+    let commands = Regex::new(r"\b19\d{3}\b").expect("valid").replace_all(commands, {
         |port: &Captures<'_>| {
             ports.entry(port[0].to_owned()).or_insert_with(reserve).port().to_string()
         }
@@ -33,7 +32,12 @@ fn three_secured_nodes_serve_a_user_with_one_node_down() {
     let done = process::output(&mut bash, 10 * DEADLINE);
     let (out, errors) = (text(&done.stdout), text(&done.stderr));
     assert!(done.status.success(), "{out}\n{errors}");
+    (dir, out, errors)
+}
 
+#[test]
+fn three_secured_nodes_serve_a_user_with_one_node_down() {
+    let (dir, out, errors) = session(&blocks(&read("docs/secured-cluster.md"), "sh").concat());
     let file = |name: &str| fs::read_to_string(dir.path().join(name)).expect("written");
     let mut consumed: Vec<u32> =
         file("consumed").lines().map(|line| line.parse().expect("a number")).collect();

@@ -1,5 +1,7 @@
 //! Broker configuration: files, overrides, config providers, listeners and cluster membership.
 
+mod client_keys;
+mod jaas_file;
 pub(crate) mod listeners;
 pub(crate) mod membership;
 pub(crate) mod peers;
@@ -8,6 +10,7 @@ mod properties;
 mod protocols;
 mod providers;
 mod settings;
+mod spelling;
 
 pub(crate) use membership::Membership;
 pub use peers::Peers;

@@ -1,7 +1,7 @@
 //! The properties of a broker, from its file and overrides, each validated on its own.
 
 use super::peers::Peers;
-use super::providers;
+use super::{client_keys, jaas_file, providers, spelling};
 use crate::builder::Layout;
 use anyhow::{Result, anyhow};
 use sordini_client::Address;
@@ -135,6 +135,9 @@ impl Properties {
             given.lines.remove("node.id");
             raw.insert("node.id".into(), node.to_string());
         }
+        let jaas_file = raw.remove(jaas_file::KEY);
+        let (of_clients, raw): (Keys, Keys) =
+            raw.into_iter().partition(|(key, _)| client_keys::is_of_client(key));
         for (key, value) in &raw {
             // Checked before placeholders are resolved: a skipped key needs no value.
             let unknown = BrokerConfig::judge(key, "").err();
@@ -144,7 +147,25 @@ impl Properties {
                 given.invalid.push(invalid);
             }
         }
+        for (key, value) in of_clients {
+            match client_keys::check(&key, &value, &given.keys).blame(&key) {
+                Ok(warning) => given.warnings.push((key, warning)),
+                Err(invalid) => given.invalid.push(invalid),
+            }
+        }
+        if let Some(Err(invalid)) = jaas_file.map(|path| given.accept_jaas_file(&path)) {
+            given.invalid.push(invalid);
+        }
         Ok(given)
+    }
+
+    fn accept_jaas_file(&mut self, path: &str) -> Result<(), ConfigError> {
+        let users = jaas_file::users(path, &self.keys).blame(jaas_file::KEY)?;
+        let unused = "Only PLAIN users are read from it, and no listener needs those.";
+        let verdict = if users.is_empty() { Verdict::Warned(unused) } else { Verdict::Obeyed };
+        self.verdicts.insert(jaas_file::KEY.into(), verdict);
+        self.keys.extend(users);
+        Ok(())
     }
 
     fn accept(&mut self, key: &str, value: &str, raw: &Keys) -> Result<(), ConfigError> {
@@ -152,7 +173,7 @@ impl Properties {
         if is_password && providers::has_literal(value) {
             self.warnings.push((key.to_owned(), LITERAL.into()));
         }
-        let mut value = providers::resolve(key, value, raw).blame(key)?;
+        let mut value = spelling::canonical(key, providers::resolve(key, value, raw).blame(key)?);
         if key == OVERRIDES {
             value = by_address(&value).blame(key)?;
         }

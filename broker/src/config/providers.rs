@@ -8,6 +8,7 @@
 use super::properties::Keys;
 use anyhow::{Context, Result, bail, ensure};
 use regex::Regex;
+use sordini_core::auth::java_regex;
 use std::path::{Path, PathBuf};
 
 const NAMES: &str = "config.providers";
@@ -111,7 +112,9 @@ impl<'a> Provider<'a> {
 
     fn allowlist(&self) -> Result<Regex> {
         let pattern = self.parameter("allowlist.pattern").unwrap_or(".*");
-        Regex::new(&format!("^(?:{pattern})$"))
+        let whole = |pattern: &str| Regex::new(&format!("^(?:{pattern})$"));
+        whole(pattern)
+            .or_else(|error| java_regex::translate(pattern).map_or(Err(error), |java| whole(&java)))
             .context("allowlist.pattern is not a valid regular expression")
     }
 
@@ -136,8 +139,7 @@ impl<'a> Provider<'a> {
             }
             Kind::Directory => {
                 ensure!(!key.contains('/'), "{key}: expected the name of a file in {path}");
-                let text = std::fs::read_to_string(self.allowed(&Path::new(path).join(key))?);
-                let text = text.with_context(|| format!("cannot read {path}/{key}"))?;
+                let text = sordini_client::text::read(&self.allowed(&Path::new(path).join(key))?)?;
                 // Editors and `echo` end a secret with a line break.
                 Ok(text.trim_end_matches(['\r', '\n']).to_owned())
             }

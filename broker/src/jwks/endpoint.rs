@@ -1,16 +1,18 @@
 //! Reads the document at `sasl.oauthbearer.jwks.endpoint.url`, bounded in size and time.
 
+use super::tls::TlsConnector;
 use anyhow::{Context, Result, bail, ensure};
-use sordini_client::tls;
+use sordini_client::{error_chain, text, tls};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::io::Read;
 use std::net::IpAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use ureq::http::{StatusCode, Uri};
-use ureq::tls::{Certificate, RootCerts, TlsConfig};
+use ureq::unversioned::resolver::DefaultResolver;
+use ureq::unversioned::transport::{ConnectProxyConnector, Connector, TcpConnector};
 use ureq::{Agent, Proxy, ProxyProtocol};
 
 const BYTES_MAX: u64 = 1 << 20;
@@ -79,17 +81,14 @@ impl Endpoint {
         let is_https = uri.scheme_str() == Some("https");
         // Read for every fetch, so that a renewed truststore needs no restart. An http:// URL
         // needs one only if it redirects.
-        let roots = match roots(options) {
-            Err(_) if !is_https => Vec::new(),
-            roots => roots?,
+        let trust = |key: &str| options.get(key).filter(|_| key.starts_with("ssl.truststore."));
+        let tls = match tls::client(&|key| trust(key).map(String::as_str)) {
+            Err(error) if !is_https => Err(error_chain(&error)),
+            config => Ok(Arc::new(config?)),
         };
-        #[allow(deprecated)] // ring lacks post-quantum key exchange, as on the listeners
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let tls = TlsConfig::builder()
-            .unversioned_rustls_crypto_provider(provider)
-            .root_certs(RootCerts::new_with_certs(&roots));
+        let connector = ().chain(ConnectProxyConnector::default()).chain(TcpConnector::default());
+        let connector = connector.chain(TlsConnector(tls));
         let config = Agent::config_builder()
-            .tls_config(tls.build())
             .proxy(proxy.clone())
             .https_only(is_https)
             .max_redirects(REDIRECTS_MAX)
@@ -97,7 +96,8 @@ impl Endpoint {
             .http_status_as_error(false)
             .user_agent(concat!("sordini/", env!("CARGO_PKG_VERSION")))
             .accept("application/jwk-set+json, application/json");
-        let response = match config.build().new_agent().get(uri).call() {
+        let agent = Agent::with_parts(config.build(), connector, DefaultResolver::default());
+        let response = match agent.get(uri).call() {
             Err(ureq::Error::RequireHttpsOnly(_)) => bail!("it redirects to a URL without TLS"),
             response => response?,
         };
@@ -125,22 +125,7 @@ fn read(from: impl Read) -> Result<Vec<u8>> {
     let mut bytes = Vec::new();
     from.take(BYTES_MAX + 1).read_to_end(&mut bytes)?;
     ensure!(bytes.len() as u64 <= BYTES_MAX, "it is larger than {BYTES_MAX} bytes");
-    Ok(bytes)
-}
-
-/// The certificate authorities of the JAAS options, or else those of the system.
-fn roots(options: &BTreeMap<String, String>) -> Result<Vec<Certificate<'static>>> {
-    let option = |name: &str| options.get(name).map(String::as_str).filter(|v| !v.is_empty());
-    let password = option("ssl.truststore.password").unwrap_or_default();
-    let roots = match (option("ssl.truststore.location"), option("ssl.truststore.certificates")) {
-        (Some(path), _) => tls::store::certificates(Path::new(path), password)?,
-        (None, Some(pem)) => tls::store::pem_certificates(pem)?,
-        (None, None) => {
-            let remedy = "no trusted certificates: install ca-certificates, or set SSL_CERT_FILE";
-            tls::store::certificates(&tls::system_truststore().context(remedy)?, "")?
-        }
-    };
-    Ok(roots.iter().map(|root| Certificate::from_der(root).to_owned()).collect())
+    Ok(text::decode(&bytes)?.as_bytes().to_vec())
 }
 
 /// The proxy for a scheme. `Proxy::try_from_env` ignores the scheme, and skips invalid values.

@@ -1,13 +1,12 @@
-//! Reads keystores and truststores in PEM or PKCS#12 format.
+//! Reads keystores and truststores in PEM, PKCS#12 or JKS format.
 //!
-//! The format is detected from the content, so `ssl.keystore.type` need not be right. A JKS file is
-//! rejected with the command that converts it.
+//! The format is detected from the content, so `ssl.keystore.type` need not be right.
 
+use super::{encrypted, jks};
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use p12_keystore::{KeyStore, Pkcs12Archive, Pkcs12ImportPolicy};
-use pkcs8::EncryptedPrivateKeyInfoRef;
 use rustls::pki_types::{
     CertificateDer, PrivateKeyDer, PrivatePkcs1KeyDer, PrivatePkcs8KeyDer, PrivateSec1KeyDer,
 };
@@ -31,6 +30,7 @@ pub struct KeyPair {
 enum Store {
     Pem(String),
     Pkcs12(Vec<u8>),
+    Jks(Vec<u8>),
 }
 
 fn open(path: &Path) -> Result<Store> {
@@ -40,14 +40,19 @@ fn open(path: &Path) -> Result<Store> {
     read.with_context(|| format!("cannot read {shown}"))?;
     ensure!(bytes.len() as u64 <= BYTES_MAX, "{shown} is too large for a keystore (over 16 MiB)");
     match bytes[..] {
-        [0xfe, 0xed, 0xfe, 0xed, ..] | [0xce, 0xce, 0xce, 0xce, ..] => bail!(
-            "{shown} is a JKS keystore, which is not supported; convert it: keytool \
+        [0xfe, 0xed, 0xfe, 0xed, ..] => Ok(Store::Jks(bytes)),
+        [0xce, 0xce, 0xce, 0xce, ..] => bail!(
+            "{shown} is a JCEKS keystore, which is not supported; convert it: keytool \
              -importkeystore -srckeystore {shown} -destkeystore {shown}.p12 -deststoretype PKCS12"
         ),
-        [0x30, ..] => Ok(Store::Pkcs12(bytes)),
-        _ => match String::from_utf8(bytes) {
-            Ok(text) if text.contains("-----BEGIN ") => Ok(Store::Pem(text)),
-            _ => bail!("{shown} is neither PEM nor PKCS#12"),
+        _ if x509_parser::parse_x509_certificate(&bytes).is_ok() => bail!(
+            "{shown} is a certificate in DER format; convert it: openssl x509 -inform DER -in \
+             {shown} -out {shown}.pem"
+        ),
+        [0x30, 0x80..=0x84, ..] => Ok(Store::Pkcs12(bytes)),
+        _ => match crate::text::decode(&bytes) {
+            Ok(text) if text.contains("-----BEGIN ") => Ok(Store::Pem(text.into_owned())),
+            _ => bail!("{shown} is neither PEM nor PKCS#12 nor JKS"),
         },
     }
 }
@@ -56,6 +61,7 @@ fn open(path: &Path) -> Result<Store> {
 pub fn key_pair(path: &Path, password: &str, key_password: &str) -> Result<KeyPair> {
     let pair = match open(path)? {
         Store::Pem(text) => pem_pair(&text, &text, key_password),
+        Store::Jks(bytes) => jks::key_pair(&bytes, password, key_password),
         Store::Pkcs12(bytes) => {
             let store = KeyStore::from_pkcs12(&bytes, password, Pkcs12ImportPolicy::Relaxed);
             store.map_err(unreadable).and_then(|store| {
@@ -74,6 +80,7 @@ pub fn key_pair(path: &Path, password: &str, key_password: &str) -> Result<KeyPa
 pub fn certificates(path: &Path, password: &str) -> Result<Vec<CertificateDer<'static>>> {
     let all = match open(path)? {
         Store::Pem(text) => pem_certificates(&text),
+        Store::Jks(bytes) => jks::certificates(&bytes, password).and_then(some),
         Store::Pkcs12(bytes) => {
             let archive = Pkcs12Archive::from_pkcs12(&bytes, password).map_err(unreadable);
             archive.and_then(|archive| {
@@ -87,7 +94,16 @@ pub fn certificates(path: &Path, password: &str) -> Result<Vec<CertificateDer<'s
 }
 
 fn unreadable(error: p12_keystore::error::Error) -> anyhow::Error {
-    anyhow!("it cannot be decrypted; is the password right? ({error})")
+    use p12_keystore::error::Error::{MacError, Pkcs5Error, UnpadError};
+    match error {
+        MacError(_) | Pkcs5Error(_) | UnpadError => {
+            anyhow!("it cannot be decrypted; is the password right? ({error})")
+        }
+        _ => anyhow!(
+            "it is damaged, or a variant of PKCS#12 that is not supported ({error}); convert it: \
+             openssl pkcs12 -legacy -in OLD.p12 -out NEW.pem"
+        ),
+    }
 }
 
 /// A certificate's expiry, in seconds since the Unix epoch.
@@ -97,7 +113,7 @@ pub fn until(certificate: &CertificateDer<'_>) -> Result<i64> {
     Ok(certificate.validity().not_after.timestamp())
 }
 
-/// Whether a certificate is of X.509 version 1, which rustls rejects.
+/// Whether a certificate is of X.509 version 1, which has no extensions.
 pub fn is_version_1(certificate: &CertificateDer<'_>) -> bool {
     let read = x509_parser::parse_x509_certificate(certificate);
     read.is_ok_and(|(_, read)| read.version() == x509_parser::x509::X509Version::V1)
@@ -105,32 +121,28 @@ pub fn is_version_1(certificate: &CertificateDer<'_>) -> bool {
 
 /// Reads a key pair from PEM. `chain` and `key` may be the same text.
 pub fn pem_pair(chain: &str, key: &str, password: &str) -> Result<KeyPair> {
-    let keys = sections(key)?.into_iter().find_map(|(label, der)| {
-        Some(match label {
-            "PRIVATE KEY" => Ok(PrivatePkcs8KeyDer::from(der).into()),
-            "RSA PRIVATE KEY" => Ok(PrivatePkcs1KeyDer::from(der).into()),
-            "EC PRIVATE KEY" => Ok(PrivateSec1KeyDer::from(der).into()),
-            "ENCRYPTED PRIVATE KEY" => decrypted(&der, password),
-            _ => return None,
-        })
-    });
-    let key = keys.context("it has no private key: expected -----BEGIN PRIVATE KEY-----")??;
+    let found = sections(key)?.into_iter().find(|section| section.label.ends_with("PRIVATE KEY"));
+    let Section { label, encryption, mut der } =
+        found.context("it has no private key: expected -----BEGIN PRIVATE KEY-----")?;
+    if let Some(info) = encryption {
+        der = encrypted::traditional(info, &der, password)?;
+    }
+    let key = match label {
+        "PRIVATE KEY" => PrivatePkcs8KeyDer::from(der).into(),
+        "RSA PRIVATE KEY" => PrivatePkcs1KeyDer::from(der).into(),
+        "EC PRIVATE KEY" => PrivateSec1KeyDer::from(der).into(),
+        "ENCRYPTED PRIVATE KEY" => {
+            PrivatePkcs8KeyDer::from(encrypted::pkcs8(&der, password)?).into()
+        }
+        _ => bail!("its {label} is not supported; {}", super::algorithms::NEW_KEY),
+    };
     Ok(KeyPair { chain: pem_certificates(chain)?, key })
-}
-
-fn decrypted(der: &[u8], password: &str) -> Result<PrivateKeyDer<'static>> {
-    let hint = "its private key cannot be decrypted; is the password right (ssl.key.password)?";
-    let key = EncryptedPrivateKeyInfoRef::try_from(der).ok().and_then(|key| {
-        let key = key.decrypt(password).ok()?;
-        Some(PrivatePkcs8KeyDer::from(key.as_bytes().to_vec()).into())
-    });
-    key.context(hint)
 }
 
 /// Reads the certificates from PEM.
 pub fn pem_certificates(text: &str) -> Result<Vec<CertificateDer<'static>>> {
-    let all = sections(text)?.into_iter().filter(|(label, _)| *label == "CERTIFICATE");
-    some(all.map(|(_, der)| CertificateDer::from(der)).collect())
+    let all = sections(text)?.into_iter().filter(|section| section.label == "CERTIFICATE");
+    some(all.map(|section| CertificateDer::from(section.der)).collect())
 }
 
 fn some(all: Vec<CertificateDer<'static>>) -> Result<Vec<CertificateDer<'static>>> {
@@ -138,9 +150,17 @@ fn some(all: Vec<CertificateDer<'static>>) -> Result<Vec<CertificateDer<'static>
     Ok(all)
 }
 
-/// The label and content of each PEM block. Line breaks are optional, because a property value has
-/// none.
-fn sections(text: &str) -> Result<Vec<(&str, Vec<u8>)>> {
+/// A block of a PEM file.
+#[derive(Debug, PartialEq, Eq)]
+struct Section<'a> {
+    label: &'a str,
+    /// The value of the `DEK-Info` header.
+    encryption: Option<&'a str>,
+    der: Vec<u8>,
+}
+
+/// The blocks of a PEM file. Line breaks are optional, because a property value has none.
+fn sections(text: &str) -> Result<Vec<Section<'_>>> {
     let mut all = Vec::new();
     let mut rest = text;
     while let Some((_, started)) = rest.split_once("-----BEGIN ") {
@@ -148,10 +168,12 @@ fn sections(text: &str) -> Result<Vec<(&str, Vec<u8>)>> {
             started.split_once("-----").context("a -----BEGIN line is incomplete")?;
         let end = format!("-----END {label}-----");
         let (body, after) = body.split_once(&end).with_context(|| format!("{end} is missing"))?;
-        let letters: String = body.split_whitespace().collect();
-        // Legacy encrypted keys have header lines and use a weak cipher.
-        let openssl = || format!("its {label} cannot be read; convert it: openssl pkcs8 -topk8");
-        all.push((label, STANDARD.decode(letters).with_context(openssl)?));
+        let headers = body.split_once("DEK-Info:");
+        let mut words = headers.map_or(body, |(_, rest)| rest).split_whitespace();
+        let encryption = headers.and_then(|_| words.next());
+        let der = STANDARD.decode(words.collect::<String>()).ok();
+        let der = der.with_context(|| format!("its {label} is damaged: expected Base64"))?;
+        all.push(Section { label, encryption, der });
         rest = after;
     }
     Ok(all)
@@ -165,10 +187,12 @@ mod tests {
     fn sections_are_found_however_their_lines_are_broken() {
         let text = "Bag Attributes\n-----BEGIN A-----\nAQID\r\nBAUG\n-----END A-----\n\
                     -----BEGIN B----- Bw == -----END B-----";
-        let found = sections(text).unwrap();
-        assert_eq!(found, [("A", vec![1, 2, 3, 4, 5, 6]), ("B", vec![7])]);
+        let found = sections(text).unwrap().into_iter().map(|one| (one.label, one.der));
+        assert_eq!(Vec::from_iter(found), [("A", vec![1, 2, 3, 4, 5, 6]), ("B", vec![7])]);
         assert!(sections("-----BEGIN A-----\nAQID").unwrap_err().to_string().contains("END A"));
-        let old = "-----BEGIN A-----\nProc-Type: 4,ENCRYPTED\n\nAQID\n-----END A-----";
-        assert!(sections(old).unwrap_err().to_string().contains("openssl pkcs8"));
+        let old =
+            "-----BEGIN A-----\rProc-Type: 4,ENCRYPTED\rDEK-Info: B,0F\r\rAQ==\r-----END A-----";
+        let expected = Section { label: "A", encryption: Some("B,0F"), der: vec![1] };
+        assert_eq!(sections(old).unwrap(), [expected]);
     }
 }

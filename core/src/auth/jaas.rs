@@ -26,7 +26,29 @@ pub struct NoLogin;
 impl Login {
     /// Reads a line.
     pub fn read(text: &str) -> Result<Login, NoLogin> {
-        let mut rest = text;
+        let (login, rest) = Login::first(text)?;
+        if skip(rest).is_empty() { Ok(login) } else { Err(NoLogin) }
+    }
+
+    /// Reads a JAAS file, whose sections are `NAME { LINE ... };`.
+    pub fn read_file(mut rest: &str) -> Result<BTreeMap<String, Vec<Login>>, NoLogin> {
+        let mut sections = BTreeMap::<_, Vec<_>>::new();
+        while !skip(rest).is_empty() {
+            let (mut name, body) = skip(rest).split_once('{').ok_or(NoLogin)?;
+            let logins = sections.entry(token(&mut name).ok_or(NoLogin)?).or_default();
+            rest = body;
+            while !skip(rest).starts_with('}') {
+                let (login, after) = Login::first(rest)?;
+                logins.push(login);
+                rest = after;
+            }
+            rest = skip(&skip(rest)[1..]).strip_prefix(';').ok_or(NoLogin)?;
+        }
+        Ok(sections)
+    }
+
+    /// The line at the start of a text, and the text after its semicolon.
+    fn first(mut rest: &str) -> Result<(Login, &str), NoLogin> {
         let class = word(&mut rest);
         let module = class.rsplit('.').next().filter(|name| !name.is_empty()).ok_or(NoLogin)?;
         let flag = word(&mut rest).to_ascii_lowercase();
@@ -45,10 +67,7 @@ impl Login {
             };
             options.insert(name, value);
         }
-        if !skip(&skip(rest)[1..]).is_empty() {
-            return Err(NoLogin);
-        }
-        Ok(Login { module: module.to_owned(), options })
+        Ok((Login { module: module.to_owned(), options }, &skip(rest)[1..]))
     }
 
     /// The users that a broker's line names, each with the password: `user_NAME="PASSWORD"`.
@@ -160,6 +179,18 @@ mod tests {
     fn users(options: &str) -> Result<Vec<(String, String)>, NoLogin> {
         let login = Login::read(&format!("/* which */ a.B Required {options}"))?;
         Ok(login.users().map(|(name, password)| (name.into(), password.into())).collect())
+    }
+
+    #[test]
+    fn a_file_has_sections_of_lines() {
+        let text = "// a {\rA{ x.B required a=\"};\"; /* } */ C optional; } ;\n\"d.E\" {\n};";
+        let sections = Login::read_file(text).unwrap();
+        let modules = |name: &str| Vec::from_iter(sections[name].iter().map(|one| &*one.module));
+        assert_eq!((modules("A"), modules("d.E")), (vec!["B", "C"], vec![]));
+        assert_eq!(sections["A"][0].options["a"], "};");
+        for text in ["A", "A {", "A { B required; }", "A { B required };"] {
+            assert!(Login::read_file(text).is_err(), "{text}");
+        }
     }
 
     #[test]

@@ -7,11 +7,16 @@ use regex_syntax::hir::{Class, ClassUnicode, ClassUnicodeRange, Hir, HirKind};
 
 /// The characters that `.` does not match, as pairs of first and last.
 const LINE_ENDS: &str = "\n\n\r\r\u{85}\u{85}\u{2028}\u{2029}";
+/// The characters of `\h`, likewise.
+const HORIZONTAL_SPACES: &str = "\t\t  \u{a0}\u{a0}\u{1680}\u{1680}\u{180e}\u{180e}\
+    \u{2000}\u{200a}\u{202f}\u{202f}\u{205f}\u{205f}\u{3000}\u{3000}";
+/// The longest translation, in bytes. A Unicode class takes up to 10 KiB.
+const TEXT_BYTES_MAX: usize = 128 << 10;
 /// The deepest nesting of character classes.
 const DEPTH_MAX: usize = 32;
 
 /// The equivalent expression, or why there is none.
-pub(super) fn translate(expression: &str) -> Result<String, String> {
+pub fn translate(expression: &str) -> Result<String, String> {
     let mut parser = Parser { rest: expression, flags: String::new() };
     let text = parser.all()?;
     let hir = regex_syntax::parse(&text).map_err(|error| match error {
@@ -76,6 +81,9 @@ impl<'a> Parser<'a> {
                 c => (spelled(&self.range(c, c)?), true),
             };
             text += &piece;
+            if text.len() > TEXT_BYTES_MAX {
+                return Err("it is too large".to_owned());
+            }
             can_repeat = is_atom;
         }
         Ok(text)
@@ -172,15 +180,26 @@ impl<'a> Parser<'a> {
             'd' => ranges("09"),
             's' => ranges("\t\r  "),
             'w' => ranges("09AZ__az"),
-            'p' => {
-                let name = self.until("}").and_then(|name| name.strip_prefix('{'));
-                let pairs = name.and_then(posix_class);
-                let why = || unsupported(r"\p with other than a POSIX class such as \p{Alpha}");
-                ascii_folded_if(self.flags.contains('i'), ranges(pairs.ok_or_else(why)?))
-            }
+            'h' => ranges(HORIZONTAL_SPACES),
+            'v' => ranges("\n\r\u{85}\u{85}\u{2028}\u{2029}"),
+            'p' => self.property()?,
             _ => return self.escaped_char(letter).map(Escape::Char),
         };
         Ok(Escape::Set(if letter.is_ascii_uppercase() { negated(set) } else { set }))
+    }
+
+    /// The class after `\p`.
+    fn property(&mut self) -> Result<ClassUnicode, String> {
+        let name = match self.next() {
+            Some('{') => self.until("}").ok_or(r"unclosed \p{")?.to_owned(),
+            letter => String::from_iter(letter),
+        };
+        let is_folded = self.flags.contains('i');
+        match posix_class(&name) {
+            Some(pairs) => Ok(ascii_folded_if(is_folded, ranges(pairs))),
+            None => unicode_class(&name, is_folded)
+                .ok_or_else(|| unsupported(&format!("\\p{{{name}}}"))),
+        }
     }
 
     fn escaped_char(&mut self, letter: char) -> Result<char, String> {
@@ -280,6 +299,23 @@ fn posix_class(name: &str) -> Option<&'static str> {
     })
 }
 
+/// A general category such as `Lu`, a script such as `IsLatin`, or `IsAlphabetic`.
+fn unicode_class(name: &str, is_folded: bool) -> Option<ClassUnicode> {
+    let query = match name.strip_prefix("Is").unwrap_or(name) {
+        "Lu" | "Ll" | "Lt" if is_folded => "gc=LC".to_owned(),
+        short if short.len() <= 2 && short.starts_with(char::is_uppercase) => format!("gc={short}"),
+        _ if !name.starts_with("Is") => return None,
+        "Alphabetic" => "Alphabetic".to_owned(),
+        "Letter" => "gc=L".to_owned(),
+        "Digit" => "gc=Nd".to_owned(),
+        script => format!("sc={script}"),
+    };
+    match regex_syntax::parse(&format!(r"\p{{{query}}}")).ok()?.into_kind() {
+        HirKind::Class(Class::Unicode(set)) => Some(set),
+        _ => None,
+    }
+}
+
 /// The set of these pairs of first and last characters.
 fn ranges(pairs: &str) -> ClassUnicode {
     let ends: Vec<char> = pairs.chars().collect();
@@ -320,6 +356,11 @@ mod tests {
         for (expression, matching, other) in [
             (r"[\w-.]+", "a-._1", "é"),
             (r"\p{Alpha}\P{Alpha}", "aé", "éa"),
+            (r"[\p{L} ]+\pN", "Zoë Ω٣", "a-1"),
+            (r"\p{Lu}\P{IsLl}", "ÉÉ", "Éé"),
+            (r"(?i)\p{Lu}", "é", "1"),
+            (r"\p{IsLatin}\p{IsAlphabetic}", "éΩ", "Ωé"),
+            (r"\h\H\v\V", "\u{a0}a\nb", "\na\nb"),
             (r".", "é", "\r"),
             (r"a.", "a\u{1f600}", "a\u{85}"),
             (r"(?s).", "\n", "ab"),
@@ -348,7 +389,7 @@ mod tests {
 
     #[test]
     fn what_has_no_equivalent_is_refused() {
-        let all = r"a++ a{2}+ a** (?=a) (?<!a) (?>a) (a)\1 (?U)a [[:alpha:]] \p{IsLatin} \h (.*)*
+        let all = r"a++ a{2}+ a** (?=a) (?<!a) (?>a) (a)\1 (?U)a [[:alpha:]] \p{InGreek} \R (.*)*
                     a{ a{,2} (a a) [a [b-a] [a&&] \xZZ \ud800 \b{start} *a \";
         for expression in all.split_whitespace().chain([&*"[".repeat(100_000)]) {
             assert!(translate(expression).is_err(), "{expression}");

@@ -7,7 +7,7 @@ pub mod confidence;
 pub mod delegation;
 pub mod entry;
 pub mod jaas;
-mod java_regex;
+pub mod java_regex;
 pub mod mapping;
 pub mod mechanism;
 pub mod scram;

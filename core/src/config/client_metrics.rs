@@ -1,6 +1,7 @@
 //! Subscriptions to client metrics (KIP-714): configuration resources with three keys.
 
 use super::table::{Check, Row, Type, ValueError};
+use crate::auth::java_regex::translate;
 use crate::metadata::settings::{Settings, elements};
 use crate::pattern::Pattern;
 
@@ -77,5 +78,22 @@ pub(crate) fn selector(text: &str) -> Result<(usize, Pattern), String> {
     let (name, expression) = text.split_once('=').ok_or("expected SELECTOR=REGEX")?;
     let index = SELECTORS.iter().position(|known| *known == name.trim());
     let index = index.ok_or_else(|| format!("the selectors are {}", SELECTORS.join(", ")))?;
-    Ok((index, Pattern::new(expression.trim(), true, PATTERN_BYTES_MAX)?))
+    let compile = |text: &str| Pattern::new(text, true, PATTERN_BYTES_MAX);
+    let expression = expression.trim();
+    // Kafka takes Java's syntax here. The length bounds the work of translating it.
+    let java = || compile(&translate(Some(expression).filter(|e| e.len() <= 256)?).ok()?).ok();
+    Ok((index, compile(expression).or_else(|why| java().ok_or(why))?))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::pattern::Work;
+
+    #[test]
+    fn an_expression_may_have_javas_syntax() {
+        let (_, mut pattern) = selector(r"client_id=\Qa.\E[\w-.]+\p{Digit}").unwrap();
+        let matches = ["a.b-c1", "axb-c1"].map(|id| pattern.matches(id, &mut Work::of_a_request()));
+        assert_eq!(matches, [Some(true), Some(false)]);
+    }
 }

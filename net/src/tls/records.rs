@@ -181,6 +181,7 @@ fn advance<Side>(
 }
 
 fn broken(error: Error) -> io::Error {
+    use rustls::AlertDescription::{BadCertificate, CertificateUnknown, UnknownCA};
     // Only the peer port checks a name without saying which one it expected.
     if error == Error::InvalidCertificate(rustls::CertificateError::NotValidForName) {
         let why = "its certificate matches no host of the cluster; a node's certificate needs its host \
@@ -192,5 +193,15 @@ fn broken(error: Error) -> io::Error {
         let why = format!("its certificate {}", super::VERSION_1_CERTIFICATE);
         return io::Error::new(io::ErrorKind::InvalidData, why);
     }
-    io::Error::new(io::ErrorKind::InvalidData, error)
+    let why = match error {
+        Error::InvalidCertificate(rustls::CertificateError::Other(why)) => why.to_string(),
+        Error::InvalidCertificate(rustls::CertificateError::UnknownIssuer) => {
+            "its certificate is not trusted; add it or its CA to the truststore".to_owned()
+        }
+        Error::AlertReceived(UnknownCA | BadCertificate | CertificateUnknown) => {
+            format!("it does not accept this node's certificate ({error})")
+        }
+        other => return io::Error::new(io::ErrorKind::InvalidData, other),
+    };
+    io::Error::new(io::ErrorKind::InvalidData, why)
 }

@@ -1,15 +1,11 @@
 //! Binds the HTTP server.
 
-use super::HttpArgs;
+use super::{HttpArgs, METRICS_TOKEN_VARIABLE, TOKEN_VARIABLE};
 use anyhow::{Result, ensure};
 use sordini_broker::resolve;
 use sordini_client::Address;
 use sordini_http::HttpConfig;
 pub use sordini_http::HttpServer;
-
-/// The variables that hold the tokens, which a command line would show to other users.
-const TOKEN_VARIABLE: &str = "SORDINI_HTTP_TOKEN";
-const METRICS_TOKEN_VARIABLE: &str = "SORDINI_HTTP_METRICS_TOKEN";
 
 /// Binds the port of `sordini serve`.
 pub fn bind(address: &Address, args: &HttpArgs, has_users: bool) -> Result<HttpServer> {

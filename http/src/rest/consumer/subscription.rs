@@ -102,13 +102,16 @@ fn compile(pattern: &str) -> Result<Regex> {
         let why = format!("topic_pattern is longer than {PATTERN_BYTES_MAX} bytes; shorten it");
         return Err(Refusal::error(422, why));
     }
-    let build = |text: &str| {
-        let built = RegexBuilder::new(text).unicode(false).size_limit(COMPILED_BYTES_MAX).build();
-        built.map_err(|error| Refusal::error(422, format!("invalid topic_pattern: {error}")))
+    let whole = |text: &str, unicode: bool| {
+        let build = |text: &str| {
+            RegexBuilder::new(text).unicode(unicode).size_limit(COMPILED_BYTES_MAX).build()
+        };
+        // Alone first, since it must not close the group around it.
+        build(text).and_then(|_| build(&format!(r"\A(?:{text})\z")))
     };
-    // Alone first, since it must not close the group around it.
-    build(pattern)?;
-    build(&format!(r"\A(?:{pattern})\z"))
+    let java = || whole(&sordini_core::auth::java_regex::translate(pattern).ok()?, true).ok();
+    let built = whole(pattern, false).or_else(|error| java().ok_or(error));
+    built.map_err(|error| Refusal::error(422, format!("invalid topic_pattern: {error}")))
 }
 
 #[cfg(test)]
@@ -120,6 +123,8 @@ mod tests {
         let pattern = compile(r"logs-\d+|\w{200}").unwrap();
         let matches = ["logs-12", "logs-12a", "my-logs-1"].map(|n| pattern.is_match(n.as_bytes()));
         assert_eq!(matches, [true, false, false]);
+        let java = compile(r"\Qa.\E[\w-.]+").unwrap();
+        assert!(java.is_match(b"a.b-c") && !java.is_match(b"axb-c"));
         for wrong in ["a)|(b", "(a{1000}){1000}", &"a".repeat(PATTERN_BYTES_MAX + 1)] {
             assert!(compile(wrong).is_err());
         }
