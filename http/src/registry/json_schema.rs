@@ -5,6 +5,7 @@ mod check;
 mod part;
 mod record;
 mod resolve;
+mod same;
 #[cfg(test)]
 mod tests;
 

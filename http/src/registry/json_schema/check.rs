@@ -4,8 +4,9 @@
 //! The writer's alternatives are checked separately. As in Confluent's registry, a required
 //! property may be added if it has a default.
 
-use super::super::assumed::{Assumed, EXHAUSTED};
+use super::super::assumed::Assumed;
 use super::part::{ANY, ARRAY, Guarantee, KINDS, NUMBER, OBJECT, Part, STRING};
+use super::same::Sameness;
 use serde_json::Value;
 use std::collections::BTreeSet;
 
@@ -27,18 +28,15 @@ const BOUNDS: [(&str, f64, u8); 12] = [
 
 /// Why the reader may reject the writer's documents; empty if it accepts all.
 pub fn incompatibilities(reader: Part<'_>, writer: Part<'_>) -> Vec<String> {
-    let mut check = Check { assumed: Assumed::new(), why: Vec::new() };
+    let mut check = Check { assumed: Assumed::new(), sameness: Sameness::default() };
     check.allows(reader, Guarantee::of(vec![writer]), "#");
-    match check.assumed.is_exhausted() {
-        true => vec![EXHAUSTED.to_owned()],
-        false => check.why,
-    }
+    check.assumed.into_reasons()
 }
 
 /// A comparison in progress. Parts are identified by their address.
 struct Check {
     assumed: Assumed<(usize, Vec<usize>, u8)>,
-    why: Vec<String>,
+    sameness: Sameness,
 }
 
 impl Check {
@@ -52,11 +50,9 @@ impl Check {
 
     /// The same test without recording reasons.
     fn would_allow(&mut self, reader: Part<'_>, guarantee: &Guarantee<'_>, at: &str) -> bool {
-        let said = self.why.len();
+        let trial = self.assumed.begin_trial();
         self.allows(reader, guarantee.clone(), at);
-        let allows = self.why.len() == said;
-        self.why.truncate(said);
-        allows
+        self.assumed.end_trial(trial)
     }
 
     /// Checks each alternative of the writer separately.
@@ -64,6 +60,10 @@ impl Check {
         guarantee.complete();
         if guarantee.kinds == 0 {
             return; // there is no such value
+        }
+        // The keywords alone cannot prove every schema compatible with itself.
+        if guarantee.parts.iter().any(|part| self.sameness.holds(reader, *part)) {
+            return;
         }
         let is_open = |part: &Part<'_>| !part.is_split && part.alternatives().is_some();
         let Some(n) = guarantee.parts.iter().position(is_open) else {
@@ -79,8 +79,9 @@ impl Check {
 
     /// The writer has no alternatives left.
     fn allows_plain(&mut self, reader: Part<'_>, guarantee: Guarantee<'_>, at: &str) {
-        let Some(begun) = self.assumed.begin(guarantee.compared_with(reader)) else { return };
-        let said = self.why.len();
+        if !self.assumed.begin(guarantee.compared_with(reader)) {
+            return;
+        }
         for part in reader.followed().into_iter().chain(reader.list("allOf")) {
             self.allows(part, guarantee.clone(), at);
         }
@@ -98,9 +99,7 @@ impl Check {
         if guarantee.kinds & ARRAY != 0 {
             self.allows_array(reader, &guarantee, at);
         }
-        if self.why.len() > said {
-            self.assumed.refute(begun);
-        }
+        self.assumed.end();
     }
 
     /// One alternative of the reader must allow everything, or one for each kind of value.
@@ -113,7 +112,7 @@ impl Check {
             let is_allowed =
                 part.kinds == 0 || all.iter().any(|one| self.would_allow(*one, &part, at));
             if !is_allowed {
-                self.why.push(format!(
+                self.assumed.fail(format!(
                     "{at}: no alternative accepts every {name} that was valid before"
                 ));
             }
@@ -127,7 +126,7 @@ impl Check {
         if reader.schema.get("anyOf").is_some() {
             // Only the alternatives of `anyOf` were compared.
             if !promised.any(|before| before == all) {
-                self.why.push(format!("{at}/oneOf: it was added or changed"));
+                self.assumed.fail(format!("{at}/oneOf: it was added or changed"));
             }
             return;
         }
@@ -141,7 +140,7 @@ impl Check {
             own.complete();
             if taken & own.kinds & guarantee.kinds != 0 {
                 let why = "it was anyOf, and a value may match more than one alternative";
-                return self.why.push(format!("{at}/oneOf: {why}"));
+                return self.assumed.fail(format!("{at}/oneOf: {why}"));
             }
             taken |= own.kinds;
         }
@@ -168,7 +167,7 @@ impl Check {
                 let at = format!("{at}/{keyword}/{name}");
                 match demand.schema.as_array() {
                     Some(others) if others.iter().all(is_promised) => {}
-                    Some(_) => self.why.push(format!("{at}: it requires more properties")),
+                    Some(_) => self.assumed.fail(format!("{at}: it requires more properties")),
                     None => {
                         parts.extend(&guarantee.parts);
                         self.allows(demand, Guarantee { parts, kinds: OBJECT }, &at);
@@ -183,12 +182,12 @@ impl Check {
         if missing != 0 {
             let names = KINDS.iter().filter(|(_, bit)| bit & missing != 0).map(|(name, _)| *name);
             let names = names.collect::<Vec<_>>().join(", ");
-            return self.why.push(format!("{at}: it no longer allows {names}"));
+            return self.assumed.fail(format!("{at}: it no longer allows {names}"));
         }
         let Some(values) = reader.values() else { return };
         let mut promised = guarantee.parts.iter().filter_map(|part| part.values());
         if !promised.any(|all| all.iter().all(|value| values.contains(value))) {
-            self.why.push(format!("{at}: it allows fewer values"));
+            self.assumed.fail(format!("{at}: it allows fewer values"));
         }
     }
 
@@ -212,13 +211,13 @@ impl Check {
             if !promised.any(|promised| sign * promised <= sign * bound)
                 && !guarantee.parts.iter().filter_map(|part| number(part, other)).any(implies)
             {
-                self.why.push(format!("{at}/{name}: it is new or narrower"));
+                self.assumed.fail(format!("{at}/{name}: it is new or narrower"));
             }
         }
         let step = number(&reader, "multipleOf").filter(|_| guarantee.kinds & NUMBER != 0);
         let mut steps = guarantee.parts.iter().filter_map(|part| number(part, "multipleOf"));
         if step.is_some_and(|step| !steps.any(|promised| is_multiple(promised, step))) {
-            self.why.push(format!("{at}/multipleOf: it was added or changed"));
+            self.assumed.fail(format!("{at}/multipleOf: it was added or changed"));
         }
     }
 
@@ -236,7 +235,7 @@ impl Check {
             let value = reader.schema.get(name).filter(|value| **value != Value::Bool(false));
             let Some(value) = value.filter(|_| guarantee.kinds & kinds != 0) else { continue };
             if !guarantee.parts.iter().any(|part| part.schema.get(name) == Some(value)) {
-                self.why.push(format!("{at}/{name}: it was added or changed"));
+                self.assumed.fail(format!("{at}/{name}: it was added or changed"));
             }
         }
         for (name, kinds) in [("not", ANY), ("contains", ARRAY), ("propertyNames", OBJECT)] {
@@ -251,7 +250,7 @@ impl Check {
                 _ => self.would_allow(inner, &Guarantee::of(vec![before]), at),
             });
             if !is_kept {
-                self.why.push(format!("{at}/{name}: it is new or narrower"));
+                self.assumed.fail(format!("{at}/{name}: it is new or narrower"));
             }
         }
     }
@@ -263,12 +262,19 @@ impl Check {
             let has_default = properties.is_some_and(|all| all[name].get("default").is_some());
             if !was && !has_default {
                 let why = "it was not required before, and has no default";
-                self.why.push(format!("{at}/properties/{name}: {why}"));
+                self.assumed.fail(format!("{at}/properties/{name}: {why}"));
             }
         }
         let known =
             guarantee.parts.iter().chain([&reader]).flat_map(|part| part.keys("properties"));
-        for name in known.collect::<BTreeSet<_>>() {
+        let mut known = Vec::from_iter(known.collect::<BTreeSet<_>>());
+        // Scalars such as tags come first, so that the trial of a wrong alternative ends at once.
+        known.sort_by_cached_key(|name| {
+            let mut own = Guarantee::of(reader.property(name));
+            own.complete();
+            own.kinds & (OBJECT | ARRAY) != 0
+        });
+        for name in known {
             let parts = guarantee.parts.iter().flat_map(|part| part.property(name)).collect();
             let guarantee = Guarantee::of(parts);
             for part in reader.property(name) {

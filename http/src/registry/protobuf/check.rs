@@ -2,15 +2,14 @@
 //! protobuf.dev calls safe are allowed, and so are those that Confluent's registry adds: fields may
 //! be added and removed, and enums may change.
 
-use super::super::assumed::{Assumed, EXHAUSTED};
 use super::Protobuf;
 use prost_reflect::{Cardinality, FieldDescriptor, Kind, MessageDescriptor, OneofDescriptor};
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 
 impl Protobuf {
     /// Why this schema cannot read messages of `writer`; empty if it can.
     pub fn reads(&self, writer: &Protobuf) -> Vec<String> {
-        let mut check = Check { assumed: Assumed::new(), why: Vec::new() };
+        let mut check = Check::default();
         let (package, before) = (self.file.package_name(), writer.file.package_name());
         if package != before {
             check.why.push(format!("the package changed from {before:?} to {package:?}"));
@@ -19,10 +18,12 @@ impl Protobuf {
         for written in writer.file.messages() {
             check.kept(&messages, &written);
         }
-        match check.assumed.is_exhausted() {
-            true => vec![EXHAUSTED.to_owned()],
-            false => check.why,
+        while let Some((reader, writer)) = check.queue.pop_front() {
+            check.reads_fields(&reader, &writer);
+            let messages: Vec<MessageDescriptor> = reader.child_messages().collect();
+            writer.child_messages().for_each(|written| check.kept(&messages, &written));
         }
+        check.why
     }
 }
 
@@ -54,9 +55,13 @@ fn choice(field: &FieldDescriptor) -> Option<OneofDescriptor> {
     field.containing_oneof().filter(|choice| !choice.is_synthetic())
 }
 
+/// A field has no alternative types, so every pair that is reached must be compatible, and is
+/// compared once.
+#[derive(Default)]
 struct Check {
     /// Pairs of types, by their full names.
-    assumed: Assumed<(String, String)>,
+    seen: BTreeSet<(String, String)>,
+    queue: VecDeque<(MessageDescriptor, MessageDescriptor)>,
     why: Vec<String>,
 }
 
@@ -74,16 +79,8 @@ impl Check {
 
     fn reads(&mut self, reader: &MessageDescriptor, writer: &MessageDescriptor) {
         let pair = (reader.full_name().to_owned(), writer.full_name().to_owned());
-        let Some(begun) = self.assumed.begin(pair) else { return };
-        let said = self.why.len();
-        if self.assumed.enter() {
-            self.reads_fields(reader, writer);
-            let messages: Vec<MessageDescriptor> = reader.child_messages().collect();
-            writer.child_messages().for_each(|written| self.kept(&messages, &written));
-        }
-        self.assumed.leave();
-        if self.why.len() > said {
-            self.assumed.refute(begun);
+        if self.seen.insert(pair) {
+            self.queue.push_back((reader.clone(), writer.clone()));
         }
     }
 

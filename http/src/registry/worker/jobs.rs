@@ -3,6 +3,8 @@
 #[cfg(test)]
 mod exactness;
 #[cfg(test)]
+mod recursion;
+#[cfg(test)]
 mod tests;
 
 use super::protocol::{
