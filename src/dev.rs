@@ -83,5 +83,6 @@ pub fn run(args: &DevArgs) -> Result<()> {
             }
         }
     });
+    serving.iter().for_each(|http| http.close_consumers());
     cluster.stop()
 }

@@ -1,5 +1,6 @@
 //! The console's API: what it shows of a cluster, and to whom.
 
+mod admin;
 mod groups;
 mod nodes;
 mod records;

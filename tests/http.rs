@@ -1,8 +1,11 @@
 //! A client of HTTP in a few lines: one request, one answer, one connection.
 
-use crate::process::DEADLINE;
+use crate::process::{self, DEADLINE};
+use crate::shell::{root, text};
+use regex::Regex;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
+use std::process::Command;
 
 /// Status and body of an answer. Each line of `headers` ends with `\r\n`.
 pub fn ask(addr: SocketAddr, line: &str, headers: &str, body: &str) -> (u16, String) {
@@ -32,4 +35,19 @@ pub fn exchange(addr: SocketAddr, line: &str, headers: &str, body: &str) -> (u16
     let (head, body) = answer.split_once("\r\n\r\n").expect("a body");
     let warnings = head.lines().filter_map(|line| line.strip_prefix("warning: "));
     (status, warnings.collect(), body.to_owned())
+}
+
+/// Runs the first shell block below a heading of the manual against `addr`, and returns its output.
+#[track_caller]
+pub fn run_example(page: &str, heading: &str, addr: SocketAddr) -> String {
+    let page = std::fs::read_to_string(root().join("docs").join(page)).expect("the page");
+    let (_, section) = page.split_once(&format!("# {heading}\n")).expect("the heading");
+    let script = section.split("```sh\n").nth(1).and_then(|rest| rest.split("```").next());
+    let port = Regex::new(r"127\.0\.0\.1:\d+").expect("valid");
+    let script = port.replace_all(script.expect("a shell block"), addr.to_string());
+    let mut bash = Command::new("bash");
+    bash.env("no_proxy", "*").args(["-e", "-o", "pipefail", "-c", &script]);
+    let done = process::output(&mut bash, DEADLINE);
+    assert!(done.status.success(), "{}", text(&done.stderr));
+    text(&done.stdout).to_string()
 }

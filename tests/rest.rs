@@ -1,6 +1,7 @@
 //! Records over HTTP, as `sordini serve --http-rest` has them.
 
 mod cluster;
+mod compression;
 mod keys;
 mod leniency;
 mod produce;

@@ -269,3 +269,19 @@ fn waiting_polls_hold_no_threads_and_are_all_woken() {
     assert!(rest.produce("t", 0, 7));
     polls.into_iter().for_each(|poll| assert_eq!(values(&receive(poll).1), [7]));
 }
+
+#[test]
+fn after_a_restart_the_example_of_the_manual_gets_only_new_records() {
+    let dir = scratch();
+    let mut received = Vec::new();
+    for value in ["1\n", "2\n"] {
+        let options = [&REST[..], &QUICK_GROUPS].concat();
+        let shell = Shell { broker: Broker::start(dir.path(), &options) };
+        shell.fed("produce greetings", value);
+        let addr = shell.broker.http.expect("it was told to");
+        let printed = crate::http::run_example("rest-consumers.md", "Stopping a node", addr);
+        received.push(values(&serde_json::from_str(&printed).expect("records")));
+        shell.broker.stop();
+    }
+    assert_eq!(received, [[1], [2]]);
+}

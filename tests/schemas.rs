@@ -2,6 +2,7 @@
 
 mod access;
 mod api;
+mod habits;
 mod round_trip;
 mod topic;
 

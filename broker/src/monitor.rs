@@ -10,6 +10,7 @@ use crate::users::Users;
 use sordini_client::LocalBroker;
 use sordini_core::config::listener::Protocol;
 use sordini_core::seam::ListenerId;
+use sordini_net::LoopWaker;
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
@@ -33,6 +34,7 @@ pub struct Monitor {
     pub is_secured: bool,
     /// The certificates of its listeners.
     pub certificates: Arc<Certificates>,
+    waker: LoopWaker,
 }
 
 impl Monitor {
@@ -58,6 +60,13 @@ impl Monitor {
             status: setup.status.clone(),
             is_secured: setup.is_secured,
             certificates: setup.certificates.clone(),
+            waker: setup.waker.clone(),
         }
+    }
+
+    /// Calls `hook` on the event loop when the broker is told to shut down. The broker goes on
+    /// serving until the hook's argument is dropped, for at most 5 s. The hook must not block.
+    pub fn before_shutdown(&self, hook: impl FnOnce(Box<dyn Send>) + Send + 'static) {
+        self.waker.before_shutdown(|delay| hook(Box::new(delay)));
     }
 }

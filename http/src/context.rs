@@ -24,6 +24,8 @@ pub struct Context {
     pub messages: bool,
     /// `--http-writes`.
     pub writes: bool,
+    /// `--http-admin`.
+    pub admin: bool,
     /// `--http-rest`.
     pub rest: bool,
     /// The most HTTP connections at a time.
@@ -42,7 +44,7 @@ impl Context {
     ) -> Context {
         let HttpConfig { messages, writes, rest, .. } = *config;
         let unsent = Arc::default();
-        Context { monitor, operator, messages, writes, rest, connections_max, unsent }
+        Context { monitor, operator, messages, writes, admin: false, rest, connections_max, unsent }
     }
 
     /// A new lane of `threads` threads. `what` names its work in errors.

@@ -63,9 +63,11 @@ impl From<Value> for ApiResponse {
 }
 
 impl ApiRequest {
-    /// The decoded segments of a path; at least one.
+    /// The decoded segments of a path; at least one. A doubled slash counts as one.
     pub fn segments(uri: &Uri) -> Result<Vec<String>, ApiError> {
-        let parts = uri.path().trim_matches('/').split('/');
+        let all: Vec<&str> = uri.path().trim_matches('/').split('/').collect();
+        let is_kept = |at: &usize| *at == 0 || !all[*at].is_empty() || is_empty_name(&all, *at);
+        let parts = (0..all.len()).filter(is_kept).map(|at| all[at]);
         let part = |part| percent_encoding::percent_decode_str(part).decode_utf8();
         let path = parts.map(|one| part(one).map(String::from)).collect::<Result<_, _>>();
         path.map_err(|_| ApiError::new(400, "the path is malformed"))
@@ -128,6 +130,12 @@ impl ApiRequest {
         self.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default()
     }
 
+    /// The type of the body, without parameters and in lower case.
+    pub fn media_type(&self) -> String {
+        let kind = self.header("content-type").split(';').next();
+        kind.unwrap_or_default().trim().to_ascii_lowercase()
+    }
+
     /// Whether the body is empty.
     pub fn is_empty(&self) -> bool {
         self.body.trim_ascii().is_empty()
@@ -172,6 +180,20 @@ impl ApiRequest {
     pub fn unknown(&self) -> ApiError {
         ApiError::new(404, format!("unknown route: {} /{}", self.method, self.path.join("/")))
     }
+}
+
+/// Whether an empty inner segment stands for a name, as in `/topics//partitions`. Dropping it would
+/// turn the next segment into the name.
+fn is_empty_name(segments: &[&str], at: usize) -> bool {
+    let below = match segments[at - 1] {
+        "subjects" => "versions metadata",
+        "topics" => "partitions configs configs:alter default-configs records records:batch",
+        "consumers" => "instances",
+        "instances" => "subscription assignments records offsets positions",
+        "consumer-groups" => "consumers lags lag-summary",
+        _ => "",
+    };
+    below.split_whitespace().any(|word| word == segments[at + 1])
 }
 
 fn unreadable(error: &serde_json::Error) -> ApiError {

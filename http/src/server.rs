@@ -4,12 +4,14 @@
 //! |---|---|
 //! | [`connections`] | accepting, TLS, timeouts, and eviction of idle connections |
 //! | [`routes`] | admission of requests, and the service for each path |
+//! | [`body`] | reading and decompressing a request's body |
 //! | [`access`] | who a request comes from |
 //! | [`probes`] | `/health`, `/ready` and `/metrics` |
 //!
 //! That thread never blocks. Services do blocking work in a [`Lane`](crate::lane::Lane) each.
 
 mod access;
+mod body;
 mod connections;
 mod probes;
 mod routes;
@@ -17,6 +19,7 @@ mod routes;
 use crate::caller::{Caller, Clients};
 use crate::context::Context;
 use crate::registry::worker::WORKERS_MAX;
+use crate::rest::Proxy;
 use access::Access;
 use anyhow::{Context as _, Result, ensure};
 use connections::Port;
@@ -27,7 +30,7 @@ use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
-use tokio::sync::oneshot;
+use tokio::sync::{mpsc, oneshot};
 
 /// The server's threads yield to the event loop.
 const NICENESS: i32 = 5;
@@ -42,6 +45,8 @@ const CLIENT_DESCRIPTORS: usize = 4;
 const WORKER_DESCRIPTORS: usize = 4;
 /// How often idle Kafka clients and expired logins are dropped.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(10);
+/// How long [`Serving::close_consumers`] waits.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Options of an [`HttpServer`].
 #[derive(Clone, Default)]
@@ -73,6 +78,7 @@ pub struct HttpServer {
     listener: TcpListener,
     address: SocketAddr,
     config: HttpConfig,
+    allows_admin: bool,
     connections_max: usize,
 }
 
@@ -81,6 +87,7 @@ pub struct HttpServer {
 pub struct Serving {
     url: String,
     running: Option<(oneshot::Sender<()>, JoinHandle<()>)>,
+    closings: mpsc::UnboundedSender<Box<dyn Send>>,
 }
 
 impl HttpServer {
@@ -104,7 +111,15 @@ impl HttpServer {
         let (listener, address) = sordini_broker::listen(address, BACKLOG)
             .with_context(|| format!("cannot listen on {address} for --http"))?;
         let connections_max = connections_max(raise_open_files_limit(), config.rest);
-        Ok(HttpServer { address, listener, config, connections_max })
+        Ok(HttpServer { address, listener, config, allows_admin: false, connections_max })
+    }
+
+    /// Lets the console also configure and delete, and edit ACLs, users, quotas and schemas. This
+    /// implies [`HttpConfig::writes`].
+    #[must_use]
+    pub fn allow_admin(mut self) -> HttpServer {
+        (self.allows_admin, self.config.writes) = (true, true);
+        self
     }
 
     /// The bound address.
@@ -127,7 +142,7 @@ impl HttpServer {
     /// The registry, and callers who are not users, connect to other nodes with `security`.
     pub fn serve(self, monitor: Monitor, security: Security) -> Result<Serving> {
         let clients = Arc::new(Clients::new(&monitor, security, self.clients_max()));
-        let HttpServer { listener, address, config, connections_max } = self;
+        let HttpServer { listener, address, config, allows_admin, connections_max } = self;
         require_login(&config, &monitor)?;
         let is_tls = monitor.certificates.http().is_some();
         if !is_tls && !address.ip().is_loopback() {
@@ -138,7 +153,11 @@ impl HttpServer {
         }
         let port = Port::new(connections_max, monitor.certificates.clone());
         let access = Arc::new(Access::new(&config, address, &monitor, clients.clone()));
+        let (closings, to_close) = mpsc::unbounded_channel();
+        let hook = closings.clone();
+        monitor.before_shutdown(move |delay| drop(hook.send(delay)));
         let context = Context::new(&config, monitor, Caller::operator(&clients), connections_max);
+        let context = Context { admin: allows_admin, ..context };
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .thread_name("http-worker")
@@ -151,8 +170,10 @@ impl HttpServer {
         let work = move || {
             crate::os::nice_thread(NICENESS);
             runtime.block_on(async {
+                let (router, proxy) = routes::router(context, access.clone());
+                tokio::spawn(close_consumers(proxy, to_close));
                 tokio::select! {
-                    () = port.accept(listener, routes::router(context, access.clone())) => {}
+                    () = port.accept(listener, router) => {}
                     () = sweep(&access, &clients) => {}
                     _ = stopped => {}
                 }
@@ -162,7 +183,8 @@ impl HttpServer {
         };
         let thread = std::thread::Builder::new().name("http".into()).spawn(work);
         let url = format!("{}://{address}/", if is_tls { "https" } else { "http" });
-        Ok(Serving { url, running: Some((stop, thread.context("cannot start a thread")?)) })
+        let running = Some((stop, thread.context("cannot start a thread")?));
+        Ok(Serving { url, running, closings })
     }
 }
 
@@ -170,6 +192,14 @@ impl Serving {
     /// The URL of the console.
     pub fn url(&self) -> &str {
         &self.url
+    }
+
+    /// Deletes the REST consumers, which commit if auto-commit is on, and refuses new ones. The
+    /// broker's shutdown does this too; call it first if the other nodes stop at the same time.
+    pub fn close_consumers(&self) {
+        let (pending, done) = std::sync::mpsc::channel::<()>();
+        drop(self.closings.send(Box::new(pending)));
+        let _ = done.recv_timeout(CLOSE_TIMEOUT); // it ends when `pending` is dropped
     }
 }
 
@@ -200,7 +230,10 @@ fn require_login(config: &HttpConfig, monitor: &Monitor) -> Result<()> {
             "--http-rest would let every user of this machine read and write all records",
         ),
         (config.messages, "--http-messages would show all records to every user of this machine"),
-        (config.writes, "--http-writes would let every user of this machine write records"),
+        (
+            config.writes,
+            "--http-writes or --http-admin would let every user of this machine make changes",
+        ),
     ] {
         ensure!(
             !is_set,
@@ -209,6 +242,18 @@ fn require_login(config: &HttpConfig, monitor: &Monitor) -> Result<()> {
         );
     }
     Ok(())
+}
+
+/// Each request is a guard, which is dropped when the consumers are closed.
+async fn close_consumers(
+    proxy: Option<Arc<Proxy>>,
+    mut requests: mpsc::UnboundedReceiver<Box<dyn Send>>,
+) {
+    while let Some(_guard) = requests.recv().await {
+        if let Some(proxy) = &proxy {
+            proxy.close_consumers().await;
+        }
+    }
 }
 
 async fn sweep(access: &Access, clients: &Clients) {

@@ -12,6 +12,10 @@ use crate::waker::LoopWaker;
 use crate::workers::Workers;
 use crate::{Exit, Host, NetError, Options};
 use sordini_core::seam::{Adapters, Completion, ConnId, Event, Fact, Machine, Mono, Outbox, turn};
+use std::time::Duration;
+
+/// The longest time that shutdown hooks get.
+const SHUTDOWN_DELAY_MAX: Duration = Duration::from_secs(5);
 
 /// Turns in a row that were about one and the same connection, before we believe that it is alone.
 const TURNS_ALONE_MIN: u32 = 3;
@@ -29,7 +33,8 @@ pub async fn drive<M: Machine, H: Host>(
         // First, so that no signal is missed while threads start.
         alarm: Alarm::new(waker.clone(), options.signals)?,
         network: Network::new(listeners, waker.clone(), options.clone())?,
-        workers: Workers::new(waker),
+        workers: Workers::new(waker.clone()),
+        waker,
         options,
         machine,
         host,
@@ -37,6 +42,7 @@ pub async fn drive<M: Machine, H: Host>(
         completions: Vec::new(),
         out: Outbox::default(),
         stop: None,
+        delayed: None,
         alone: Alone::default(),
     };
     // The runtime's budget of a task would count all connections as one.
@@ -49,12 +55,15 @@ struct Loop<'a, M, H> {
     network: Network,
     workers: Workers,
     alarm: Alarm,
+    waker: LoopWaker,
     options: Options,
     batch: Vec<Event>,
     completions: Vec<Completion>,
     out: Outbox,
     /// When patience with an orderly end is over; none before it was asked for.
     stop: Option<Mono>,
+    /// While shutdown hooks are at work: when the shutdown begins regardless.
+    delayed: Option<Mono>,
     alone: Alone,
 }
 
@@ -108,6 +117,9 @@ impl<M: Machine, H: Host> Loop<'_, M, H> {
         self.alarm.note(now);
         if self.stop.is_none() && self.alarm.rings() {
             self.stop = Some(now + self.options.grace);
+            self.delayed = Some(now + SHUTDOWN_DELAY_MAX.min(self.options.grace / 2));
+        }
+        if self.delayed.take_if(|until| self.waker.prepare_shutdown() || *until <= now).is_some() {
             self.batch.push(Event::Shutdown);
         }
         let machine = &*self.machine;
@@ -119,7 +131,8 @@ impl<M: Machine, H: Host> Loop<'_, M, H> {
     }
 
     fn deadline(&self) -> Option<Mono> {
-        [self.machine.deadline(), self.network.deadline(), self.stop].into_iter().flatten().min()
+        let all = [self.machine.deadline(), self.network.deadline(), self.stop, self.delayed];
+        all.into_iter().flatten().min()
     }
 
     /// Hands the facts on; says whether the machine is drained.

@@ -63,7 +63,7 @@ pub use peer_port::peer_descriptors;
 pub use system::Environment;
 pub use system::Listeners;
 pub use tls::{ClientTls, ServerTls, VERSION_1_CERTIFICATE};
-pub use waker::LoopWaker;
+pub use waker::{LoopWaker, ShutdownDelay};
 
 use bytes::Bytes;
 use sordini_core::seam::{Completion, Disk, DiskError, Fact, FileSlice, ListenerId, NodeId, Now};

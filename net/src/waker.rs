@@ -8,7 +8,7 @@ use crate::system::{Detached, Visitors};
 use bytes::Bytes;
 use sordini_core::seam::{ConnId, DiskError, DiskErrorKind, Event, ListenerId};
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Wake, Waker};
 
@@ -30,6 +30,21 @@ struct Shared {
     answers: Mutex<Vec<FileAnswer>>,
     visitors: Mutex<Visitors>,
     told: Mutex<Vec<Event>>,
+    hooks: Mutex<Vec<ShutdownHook>>,
+    /// The [`ShutdownDelay`]s that exist.
+    delays: AtomicUsize,
+}
+
+type ShutdownHook = Box<dyn FnOnce(ShutdownDelay) + Send>;
+
+/// Keeps the machine serving until it is dropped, or for a few seconds at most.
+pub struct ShutdownDelay(LoopWaker);
+
+impl Drop for ShutdownDelay {
+    fn drop(&mut self) {
+        self.0.shared.delays.fetch_sub(1, Ordering::AcqRel);
+        self.0.ring();
+    }
 }
 
 /// What came of a read of file bytes for a connection.
@@ -73,6 +88,22 @@ impl LoopWaker {
     pub fn shutdown(&self) {
         self.shared.stop.store(true, Ordering::Release);
         self.ring();
+    }
+
+    /// Calls `hook` when a shutdown is requested, before the machine learns of it. The hook runs on
+    /// the loop, so it must pass its work and the delay to another thread.
+    pub fn before_shutdown(&self, hook: impl FnOnce(ShutdownDelay) + Send + 'static) {
+        lock(&self.shared.hooks).push(Box::new(hook));
+    }
+
+    /// Calls the hooks that have not run, and returns whether all of them have finished.
+    pub(crate) fn prepare_shutdown(&self) -> bool {
+        let hooks = std::mem::take(&mut *lock(&self.shared.hooks));
+        for hook in hooks {
+            self.shared.delays.fetch_add(1, Ordering::AcqRel);
+            hook(ShutdownDelay(self.clone()));
+        }
+        self.shared.delays.load(Ordering::Acquire) == 0
     }
 
     /// Has the machine hear of something that is no business of the network.

@@ -30,6 +30,10 @@ pub struct HttpArgs {
     /// Let the console create topics, produce records and reset offsets
     #[arg(long, requires = "http")]
     http_writes: bool,
+    /// Like --http-writes, and let the console configure and delete topics, delete groups and
+    /// records, and edit ACLs, users, quotas and schemas; without either it is read-only
+    #[arg(long, requires = "http")]
+    http_admin: bool,
     /// Enable the REST proxy (Confluent's API)
     #[arg(long, requires = "http")]
     http_rest: bool,

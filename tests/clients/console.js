@@ -157,11 +157,17 @@ async function records({ producer, schema, start }) {
   await sees("Searched 120 of 120 offsets: 11 found");
   await inspect("search");
 
+  await show({ Search: "", Filter: "value.event >= 100 and key = user-3" });
+  await until(events, [101, 108, 115]);
+  await inspect("filter");
+  await show({ Filter: "<img src=x>" });
+  await sees("Cannot read the filter at `<img src=x>`");
+
   // With small steps, the search reaches its bound and waits for the user.
   await page.route("**/console/records?*", (route) =>
     route.continue({ url: route.request().url().replace(/limit=\d+/, "limit=1") }),
   );
-  await show({ Search: "user-3" });
+  await show({ Search: "user-3", Filter: "" });
   await page.getByRole("button", { name: "Continue" }).waitFor();
   assert.deepEqual(await events(), range(3, 15, 7));
   await click("Continue");
@@ -287,12 +293,177 @@ async function writes({ schema }) {
   await until(() => texts(".record pre"), [SHOWN, decoded, "source", "console"]);
 }
 
+const dialog = (name) => page.getByRole("dialog").getByLabel(name, { exact: true });
+const row = (text) => page.getByRole("row").filter({ hasText: text });
+
+/** Confirms a review, and closes the dialog. */
+async function confirm(title, outcome) {
+  await page.getByRole("dialog").getByRole("button", { name: title, exact: true }).click();
+  await page.getByRole("dialog").getByRole("status").getByText(outcome).waitFor();
+  await click("Close");
+}
+
+async function administerTopics() {
+  await visit("topics/events/configs");
+  await field("Edit retention.ms").click();
+  await dialog("retention.ms").fill(HOSTILE);
+  await click("Review");
+  await sees("INVALID_CONFIG");
+  await dialog("retention.ms").fill("3600000");
+  await click("Review");
+  await sees("will be deleted");
+  await inspect("config");
+  await confirm("Change config", "Changed retention.ms");
+  const isOwn = ([, , source]) => source === "topic";
+  const retention = async () => (await cells("Configs", 0, 1, 2)()).filter(isOwn);
+  await until(retention, [["retention.ms", "3600000", "topic"]]);
+  await field("Edit retention.ms").click();
+  await dialog("Source").selectOption("default");
+  await click("Review");
+  await confirm("Change config", "Changed retention.ms");
+  await until(retention, []);
+
+  await link("Partitions").click();
+  await click("Delete records");
+  await dialog("Delete before").fill("50");
+  await click("Review");
+  await until(cells("Preview", 0, 2, 3), [["0", "50", "50"], ["1", "50", "50"]]);
+  await dialog("Type events to confirm").fill("events");
+  await inspect("delete-records");
+  await confirm("Delete records", "Deleted 100 records");
+  await click("Add partitions");
+  await dialog("New number of partitions").fill("3");
+  await click("Review");
+  await confirm("Add partitions", "3 partitions");
+  await until(cells("Partitions", 1), [["50"], ["50"], ["0"]]);
+
+  await click("Delete topic");
+  await dialog("Type events to confirm").fill("orders");
+  await click("Delete topic");
+  await sees("the typed name differs");
+  await inspect("delete-topic");
+  await dialog("Type events to confirm").fill("events");
+  await confirm("Delete topic", "Deleted the topic events");
+  await until(async () => (await cells("Topics", 0)()).slice(0, 2), [["clicks"], ["moving"]]);
+
+  await visit(`groups/${encodeURIComponent(HOSTILE)}`);
+  await click("Delete group");
+  await sees("The group has active members");
+  await click("Cancel");
+  await visit("groups/billing");
+  await click("Delete group");
+  await sees("Its offsets are deleted too");
+  await inspect("delete-group");
+  await confirm("Delete group", "Deleted the group");
+  await until(cells("Groups", 0), [[SHOWN]]);
+}
+
+async function administerAccess() {
+  await link("Users").click();
+  await click("Add user");
+  await dialog("User").fill(HOSTILE);
+  await dialog("Password").fill("secret");
+  await dialog("Password again").fill("secrets");
+  await click("Review");
+  await sees("The passwords differ");
+  await dialog("Password again").fill("secret");
+  await click("Review");
+  await confirm("Add user", SHOWN);
+  await until(cells("Users", 0, 1), [[SHOWN, "SCRAM-SHA-256, SCRAM-SHA-512"]]);
+  await inspect("users");
+  await click("Delete");
+  await confirm("Delete user", "Deleted the user");
+  await sees("There are no SCRAM users");
+
+  await link("ACLs").click();
+  await click("Add ACLs");
+  await dialog("User").fill("carol");
+  await dialog("Resource").fill("shop.");
+  await dialog("Match").selectOption("prefixed");
+  await dialog("read").check();
+  await dialog("write").check();
+  await inspect("add-acls");
+  await click("Review");
+  await confirm("Add ACLs", "Added 2 ACLs");
+  await row("deny").getByRole("button").click();
+  await sees("Clients may gain access");
+  await inspect("delete-acl");
+  await confirm("Delete ACL", "Deleted the ACL");
+  await until(cells("ACLs", 0, 2, 4), [
+    ["User:alice", "read", "orders"],
+    ["User:carol", "read", "shop. (prefix)"],
+    ["User:carol", "write", "shop. (prefix)"],
+  ]);
+
+  await link("Quotas").click();
+  await click("Add quotas");
+  await dialog("Applies to").selectOption("user client-id");
+  await dialog("User").fill(HOSTILE);
+  await dialog("Produced bytes/s").fill("1048576");
+  await inspect("add-quotas");
+  await click("Review");
+  await confirm("Set quotas", "Set the quotas");
+  await until(cells("Quotas", 0, 1), [[`User ${SHOWN}Client ID default`, "1,048,576"]]);
+  await inspect("quotas");
+  await click("Edit");
+  await dialog("Produced bytes/s").fill("");
+  await click("Review");
+  await confirm("Set quotas", "Set the quotas");
+  await sees("There are no quotas");
+}
+
+async function administerSchemas() {
+  const versions = () => texts('nav[aria-label="Versions"] a');
+  await link("Schemas").click();
+  await click("Register schema");
+  await dialog("Subject").fill("a/b?-value");
+  await dialog("Schema").fill('"int"');
+  await click("Review");
+  await confirm("Register schema", "Registered as");
+  await until(versions, ["Version 1"]);
+  await click("New version");
+  await dialog("Schema").fill('"string"');
+  await click("Review");
+  await sees("string cannot read int");
+  await inspect("incompatible");
+  await click("Cancel");
+  for (const [level, shown] of [["NONE", "NONE"], ["", "BACKWARD"]]) {
+    await click("Set compatibility");
+    await dialog("Level").selectOption(level);
+    await click("Review");
+    await confirm("Set compatibility", "Set the compatibility level");
+    await until(() => texts(".facts dd:last-child").then((all) => all[2]), shown);
+  }
+  await click("Delete subject");
+  await confirm("Delete subject", "Deleted the subject");
+  await until(cells("Subjects", 0), [[SHOWN_SUBJECT], ["payments-value"], ["prices-value"]]);
+
+  // The new version starts from the text and the references of the one that is shown.
+  await link("payments-value").click();
+  await click("New version");
+  await dialog("Schema").fill((await dialog("Schema").inputValue()).replace('"note"', '"memo"'));
+  await click("Review");
+  await inspect("register");
+  await confirm("Register schema", "Registered as");
+  await until(versions, ["Version 1", "Version 2", "Version 3"]);
+  await click("Delete version");
+  await confirm("Delete version", "Deleted version 3");
+  await until(versions, ["Version 1", "Version 2"]);
+}
+
 async function withoutOptions() {
   await visit("topics/orders/records", setup.plain);
   await sees("--http-messages");
   await visit("groups/billing", setup.plain);
   await sees("Lag over time");
+  await sees("Read-only");
   assert.deepEqual(await texts("button"), []);
+  for (const view of ["acls", "users", "quotas", "schemas"]) {
+    await visit(view, setup.plain);
+    await page.reload();
+    await page.locator("main > div:not([aria-busy], .heading)").waitFor();
+    assert.deepEqual(await texts("button"), ["Filter"]);
+  }
 }
 
 /** A guest, who then signs in as a user with one ACL. */
@@ -328,7 +499,9 @@ async function main() {
     await visit("groups/billing");
     await sees("Lag over time");
     await inspect("group");
-    await withoutOptions();
+    for (const step of [withoutOptions, administerTopics, administerAccess, administerSchemas]) {
+      await step();
+    }
     page = await open(browser, trouble, { httpCredentials: { ...LOGIN, username: "alice" } });
     await guest();
   } catch (error) {

@@ -10,7 +10,7 @@ use serde_json::json;
 use sordini_client::{Acknowledgement, ClientConfig, Cluster, Security};
 
 /// A client that logs in as admin.
-fn connect(nodes: &Nodes) -> Cluster {
+pub fn connect(nodes: &Nodes) -> Cluster {
     let login = [
         ("security.protocol", "SASL_PLAINTEXT"),
         ("sasl.mechanism", "PLAIN"),

@@ -16,6 +16,8 @@ use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
 /// The options that enable all of the console.
+pub const ADMIN: [&str; 2] = ["--http-messages", "--http-admin"];
+/// The same without administration.
 pub const EVERYTHING: [&str; 2] = ["--http-messages", "--http-writes"];
 /// The header without which the console changes nothing.
 pub const MARKED: &str = "X-Sordini-Console: 1\r\n";

@@ -5,7 +5,7 @@ use super::nodes::{EVERYTHING, Visitor};
 use crate::broker::Broker;
 use crate::metrics::HTTP;
 use crate::process::DEADLINE;
-use crate::shell::{Shell, scratch};
+use crate::shell::{Shell, root, scratch};
 use serde_json::{Value, json};
 use sordini_client::producer::Transaction;
 use sordini_client::{Cluster, Codec, Producer, ProducerConfig, Record};
@@ -143,4 +143,48 @@ fn values_are_decoded_through_the_registry_or_say_why_not() {
         let shown = &visitor.get("records?topic=t")["records"][0]["key"];
         assert_eq!((&shown["text"], &shown["schema"]), (&key["text"], &key["schema"]));
     }
+}
+
+#[test]
+fn the_filters_of_the_manual_select_json_and_decoded_records() {
+    let dir = scratch();
+    let (_shell, visitor, mut cluster) = start(dir.path(), 1);
+    let schema = json!({ "type": "record", "name": "Order", "fields": [
+        { "name": "total", "type": "int" }, { "name": "note", "type": ["null", "string"] },
+    ] });
+    let id = visitor.register("t-value", &schema.to_string());
+    let text = |json: Value| json!({ "format": "text", "text": json.to_string() });
+    let avro = |json: Value| json!({ "format": "schema", "schema": id, "text": json.to_string() });
+    let values = [
+        text(json!({ "total": 250, "to": { "town": "Bad Ems" }, "items": [{ "sku": "a1" }] })),
+        text(json!({ "total": 99.5, "items": [{ "sku": "b2" }, { "sku": "a1" }] })),
+        avro(json!({ "total": 101, "note": { "string": "Urgent!" } })),
+        avro(json!({ "total": 7, "note": null })),
+        Value::Null,
+    ];
+    for (n, value) in values.iter().enumerate() {
+        let key = json!({ "format": "text", "text": format!("order-{n}") });
+        let headers = json!([["source", (["web", "app"][n % 2])]]);
+        let record = json!({ "topic": "t", "key": key, "value": value, "headers": headers });
+        assert_eq!(visitor.post("records", &record).0, 200);
+    }
+    let mut producer = Producer::new(&mut cluster, "t", Default::default()).expect("a producer");
+    producer.send(Record::new(b"\0\0\0\0\x63unknown schema")).expect("sent");
+    producer.close().expect("stored");
+
+    let manual = std::fs::read_to_string(root().join("docs/console.md")).expect("the page");
+    let table = manual.split("| filter | selects |").nth(1).expect("the table");
+    let filters = table.lines().skip(2).map_while(|row| row.split('`').nth(1));
+    let query = |filter: &str| {
+        format!(
+            "order=oldest&filter={}",
+            String::from_iter(filter.bytes().map(|b| format!("%{b:02x}")))
+        )
+    };
+    let found = |filter: &str| column(&all(&visitor, &query(filter)), "offset");
+    let expected = json!([["0", "2"], ["0"], ["0", "1"], ["2"], ["3"], ["4"]]);
+    assert_eq!(filters.map(found).collect::<Value>(), expected);
+    let page = visitor.get(&format!("records?topic=t&search=urgent&{}", query("value.total > 1")));
+    assert_eq!((column(&page["records"], "offset"), &page["undecoded"]), (json!(["2"]), &json!(1)));
+    assert_eq!(visitor.status("records?topic=t&filter=total"), 400);
 }

@@ -6,13 +6,13 @@ mod nodes;
 use crate::clients::installed;
 use crate::metrics::shown;
 use crate::shell::{root, text};
-use nodes::{EVERYTHING, Nodes};
+use nodes::{ADMIN, Nodes};
 use serde_json::json;
 use std::process::Command;
 
 #[test]
 fn each_view_and_action_works_and_text_of_users_stays_text() {
-    let mut nodes = Nodes::start([&EVERYTHING, &[], &[]]);
+    let mut nodes = Nodes::start([&ADMIN, &[], &[]]);
     nodes.fill("orders", "--replicas 3 --config retention.ms=86400000");
     nodes.fill("clicks", "--replicas 1");
     for (topic, partitions) in [("events", 2), ("payments", 3), ("wide", 51)] {

@@ -62,3 +62,28 @@ fn what_has_no_effect_is_ignored_with_a_warning() {
     let found = send("GET /schemas/ids/1?includeSubjects=True", "", "", "");
     assert_eq!(found["subjects"], json!(["a\tb", "s"]));
 }
+
+#[test]
+fn habits_from_other_proxies_get_their_usual_responses() {
+    let dir = scratch();
+    let broker = Broker::start(dir.path(), &REST);
+    let api = Api::of(&broker);
+    let (avro, v3) = ("application/vnd.kafka.avro.v2+json", "application/vnd.kafka.v3+json");
+    let status = |line: &str, kind: &str, body: Value| api.send(line, kind, &body).0;
+    let with = |name: &str, schema: &str| json!({ name: schema, "records": [{ "value": 1 }] });
+    assert_eq!(status("POST /topics/t", avro, with("value_schema", "\"int\"")), 200);
+    assert_eq!(status("POST /topics/t", avro, with("value_schema_id", "1")), 200);
+    assert_eq!(status("POST /topics/t", avro, with("value_schema_id", "one")), 422);
+    let record = json!({ "value": { "schema_id": "1", "data": 1 } });
+    assert_eq!(status(&format!("POST {}/topics/t/records", api.cluster), v3, record), 200);
+
+    let binary = || json!({ "records": [{ "value": "YQ==" }] });
+    assert_eq!(status("POST /topics/t", v3, binary()), 415);
+    assert_eq!(status("POST /topics/t//partitions/0", "application/json", binary()), 200);
+    assert_eq!(status("POST /topics//partitions", "application/json", binary()), 404);
+
+    assert_eq!(status("POST /consumers/g", JSON_V2, json!({ "name": "c" })), 200);
+    let both = json!({ "topics": ["t"], "topic_pattern": "t.*" });
+    let (status, error) = api.send("POST /consumers/g/instances/c//subscription", JSON_V2, &both);
+    assert_eq!((status, &error["error_code"]), (409, &json!(40903)));
+}

@@ -189,3 +189,30 @@ fn an_instance_acts_as_its_creator_and_is_hidden_from_other_users() {
     lab.cluster.ok(1, "acl delete alice read --topic t", "");
     until("the denial", || own.ask("GET records", Null).0 == 403);
 }
+
+#[test]
+fn sigterm_commits_automatic_consumers_and_leaves_their_groups() {
+    let mut lab = Lab::new(3);
+    let (one, two) = (lab.alice(1), lab.alice(2));
+    let create = |group: &str, is_automatic: bool| {
+        let settings = json!({ "auto.commit.enable": is_automatic, "session.timeout.ms": 600_000 });
+        let instance = one.instance(group, "c").create(settings).subscribe("t");
+        until("the assignment", || instance.assigned() == 3);
+        instance
+    };
+    // Several groups, so that both the stopping node and another are coordinators.
+    let groups = [("g1", true), ("g2", true), ("g3", true), ("g-manual", false)];
+    let instances = groups.map(|(group, is_automatic)| create(group, is_automatic));
+    for partition in 0..3 {
+        until("a write", || one.produce("t", partition, partition));
+    }
+    instances.iter().for_each(|instance| assert_eq!(instance.read(3), [0, 1, 2]));
+    lab.cluster.stop(1);
+    for (group, is_automatic) in groups {
+        let successor = two.instance(group, "c").create(json!({ "auto.commit.enable": false }));
+        assert_eq!(successor.committed("t", 3), if is_automatic { 3 } else { 0 }, "{group}");
+        successor.ok("POST subscription", json!({ "topics": ["t"] }));
+        successor.poll();
+        until("the partitions of the member that has left", || successor.assigned() == 3);
+    }
+}

@@ -2,7 +2,7 @@
 
 use super::listing::ListQuery;
 use super::survey::{Survey, refusal};
-use crate::caller::{Kind, Operation};
+use crate::caller::{CLUSTER, Kind, Operation};
 use crate::error::ApiError;
 use serde_json::{Value, json};
 use sordini_client::{ErrorCode, check_code};
@@ -47,5 +47,14 @@ pub fn list(survey: &Survey, query: &ListQuery) -> Result<Value, ApiError> {
             "name": &*on.resource_name, "prefixed": on.pattern_type == PREFIXED,
         })
     });
-    Ok(json!({ "enforced": is_enforced, "acls": rows.collect::<Value>(), "paging": paging }))
+    let may_edit =
+        is_enforced && survey.may_administer(Operation::Alter, Kind::Cluster, CLUSTER)?;
+    let kinds = Kind::ALL.iter().map(|kind| {
+        let operations = kind.operations().iter().chain(&[Operation::Every]);
+        json!({ "kind": kind.word(), "operations": Vec::from_iter(operations.map(|o| o.word())) })
+    });
+    Ok(json!({
+        "enforced": is_enforced, "acls": rows.collect::<Value>(), "paging": paging,
+        "may_edit": may_edit, "kinds": kinds.collect::<Value>(),
+    }))
 }

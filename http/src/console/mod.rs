@@ -7,9 +7,11 @@
 //! | [`partitions`], [`position`], [`listing`] | what the views share |
 //! | [`cluster`], [`topics`], [`groups`], [`acls`], [`records`] | the views |
 //! | [`writes`] | creating topics and producing |
+//! | [`admin`] | the changes that need `--http-admin`, and the views of users and quotas |
 //! | [`status`], [`messages`] | `/state` and `/messages`, which show this node's view |
 
 mod acls;
+mod admin;
 mod assets;
 mod cluster;
 mod groups;
@@ -28,7 +30,7 @@ use crate::context::{Context, await_start};
 use crate::error::ApiError;
 use crate::lag;
 use crate::lane::Lane;
-use crate::registry::Store;
+use crate::registry::Registry;
 use crate::request::{ApiRequest, ApiResponse};
 use axum::http::Method;
 use groups::history::History;
@@ -41,11 +43,13 @@ use survey::Survey;
 pub const ROOTS: [&str; 4] = ["", "console", "state", "messages"];
 /// The content type of its responses.
 pub const KIND: &str = "application/json";
+/// The most JSON values in an administrative change; a partition takes three.
+const VALUES_MAX: usize = 100_000;
 
 /// The state of the console.
 pub struct Console {
     context: Context,
-    schemas: Arc<Store>,
+    registry: Arc<Registry>,
     history: Arc<History>,
     /// Searches and changes take long, and must not delay the views.
     lane: Lane,
@@ -56,11 +60,11 @@ pub struct Console {
 }
 
 impl Console {
-    /// A console that decodes records with `schemas`. Must be called on the server's runtime.
-    pub fn new(context: &Context, schemas: &Arc<Store>) -> Arc<Console> {
+    /// A console that decodes records with `registry`. Must be called on the server's runtime.
+    pub fn new(context: &Context, registry: &Arc<Registry>) -> Arc<Console> {
         Arc::new(Console {
             context: context.clone(),
-            schemas: schemas.clone(),
+            registry: registry.clone(),
             history: History::start(context),
             lane: context.lane("console requests", 4),
             scans: context.lane("record queries", 2),
@@ -73,6 +77,7 @@ impl Console {
     pub async fn handle(self: &Arc<Console>, request: ApiRequest) -> Result<ApiResponse, ApiError> {
         let asset = |name| assets::find(name).ok_or_else(|| request.unknown());
         match (&request.method, &*request.segments_as_str()) {
+            (&Method::GET, [""]) if wants_json(&request) => Ok(json!({}).into()),
             (&Method::GET, [""]) => asset("index.html"),
             (&Method::GET, ["console", "page", name]) => asset(name),
             (&Method::GET, ["console", "session"]) => Ok(self.session(&request).into()),
@@ -80,15 +85,21 @@ impl Console {
             (&Method::GET, ["console", "records"]) => {
                 self.require_messages(&request)?;
                 self.run(&self.scans, request, |console, survey, request| {
-                    records::read(survey, &console.schemas, &request.parameters()?)
+                    records::read(survey, console.registry.store(), &request.parameters()?)
                 })
                 .await
             }
             (&Method::GET, ["console", _]) => self.run(&self.lane, request, Console::view).await,
             (&Method::POST, ["console", _]) => {
-                self.require_writes(&request)?;
+                match admin::find(&request.path[1]) {
+                    Some(_) => self.require_admin(&request)?,
+                    None => self.require_writes(&request)?,
+                }
                 await_start(&self.context.monitor.status).await?;
                 self.run(&self.changes, request, Console::change).await
+            }
+            (&Method::POST | &Method::PUT | &Method::DELETE, ["console", "registry", _, ..]) => {
+                self.change_schemas(request).await
             }
             (&Method::GET, ["state"]) => self.state(&request).await,
             (&Method::GET, ["messages"]) => self.messages(&request).await,
@@ -123,6 +134,12 @@ impl Console {
             "group-history" => self.history.of(survey, &request.parameters()?),
             "reassignments" => cluster::reassignments(survey, &request.parameters()?),
             "acls" => acls::list(survey, &request.parameters()?),
+            "users" => admin::users::list(survey, &request.parameters()?),
+            "quotas" => admin::quotas::list(survey, &request.parameters()?),
+            "delete-records-preview" => {
+                self.require_admin(request)?;
+                admin::records::preview(survey, &request.parameters()?)
+            }
             "reset-preview" => {
                 self.require_writes(request)?;
                 groups::reset::preview(survey, &request.parameters()?)
@@ -134,10 +151,22 @@ impl Console {
     fn change(&self, survey: &Survey, request: &ApiRequest) -> Result<Value, ApiError> {
         match &*request.path[1] {
             "topics" => writes::create_topic(survey, request.body()?),
-            "records" => writes::produce(survey, &self.schemas, request.body()?),
+            "records" => writes::produce(survey, self.registry.store(), request.body()?),
             "reset" => groups::reset::apply(survey, &request.body()?),
-            _ => Err(request.unknown()),
+            other => {
+                let handler = admin::find(other).ok_or_else(|| request.unknown())?;
+                request.limit_values(VALUES_MAX)?;
+                handler(survey, request)
+            }
         }
+    }
+
+    /// Passes a request on to the registry, whose own routes refuse changes from browsers.
+    async fn change_schemas(&self, mut request: ApiRequest) -> Result<ApiResponse, ApiError> {
+        self.require_admin(&request)?;
+        await_start(&self.context.monitor.status).await?;
+        request.path.drain(..2);
+        self.registry.handle(request).await
     }
 
     fn require_messages(&self, request: &ApiRequest) -> Result<(), ApiError> {
@@ -154,10 +183,18 @@ impl Console {
         request.caller.require_login("make changes")
     }
 
+    fn require_admin(&self, request: &ApiRequest) -> Result<(), ApiError> {
+        if !self.context.admin {
+            return Err(ApiError::new(403, "the console makes this change only with --http-admin"));
+        }
+        request.caller.require_login("make changes")
+    }
+
     fn session(&self, request: &ApiRequest) -> Value {
         json!({
             "user": request.caller.name(), "guest": request.caller.is_guest(),
             "messages": self.context.messages, "writes": self.context.writes,
+            "admin": self.context.admin && !request.caller.is_guest(),
             "node": self.context.monitor.local.node, "version": env!("CARGO_PKG_VERSION"),
         })
     }
@@ -201,4 +238,10 @@ impl Console {
         });
         records.await
     }
+}
+
+/// Whether a client of the registry or the REST proxy probes the root, and not a browser.
+fn wants_json(request: &ApiRequest) -> bool {
+    let accept = request.header("accept").to_ascii_lowercase();
+    accept.contains("json") && !accept.contains("html")
 }

@@ -13,6 +13,7 @@ use sordini_wire::message::list_offsets::{
 };
 use sordini_wire::message::list_partition_reassignments::ListPartitionReassignmentsRequest;
 use sordini_wire::message::metadata::MetadataResponseTopic;
+use sordini_wire::primitive::Uuid;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The resource type of a topic in DescribeConfigs.
@@ -27,6 +28,8 @@ pub type Numbers = BTreeMap<TopicPartition, i64>;
 pub struct Topic {
     /// Its name.
     pub name: Str,
+    /// Its ID, which a later topic of that name does not have.
+    pub id: Uuid,
     /// Whether the broker or the registry owns it.
     pub is_internal: bool,
     /// Its partitions.
@@ -135,7 +138,12 @@ fn convert(topic: MetadataResponseTopic) -> Result<Topic> {
     });
     let mut partitions: Vec<Partition> = partitions.collect();
     partitions.sort_by_key(|one| one.id.1);
-    Ok(Topic { is_internal: topic.is_internal || &*name == "_schemas", name, partitions })
+    Ok(Topic {
+        id: topic.topic_id,
+        is_internal: topic.is_internal || &*name == "_schemas",
+        name,
+        partitions,
+    })
 }
 
 /// Adds what [`Partition::problem`] needs beyond Metadata.

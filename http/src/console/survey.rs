@@ -58,6 +58,11 @@ impl Survey {
         Ok(self.caller.may(operation, kind, &[name])? == [true])
     }
 
+    /// Whether `--http-admin` and the ACLs allow it. This decides only which buttons are shown.
+    pub fn may_administer(&self, operation: Operation, kind: Kind, name: &str) -> Result<bool> {
+        Ok(self.context.admin && self.may(operation, kind, name)?)
+    }
+
     /// Whether the caller may describe the cluster. If not, notes that `what` is missing.
     pub fn may_describe_cluster(&self, what: &str) -> Result<bool> {
         let may = self.may(Operation::Describe, Kind::Cluster, CLUSTER)?;
@@ -196,7 +201,7 @@ pub fn refusal(error: Error) -> ApiError {
             | ErrorCode::CLUSTER_AUTHORIZATION_FAILED,
         ) => FORBIDDEN,
         Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION | ErrorCode::GROUP_ID_NOT_FOUND) => 404,
-        Some(ErrorCode::TOPIC_ALREADY_EXISTS) => 409,
+        Some(ErrorCode::TOPIC_ALREADY_EXISTS | ErrorCode::NON_EMPTY_GROUP) => 409,
         Some(code) if !code.is_retriable() => 400,
         _ => 503,
     };

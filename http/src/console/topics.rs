@@ -63,7 +63,7 @@ impl Figures {
         let records: Total = all.clone().map(|one| self.records(one)).collect();
         let bytes: Total = all.clone().map(|one| self.sizes.get(&one.id).copied()).collect();
         json!({
-            "name": &*topic.name, "internal": topic.is_internal,
+            "name": &*topic.name, "id": topic.id.to_string(), "internal": topic.is_internal,
             "replication_factor": all.clone().map(Partition::replication_factor).min(),
             "health": partitions::health(all),
             "records": records.to_json(), "bytes": bytes.to_json(),
@@ -105,7 +105,11 @@ pub fn detail(survey: &Survey, query: &DetailQuery) -> Result<Value, ApiError> {
 /// What the options and the ACLs let the caller do with a topic.
 pub fn rights(survey: &Survey, NameQuery { name }: &NameQuery) -> Result<Value, ApiError> {
     let may = |operation| survey.may(operation, Kind::Topic, name);
-    Ok(json!({ "produce": survey.context.writes && may(Operation::Write)? }))
+    let administer = |operation| survey.may_administer(operation, Kind::Topic, name);
+    Ok(json!({
+        "produce": survey.context.writes && may(Operation::Write)?,
+        "grow": administer(Operation::Alter)?, "delete": administer(Operation::Delete)?,
+    }))
 }
 
 /// The configs of a topic, those that are set on it first.
@@ -125,5 +129,6 @@ pub fn configs(survey: &Survey, NameQuery { name }: &NameQuery) -> Result<Value,
         };
         json!({ "name": &*config.name, "value": config.value.as_deref(), "source": source })
     });
-    Ok(json!({ "configs": rows.collect::<Value>() }))
+    let may_edit = survey.may_administer(Operation::AlterConfigs, Kind::Topic, name)?;
+    Ok(json!({ "configs": rows.collect::<Value>(), "may_edit": may_edit }))
 }

@@ -10,6 +10,8 @@ mod route;
 mod submit;
 mod write;
 
+pub use accept::negotiate;
+
 use super::operations::{DEFERRED, Languages, NoWorkers};
 use super::state::State;
 use super::store::{Patience, Snapshot};
@@ -63,7 +65,7 @@ impl Registry {
 
     /// Handles a request.
     pub async fn handle(&self, request: ApiRequest) -> Result<ApiResponse, ApiError> {
-        let kind = accept::negotiate(request.header("accept")).unwrap_or_else(|| {
+        let kind = negotiate(request.header("accept")).unwrap_or_else(|| {
             request.disregard_accept();
             KIND
         });

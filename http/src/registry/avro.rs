@@ -113,7 +113,7 @@ fn spell(
         _ => Form::Stored,
     };
     let spell = |form| big.print(&print(&names, &all[references.len()], "", form));
-    Ok((spell(form), spell(Form::Identity)))
+    Ok((spell(form), spell(if form == Form::Early { Form::Loose } else { Form::Identity })))
 }
 
 /// The full name of the outermost type, if it has one. This needs no references.

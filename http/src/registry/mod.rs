@@ -34,7 +34,7 @@ mod store;
 mod subject;
 pub mod worker;
 
-pub use api::{KIND, ROOTS, Registry};
+pub use api::{KIND, ROOTS, Registry, negotiate};
 pub use content::Format;
 pub use session::Session;
 pub use store::Store;

@@ -74,7 +74,8 @@ pub enum Detail {
     /// The map entries that a Protobuf text declares. Java's serializer does not count them if it
     /// asks for normalization itself.
     NoEntries,
-    /// The text omits what early releases did not store, and the identity omits message indexes.
+    /// The text omits what early releases did not store, and the identity omits message indexes
+    /// and the names of primitive types.
     Early,
 }
 

@@ -137,13 +137,21 @@ impl Store {
 
     /// Begins a transaction, fencing any other writer.
     fn begin(&self, deadline: Instant) -> Result<Transaction> {
-        let mut wait = BACKOFF_MIN;
+        let (mut wait, mut timeout) = (BACKOFF_MIN, TRANSACTION_TIMEOUT);
         loop {
             let begun = self.operator.with_cluster(|cluster| {
                 topic::prepare(cluster)?;
-                Transaction::begin(cluster, PRODUCER, TRANSACTION_TIMEOUT)
+                Transaction::begin(cluster, PRODUCER, timeout)
             });
             match begun {
+                // Only the coordinator knows its `transaction.max.timeout.ms`.
+                Err(error)
+                    if error_code(&error) == Some(ErrorCode::INVALID_TRANSACTION_TIMEOUT)
+                        && timeout.as_millis() > 1 =>
+                {
+                    timeout /= 2;
+                    continue;
+                }
                 Err(error) if is_transient(&error) && Instant::now() < deadline => sleep(wait),
                 begun => return begun,
             }

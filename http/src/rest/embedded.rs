@@ -8,7 +8,7 @@ mod sorted;
 
 pub use media::{check_accept, check_content_type, content_format};
 pub use open::{Fields, Open, resembles};
-pub use shapes::{Bounded, Object, check_count};
+pub use shapes::{Bounded, Object, check_count, number_or_digits};
 
 use super::CONVERSION_FAILED;
 use crate::error::ApiError;

@@ -75,6 +75,11 @@ impl Proxy {
         })
     }
 
+    /// Deletes all consumer instances for good, as the node stops.
+    pub async fn close_consumers(&self) {
+        self.consumers.close().await;
+    }
+
     /// Handles a request.
     pub async fn handle(self: &Arc<Proxy>, request: ApiRequest) -> Result<ApiResponse, ApiError> {
         if request.path[0] == "consumers" {

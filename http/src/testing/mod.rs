@@ -123,7 +123,10 @@ impl Entry {
         let serve = |address| {
             let server = HttpServer::bind(address, HttpConfig::everything(token.clone()))?;
             let address = server.address();
-            anyhow::Ok((address, Arc::new(server.serve(broker.monitor(), Default::default())?)))
+            anyhow::Ok((
+                address,
+                Arc::new(server.allow_admin().serve(broker.monitor(), Default::default())?),
+            ))
         };
         let console = console.map(serve).transpose()?;
         Ok(Entry { spec, broker: Arc::new(broker), console, expiry: None })

@@ -29,6 +29,10 @@ impl HttpServer {
         match *self {}
     }
 
+    pub fn close_consumers(&self) {
+        match *self {}
+    }
+
     pub fn serve(self, _: Monitor, _: Security) -> Result<HttpServer> {
         match self {}
     }

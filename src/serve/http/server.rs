@@ -15,10 +15,11 @@ pub fn bind(address: &Address, args: &HttpArgs, has_users: bool) -> Result<HttpS
         metrics_token: token(&args.http_metrics_token, METRICS_TOKEN_VARIABLE),
         has_users,
         messages: args.http_messages,
-        writes: args.http_writes,
+        writes: args.http_writes || args.http_admin,
         rest: args.http_rest,
     };
-    HttpServer::bind(resolve(address)?, config)
+    let server = HttpServer::bind(resolve(address)?, config)?;
+    Ok(if args.http_admin { server.allow_admin() } else { server })
 }
 
 /// Binds a port that offers everything, for `sordini dev`.
@@ -30,5 +31,5 @@ pub fn bind_for_development(address: &Address) -> Result<HttpServer> {
         "--http {address} can be reached from other machines, and anyone there could read and \
          write all records; set {TOKEN_VARIABLE}, or listen on 127.0.0.1"
     );
-    HttpServer::bind(address, HttpConfig::everything(token))
+    HttpServer::bind(address, HttpConfig::everything(token)).map(HttpServer::allow_admin)
 }

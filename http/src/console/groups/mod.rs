@@ -145,6 +145,8 @@ pub fn detail(survey: &Survey, query: &DetailQuery) -> Result<Value, ApiError> {
     response["paging"] = paging;
     response["may_reset"] =
         json!(survey.context.writes && survey.may(Operation::Read, Kind::Group, &query.name)?);
+    response["may_delete"] =
+        json!(survey.may_administer(Operation::Delete, Kind::Group, &query.name)?);
     Ok(response)
 }
 

@@ -1,7 +1,12 @@
 // The cluster's ACLs.
 
-import { get } from "./api.js";
-import { badge, filterForm, heading, live, note, pager, quiet, table } from "./widgets.js";
+import { get, post } from "./api.js";
+import { changeDialog, summary, warning } from "./dialog.js";
+import { button, el, fill } from "./dom.js";
+import { plural } from "./format.js";
+import {
+  actionColumn, badge, field, filterForm, heading, input, live, note, pager, quiet, select, table,
+} from "./widgets.js";
 
 /**
  * @typedef {object} Acl
@@ -13,6 +18,19 @@ import { badge, filterForm, heading, live, note, pager, quiet, table } from "./w
  * @property {string} name
  * @property {boolean} prefixed
  */
+/** @typedef {Omit<Acl, "operation"> & {operations: (string | null)[]}} Change */
+/** @typedef {{kind: string, operations: string[]}} Kind */
+/**
+ * @typedef {object} Listing
+ * @property {boolean} enforced
+ * @property {boolean} may_edit
+ * @property {Acl[]} acls
+ * @property {Kind[]} kinds
+ * @property {import("./api.js").Paging} paging
+ */
+
+/** The only name of the resource type `cluster`. */
+const CLUSTER = "kafka-cluster";
 
 /** @type {import("./widgets.js").Column<Acl>[]} */
 const COLUMNS = [
@@ -27,13 +45,105 @@ const COLUMNS = [
 /** @param {import("./route.js").Route} route */
 export function aclsView(route) {
   const { filter, page } = route.query;
-  /** @type {() => Promise<{enforced: boolean, acls: Acl[], paging: import("./api.js").Paging}>} */
+  /** @type {Kind[]} */
+  let kinds = [];
+  const actions = el("span");
+  /** @type {() => Promise<Listing>} */
   const load = () => get("console/acls", { filter, page }, route.signal);
-  const region = live(route, load, ({ enforced, acls, paging }) => [
-    enforced
-      ? table("ACLs", acls, COLUMNS, filter ? "No ACL matches." : "There are no ACLs.")
-      : note("ACLs are not enforced, because authorizer.class.name is not set."),
-    pager(route, paging),
+  /** @param {Acl} acl */
+  const remove = (acl) => button("Delete", () => deleteAcl(acl), { class: "danger" });
+  const region = live(route, load, (all) => {
+    kinds = all.kinds;
+    if (all.may_edit !== actions.hasChildNodes()) {
+      fill(actions, all.may_edit && button("Add ACLs", () => addAcls(kinds)));
+    }
+    const columns = [...COLUMNS, ...actionColumn(all.may_edit, remove)];
+    return [
+      all.enforced
+        ? table("ACLs", all.acls, columns, filter ? "No ACL matches." : "There are no ACLs.")
+        : note("ACLs are not enforced, because authorizer.class.name is not set."),
+      pager(route, all.paging),
+    ];
+  });
+  return [heading("ACLs", actions), filterForm(route, "Principal or resource"), region];
+}
+
+/** @param {Change} change */
+function describe(change) {
+  return summary([
+    ["Principal", change.principal],
+    ["Permission", change.allows ? "allow" : "deny"],
+    ["Operations", change.operations.join(", ")],
+    ["Type", change.kind],
+    ["Resource", [change.name, change.prefixed && quiet(" (prefix)")]],
+    ["Host", change.host],
   ]);
-  return [heading("ACLs"), filterForm(route, "Principal or resource"), region];
+}
+
+/** @param {Kind[]} kinds */
+function addAcls(kinds) {
+  const kind = select("kind", kinds.map((one) => [one.kind, one.kind]));
+  const name = input("name", "", { required: true, placeholder: "a name, or * for all" });
+  const pattern = select("pattern", [["literal", "This name"], ["prefixed", "This prefix"]]);
+  const [resource, matching] = [field("Resource", name), field("Match", pattern)];
+  const boxes = el("fieldset", { class: "row" });
+  const offered = () => kinds.find((one) => one.kind === kind.value)?.operations ?? [];
+  const update = () => {
+    /** @param {string} word */
+    const box = (word) =>
+      el("label", { class: "check" }, input(`may ${word}`, "yes", { type: "checkbox" }), word);
+    fill(boxes, el("legend", {}, "Operations"), offered().map(box));
+    const isCluster = kind.value === "cluster";
+    [resource.hidden, matching.hidden] = [isCluster, isCluster];
+    [name.disabled, pattern.disabled] = [isCluster, isCluster];
+  };
+  kind.addEventListener("change", update);
+  update();
+  const fields = [
+    field("User", input("user", "", { required: true, placeholder: "a name, or * for all" })),
+    field("Permission", select("permission", [["allow", "Allow"], ["deny", "Deny"]])),
+    field("Type", kind),
+    resource,
+    matching,
+    boxes,
+    field("Host", input("host", "*", { required: true })),
+  ];
+  changeDialog("Add ACLs", fields, async (value) => {
+    const change = {
+      principal: `User:${value("user").replace(/^User:/, "")}`,
+      host: value("host"),
+      allows: value("permission") === "allow",
+      operations: offered().filter((word) => value(`may ${word}`)),
+      kind: kind.value,
+      name: kind.value === "cluster" ? CLUSTER : value("name"),
+      prefixed: value("pattern") === "prefixed",
+    };
+    if (change.operations.length === 0) {
+      throw new Error("select at least one operation");
+    }
+    const hasStar = change.name.includes("*") && (change.prefixed || change.name !== "*");
+    const risks = [
+      !change.allows && warning("A deny overrides every allow, and can lock you out too."),
+      hasStar && warning("This * is no wildcard. For a prefix, leave it out and set Match."),
+    ];
+    const apply = async () => {
+      await post("console/acls", change);
+      return [`Added ${plural(change.operations.length, "ACL")}.`];
+    };
+    return { summary: [describe(change), risks], apply };
+  });
+}
+
+/** @param {Acl} acl */
+function deleteAcl({ operation, ...rest }) {
+  const change = { ...rest, operations: [operation] };
+  const effect = rest.allows ? "lose" : "gain";
+  const apply = async () => {
+    await post("console/delete-acls", change);
+    return ["Deleted the ACL."];
+  };
+  changeDialog("Delete ACL", [], async () => {
+    const risk = warning(`Clients may ${effect} access at once.`);
+    return { summary: [describe(change), risk], destroys: true, apply };
+  });
 }

@@ -11,6 +11,7 @@ import { queryString } from "./route.js";
  * @property {boolean} guest
  * @property {boolean} messages
  * @property {boolean} writes
+ * @property {boolean} admin
  * @property {number} node
  * @property {string} version
  */
@@ -35,7 +36,7 @@ async function send(path, options) {
   // Unlike the document's URL, this one has no credentials, which fetch would refuse.
   const url = new URL(path, location.origin + location.pathname);
   const response = await fetch(url, options).catch(() => {
-    const hint = options.method === "POST" ? "; the change may or may not have been made" : "";
+    const hint = options.method ? "; the change may or may not have been made" : "";
     throw new ApiError(0, `the node that serves this page does not respond${hint}`);
   });
   const body = await response.json().catch(() => null);
@@ -61,11 +62,12 @@ export function get(path, query = {}, signal = undefined) {
  * @template T
  * @param {string} path
  * @param {object} body
+ * @param {"POST" | "PUT" | "DELETE"} method
  * @returns {Promise<T>}
  */
-export function post(path, body) {
+export function post(path, body, method = "POST") {
   const headers = { "Content-Type": "application/json", "X-Sordini-Console": "1" };
-  return send(path, { method: "POST", headers, body: JSON.stringify(body) });
+  return send(path, { method, headers, body: JSON.stringify(body) });
 }
 
 /**

@@ -1,9 +1,11 @@
 // Consumer, share and streams groups with their members and lag.
 
-import { get } from "./api.js";
+import { get, post } from "./api.js";
 import { lagChart } from "./chart.js";
+import { changeDialog, summary, warning } from "./dialog.js";
 import { button, el, fill } from "./dom.js";
 import { UNKNOWN, count, total } from "./format.js";
+import { href } from "./route.js";
 import {
   badge, facts, filterForm, heading, link, live, missing, note, pager, quiet, table,
 } from "./widgets.js";
@@ -59,6 +61,7 @@ import { resetOffsets } from "./writes.js";
  * @property {{epoch: number, subtopologies: Subtopology[]} | null} topology
  * @property {Paging} paging
  * @property {boolean} may_reset
+ * @property {boolean} may_delete
  */
 /**
  * @typedef {object} History
@@ -188,11 +191,12 @@ export function groupList(route, topic = undefined) {
  * @param {string} name
  */
 function detail(route, name) {
-  const actions = el("span");
+  const actions = el("span", { class: "row buttons" });
   /** @type {string[]} */
   let topics = [];
   let shares = false;
   const reset = button("Reset offsets", () => resetOffsets(name, topics, shares));
+  const remove = button("Delete group", () => deleteGroup(name), { class: "danger" });
   const load = async () => {
     /** @type {[Group & Details, History]} */
     const [group, history] = await Promise.all([
@@ -200,8 +204,8 @@ function detail(route, name) {
       get("console/group-history", { name }, route.signal),
     ]);
     [topics, shares] = [group.topics, isShare(group)];
-    if (group.may_reset !== actions.hasChildNodes()) {
-      fill(actions, group.may_reset && reset);
+    if (group.may_reset !== reset.isConnected || group.may_delete !== remove.isConnected) {
+      fill(actions, group.may_reset && reset, group.may_delete && remove);
     }
     return { ...group, history };
   };
@@ -229,6 +233,29 @@ function detail(route, name) {
     table("Members", group.members, memberColumns(group.members), "No member was found."),
   ]);
   return [heading(name, actions), region];
+}
+
+/** @param {string} name */
+function deleteGroup(name) {
+  changeDialog("Delete group", [], async () => {
+    /** @type {Group & Details} */
+    const group = await get("console/group", { name });
+    if (group.member_count) {
+      throw new Error("the group has active members; stop them first");
+    }
+    const rows = summary([
+      ["Group", name],
+      ["Type", group.type],
+      ["Topics", group.topics.join(", ") || quiet("none")],
+      ["Lag", total(group.lag)],
+    ]);
+    const risk = warning("Its offsets are deleted too, so new members may skip or repeat records.");
+    const apply = async () => {
+      await post("console/delete-group", { name });
+      return ["Deleted the group."];
+    };
+    return { summary: [rows, risk], destroys: true, next: href(["groups"]), apply };
+  });
 }
 
 /** @param {Member[]} members */

@@ -5,9 +5,11 @@ import { get } from "./api.js";
 import { clusterView, reassignmentsView } from "./cluster.js";
 import { el, fill, refill } from "./dom.js";
 import { groupsView } from "./groups.js";
+import { quotasView } from "./quotas.js";
 import { current } from "./route.js";
 import { schemasView } from "./schemas.js";
 import { topicsView } from "./topics.js";
+import { usersView } from "./users.js";
 import { failure, heading, note, signIn } from "./widgets.js";
 
 /** @type {Map<string, (route: import("./route.js").Route) => import("./dom.js").Child[]>} */
@@ -18,6 +20,8 @@ const VIEWS = new Map([
   ["reassignments", reassignmentsView],
   ["schemas", schemasView],
   ["acls", aclsView],
+  ["users", usersView],
+  ["quotas", quotasView],
 ]);
 
 const main = /** @type {HTMLElement} */ (document.querySelector("main"));
@@ -55,6 +59,7 @@ try {
     /** @type {HTMLElement} */ (document.getElementById("session")),
     `Node ${session.node} · ${session.version}`,
     session.user !== null && [" · ", el("bdi", {}, session.user)],
+    !session.writes && " · Read-only",
     session.guest && [" · Guest · ", signIn()],
   );
   addEventListener("hashchange", () => show(session, true));

@@ -39,13 +39,14 @@ export function recordsView(route, topic) {
   if (partition !== undefined && offset !== undefined) {
     return [single(route, topic, partition, offset)];
   }
-  const { order, partitions, from, search } = route.query;
+  const { order, partitions, from, search, filter } = route.query;
   /** @type {[string, string][]} */
   const orders = [["", "Newest first"], ["oldest", "Oldest first"], ["live", "Live tail"]];
   const hints = {
     partitions: { placeholder: "all, or 0,2-4", size: 11 },
     from: { placeholder: "offset, -1h, 2026-01-31T12:00:00Z", size: 30 },
     search: { placeholder: "key, value or header", type: "search" },
+    filter: { placeholder: "value.total > 100 and key = a", type: "search", size: 28 },
   };
   const form = queryForm(
     route,
@@ -54,6 +55,7 @@ export function recordsView(route, topic) {
     field("Partitions", input("partitions", partitions, hints.partitions)),
     field("From", input("from", from, hints.from)),
     field("Search", input("search", search, hints.search)),
+    field("Filter", input("filter", filter, hints.filter)),
   );
   return [form, order === "live" ? tail(route, topic) : browse(route, topic)];
 }
@@ -64,8 +66,9 @@ export function recordsView(route, topic) {
  * @param {Query} more
  * @returns {Promise<Page>}
  */
-function fetchPage({ query: { order, partitions, from, search }, signal }, topic, more) {
-  return get("console/records", { topic, order, partitions, from, search, ...more }, signal);
+function fetchPage({ query: { order, partitions, from, search, filter }, signal }, topic, more) {
+  const query = { topic, order, partitions, from, search, filter, ...more };
+  return get("console/records", query, signal);
 }
 
 /**
@@ -78,7 +81,7 @@ function warnings(page, undecoded) {
     notes.push(`An open transaction holds back ${plural(page.unstable, "offset")}.`);
   }
   if (undecoded > 0) {
-    notes.push(`${plural(undecoded, "record")} could not be decoded, and were searched raw.`);
+    notes.push(`${plural(undecoded, "record")} could not be decoded, so matches may be missing.`);
   }
   return missing(notes);
 }
@@ -109,9 +112,10 @@ function single(route, topic, partitions, from) {
  * @param {string} topic
  */
 function browse(route, topic) {
+  const isSearch = Boolean(route.query.search || route.query.filter);
   const [problems, list] = [el("div"), el("ol", { class: "records" })];
   const [status, links] = [el("span", { role: "status" }), el("nav", { class: "row" })];
-  const bar = el("progress", { "aria-label": "Offsets searched", hidden: !route.query.search });
+  const bar = el("progress", { "aria-label": "Offsets searched", hidden: !isSearch });
   const action = button("Stop", () => (isRunning ? (requestsLeft = 0) : run()), { hidden: true });
   const progress = el("div", { class: "row" }, bar, status, action);
   const region = el("div", {}, problems, progress, list, links);
@@ -128,7 +132,7 @@ function browse(route, topic) {
     bar.value = all > 0n ? Number(scanned) / Number(all) : 1;
     const searched = `Searched ${count(scanned)} of ${plural(all, "offset")}: ${found} found`;
     const rest = hasMore ? `${plural(page.remaining, "offset")} left` : "no more";
-    fill(status, quiet(route.query.search ? searched : `${plural(found, "record")}, ${rest}`));
+    fill(status, quiet(isSearch ? searched : `${plural(found, "record")}, ${rest}`));
     fill(problems, warnings(page, undecoded));
     refill(
       links,
@@ -141,7 +145,7 @@ function browse(route, topic) {
   async function run() {
     [isRunning, requestsLeft] = [true, SEARCH_REQUESTS_MAX];
     region.setAttribute("aria-busy", "true");
-    fill(action, "Stop").hidden = !route.query.search;
+    fill(action, "Stop").hidden = !isSearch;
     let wantsMore = true;
     try {
       for (; wantsMore && requestsLeft > 0; requestsLeft -= 1) {

@@ -1,9 +1,10 @@
 // Subjects and their versions, from the registry's own routes.
 
 import { get } from "./api.js";
-import { el } from "./dom.js";
+import { button, el, refill } from "./dom.js";
 import { count, indent } from "./format.js";
 import { href } from "./route.js";
+import { deleteVersions, registerSchema, setCompatibility } from "./subjects.js";
 import { facts, filterForm, heading, link, live, pager, table } from "./widgets.js";
 
 /** @import { Route } from "./route.js" */
@@ -51,12 +52,22 @@ function list(route) {
     return { subjects: all.length, shown, compatibilityLevel, paging };
   };
   const empty = filter ? "No subject matches." : "No schema is registered.";
-  const region = live(route, load, ({ subjects, shown, compatibilityLevel, paging }) => [
-    facts([["Subjects", count(subjects)], ["Default compatibility", compatibilityLevel]]),
-    table("Subjects", shown, [["Subject", (name) => link(["schemas", name], name)]], empty),
-    pager(route, paging),
-  ]);
-  return [heading("Schemas"), filterForm(route, "Subject"), region];
+  const actions = el("span", { class: "row buttons" });
+  const region = live(route, load, ({ subjects, shown, compatibilityLevel, paging }) => {
+    refill(
+      actions,
+      route.session.admin && [
+        button("Register schema", () => registerSchema(null)),
+        button("Set compatibility", () => setCompatibility(null, compatibilityLevel)),
+      ],
+    );
+    return [
+      facts([["Subjects", count(subjects)], ["Default compatibility", compatibilityLevel]]),
+      table("Subjects", shown, [["Subject", (name) => link(["schemas", name], name)]], empty),
+      pager(route, paging),
+    ];
+  });
+  return [heading("Schemas", actions), filterForm(route, "Subject"), region];
 }
 
 /**
@@ -78,7 +89,17 @@ function detail(route, subject, version) {
     const referrers = await get(path, {}, route.signal);
     return { versions, schema, config, referrers };
   };
+  const [actions, danger] = [el("span", { class: "row buttons" }), { class: "danger" }];
   const region = live(route, load, ({ versions, schema, config, referrers }) => {
+    refill(
+      actions,
+      route.session.admin && [
+        button("New version", () => registerSchema(subject, schema)),
+        button("Set compatibility", () => setCompatibility(subject, config.compatibilityLevel)),
+        button("Delete version", () => deleteVersions(subject, versions, schema.version), danger),
+        button("Delete subject", () => deleteVersions(subject, versions, null), danger),
+      ],
+    );
     const tabs = versions.map((one) => {
       const isCurrent = String(one === schema.version);
       const url = href(["schemas", subject, one]);
@@ -96,7 +117,7 @@ function detail(route, subject, version) {
       links.length > 0 && [el("h2", {}, "Referenced by"), el("p", { class: "row" }, links)],
     ];
   });
-  return [heading(subject), region];
+  return [heading(subject, actions), region];
 }
 
 /**

@@ -7,8 +7,9 @@ import { UNKNOWN, bytes, count, total } from "./format.js";
 import { groupList } from "./groups.js";
 import { recordsView } from "./records.js";
 import { href } from "./route.js";
+import { addPartitions, deleteRecords, deleteTopic, editConfig } from "./topic-admin.js";
 import {
-  badge, facts, filterForm, heading, input, link, live, note, pager, quiet, table,
+  actionColumn, badge, facts, filterForm, heading, input, link, live, note, pager, quiet, table,
 } from "./widgets.js";
 import { createTopic, produce } from "./writes.js";
 
@@ -19,6 +20,7 @@ import { createTopic, produce } from "./writes.js";
 /**
  * @typedef {object} Topic
  * @property {string} name
+ * @property {string} id
  * @property {boolean} internal
  * @property {number | null} replication_factor
  * @property {Health} health
@@ -48,24 +50,31 @@ export function topicsView(route) {
   });
   const content = TABS.find(([key]) => key === tab)?.[2](route, name);
   return [
-    heading(name, produceButton(route, name)),
+    heading(name, actions(route, name)),
     el("nav", { class: "tabs", "aria-label": "Topic" }, tabs),
     ...(content ?? [note("A topic has no such tab.")]),
   ];
 }
 
 /**
- * Appears if the user may produce.
+ * The buttons for what the user may do.
  * @param {Route} route
  * @param {string} name
  */
-function produceButton({ session, signal }, name) {
-  const slot = el("span");
+function actions({ session, signal }, name) {
+  const slot = el("span", { class: "row buttons" });
   if (session.writes) {
-    /** @type {Promise<{produce: boolean}>} */
+    /** @type {Promise<{produce: boolean, grow: boolean, delete: boolean}>} */
     const rights = get("console/topic-rights", { name }, signal);
     rights.then(
-      (may) => fill(slot, may.produce && button("Produce record", () => produce(name, session))),
+      (may) =>
+        fill(
+          slot,
+          may.produce && button("Produce record", () => produce(name, session)),
+          may.grow && button("Add partitions", () => addPartitions(name)),
+          may.delete && button("Delete records", () => deleteRecords(name), { class: "danger" }),
+          may.delete && button("Delete topic", () => deleteTopic(name), { class: "danger" }),
+        ),
       // The view reports a node that does not respond.
       () => slot.remove(),
     );
@@ -141,7 +150,7 @@ function partitions(route, name) {
  * @param {string} name
  */
 function configs(route, name) {
-  /** @type {() => Promise<{configs: Config[]}>} */
+  /** @type {() => Promise<{configs: Config[], may_edit: boolean}>} */
   const load = () => get("console/topic-configs", { name }, route.signal);
   /** @type {Column<Config>[]} */
   const columns = [
@@ -149,5 +158,11 @@ function configs(route, name) {
     ["Value", (one) => (one.value ? el("code", {}, one.value) : quiet("none")), "value"],
     ["Source", (one) => (one.source === "default" ? quiet(one.source) : badge(one.source))],
   ];
-  return [live(route, load, (all) => [table("Configs", all.configs, columns)])];
+  /** @param {Config} one */
+  const edit = (one) =>
+    button("Edit", () => editConfig(name, one), { "aria-label": `Edit ${one.name}` });
+  const region = live(route, load, (all) => [
+    table("Configs", all.configs, [...columns, ...actionColumn(all.may_edit, edit)]),
+  ]);
+  return [region];
 }

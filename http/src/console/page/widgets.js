@@ -14,6 +14,8 @@ import { go, href } from "./route.js";
  */
 
 const REFRESH_MS = 5000;
+/** The event after a change, which makes the view load its data at once. */
+export const CHANGED = "sordini-changed";
 
 /**
  * The heading of a view, which also names the browser's tab.
@@ -114,6 +116,26 @@ export function field(label, control) {
  */
 export function input(name, value = "", attributes = {}) {
   return el("input", { name, value, autocomplete: "off", spellcheck: "false", ...attributes });
+}
+
+/**
+ * @param {string} name
+ * @param {number} rows
+ * @param {string} placeholder
+ */
+export function textarea(name, rows, placeholder = "") {
+  return el("textarea", { name, rows, placeholder, spellcheck: "false" });
+}
+
+/**
+ * The buttons of each row, if the user may make changes.
+ * @template T
+ * @param {boolean} isAllowed
+ * @param {(row: T) => Child} buttons
+ * @returns {Column<T>[]}
+ */
+export function actionColumn(isAllowed, buttons) {
+  return isAllowed ? [["Actions", buttons, "actions"]] : [];
 }
 
 /**
@@ -219,11 +241,14 @@ export function live({ signal, session }, load, render) {
     }
     [content.hidden, loaded] = [false, time(String(Date.now()))];
   };
+  let wake = () => {};
+  addEventListener(CHANGED, () => wake(), { signal });
   (async () => {
     while (!signal.aborted) {
+      const changed = new Promise((resolve) => (wake = () => resolve(null)));
       await update();
       region.removeAttribute("aria-busy");
-      await pause(REFRESH_MS, signal);
+      await Promise.race([pause(REFRESH_MS, signal), changed]);
     }
   })();
   return region;

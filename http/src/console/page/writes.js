@@ -1,17 +1,14 @@
-// The changes that the console can make.
+// The changes that --http-writes enables.
 
 import { get, post } from "./api.js";
-import { changeDialog } from "./dialog.js";
+import { changeDialog, preview, summary } from "./dialog.js";
 import { el } from "./dom.js";
 import { count, plural } from "./format.js";
-import { field, input, link, note, quiet, select, table } from "./widgets.js";
+import { field, input, link, note, quiet, select, textarea } from "./widgets.js";
 
 /** @import { Long, Session } from "./api.js" */
 /** @import { Child } from "./dom.js" */
 /** @typedef {{topic: string, partition: number, old: Long | null, new: Long, lag: Long}} Move */
-
-/** The most rows of a preview. */
-const PREVIEW_ROWS_MAX = 1000;
 
 /**
  * @param {string} name
@@ -28,15 +25,6 @@ function optionalNumber(text) {
 }
 
 /**
- * @param {string} name
- * @param {number} rows
- * @param {string} placeholder
- */
-function textarea(name, rows, placeholder = "") {
-  return el("textarea", { name, rows, placeholder, spellcheck: "false" });
-}
-
-/**
  * Splits lines of the form name=value.
  * @param {string} text
  * @returns {[string, string][]}
@@ -50,12 +38,6 @@ function pairs(text) {
     }
     return [line.slice(0, at).trim(), line.slice(at + 1)];
   });
-}
-
-/** @param {[string, Child][]} rows */
-function summary(rows) {
-  const items = rows.map(([label, value]) => [el("dt", {}, label), el("dd", {}, value)]);
-  return el("dl", { class: "summary" }, items);
 }
 
 /** @param {[string, string][]} all */
@@ -181,7 +163,7 @@ export function resetOffsets(group, topics, isShare) {
     const [topic, partitions, to] = [value("topic") || null, value("partitions"), value("to")];
     /** @type {{offsets: Move[]}} */
     const { offsets } = await get("console/reset-preview", { group, topic, partitions, to });
-    const rows = table("Preview", offsets.slice(0, PREVIEW_ROWS_MAX), [
+    const rows = preview(offsets, [
       ["Topic", (one) => one.topic],
       ["Partition", (one) => one.partition, "number"],
       ["Old offset", (one) => one.old ?? "none", "number"],
@@ -198,8 +180,7 @@ export function resetOffsets(group, topics, isShare) {
       return [`${isShare ? "Set" : "Committed"} ${plural(offsets.length, "offset")}.`];
     };
     const scope = [`This sets ${plural(offsets.length, "offset")} of `, el("bdi", {}, group), "."];
-    const cut = offsets.length > PREVIEW_ROWS_MAX && ` The first ${PREVIEW_ROWS_MAX} are listed.`;
     const loss = isShare && " It discards their acknowledgements and delivery counts.";
-    return { summary: [el("p", {}, scope, loss, cut), rows], apply };
+    return { summary: [el("p", {}, scope, loss), rows], apply };
   });
 }

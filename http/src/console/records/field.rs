@@ -1,5 +1,6 @@
 //! Keys, values and headers: searched, decoded through the registry, and shortened.
 
+use super::filter::{Condition, Source};
 use crate::console::listing::long;
 use crate::error::ApiError;
 use crate::registry::Session;
@@ -30,6 +31,8 @@ pub struct Entry {
     pub timestamp: i64,
     /// Whether its raw bytes match the search.
     is_match: bool,
+    /// Whether it fails a condition that needs no decoding.
+    is_excluded: bool,
     key: Option<Field>,
     value: Option<Field>,
     headers: Vec<(Field, Option<Field>)>,
@@ -48,22 +51,48 @@ impl Entry {
 /// Decides what is kept of each record.
 pub struct Sieve {
     search: Option<Regex>,
+    conditions: Vec<Condition>,
     shown_bytes: usize,
     decoded_bytes: usize,
 }
 
 impl Sieve {
     /// Shows `shown_bytes` of a field, and decodes those of up to `decoded_bytes`.
-    pub fn new(search: &str, shown_bytes: usize, decoded_bytes: usize) -> Sieve {
+    pub fn new(
+        search: &str,
+        conditions: Vec<Condition>,
+        shown_bytes: usize,
+        decoded_bytes: usize,
+    ) -> Sieve {
         let search = (!search.is_empty()).then(|| {
             let pattern = RegexBuilder::new(&regex::escape(search)).case_insensitive(true).build();
             pattern.expect("a short literal")
         });
-        Sieve { search, shown_bytes, decoded_bytes: decoded_bytes.min(DECODED_BYTES_MAX) }
+        Sieve {
+            search,
+            conditions,
+            shown_bytes,
+            decoded_bytes: decoded_bytes.min(DECODED_BYTES_MAX),
+        }
     }
 
     fn matches(&self, bytes: &[u8]) -> bool {
         self.search.as_ref().is_none_or(|search| search.is_match(bytes))
+    }
+
+    /// Whether a record passes the conditions on its headers and on fields without a schema.
+    fn admits(&self, record: &RecordView<'_>) -> bool {
+        self.conditions.iter().all(|condition| {
+            let bytes = match &condition.source {
+                Source::Key => record.key,
+                Source::Value => record.value,
+                Source::Header(name) => {
+                    let mut named = record.headers().filter(|(key, _)| *key == name.as_bytes());
+                    return named.any(|(_, value)| condition.holds_for_bytes(value));
+                }
+            };
+            bytes.and_then(schema_id).is_some() || condition.holds_for_bytes(bytes)
+        })
     }
 
     /// Searches all of a record, and copies what may be needed to show it.
@@ -71,7 +100,9 @@ impl Sieve {
         let fields = || record.key.into_iter().chain(record.value);
         let headers = record.headers().flat_map(|(key, value)| value.into_iter().chain([key]));
         let is_match = self.search.is_none() || fields().chain(headers).any(|b| self.matches(b));
-        let is_needed = is_match || fields().any(|bytes| schema_id(bytes).is_some());
+        let is_excluded = !self.admits(record);
+        let is_needed =
+            !is_excluded && (is_match || fields().any(|bytes| schema_id(bytes).is_some()));
         let cut = |bytes: &[u8], max: usize| Field {
             kept: bytes[..bytes.len().min(max)].to_vec(),
             size: bytes.len(),
@@ -87,6 +118,7 @@ impl Sieve {
             offset: record.offset,
             timestamp: record.timestamp,
             is_match,
+            is_excluded,
             key: record.key.filter(|_| is_needed).map(field),
             value: record.value.filter(|_| is_needed).map(field),
             headers: headers.map(|(k, v)| (cut(k, share), v.map(|v| cut(v, share)))).collect(),
@@ -119,11 +151,21 @@ impl<'a> Decoder<'a> {
         Decoder { session, sieve, unusable: BTreeMap::new(), outage: None, unsearched: 0 }
     }
 
-    /// The record, unless it fails the search both raw and decoded.
+    /// The record, unless it fails the filter, or the search both raw and decoded.
     pub fn show(&mut self, partition: i32, entry: &Entry) -> Option<Value> {
         let [key, value] = [&entry.key, &entry.value].map(|field| self.decode(field.as_ref()?));
         let decoded = || key.iter().chain(&value).map(|(_, text)| text);
-        if !entry.is_match && !decoded().flatten().any(|text| self.sieve.matches(text.as_bytes())) {
+        let holds = |condition: &Condition| {
+            let field = match condition.source {
+                Source::Key => key.as_ref(),
+                Source::Value => value.as_ref(),
+                Source::Header(_) => None,
+            };
+            field.is_none_or(|(_, json)| json.as_ref().is_ok_and(|it| condition.holds_for_json(it)))
+        };
+        let is_found =
+            entry.is_match || decoded().flatten().any(|text| self.sieve.matches(text.as_bytes()));
+        if entry.is_excluded || !is_found || !self.sieve.conditions.iter().all(holds) {
             self.unsearched += usize::from(decoded().any(Result::is_err));
             return None;
         }

@@ -4,6 +4,7 @@
 //! cursor with a position for each partition; paging, searching and tailing all continue from it.
 
 mod field;
+mod filter;
 mod scan;
 
 use super::listing::{long, select_partitions};
@@ -61,6 +62,9 @@ pub struct RecordsQuery {
     /// Text that the key, the value or a header must contain, in any case.
     #[serde(default)]
     search: String,
+    /// Conditions on fields, all of which must hold.
+    #[serde(default)]
+    filter: String,
     /// With 1, far more of the record is shown.
     limit: Option<usize>,
 }
@@ -72,17 +76,20 @@ pub fn read(survey: &Survey, store: &Store, query: &RecordsQuery) -> Result<Valu
     if !(1..=LIMIT_MAX).contains(&limit) {
         return Err(ApiError::new(400, format!("the limit must be from 1 to {LIMIT_MAX}")));
     }
-    if query.search.len() > SEARCH_BYTES_MAX {
-        return Err(ApiError::new(400, format!("search for at most {SEARCH_BYTES_MAX} bytes")));
+    if query.search.len().max(query.filter.len()) > SEARCH_BYTES_MAX {
+        let why = format!("a search or a filter has at most {SEARCH_BYTES_MAX} bytes");
+        return Err(ApiError::new(400, why));
     }
+    let conditions = filter::parse(&query.filter)?;
     let mut cursor = parse_cursor(&query.cursor)?;
     let (mut streams, unstable) = open(survey, query, &cursor)?;
-    let (is_search, count) = (!query.search.is_empty(), streams.len().max(1));
+    let is_search = !query.search.is_empty() || !conditions.is_empty();
+    let count = streams.len().max(1);
     let share = BUFFERS_BYTES / count;
     let shown_bytes = if limit == 1 { WHOLE_BYTES.min(share) } else { PREVIEW_BYTES };
     let plan = Plan {
         is_backward: query.order == Order::Newest,
-        sieve: Sieve::new(&query.search, shown_bytes, share / 2),
+        sieve: Sieve::new(&query.search, conditions, shown_bytes, share / 2),
         records_max: if is_search { SEARCH_BUFFER_RECORDS / count } else { limit },
         bytes_max: share,
         fetch_bytes: share.min(if is_search { 1 << 20 } else { 256 << 10 }) as i32,

@@ -105,6 +105,7 @@ impl Call {
             ) => access::require_settings_change(caller, scope)?,
         }
         check_parameters(&request, parameters)?;
+        check_content_type(&request)?;
         request.limit_values(VALUES_MAX)?;
         Ok(Call { request, route })
     }
@@ -195,6 +196,16 @@ fn parse(request: &ApiRequest) -> Option<(Route, &'static str)> {
         },
         _ => None,
     }
+}
+
+/// Refuses a body that is declared to be markup. Tools label JSON with many other types.
+fn check_content_type(request: &ApiRequest) -> Result<(), ApiError> {
+    let kind = request.media_type();
+    if request.is_empty() || !["/html", "/xml", "+xml"].iter().any(|end| kind.ends_with(end)) {
+        return Ok(());
+    }
+    let why = format!("HTTP 415 Unsupported Media Type: send application/json, not {kind}");
+    Err(ApiError::new(415, why))
 }
 
 /// Warns of parameters without an effect, and refuses those whose neglect would falsify the result.

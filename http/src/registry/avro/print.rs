@@ -23,6 +23,8 @@ pub enum Form {
     Normalized,
     /// Normalized, with each named type defined where it is first used.
     Identity,
+    /// Like the identity, but without a name beside a primitive type, which Java's library drops.
+    Loose,
     /// Like the identity, but without what `apache-avro` judges differently from Java: logical
     /// types and the type `error`.
     Bare,
@@ -62,6 +64,12 @@ impl Printer<'_> {
                 out.insert(inner.into(), self.kind(&json[inner], space));
                 self.properties(json, &["type", inner], &mut out);
             }
+            Some(name) if self.form == Form::Loose && is_primitive(name) => {
+                self.properties(json, &["type", "name", "namespace"], &mut out);
+                if out.len() == 1 {
+                    return kind.clone();
+                }
+            }
             Some(_) if members.len() > 1 && self.form != Form::Bare => {
                 if self.is_sorted() {
                     out.insert("type".into(), self.name_only(kind, space));
@@ -84,7 +92,8 @@ impl Printer<'_> {
 
     /// The type of an object that has properties, where a definition would hide them.
     fn name_only(&mut self, kind: &Value, space: &str) -> Value {
-        match kind.as_str().filter(|name| !is_primitive(name) && self.form != Form::Identity) {
+        let is_identity = matches!(self.form, Form::Identity | Form::Loose);
+        match kind.as_str().filter(|name| !is_primitive(name) && !is_identity) {
             Some(name) => self.name(&self.names.resolve(name, space), space),
             None => self.kind(kind, space),
         }
@@ -95,8 +104,8 @@ impl Printer<'_> {
         let definition = match self.form {
             Form::Stored | Form::Early | Form::Normalized => here,
             Form::Definition => here.filter(|_| self.printed.is_empty()),
-            Form::Identity | Form::Bare if self.printed.contains(name) => None,
-            Form::Identity | Form::Bare => self.names.defined.get(name).copied(),
+            Form::Identity | Form::Loose | Form::Bare if self.printed.contains(name) => None,
+            Form::Identity | Form::Loose | Form::Bare => self.names.defined.get(name).copied(),
         };
         let Some(json) = definition else { return self.name(name, space) };
         self.printed.insert(name.to_owned());

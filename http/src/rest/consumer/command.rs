@@ -3,6 +3,7 @@
 use super::subscription::Wanted;
 use crate::error::ApiError;
 use crate::request::ApiRequest;
+use crate::rest::ILLEGAL_STATE;
 use crate::rest::embedded::{Fields, Open};
 use axum::http::Method;
 use serde::Deserialize;
@@ -148,7 +149,10 @@ fn subscription(given: Topics) -> Result<Change, ApiError> {
             Ok(Change::Subscribe(Wanted::Topics(names)))
         }
         (None, Some(pattern)) => Ok(Change::Subscribe(Wanted::Pattern(pattern))),
-        _ => Err(ApiError::new(422, "expected topics or a topic_pattern")),
+        (Some(_), Some(_)) => {
+            Err(ApiError::new(ILLEGAL_STATE, "give either topics or a topic_pattern, not both"))
+        }
+        (None, None) => Err(ApiError::new(422, "expected topics or a topic_pattern")),
     }
 }
 

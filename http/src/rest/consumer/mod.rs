@@ -47,10 +47,11 @@ use serde_json::json;
 use settings::{NAME_BYTES_MAX, Settings};
 use sordini_client::time::now_ms;
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 use tokio::sync::Semaphore;
+use tokio::task::JoinSet;
 use topology::Topology;
 
 /// The lowest limit of instances. Above it, there may be one for each HTTP connection.
@@ -70,6 +71,8 @@ type Instances = Mutex<BTreeMap<(String, String), Arc<Instance>>>;
 pub struct Consumers {
     instances: Arc<Instances>,
     instances_max: usize,
+    /// Whether the node is stopping.
+    is_closed: AtomicBool,
     /// Numbers unnamed instances. It begins at the time, so no name returns after a restart.
     numbers: AtomicI64,
     shared: Arc<Shared>,
@@ -111,10 +114,29 @@ impl Consumers {
         Consumers {
             instances,
             instances_max: context.connections_max.max(INSTANCES_MIN),
+            is_closed: AtomicBool::new(false),
             numbers: AtomicI64::new(now_ms() * 1000),
             shared: Arc::new(shared),
             lane: context.lane("consumer requests", 4),
         }
+    }
+
+    /// Deletes all instances, so that they commit and leave their groups, and refuses new ones.
+    pub async fn close(&self) {
+        self.is_closed.store(true, Ordering::Relaxed);
+        let mut closing = JoinSet::new();
+        for instance in std::mem::take(&mut *lock(&self.instances)).into_values() {
+            // At once, so that no poll returns records after the final commit.
+            instance.update(|state| state.is_closed = true);
+            closing.spawn(async move {
+                let _turn = instance.changing.lock().await;
+                if let Err(error) = operations::change(&instance, Change::Delete).await {
+                    let (group, why) = (&instance.group, to_api_error(&error).message);
+                    tracing::warn!("a REST consumer of {group} did not commit at shutdown: {why}");
+                }
+            });
+        }
+        while closing.join_next().await.is_some() {}
     }
 
     async fn create(&self, request: ApiRequest, group: &str) -> Result<ApiResponse, ApiError> {
@@ -129,6 +151,9 @@ impl Consumers {
             Settings::parse(&command::body(&request)?, &mut |text| request.warn(text))
         };
         let settings = self.lane.run(parse).await?;
+        if self.is_closed.load(Ordering::Relaxed) {
+            return Err(ApiError::new(503, "this node is stopping; use another, or retry later"));
+        }
         let name = settings.name.clone().unwrap_or_else(|| {
             let number = self.numbers.fetch_add(1, Ordering::Relaxed);
             format!("rest-{}-{number}", self.shared.nodes.local())

@@ -8,11 +8,12 @@ use crate::request::ApiRequest;
 pub fn content_format(request: &ApiRequest) -> Result<Embedded, ApiError> {
     let header = request.header("content-type");
     let kind = media_type(header);
-    if let Some(format) = usual_format(&kind) {
+    // Version 3 has no default format, so its plain type must not mean binary.
+    if let Some(format) = usual_format(&kind).filter(|_| kind != "application/vnd.kafka.v3+json") {
         return Ok(format);
     }
     let name = kind.split_once("vnd.kafka.").and_then(|(_, rest)| rest.split(['.', '+']).next());
-    let is_version = |name: &&str| name.strip_prefix('v').is_some_and(|n| n.parse::<u8>().is_ok());
+    let is_version = |name: &&str| ["v1", "v2"].contains(name);
     // Records of an unknown format must not be decoded as base64.
     let format =
         name.filter(|name| !is_version(name)).map_or(Some(Embedded::Binary), Embedded::named);

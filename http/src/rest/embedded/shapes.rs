@@ -2,7 +2,8 @@
 
 use crate::error::ApiError;
 use serde::de::value::MapAccessDeserializer;
-use serde::de::{Deserialize, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
+use serde::de::{Deserialize, Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
+use serde_json::value::RawValue;
 use std::marker::PhantomData;
 
 /// The most records or ACLs in a request; each takes memory, however small it is.
@@ -69,4 +70,11 @@ impl<'de, T: Deserialize<'de>> Deserialize<'de> for Bounded<T> {
         }
         deserializer.deserialize_seq(Elements(Vec::new())).map(Bounded)
     }
+}
+
+/// Reads a schema's ID or version, which other proxies also take as a string of digits.
+pub fn number_or_digits<'de, D: Deserializer<'de>>(from: D) -> Result<Option<i32>, D::Error> {
+    let Some(raw) = Option::<&RawValue>::deserialize(from)? else { return Ok(None) };
+    let expected = |_| D::Error::custom(format!("expected a schema's ID or version, got {raw}"));
+    raw.get().trim_matches('"').parse().map(Some).map_err(expected)
 }

@@ -2,7 +2,7 @@
 
 use crate::error::ApiError;
 use crate::request::{ApiRequest, ApiResponse};
-use crate::rest::embedded::{Bounded, Embedded, Fields, Open, content_format};
+use crate::rest::embedded::{Bounded, Embedded, Fields, Open, content_format, number_or_digits};
 use crate::rest::records::{NewRecord, Part, Writer, check_partition, is_forbidden};
 use crate::rest::{KEY_SCHEMA_MISSING, Proxy, VALUE_SCHEMA_MISSING};
 use axum::http::StatusCode;
@@ -16,8 +16,10 @@ struct Batch<'a> {
     #[serde(borrow)]
     records: Bounded<Open<RecordBody<'a>>>,
     key_schema: Option<String>,
+    #[serde(default, deserialize_with = "number_or_digits")]
     key_schema_id: Option<i32>,
     value_schema: Option<String>,
+    #[serde(default, deserialize_with = "number_or_digits")]
     value_schema_id: Option<i32>,
 }
 

@@ -5,7 +5,7 @@ use crate::error::ApiError;
 use crate::registry::Format;
 use crate::request::ApiRequest;
 use crate::rest::CONVERSION_FAILED;
-use crate::rest::embedded::{Embedded, Fields};
+use crate::rest::embedded::{Embedded, Fields, number_or_digits};
 use crate::rest::records::{Part, Writer};
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
@@ -26,7 +26,9 @@ pub(super) struct Data<'a> {
     kind: Option<Type>,
     subject: Option<String>,
     subject_name_strategy: Option<Strategy>,
+    #[serde(default, deserialize_with = "number_or_digits")]
     schema_id: Option<i32>,
+    #[serde(default, deserialize_with = "number_or_digits")]
     schema_version: Option<i32>,
     schema: Option<String>,
     #[serde(borrow, default, deserialize_with = "present")]
