@@ -40,7 +40,17 @@ pub fn locate(
 ) -> Result<Found, DiskError> {
     let indexes = Indexes { base: base.0, index, timeindex };
     let (block, block_bytes) = (Vec::new(), BLOCK_BYTES);
-    let mut walker = Walker { log, len, indexes, block, block_at: 0, block_bytes };
+    let reaches = match *query {
+        Query::Range { until, .. } | Query::Records { until, .. } | Query::Damage { until, .. } => {
+            if until.0 == u64::MAX {
+                0
+            } else {
+                until.0
+            }
+        }
+        Query::Time { .. } | Query::TimeMax { .. } | Query::Reindex { .. } => 0,
+    };
+    let mut walker = Walker { log, len, reaches, indexes, block, block_at: 0, block_bytes };
     if len == 0 {
         return Ok(Found::Nothing);
     }
@@ -125,6 +135,8 @@ impl Head {
 pub(super) struct Walker<'a> {
     pub log: &'a dyn ReadAt,
     pub len: u64,
+    /// The last batch ends at or after this offset.
+    reaches: u64,
     indexes: Indexes<'a>,
     block: Vec<u8>,
     block_at: u64,
@@ -246,7 +258,8 @@ impl Walker<'_> {
         while head.at < until.min(far) {
             match self.after(&head) {
                 Ok(Some(next)) => head = next,
-                Ok(None) => return begins_late && until == self.len,
+                // Nothing follows the last batch that would expose a corrupt base offset.
+                Ok(None) => return begins_late && until == self.len && head.next >= self.reaches,
                 Err(_) => return false,
             }
         }

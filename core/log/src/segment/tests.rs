@@ -403,6 +403,20 @@ fn what_is_bad_ends_where_the_look_ends() {
     assert_eq!(found, Found::Damage { from: Offset(101), to: until });
 }
 
+#[test]
+fn a_last_batch_with_a_corrupt_base_offset_does_not_pass_for_an_earlier_one() {
+    let mut b = build(&vec![(vec![1], 10, false); 8]);
+    let until = b.segment.next;
+    b.log.0[b.batches[2].0 as usize + 11] ^= 0x40; // its length
+    b.log.0[b.batches[7].0 as usize + 7] ^= 0x0c; // offset 107 becomes 103
+    let (base, none, len) = (b.segment.base, File(Vec::new()), b.segment.bytes);
+    let ask = |query| locate(&query, base, &b.log, &none, &none, len);
+    let served = ask(Query::Range { offset: Offset(103), until, bytes_max: 1, epoch: None });
+    assert!(served.is_err(), "{served:?}");
+    let found = ask(Query::Damage { from: base, until, bytes_max: 1 << 20, epoch: None });
+    assert_eq!(found.unwrap(), Found::Damage { from: Offset(102), to: until });
+}
+
 proptest! {
     #[test]
     fn whatever_rots_the_second_look_speaks_of_what_it_was_asked_about(
