@@ -51,8 +51,13 @@ pub(super) fn unknown_member(group: &str, member: &str) -> Refused {
     Refused::new(Refusal::UnknownMember, why)
 }
 
-pub(super) fn fenced_epoch(sent: i32, known: i32) -> Refused {
-    let why = format!("The member epoch is {known}, not {sent}. The member must join again.");
+/// Kafka's tests compare the whole message.
+pub(super) fn fenced_epoch(kind: &str, sent: i32, known: i32) -> Refused {
+    let compared = if sent > known { "greater" } else { "smaller" };
+    let why = format!(
+        "The {kind} group member has a {compared} member epoch ({sent}) than the one known by the \
+         group coordinator ({known}). The member must abandon all its partitions and rejoin."
+    );
     Refused::new(Refusal::MemberEpoch, why)
 }
 

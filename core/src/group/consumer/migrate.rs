@@ -6,7 +6,7 @@
 //! twice.
 
 use super::classic::version_of;
-use super::saved::{Change, Held, HeldParts, Parts};
+use super::saved::{Change, Held, HeldParts, Parts, Progress};
 use super::{Consumers, Refused, common_protocols, is_classic, plain, put};
 use crate::group::classic::Classic;
 use crate::group::{Change as GroupChange, Draft, Members, Refusal};
@@ -105,10 +105,18 @@ impl Consumers {
         if change.record(draft.id).bytes() > draft.turn.record_bytes_max {
             return;
         }
+        // That holds after a static member has restarted with the classic protocol.
+        let saved = &draft.saved.consumer;
+        let is_current =
+            |held: &Held| held.epoch == saved.epoch() && held.progress == Progress::Stable;
+        let is_balanced = saved.members.keys().all(|id| is_current(saved.held(id)))
+            && saved.agrees_with(draft.turn.topics);
         group.end(draft);
         draft.put(change);
         let mut classic = Classic::restore(draft);
-        classic.rebalance(draft);
+        if !is_balanced {
+            classic.rebalance(draft);
+        }
         *members = Members::Classic(classic);
     }
 

@@ -33,6 +33,23 @@ pub(super) fn assign(saved: &Saved, metadata: &Metadata) -> BTreeMap<Str, Vec<To
     target
 }
 
+/// Whether a subscribed topic ends with a partition that is neither assigned nor has a window.
+pub(super) fn has_new_partitions(saved: &Saved, metadata: &Metadata) -> bool {
+    let names: BTreeSet<&Str> =
+        saved.members.values().flat_map(|member| &member.subscribed_topic_names).collect();
+    let topics = names.into_iter().filter_map(|name| metadata.topic(name));
+    let mut new: BTreeSet<_> = topics
+        .map(|topic| (topic.id.into(), topic.partitions.len() as i32 - 1))
+        .filter(|last| !saved.windows.contains_key(last))
+        .collect();
+    for topic in saved.assignments.values().flat_map(|own| &own.assigned_partitions) {
+        if let Some(last) = topic.partitions.last() {
+            new.remove(&(topic.topic_id, *last));
+        }
+    }
+    !new.is_empty()
+}
+
 /// A member's target, and those of its present partitions that it keeps.
 ///
 /// Sharing a partition costs little, whereas Kafka's Java client can drop the acknowledgements for

@@ -32,8 +32,6 @@ use sordini_wire::record::group::{
 pub const KIND: &str = "share";
 /// The epoch of a member that joins.
 const JOINS: i32 = 0;
-/// The epoch of a group's first assignment in Kafka, where two others precede it.
-const FIRST_EPOCH: i32 = 3;
 
 /// What of a share group ends with its coordinator.
 #[derive(Clone, Debug, Default)]
@@ -179,8 +177,10 @@ impl ShareGroup {
 
     fn begin_epoch(&mut self, draft: &mut Draft<'_, '_>) {
         let saved = &draft.saved.share;
+        // Kafka begins at 1, and uses another epoch to initialize new partitions.
+        let step = 1 + i32::from(assignor::has_new_partitions(saved, draft.turn.topics));
         let group = ShareGroupMetadataValue {
-            epoch: saved.epoch().saturating_add(1).max(FIRST_EPOCH),
+            epoch: saved.epoch().max(1).saturating_add(step),
             metadata_hash: saved.topics_hash(draft.turn.topics),
             ..Default::default()
         };
@@ -198,7 +198,7 @@ fn check_member(draft: &Draft<'_, '_>, id: &Str, sent: i32) -> Result<(), Refuse
         false if sent != JOINS => Err(rules::unknown_member(draft.id, id)),
         false if saved.members.len() >= members_max => Err(rules::full(members_max)),
         true if sent > JOINS && sent != epoch && sent != previous => {
-            Err(rules::fenced_epoch(sent, epoch))
+            Err(rules::fenced_epoch(KIND, sent, epoch))
         }
         _ => Ok(()),
     }

@@ -112,7 +112,7 @@ fn check_member(draft: &Draft<'_, '_>, request: &Request) -> Result<Option<Str>,
     };
     match sent <= JOINS || sent == current.member_epoch || has_missed() {
         true => Ok(None),
-        false => Err(rules::fenced_epoch(sent, current.member_epoch)),
+        false => Err(rules::fenced_epoch(super::KIND, sent, current.member_epoch)),
     }
 }
 
