@@ -11,6 +11,7 @@ mod broker;
 mod certificates;
 mod cluster;
 mod cluster_disks;
+mod cluster_stops;
 mod commands;
 mod committed;
 mod compression;

@@ -6,6 +6,7 @@ mod answers;
 mod compaction;
 mod coordinators;
 mod entry;
+mod kafka_suite;
 mod limits;
 mod quotas;
 mod report;

@@ -65,7 +65,8 @@ fn a_new_broker_has_the_latest_level_and_no_feature_can_be_lowered() {
         let (code, why) = update(&mut rig, &[wanted]);
         assert!(code == INVALID_UPDATE_VERSION && why.contains(cause), "{wanted:?}: {code} {why}");
     }
-    assert_eq!(update(&mut rig, &[("group.version", 1, 1); 2]).0, 42);
+    let twice = [("group.version", 7, 1), ("group.version", 1, 1)];
+    assert_eq!(update(&mut rig, &twice).0, 0, "the last update of a feature counts");
 }
 
 #[test]
