@@ -42,6 +42,23 @@ fn without_idempotence_one_fault_stores_an_order_twice() -> Result<()> {
 }
 
 #[test]
+fn a_final_error_that_reaches_the_test_is_no_failure_and_can_be_turned_off() -> Result<()> {
+    let explore = |transient_only| {
+        let start = || Builder::ephemeral().topic("orders").start_in_memory(0);
+        let exploration = Exploration::seeds(33..=33)?.transient_only(transient_only);
+        exploration.run(start, |broker| {
+            let servers = broker.bootstrap_servers().parse()?;
+            let cluster = Cluster::connect(&servers, Default::default())?;
+            let mut producer = Producer::new(cluster, "orders", Default::default())?;
+            producer.send_batch(0, [Record::new(b"pizza")]).map(drop)
+        })
+    };
+    let (all, transient) = (explore(false)?, explore(true)?);
+    assert_eq!((all.verdict, all.tolerated, transient.tolerated), (Verdict::Passed, 1, 0), "{all}");
+    Ok(())
+}
+
+#[test]
 fn an_error_is_a_failure_like_a_panic() -> Result<()> {
     let found = explore(1..=10, &Builder::ephemeral(), |_| anyhow::bail!("no luck"))?;
     assert_eq!((found.verdict, found.runs), (Verdict::FailsWithoutFaults, 1));

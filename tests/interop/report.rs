@@ -6,7 +6,7 @@ use crate::shell::{root, text};
 use crate::tester::Tester;
 use crate::wire::Wire;
 use serde_json::{Value, json};
-use sordini_broker::testing::{Finding, Report};
+use sordini_broker::testing::{BugKind, Finding, Report};
 use sordini_broker::{Builder, parse_topic};
 use sordini_wire::message::fetch::{FetchRequest, FetchResponse};
 use sordini_wire::message::offset_commit::*;
@@ -40,6 +40,7 @@ fn report_on(client: &str, step: &str, faults: &[Value]) -> Report {
 fn check(client: &str) {
     let report = report_on(client, "clean", &[]);
     assert!(report.is_clean() && report.incomplete.is_empty(), "{report}");
+    assert!(report.bugs.is_empty(), "{report}");
 
     let lost = json!({ "match": { "api": "Produce", "records": true }, "when": "after",
                        "do": "disconnect", "total": 1 });
@@ -50,6 +51,8 @@ fn check(client: &str) {
         findings.iter().map(|one| json!([one.reason, one.group, one.offsets])).collect()
     };
     assert_eq!(found(&report.stored_twice), json!([["retry", null, [[1, 1]]]]), "{report}");
+    let bugs: Vec<_> = report.bugs.iter().map(|bug| bug.kind).collect();
+    assert_eq!(bugs, [BugKind::NoIdempotence], "{report}");
     let twice = json!([["processed", "billing", [[0, 1]]]]);
     assert_eq!(found(&report.delivered_twice), twice, "{report}");
     assert_eq!(report.rejected_commits[0].reason, Some("OFFSET_METADATA_TOO_LARGE"), "{report}");

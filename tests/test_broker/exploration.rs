@@ -1,5 +1,7 @@
 //! Exploration over HTTP, and the attached server that test runners start.
 
+mod failures;
+
 use crate::process::{line_with, spawn, until};
 use crate::tester::Tester;
 use serde_json::{Value, json};

@@ -12,7 +12,7 @@ use axum::response::IntoResponse;
 use axum::routing::{delete, post};
 use serde::Deserialize;
 use serde_json::{Value, json};
-use sordini_broker::testing::{Exploration, parse_faults};
+use sordini_broker::testing::{Exploration, Outcome, parse_faults};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -27,6 +27,7 @@ pub(super) fn routes() -> Router<Brokers> {
         .route("/v1/explorations", post(create))
         .route("/v1/explorations/{id}", delete(remove))
         .route("/v1/explorations/{id}/results", post(result))
+        .route("/v1/brokers/{name}/exploration", post(join).delete(leave))
 }
 
 type Shared = Arc<Mutex<Exploration>>;
@@ -118,6 +119,8 @@ struct ExplorationSpec {
     faults: Option<String>,
     name: Option<String>,
     shrink: Option<bool>,
+    keep_going: Option<bool>,
+    transient_only: Option<bool>,
 }
 
 impl ExplorationSpec {
@@ -136,6 +139,9 @@ impl ExplorationSpec {
         if let Some(shrinks) = self.shrink {
             exploration = exploration.shrink(shrinks);
         }
+        exploration = exploration
+            .keep_going(self.keep_going.unwrap_or(false))
+            .transient_only(self.transient_only.unwrap_or(false));
         Ok(self.name.into_iter().fold(exploration, Exploration::name))
     }
 }
@@ -154,12 +160,71 @@ async fn remove(State(brokers): State<Brokers>, Path(id): Path<String>) -> Handl
     removed.map(|_| StatusCode::NO_CONTENT.into_response()).ok_or_else(|| unknown(&id))
 }
 
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Joining {
+    id: String,
+}
+
+impl Brokers {
+    /// Changes the exploration that a broker belongs to, also across a reset.
+    fn with_exploration<T>(
+        &self,
+        name: &str,
+        change: impl FnOnce(&mut Option<String>) -> T,
+    ) -> Option<T> {
+        self.inner().brokers.get_mut(name).map(|entry| change(&mut entry.spec.exploration))
+    }
+}
+
+/// Gives a running broker the faults of an exploration's current run.
+async fn join(
+    State(brokers): State<Brokers>,
+    Path(name): Path<String>,
+    body: Bytes,
+) -> HandlerResult {
+    let Joining { id } = read(&body)?;
+    let exploration = brokers.0.explorations.find(&id, Instant::now())?;
+    let broker = brokers.find(&name)?.broker;
+    let claim = |current: &mut Option<String>| {
+        let other = current.clone();
+        current.get_or_insert(id);
+        other
+    };
+    if let Some(other) = brokers.with_exploration(&name, claim).flatten() {
+        let why = format!(
+            "broker {name} is in a run of exploration {other}; tests that share a broker must be \
+             explored one after another"
+        );
+        return Err(TestApiError(StatusCode::CONFLICT, why));
+    }
+    let joined = blocking(move || lock(&exploration).join(broker)).await;
+    joined.inspect_err(|_| _ = brokers.with_exploration(&name, Option::take))?;
+    Ok(StatusCode::NO_CONTENT.into_response())
+}
+
+/// Ends the run on a broker that stays.
+async fn leave(State(brokers): State<Brokers>, Path(name): Path<String>) -> HandlerResult {
+    let entry = brokers.find(&name)?;
+    let exploration = brokers.exploration_of(&entry);
+    let left = blocking(move || match exploration {
+        Ok(Some(exploration)) => lock(&exploration).leave(&entry.broker),
+        Ok(None) => Ok(()),
+        // The exploration is gone, but its faults are not.
+        Err(_) => entry.broker.leave_run(|| ()),
+    });
+    let left = left.await;
+    brokers.with_exploration(&name, Option::take);
+    left.map(|()| StatusCode::NO_CONTENT.into_response())
+}
+
 /// The result of one run of a test.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct RunResult {
     passed: bool,
     message: Option<String>,
+    location: Option<String>,
 }
 
 async fn result(
@@ -167,20 +232,31 @@ async fn result(
     Path(id): Path<String>,
     body: Bytes,
 ) -> HandlerResult {
-    let RunResult { passed, message } = read(&body)?;
+    let RunResult { passed, message, location } = read(&body)?;
     let exploration = brokers.0.explorations.find(&id, Instant::now())?;
     let result = if passed { Ok(()) } else { Err(message.unwrap_or_default()) };
-    let next = blocking(move || Ok(finish_run(&mut lock(&exploration), result))).await?;
+    let next = blocking(move || Ok(finish_run(&mut lock(&exploration), result, location))).await?;
     Ok(json_response(StatusCode::OK, &next))
 }
 
-fn finish_run(exploration: &mut Exploration, result: Result<(), String>) -> Value {
-    let Some(outcome) = exploration.finish_run(result) else {
-        return json!({ "done": false, "progress": exploration.progress() });
+fn finish_run(
+    exploration: &mut Exploration,
+    result: Result<(), String>,
+    location: Option<String>,
+) -> Value {
+    let Some(outcome) = exploration.finish_run_at(result, location) else {
+        let (progress, tolerated) = (exploration.progress(), exploration.tolerated());
+        return json!({ "done": false, "progress": progress, "tolerated": tolerated });
     };
-    let mut shown = json!(outcome);
+    let mut shown = show(outcome);
     shown["done"] = json!(true);
     shown["passed"] = json!(outcome.passed());
+    shown["failures"] = outcome.failures.iter().map(show).collect();
+    shown
+}
+
+fn show(outcome: &Outcome) -> Value {
+    let mut shown = json!(outcome);
     shown["text"] = json!(outcome.to_string());
     shown["faults_file"] = json!(outcome.faults_file());
     shown

@@ -1,5 +1,6 @@
 //! The report of a test broker: what it finds, and what it must not take for a finding.
 
+mod bugs;
 mod log;
 mod script;
 
@@ -12,6 +13,7 @@ use sordini_wire::message::init_producer_id::{InitProducerIdRequest, InitProduce
 fn assert_clean(broker: &TestBroker) {
     let report = broker.report();
     assert!(report.is_clean() && report.incomplete.is_empty(), "{report}");
+    assert!(report.bugs.is_empty(), "{report}");
 }
 
 #[test]
@@ -31,7 +33,10 @@ fn a_retry_is_told_from_a_record_sent_again_and_from_routine_repetition() {
     assert_eq!(lines, [1, 2, 3, 4, 5]);
     assert_eq!(
         report.text,
-        r#"Stored twice:
+        r#"Likely bug: duplicates from a producer without idempotence
+  orders-0 offsets 5-6: WHO retried 2 records already stored at offsets 3-4 [line 4], AFTER
+  Remedy: set enable.idempotence=true on the producer.
+Stored twice:
   orders-0 offsets 5-6: WHO retried 2 records already stored at offsets 3-4 [line 4], AFTER
   orders-0 offset 7: WHO sent the key and value of offset 4 again (1 record) [line 5], AFTER
 Faults that fired:

@@ -22,7 +22,7 @@ const ORDERS: Str = Str::of("orders");
 
 /// A broker whose topic has so many records, and whose group coordinators are loaded.
 pub fn broker(records: usize) -> TestBroker {
-    let broker = Builder::ephemeral().topic("orders").start_in_memory(0).unwrap();
+    let broker = Builder::ephemeral().topic("orders").topic("invoices").start_in_memory(0).unwrap();
     let records: Vec<_> = (0..records).map(|n| NewRecord::new(n.to_string())).collect();
     broker.produce("orders", &records).unwrap();
     for group in ["g", "other"] {
@@ -58,9 +58,18 @@ pub fn batch(age: i64, values: &[&str]) -> BatchBuilder {
 }
 
 fn produce_as(broker: &TestBroker, transactional_id: Option<Str>, batch: Bytes) -> io::Result<i16> {
+    produce_to(broker, ORDERS, transactional_id, batch)
+}
+
+pub fn produce_to(
+    broker: &TestBroker,
+    name: Str,
+    transactional_id: Option<Str>,
+    batch: Bytes,
+) -> io::Result<i16> {
     let records = Some(batch.into());
     let partition_data = vec![PartitionProduceData { records, ..Default::default() }];
-    let topic_data = vec![TopicProduceData { name: ORDERS, partition_data, ..Default::default() }];
+    let topic_data = vec![TopicProduceData { name, partition_data, ..Default::default() }];
     let request = ProduceRequest {
         transactional_id,
         acks: -1,

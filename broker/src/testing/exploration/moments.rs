@@ -60,7 +60,7 @@ const HEARTBEATS: &[&str] =
     &["Heartbeat", "ConsumerGroupHeartbeat", "ShareGroupHeartbeat", "StreamsGroupHeartbeat"];
 const COMMITS: &[&str] = &["OffsetCommit", "TxnOffsetCommit"];
 
-const fn moment(
+pub const fn moment(
     weight: u64,
     (when, apis): (When, &'static [&'static str]),
     about: About,
@@ -72,7 +72,7 @@ const fn moment(
 }
 
 impl Moment {
-    const fn with_records(self) -> Moment {
+    pub const fn with_records(self) -> Moment {
         Moment { has_records: true, ..self }
     }
 
@@ -85,7 +85,17 @@ impl Moment {
     }
 }
 
-/// All moments. Changing this table changes what every seed means.
+/// The moments of share consumers, which a seed draws on top of the others. The leader checks
+/// before it acknowledges, and may time out while the share coordinator stores the result.
+#[rustfmt::skip]
+pub const SHARE_MOMENTS: &[Moment] = &[
+    moment(1, (Before, &["ShareAcknowledge"]), About::Partition, READ_REJECTED,
+        "Between a fetch and a client's {} acknowledgement"),
+    moment(1, (After, &["ShareAcknowledge"]), About::Partition, &["REQUEST_TIMED_OUT"],
+        "After a client's {} acknowledgement is stored, and before its response"),
+];
+
+/// The moments of all clients. Changing this table changes what every seed means.
 #[rustfmt::skip]
 pub const MOMENTS: &[Moment] = &[
     moment(6, (Before, &["Produce"]), About::Partition, WRITE_REJECTED,

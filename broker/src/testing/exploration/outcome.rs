@@ -7,6 +7,7 @@ use std::fmt;
 
 /// How much of a test's failure message the text repeats.
 const MESSAGE_CHARS_MAX: usize = 4000;
+const SEEDS_SHOWN_MAX: usize = 20;
 
 /// How an exploration ended.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
@@ -48,6 +49,16 @@ pub struct Outcome {
     /// What the last failing run showed.
     #[serde(flatten)]
     pub failure: Failure,
+    /// How many runs failed only with the error of a request that had failed for good.
+    pub tolerated: u64,
+    /// With [`keep_going`](super::Exploration::keep_going), each distinct failure. The fields
+    /// above repeat the first.
+    #[serde(skip)]
+    pub failures: Vec<Outcome>,
+    /// For one of those, the later seeds that failed in the same way.
+    pub other_seeds: Vec<u64>,
+    /// The first seed that was not run, if there were too many failures to go on.
+    pub stopped_at: Option<u64>,
 }
 
 /// What a failing run showed.
@@ -73,7 +84,14 @@ impl Outcome {
     /// Panics with the findings and the faults file, unless the test passed.
     #[track_caller]
     pub fn assert_passed(&self) {
-        assert!(self.passed(), "{self}\n{}", self.faults_file());
+        let files = self.failures.iter().zip(1..).map(|(failure, number): (_, u32)| {
+            format!("# Failure {number}\n{}", failure.faults_file())
+        });
+        let files = match self.failures.len() {
+            0 | 1 => self.faults_file(),
+            _ => files.collect::<Vec<_>>().join("\n"),
+        };
+        assert!(self.passed(), "{self}\n{files}");
     }
 
     /// The text of a faults file that replays the failure.
@@ -97,13 +115,34 @@ impl Outcome {
         if self.reproduced == 0 && self.reruns > 0 {
             writeln!(out, "The failure depends on timing, and the faults may not be its cause.")?;
         }
+        if !self.other_seeds.is_empty() {
+            let seeds = self.other_seeds.iter().take(SEEDS_SHOWN_MAX).map(u64::to_string);
+            let more = if self.other_seeds.len() > SEEDS_SHOWN_MAX { ", ..." } else { "" };
+            let seeds = seeds.collect::<Vec<_>>().join(", ");
+            writeln!(out, "Other seeds with this failure: {seeds}{more}")?;
+        }
         Ok(())
+    }
+
+    fn write_failures(&self, out: &mut fmt::Formatter<'_>, test: &str) -> fmt::Result {
+        let total = self.failures.len();
+        writeln!(out, "{test} has {total} distinct failures.")?;
+        if let Some(seed) = self.stopped_at {
+            writeln!(out, "No more are listed, so the seeds from {seed} on were not explored.")?;
+        }
+        let mut failures = self.failures.iter().zip(1..);
+        failures.try_for_each(|(failure, number): (_, u32)| {
+            write!(out, "\n--- Failure {number} of {total} ---\n{failure}")
+        })
     }
 }
 
 impl fmt::Display for Outcome {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (test, runs) = (self.name.as_deref().unwrap_or("The test"), count(self.runs, "run"));
+        if self.failures.len() > 1 {
+            return self.write_failures(out, test);
+        }
         match self.verdict {
             Verdict::Passed => writeln!(
                 out,
@@ -124,6 +163,10 @@ impl fmt::Display for Outcome {
                 "{test} passed {runs}, but no fault fired, so nothing was tested. Check that its \
                  clients use this broker and are not spared, or try more seeds."
             )?,
+        }
+        if self.passed() && self.tolerated > 0 {
+            let runs = count(self.tolerated, "run");
+            writeln!(out, "In {runs}, a request failed for good and the test was told so.")?;
         }
         let message = self.failure.message.trim_end();
         if !message.is_empty() {

@@ -3,7 +3,8 @@
 //! Each seed enables only some kinds of fault (swarm testing), so that schedules differ in
 //! character. Every fault ends, and at most one takes a node away, so a majority remains.
 
-use super::moments::{About, FETCHES, MOMENTS, Moment, NEED_ACKS_ALL};
+use super::hidden::{FINAL_MOMENTS, TRANSACTION_AGE};
+use super::moments::{About, FETCHES, MOMENTS, Moment, NEED_ACKS_ALL, SHARE_MOMENTS};
 use crate::testing::{Action, Fault, FaultKind, When};
 use serde_json::{Value, json};
 use sordini_sim_disk::chance::Chance;
@@ -22,6 +23,8 @@ enum Kind {
     Restart,
     NodeFailure,
     Move,
+    /// Not one of `KINDS`: it is drawn on top of them.
+    Final,
 }
 
 const KINDS: [Kind; 8] = [
@@ -35,9 +38,13 @@ const KINDS: [Kind; 8] = [
     Kind::Move,
 ];
 
+/// What can strike an acknowledgement. The seed may have its one node failure already.
+const SHARE_KINDS: [Kind; 6] =
+    [Kind::Error, Kind::Disconnect, Kind::Delay, Kind::Outage, Kind::Restart, Kind::Move];
+
 /// The faults of `seed` for a broker with `nodes` nodes. They name no topic, client or group.
 pub fn schedule(seed: u64, nodes: usize) -> Vec<Fault> {
-    draw(seed).into_iter().filter(|fault| fits(fault, nodes)).collect()
+    draw(seed, false).into_iter().filter(|fault| fits(fault, nodes)).collect()
 }
 
 /// Whether a broker has enough nodes for a fault.
@@ -50,7 +57,7 @@ pub(super) fn fits(fault: &Fault, nodes: usize) -> bool {
 }
 
 /// The faults of `seed` for a broker with enough nodes for all of them.
-pub(super) fn draw(seed: u64) -> Vec<Fault> {
+pub(super) fn draw(seed: u64, transient_only: bool) -> Vec<Fault> {
     let chance = &mut Chance::new(seed, 0);
     let mut kinds = KINDS.to_vec();
     for _ in 0..chance.within(2..6) {
@@ -63,7 +70,16 @@ pub(super) fn draw(seed: u64) -> Vec<Fault> {
         if matches!(kind, Kind::NodeFailure | Kind::Move) {
             kinds.retain(|other| *other != kind);
         }
-        faults.push(fault(kind, chance));
+        faults.push(fault(kind, MOMENTS, chance));
+    }
+    // These come last and have their own streams, so they change none of the faults above.
+    let chance = &mut Chance::new(seed, 1);
+    if chance.odds(1, 2) {
+        faults.push(fault(*chance.pick(&SHARE_KINDS), SHARE_MOMENTS, chance));
+    }
+    let chance = &mut Chance::new(seed, 2);
+    if chance.odds(1, 2) && !transient_only {
+        faults.push(fault(Kind::Final, FINAL_MOMENTS, chance));
     }
     faults
 }
@@ -78,13 +94,13 @@ impl Kind {
             Kind::Rebalance if moment.apis == FETCHES => moment.has_records,
             Kind::Rebalance => moment.about == About::Group && moment.apis != ["JoinGroup"],
             Kind::Restart | Kind::Move => moment.about != About::Cluster,
-            Kind::Disconnect | Kind::Delay | Kind::NodeFailure => true,
+            Kind::Disconnect | Kind::Delay | Kind::NodeFailure | Kind::Final => true,
         }
     }
 }
 
-fn fault(kind: Kind, chance: &mut Chance) -> Fault {
-    let moments = MOMENTS.iter().filter(|moment| kind.can_strike(moment));
+fn fault(kind: Kind, moments: &[Moment], chance: &mut Chance) -> Fault {
+    let moments = moments.iter().filter(|moment| kind.can_strike(moment));
     let weighted: Vec<_> = moments.flat_map(|m| (0..m.weight).map(move |_| m)).collect();
     let moment = *chance.pick(&weighted);
     let nth = match (moment.recurs, chance.below(10)) {
@@ -105,7 +121,8 @@ fn fault(kind: Kind, chance: &mut Chance) -> Fault {
     if moment.is_transactional {
         fault["match"]["transactional_id"] = json!("*");
     }
-    if fault["do"]["error"].as_str().is_some_and(|error| NEED_ACKS_ALL.contains(&error)) {
+    let error = fault["do"]["error"].as_str().filter(|_| moment.apis == ["Produce"]);
+    if error.is_some_and(|error| NEED_ACKS_ALL.contains(&error)) {
         fault["match"]["acks"] = json!("all");
     }
     fault["when"] = json!(moment.when);
@@ -147,6 +164,13 @@ fn effect(kind: Kind, moment: &Moment, chance: &mut Chance) -> (Value, String) {
             let words = format!("an outage begins: for {time}, all such requests get {words}");
             (json!({ "do": effect, "for": time }), words)
         }
+        Kind::Final => match moment.errors {
+            [error, ..] => (
+                per_client(json!({ "error": error })),
+                format!("the request fails for good, as after a client timeout ({error})"),
+            ),
+            [] => (action(json!({ "do": "age", "by": TRANSACTION_AGE })), "it times out".into()),
+        },
         Kind::Rebalance => {
             (action(json!({ "do": "rebalance" })), "the member is evicted from its group".into())
         }
@@ -185,6 +209,7 @@ fn ordinal(number: u64) -> String {
 #[cfg(test)]
 mod tests {
     use super::super::faults_file::{format_faults, parse_faults};
+    use super::super::hidden::FINAL_ERROR;
     use super::*;
     use std::collections::BTreeSet;
 
@@ -196,7 +221,7 @@ mod tests {
             let faults = schedule(seed, 3);
             assert_eq!(faults, schedule(seed, 3));
             assert_eq!(parse_faults(&format_faults(&faults)).unwrap(), faults);
-            assert!((3..=7).contains(&faults.len()), "seed {seed}");
+            assert!((3..=9).contains(&faults.len()), "seed {seed}");
             assert!(schedule(seed, 1).len() >= 3, "seed {seed}");
             for Fault { matches, note, .. } in faults {
                 assert_eq!((matches.topic, matches.client, matches.group), (None, None, None));
@@ -212,14 +237,15 @@ mod tests {
         for fault in SEEDS.flat_map(|seed| schedule(seed, 3)) {
             match fault.kind {
                 FaultKind::Error(name) if fault.matches.api == ["Produce"] => {
-                    let expected = (name != "NOT_LEADER_OR_FOLLOWER").then_some(-1);
+                    let expected =
+                        (!["NOT_LEADER_OR_FOLLOWER", FINAL_ERROR].contains(&&*name)).then_some(-1);
                     assert_eq!(fault.matches.acks, expected, "{name}");
                     seen.insert(name);
                 }
                 _ => assert_eq!(fault.matches.acks, None),
             }
         }
-        assert_eq!(seen.len(), 4, "{seen:?}");
+        assert_eq!(seen.len(), 5, "{seen:?}");
     }
 
     #[test]
@@ -258,9 +284,9 @@ mod tests {
         };
         let others = "action rebalance, action stop, cut, delay, disconnect, error, restart";
         let moves = "action move_coordinator, action move_leader";
-        assert_eq!(effects(1), format!("action crash, {others}"));
-        assert_eq!(effects(2), format!("action crash, {moves}, {others}"));
-        assert_eq!(effects(3), format!("action crash, action cut, {moves}, {others}"));
+        assert_eq!(effects(1), format!("action age, action crash, {others}"));
+        assert_eq!(effects(2), format!("action age, action crash, {moves}, {others}"));
+        assert_eq!(effects(3), format!("action age, action crash, action cut, {moves}, {others}"));
     }
 
     /// The manual and CI logs name seeds, so a change of their meaning must be deliberate.
@@ -274,6 +300,20 @@ mod tests {
             "Before a client's 2nd metadata request, an outage begins: for 5s, all such requests \
              get a closed connection.",
         ];
-        assert_eq!(notes, expected);
+        assert_eq!(notes[..3], expected);
+    }
+
+    #[test]
+    fn fifty_seeds_draw_every_final_fault_and_faults_for_acknowledgements() {
+        let (mut finals, mut acknowledgements) = (BTreeSet::new(), BTreeSet::new());
+        for seed in 1..=50 {
+            let (all, transient) = (draw(seed, false), draw(seed, true));
+            assert!(all.starts_with(&transient), "seed {seed}");
+            let place = |fault: &Fault| (fault.matches.api.join(","), fault.when == When::After);
+            finals.extend(all[transient.len()..].iter().map(place));
+            let places = transient.iter().map(place);
+            acknowledgements.extend(places.filter(|(api, _)| api == "ShareAcknowledge"));
+        }
+        assert_eq!((finals.len(), acknowledgements.len()), (FINAL_MOMENTS.len(), 2));
     }
 }

@@ -60,6 +60,12 @@ impl Search {
         Search { seeds, shrinks, seed, phase: Phase::Searching, smallest, passes }
     }
 
+    /// A search of the same seeds that begins at `seed`; `None` if that is beyond them.
+    pub fn resumed_at(&self, seed: u64) -> Option<Search> {
+        let search = || Search { seed, ..Search::new(self.seeds.clone(), self.shrinks) };
+        self.seeds.contains(&seed).then(search)
+    }
+
     /// The run whose result is expected, or the end.
     pub fn current(&self) -> Result<Run, &End> {
         let subset = match &self.phase {

@@ -22,7 +22,8 @@ use sordini_wire::message::{MESSAGES, Message};
 use sordini_wire::primitive::{Reader, Records, Str, Uuid};
 use sordini_wire::table::UnknownTags;
 use sordini_wire::table::visit::{FieldName, Visitor};
-use std::hash::{DefaultHasher, Hash, Hasher};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+use std::num::NonZeroU32;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -43,13 +44,32 @@ pub(super) struct Fingerprint {
     /// A hash of the key and the value. Headers often hold a new trace ID for each attempt.
     pub content: u64,
     pub timestamp: i64,
+    /// Hashes of the key and of the value, which link an input to the output made from it.
+    pub key: Link,
+    pub value: Link,
 }
+
+/// A hash of a key or a value; `None` if it is null or empty.
+pub(super) type Link = Option<NonZeroU32>;
 
 impl Fingerprint {
     pub fn of(record: &RecordView<'_>) -> Fingerprint {
-        let mut hasher = DefaultHasher::new();
-        (record.key, record.value).hash(&mut hasher);
-        Fingerprint { content: hasher.finish(), timestamp: record.timestamp }
+        let hasher = BuildHasherDefault::<DefaultHasher>::default();
+        let (key, value) = (hasher.hash_one(record.key), hasher.hash_one(record.value));
+        let link = |bytes: Option<&[u8]>, hash: u64| {
+            bytes.filter(|bytes| !bytes.is_empty()).and(NonZeroU32::new(hash as u32))
+        };
+        Fingerprint {
+            content: hasher.hash_one((key, value)),
+            timestamp: record.timestamp,
+            key: link(record.key, key),
+            value: link(record.value, value),
+        }
+    }
+
+    /// The distinct hashes of its key and value.
+    pub fn links(self) -> impl Iterator<Item = NonZeroU32> {
+        self.key.into_iter().chain(self.value.filter(|value| Some(*value) != self.key))
     }
 }
 
@@ -58,6 +78,7 @@ pub(super) struct Batch {
     pub partition: Partition,
     /// The producer, if the batch is transactional.
     pub transaction: Option<ProducerId>,
+    pub is_idempotent: bool,
     pub records: Vec<Fingerprint>,
 }
 
@@ -194,10 +215,11 @@ fn batches(request: ProduceRequest, shard: &Shard) -> Vec<Batch> {
         let topic = resolve(shard, &data.name, data.topic_id);
         for data in data.partition_data {
             let bytes = data.records.and_then(|records| records.contiguous()).unwrap_or_default();
-            let (mut records, mut transaction) = (Vec::new(), None);
+            let (mut records, mut transaction, mut is_idempotent) = (Vec::new(), None, false);
             if let Ok(batch) = BatchView::parse(&bytes) {
                 let producer = (batch.producer_id(), batch.producer_epoch());
                 transaction = batch.attributes().transactional().then_some(producer);
+                is_idempotent = batch.producer_id() >= 0;
                 count += batch.records_count().max(0) as usize;
                 if count <= RECORDS_MAX
                     && each_record(&batch, |record| records.push(Fingerprint::of(&record))).is_err()
@@ -206,7 +228,8 @@ fn batches(request: ProduceRequest, shard: &Shard) -> Vec<Batch> {
                     (records, count) = (Vec::new(), RECORDS_MAX);
                 }
             }
-            batches.push(Batch { partition: partition(&topic, data.index), transaction, records });
+            let partition = partition(&topic, data.index);
+            batches.push(Batch { partition, transaction, is_idempotent, records });
         }
     }
     batches

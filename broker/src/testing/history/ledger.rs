@@ -37,6 +37,7 @@ pub(super) struct Sent {
     pub connection: (i32, u64),
     pub partition: Partition,
     pub transaction: Option<ProducerId>,
+    pub is_idempotent: bool,
     pub records: Vec<Fingerprint>,
     /// The base offset in the broker's response. Without one, it may still have been stored.
     pub offset: Option<i64>,
@@ -185,7 +186,7 @@ impl Ledger {
 
     fn produce(&mut self, ticket: &Ticket, seen: &IncomingRequest<'_>, all: Vec<Batch>) -> Entries {
         let first = self.sent.len();
-        for Batch { partition, transaction, mut records } in all {
+        for Batch { partition, transaction, is_idempotent, mut records } in all {
             transaction.into_iter().for_each(|producer| self.write(producer, ticket, seen));
             records.shrink_to_fit();
             self.bytes += ENTRY_BYTES + seen.client.len() + partition.topic.len();
@@ -196,6 +197,7 @@ impl Ledger {
                 connection: (seen.node, seen.connection),
                 partition,
                 transaction,
+                is_idempotent,
                 records,
                 offset: None,
                 told: None,
@@ -360,9 +362,13 @@ impl Ledger {
 
     /// Whether the transaction of a write at `tick` committed, if an EndTxn has ended it.
     pub fn outcome(&self, producer: ProducerId, tick: Tick) -> Option<bool> {
+        self.ending(producer, tick).map(|(_, is_commit)| is_commit)
+    }
+
+    /// Like [`Ledger::outcome`], with the tick of the decision.
+    pub fn ending(&self, producer: ProducerId, tick: Tick) -> Option<(Tick, bool)> {
         let endings = &self.transactions.get(&producer)?.endings;
-        let ending = endings.get(endings.partition_point(|(ended, _)| *ended < tick));
-        ending.map(|(_, is_commit)| *is_commit)
+        endings.get(endings.partition_point(|(ended, _)| *ended < tick)).copied()
     }
 
     /// Whether a commit was accepted in a transaction that no EndTxn has ended.

@@ -174,6 +174,11 @@ impl Log {
         }
     }
 
+    /// The number of the latest line.
+    pub fn last_line(&self) -> u64 {
+        self.lines
+    }
+
     /// How many of the oldest lines are gone.
     fn dropped(&self) -> u64 {
         self.lines - self.entries.len() as u64

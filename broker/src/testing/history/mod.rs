@@ -19,7 +19,7 @@ pub(super) use exchange::Exchange;
 pub use lag::{Lag, PartitionLag};
 pub use log::{LogEntry, LogPartition};
 pub use records::{NewRecord, RecordQuery, StoredRecord};
-pub use report::{Cause, Finding, Report, ReportedFault};
+pub use report::{Bug, BugKind, Cause, Finding, Report, ReportedFault};
 
 use super::TestBroker;
 use super::responses::Subject;
@@ -51,6 +51,7 @@ pub(super) struct IncomingRequest<'a> {
 pub struct History {
     started: Instant,
     state: Mutex<State>,
+    since: Mutex<Since>,
 }
 
 #[derive(Default)]
@@ -59,13 +60,26 @@ struct State {
     ledger: Ledger,
 }
 
+/// Where the report begins. A broker that a test's runs share reports on the current run.
+#[derive(Clone, Copy, Default)]
+struct Since {
+    tick: ledger::Tick,
+    line: u64,
+    /// The number of the latest fault before it.
+    fault: u64,
+}
+
 impl History {
     pub(super) fn new() -> History {
-        History { started: Instant::now(), state: Mutex::default() }
+        History { started: Instant::now(), state: Mutex::default(), since: Mutex::default() }
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn since(&self) -> MutexGuard<'_, Since> {
+        self.since.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn now_ms(&self) -> u64 {
@@ -113,6 +127,21 @@ impl TestBroker {
     pub fn completed_log(&self, after: u64) -> Vec<LogEntry> {
         let entries = self.history().lock().log.completed_after(after);
         self.with_effects(entries)
+    }
+
+    /// Makes reports leave out what has happened so far.
+    pub(super) fn report_from_now(&self) {
+        let fault = self.faults().ever().last().map_or(0, |(number, ..)| *number);
+        let (tick, line) = {
+            let State { log, ledger } = &*self.history().lock();
+            (ledger.now(), log.last_line())
+        };
+        *self.history().since() = Since { tick, line, fault };
+    }
+
+    /// Makes reports cover the whole history again.
+    pub(super) fn report_from_start(&self) {
+        *self.history().since() = Since::default();
     }
 
     fn with_effects(&self, mut entries: Vec<LogEntry>) -> Vec<LogEntry> {

@@ -16,7 +16,7 @@ impl TestBroker {
 
     /// Like [`TestBroker::timeline`], with a report that was already made.
     pub fn timeline_of(&self, report: &Report) -> String {
-        let lines = serde_json::to_string(&self.log(0)).expect("its keys are text");
+        let lines = serde_json::to_string(&self.log(report.after_line)).expect("its keys are text");
         let data = format!(r#"{{"report":{},"lines":{lines}}}"#, json!(report));
         // The data go in last, so that users' text is never taken for a placeholder. Without `<`,
         // it cannot end its element.

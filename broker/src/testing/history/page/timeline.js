@@ -250,7 +250,7 @@ function update() {
   byId("summary").textContent = [
     `${view.listed.length} of ${items.length} lines.`,
     folded ? `${folded} idle fetches and heartbeats are folded.` : "",
-    dropped ? `The log no longer has its first ${dropped} lines.` : "",
+    dropped ? `The first ${dropped} lines of the log are left out.` : "",
   ].join(" ");
   draw();
   list();
@@ -317,6 +317,10 @@ function turn(pages) {
 
 for (const text of report.text.trimEnd().split("\n")) {
   const element = document.createElement(text.startsWith(" ") ? "p" : "h2");
+  // The indented lines belong to the heading above them.
+  const owner = text.startsWith(" ") ? byId("report").lastElementChild : undefined;
+  const isBug = owner ? owner.classList.contains("bug") : text.startsWith("Likely bug");
+  element.classList.toggle("bug", isBug);
   const parts = text.split(/\[line (\d+)\]/);
   element.append(...parts.map((part, at) => (at % 2 ? link(`[line ${part}]`, +part) : part)));
   byId("report").append(element);

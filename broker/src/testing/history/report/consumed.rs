@@ -2,7 +2,7 @@
 
 use super::findings::{Context, Findings};
 use super::stored::Status;
-use super::{Finding, Report, text};
+use super::{Finding, Report, text, unprocessed};
 use crate::testing::history::decode::Partition;
 use crate::testing::history::ledger::{Commit, Delivery, What};
 use sordini_wire::api::ApiKey;
@@ -12,7 +12,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 /// Commits in their order, by group and partition.
-type Commits<'a> = BTreeMap<(&'a Arc<str>, &'a Partition), Vec<&'a Commit>>;
+pub(super) type Commits<'a> = BTreeMap<(&'a Arc<str>, &'a Partition), Vec<&'a Commit>>;
 
 pub(super) fn analyze(context: &Context<'_>, report: &mut Report) {
     let mut commits = Commits::new();
@@ -23,15 +23,16 @@ pub(super) fn analyze(context: &Context<'_>, report: &mut Report) {
     committed_undelivered(context, &commits, report);
     aborted_delivered(context, report);
     rejected_commits(context, &commits, report);
+    unprocessed::analyze(context, &commits, report);
 }
 
 /// A set of offsets, as the ends of disjoint ranges by their starts.
 #[derive(Default)]
-struct Offsets(BTreeMap<i64, i64>);
+pub(super) struct Offsets(BTreeMap<i64, i64>);
 
 impl Offsets {
     /// Adds a range, and returns the parts of it that were there already, in order.
-    fn insert(&mut self, new: Range<i64>) -> Vec<Range<i64>> {
+    pub fn insert(&mut self, new: Range<i64>) -> Vec<Range<i64>> {
         let (mut whole, mut overlaps) = (new.clone(), Vec::new());
         while let Some((&start, &end)) = self.0.range(..=new.end).next_back()
             && end >= new.start
@@ -44,7 +45,7 @@ impl Offsets {
         overlaps.into_iter().rev().filter(|overlap| !overlap.is_empty()).collect()
     }
 
-    fn contains(&self, offset: i64) -> bool {
+    pub fn contains(&self, offset: i64) -> bool {
         self.0.range(..=offset).next_back().is_some_and(|(_, end)| offset < *end)
     }
 }
@@ -67,6 +68,7 @@ fn delivered_twice(context: &Context<'_>, commits: &Commits<'_>, report: &mut Re
         What::Fault { key, .. } => key != ApiKey::PRODUCE,
         What::Event { .. } => true,
     });
+    let upsetting = upsetting.filter(|(_, one)| one.tick > context.since);
     let upsetting: Vec<_> = upsetting.map(|(index, one)| (one.tick, index)).collect();
     let mut findings = Findings::new();
     for (key @ (group, partition), deliveries) in streams {
@@ -87,7 +89,10 @@ fn delivered_twice(context: &Context<'_>, commits: &Commits<'_>, report: &mut Re
             for again in delivered.insert(delivery.offsets.clone()) {
                 let end = if upset.is_some() { again.end } else { again.end.min(processed) };
                 for (offset, record) in context.stored.range(partition, again.start..end) {
-                    if record.status != Status::Committed || record.is_compacted {
+                    if record.status != Status::Committed
+                        || record.is_compacted
+                        || delivery.tick <= context.since
+                    {
                         continue;
                     }
                     let reason = if offset < processed { "processed" } else { "refetched" };
@@ -152,6 +157,9 @@ fn committed_undelivered(context: &Context<'_>, commits: &Commits<'_>, report: &
                 skipping += 1;
             }
             let (commit, after) = (done[skipping], context.before(done[skipping].tick));
+            if commit.tick <= context.since {
+                continue;
+            }
             let new = || Finding {
                 group: Some(group.to_string()),
                 ..context.finding(partition, Some(&commit.origin), after)
@@ -164,7 +172,9 @@ fn committed_undelivered(context: &Context<'_>, commits: &Commits<'_>, report: &
 
 fn aborted_delivered(context: &Context<'_>, report: &mut Report) {
     let (mut findings, mut seen) = (Findings::new(), BTreeMap::<_, Offsets>::new());
-    for delivery in context.ledger.deliveries.iter().filter(|d| d.read_uncommitted) {
+    for delivery in
+        context.ledger.deliveries.iter().filter(|d| d.read_uncommitted && d.tick > context.since)
+    {
         let (partition, client) = (&delivery.partition, &delivery.origin.client);
         let seen = seen.entry((partition, client)).or_default();
         for (offset, record) in context.stored.range(partition, delivery.offsets.clone()) {
@@ -186,7 +196,7 @@ fn rejected_commits(context: &Context<'_>, commits: &Commits<'_>, report: &mut R
     let mut findings = Findings::new();
     for (key @ (group, partition), attempts) in commits {
         let last_success = attempts.iter().rfind(|commit| commit.told == Some(0));
-        for commit in attempts {
+        for commit in attempts.iter().filter(|commit| commit.tick > context.since) {
             let Some(error) = commit.told.filter(|code| *code != 0).map(ErrorCode) else {
                 continue;
             };

@@ -16,6 +16,8 @@ pub(super) struct Context<'a> {
     pub stored: &'a Stored,
     /// The partitions were read after this tick.
     pub started: Tick,
+    /// Only what happened after this tick is reported.
+    pub since: Tick,
     /// What each fault does, in words.
     pub effects: BTreeMap<u64, String>,
 }
@@ -23,7 +25,9 @@ pub(super) struct Context<'a> {
 impl Context<'_> {
     /// The index of the latest disturbance before `tick`.
     pub fn before(&self, tick: Tick) -> Option<usize> {
-        self.ledger.disturbances.partition_point(|one| one.tick < tick).checked_sub(1)
+        let all = &self.ledger.disturbances;
+        let latest = all.partition_point(|one| one.tick < tick).checked_sub(1);
+        latest.filter(|index| all[*index].tick > self.since)
     }
 
     /// The same for all hits of a fault, so that a fault that hits often yields one finding.

@@ -1,10 +1,14 @@
 //! The report: what went wrong between an application and the broker, and after which fault.
 
+mod bugs;
 mod consumed;
 mod findings;
 mod produced;
 mod stored;
 mod text;
+mod unprocessed;
+
+pub use bugs::{Bug, BugKind};
 
 use super::State;
 use super::ledger::BYTES_MAX;
@@ -17,8 +21,10 @@ use std::collections::BTreeMap;
 /// What a test broker has seen go wrong. It displays as its `text`.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Report {
-    /// Whether there is no finding. Faults are no findings.
+    /// Whether the lists from `stored_twice` to `open_transactions` are empty.
     pub clean: bool,
+    /// The mistakes of the application that the history points to.
+    pub bugs: Vec<Bug>,
     /// Committed records with the key and value of an earlier one. The `reason` is `retry` or
     /// `sent_again`.
     pub stored_twice: Vec<Finding>,
@@ -45,6 +51,9 @@ pub struct Report {
     pub incomplete: Vec<String>,
     /// Observations that are usually harmless.
     pub notes: Vec<String>,
+    /// The report covers the request log after this line: 0, or the start of the current run on
+    /// a broker that an exploration's runs share.
+    pub after_line: u64,
     /// All this, shortened, for people.
     pub text: String,
 }
@@ -140,10 +149,15 @@ impl TestBroker {
     pub fn report(&self) -> Report {
         let started = self.history().lock().ledger.now();
         let mut stored = stored::read(self);
-        let mut report = Report { incomplete: stored.gaps(), ..Report::default() };
+        let since = *self.history().since();
+        let mut report =
+            Report { incomplete: stored.gaps(), after_line: since.line, ..Report::default() };
         let mut effects = BTreeMap::new();
         for (number, fault, hits) in self.faults().ever() {
             effects.insert(number, text::effect(&fault));
+            if number <= since.fault && self.faults().fault(number).is_none() {
+                continue;
+            }
             let list = if hits > 0 { &mut report.faults } else { &mut report.unfired_faults };
             list.push(ReportedFault { number, fault, hits });
         }
@@ -154,9 +168,10 @@ impl TestBroker {
                 format!("The history reached {size} MiB; requests from line {line} on are ignored.")
             }));
             stored.link(ledger, started);
-            let context = Context { ledger, stored: &stored, started, effects };
+            let context = Context { ledger, stored: &stored, started, since: since.tick, effects };
             produced::analyze(&context, &mut report);
             consumed::analyze(&context, &mut report);
+            bugs::analyze(&context, &mut report);
         }
         report.clean = report.sections().iter().all(|(_, findings)| findings.is_empty());
         report.text = text::render(&report);

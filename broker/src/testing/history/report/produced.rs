@@ -39,6 +39,7 @@ fn stored_twice(context: &Context<'_>, report: &mut Report) {
         let written = committed.filter_map(|(&offset, &Record { sent, print, .. })| {
             Some(Written { sent: &context.ledger.sent[sent?], offset, print })
         });
+        let written = written.filter(|written| written.sent.tick > context.since);
         topics.entry((&partition.topic, partition.id)).or_default().extend(written);
     }
     let (mut findings, mut routine) = (Findings::new(), 0);
@@ -97,11 +98,13 @@ fn never_stored(context: &Context<'_>, report: &mut Report) {
     // By name, since a producer may write to a topic before it is created.
     let mut known = HashSet::new();
     for (partition, contents) in &context.stored.partitions {
-        known.extend(contents.records.values().map(|r| (&partition.topic, r.print.content)));
+        let is_recent = |index: usize| context.ledger.sent[index].tick > context.since;
+        let records = contents.records.values().filter(|r| r.sent.is_none_or(is_recent));
+        known.extend(records.map(|r| (&partition.topic, r.print.content)));
     }
     let (mut findings, mut was_read) = (Findings::new(), HashMap::new());
     // Backwards, since the last attempt tells how it ended.
-    for sent in context.ledger.sent.iter().rev() {
+    for sent in context.ledger.sent.iter().rev().take_while(|sent| sent.tick > context.since) {
         let topic = &sent.partition.topic;
         let is_over = sent.completed.is_some_and(|tick| tick <= context.started);
         // A transaction's records are meant to vanish with it. With acks=0 there is no telling

@@ -37,6 +37,8 @@ pub(super) struct Record {
     /// Whether the broker replaced its timestamp.
     has_append_time: bool,
     pub is_compacted: bool,
+    /// Whether a transaction wrote it, as far as the partition was read.
+    pub is_transactional: bool,
 }
 
 #[derive(Default)]
@@ -149,7 +151,11 @@ impl Stored {
                 let has_append_time = batch.attributes().append_time();
                 scan::each_record(batch, |record| {
                     let plain = Record::new(Fingerprint::of(&record), status);
-                    records.insert(record.offset, Record { has_append_time, ..plain });
+                    let is_transactional = status != Status::Committed;
+                    records.insert(
+                        record.offset,
+                        Record { has_append_time, is_transactional, ..plain },
+                    );
                 })?;
             }
             Ok(ControlFlow::Continue(()))
@@ -249,6 +255,7 @@ impl Status {
 
 impl Record {
     fn new(print: Fingerprint, status: Status) -> Record {
-        Record { print, status, sent: None, has_append_time: false, is_compacted: false }
+        let (has_append_time, is_compacted, is_transactional) = (false, false, false);
+        Record { print, status, sent: None, has_append_time, is_compacted, is_transactional }
     }
 }

@@ -11,8 +11,18 @@ const NAME_CHARS_MAX: usize = 100;
 
 pub(super) fn render(report: &Report) -> String {
     let mut text = String::new();
-    if report.clean {
+    if report.clean && report.bugs.is_empty() {
         text.push_str("No findings.\n");
+    }
+    for bugs in report.bugs.chunk_by(|one, other| one.kind == other.kind) {
+        text += &format!("Likely bug: {}\n", bugs[0].kind.title());
+        for bug in bugs.iter().take(SHOWN_MAX) {
+            text += &format!("  {}\n", bug.finding.text);
+        }
+        if bugs.len() > SHOWN_MAX {
+            text += &format!("  and {} more\n", bugs.len() - SHOWN_MAX);
+        }
+        text += &format!("  Remedy: {}\n", bugs[0].remedy);
     }
     let mut section = |heading: &str, items: &mut dyn ExactSizeIterator<Item = String>| {
         let count = items.len();
@@ -157,6 +167,23 @@ pub(super) fn delivered_twice(f: &Finding) -> String {
 
 pub(super) fn undelivered(f: &Finding) -> String {
     format!("{} committed past {} that the group never got", who(f), records(f))
+}
+
+pub(super) fn unprocessed(f: &Finding) -> String {
+    let why = match f.reason {
+        Some("output_failed") => "whose output was aborted or not stored",
+        _ => "without output; the group commits before it writes",
+    };
+    format!("{} committed past {} {why}", who(f), records(f))
+}
+
+pub(super) fn read_uncommitted(f: &Finding) -> String {
+    let outcome = match f.reason {
+        Some("aborted") => "aborted",
+        Some("open") => "open",
+        _ => "committed",
+    };
+    format!("{} got {} of {outcome} transactions with read_uncommitted", who(f), records(f))
 }
 
 pub(super) fn aborted_delivered(f: &Finding) -> String {
