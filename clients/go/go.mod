@@ -1,0 +1,3 @@
+module sordini
+
+go 1.24
