@@ -2,7 +2,7 @@
 # Installs the packages of package/clients.sh outside the checkout, with no Rust on the PATH, and
 # runs the first example of each. `git` builds the wheel from the last commit instead, with Rust.
 #
-#   package/check-clients.sh [python] [java] [node] [git]
+#   package/check-clients.sh [python] [java] [node] [go] [git]
 set -euo pipefail
 root=$(cd "$(dirname "$0")/.." && pwd)
 packages=$root/target/packages
@@ -78,10 +78,23 @@ check_node() {
     "$root/tests/clients/first_example.sh" node --explore
 }
 
-(($#)) || set -- python java node git
+# The Go package has no binary of its own, so this takes the wheel's.
+check_go() {
+    remove_rust
+    python3 -m zipfile -e "$packages"/sordini-*.whl wheel
+    install wheel/sordini-*.data/scripts/sordini path/sordini
+    mkdir project
+    cd project
+    go mod init orders
+    go mod edit -require=sordini@v0.0.0 -replace="sordini=$root/clients/go"
+    go get github.com/twmb/franz-go/pkg/kgo@v1.22.3
+    "$root/tests/clients/first_example.sh" go --explore
+}
+
+(($#)) || set -- python java node go git
 for kind; do
     declare -F "check_$kind" > /dev/null ||
-        fail "usage: package/check-clients.sh [python] [java] [node] [git]"
+        fail "usage: package/check-clients.sh [python] [java] [node] [go] [git]"
 done
 for kind; do
     echo "== $kind"

@@ -30,6 +30,7 @@ grep -q "Tests run: 1, Failures: 0, Errors: 0, Skipped: 0" maven.log || fail "no
 sed -i 's/"enable.idempotence", true/"enable.idempotence", false/' $example
 ! "$maven" -B test > maven.log 2>&1 || fail "the first example passes without idempotence"
 grep -qF "but was: <[order-1, order-1]>" maven.log || fail "the duplicate is not the failure"
+grep -q "Likely bug (no_idempotence)" maven.log || fail "the failure does not name the bug"
 grep -q "Sordini's report" maven.log || fail "the failing test printed no report"
 
 sed -i '/broker.fault(/d' $example

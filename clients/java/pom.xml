@@ -1,12 +1,12 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- The test broker for Java: one jar with the binary and a JUnit 5 extension. -->
+<!-- The test broker for Java: one jar with the binary and a JUnit extension. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>sordini</groupId>
   <artifactId>sordini-test</artifactId>
   <version>0.1.0</version>
   <name>Sordini test broker</name>
-  <description>In-memory Kafka-compatible brokers with fault injection, for JUnit 5</description>
+  <description>In-memory Kafka-compatible brokers with fault injection, for JUnit 5 and 6</description>
   <licenses>
     <license><name>Apache-2.0</name></license>
   </licenses>
@@ -16,6 +16,7 @@
     <sordini.binary.dir>${project.basedir}/../../target/release</sordini.binary.dir>
     <!-- The binary's platform, as a JVM there names it. -->
     <sordini.platform>${os.name}-${os.arch}</sordini.platform>
+    <spring.version>7.1.0</spring.version>
     <maven.compiler.release>17</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
     <!-- tests/interop/java.rs runs src/test, with the binary that it has built. -->
@@ -38,11 +39,25 @@
       <version>5.14.5</version>
       <scope>provided</scope>
     </dependency>
+    <!-- For @SharedBroker. Only Spring itself loads the classes that use these. -->
+    <dependency>
+      <groupId>org.springframework</groupId>
+      <artifactId>spring-test</artifactId>
+      <version>${spring.version}</version>
+      <scope>provided</scope>
+    </dependency>
+    <dependency>
+      <groupId>org.springframework</groupId>
+      <artifactId>spring-context</artifactId>
+      <version>${spring.version}</version>
+      <scope>provided</scope>
+    </dependency>
   </dependencies>
 
   <build>
     <directory>${project.basedir}/../../target/java</directory>
     <resources>
+      <resource><directory>src/main/resources</directory></resource>
       <resource>
         <directory>${sordini.binary.dir}</directory>
         <includes><include>sordini</include></includes>

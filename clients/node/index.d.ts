@@ -101,7 +101,15 @@ export interface Node {
 /** A JSON object from the server. */
 export type Details = Record<string, unknown>;
 
+/** A likely mistake of the application, with the fields of a finding. */
+export interface Bug extends Details {
+  kind: "committed_unprocessed" | "no_idempotence" | "write_not_retried" | "read_uncommitted";
+  text: string;
+  remedy: string;
+}
+
 export interface Report {
+  bugs: Bug[];
   stored_twice: Details[];
   delivered_twice: Details[];
   committed_undelivered: Details[];
@@ -209,6 +217,10 @@ export interface ExploreOptions {
   faults?: string;
   /** Whether a failing schedule is shrunk; by default it is. */
   shrink?: boolean;
+  /** Goes on through all seeds, and lists each distinct failure; or `SORDINI_KEEP_GOING=1`. */
+  keepGoing?: boolean;
+  /** Draws only faults that clients retry; or `SORDINI_TRANSIENT_ONLY=1`. */
+  transientOnly?: boolean;
   /** Names the test in messages and files; by default, the file and line of the call. */
   name?: string;
   /** Where a failure saves its files; by default `SORDINI_OUTPUT`, or "sordini-failures". */

@@ -376,7 +376,7 @@ class Broker:
         return [json.loads(line) for line in lines if line]
 
     def report(self) -> dict[str, Any]:
-        """Duplicates, lost records and the faults that fired; `text` has the same for people."""
+        """Likely `bugs`, duplicates, lost records and faults; `text` has the same for people."""
         return dict(_ask("GET", f"{self.url}/report"))
 
     def timeline(self) -> str:

@@ -2,8 +2,9 @@
 """Explores the order service with each bug and without any, and prints a table.
 
 Exits with 1 unless each bug passes without faults, is found within 50 seeds and shrinks to at most
-two faults, and the correct version passes all its seeds. It uses the Python package of this
-checkout and the program in SORDINI_BINARY.
+two faults, the report names the bugs that it knows, and the correct version passes all its seeds
+without being accused of one. It uses the Python package of this checkout and the program in
+SORDINI_BINARY.
 """
 
 import argparse
@@ -24,10 +25,17 @@ BUGS = {
     "ignore-errors": "confirmed, but never billed",
     "read-uncommitted": "billed twice",
 }
+# The bugs that the report must name.
+KINDS = {
+    "commit-first": "offsets committed past unprocessed records",
+    "no-idempotence": "duplicates from a producer without idempotence",
+    "ignore-errors": "a failed write was never retried",
+    "read-uncommitted": "read_uncommitted on a transactional topic",
+}
 BUG_SEEDS = 50
 FAULTS_MAX = 2
 SEEDS_PER_JOB = 25
-ROW = "{:<18}{:<16}{:<12}{:<8}{}"
+ROW = "{:<18}{:<16}{:<12}{:<8}{:<12}{}"
 
 
 def pytest(output: Path, name: str, bug: str, *options: str) -> tuple[bool, str]:
@@ -54,7 +62,9 @@ def find_bug(output: Path, bug: str) -> tuple[bool, str]:
     found = re.search(pattern + BUGS[bug], text, re.DOTALL)
     columns = found.groups() if found else ("not found", "", "")
     is_expected = is_hidden and found is not None and int(found[2]) <= FAULTS_MAX
-    return is_expected, ROW.format(bug, "passes" if is_hidden else "FAILS", *columns)
+    is_named = bug in KINDS and f"Likely bug: {KINDS[bug]}" in text
+    row = ROW.format(bug, "passes" if is_hidden else "FAILS", *columns, "yes" if is_named else "no")
+    return is_expected and is_named == (bug in KINDS), row
 
 
 def check_correct(output: Path, seeds: range) -> tuple[bool, str]:
@@ -84,7 +94,7 @@ def main() -> int:
     with ThreadPoolExecutor(args.jobs) as pool:
         jobs = [pool.submit(find_bug, output, bug) for bug in args.bugs]
         jobs += [pool.submit(check_correct, output, share) for share in shares]
-        print(ROW.format("bug", "without faults", "first seed", "faults", "reproduced"))
+        print(ROW.format("bug", "without faults", "first seed", "faults", "reproduced", "named"))
         for job in jobs:
             print(job.result()[1], flush=True)
     print(f"Logs, faults files and timelines: {output}")

@@ -44,7 +44,7 @@ def client_config(bootstrap: str, client_id: str) -> Config:
 
 
 class Checkout:
-    """Takes orders from customers, who wait about two seconds at most for the confirmation."""
+    """Takes orders from customers, and gives up on an order after two seconds."""
 
     def __init__(self, bootstrap: str) -> None:
         config = client_config(bootstrap, "checkout")
@@ -60,13 +60,20 @@ class Checkout:
 
     def place(self, order: str) -> bool:
         """Whether the order is confirmed. An unconfirmed one may still have been stored."""
-        errors: list[KafkaError | None] = []
-        self.producer.produce(
-            "orders", key=order, value=order, on_delivery=lambda error, _: errors.append(error)
-        )
-        self.producer.flush()
+        is_confirmed = self.write("orders", order)
         if BUG == "ignore-errors":  # BUG: flush() also returns when the delivery has failed.
             return True
+        # Sending it again could bill it twice, so the support team gets to look at it.
+        while not is_confirmed and not self.write("unconfirmed", order):
+            pass
+        return is_confirmed
+
+    def write(self, topic: str, order: str) -> bool:
+        errors: list[KafkaError | None] = []
+        self.producer.produce(
+            topic, key=order, value=order, on_delivery=lambda error, _: errors.append(error)
+        )
+        self.producer.flush()
         return errors[0] is None
 
 

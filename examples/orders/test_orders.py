@@ -25,7 +25,7 @@ class BillingProcess:
 
 
 def test_each_order_is_billed_once(sordini: Factory, request: pytest.FixtureRequest) -> None:
-    broker = sordini("orders:3:3", "invoices:3:3", nodes=3)
+    broker = sordini("orders:3:3", "invoices:3:3", "unconfirmed:1:3", nodes=3)
     billing = BillingProcess(broker.bootstrap)
     request.addfinalizer(billing.kill)
     broker.on_restart(billing.restart, client="billing")
@@ -55,3 +55,5 @@ def test_each_order_is_billed_once(sordini: Factory, request: pytest.FixtureRequ
     assert confirmed, "no order was confirmed"
     assert not lost, f"confirmed, but never billed: {lost}"
     assert not doubled, f"billed twice: {doubled}"
+    if not orders.BUG:
+        assert broker.report()["bugs"] == [], "the report names a bug"

@@ -42,8 +42,11 @@ impl Classes {
         javac.args(QUICK_JVM.map(|option| format!("-J{option}")));
         javac.args(["-Xlint:all", "-Werror", "-encoding", "UTF-8", "--release", "17"]);
         javac.args(["-cp", &classes.path(), "-d"]).arg(classes.0.path());
+        // The classes for Spring need its jars. The nightly run of examples/orders-spring has them.
+        let mut package = sources(&package);
+        package.retain(|file| !file.to_string_lossy().contains("/sordini/Spring"));
         let (compiled, text) =
-            run(javac.args(sources(&package)).args(more.iter().flat_map(|path| sources(path))));
+            run(javac.args(package).args(more.iter().flat_map(|path| sources(path))));
         assert!(compiled, "{text}");
 
         let arch = std::env::consts::ARCH.replace("x86_64", "amd64");
@@ -102,13 +105,27 @@ fn the_java_examples_pass_and_the_first_fails_without_its_safeguard() {
     let (passed, text) = classes.junit(&["UnsafeTest"]);
     assert!(!passed && text.contains("but was: <[order-1, order-1]>"), "{text}");
     assert!(text.contains("Sordini's report for UnsafeTest"), "{text}");
+    assert!(text.contains("Likely bug (no_idempotence)"), "{text}");
+}
+
+#[test]
+fn the_spring_page_shows_the_test_of_its_example() {
+    let page = read("docs/test-spring.md");
+    let shown = page.split("```java\n").nth(1).and_then(|rest| rest.split("```").next());
+    let file = read("examples/orders-spring/src/test/java/orders/BillingTest.java");
+    assert!(file.ends_with(shown.expect("an example")), "copy BillingTest to the page");
 }
 
 #[test]
 fn the_java_package_has_the_version_of_the_workspace() {
     let artifact = "<artifactId>sordini-test</artifactId>";
     let expected = format!("{artifact}<version>{}</version>", env!("CARGO_PKG_VERSION"));
-    for file in ["clients/java/pom.xml", "examples/orders-java/pom.xml", "docs/test-java.md"] {
+    for file in [
+        "clients/java/pom.xml",
+        "examples/orders-java/pom.xml",
+        "examples/orders-spring/pom.xml",
+        "docs/test-java.md",
+    ] {
         let text: String = read(file).split_whitespace().collect();
         assert!(text.contains(&expected), "{file} lacks {expected}");
     }

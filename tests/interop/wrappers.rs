@@ -1,4 +1,4 @@
-//! The Python and npm packages, from the source tree with the binary of this build.
+//! The Python, npm and Go packages, from the source tree with the binary of this build.
 //!
 //! `package/check-clients.sh` tests them as they are installed.
 
@@ -61,6 +61,13 @@ fn the_first_node_example_passes_and_fails_without_its_safeguard() {
     symlink(root().join("clients/node"), modules.join("sordini")).expect("linked");
     symlink(installed("node/node_modules/kafkajs"), modules.join("kafkajs")).expect("linked");
     first_example("node", project.path());
+}
+
+#[test]
+fn the_go_package_passes_its_tests() {
+    let output =
+        run(Command::new("go").args(["test", "-count=1", "-v"]), &root().join("clients/go"));
+    assert!(output.contains("--- PASS"), "{output}");
 }
 
 #[test]

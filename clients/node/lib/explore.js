@@ -22,14 +22,20 @@ async function explore(options, test) {
     throw new TypeError("explore() takes an object with options, and then the test function");
   }
   const { seeds, seed, faults, shrink, name = callSite(explore), ...more } = options;
-  const { output, progress = occasionalLines(name), ...others } = more;
+  const { keepGoing, transientOnly, output, progress = occasionalLines(name), ...others } = more;
   rejectUnknown(others);
   const files = stem(output ?? (process.env.SORDINI_OUTPUT || "sordini-failures"), name);
   const choice = fromEnvironment() ?? { seeds, seed, faults };
   if (Object.values(choice).every((value) => value === undefined)) {
     return runOnce(test, files);
   }
-  const spec = { ...specOf(choice), name, shrink };
+  const spec = {
+    ...specOf(choice),
+    name,
+    shrink,
+    keep_going: flag("SORDINI_KEEP_GOING") ?? keepGoing,
+    transient_only: flag("SORDINI_TRANSIENT_ONLY") ?? transientOnly,
+  };
   const { id, url } = await ask("POST", `${await server.api()}/v1/explorations`, spec);
   try {
     const { answer, failing } = await search(test, id, url, progress);
@@ -53,6 +59,15 @@ function fromEnvironment() {
   });
   const faults = process.env.SORDINI_FAULTS || undefined;
   return (seeds ?? seed ?? faults) === undefined ? undefined : { seeds, seed, faults };
+}
+
+/** @param {string} variable */
+function flag(variable) {
+  const text = process.env[variable];
+  if (text && !["1", "true", "0", "false"].includes(text)) {
+    throw new TypeError(`${variable} must be 1 or 0, not ${text}`);
+  }
+  return text ? text === "1" || text === "true" : undefined;
 }
 
 /** @param {Choice} choice */
@@ -106,20 +121,22 @@ async function runOnce(test, files) {
  */
 async function search(test, id, url, progress) {
   let failing;
+  let tolerated = 0;
   for (;;) {
     const run = new Run();
     await run.execute(test, id);
     await run.discard();
     const passed = run.errors.size === 0;
-    failing = passed ? failing : run;
     // Going through UTF-8 replaces lone surrogates, which the server's JSON parser rejects.
     const message = Buffer.from(run.message().slice(0, MESSAGE_LENGTH)).toString();
     let answer;
     try {
-      answer = await ask("POST", `${url}/results`, { passed, message });
+      answer = await ask("POST", `${url}/results`, { passed, message, location: run.location() });
     } catch (error) {
-      throw failure(failing, [`The exploration broke off: ${error}`]);
+      throw failure(passed ? failing : run, [`The exploration broke off: ${error}`]);
     }
+    failing = passed || answer.tolerated > tolerated ? failing : run;
+    tolerated = answer.tolerated;
     if (answer.done) {
       return { answer, failing };
     }
@@ -129,7 +146,19 @@ async function search(test, id, url, progress) {
 
 /** @param {any} answer @param {string} files @param {string} [replayed] */
 function describe(answer, files, replayed) {
-  const lines = [answer.text.trimEnd(), ""];
+  /** @type {any[]} */
+  const failures = answer.failures ?? [];
+  const each = (/** @type {any} */ one, /** @type {number} */ index) => [
+    `Failure ${index + 1}:`,
+    ...saveFailure(one, `${files}.${index + 1}`, replayed),
+  ];
+  const saved = failures.length > 1 ? failures.flatMap(each) : saveFailure(answer, files, replayed);
+  return [answer.text.trimEnd(), "", ...saved];
+}
+
+/** @param {any} answer @param {string} files @param {string} [replayed] */
+function saveFailure(answer, files, replayed) {
+  const lines = [];
   if (answer.timeline) {
     lines.push(save("Timeline", `${files}.html`, answer.timeline));
   }

@@ -70,6 +70,14 @@ class Run {
     return [...this.errors].map(String).join("\nalso: ");
   }
 
+  /** The first stack frame of the first error that is in the user's own code. */
+  location() {
+    const [error] = this.errors;
+    const frames = (error instanceof Error && error.stack?.match(/^ +at .*:\d+\)?$/gm)) || [];
+    const frame = frames.find((line) => !/\bnode:|node_modules/.test(line));
+    return frame && Buffer.from(frame.trim().slice(0, 1000)).toString();
+  }
+
   async discard() {
     await Promise.all(this.brokers.map((broker) => broker.discard()));
   }

@@ -66,19 +66,26 @@ class Exploration:
     def _explore(self) -> list[pytest.TestReport]:
         """Returns the reports of the run that stands for all: the last that failed, if any."""
         failing: list[pytest.TestReport] = []
+        tolerated = 0
         while True:
             reports = self._run_once()
             failure = next(filter(_is_failure, reports + self.logged), None)
             skipped = any(report.skipped for report in reports)  # or failed as expected
             if self._created is None or (skipped and not failure and not failing):
                 return reports
+            result: dict[str, object] = {"passed": not failure}
             if failure:
-                failing = reports
-            result = {"passed": not failure, "message": _message(failure) if failure else None}
+                result |= {"message": _message(failure), "location": _location(failure)}
             try:
                 answer = _ask("POST", f"{self._created['url']}/results", result)
             except (Refused, OSError) as error:
                 return _fail(failing or reports, f"The exploration broke off: {error}")
+            if answer.get("tolerated", 0) > tolerated:
+                tolerated += 1
+                for report in filter(_is_failure, reports):
+                    report.outcome, report.longrepr = "passed", None
+            elif failure:
+                failing = reports
             if not answer["done"]:
                 self._progress.show(answer["progress"])
             elif answer["passed"] and not failing:
@@ -111,22 +118,30 @@ class Exploration:
         return cast("pytest.TestReport", item.ihook.pytest_runtest_makereport(item=item, call=call))
 
     def _describe(self, answer: dict[str, Any]) -> str:
-        item, config = self._item, self._item.config
         lines = [answer["text"].rstrip(), ""]
+        if len(failures := answer.get("failures", [])) < 2:
+            return "\n".join(lines + self._save(answer, ""))
+        for number, failure in enumerate(failures, 1):
+            lines += [f"Failure {number}:", *self._save(failure, f".{number}")]
+        return "\n".join(lines)
+
+    def _save(self, answer: dict[str, Any], infix: str) -> list[str]:
+        """Saves the files of one failure, and returns the lines about them."""
+        item, config = self._item, self._item.config
+        lines = []
         if timeline := answer.get("timeline"):
-            lines.append(
-                _output.save(config, "Timeline", _output.path_for(item, ".html"), timeline)
-            )
+            path = _output.path_for(item, f"{infix}.html")
+            lines.append(_output.save(config, "Timeline", path, timeline))
         if replayed := config.getoption("sordini_faults"):
             path = config.invocation_params.dir / replayed
         elif answer.get("faults"):
-            path = _output.path_for(item, ".toml")
+            path = _output.path_for(item, f"{infix}.toml")
             lines.append(_output.save(config, "Faults", path, answer["faults_file"]))
         else:
-            return "\n".join(lines)
+            return lines
         test = "::".join([_output.shown(config, item.path), *item.nodeid.split("::")[1:]])
         command = ["pytest", test, f"--sordini-faults={_output.shown(config, path)}"]
-        return "\n".join([*lines, f"Replay: {shlex.join(command)}"])
+        return [*lines, f"Replay: {shlex.join(command)}"]
 
 
 def _is_failure(report: pytest.TestReport) -> bool:
@@ -138,6 +153,11 @@ def _message(report: pytest.TestReport) -> str:
     crash = getattr(report.longrepr, "reprcrash", None)
     text = str(crash.message if crash else report.longreprtext)[:_MESSAGE_LENGTH]
     return text.encode(errors="replace").decode()  # JSON has no lone surrogates
+
+
+def _location(report: pytest.TestReport) -> str | None:
+    crash = getattr(report.longrepr, "reprcrash", None)
+    return f"{crash.path!a}:{crash.lineno}" if crash else None
 
 
 def _fail(reports: list[pytest.TestReport], text: str) -> list[pytest.TestReport]:

@@ -103,6 +103,16 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         help="Run each test with the faults of seed S; with --sordini-seeds, the first seed",
     )
     group.addoption(
+        "--sordini-keep-going",
+        action="store_true",
+        help="Go on through all seeds, and list each distinct failure with its own faults",
+    )
+    group.addoption(
+        "--sordini-transient-only",
+        action="store_true",
+        help="Draw only faults that clients retry, so that no delivery fails for good",
+    )
+    group.addoption(
         "--sordini-faults",
         type=Path,
         metavar="FILE",
@@ -118,7 +128,11 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 def pytest_configure(config: pytest.Config) -> None:
     seeds, seed, faults = (config.getoption(f"sordini_{n}") for n in ("seeds", "seed", "faults"))
+    flags = [n for n in ("keep_going", "transient_only") if config.getoption(f"sordini_{n}")]
     spec: dict[str, object]
+    if flags and seeds is None and seed is None:
+        option = f"--sordini-{flags[0].replace('_', '-')}"
+        raise pytest.UsageError(f"{option} needs --sordini-seeds or --sordini-seed")
     if seeds is not None and seeds < 1:
         raise pytest.UsageError("--sordini-seeds must be at least 1")
     if seed is not None and seed < 0:
@@ -133,7 +147,7 @@ def pytest_configure(config: pytest.Config) -> None:
         spec = {"seed": seed}
     else:
         return
-    config.stash[_SPEC] = spec
+    config.stash[_SPEC] = spec | dict.fromkeys(flags, True)
     config.pluginmanager.register(_Explorer(config), "sordini-explorer")
 
 

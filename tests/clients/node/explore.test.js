@@ -40,6 +40,21 @@ test("a faults file applies, and the environment replaces the options", async (t
   assert.deepEqual(result, { runs: 1 });
 });
 
+test("keepGoing saves the faults of each failure", async (t) => {
+  const output = scratch(t);
+  const faults = path.join(output, "faults.toml");
+  const fault = (client) => `[[fault]]\nmatch = { client = "${client}" }\ndo = "disconnect"\n`;
+  fs.writeFileSync(faults, fault("a") + fault("b"));
+  const options = { faults, shrink: true, keepGoing: true, output, name: "it" };
+  const exploring = explore(options, async (sordini) => {
+    const broker = await sordini();
+    const [a, b] = [await apiVersions(broker, "a"), await apiVersions(broker, "b")];
+    assert.equal(b, true);
+    assert.equal(a, true);
+  });
+  await assert.rejects(exploring, /has 2 distinct failures[^]*it\.1\.html[^]*it\.2\.html/);
+});
+
 const cause = new Error("the cause \ud800");
 const failures = {
   "the test": () => Promise.reject(cause),

@@ -2,6 +2,7 @@
 
 import json
 import urllib.request
+from pathlib import Path
 from xml.etree import ElementTree
 
 import pytest
@@ -101,6 +102,56 @@ def test_it(sordini):
     assert (pytester.path / saved).read_text().count("[[fault]]") == 1
     result = run(pytester, source, f"--sordini-faults={saved}")
     result.stdout.fnmatch_lines(["E *assert ?False, True? == ?True, True?"])
+
+
+def test_the_manuals_example_of_a_likely_bug_fails_as_it_says(pytester: pytest.Pytester) -> None:
+    page = (Path(__file__).parents[3] / "docs/test-reports.md").read_text()
+    result = run(pytester, page.split("```python\n")[1].split("```")[0])
+    result.assert_outcomes(failed=1)
+    named = "Likely bug: a failed write was never retried"
+    result.stdout.fnmatch_lines(["E *assert ?'write_not_retried'? == ??", named, "*Remedy: *"])
+
+
+def test_keep_going_saves_the_faults_of_each_failure(pytester: pytest.Pytester) -> None:
+    pytester.makeconftest(f"""
+        from sordini import pytest_plugin
+
+        def pytest_sessionstart(session):
+            faults = [{FAULTS!r}.replace("api =", "client = %r, api =" % c) for c in "ab"]
+            spec = session.config.stash[pytest_plugin._SPEC]
+            del spec["seed"]
+            spec.update(faults="".join(faults), shrink=True)
+    """)
+    source = """
+def test_it(sordini):
+    broker = sordini()
+    a, b = (api_versions(broker.bootstrap, client) for client in "ab")
+    assert b
+    assert a
+"""
+    result = run(pytester, source, "--sordini-seed=1", "--sordini-keep-going")
+    result.assert_outcomes(failed=1)
+    result.stdout.fnmatch_lines(["*has 2 distinct failures*", "Replay: *1.toml", "Replay: *2.toml"])
+    saved = sorted((pytester.path / "sordini-failures").glob("*.toml"))
+    assert [file.read_text().count('client = "a"') for file in saved] == [1, 0]
+
+
+def test_a_final_error_that_reaches_the_test_is_no_failure(pytester: pytest.Pytester) -> None:
+    source = """
+from confluent_kafka import KafkaException, Producer
+
+def test_it(sordini):
+    errors = []
+    producer = Producer({"bootstrap.servers": sordini("orders").bootstrap})
+    producer.produce("orders", "a", on_delivery=lambda error, _: errors.append(error))
+    producer.flush()
+    producer.close()
+    if errors[0]:
+        raise KafkaException(errors[0])
+"""
+    result = run(pytester, source, "--sordini-seed=33")
+    result.assert_outcomes(passed=1)
+    result.stdout.fnmatch_lines(["In 1 run, a request failed for good*"])
 
 
 @pytest.mark.parametrize("options", [(), ("--sordini-faults=faults.toml",)])
@@ -265,6 +316,7 @@ def test_options_are_never_ignored_silently(pytester: pytest.Pytester) -> None:
     for options, message in [
         ("--sordini-seeds=0", "at least 1"),
         ("--sordini-seed=-1", "negative"),
+        ("--sordini-keep-going", "needs --sordini-seeds"),
         ("--sordini-faults=missing.toml", "cannot read"),
         ("--sordini-faults=faults.toml --sordini-seed=1", "cannot be combined"),
     ]:

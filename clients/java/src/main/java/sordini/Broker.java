@@ -24,7 +24,7 @@ public final class Broker implements AutoCloseable {
     private final JsonObject created;
     private final Consumer<Broker> beforeClose;
     private final List<Restarts> restarts = new CopyOnWriteArrayList<>();
-    private final CompletableFuture<SordiniException> restartFailure = new CompletableFuture<>();
+    private volatile CompletableFuture<SordiniException> restartFailure = new CompletableFuture<>();
     private final AtomicBoolean isClosed = new AtomicBoolean();
 
     /**
@@ -42,7 +42,7 @@ public final class Broker implements AutoCloseable {
         this.beforeClose = beforeClose;
     }
 
-    /** Describes a broker that the caller closes. It gets no faults from a {@link SeededTest}. */
+    /** Describes a broker that the caller closes. A {@link SeededTest} finds it in a field. */
     public static BrokerBuilder builder() {
         return new BrokerBuilder(spec -> new Broker(spec, broker -> {}));
     }
@@ -200,7 +200,8 @@ public final class Broker implements AutoCloseable {
     public Restarts onRestart(String client, RestartCallback callback) {
         var applications = api.at("applications");
         var application = applications.follow(applications.post(Json.object("client", client)));
-        var registration = new Restarts(application, callback, restartFailure::complete);
+        var registration =
+                new Restarts(application, callback, error -> restartFailure.complete(error));
         restarts.add(registration);
         registration.watch();
         return registration;
@@ -247,6 +248,45 @@ public final class Broker implements AutoCloseable {
     @Override
     public String toString() {
         return "Broker at " + bootstrap();
+    }
+
+    /** Lends the broker to one test, and to the current run of an exploration unless it is null. */
+    Loan lend(JsonElement exploration) {
+        if (exploration != null) api.at("exploration").post(Json.object("id", exploration));
+        return new Loan(exploration != null);
+    }
+
+    /** One test's use of a broker that outlives it. */
+    final class Loan {
+        private final boolean isExplored;
+        private final List<Restarts> earlier = List.copyOf(restarts);
+
+        private Loan(boolean isExplored) {
+            this.isExplored = isExplored;
+        }
+
+        /** Ends the callbacks that the test has registered. */
+        void endRestarts() {
+            var own = restarts.stream().filter(each -> !earlier.contains(each)).toList();
+            own.forEach(Restarts::close);
+            restarts.removeAll(own);
+        }
+
+        /** Removes the run's faults, and throws a callback's failure, which is then forgotten. */
+        void end() {
+            if (isClosed()) return;
+            try {
+                endRestarts();
+                if (isExplored) api.at("exploration").delete();
+                throwRestartFailure();
+            } finally {
+                restartFailure = new CompletableFuture<>();
+            }
+        }
+    }
+
+    boolean isClosed() {
+        return isClosed.get();
     }
 
     void endRestarts() {

@@ -18,6 +18,11 @@ public final class Report {
         return json.get("clean").getAsBoolean();
     }
 
+    /** The application's likely mistakes, each with its {@code kind} and {@code remedy}. */
+    public List<Map<String, Object>> bugs() {
+        return entries("bugs");
+    }
+
     /** Records that were stored more than once. */
     public List<Map<String, Object>> storedTwice() {
         return entries("stored_twice");

@@ -56,11 +56,26 @@ final class SeededExtension implements TestTemplateInvocationContextProvider {
             if (count == 0) return Optional.empty();
             request = Json.object("seeds", count);
         }
+        if (flag(context, "keepGoing", test.keepGoing())) {
+            request = Json.with(request, "keep_going", true);
+        }
+        if (flag(context, "transientOnly", test.transientOnly())) {
+            request = Json.with(request, "transient_only", true);
+        }
         return Optional.of(test.shrink() ? request : Json.with(request, "shrink", false));
     }
 
     private static Optional<String> parameter(ExtensionContext context, String name) {
         return context.getConfigurationParameter("sordini." + name).filter(text -> !text.isBlank());
+    }
+
+    private static boolean flag(ExtensionContext context, String name, boolean annotated) {
+        var text = parameter(context, name).orElse(Boolean.toString(annotated)).strip();
+        if (!text.matches("true|false")) {
+            throw new ExtensionConfigurationException(
+                    "sordini." + name + " must be true or false, not " + text);
+        }
+        return text.equals("true");
     }
 
     private static long number(String name, String text) {

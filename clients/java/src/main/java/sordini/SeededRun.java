@@ -23,6 +23,7 @@ final class SeededRun implements TestTemplateInvocationContext, BeforeEachCallba
     private final JsonElement exploration;
     private final String progress;
     private Throwable failure;
+    private String testClass = "";
     private boolean hadBroker;
     private boolean hasFinished;
     private boolean wasSkipped;
@@ -35,6 +36,10 @@ final class SeededRun implements TestTemplateInvocationContext, BeforeEachCallba
     /** Why the run failed, or null. */
     Throwable failure() {
         return failure;
+    }
+
+    String testClass() {
+        return testClass;
     }
 
     boolean hadBroker() {
@@ -63,7 +68,11 @@ final class SeededRun implements TestTemplateInvocationContext, BeforeEachCallba
 
     @Override
     public void beforeEach(ExtensionContext context) {
-        BrokerExtension.brokers(context).explore(exploration);
+        testClass = context.getRequiredTestMethod().getDeclaringClass().getName();
+        var brokers = BrokerExtension.brokers(context);
+        brokers.explore(exploration);
+        SharedBrokers.markExplored();
+        BrokerExtension.shared(context).forEach(brokers::share);
     }
 
     @Override

@@ -17,6 +17,10 @@ import org.junit.jupiter.api.parallel.ExecutionMode;
  * one last invocation fails with the shrunk faults and the report. Each run has its own brokers and
  * its own {@code @BeforeEach} and {@code @AfterEach} calls.
  *
+ * <p>A test without {@link WithBroker} and without a broker parameter explores the brokers that it
+ * shares with other tests: the {@link Broker} fields of its class, and the {@code Broker} beans of
+ * its Spring context, such as that of {@link SharedBroker}.
+ *
  * <p>One of these system properties or JUnit configuration parameters overrides {@link #seeds}:
  * {@code sordini.seeds=N}, {@code sordini.seed=S} or {@code sordini.faults=FILE}.
  */
@@ -32,4 +36,22 @@ public @interface SeededTest {
 
     /** Whether the faults of a failing seed are shrunk. */
     boolean shrink() default true;
+
+    /**
+     * Whether all seeds run although some fail, and each distinct failure is listed. The property
+     * {@code sordini.keepGoing} overrides it.
+     */
+    boolean keepGoing() default false;
+
+    /**
+     * Whether only faults that clients retry are drawn, so that no delivery fails for good. The
+     * property {@code sordini.transientOnly} overrides it.
+     */
+    boolean transientOnly() default false;
+
+    /**
+     * Whether a run that passed leaves its Spring context to the next. That is faster, but the test
+     * must cope with the records and the state of earlier runs.
+     */
+    boolean reuseContext() default false;
 }

@@ -2,6 +2,7 @@ package sordini;
 
 import com.google.gson.JsonElement;
 import com.google.gson.JsonObject;
+import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
@@ -10,14 +11,16 @@ import java.util.concurrent.CopyOnWriteArrayList;
 /** The brokers of one test, or of one run of a seeded test. */
 final class TestBrokers {
     private final List<Broker> brokers = new CopyOnWriteArrayList<>();
+    /** Those of them that outlive the test. */
+    private final Map<Broker, Broker.Loan> loans = new ConcurrentHashMap<>();
     private volatile JsonElement exploration;
     private final Map<Broker, History> closedEarly = new ConcurrentHashMap<>();
     private volatile boolean isOver;
     private Broker injected;
 
-    private record History(String report, String timeline) {
+    private record History(Report report, String timeline) {
         History(Broker broker) {
-            this(broker.report().text().stripTrailing(), broker.timeline());
+            this(broker.report(), broker.timeline());
         }
     }
 
@@ -38,6 +41,13 @@ final class TestBrokers {
         return broker;
     }
 
+    /** Adds a broker that outlives the test. Under exploration, it gets the run's faults. */
+    void share(Broker broker) {
+        if (brokers.contains(broker)) return;
+        loans.put(broker, broker.lend(exploration));
+        brokers.add(broker);
+    }
+
     /** A test that closes a broker itself may still fail, and then needs its report. */
     private void keepHistory(Broker broker) {
         if (isOver) return;
@@ -54,28 +64,45 @@ final class TestBrokers {
         return injected;
     }
 
+    /** Whether the test has started a broker for itself. */
+    boolean hasOwn() {
+        return brokers.size() > loans.size();
+    }
+
     boolean isEmpty() {
         return brokers.isEmpty();
     }
 
     void endRestarts() {
-        brokers.forEach(Broker::endRestarts);
+        for (var broker : brokers) {
+            if (loans.containsKey(broker)) loans.get(broker).endRestarts();
+            else broker.endRestarts();
+        }
     }
 
     boolean hasFailedRestart() {
         return brokers.stream().anyMatch(Broker::hasFailedRestart);
     }
 
-    /** Prints all reports in one piece, so that parallel tests do not interleave them. */
-    void printReports(Artifacts artifacts) {
+    /**
+     * Prints all reports in one piece, so that parallel tests do not interleave them. Returns the
+     * bugs that they name, one on each line.
+     */
+    String printReports(Artifacts artifacts) {
         var text = new StringBuilder();
+        var bugs = new LinkedHashMap<Object, String>();
         for (int index = 0; index < brokers.size(); index++) {
             var broker = brokers.get(index);
             var suffix = index == 0 ? "" : "-" + (index + 1);
             text.append("Sordini's report for ").append(artifacts.test()).append(suffix);
             try {
                 var history = closedEarly.computeIfAbsent(broker, History::new);
-                text.append(":\n").append(history.report()).append("\nTimeline: ");
+                for (var bug : history.report().bugs()) {
+                    bugs.putIfAbsent(bug.get("kind"), "Likely bug (%s): %s. Remedy: %s"
+                            .formatted(bug.get("kind"), bug.get("text"), bug.get("remedy")));
+                }
+                text.append(":\n").append(history.report().text().stripTrailing());
+                text.append("\nTimeline: ");
                 text.append(artifacts.save(suffix + ".html", history.timeline()));
             } catch (SordiniException error) {
                 text.append(" is not available: ").append(error.getMessage());
@@ -83,15 +110,17 @@ final class TestBrokers {
             text.append('\n');
         }
         System.err.print(text);
+        return String.join("\n", bugs.values());
     }
 
-    /** Deletes all brokers, and throws the first failure, such as that of a restart callback. */
+    /** Deletes or returns all brokers, and throws the first failure, such as a callback's. */
     void close() {
         isOver = true;
         RuntimeException first = null;
         for (var broker : brokers) {
             try {
-                broker.close();
+                if (loans.containsKey(broker)) loans.get(broker).end();
+                else broker.close();
             } catch (RuntimeException error) {
                 if (first == null) first = error;
                 else first.addSuppressed(error);

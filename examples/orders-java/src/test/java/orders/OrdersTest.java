@@ -11,7 +11,7 @@ import sordini.SeededTest;
 import sordini.WithBroker;
 
 /** One test of the order service. It names no fault; {@code -Dsordini.seeds=50} adds them. */
-@WithBroker(topics = {"orders:3:3", "invoices:3:3"}, nodes = 3)
+@WithBroker(topics = {"orders:3:3", "invoices:3:3", "unconfirmed:1:3"}, nodes = 3)
 class OrdersTest {
     @SeededTest
     void eachOrderIsBilledOnce(Broker broker) throws InterruptedException {
@@ -34,5 +34,8 @@ class OrdersTest {
         assertEquals(List.of(), unbilled.toList(), "confirmed, but never billed");
         var repeated = invoices.stream().filter(order -> frequency(invoices, order) > 1);
         assertEquals(List.of(), repeated.distinct().toList(), "billed twice");
+        if (System.getProperty("orders.bug", "").isEmpty()) {
+            assertEquals(List.of(), broker.report().bugs(), "the report names a bug");
+        }
     }
 }
