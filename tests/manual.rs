@@ -119,3 +119,15 @@ fn every_guarantee_names_checks_and_tests_that_exist() {
         assert!(defined || root().join(name).exists(), "{name} is no check, test or file");
     }
 }
+
+#[test]
+fn the_readme_shows_the_python_example_that_is_run() {
+    let example = |page: &str| {
+        let text = crate::tidy::read(page);
+        text.split("```python\n")
+            .nth(1)
+            .and_then(|rest| rest.split("```").next())
+            .map(str::to_owned)
+    };
+    assert_eq!(example("README.md"), example("docs/test-python.md"));
+}

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs the third-party clients of the interop tests, pinned, in target/clients or the directory
-# named. kcat, Node, Java, Maven and Chromium come from apt if they are missing, which needs root.
+# named. Missing programs, such as Java, Go and Chromium, come from apt, which needs root.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 dir=${1:-$here/../../target/clients}
@@ -18,6 +18,8 @@ from_system npm npm
 from_system chromium chromium
 from_system javac default-jdk-headless
 from_system mvn maven
+from_system go golang-go
+from_system curl curl
 "$here/venv.sh" "$dir/venv" "$here/requirements.txt"
 if ! cmp -s "$here/package.json" "$dir/node/installed.json"; then
     echo "installing Node clients into $dir/node" >&2
