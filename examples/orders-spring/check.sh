@@ -19,10 +19,17 @@ match = { api = "Produce", topic = "invoices" }
 do = { error = "UNKNOWN_SERVER_ERROR" }
 total = 1
 END
+cat > target/timeout.toml << 'END'
+[[fault]]
+match = { api = "EndTxn" }
+do = { action = { do = "age", by = "2m" } }
+total = 1
+END
 for profile in '!boot3' boot3; do
     maven "-P$profile" "-Dsordini.seeds=${SEEDS:-20}" || fail "$profile: the example fails"
     shows "Tests run: ${SEEDS:-20}, Failures: 0, Errors: 0" "$profile: not every seed ran"
     maven "-P$profile" -Dsordini.faults=target/final.toml || fail "$profile: an invoice is lost"
+    maven "-P$profile" -Dsordini.faults=target/timeout.toml || fail "$profile: an order is lost"
     ! maven "-P$profile" -Dsordini.faults=target/final.toml \
         -Dspring.profiles.active=no-transactions || fail "$profile: the bug is not found"
     shows "Likely bug: offsets committed past unprocessed records" "$profile: it is not named"
