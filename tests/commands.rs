@@ -1,5 +1,7 @@
 //! The commands as people use them, against a broker in a process of its own.
 
+mod failover;
+
 use crate::broker::Broker;
 use crate::ports::reserve;
 use crate::process::until;

@@ -78,7 +78,11 @@ pub struct Connection {
     address: Address,
     /// The broker's lowest and highest version of each API, by API key.
     versions: BTreeMap<i16, (i16, i16)>,
+    /// The finalized level of `transaction.version`.
+    transaction_version: i16,
     correlation: i32,
+    /// Whether a read has failed. Its response may still come, and be taken for the next.
+    is_broken: bool,
     /// The current read timeout.
     read_timeout: Duration,
 }
@@ -119,7 +123,9 @@ impl Connection {
             link,
             address: address.clone(),
             versions: BTreeMap::new(),
+            transaction_version: 0,
             correlation: 0,
+            is_broken: false,
             read_timeout: RESPONSE_TIMEOUT,
         };
         connection.set_read_timeout(wait.min(RESPONSE_TIMEOUT))?;
@@ -135,6 +141,9 @@ impl Connection {
         })?;
         connection.versions =
             response.api_keys.iter().map(|v| (v.api_key, (v.min_version, v.max_version))).collect();
+        let feature =
+            response.finalized_features.iter().find(|f| &*f.name == "transaction.version");
+        connection.transaction_version = feature.map_or(0, |feature| feature.max_version_level);
         connection.set_read_timeout(RESPONSE_TIMEOUT)?;
         Ok(connection)
     }
@@ -161,6 +170,10 @@ impl Connection {
     /// The broker's address.
     pub fn address(&self) -> &Address {
         &self.address
+    }
+
+    pub(crate) fn transaction_version(&self) -> i16 {
+        self.transaction_version
     }
 
     /// The highest version of a request that both sides support, capped at `newest`.
@@ -226,7 +239,12 @@ impl Connection {
     }
 
     fn response<R: Request>(&mut self, handle: RequestHandle) -> Result<Reader> {
-        let frame = read_frame(&mut self.link).map_err(|error| {
+        let frame = match self.is_broken {
+            true => Err(io::Error::other("an earlier request on the connection has failed")),
+            false => read_frame(&mut self.link),
+        };
+        self.is_broken = frame.is_err();
+        let frame = frame.map_err(|error| {
             let what = format!("no response to {} from {}", R::NAME, self.address);
             lost(error, self.read_timeout).context(what)
         })?;

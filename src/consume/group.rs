@@ -5,15 +5,15 @@
 //! they ended as it began.
 
 use super::writer::Writer;
-use super::{ConsumeArgs, Printer};
+use super::{ConsumeArgs, Printer, ends, resolve};
 use crate::interrupt;
 use crate::output::{OutputError, story};
 use anyhow::{Result, ensure};
 use sordini_client::consumer::{GroupMember, MemberState};
 use sordini_client::group_offsets::committed;
 use sordini_client::is_disconnected;
-use sordini_client::offsets::{self, OffsetRange, Start};
-use sordini_client::{BrokerError, Cluster, Topic, TopicPartition};
+use sordini_client::offsets::{OffsetRange, Start};
+use sordini_client::{BrokerError, Cluster, RETRY_BACKOFF, TopicPartition};
 use sordini_wire::error::ErrorCode;
 use sordini_wire::primitive::Str;
 use std::collections::BTreeMap;
@@ -33,6 +33,8 @@ const WAITING_MAX: u64 = 1 << 20;
 const SETTLE_MAX: Duration = Duration::from_secs(10);
 /// The same after Ctrl-C.
 const LEAVE_MAX: Duration = Duration::from_secs(1);
+/// How long the last commit waits for a new coordinator after Ctrl-C or an error.
+const FAILOVER_MAX: Duration = Duration::from_secs(3);
 
 /// What Ctrl-C is answered with.
 const LEAVING: &str = "leaving the group; press Ctrl-C again to exit now, which delays the rebalance until the \
@@ -56,7 +58,7 @@ pub fn check(args: &ConsumeArgs) -> Result<()> {
 pub fn run(args: &ConsumeArgs, name: &str, mut cluster: Cluster, printer: Printer) -> Result<()> {
     let ends = match args.follow {
         true => None,
-        false => Some(ends(&mut cluster, &printer.topics)?),
+        false => Some(ends(&mut cluster, &printer.topics, args.broker.timeout())?),
     };
     interrupt::heed(LEAVING);
     let (now, timeout) = (Instant::now(), args.broker.timeout());
@@ -77,20 +79,12 @@ pub fn run(args: &ConsumeArgs, name: &str, mut cluster: Cluster, printer: Printe
         away: None,
     };
     let done = share.read_all().and_then(|()| share.drain());
-    let left = share.leave();
+    let is_hurried = done.is_err() || interrupt::came().is_some();
+    let left = share.leave(if is_hurried { timeout.min(FAILOVER_MAX) } else { timeout });
     if done.is_ok() && interrupt::came().is_none() {
         share.writer.finish()?;
     }
     done.and(left)
-}
-
-fn ends(cluster: &mut Cluster, topics: &[Topic]) -> Result<BTreeMap<TopicPartition, i64>> {
-    let mut all = BTreeMap::new();
-    for topic in topics {
-        let ends = offsets::list(cluster, topic, &topic.select_partitions(&[])?, offsets::LATEST)?;
-        all.extend(ends.into_iter().map(|(index, end)| ((topic.name.clone(), index), end.offset)));
-    }
-    Ok(all)
 }
 
 /// A member and what it reads.
@@ -127,18 +121,19 @@ impl Share {
             match self.step(has_room) {
                 Ok(true) => self.away = None,
                 Ok(false) => break,
-                Err(error) if error.is::<OutputError>() => return Err(error),
-                Err(error) if is_disconnected(&error) => {
-                    let since = *self.away.get_or_insert_with(Instant::now);
-                    if since.elapsed() > self.timeout {
-                        return Err(error);
-                    }
-                    self.printer.consumer.reconnect(&mut self.cluster, error)?;
-                }
-                Err(error) => return Err(error),
+                Err(error) => self.recover(error)?,
             }
         }
         Ok(())
+    }
+
+    /// Reconnects after a disconnect, until brokers have been away for the timeout.
+    fn recover(&mut self, error: anyhow::Error) -> Result<()> {
+        let since = *self.away.get_or_insert_with(Instant::now);
+        if error.is::<OutputError>() || !is_disconnected(&error) || since.elapsed() > self.timeout {
+            return Err(error);
+        }
+        self.printer.consumer.reconnect(&mut self.cluster, error)
     }
 
     /// Joins if need be, reads a little, and stays a member. False if everything is read.
@@ -192,7 +187,9 @@ impl Share {
             );
             *topic = current;
             let Some(indexes) = assigned.get(&topic.name) else { continue };
-            for (index, range) in offsets::resolve(&mut self.cluster, topic, indexes, self.from)? {
+            for (index, range) in
+                resolve(&mut self.cluster, topic, indexes, self.from, self.timeout)?
+            {
                 let (partition, OffsetRange { first, end, start }) =
                     ((topic.name.clone(), index), range);
                 let known = all.get(&partition).map(|committed| committed.offset);
@@ -258,7 +255,10 @@ impl Share {
     /// Waits for a slow reader, as a member as long as the others let it.
     fn drain(&mut self) -> Result<()> {
         while interrupt::came().is_none() && self.is_in && !self.writer.wait(0, BEAT_EVERY)? {
-            self.keep()?;
+            match self.keep() {
+                Ok(()) => self.away = None,
+                Err(error) => self.recover(error)?,
+            }
         }
         if interrupt::came().is_some() {
             self.writer.wait(0, LEAVE_MAX)?;
@@ -266,10 +266,20 @@ impl Share {
         Ok(())
     }
 
-    fn leave(&mut self) -> Result<()> {
-        let committed = if self.is_in { self.commit().map(drop) } else { Ok(()) };
-        let left = self.member.leave(&mut self.cluster);
-        committed.and(left)
+    /// Commits and leaves. Without this commit, the next run would print records again.
+    fn leave(&mut self, wait: Duration) -> Result<()> {
+        let deadline = Instant::now() + wait;
+        loop {
+            let committed = if self.is_in { self.commit().map(drop) } else { Ok(()) };
+            let is_over = Instant::now() >= deadline;
+            if is_over || !committed.as_ref().is_err_and(is_disconnected) {
+                let left = deadline.saturating_duration_since(Instant::now());
+                let member = &mut self.member;
+                return committed.and(self.cluster.with_retries(left, |c| member.leave(c)));
+            }
+            sleep(RETRY_BACKOFF);
+            let _ = self.cluster.reconnect(); // the next attempt reports a failure
+        }
     }
 }
 

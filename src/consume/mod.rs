@@ -15,9 +15,11 @@ use clap::Args;
 use format::Format;
 use sordini_client::consumer::Isolation;
 use sordini_client::offsets::{self, OffsetRange};
-use sordini_client::{Cluster, Consumer, ConsumerConfig, Start, Topic};
+use sordini_client::{Cluster, Consumer, ConsumerConfig, Start, Topic, TopicPartition};
+use std::collections::BTreeMap;
 use std::io::{self, IsTerminal, Write};
 use std::ops::ControlFlow;
+use std::time::Duration;
 use writer::Text;
 
 /// `sordini consume`
@@ -172,7 +174,7 @@ fn assign(
 ) -> Result<u64> {
     let indexes = topic.select_partitions(&args.partition)?;
     let mut total = 0;
-    for (index, range) in offsets::resolve(cluster, topic, &indexes, args.start())? {
+    for (index, range) in resolve(cluster, topic, &indexes, args.start(), args.broker.timeout())? {
         let OffsetRange { first, end, start } = range;
         ensure!(
             (first..=end).contains(&start),
@@ -183,6 +185,35 @@ fn assign(
         total += (end - start) as u64;
     }
     Ok(total)
+}
+
+/// Looks up offsets, and follows leaders that die or move meanwhile.
+fn resolve(
+    cluster: &mut Cluster,
+    topic: &Topic,
+    indexes: &[i32],
+    start: Start,
+    timeout: Duration,
+) -> Result<BTreeMap<i32, OffsetRange>> {
+    let mut known = Some(topic.clone());
+    cluster.with_retries(timeout, |cluster| {
+        let topic = known.take().map_or_else(|| cluster.topic(&topic.name, false, timeout), Ok)?;
+        offsets::resolve(cluster, &topic, indexes, start)
+    })
+}
+
+/// The end offset of every partition.
+fn ends(
+    cluster: &mut Cluster,
+    topics: &[Topic],
+    timeout: Duration,
+) -> Result<BTreeMap<TopicPartition, i64>> {
+    let mut all = BTreeMap::new();
+    for topic in topics {
+        let ranges = resolve(cluster, topic, &topic.select_partitions(&[])?, Start::End, timeout)?;
+        all.extend(ranges.into_iter().map(|(index, at)| ((topic.name.clone(), index), at.end)));
+    }
+    Ok(all)
 }
 
 impl Printer {

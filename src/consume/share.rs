@@ -1,7 +1,8 @@
 //! `sordini consume --share`: prints records as a member of a share group.
 //!
 //! A record is accepted only after it was written out. While a slow reader holds up the output, the
-//! locks of the remaining records are renewed.
+//! locks of the remaining records are renewed. A record that comes again because its acceptance
+//! failed is accepted without being printed twice.
 
 use super::writer::{Text, Writer};
 use super::{ConsumeArgs, format};
@@ -11,9 +12,9 @@ use anyhow::{Result, ensure};
 use sordini_client::share::{AcquireMode, CommitResult, Outcome};
 use sordini_client::{
     Acknowledgement, Cluster, ConsumerRecord, ShareConsumer, ShareConsumerConfig, ShareRecord, Str,
-    TopicPartition, offsets, share_offsets,
+    TopicPartition, share_offsets,
 };
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, IsTerminal};
 use std::time::{Duration, Instant};
 
@@ -26,6 +27,8 @@ const CHECK_EVERY: Duration = Duration::from_secs(1);
 const UNPOSITIONED_WAIT: Duration = Duration::from_secs(5);
 /// How long a slow reader is waited for after Ctrl-C.
 const LEAVE_MAX: Duration = Duration::from_secs(1);
+/// How many printed records with a failed acceptance are remembered.
+const UNACCEPTED_MAX: usize = 100_000;
 /// The writer's marks count records of a poll, not offsets of a partition.
 const POLLED: (usize, i32) = (0, 0);
 
@@ -58,14 +61,10 @@ fn check(args: &ConsumeArgs, name: &str) -> Result<()> {
 pub fn run(args: &ConsumeArgs, name: &str) -> Result<()> {
     check(args, name)?;
     let mut cluster = args.broker.connect()?;
-    let mut ends = BTreeMap::new();
-    for topic in &args.topics {
-        let topic = cluster.topic(topic, false, args.broker.timeout())?;
-        let all = topic.select_partitions(&[])?;
-        for (index, end) in offsets::list(&mut cluster, &topic, &all, offsets::LATEST)? {
-            ends.insert((topic.name.clone(), index), end.offset);
-        }
-    }
+    let timeout = args.broker.timeout();
+    let topics = args.topics.iter().map(|topic| cluster.topic(topic, false, timeout));
+    let topics: Vec<_> = topics.collect::<Result<_>>()?;
+    let ends = super::ends(&mut cluster, &topics, timeout)?;
     let mut config = ShareConsumerConfig::default();
     if args.count.is_some() {
         // A record that is acquired and not printed would use up a delivery attempt.
@@ -74,8 +73,8 @@ pub fn run(args: &ConsumeArgs, name: &str) -> Result<()> {
     let consumer = ShareConsumer::join(args.broker.connect()?, name, &args.topics, config)?;
     interrupt::heed(LEAVING);
     let writer = Writer::new(io::stdout());
-    let mut member =
-        Member { args, name: name.into(), cluster, consumer, writer, ends, printed: 0 };
+    let (name, unaccepted) = (name.into(), BTreeSet::new());
+    let mut member = Member { args, name, cluster, consumer, writer, ends, printed: 0, unaccepted };
     let done = member.read_all();
     let Member { consumer, writer, printed, ends, .. } = member;
     let closed = consumer.close();
@@ -102,6 +101,15 @@ struct Member<'a> {
     /// The end offsets when the command began.
     ends: BTreeMap<TopicPartition, i64>,
     printed: u64,
+    /// Records that were printed, but may be delivered again.
+    unaccepted: BTreeSet<Identity>,
+}
+
+/// Timestamp, topic, partition and offset. The timestamp tells a recreated topic's records apart.
+type Identity = (i64, Str, i32, i64);
+
+fn identity(record: &ShareRecord) -> Identity {
+    (record.timestamp, record.topic.clone(), record.partition, record.offset)
 }
 
 impl Member<'_> {
@@ -112,11 +120,15 @@ impl Member<'_> {
             let left = limit.map_or(poll_max, |limit| limit - self.printed);
             self.consumer.config.max_records = left.min(poll_max) as i32;
             let records = self.consumer.poll()?;
-            self.print(&records)?;
-            if !records.is_empty() || self.consumer.assignment().is_empty() {
+            let is_idle = records.is_empty();
+            let (again, new): (Vec<_>, Vec<_>) =
+                records.into_iter().partition(|record| self.unaccepted.remove(&identity(record)));
+            self.accept(&again);
+            self.print(&new)?;
+            if !is_idle || self.consumer.assignment().is_empty() {
                 idle_since = Instant::now();
             }
-            if !self.args.follow && (records.is_empty() || checked.elapsed() >= CHECK_EVERY) {
+            if !self.args.follow && (is_idle || checked.elapsed() >= CHECK_EVERY) {
                 checked = Instant::now();
                 if self.is_at_end(idle_since.elapsed())? {
                     break;
@@ -167,9 +179,7 @@ impl Member<'_> {
             let is_interrupted = interrupt::came().is_some();
             let waited = self.writer.wait(0, if is_interrupted { LEAVE_MAX } else { ACCEPT_EVERY });
             let written = self.writer.written().get(&POLLED).map_or(accepted, |n| *n as usize);
-            for result in self.commit(&records[accepted..written], Acknowledgement::Accept) {
-                warn(&result, "may be delivered again");
-            }
+            self.accept(&records[accepted..written]);
             self.printed += (written - accepted) as u64;
             accepted = written;
             waited?;
@@ -185,6 +195,19 @@ impl Member<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Accepts printed records, and remembers those for which that may have failed.
+    fn accept(&mut self, records: &[ShareRecord]) {
+        for result in self.commit(records, Acknowledgement::Accept) {
+            warn(&result, "may be delivered again");
+            let at = (&result.topic, result.partition);
+            let failed = records.iter().filter(|record| (&record.topic, record.partition) == at);
+            self.unaccepted.extend(failed.map(identity));
+        }
+        while self.unaccepted.len() > UNACCEPTED_MAX {
+            self.unaccepted.pop_first();
+        }
     }
 
     /// Returns the results that are not known to have succeeded.

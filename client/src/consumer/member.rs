@@ -193,7 +193,7 @@ impl GroupMember {
             return Ok(());
         }
         let request = self.leave_request();
-        self.id = Str::EMPTY;
+        let id = std::mem::take(&mut self.id);
         let ask = |cluster: &mut Cluster, node| cluster.broker(node)?.call(&request);
         // An unknown member has already left.
         let first = |response: &LeaveGroupResponse| {
@@ -201,8 +201,9 @@ impl GroupMember {
             let mut codes = std::iter::once(response.error_code).chain(codes);
             codes.find(|code| ![0, ErrorCode::UNKNOWN_MEMBER_ID.0].contains(code)).unwrap_or(0)
         };
-        let code = first(&self.call_coordinator(cluster, ask, first)?);
-        check_code(code, None, || format!("leave the group {}", self.group))
+        // After a disconnect, the call can be repeated.
+        let response = self.call_coordinator(cluster, ask, first).inspect_err(|_| self.id = id)?;
+        check_code(first(&response), None, || format!("leave the group {}", self.group))
     }
 
     /// Sends a request that blocks until the rebalance completes. `None` after cancellation or the

@@ -422,8 +422,9 @@ impl Consumer {
                 let log_end =
                     if is_committed { data.last_stable_offset } else { data.high_watermark };
                 cursor.log_end = Some(log_end);
-                if is_committed {
-                    // An open transaction may stay undecided for a long time.
+                // An open transaction may stay undecided for a long time. But a new leader's last
+                // stable offset means nothing until its high watermark has caught up.
+                if is_committed && cursor.end.is_some_and(|end| end <= data.high_watermark) {
                     cursor.end = cursor.end.map(|end| end.min(log_end));
                 }
                 let limit = self.config.decompressed_max_bytes;
@@ -571,6 +572,18 @@ mod tests {
                 assert_eq!(consumer.position(&("orders".into(), 0)), Some(position));
             }
             assert_eq!((seen, consumer.is_finished()), (vec![1, 2, 3, 4], true));
+        }
+    }
+
+    #[test]
+    fn only_an_open_transaction_ends_a_committed_read_early() {
+        for (high_watermark, is_finished) in [(40, false), (100, true)] {
+            let mut consumer = consumer(40, Some(100));
+            consumer.config.isolation = Isolation::ReadCommitted;
+            let data =
+                PartitionData { high_watermark, last_stable_offset: 40, ..Default::default() };
+            let _ = consumer.deliver(response(data), &mut vec![], &mut |_| unreachable!()).unwrap();
+            assert_eq!(consumer.is_finished(), is_finished);
         }
     }
 

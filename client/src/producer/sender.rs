@@ -9,6 +9,7 @@
 
 use super::batch::{OpenBatch, PendingBatch};
 use super::limits::TopicLimits;
+use super::transaction::PRODUCE_V1;
 use super::{ProducerConfig, produce_request};
 use crate::connection::RequestHandle;
 use crate::{BrokerError, Cluster, RETRY_BACKOFF, Topic, check_code, error_code, is_disconnected};
@@ -17,7 +18,7 @@ use sordini_wire::error::ErrorCode;
 use sordini_wire::message::init_producer_id::InitProducerIdRequest;
 use sordini_wire::message::produce::{PartitionProduceResponse, ProduceRequest};
 use std::borrow::BorrowMut;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::str::FromStr;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -96,6 +97,8 @@ pub struct Sender<C> {
     pub idempotence_denied: Option<anyhow::Error>,
     /// The next sequence number of each partition.
     sequences: BTreeMap<i32, i32>,
+    /// The partitions that were added to the transaction explicitly.
+    added: BTreeSet<i32>,
     in_flight: VecDeque<(i32, RequestHandle, PendingBatch)>,
     /// Fetched on first use.
     limits: Option<TopicLimits>,
@@ -128,6 +131,7 @@ impl<C: BorrowMut<Cluster>> Sender<C> {
             identity,
             idempotence_denied,
             sequences: BTreeMap::new(),
+            added: BTreeSet::new(),
             in_flight: VecDeque::new(),
             limits: None,
             accepted_bytes: 0,
@@ -169,6 +173,7 @@ impl<C: BorrowMut<Cluster>> Sender<C> {
         if let Some(error) = limits.violation(&self.topic.name, has_key, batch.batch.len()) {
             return Err(self.fail(&batch, error.into()));
         }
+        self.join_transaction(&batch)?;
         self.send_with_retries(&batch, false)?;
         self.accepted_bytes = self.accepted_bytes.max(bytes);
         Ok(())
@@ -178,6 +183,7 @@ impl<C: BorrowMut<Cluster>> Sender<C> {
     /// split, and resent only if that cannot duplicate it.
     pub fn send_atomic(&mut self, partition: i32, batch: OpenBatch) -> Result<i64> {
         let batch = self.close(partition, batch);
+        self.join_transaction(&batch)?;
         let deadline = Instant::now() + self.config.timeout;
         let mut result = self.store(&batch);
         while let Err(error) = &result
@@ -193,6 +199,7 @@ impl<C: BorrowMut<Cluster>> Sender<C> {
     /// Sends a batch, first waiting for older ones if too many are in flight.
     pub fn send(&mut self, partition: i32, batch: OpenBatch) -> Result<()> {
         let batch = self.close(partition, batch);
+        self.join_transaction(&batch)?;
         while self.in_flight.len() >= IN_FLIGHT_MAX {
             self.complete_oldest()?;
         }
@@ -202,6 +209,20 @@ impl<C: BorrowMut<Cluster>> Sender<C> {
             Err(error) if is_transient(&error) => self.resend(Vec::new(), Some(batch), true),
             Err(error) => Err(self.fail(&batch, error)),
         }
+    }
+
+    /// Adds a batch's partition to the transaction, if the cluster does not do that itself.
+    fn join_transaction(&mut self, batch: &PendingBatch) -> Result<()> {
+        let is_needed = self.config.transaction.as_ref().filter(|transaction| transaction.is_v1);
+        let Some(transaction) = is_needed.cloned() else { return Ok(()) };
+        if !self.added.insert(batch.partition) {
+            return Ok(());
+        }
+        self.flush()?;
+        let add =
+            |cluster: &mut Cluster| transaction.add(cluster, &self.topic.name, batch.partition);
+        let added = self.cluster.borrow_mut().with_retries(self.config.timeout, add);
+        added.map_err(|error| self.fail(batch, error))
     }
 
     /// Encodes a batch and assigns its sequence numbers.
@@ -240,7 +261,11 @@ impl<C: BorrowMut<Cluster>> Sender<C> {
             ..produce_request(&self.topic, pending.partition, batch, config.acks)
         };
         let link = self.cluster.borrow_mut().broker(leader)?;
-        let newest = if self.topic.id.is_zero() { PRODUCE_BY_NAME } else { i16::MAX };
+        let newest = match &config.transaction {
+            Some(transaction) if transaction.is_v1 => PRODUCE_V1,
+            _ if self.topic.id.is_zero() => PRODUCE_BY_NAME,
+            _ => i16::MAX,
+        };
         let version = link.version::<ProduceRequest>(newest)?;
         let handle = link.send(&request, version)?;
         match self.config.acks {
