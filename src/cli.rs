@@ -307,8 +307,9 @@ Examples:
   sordini watch --broker broker1.example:9092              until Ctrl-C, during a rolling restart
   sordini watch --seconds 600 --partitions 12 --replicas 3
   sordini watch --seconds 10 --rate 3000 && echo ok
+  sordini watch --check all --html watch.html              transactions, offsets and a timeline
 
-Works with any Kafka-compatible cluster. The topic watch-... is deleted unless the check fails.";
+Works with any Kafka-compatible cluster. The topics watch-... are deleted unless the check fails.";
 
 const DUMP_EXAMPLES: &str = "\
 Examples:

@@ -1,5 +1,7 @@
 //! `sordini watch`: it finds what a cluster has lost or doubled, and says so only then.
 
+mod checks;
+
 use crate::process::until;
 use crate::shell::{sordini, text};
 use crate::tester::Tester;

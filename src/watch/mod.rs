@@ -1,35 +1,30 @@
-//! `sordini watch`: whether a running cluster keeps what it acknowledges.
+//! `sordini watch`: whether a running cluster keeps what it acknowledges, and when it is available.
 //!
-//! It writes numbered records to a topic of its own and reads them while they are written, and all
-//! of them once more in the end: what a cluster loses when a leader changes, readers may have seen
-//! before.
+//! Each check has its own threads and connections, so that an outage of one does not stall the
+//! others. The verdicts are pure functions of what the threads have noted.
 
 mod judge;
+mod meter;
+mod offsets;
+mod page;
+mod ranges;
+mod reader;
+mod report;
+mod run;
+mod transactions;
+mod workload;
 mod writer;
 
 use crate::bench::stage::Stage;
 use crate::cli::BrokerArg;
 use crate::interrupt;
-use crate::output::{count, print};
-use anyhow::{Result, bail, ensure};
-use clap::Args;
-use judge::{Seen, Verdict, Written};
-use sordini_client::is_disconnected;
-use sordini_client::offsets::{EARLIEST, list};
-use sordini_client::{BrokerError, Cluster, Consumer, ConsumerConfig, Topic};
-use sordini_wire::error::ErrorCode;
-use std::ops::ControlFlow;
-use std::sync::atomic::Ordering;
-use std::thread::sleep;
-use std::time::{Duration, Instant};
-use writer::Account;
-
-/// How often people are told that all is well.
-const WORD_EVERY: Duration = Duration::from_secs(10);
-/// How long the last records may take to be shown to readers.
-const LAST_WAIT: Duration = Duration::from_secs(10);
-/// Pause where nothing new has come, or where a broker is away.
-const PAUSE: Duration = Duration::from_millis(50);
+use crate::output::{count, print, story};
+use anyhow::{Context, Result, bail, ensure};
+use clap::{Args, ValueEnum};
+use run::LANES_MAX;
+use std::fs;
+use std::path::PathBuf;
+use std::time::Duration;
 
 /// `sordini watch`
 #[derive(Args, Debug)]
@@ -46,8 +41,43 @@ pub struct WatchArgs {
     /// Approximate records per second
     #[arg(long, value_name = "PER_SECOND", default_value_t = 300)]
     rate: u32,
+    /// What to verify besides records, separated by commas
+    #[arg(long, value_name = "CHECK", value_delimiter = ',')]
+    check: Vec<Check>,
+    /// Count an operation as unavailable if it has not succeeded within this time
+    #[arg(long, value_name = "SECONDS", default_value = "0.5", value_parser = seconds)]
+    stall: Duration,
+    /// Fail if an operation is unavailable for longer than this
+    #[arg(long, value_name = "SECONDS", value_parser = seconds)]
+    max_unavailable: Option<Duration>,
+    /// Write a timeline page to this file
+    #[arg(long, value_name = "FILE")]
+    html: Option<PathBuf>,
     #[command(flatten)]
     broker: BrokerArg,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum Check {
+    /// Transactions are atomic, committed ones stay, and aborted ones are hidden
+    Transactions,
+    /// A committed offset is neither lost nor rolled back
+    Offsets,
+    /// Print a summary of the availability windows
+    Availability,
+    /// All of these
+    All,
+}
+
+impl WatchArgs {
+    fn checks(&self, check: Check) -> bool {
+        self.check.contains(&check) || self.check.contains(&Check::All)
+    }
+}
+
+fn seconds(text: &str) -> Result<Duration> {
+    let seconds = text.parse().ok().and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
+    seconds.filter(|seconds| !seconds.is_zero()).context("expected a number of seconds above 0")
 }
 
 /// The cluster does not keep what it acknowledges.
@@ -59,196 +89,57 @@ pub struct Broken(String);
 pub fn run(args: &WatchArgs) -> Result<()> {
     ensure!(args.partitions > 0 && args.rate > 0, "--partitions and --rate must be at least 1");
     ensure!(args.seconds.is_none_or(|seconds| seconds > 0.0), "expected --seconds above 0");
+    let write_page = |text: &str| match &args.html {
+        Some(path) => {
+            fs::write(path, text).with_context(|| format!("cannot write {}", path.display()))
+        }
+        None => Ok(()),
+    };
+    // A bad path must not cost a whole run.
+    write_page("")?;
     interrupt::heed("verifying all records; press Ctrl-C again to exit now");
-    let stage = Stage::set(
-        &args.broker,
-        "watch",
-        1,
-        (args.partitions as i32, args.replicas.unwrap_or(-1)),
-        &[],
-    )?;
-    let topic = &stage.topics[0];
-    let (name, entry) = (&topic.name, &stage.broker);
-    eprintln!("watching {} of {name} at {entry}", count(args.partitions.into(), "partition"));
-    let account = Account::default();
-    let records = u64::from(args.rate.div_ceil(args.partitions * writer::ROUNDS));
-    let mut reader = Reader::new(args, topic)?;
-    let followed = std::thread::scope(|scope| {
-        scope.spawn(|| writer::write(&args.broker, topic, records, &account));
-        let followed = reader.follow(&account);
-        account.is_over.store(true, Ordering::Release);
-        followed
-    });
-    followed?;
-    let written = account.written();
-    let mut verdicts = reader.finish(&written)?;
-    let again = Reader::new(args, topic)?.finish(&written)?;
-    verdicts.iter_mut().zip(again).for_each(|(verdict, again)| verdict.add(again));
-    let acknowledged = written.iter().map(Written::acknowledged).sum();
-    ensure!(
-        acknowledged > 0,
-        "nothing was acknowledged, so nothing was verified; the topic {name} is kept"
-    );
-    let acknowledged = count(acknowledged, "record");
-    let wrong = topic.partitions.iter().zip(&verdicts).filter(|(_, verdict)| !verdict.is_good());
-    let wrong = wrong.map(|(p, verdict)| format!("\n  partition {}: {verdict}", p.index));
-    let wrong: String = wrong.collect();
-    if !wrong.is_empty() {
-        let what = format!("{acknowledged} acknowledged, but verification failed");
-        return Err(Broken(format!("{what}; the topic {name} is kept:{wrong}")).into());
-    }
-    stage.strike()?;
-    let slowest = account.slowest().as_secs_f64() * 1e3;
-    let all = "all stored once and in order";
-    Ok(print(&format!("{acknowledged} acknowledged, {all}; the slowest took {slowest:.0} ms\n"))?)
-}
-
-/// A reader of all partitions.
-struct Reader<'a> {
-    args: &'a WatchArgs,
-    cluster: Cluster,
-    topic: Topic,
-    /// By place in the topic's list of partitions.
-    cursors: Vec<Cursor>,
-    /// When a broker last answered as it should.
-    well: Instant,
-}
-
-/// Where the reader is in a partition.
-#[derive(Clone, Debug, Default)]
-struct Cursor {
-    /// None before the first record.
-    seen: Option<Seen>,
-    /// The offset to go on at.
-    next: i64,
-    /// Whether everything was read that was there.
-    is_through: bool,
-}
-
-impl<'a> Reader<'a> {
-    /// At the first record of each partition.
-    fn new(args: &'a WatchArgs, topic: &Topic) -> Result<Reader<'a>> {
-        let cursors = vec![Cursor::default(); topic.partitions.len()];
-        let mut cluster = args.broker.connect()?;
-        let topic = cluster.topic(&topic.name, false, args.broker.timeout())?;
-        Ok(Reader { args, cluster, topic, cursors, well: Instant::now() })
-    }
-
-    /// Reads until the time is over or somebody interrupts.
-    fn follow(&mut self, account: &Account) -> Result<()> {
-        let begun = Instant::now();
-        let mut word = begun;
-        let is_over = || {
-            let seconds = begun.elapsed().as_secs_f64();
-            interrupt::came().is_some() || self.args.seconds.is_some_and(|max| seconds >= max)
-        };
-        // Without a record there is nothing to judge: the first one is waited for.
-        let is_in_vain = || {
-            let is_nothing = account.written().iter().all(|written| written.acknowledged() == 0);
-            is_nothing && begun.elapsed() < self.args.broker.timeout()
-        };
-        while !is_over() || is_in_vain() {
-            self.round()?;
-            if word.elapsed() >= WORD_EVERY {
-                word = Instant::now();
-                let acknowledged = account.written().iter().map(Written::acknowledged).sum();
-                eprintln!("{} acknowledged", count(acknowledged, "record"));
+    let create = |name, partitions: u32| {
+        Stage::set(&args.broker, name, 1, (partitions as i32, args.replicas.unwrap_or(-1)), &[])
+    };
+    let mut stages = vec![create("watch", args.partitions)?];
+    if args.checks(Check::Transactions) {
+        match create("watch-transactions", args.partitions.min(LANES_MAX as u32)) {
+            Ok(stage) => stages.push(stage),
+            Err(error) => {
+                let _ = stages.remove(0).strike(); // the first error says more
+                return Err(error);
             }
         }
-        Ok(())
     }
+    let (topic, entry) = (&stages[0].topics[0], &stages[0].broker);
+    let partitions = count(args.partitions.into(), "partition");
+    eprintln!("watching {partitions} of {} at {entry}", topic.name);
+    let mut report = workload::run(args, topic, stages.get(1).map(|stage| &stage.topics[0]))?;
+    if let Some(limit) = args.max_unavailable {
+        report.limit_windows(limit);
+    }
+    let page = write_page(&page::render(&report, &entry.to_string()));
 
-    /// Reads all there is, and judges it.
-    fn finish(mut self, written: &[Written]) -> Result<Vec<Verdict>> {
-        self.cursors.iter_mut().for_each(|cursor| cursor.is_through = false);
-        let begun = Instant::now();
-        let is_whole = |(cursor, written): (&Cursor, &Written)| {
-            cursor.seen.as_ref().map_or(0, Seen::next) >= written.acknowledged_below()
-        };
-        // A new leader shows the last records only when it knows that others have them.
-        while self.cursors.iter().any(|cursor| !cursor.is_through)
-            || !self.cursors.iter().zip(written).all(is_whole) && begun.elapsed() < LAST_WAIT
-        {
-            self.round()?;
-        }
-        let judge =
-            |(cursor, written): (Cursor, &Written)| cursor.seen.unwrap_or_default().judge(written);
-        Ok(self.cursors.into_iter().zip(written).map(judge).collect())
+    let kept = match &stages[..] {
+        [_, second] => format!("the topics {} and {} are kept", topic.name, second.topics[0].name),
+        _ => format!("the topic {} is kept", topic.name),
+    };
+    if !report.violations.is_empty() {
+        let errors = report.errors.iter().chain(page.as_ref().err()).map(story);
+        let lines = report.violations.iter().cloned().chain(errors);
+        let lines: String = lines.map(|line| format!("\n  {line}")).collect();
+        let what =
+            format!("{} acknowledged, but verification failed", count(report.records, "record"));
+        return Err(Broken(format!("{what}; {kept}:{lines}")).into());
     }
-
-    /// Reads a piece of each partition; waits a moment if there was none.
-    fn round(&mut self) -> Result<()> {
-        let mut is_idle = true;
-        for place in 0..self.cursors.len() {
-            let before = self.cursors[place].next;
-            match self.read(place) {
-                Ok(()) => self.well = Instant::now(),
-                Err(error) => self.bear(place, error)?,
-            }
-            is_idle &= self.cursors[place].next == before;
-        }
-        if is_idle {
-            sleep(PAUSE);
-        }
-        Ok(())
+    if let Some(error) = report.errors.first() {
+        bail!("{}; {kept}", story(error));
     }
-
-    fn read(&mut self, place: usize) -> Result<()> {
-        let at = (self.topic.name.clone(), self.topic.partitions[place].index);
-        let cursor = &mut self.cursors[place];
-        let leader = self.cluster.broker(self.topic.partitions[place].leader)?;
-        let mut strange = None;
-        let mut consumer = Consumer::new(ConsumerConfig::immediate(1 << 20));
-        consumer.assign(at.clone(), cursor.next, None);
-        let mut errors = consumer.fetch_from(leader, |record| {
-            let text = std::str::from_utf8(record.value.unwrap_or_default());
-            let Some(number) = text.ok().and_then(|text| text.parse().ok()) else {
-                strange = Some(record.offset);
-                return ControlFlow::Break(());
-            };
-            // What retention has deleted before the first one is not lost.
-            let is_whole = record.offset == 0;
-            let first = || if is_whole { Seen::default() } else { Seen::from(number) };
-            cursor.seen.get_or_insert_with(first).see(number);
-            ControlFlow::Continue(())
-        })?;
-        if let Some((_, error)) = errors.pop() {
-            return Err(error);
-        }
-        cursor.next = consumer.position(&at).expect("it is assigned");
-        cursor.is_through = consumer.lag(&at) == Some(0);
-        match strange {
-            Some(offset) => bail!("unexpected record at offset {offset} of partition {}", at.1),
-            None => Ok(()),
-        }
+    stages.into_iter().try_for_each(Stage::strike)?;
+    let mut lines = report.summary();
+    if args.checks(Check::Availability) {
+        lines.extend(report.availability());
     }
-
-    /// What passes by itself is waited for.
-    fn bear(&mut self, place: usize, error: anyhow::Error) -> Result<()> {
-        let code = error.downcast_ref::<BrokerError>().map(|refusal| refusal.code);
-        if code == Some(ErrorCode::OFFSET_OUT_OF_RANGE) {
-            // Its end or its beginning has moved past us: what is there now counts.
-            let partition = self.topic.partitions[place].index;
-            let starts = match list(&mut self.cluster, &self.topic, &[partition], EARLIEST) {
-                Ok(starts) => starts,
-                Err(error) => return self.bear(place, error),
-            };
-            self.cursors[place] = Cursor { next: starts[&partition].offset, ..Cursor::default() };
-            return Ok(());
-        }
-        let passes = is_disconnected(&error) || code.is_some_and(ErrorCode::is_retriable);
-        if !passes || self.well.elapsed() >= self.args.broker.timeout() {
-            return Err(error);
-        }
-        sleep(PAUSE);
-        // Who leads may have changed; if nobody says so now, the next round asks again.
-        let topic = self
-            .cluster
-            .reconnect()
-            .and_then(|()| self.cluster.topic(&self.topic.name, false, Duration::ZERO));
-        if let Ok(topic) = topic {
-            self.topic = topic;
-        }
-        Ok(())
-    }
+    print(&(lines.join("\n") + "\n"))?;
+    page
 }

@@ -1,116 +1,90 @@
-//! Writes numbered records, round after round, and keeps account of what was acknowledged.
+//! Writes numbered records to some partitions, and notes which were acknowledged.
 
-use super::judge::Written;
-use crate::cli::BrokerArg;
-use crate::output::story;
+use super::judge::Outcome;
+use super::meter::Meter;
+use super::run::{Ledger, REQUEST_TIMEOUT, Run};
 use anyhow::Result;
-use sordini_client::Topic;
-use sordini_client::{Producer, ProducerConfig, Record};
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::thread::sleep;
-use std::time::{Duration, Instant};
+use sordini_client::{Cluster, Producer, ProducerConfig, Record};
 
-/// Rounds a second.
-pub const ROUNDS: u32 = 10;
-/// Batches of each partition that are sent before their answers are waited for.
+/// Batches of each partition that are in flight together, so that a broker can reorder them.
 const BATCHES: u64 = 2;
-/// Pause after a writer has given up, before the next one begins.
-const PAUSE: Duration = Duration::from_millis(500);
 
-/// What writer and reader share.
-#[derive(Debug, Default)]
-pub struct Account {
-    /// Nothing more is to be written.
-    pub is_over: AtomicBool,
-    /// By place in the topic's list of partitions.
-    partitions: Mutex<Vec<Written>>,
-    /// The longest time that a round took.
-    slowest: Mutex<Duration>,
+pub struct Writer<'a> {
+    pub run: &'a Run,
+    pub topic: &'a str,
+    pub partitions: Vec<(i32, &'a Ledger)>,
+    /// Records per partition in each round.
+    pub records: u64,
 }
 
-impl Account {
-    /// What is known now of each partition's records.
-    pub fn written(&self) -> Vec<Written> {
-        self.partitions().clone()
-    }
-
-    /// The longest time that a record may have waited for its acknowledgement.
-    pub fn slowest(&self) -> Duration {
-        *self.slowest.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn partitions(&self) -> MutexGuard<'_, Vec<Written>> {
-        // Nothing in it can be half done.
-        self.partitions.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// A round has ended: so many more records of each partition, acknowledged or not.
-    fn settle(&self, records: u64, took: Duration, is_sure: bool) {
-        for written in self.partitions().iter_mut() {
-            let round = written.settled..written.settled + records;
-            written.settled = round.end;
-            if !is_sure {
-                written.unsure.push(round);
+impl Writer<'_> {
+    /// Writes until the run is over.
+    pub fn write(&self, cluster: &mut Cluster, meter: &mut Meter) -> Result<()> {
+        while !self.run.is_over() {
+            if let Err(error) = self.write_until_error(cluster, meter) {
+                self.run.fail(meter, cluster, error)?;
             }
         }
-        let mut slowest = self.slowest.lock().unwrap_or_else(PoisonError::into_inner);
-        *slowest = took.max(*slowest);
+        Ok(())
     }
-}
 
-/// Writes until it is over, so many records of each partition in a round.
-pub fn write(broker: &BrokerArg, topic: &Topic, records: u64, account: &Account) {
-    *account.partitions() = vec![Written::default(); topic.partitions.len()];
-    let mut sender = None;
-    let mut next = 0;
-    while !account.is_over.load(Ordering::Acquire) {
-        let begun = Instant::now();
-        let writing = match &mut sender {
-            Some(sender) => sender,
-            none => match open(broker, topic) {
-                Ok(opened) => none.insert(opened),
-                Err(error) => {
-                    eprintln!("sordini: cannot produce: {}", story(&error));
-                    sleep(PAUSE);
-                    continue;
-                }
-            },
+    fn write_until_error(&self, cluster: &mut Cluster, meter: &mut Meter) -> Result<()> {
+        meter.begin(self.run.now());
+        let config = ProducerConfig {
+            idempotent: true,
+            create_topic: false,
+            timeout: self.run.timeout,
+            request_timeout: REQUEST_TIMEOUT,
+            ..ProducerConfig::default()
         };
-        let done = round(writing, topic, next..next + records);
-        account.settle(records, begun.elapsed(), done.is_ok());
-        next += records;
-        if let Err(error) = done {
-            eprintln!("sordini: the outcome of some records is unknown: {}", story(&error));
-            sender = None;
-            sleep(PAUSE);
-        }
-        sleep((Duration::from_secs(1) / ROUNDS).saturating_sub(begun.elapsed()));
-    }
-}
-
-/// An idempotent producer: what it sends again is stored once.
-fn open(broker: &BrokerArg, topic: &Topic) -> Result<Producer> {
-    let config = ProducerConfig {
-        idempotent: true,
-        create_topic: false,
-        timeout: broker.timeout(),
-        ..ProducerConfig::default()
-    };
-    Producer::new(broker.connect()?, &topic.name, config)
-}
-
-/// Writes these numbers to every partition, and waits until all are acknowledged.
-fn round(producer: &mut Producer, topic: &Topic, numbers: std::ops::Range<u64>) -> Result<()> {
-    let numbers: Vec<u64> = numbers.collect();
-    for piece in numbers.chunks(numbers.len().div_ceil(BATCHES as usize)) {
-        for partition in &topic.partitions {
-            for number in piece {
-                let value = number.to_string();
-                producer.send(Record::new(value.as_bytes()).with_partition(partition.index))?;
+        let mut producer = Producer::new(cluster, self.topic, config)?;
+        loop {
+            let (begun, before) = (self.run.now(), producer.summary().records);
+            let first = self.partitions[0].1.lock().settled;
+            meter.begin(begun);
+            let sent = self.send(&mut producer, first);
+            let stored = producer.summary().records;
+            // After a failure, it is known which records are stored only if they all precede it.
+            let is_prefix = sent.is_ok() || producer.failed_record() == Some(stored + 1);
+            self.settle(if is_prefix { stored - before } else { 0 });
+            sent.map_err(|error| error.context("the outcome of some records is unknown"))?;
+            self.run.succeed(meter, first + self.records);
+            self.run.pace(begun);
+            if self.run.is_over() {
+                return Ok(());
             }
         }
-        producer.dispatch()?;
     }
-    producer.flush()
+
+    /// A round's batches for each partition, as the first record's position and the size.
+    fn batches(&self) -> impl Iterator<Item = (u64, u64)> {
+        let size = self.records.div_ceil(BATCHES);
+        (0..self.records).step_by(size as usize).map(move |at| (at, size.min(self.records - at)))
+    }
+
+    fn send(&self, producer: &mut Producer<&mut Cluster>, first: u64) -> Result<()> {
+        for (at, size) in self.batches() {
+            for (partition, _) in &self.partitions {
+                for number in first + at..first + at + size {
+                    let value = number.to_string();
+                    producer.send(Record::new(value.as_bytes()).with_partition(*partition))?;
+                }
+                producer.dispatch()?;
+            }
+        }
+        producer.flush()
+    }
+
+    /// Ends a round, of which the first `acknowledged` records in the order of sending are stored.
+    fn settle(&self, mut acknowledged: u64) {
+        for (_, size) in self.batches() {
+            for (_, ledger) in &self.partitions {
+                let stored = acknowledged.min(size);
+                acknowledged -= stored;
+                let mut written = ledger.lock();
+                written.settle(stored, Outcome::Stored);
+                written.settle(size - stored, Outcome::Unknown);
+            }
+        }
+    }
 }
