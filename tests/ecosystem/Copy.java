@@ -1,3 +1,5 @@
+import java.io.FileReader;
+import java.util.Properties;
 import org.apache.flink.api.common.eventtime.WatermarkStrategy;
 import org.apache.flink.api.common.serialization.SimpleStringSchema;
 import org.apache.flink.configuration.Configuration;
@@ -21,9 +23,12 @@ public class Copy {
         config.setString("parallelism.default", "2");
         if (args.length > 2) config.setString("execution.state-recovery.path", "file://" + args[2]);
         var flink = StreamExecutionEnvironment.getExecutionEnvironment(config);
+        Properties login = new Properties();
+        login.load(new FileReader("client.properties"));
 
         var source = KafkaSource.<String>builder()
             .setBootstrapServers(args[0])
+            .setProperties(login)
             .setTopics("orders")
             .setGroupId("copy")
             .setStartingOffsets(OffsetsInitializer.earliest())
@@ -31,6 +36,7 @@ public class Copy {
             .build();
         var sink = KafkaSink.<String>builder()
             .setBootstrapServers(args[0])
+            .setKafkaProducerConfig(login)
             .setDeliveryGuarantee(DeliveryGuarantee.EXACTLY_ONCE)
             .setTransactionalIdPrefix("copy")
             .setProperty("transaction.timeout.ms", "60000")

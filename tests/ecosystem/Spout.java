@@ -1,3 +1,4 @@
+import java.io.FileReader;
 import java.util.Properties;
 import org.apache.storm.Config;
 import org.apache.storm.LocalCluster;
@@ -11,11 +12,15 @@ import org.apache.storm.topology.TopologyBuilder;
 /** Storm copies "orders" to "copies" in a local cluster. Argument: HOST:PORT. */
 public class Spout {
     public static void main(String[] args) throws Exception {
+        Properties login = new Properties();
+        login.load(new FileReader("client.properties"));
         var spout = KafkaSpoutConfig.builder(args[0], "orders")
+            .setProp(login)
             .setProp("group.id", "storm")
             .setOffsetCommitPeriodMs(500)
             .build();
         Properties producer = new Properties();
+        producer.putAll(login);
         producer.put("bootstrap.servers", args[0]);
         producer.put("key.serializer", "org.apache.kafka.common.serialization.StringSerializer");
         producer.put("value.serializer", "org.apache.kafka.common.serialization.StringSerializer");

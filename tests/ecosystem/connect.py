@@ -37,6 +37,8 @@ class Worker:
             "key.converter": "org.apache.kafka.connect.storage.StringConverter",
             "value.converter": "org.apache.kafka.connect.storage.StringConverter",
         }
+        for prefix in ("", "producer.", "consumer.", "admin."):
+            properties |= {prefix + key: value for key, value in lab.java_login.items()}
         for kind in ("config", "offset", "status"):
             properties[f"{kind}.storage.topic"] = f"connect-{kind}"
             properties[f"{kind}.storage.replication.factor"] = lab.replicas
@@ -55,7 +57,7 @@ class Worker:
 def main() -> None:
     with Lab("connect") as lab:
         jars = lab.jars("connect", *kafka("connect-runtime", "connect-file"))
-        broker = lab.broker()
+        broker = lab.secured_broker()
         lab.sordini(broker, "topic", "create", TOPIC)
         workers = [Worker(lab, jars, broker, number) for number in (1, 2)]
         for worker in workers:

@@ -32,7 +32,7 @@ def last(checkpoints: Path) -> Path | None:
 def main() -> None:
     with Lab("flink") as lab:
         jars = lab.jars("flink", *ARTIFACTS)
-        broker = lab.broker()
+        broker = lab.secured_broker()
         for topic in ("orders", "copies"):
             lab.sordini(broker, "topic", "create", topic, "--partitions", 2)
         checkpoints = lab.home / "checkpoints"

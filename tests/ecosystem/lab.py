@@ -23,11 +23,14 @@ from types import TracebackType
 from typing import Any
 
 from nodes import Nodes
+from security import ACLS, PLAIN_USER, USER, Security
 
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
 KAFKA = "4.3.1"
 PATIENCE = 300.0  # seconds for anything that has to happen at last
+# These JVMs are killed before the optimizing compiler pays off.
+SHORT_LIVED = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]
 
 POM = """<project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
@@ -53,6 +56,9 @@ class Lab:
         self.nodes = Nodes(self.program, self.home, self.say)
         # The address of each node's HTTP port.
         self.pages: list[str] = []
+        # What the program under test needs to log in, by Java's names and by librdkafka's.
+        self.java_login: dict[str, str] = {}
+        self.librdkafka_login: dict[str, str] = {}
 
     def __enter__(self) -> Lab:
         return self
@@ -105,6 +111,7 @@ class Lab:
         until = time.monotonic() + patience
         while True:
             self.nodes.raise_failure()
+            asked = time.monotonic()
             found = holds()
             if found:
                 self.say(what)
@@ -112,7 +119,8 @@ class Lab:
             ended = [name for name, process in self.processes.items() if process.poll() is not None]
             if ended or time.monotonic() > until:
                 raise AssertionError(f"it never came to this: {what}" + (f"; {ended} has ended" if ended else ""))
-            time.sleep(0.2)
+            # An expensive probe must leave the CPU to the program under test.
+            time.sleep(min(max(0.2, 2 * (time.monotonic() - asked)), 3))
 
     # The broker
 
@@ -132,6 +140,29 @@ class Lab:
         self.until(f"{name} is ready at {address}", ready.exists)
         return address
 
+    def secured_broker(self) -> str:
+        """Like `broker`, but a cluster is secured and has no HTTP port.
+
+        Java programs find their login in client.properties, in their working directory.
+        """
+        if self.replicas == 1:
+            address = self.broker()
+        else:
+            security = Security(self.home / "security")
+            self.nodes.config = write_properties(self.home / "node.properties", security.node())
+            admin = write_properties(self.home / "admin.properties", security.java("admin"))
+            self.nodes.login = ["--command-config", str(admin)]
+            self.nodes.start()
+            address = self.nodes.bootstrap
+            self.sordini(address, "user", "add", USER, text=security.passwords[USER])
+            for acl in ACLS:
+                for user in (USER, PLAIN_USER):
+                    self.sordini(address, "acl", "add", user, *acl)
+            self.java_login, self.librdkafka_login = security.java(), security.librdkafka()
+            self.nodes.kill_in_turn()
+        write_properties(self.home / "client.properties", self.java_login)
+        return address
+
     def until_next_kill(self) -> None:
         """In a cluster, waits until a node has just been killed."""
         before = self.nodes.kills
@@ -141,6 +172,7 @@ class Lab:
     def sordini(self, address: str, *words: object, text: str = "") -> str:
         """What a command of the broker's program prints."""
         command = [str(word) for word in (self.program, *words, "--broker", address)]
+        command += self.nodes.login
         with self.nodes.no_kill:
             done = subprocess.run(command, input=text, capture_output=True, text=True, check=False)
         if done.returncode:
@@ -150,6 +182,7 @@ class Lab:
     def values(self, address: str, topic: str, *options: str) -> list[str]:
         """All values of a topic that count: none of transactions that were aborted."""
         command = ["kcat", "-b", address, "-C", "-t", topic, "-e", "-q", *options]
+        command += [f"-X{key}={value}" for key, value in self.librdkafka_login.items()]
         with self.nodes.no_kill:
             done = subprocess.run(command, capture_output=True, text=True, check=True)
         return done.stdout.splitlines()
@@ -196,7 +229,7 @@ class Lab:
     def java(self, jars: Path, *command: object, heap: str = "512m") -> list[object]:
         """The words that start a class, or a source file."""
         log4j = f"-Dlog4j2.configurationFile={HERE / 'log4j2.properties'}"
-        return ["java", f"-Xmx{heap}", log4j, "-cp", f"{jars}/*", *command]
+        return ["java", f"-Xmx{heap}", *SHORT_LIVED, log4j, "-cp", f"{jars}/*", *command]
 
     def jars(self, name: str, *coordinates: str) -> Path:
         """A folder with artifacts (GROUP:NAME:VERSION) of Maven Central and all that they need."""

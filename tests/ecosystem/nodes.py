@@ -31,6 +31,9 @@ class Nodes:
         self.program, self.home, self.say = program, home, say
         self.all: list[Node] = []
         self.kills = 0
+        # Properties of a secured cluster's nodes, and the options that its commands need.
+        self.config: Path | None = None
+        self.login: list[str] = []
         # Held by a check's own commands, so that only the program under test sees a kill midway.
         self.no_kill = threading.Lock()
         self.reserved: list[socket.socket] = []
@@ -60,14 +63,16 @@ class Nodes:
     def launch(self, node: Node) -> None:
         peers = ",".join(f"{one.id}@{one.peer}" for one in self.all)
         command = [str(self.program), "serve", "--node", str(node.id), "--peers", peers]
-        command += ["--listen", node.client, "--http", node.page]
+        command += ["--listen", node.client]
+        command += ["--config", str(self.config)] if self.config else ["--http", node.page]
         command += ["--data", str(self.home / f"node-{node.id}-data")]
         with (self.home / f"node-{node.id}.log").open("ab") as log:
             node.process = subprocess.Popen(command, stdout=log, stderr=log)
 
     def wait_until_healthy(self) -> None:
         command = [str(self.program), "cluster", "check", "--wait", str(RECOVERY_SECONDS)]
-        done = subprocess.run([*command, "-b", self.bootstrap], capture_output=True, text=True)
+        command += ["-b", self.bootstrap, *self.login]
+        done = subprocess.run(command, capture_output=True, text=True)
         assert done.returncode == 0, done.stdout + done.stderr
 
     @contextmanager

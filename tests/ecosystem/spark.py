@@ -6,7 +6,7 @@ The sink promises that no count is missing; one may be written again.
 
 from __future__ import annotations
 
-from lab import HERE, Lab
+from lab import HERE, SHORT_LIVED, Lab
 
 SPARK = "4.3.0"
 WORDS = ("ink", "seal", "file")
@@ -18,15 +18,16 @@ def main() -> None:
     with Lab("spark") as lab:
         jars = lab.jars("spark", f"org.apache.spark:spark-sql-kafka-0-10_2.13:{SPARK}")
         python = lab.python("spark", f"pyspark=={SPARK}") / "python"
-        broker = lab.broker()
+        broker = lab.secured_broker()
         for topic in ("words", "counts"):
             lab.sordini(broker, "topic", "create", topic, "--partitions", 2)
         command = [python, HERE / "spark_job.py", broker, lab.home / "checkpoints"]
         more = ",".join(str(jar) for jar in jars.glob("*.jar"))
-        submit = f"--jars {more} --conf spark.local.dir={lab.home} pyspark-shell"
+        options = f"--driver-java-options '{' '.join(SHORT_LIVED)}' --conf spark.ui.enabled=false"
+        submit = f"--jars {more} {options} --conf spark.local.dir={lab.home} pyspark-shell"
 
         for number in range(1, ROUNDS + 1):
-            lab.start("spark", command, PYSPARK_SUBMIT_ARGS=submit)
+            lab.start("spark", command, PYSPARK_SUBMIT_ARGS=submit, SPARK_LOCAL_IP="127.0.0.1")
             for _ in range(EACH // 100):
                 lab.sordini(broker, "produce", "words", text="".join(f"{word}\n" for word in WORDS) * 100)
             lab.until_all(broker, "counts", [f"{word} {number * EACH}" for word in WORDS])

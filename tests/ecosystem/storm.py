@@ -20,7 +20,7 @@ def main() -> None:
         names = ("storm-client", "storm-server", "storm-kafka-client")
         artifacts = [f"org.apache.storm:{name}:{STORM}" for name in names]
         jars = lab.jars("storm", *artifacts, "org.apache.kafka:kafka-clients:3.9.1")
-        broker = lab.broker()
+        broker = lab.secured_broker()
         for topic in ("orders", "copies"):
             lab.sordini(broker, "topic", "create", topic, "--partitions", 2)
         java, *options = lab.java(jars, HERE / "Spout.java", broker, heap="1g")
