@@ -3,7 +3,8 @@
 use super::lab::{End, Lab, VERSIONS, assert_outcome, handshake};
 use crate::configured::{Node, bash, command};
 use crate::shell::text;
-use rustls::pki_types::UnixTime;
+use rustls::SignatureScheme;
+use rustls::pki_types::{UnixTime, alg_id};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::time_provider::TimeProvider;
 use sordini_client::tls;
@@ -64,12 +65,12 @@ fn a_certificate_is_trusted_by_itself_or_through_its_ca_and_otherwise_not() {
 fn a_trusted_certificate_that_is_no_ca_cannot_issue_others() {
     let lab = Lab::new(
         "issue leaf leaf leaf $LEAF; issue plain plain plain subjectKeyIdentifier=hash
-        issue old old ca
-        for issuer in leaf plain old good; do
+        issue old old ca; issue signer signer signer $CA keyUsage=digitalSignature
+        for issuer in leaf plain old good signer; do
             issue new-$issuer admin $issuer $HOST; issue old-$issuer admin $issuer
         done",
     );
-    for issuer in ["leaf", "plain", "old", "good"] {
+    for issuer in ["leaf", "plain", "old", "good", "signer"] {
         for version in ["new", "old"] {
             lab.expect(&format!("{version}-{issuer}"), issuer, "its issuer there is not a CA");
         }
@@ -127,6 +128,7 @@ fn a_host_is_an_alternative_name_or_else_the_common_name() {
         issue elsewhere kafka ca subjectAltName=DNS:elsewhere
         issue two kafka/CN=second ca $LEAF
         issue user kafka ca extendedKeyUsage=clientAuth
+        issue named-user user ca $HOST extendedKeyUsage=clientAuth
         issue limited limited ca $CA 'nameConstraints=permitted;DNS:a.test'
         issue outside kafka limited $LEAF; cat limited.crt >> outside.pem
         issue flagged-outside kafka limited $CA $HOST"
@@ -165,6 +167,9 @@ fn a_host_is_an_alternative_name_or_else_the_common_name() {
         assert_outcome(joins(name, trusted, "good.pem"), "NotValidForName", name);
     }
     assert_outcome(joins("user", "ca", "good.pem"), "NotValidForName", "a user called kafka");
+    for trusted in ["ca", "named-user"] {
+        assert_outcome(joins("named-user", trusted, "good.pem"), "NotValidForName", trusted);
+    }
     lab.expect("flagged-outside", "limited", "without name constraints");
 
     // Without host checks, nodes can share a certificate of any name. No other is admitted so.
@@ -172,6 +177,20 @@ fn a_host_is_an_alternative_name_or_else_the_common_name() {
     assert_outcome(joins("elsewhere", "ca", &shared), "", "shared");
     assert_outcome(joins("elsewhere", "ca", "elsewhere.pem"), "NotValidForName", "checked");
     assert_outcome(joins("numeric", "ca", &shared), "NotValidForName", "another");
+}
+
+#[test]
+fn tls_1_2_takes_openssls_names_of_suites_and_any_digest_with_p521() {
+    let lab = Lab::new("");
+    let keys = "cipher.suites=ECDHE-ECDSA-AES256-GCM-SHA384:ECDHE-RSA-CHACHA20-POLY1305";
+    let client = lab.client(&format!("truststore.location=ca.crt {keys}"));
+    let provider = client.crypto_provider();
+    assert_eq!(provider.cipher_suites.len(), 2);
+    // OpenSSL signs with SHA-384 whatever the curve.
+    let mut schemes = provider.signature_verification_algorithms.mapping.iter();
+    let sha384 = schemes.find(|(scheme, _)| *scheme == SignatureScheme::ECDSA_NISTP384_SHA384);
+    let curves: Vec<_> = sha384.unwrap().1.iter().map(|one| one.public_key_alg_id()).collect();
+    assert!(curves[0] == alg_id::ECDSA_P384 && curves.contains(&alg_id::ECDSA_P521));
 }
 
 #[test]

@@ -25,9 +25,16 @@ pub static SUPPORTED: LazyLock<WebPkiSupportedAlgorithms> = LazyLock::new(|| {
     let ours: Vec<_> = ECDSA.iter().map(|one| one as &dyn SignatureVerificationAlgorithm).collect();
     let sha512 = ours.iter().copied().filter(|one| one.signature_alg_id() == alg_id::ECDSA_SHA512);
     let scheme = (SignatureScheme::ECDSA_NISTP521_SHA512, &*Vec::from_iter(sha512).leak());
+    // In TLS 1.2 a scheme names only the digest. TLS 1.3 uses the first algorithm alone.
+    let extend =
+        |&(scheme, known): &(SignatureScheme, &[&'static dyn SignatureVerificationAlgorithm])| {
+            let more =
+                ours.iter().filter(|one| one.signature_alg_id() == known[0].signature_alg_id());
+            (scheme, &*Vec::from_iter(known.iter().chain(more).copied()).leak())
+        };
     WebPkiSupportedAlgorithms {
         all: [ring.all, &ours].concat().leak(),
-        mapping: [ring.mapping, &[scheme]].concat().leak(),
+        mapping: Vec::from_iter(ring.mapping.iter().map(extend).chain([scheme])).leak(),
     }
 });
 

@@ -139,20 +139,30 @@ fn provider(keys: &Keys<'_>) -> Result<Arc<CryptoProvider>> {
     let mut provider = ring::default_provider();
     provider.signature_verification_algorithms = *algorithms::SUPPORTED;
     let named = keys("ssl.cipher.suites").unwrap_or_default();
-    let allowed: Vec<&str> = named.split(',').map(str::trim).filter(|n| !n.is_empty()).collect();
+    let allowed: Vec<&str> =
+        named.split([',', ':']).map(str::trim).filter(|n| !n.is_empty()).collect();
     if !allowed.is_empty() {
         let name = |suite: &SupportedCipherSuite| {
             format!("{:?}", suite.suite()).replacen("TLS13_", "TLS_", 1)
         };
         let known = provider.cipher_suites.iter().map(name).collect::<Vec<_>>().join(", ");
         // The list is an upper bound, so suites that rustls lacks (CBC, DHE) may be in it.
-        provider.cipher_suites.retain(|suite| allowed.contains(&name(suite).as_str()));
+        provider.cipher_suites.retain(|suite| {
+            let name = name(suite);
+            allowed.contains(&name.as_str()) || allowed.contains(&openssl_name(&name).as_str())
+        });
         ensure!(
             !provider.cipher_suites.is_empty(),
             "ssl.cipher.suites={named}: none of them is implemented; add one of {known}"
         );
     }
     Ok(Arc::new(provider))
+}
+
+/// The name of a TLS 1.2 cipher suite in OpenSSL, which librdkafka's files use.
+fn openssl_name(name: &str) -> String {
+    let name = name.trim_start_matches("TLS_").replace("_WITH", "").replace("AES_", "AES");
+    name.replace("POLY1305_SHA256", "POLY1305").replace('_', "-")
 }
 
 /// The enabled versions for which a cipher suite is left.

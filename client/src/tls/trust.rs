@@ -112,7 +112,8 @@ impl Trust {
             {
                 rejected(
                     "is not in the truststore, and its issuer there is not a CA; add the \
-                     certificate itself, or give the issuer basicConstraints=CA:TRUE",
+                     certificate itself, or give the issuer basicConstraints=CA:TRUE and \
+                     keyUsage=keyCertSign",
                 )
             }
             other => in_words(other),
@@ -210,7 +211,9 @@ fn is_ca(certificate: &X509Certificate<'_>) -> bool {
     let signs =
         || certificate.key_usage().is_ok_and(|u| u.is_some_and(|u| u.value.key_cert_sign()));
     match certificate.basic_constraints() {
-        Ok(Some(constraints)) => constraints.value.ca,
+        Ok(Some(constraints)) => {
+            constraints.value.ca && (signs() || matches!(certificate.key_usage(), Ok(None)))
+        }
         Ok(None) => {
             certificate.version() == X509Version::V1 && is_self_issued(certificate) || signs()
         }
@@ -281,7 +284,7 @@ fn check_extensions(certificate: &X509Certificate<'_>, role: Role) -> Result<(),
 }
 
 /// Whether the extended key usage, if any, includes a role.
-fn allows(certificate: &X509Certificate<'_>, role: Role) -> bool {
+pub fn allows(certificate: &X509Certificate<'_>, role: Role) -> bool {
     certificate.extended_key_usage().is_ok_and(|usage| {
         usage.is_none_or(|usage| match role {
             Role::Client => usage.value.client_auth,

@@ -3,7 +3,7 @@
 use super::PeerHosts;
 use super::algorithms::{SUPPORTED, split_key};
 use super::problem::rejected;
-use super::trust::{Role, Trust, parse};
+use super::trust::{Role, Trust, allows, parse};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{verify_tls12_signature, verify_tls13_signature_with_raw_key};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
@@ -112,9 +112,10 @@ impl ClientCertVerifier for ClientVerifier {
         if let Some(Peers { hosts, shared }) = &self.peers {
             let hosts = hosts.read().unwrap_or_else(PoisonError::into_inner);
             let mut hosts = hosts.iter().filter_map(|host| ServerName::try_from(&**host).ok());
-            if shared.as_ref().is_none_or(|shared| shared != certificate)
-                && !hosts.any(|host| self.trust.names(certificate, intermediates, &host))
-            {
+            // Every node is a server too, so a certificate for clients alone is a user's.
+            let is_node = allows(&parse(certificate)?, Role::Server)
+                && hosts.any(|host| self.trust.names(certificate, intermediates, &host));
+            if !is_node && shared.as_ref().is_none_or(|shared| shared != certificate) {
                 return Err(CertificateError::NotValidForName.into());
             }
         }
