@@ -32,6 +32,8 @@ const CHECKS_PER_TURN: usize = 256;
 pub struct Users {
     /// Each listener with each of its mechanisms, in the order of the configuration.
     methods: Vec<(ListenerId, Mechanism)>,
+    /// The SCRAM users of the JAAS configuration.
+    configured: Vec<String>,
     node: i32,
     has_remote_nodes: bool,
     inter_broker: Option<InterBroker>,
@@ -66,8 +68,12 @@ impl Users {
             let mechanisms = listener.sasl.iter().flat_map(|sasl| &sasl.mechanisms);
             mechanisms.map(move |mechanism| (ListenerId(n), *mechanism))
         });
+        let sasl = setup.config.listeners.iter().filter_map(|listener| listener.sasl.as_ref());
+        let configured = sasl.flat_map(|sasl| sasl.users.keys());
+        let configured = configured.filter(|(mechanism, _)| *mechanism != Mechanism::Plain);
         Users {
             methods: methods.collect(),
+            configured: configured.map(|(_, name)| name.clone()).collect(),
             node: setup.config.node_id.0,
             has_remote_nodes: !setup.options.peers.is_empty() && setup.router.is_none(),
             inter_broker: InterBroker::of(setup),
@@ -80,6 +86,11 @@ impl Users {
     /// Whether any listener uses SASL.
     pub fn exist(&self) -> bool {
         !self.methods.is_empty()
+    }
+
+    /// Whether the JAAS configuration has a SCRAM password for a user. It overrides a stored one.
+    pub fn is_configured(&self, name: &str) -> bool {
+        self.configured.iter().any(|configured| configured == name)
     }
 
     /// Verifies the credentials of a caller at `host`; `None` if the broker rejects them. Blocks.

@@ -47,7 +47,10 @@ fn expect(visitor: &Visitor, route: &str, body: &Value, status: u16) -> String {
 
 #[test]
 fn acls_decide_each_change_while_a_node_is_down() {
-    let options = [&ADMIN[..], &["--set", "sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-512"]].concat();
+    let root =
+        "listener.name.sasl_plaintext.scram-sha-512.sasl.jaas.config=S required user_root=x;";
+    let scram = ["--set", "sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-512", "--set", root];
+    let options = [&ADMIN[..], &scram].concat();
     let mut nodes = Nodes::start([&options; 3]);
     nodes.fill("orders", "--replicas 3");
     nodes.fill("single", "--replicas 1");
@@ -77,6 +80,10 @@ fn acls_decide_each_change_while_a_node_is_down() {
     assert_eq!(bob.get("topic-rights?name=orders")["delete"], false);
     assert_eq!(bob.get("acls")["may_edit"], false);
     assert_eq!(admin.get("topic?name=orders")["records"]["value"], "30");
+
+    let root = json!({ "name": "root", "password": "new" });
+    assert!(expect(&admin, "user", &root, 409).contains("JAAS"));
+    expect(&bob, "user", &root, 403);
 
     let all = ["alter", "alter-configs", "delete", "write"];
     expect(&admin, "acls", &acls("alice", &all, "topic", "orders"), 200);
@@ -169,6 +176,7 @@ fn foreign_stale_and_malformed_changes_are_refused() {
         ("acls", host, 400, "IP address"),
         ("delete-acls", acls("a", &["any"], "topic", "t"), 400, "unknown operation"),
         ("user", json!({ "name": "a", "password": "" }), 400, "password"),
+        ("user", json!({ "name": "a\0b", "password": "pw" }), 400, "NUL"),
         ("delete-user", json!({ "name": "a" }), 404, "no SCRAM user"),
         ("quota", json!({ "entity": { "user": null }, "values": { "speed": 1 } }), 400, "speed"),
     ] {

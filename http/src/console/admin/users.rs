@@ -54,10 +54,26 @@ pub fn list(survey: &Survey, query: &ListQuery) -> Result<Value, ApiError> {
     Ok(json!({ "users": rows.collect::<Value>(), "paging": paging, "may_edit": may_edit }))
 }
 
+/// Refuses a change that would leave the old password valid. Callers without the right to change
+/// users get the broker's refusal, which reveals no name.
+fn check_editable(survey: &Survey, name: &str) -> Result<(), ApiError> {
+    if survey.context.monitor.users.is_configured(name)
+        && survey.may_administer(Operation::Alter, Kind::Cluster, CLUSTER)?
+    {
+        let why = format!("user {name} is defined in the JAAS configuration; change it there");
+        return Err(ApiError::new(409, why));
+    }
+    Ok(())
+}
+
 /// Creates a user or changes its password, for both mechanisms.
 pub fn set_password(survey: &Survey, request: &ApiRequest) -> Result<Value, ApiError> {
     let Login { name, password } = request.body()?;
     check_name(&name)?;
+    if name.contains('\0') {
+        return Err(ApiError::new(400, "a SCRAM user's name cannot contain NUL"));
+    }
+    check_editable(survey, &name)?;
     if !(1..=PASSWORD_BYTES_MAX).contains(&password.len()) {
         return Err(ApiError::new(400, format!("a password has 1 to {PASSWORD_BYTES_MAX} bytes")));
     }
@@ -81,6 +97,7 @@ pub fn set_password(survey: &Survey, request: &ApiRequest) -> Result<Value, ApiE
 /// Deletes all credentials of a user.
 pub fn delete(survey: &Survey, request: &ApiRequest) -> Result<Value, ApiError> {
     let NameQuery { name } = request.body()?;
+    check_editable(survey, &name)?;
     let user = survey.local(describe).map_err(refusal)?.into_iter().find(|one| *one.user == *name);
     let user = user.ok_or_else(|| ApiError::new(404, format!("there is no SCRAM user {name}")))?;
     let deletions = user.credential_infos.iter().map(|info| ScramCredentialDeletion {
