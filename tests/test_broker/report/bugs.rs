@@ -2,6 +2,7 @@
 
 use super::script::*;
 use serde_json::{Value, json};
+use sordini_broker::Builder;
 use sordini_broker::testing::TestBroker;
 use sordini_wire::batch::BatchBuilder;
 use sordini_wire::codec::Codec;
@@ -116,9 +117,12 @@ fn a_failed_write_is_retried_by_a_copy_a_dead_letter_or_a_new_value_for_its_key(
         ("orders", "k", "v", true),
         ("invoices", "k", "v", true),
         ("orders", "k", "v at a later time", true),
+        ("orders.DLT", "k", "an envelope of v", true),
+        ("invoices", "k", "an envelope of v", false),
         ("orders", "other", "v", false),
     ] {
-        let broker = broker(0);
+        let builder = Builder::ephemeral().topic("orders").topic("invoices").topic("orders.DLT");
+        let broker = builder.start_in_memory(0).unwrap();
         // An earlier copy elsewhere is its input, not a dead letter.
         write(&broker, "invoices", "k", "v");
         reject_next_write(&broker);

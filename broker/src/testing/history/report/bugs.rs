@@ -117,19 +117,30 @@ fn is_restamped_retry(context: &Context<'_>, finding: &Finding) -> bool {
         && !was_restarted
 }
 
-/// A record counts as retried if its topic holds it, if it went to another topic afterwards, as to
-/// a dead-letter topic, or if the only record with its key came afterwards, with a new value.
+/// Whether a topic's name says that it takes failed records, which it may wrap in an envelope.
+fn takes_failures(topic: &str) -> bool {
+    let topic = topic.to_ascii_lowercase();
+    ["dlq", "dlt", "dead", "retry", "fail", "error"].iter().any(|word| topic.contains(word))
+}
+
+/// A record counts as retried if its topic holds it, if it went to another topic afterwards, if its
+/// key went to a dead-letter topic, or if the only record with its key came afterwards.
 fn write_not_retried(context: &Context<'_>, report: &mut Report) {
     let ledger = context.ledger;
     let (mut settled, mut latest) = (HashSet::new(), HashMap::<u64, Tick>::new());
     let mut keys = HashMap::<_, (u64, Tick)>::new();
+    let mut parked = HashMap::<_, Tick>::new();
     for (partition, contents) in &context.stored.partitions {
+        let is_dead_letter_topic = takes_failures(&partition.topic);
         for record in contents.records.values().filter(|r| r.status != Status::Aborted) {
             let tick = record.sent.map(|index| ledger.sent[index].tick);
             if tick.is_some_and(|tick| tick <= context.since) {
                 continue;
             }
             let (print, tick) = (record.print, tick.unwrap_or(0));
+            if is_dead_letter_topic && print.key.is_some() {
+                parked.entry(print.key).and_modify(|at| *at = tick.max(*at)).or_insert(tick);
+            }
             settled.insert((&partition.topic, print.content));
             latest.entry(print.content).and_modify(|at| *at = tick.max(*at)).or_insert(tick);
             keys.entry((&partition.topic, print.key)).or_insert((0, tick)).0 += 1;
@@ -154,7 +165,8 @@ fn write_not_retried(context: &Context<'_>, report: &mut Report) {
             && !was_killed
             && *was_read.entry(topic).or_insert_with(|| context.stored.has_read(topic));
         for print in &sent.records {
-            let is_moved = latest.get(&print.content).is_some_and(|tick| *tick > sent.tick);
+            let is_moved =
+                latest.get(&print.content).max(parked.get(&print.key)) > Some(&sent.tick);
             let is_rewritten = print.key.is_some()
                 && matches!(keys.get(&(topic, print.key)), Some(&(1, tick)) if tick > sent.tick);
             if settled.insert((topic, print.content)) && is_judged && !is_moved && !is_rewritten {
