@@ -202,6 +202,8 @@ fn new_topology(
     let new = Topology { epoch: sent.epoch, subtopologies, ..Default::default() };
     match &saved.topology {
         Some(known) if **known == new => Ok(None),
+        // Members can outlast a topology whose record was corrupt.
+        None => Ok(Some(Stored::new(&new))),
         _ if saved.members.len() == usize::from(is_member) => Ok(Some(Stored::new(&new))),
         Some(known) if new.epoch < known.epoch => Ok(None),
         _ => {
