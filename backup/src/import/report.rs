@@ -116,8 +116,7 @@ fn groups(moved: &[Moved], lookup: Lookup<'_>, now_ms: i64, notes: &mut Vec<Stri
     let unknown: u64 = all().map(|commits| commits.unknown).sum();
     if unknown > 0 {
         let records = count(unknown, "record");
-        notes
-            .push(format!("share and streams groups are not supported: {records} will be ignored"));
+        notes.push(format!("__consumer_offsets: {records} of an unknown type will be ignored"));
     }
     let minutes = lookup.number("offsets.retention.minutes");
     let old = names(all().flat_map(|commits| commits.older_than(now_ms - minutes * 60_000)));
