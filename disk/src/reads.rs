@@ -10,7 +10,7 @@ use sordini_log::disk::{
     DirEntry, DirName, DiskError, DiskErrorKind, DiskOk, DiskOp, DiskResult, Done, FileName,
 };
 use sordini_log::disk::{Found, LogFile, OpKind, Query, ReadAt};
-use sordini_log::{LogDir, SegmentName, segment};
+use sordini_log::{LogDir, Offset, SegmentName, segment};
 use std::ffi::CStr;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
@@ -21,8 +21,8 @@ pub(crate) fn run(files: &Files, op: &DiskOp) -> DiskResult {
     match &op.kind {
         OpKind::Read { file, at, len } => read(files, file, *at, *len, recovery),
         OpKind::List { dir } => list(files, dir).map(DiskOk::Entries),
-        OpKind::Find { dir, segment, len, query } => {
-            find(files, dir, *segment, *len, query).map(DiskOk::Found)
+        OpKind::Find { dir, segment, len, end, query } => {
+            find(files, dir, *segment, (*len, *end), query).map(DiskOk::Found)
         }
         _ => unreachable!("every other operation has another lane"),
     }
@@ -43,7 +43,7 @@ fn find(
     files: &Files,
     dir: &LogDir,
     segment: SegmentName,
-    len: u64,
+    (len, end): (u64, Offset),
     query: &Query,
 ) -> Result<Found, DiskError> {
     let name = |file| FileName::Log(dir.clone(), file);
@@ -52,7 +52,7 @@ fn find(
     let log = Source { open: Some(files.open(&log, Missing::Error)?), name: log };
     let index = Source::index(files, name(LogFile::Index(segment)))?;
     let time_index = Source::index(files, name(LogFile::TimeIndex(segment)))?;
-    segment::locate(query, segment.base(), &log, &index, &time_index, len)
+    segment::locate(query, (segment.base(), end), &log, &index, &time_index, len)
         .map_err(|e| refused(e.kind, format!("cannot search {path}: {}", e.detail)))
 }
 

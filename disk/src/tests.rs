@@ -329,7 +329,7 @@ fn a_query_is_answered_from_the_files() {
             bytes_max: 1500,
             epoch: None,
         };
-        OpKind::Find { dir: dir.clone(), segment: Offset(0).into(), len, query }
+        OpKind::Find { dir: dir.clone(), segment: Offset(0).into(), len, end: Offset(100), query }
     };
     assert_eq!(rig.error(find(7)).kind, DiskErrorKind::NotFound);
     rig.ok(write(segment(&dir, 0), 0, &all, true));

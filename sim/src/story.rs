@@ -199,7 +199,7 @@ pub fn operation(op: &DiskOp) -> String {
         OpKind::SyncDir { dir } => format!("sync directory \"{}\"", dir.path()),
         OpKind::List { dir } => format!("list \"{}\"", dir.path()),
         OpKind::Read { file, at, len } => format!("read {} {at}+{len}", file.path()),
-        OpKind::Find { dir, segment, len, query } => {
+        OpKind::Find { dir, segment, len, query, .. } => {
             let wanted = match query {
                 Query::Range { offset, .. } | Query::Records { offset, .. } => {
                     format!("offset {offset}")

@@ -262,8 +262,8 @@ pub enum OpKind {
     List { dir: DirName },
     /// Up to `len` bytes at `at`; fewer at the end of the file. Bypasses cached pages where the file is a journal.
     Read { file: FileName, at: u64, len: u64 },
-    /// Answer `query` over one segment, of which `len` bytes may be believed.
-    Find { dir: LogDir, segment: SegmentName, len: u64, query: Query },
+    /// Answer `query` over one segment, whose first `len` bytes hold the offsets below `end`.
+    Find { dir: LogDir, segment: SegmentName, len: u64, end: Offset, query: Query },
 }
 
 /// Operations of one lane run in order; lanes run beside each other.

@@ -137,6 +137,7 @@ pub(crate) enum LogRead {
     Cold {
         segment: SegmentName,
         len: u64,
+        end: Offset,
         query: Query,
     },
     Faulty,
@@ -363,6 +364,11 @@ impl Log {
         }
     }
 
+    /// The offset after the batches in [`Log::believed_bytes`].
+    pub fn believed_end(&self, segment: &Segment) -> Offset {
+        segment.next.min(self.written)
+    }
+
     /// The segment that holds `offset`, or would.
     pub fn segment_of(&self, offset: Offset) -> Option<usize> {
         self.segments.partition_point(|s| s.base <= offset).checked_sub(1)
@@ -405,11 +411,12 @@ impl Log {
             }
         }
         // Behind a cut, the file may go on with what was there before.
-        let until = until.min(self.written).min(segment.next);
+        let end = self.believed_end(segment);
         LogRead::Cold {
             segment: segment.name(),
             len: self.believed_bytes(segment),
-            query: Query::Range { offset: from, until, bytes_max, epoch: None },
+            end,
+            query: Query::Range { offset: from, until: until.min(end), bytes_max, epoch: None },
         }
     }
 

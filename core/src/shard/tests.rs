@@ -95,12 +95,12 @@ impl Files {
                 let piece = &bytes[(*at).min(end) as usize..end as usize];
                 return Ok(DiskOk::Bytes(Bytes::copy_from_slice(piece)));
             }
-            OpKind::Find { dir, segment, len, query } => {
+            OpKind::Find { dir, segment, len, end, query } => {
                 let [log, index, times] = segment.files().map(|file| {
                     let path = FileName::Log(dir.clone(), file).path();
                     Held(self.files.get(&path).map(Vec::as_slice).unwrap_or_default())
                 });
-                return locate(query, segment.base(), &log, &index, &times, *len)
+                return locate(query, (segment.base(), *end), &log, &index, &times, *len)
                     .map(DiskOk::Found);
             }
             OpKind::Rename { from, to } => {

@@ -277,7 +277,7 @@ variants!(OpKind {
     9 SyncDir { dir },
     10 List { dir },
     11 Read { file, at, len },
-    12 Find { dir, segment, len, query },
+    12 Find { dir, segment, len, end, query },
 });
 
 variants!(Done {

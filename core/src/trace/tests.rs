@@ -128,7 +128,13 @@ fn effects() -> Outbox {
             op(OpKind::Rename { from: FileName::CheckpointNext, to: FileName::Checkpoint }),
             op(OpKind::RenameDir { from: DirName::Log(dir()), to: DirName::Deleted(dir()) }),
             op(OpKind::SyncDir { dir: DirName::Root }),
-            op(OpKind::Find { dir: dir(), segment: Offset(0).into(), len: 12, query: time }),
+            op(OpKind::Find {
+                dir: dir(),
+                segment: Offset(0).into(),
+                len: 12,
+                end: Offset(3),
+                query: time,
+            }),
         ],
         net: vec![
             NetOp::Send { conn, body },

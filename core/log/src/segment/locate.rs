@@ -28,11 +28,12 @@ const CONFIRMED_BYTES: u64 = 16 << 10;
 /// The most that the records of one batch may come to when opened to look for a time.
 pub const OPENED_BYTES_MAX: usize = 64 << 20;
 
-/// Answers `query` over the first `len` bytes of the segment file `base` with the help of its indexes (an empty
-/// file where one is missing). [`DiskErrorKind::Corrupt`] if the file is not what was written.
+/// Answers `query` over the first `len` bytes of a segment file, which hold the offsets
+/// `base .. end`, with the help of its indexes (an empty file where one is missing).
+/// [`DiskErrorKind::Corrupt`] if the file is not what was written.
 pub fn locate(
     query: &Query,
-    base: Offset,
+    (base, end): (Offset, Offset),
     log: &dyn ReadAt,
     index: &dyn ReadAt,
     timeindex: &dyn ReadAt,
@@ -40,17 +41,7 @@ pub fn locate(
 ) -> Result<Found, DiskError> {
     let indexes = Indexes { base: base.0, index, timeindex };
     let (block, block_bytes) = (Vec::new(), BLOCK_BYTES);
-    let reaches = match *query {
-        Query::Range { until, .. } | Query::Records { until, .. } | Query::Damage { until, .. } => {
-            if until.0 == u64::MAX {
-                0
-            } else {
-                until.0
-            }
-        }
-        Query::Time { .. } | Query::TimeMax { .. } | Query::Reindex { .. } => 0,
-    };
-    let mut walker = Walker { log, len, reaches, indexes, block, block_at: 0, block_bytes };
+    let mut walker = Walker { log, len, end: end.0, indexes, block, block_at: 0, block_bytes };
     if len == 0 {
         return Ok(Found::Nothing);
     }
@@ -135,8 +126,8 @@ impl Head {
 pub(super) struct Walker<'a> {
     pub log: &'a dyn ReadAt,
     pub len: u64,
-    /// The last batch ends at or after this offset.
-    reaches: u64,
+    /// The offset after the last batch.
+    end: u64,
     indexes: Indexes<'a>,
     block: Vec<u8>,
     block_at: u64,
@@ -259,7 +250,7 @@ impl Walker<'_> {
             match self.after(&head) {
                 Ok(Some(next)) => head = next,
                 // Nothing follows the last batch that would expose a corrupt base offset.
-                Ok(None) => return begins_late && until == self.len && head.next >= self.reaches,
+                Ok(None) => return begins_late && until == self.len && head.next >= self.end,
                 Err(_) => return false,
             }
         }

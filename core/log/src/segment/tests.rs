@@ -67,8 +67,12 @@ fn build(batches: &[(Vec<i64>, usize, bool)]) -> Built {
 }
 
 impl Built {
+    fn offsets(&self) -> (Offset, Offset) {
+        (self.segment.base, self.segment.next)
+    }
+
     fn ask(&self, query: Query) -> Found {
-        locate(&query, self.segment.base, &self.log, &self.index, &self.time, self.segment.bytes)
+        locate(&query, self.offsets(), &self.log, &self.index, &self.time, self.segment.bytes)
             .expect("a good file")
     }
 
@@ -173,7 +177,7 @@ proptest! {
             Query::Time { timestamp: ask.3, from, until },
             Query::TimeMax { from, until },
         ] {
-            if let Err(e) = locate(&query, b.segment.base, &b.log, &b.index, &b.time, b.segment.bytes) {
+            if let Err(e) = locate(&query, b.offsets(), &b.log, &b.index, &b.time, b.segment.bytes) {
                 prop_assert_eq!(e.kind, DiskErrorKind::Corrupt);
             }
         }
@@ -204,12 +208,12 @@ fn an_index_spares_the_walk() {
     let log = Counted(b.log.0.clone(), Default::default());
     let far =
         Query::Range { offset: Offset(19_000), until: Offset(u64::MAX), bytes_max: 1, epoch: None };
-    locate(&far, b.segment.base, &log, &b.index, &b.time, b.segment.bytes).expect("found");
+    locate(&far, b.offsets(), &log, &b.index, &b.time, b.segment.bytes).expect("found");
     assert!(log.1.get() < 300 << 10, "{} bytes read with an index", log.1.get());
     let late = Query::Time { timestamp: 19_500, from: Offset(100), until: Offset(u64::MAX) };
     log.1.set(0);
     let answer =
-        locate(&late, b.segment.base, &log, &b.index, &b.time, b.segment.bytes).expect("found");
+        locate(&late, b.offsets(), &log, &b.index, &b.time, b.segment.bytes).expect("found");
     assert_eq!(answer, found((19_600, 19_500)));
     assert!(log.1.get() < 500 << 10, "{} bytes read with a time index", log.1.get());
 }
@@ -277,8 +281,9 @@ fn damage_is_found_batch_by_batch_and_what_is_good_is_served() {
             let (at, _, from, to) = b.batches[bad];
             b.log.0[at as usize + within] ^= 0x40;
             for index in [&b.index, &none] {
-                let ask =
-                    |query: &Query| locate(query, base, &b.log, index, &b.time, b.segment.bytes);
+                let ask = |query: &Query| {
+                    locate(query, b.offsets(), &b.log, index, &b.time, b.segment.bytes)
+                };
                 let found = Found::Damage { from: Offset(from), to: Offset(to) };
                 assert_eq!(ask(&damage).expect("found"), found, "byte {within} of batch {bad}");
                 // Asked from its middle, and from behind it.
@@ -336,7 +341,8 @@ fn bytes_that_cannot_be_read_are_damage_too() {
     );
     let query = Query::Damage { from: base, until: end, bytes_max: u64::MAX, epoch: None };
     let log = Broken(&b.log, sectors);
-    let found = locate(&query, base, &log, &b.index, &b.time, b.segment.bytes).expect("found");
+    let found =
+        locate(&query, b.offsets(), &log, &b.index, &b.time, b.segment.bytes).expect("found");
     assert_eq!(found, Found::Damage { from: Offset(from), to: Offset(to) });
 }
 
@@ -350,7 +356,8 @@ fn an_index_that_cannot_be_read_is_done_without() {
     for bad in [0..u64::MAX, 0..512, 1024..1536, 3584..4096] {
         let (index, time) = (Broken(&b.index, bad.clone()), Broken(&b.time, bad.clone()));
         let ask = |query: Query| {
-            locate(&query, base, &b.log, &index, &time, len).unwrap_or_else(|e| panic!("{e}"))
+            locate(&query, b.offsets(), &b.log, &index, &time, len)
+                .unwrap_or_else(|e| panic!("{e}"))
         };
         for at in (base.0..end.0).step_by(701) {
             let range = Query::Range { offset: Offset(at), until: end, bytes_max: 1, epoch: None };
@@ -387,7 +394,7 @@ fn a_batch_within_a_record_is_not_taken_for_one_of_the_log() {
     let query =
         Query::Damage { from: Offset(100), until: Offset(104), bytes_max: 1 << 20, epoch: None };
     let (none, len) = (File(vec![]), log.0.len() as u64);
-    let found = locate(&query, Offset(100), &log, &none, &none, len).expect("found");
+    let found = locate(&query, (Offset(100), Offset(104)), &log, &none, &none, len).expect("found");
     assert_eq!(found, Found::Damage { from: Offset(101), to: Offset(102) });
 }
 
@@ -410,9 +417,11 @@ fn a_last_batch_with_a_corrupt_base_offset_does_not_pass_for_an_earlier_one() {
     b.log.0[b.batches[2].0 as usize + 11] ^= 0x40; // its length
     b.log.0[b.batches[7].0 as usize + 7] ^= 0x0c; // offset 107 becomes 103
     let (base, none, len) = (b.segment.base, File(Vec::new()), b.segment.bytes);
-    let ask = |query| locate(&query, base, &b.log, &none, &none, len);
-    let served = ask(Query::Range { offset: Offset(103), until, bytes_max: 1, epoch: None });
-    assert!(served.is_err(), "{served:?}");
+    let ask = |query| locate(&query, b.offsets(), &b.log, &none, &none, len);
+    for until in (104..=until.0).map(Offset) {
+        let served = ask(Query::Range { offset: Offset(103), until, bytes_max: 1, epoch: None });
+        assert!(served.is_err(), "until {until}: {served:?}");
+    }
     let found = ask(Query::Damage { from: base, until, bytes_max: 1 << 20, epoch: None });
     assert_eq!(found.unwrap(), Found::Damage { from: Offset(102), to: until });
 }
@@ -465,7 +474,7 @@ fn a_page_of_another_log_is_damage_and_none_of_it_is_served() {
         for offset in first.2..last.3 {
             let query =
                 Query::Range { offset: Offset(offset), until: end, bytes_max: 1, epoch: None };
-            let served = locate(&query, base, &b.log, &b.index, &b.time, b.segment.bytes);
+            let served = locate(&query, b.offsets(), &b.log, &b.index, &b.time, b.segment.bytes);
             if let Ok(Found::Range { at, len, .. }) = served {
                 let bytes = &b.log.0[at as usize..at as usize + len as usize];
                 assert!(check_range(bytes).is_err(), "offset {offset} of page {page}");
@@ -508,7 +517,7 @@ fn one_read_that_brought_the_wrong_bytes_is_no_damage() {
     let (base, end) = (good.segment.base, good.segment.next);
     let log = Confused(&good.log, std::cell::Cell::new(false));
     let query = Query::Damage { from: base, until: end, bytes_max: u64::MAX, epoch: None };
-    let found = locate(&query, base, &log, &good.index, &good.time, good.segment.bytes);
+    let found = locate(&query, good.offsets(), &log, &good.index, &good.time, good.segment.bytes);
     assert_eq!(found.expect("readable"), Found::Nothing);
 }
 
@@ -523,6 +532,6 @@ fn a_batch_that_seems_to_go_beyond_the_end_is_bad() {
     b.log.0[b.batches[1].0 as usize + 23] ^= 0x40;
     let query = Query::TimeMax { from, until };
     let files = (&b.log, &File(vec![]), &File(vec![]));
-    let answer = locate(&query, b.segment.base, files.0, files.1, files.2, b.segment.bytes);
+    let answer = locate(&query, b.offsets(), files.0, files.1, files.2, b.segment.bytes);
     assert_eq!(answer.expect_err("it is bad").kind, DiskErrorKind::Corrupt);
 }

@@ -469,9 +469,9 @@ impl Storage {
             TimeRead::Faulty => return Lookup::Faulty,
             TimeRead::Cold { segment, query, rest, next } => (segment, query, rest, next),
         };
-        let len = log.believed_bytes(&segment);
+        let (len, end) = (log.believed_bytes(&segment), log.believed_end(&segment));
         let (dir, segment) = (log.dir.clone(), segment.name());
-        Lookup::Cold { op: OpKind::Find { dir, segment, len, query: ask }, query, next }
+        Lookup::Cold { op: OpKind::Find { dir, segment, len, end, query: ask }, query, next }
     }
 
     /// Whole batches from the one that holds `from`, none that ends beyond `until`, as many as fit
@@ -493,8 +493,8 @@ impl Storage {
         let entry = self.log(log);
         match entry.read(from, until, bytes_max, lent_max) {
             LogRead::Hot { batches, next } => Read::Hot { batches, next },
-            LogRead::Cold { segment, len, query } => {
-                let op = OpKind::Find { dir: entry.dir.clone(), segment, len, query };
+            LogRead::Cold { segment, len, end, query } => {
+                let op = OpKind::Find { dir: entry.dir.clone(), segment, len, end, query };
                 Read::Cold { op, segment }
             }
             LogRead::Faulty => Read::Faulty,
@@ -514,10 +514,11 @@ impl Storage {
     ) -> Option<OpKind> {
         let log = self.log(log);
         let found = log.segments.iter().find(|s| s.name() == segment)?;
-        let (from, until) = (from.max(log.start), until.min(log.written).min(found.next));
+        let end = log.believed_end(found);
+        let (from, until) = (from.max(log.start), until.min(end));
         let query = crate::disk::Query::Damage { from, until, bytes_max, epoch: None };
         let (dir, len) = (log.dir.clone(), log.believed_bytes(found));
-        (from < until).then_some(OpKind::Find { dir, segment, len, query })
+        (from < until).then_some(OpKind::Find { dir, segment, len, end, query })
     }
 
     /// A piece of a log's files from `from` on, which a start would find: its segment, its offsets
@@ -534,7 +535,7 @@ impl Storage {
         let (from, until) = (from.max(found.base), found.next.min(log.checkpointed));
         let query = crate::disk::Query::Range { offset: from, until, bytes_max, epoch: None };
         let (dir, segment, len) = (log.dir.clone(), found.name(), log.believed_bytes(found));
-        let op = OpKind::Find { dir, segment, len, query };
+        let op = OpKind::Find { dir, segment, len, end: log.believed_end(found), query };
         (from < until).then_some((id, segment, (from, until), op))
     }
 

@@ -13,7 +13,7 @@ use sordini_log::disk::{
 };
 use sordini_log::names::NAME_MAX;
 use sordini_log::segment::locate;
-use sordini_log::{LogDir, LogId, SegmentName};
+use sordini_log::{LogDir, LogId, Offset, SegmentName};
 
 impl Platter {
     /// Does `kind`; nothing of it is made durable unless `durable` (and no fault lies about it).
@@ -63,7 +63,9 @@ impl Platter {
                 at,
                 if let Some(Harm::Short(max)) = harm { len.min(max) } else { len },
             ),
-            OpKind::Find { dir, segment, len, query } => self.find(&dir, segment, len, &query),
+            OpKind::Find { dir, segment, len, end, query } => {
+                self.find(&dir, segment, (len, end), &query)
+            }
         }
     }
 
@@ -200,7 +202,13 @@ impl Platter {
         read.map(|bytes| DiskOk::Bytes(Bytes::from(bytes))).map_err(unreadable)
     }
 
-    fn find(&mut self, dir: &LogDir, segment: SegmentName, len: u64, query: &Query) -> DiskResult {
+    fn find(
+        &mut self,
+        dir: &LogDir,
+        segment: SegmentName,
+        (len, end): (u64, Offset),
+        query: &Query,
+    ) -> DiskResult {
         let name = |file| FileName::Log(dir.clone(), file);
         let log = self.file(&name(LogFile::Segment(segment)), Missing::Error)?;
         let hint = |file: LogFile| self.names.find(&name(file).path());
@@ -211,7 +219,7 @@ impl Platter {
         };
         let files = [Some(log), index, timeindex].map(veiled);
         let [of_log, of_index, of_timeindex] = &files;
-        let found = locate(query, segment.base(), of_log, of_index, of_timeindex, len);
+        let found = locate(query, (segment.base(), end), of_log, of_index, of_timeindex, len);
         let [in_log, in_index, in_timeindex] = files.map(|file| file.met.into_inner());
         self.met(&name(LogFile::Segment(segment)), log, in_log);
         for (node, file, met) in [

@@ -233,7 +233,7 @@ impl Mem {
                 let to = (at.saturating_add(*len) as usize).min(bytes.len());
                 return Ok(DiskOk::Bytes(Bytes::copy_from_slice(&bytes[from..to])));
             }
-            OpKind::Find { dir, segment, len, query } => {
+            OpKind::Find { dir, segment, len, end, query } => {
                 let mut read = |file| {
                     let path = FileName::Log(dir.clone(), file).path();
                     Bytes0(self.file(&path).cloned().unwrap_or_default())
@@ -241,7 +241,8 @@ impl Mem {
                 let log = read(LogFile::Segment(*segment));
                 let index = read(LogFile::Index(*segment));
                 let time = read(LogFile::TimeIndex(*segment));
-                return locate(query, segment.base(), &log, &index, &time, *len).map(DiskOk::Found);
+                return locate(query, (segment.base(), *end), &log, &index, &time, *len)
+                    .map(DiskOk::Found);
             }
         }
         Ok(DiskOk::Unit)
