@@ -74,6 +74,10 @@ pub(super) fn draw(seed: u64, out: &mut String, shape: &Shape) {
     if shape.is_cluster() && shape.replicas == 2 && shape.allows("disk_lost") {
         write_fault(out, "disk_lost", 3, (1000, shape.span_s), "100ms..500ms", "");
     }
+    if shape.allows("disk_old") && chance.odds(1, 2) {
+        // Long enough for the peers to hear of later writes.
+        write_fault(out, "disk_old", 2, (500, shape.span_s / 2 + 1), "400ms..1s", "");
+    }
     if !shape.is_cluster() && shape.allows("bit_rot") && chance.odds(1, 2) {
         damage_and_restart(out, shape);
     }

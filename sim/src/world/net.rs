@@ -96,6 +96,7 @@ impl World {
     /// A client sends bytes, which arrive in pieces.
     pub(super) fn transmit(&mut self, conn: ConnId, mut bytes: BytesMut) {
         self.flip(conn, &mut bytes);
+        self.stall_request(conn, &bytes);
         while bytes.len() > 1 && self.net.odds(1, self.scenario.pace.split) {
             let piece = bytes.split_to(1 + self.net.index(bytes.len() - 1));
             self.send_inward(conn, Piece::Bytes(piece));
@@ -124,6 +125,18 @@ impl World {
             self.ledger.causes.flipped.insert((client, correlation));
             let at = frame.len() - 5 - self.net.index(4);
             frame[at] ^= 1 << self.net.below(8);
+        }
+    }
+
+    /// Stalls a client's connection if a fault waits for a request of this API.
+    fn stall_request(&mut self, conn: ConnId, frame: &[u8]) {
+        let Some(link) = self.links.find(conn).filter(|link| link.client.is_some()) else { return };
+        let waiting = &mut self.nodes[link.node as usize].late_requests;
+        waiting.retain(|(_, until)| self.now < *until);
+        let is_sent = |(api, _): &(i16, Nanos)| frame.get(4..6) == Some(&api.to_be_bytes());
+        if let Some(at) = waiting.iter().position(is_sent) {
+            let (_, until) = waiting.remove(at);
+            self.hold(conn, until);
         }
     }
 

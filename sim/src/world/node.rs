@@ -66,6 +66,8 @@ pub struct Node {
     pub tiny: u32,
     /// In so many Produce requests to come a bit will flip.
     pub flips: u32,
+    /// API keys whose next request stalls, each until the given time.
+    pub late_requests: Vec<(i16, Nanos)>,
     /// How many faults hold what comes, and what goes.
     pub clogged_in: u32,
     /// See `clogged_in`.
@@ -167,6 +169,7 @@ impl Node {
             byte_ns: 0,
             tiny: 0,
             flips: 0,
+            late_requests: Vec::new(),
             clogged_in: 0,
             clogged_out: 0,
             disk_factor: 1,

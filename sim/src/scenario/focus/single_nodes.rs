@@ -1,0 +1,115 @@
+//! The focuses of single nodes.
+
+use super::Focus;
+
+#[rustfmt::skip]
+pub(super) const FOCUSES: &[Focus] = &[
+    // Twice, because every change of the write path depends on it.
+    DIRECT_WRITES,
+    DIRECT_WRITES,
+    // A process dies before a checkpoint's name is durable, and its successors lose power.
+    Focus { span_s: 4, is_destructive: false, fragment: r#"
+        storage = { size = "tiny", journal_bytes = 65536, journal_file_bytes = 20480,
+            journal_first_file_bytes = 20480, group_bytes_max = 8192 }
+        load = [{ kind = "produce", rate = "100/s", clients = 3, timeout = "500ms",
+            bytes = "0..1000" }]
+        fault = [
+            { kind = "crash_at", verb = "sync_dir", role = "checkpoint", end = "kill",
+              rest = "1us", when = "300ms..4s", mend = "2s", times = 16 },
+            { kind = "crash_storm", every = "2ms..80ms", power = 16, rest = "1ms..2ms",
+              when = "300ms..4s", mend = "1s..2s", times = 8 },
+        ]
+    "# },
+    // Shutdowns begin while acknowledged records are not synced.
+    Focus { span_s: 3, is_destructive: false, fragment: r#"
+        broker = { "log.flush" = "relaxed" }
+        pace = { sync = "<1|2|8>ms" }
+        load = [
+            { kind = "produce", rate = "100/s", clients = 3, backoff = "1ms" },
+            { kind = "consume", backoff = "20ms", wait = "<5|500>ms" },
+        ]
+        fault = [{ kind = "process_stop", when = "300ms..3s", mend = "1ms..20ms", times = 16 }]
+    "# },
+    // Fetches of a quiet partition time out beside others that keep waiting.
+    Focus { span_s: 4, is_destructive: false, fragment: r#"
+        topic = { partitions = 1 }
+        load = [
+            { kind = "produce", rate = "<2|4>/s" },
+            { kind = "<consume|poll>", wait = "100ms" },
+            { kind = "<consume|poll>", clients = 2, wait = "3s" },
+        ]
+    "# },
+    // Offsets outlive their retention while the group has members.
+    Focus { span_s: 4, is_destructive: false, fragment: r#"
+        topic = { partitions = 5 }
+        broker = { "group.initial.rebalance.delay.ms" = 0,
+            "offsets.retention.check.interval.ms" = 20, "offsets.retention.minutes" = 1 }
+        load = [
+            { kind = "<groups|groups|consumer_groups>", rate = "10/s", backoff = "20ms" },
+            { kind = "monitor", rate = "40/s", backoff = "20ms" },
+        ]
+        fault = [{ kind = "clock_step", by = "2m", when = "1s..4s", mend = "200ms..500ms",
+            times = 8 }]
+    "# },
+    // A request arrives after its producer has retried it, or has been replaced.
+    Focus { span_s: 4, is_destructive: false, fragment: r#"
+        pace = { net = "5ms" }
+        load = [
+            { kind = "transactions", rate = "100/s", partitions = 1, own_epochs = true,
+              expires = "500ms", patience = "0ms", timeout = "100ms", backoff = "1ms" },
+            { kind = "transactions", rate = "100/s", partitions = 2, own_epochs = false,
+              expires = "500ms", patience = "0ms", timeout = "100ms", backoff = "1ms" },
+        ]
+        fault = [
+            { kind = "net_hold", api = "EndTxn", when = "300ms..4s", mend = "200ms..500ms",
+              times = 16 },
+            { kind = "net_hold", api = "<EndTxn|EndTxn|Produce|AddPartitionsToTxn>",
+              when = "300ms..4s", mend = "200ms..500ms", times = 16 },
+        ]
+    "# },
+    // Transaction indexes are corrupt after a restart.
+    Focus { span_s: 3, is_destructive: true, fragment: r#"
+        limits = { aborted_filed_min = 1 }
+        load = [{ kind = "transactions", clients = 4, rate = "40/s", partitions = 2,
+            expires = "500ms", backoff = "1ms" }]
+        fault = [{ kind = "<bit_rot|bit_rot|lost_write>", role = "index", spots = 40, even = true,
+            restart = true, stays = true, when = "1s..3s", times = 6 }]
+    "# },
+    // Metadata batches are as large as the batches that bypass the journal.
+    Focus { span_s: 3, is_destructive: false, fragment: r#"
+        storage = { size = "tiny", straight_bytes_min = 1 }
+        load = [{ kind = "topics", names = 40, lists = true, rate = "40/s", backoff = "1ms" }]
+        fault = [{ kind = "<process_crash|power_loss>", when = "300ms..3s", mend = "1ms..20ms",
+            times = 8 }]
+    "# },
+    // Records that the journal has lost are deleted before the next checkpoint.
+    Focus { span_s: 3, is_destructive: true, fragment: r#"
+        storage = { size = "small", journal_bytes = 2097152, journal_file_bytes = 524288,
+            journal_first_file_bytes = 131072 }
+        load = [
+            { kind = "produce", rate = "60/s", backoff = "20ms", bytes = "100..200" },
+            { kind = "delete_records", rate = "10/s", backoff = "20ms" },
+        ]
+        fault = [
+            { kind = "latent_error", role = "journal", spots = 2, restart = true, stays = true,
+              when = "500ms..2s", times = 2 },
+            { kind = "process_crash", when = "1s..3s", mend = "1ms..20ms", times = 8 },
+        ]
+    "# },
+];
+
+/// Power fails during the first direct write of a log after a checkpoint.
+#[rustfmt::skip]
+const DIRECT_WRITES: Focus = Focus { span_s: 3, is_destructive: false, fragment: r#"
+    topic = { partitions = <2|5> }
+    storage = { size = "tiny", straight_bytes_min = 1000, journal_bytes = 65536,
+        journal_file_bytes = 20480, journal_first_file_bytes = 20480, group_bytes_max = 8192 }
+    load = [{ kind = "produce", rate = "60/s", timeout = "500ms", backoff = "1ms",
+        records = "1..8", bytes = "900..1100" }]
+    fault = [
+        { kind = "torn_tail", over = true, on = "DirectWriteBegun", when = "200ms..3s",
+          mend = "1ms..20ms", times = 16 },
+        { kind = "torn_tail", over = true, on = "DirectWriteBegun", when = "200ms..3s",
+          mend = "1ms..20ms", times = 8 },
+    ]
+"# };
