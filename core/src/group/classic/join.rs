@@ -201,7 +201,7 @@ impl Classic {
         if let Some(promise) = self.promised.get_mut(id) {
             draft.unset_timer(promise.held_until, Timer::Promise(id.clone()));
             promise.held_until = Mono(0);
-            promise.expires = mutant!(G10, promise.expires, draft.turn.now.mono);
+            mutant!(G10, (), promise.expires = draft.turn.now.mono);
             draft.set_timer(promise.expires, Timer::Promise(id.clone()));
             self.complete_if_all_joined(draft);
         } else if self.put_out(draft, id, Refusal::UnknownMember).is_some() {
