@@ -1,7 +1,7 @@
 //! The window against a model that keeps each offset by itself.
 
 use super::stored;
-use super::window::{Ack, Claim, Holder, Rules, Span, State, Window};
+use super::window::{Ack, Claim, Holder, NotHeld, Rules, Span, State, Window};
 use crate::counts::ShareCounts;
 use proptest::prelude::*;
 use sordini_log::Mono;
@@ -113,4 +113,15 @@ fn a_released_record_waits_for_its_commit() {
     assert_eq!(fetch(&mut window, 2, 1, true), [(1..2, 1)]);
     window.commit(window.version());
     assert_eq!(fetch(&mut window, 2, 1, true), [(0..1, 2)]);
+}
+
+#[test]
+fn an_expired_lock_of_a_deleted_record_cannot_be_acknowledged() {
+    let (mut window, counts) = (Window::new(0, []), &mut ShareCounts::default());
+    assert_eq!(fetch(&mut window, 1, 1, true), [(0..1, 1)]);
+    assert_eq!(fetch(&mut window, 2, 1, true), [(1..2, 1)]);
+    window.release(Holder(2), RULES, counts);
+    window.skip(0..2);
+    let reject = window.acknowledge((Holder(2), Mono(1)), &[(1..2, Ack::Reject)], RULES, counts);
+    assert_eq!(reject, Err(NotHeld(1)));
 }

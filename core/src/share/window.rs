@@ -223,8 +223,12 @@ impl Window {
         debug_assert!(span.start <= self.end() || span.is_empty());
         let void = Entry::new(State::Void, 0);
         if self.within(span.clone()).any(|(_, entry)| entry.state == State::Available) {
-            let change =
-                |entry: Entry, _| if entry.state == State::Available { void } else { entry };
+            let change = |entry: Entry, _| match entry.state {
+                // An acknowledgement may span void offsets, but not a record whose lock has ended.
+                State::Available if entry.count > 0 => Entry::new(State::Settled, 0),
+                State::Available => void,
+                _ => entry,
+            };
             self.update(span.clone(), change);
             self.touch();
         }
