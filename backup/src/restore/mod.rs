@@ -208,9 +208,10 @@ fn source(host: &dyn Host, found: Found, is_clustered: bool) -> Result<Source> {
             let nodes = if is_moving { &partition.target } else { &partition.replicas };
             let nodes = nodes.iter().map(|node| node.0).collect();
             known.replicas.insert(index, Replicas { nodes, ..Replicas::default() });
-            // The notes name the partitions that no surviving node had.
+            // The notes name the partitions that no surviving node had. A single broker creates a
+            // log only after its metadata are committed, so one that it lacks has no records yet.
             let log = logs.remove(&(topic.id, index));
-            let Some(mut log) = log.or((origin == Origin::Nodes).then(KafkaLog::default)) else {
+            let Some(mut log) = log.or((origin != Origin::Backup).then(KafkaLog::default)) else {
                 continue;
             };
             let decided = partition.compaction.point.through.0;
