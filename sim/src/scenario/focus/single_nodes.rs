@@ -39,6 +39,12 @@ pub(super) const FOCUSES: &[Focus] = &[
             { kind = "<consume|poll>", clients = 2, wait = "3s" },
         ]
     "# },
+    // The coordinator restarts after a static member's process was replaced.
+    Focus { span_s: 4, is_destructive: false, fragment: r#"
+        broker = { "group.initial.rebalance.delay.ms" = 0 }
+        load = [{ kind = "groups", static = true, clients = 2, rate = "60/s", backoff = "5ms" }]
+        fault = [{ kind = "process_crash", when = "500ms..4s", mend = "1ms..20ms", times = 12 }]
+    "# },
     // Offsets outlive their retention while the group has members.
     Focus { span_s: 4, is_destructive: false, fragment: r#"
         topic = { partitions = 5 }
