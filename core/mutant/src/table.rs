@@ -579,6 +579,21 @@ pub const MUTANTS: &[Mutant] = &[
         known_from: "any torn page without a full-page image",
     },
     Mutant {
+        id: "S15",
+        change: "the cached batches of a deleted log still count towards the cache's limit",
+        known_from: "a generated mutant",
+    },
+    Mutant {
+        id: "S16",
+        change: "recovery keeps corruption markers below the log start offset",
+        known_from: "a generated mutant",
+    },
+    Mutant {
+        id: "S17",
+        change: "a large metadata batch bypasses the journal",
+        known_from: "a generated mutant",
+    },
+    Mutant {
         id: "T01",
         change: "recovery forgets open and aborted transactions",
         known_from: "KAFKA-5249, producer snapshots",

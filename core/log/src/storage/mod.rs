@@ -253,7 +253,7 @@ impl Storage {
         let gone = self.logs.remove(&log).unwrap_or_else(|| panic!("{log} does not exist"));
         self.checkpointing.progress(log, None);
         self.untold.remove(&log);
-        self.cached_bytes -= gone.cache.bytes();
+        self.cached_bytes -= mutant!(S15, gone.cache.bytes(), 0);
         self.space.unwritten_bytes -= gone.appended_bytes - gone.written_bytes;
         let writer = &gone.writer;
         if writer.busy() {

@@ -382,7 +382,7 @@ impl Rebuilt {
                 }
                 log.start = log.start.max(start);
                 log.durable_start = log.start;
-                log.faulty.remove(Offset(0), start);
+                mutant!(S16, log.faulty.remove(Offset(0), start), ());
                 if !told {
                     leave_emptied(log, start);
                 }

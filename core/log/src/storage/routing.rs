@@ -35,7 +35,7 @@ impl Storage {
         let home = (log.writer.directory, log.writer.owner);
         bytes >= 2 * self.config.straight_grain_bytes
             && bytes >= self.config.straight_bytes_min / BATCH_SHARE
-            && log.dir.log != LogId::METADATA
+            && mutant!(S17, log.dir.log != LogId::METADATA, true)
             && home == (DirectoryState::Made, DirectoryOwner::Good)
             && log.vague.is_none()
             && mutant!(S14, log.proof.is_some_and(|seq| seq <= self.durable), true)
