@@ -23,9 +23,26 @@ pub(crate) struct Successors<'a> {
 }
 
 impl<'a> Successors<'a> {
-    /// Whether this node has lacked working links to a quorum of a log for a while.
+    /// Whether this node has, for a while, lacked the links that it needs to lead a log.
     pub(super) fn lacks_links(self, log: LogId) -> bool {
-        self.health.is_partially_connected() && !self.reaches_quorum(self.peers.me(), log)
+        self.health.is_partially_connected()
+            && (!self.reaches_quorum(self.peers.me(), log) || self.lacks_link_for_repair(log))
+    }
+
+    /// Whether a quorum needs records that are corrupt here, and a voter that may have them is
+    /// behind a broken link. The linked followers can then neither catch up nor elect that voter.
+    fn lacks_link_for_repair(self, log: LogId) -> bool {
+        let replica = &self.partitions.at(log).replicated.replica;
+        let Some(corrupt) = replica.log().faulty().last() else { return false };
+        let members = &replica.hard().configuration;
+        let is_cut = |id: ReplicaId| id != replica.me() && self.peers.is_missing_link(id.node);
+        let has_passed = |id| {
+            let follower = replica.followers().iter().find(|f| f.id == id && !is_cut(id));
+            id == replica.me()
+                || follower.is_some_and(|f| f.ack.held.unwrap_or(f.next) >= corrupt.to)
+        };
+        members.members().into_iter().any(|id| members.is_voter(id) && is_cut(id))
+            && !members.is_quorum(has_passed)
     }
 
     fn reaches_quorum(self, from: NodeId, log: LogId) -> bool {
