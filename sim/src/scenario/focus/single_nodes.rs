@@ -81,6 +81,15 @@ pub(super) const FOCUSES: &[Focus] = &[
         fault = [{ kind = "<bit_rot|bit_rot|lost_write>", role = "index", spots = 40, even = true,
             restart = true, stays = true, when = "1s..3s", times = 6 }]
     "# },
+    // A block of a long commit batch is overwritten by one from elsewhere in the journal.
+    Focus { span_s: 3, is_destructive: true, fragment: r#"
+        storage = { size = "small", journal_bytes = 2097152, journal_file_bytes = 524288,
+            journal_first_file_bytes = 131072, group_bytes_max = 131072,
+            straight_bytes_min = 16384 }
+        load = [{ kind = "produce", rate = "30/s", records = "5..20", bytes = "900..1100" }]
+        fault = [{ kind = "misdirected_write", role = "journal", restart = true,
+            when = "500ms..3s", times = 4 }]
+    "# },
     // Metadata batches are as large as the batches that bypass the journal.
     Focus { span_s: 3, is_destructive: false, fragment: r#"
         storage = { size = "tiny", straight_bytes_min = 1 }
