@@ -366,8 +366,8 @@ impl Window {
             _ => None,
         };
         let is_due = |entry: Entry| {
-            until(entry).is_some_and(|until| until <= now)
-                || mutant!(Q03, false, entry.state == State::Settled)
+            let has_expired = until(entry).is_some_and(|until| until <= now);
+            mutant!(Q03, has_expired, has_expired || entry.state == State::Settled)
         };
         counts.expired += self.release_if(is_due, rules, counts);
         self.ranges.iter().filter_map(|(_, entry)| until(*entry)).min()
