@@ -262,7 +262,7 @@ pub enum OpKind {
     List { dir: DirName },
     /// Up to `len` bytes at `at`; fewer at the end of the file. Bypasses cached pages where the file is a journal.
     Read { file: FileName, at: u64, len: u64 },
-    /// Answer `query` over one segment, whose first `len` bytes hold the offsets below `end`.
+    /// Answer `query` over one segment, whose first `len` bytes reach offset `end` at least.
     Find { dir: LogDir, segment: SegmentName, len: u64, end: Offset, query: Query },
 }
 

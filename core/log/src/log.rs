@@ -364,9 +364,12 @@ impl Log {
         }
     }
 
-    /// The offset after the batches in [`Log::believed_bytes`].
+    /// The offset that the batches in [`Log::believed_bytes`] reach at least. Lost offsets at the
+    /// end may have no bytes there.
     pub fn believed_end(&self, segment: &Segment) -> Offset {
-        segment.next.min(self.written)
+        let end = segment.next.min(self.written);
+        let lost = self.faulty.first_from(Offset(end.0.saturating_sub(1)));
+        lost.map_or(end, |lost| lost.from.min(end))
     }
 
     /// The segment that holds `offset`, or would.
@@ -411,12 +414,12 @@ impl Log {
             }
         }
         // Behind a cut, the file may go on with what was there before.
-        let end = self.believed_end(segment);
+        let until = until.min(self.written).min(segment.next);
         LogRead::Cold {
             segment: segment.name(),
             len: self.believed_bytes(segment),
-            end,
-            query: Query::Range { offset: from, until: until.min(end), bytes_max, epoch: None },
+            end: self.believed_end(segment),
+            query: Query::Range { offset: from, until, bytes_max, epoch: None },
         }
     }
 

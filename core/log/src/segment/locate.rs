@@ -28,7 +28,7 @@ const CONFIRMED_BYTES: u64 = 16 << 10;
 /// The most that the records of one batch may come to when opened to look for a time.
 pub const OPENED_BYTES_MAX: usize = 64 << 20;
 
-/// Answers `query` over the first `len` bytes of a segment file, which hold the offsets
+/// Answers `query` over the first `len` bytes of a segment file, which hold at least the offsets
 /// `base .. end`, with the help of its indexes (an empty file where one is missing).
 /// [`DiskErrorKind::Corrupt`] if the file is not what was written.
 pub fn locate(
@@ -126,7 +126,7 @@ impl Head {
 pub(super) struct Walker<'a> {
     pub log: &'a dyn ReadAt,
     pub len: u64,
-    /// The offset after the last batch.
+    /// The last batch ends at or after this offset.
     end: u64,
     indexes: Indexes<'a>,
     block: Vec<u8>,

@@ -515,7 +515,7 @@ impl Storage {
         let log = self.log(log);
         let found = log.segments.iter().find(|s| s.name() == segment)?;
         let end = log.believed_end(found);
-        let (from, until) = (from.max(log.start), until.min(end));
+        let (from, until) = (from.max(log.start), until.min(log.written).min(found.next));
         let query = crate::disk::Query::Damage { from, until, bytes_max, epoch: None };
         let (dir, len) = (log.dir.clone(), log.believed_bytes(found));
         (from < until).then_some(OpKind::Find { dir, segment, len, end, query })

@@ -57,7 +57,8 @@ impl Reindex {
             let Some(segment) = log.segments.iter().find(|s| s.name() == name) else { continue };
             let query = Query::Reindex { interval_bytes: log.config.index_interval_bytes };
             let (dir, len) = (log.dir.clone(), segment.bytes);
-            let kind = OpKind::Find { dir, segment: name, len, end: segment.next, query };
+            let kind =
+                OpKind::Find { dir, segment: name, len, end: log.believed_end(segment), query };
             out.push(DiskOp { kind, done: Done::Reindex { log: id } });
             self.reading = Some((id, name, log.cut));
         }
