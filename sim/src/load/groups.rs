@@ -233,6 +233,7 @@ impl Load for Member {
             HeartbeatRequest::API_KEY => {
                 let heard: HeartbeatResponse = wire::decoded(answer, asked.version)?;
                 if heard.error_code == 0 {
+                    self.membership.allow_undone_eviction(ctx, self.timeout_ms());
                     self.membership.renew(asked);
                     self.membership.confirm(ctx, asked, self.group, &self.id);
                     self.lease(ctx)?;
@@ -440,6 +441,7 @@ impl Member {
         if synced.error_code != 0 {
             return self.told(ctx, asked, synced.error_code);
         }
+        self.membership.allow_undone_eviction(ctx, self.timeout_ms());
         self.membership.confirm(ctx, asked, self.group, &self.id);
         let mine = self.protocol.partitions(synced.assignment)?;
         self.positions = mine.iter().map(|partition| (*partition, -1)).collect();

@@ -12,6 +12,8 @@ pub struct Membership {
     anchor: Option<Nanos>,
     /// Since when the coordinator's log has the member.
     stored: Option<Nanos>,
+    /// Since when it has provably been a member, and when that was last confirmed.
+    proof: Option<(Nanos, Nanos)>,
     /// When it first asked to join.
     joined: Nanos,
     /// Whether a request went unanswered.
@@ -32,7 +34,7 @@ impl Membership {
 
     /// The member will join again with the same ID.
     pub fn restart(&mut self) {
-        (self.anchor, self.stored) = (None, None);
+        (self.anchor, self.stored, self.proof) = (None, None, None);
     }
 
     /// A heartbeat has succeeded, and the coordinator waits for nothing else from the member.
@@ -42,8 +44,21 @@ impl Membership {
 
     /// A request has succeeded that only a stored member can make.
     pub fn confirm(&mut self, ctx: &mut ClientContext<'_>, asked: &Asked, group: u32, id: &str) {
-        let since = *self.stored.get_or_insert(ctx.now);
+        self.stored.get_or_insert(ctx.now);
+        let since = self.proof.map_or(ctx.now, |(since, _)| since);
+        self.proof = Some((since, asked.at));
         ctx.ledger.groups.members.prove(group, ctx.client, id, (since, asked.at));
+    }
+
+    /// As in Kafka, a classic member's eviction is stored only with the next generation. So a
+    /// member whose timeout passed before a failover may have been absent, and be a member again.
+    pub fn allow_undone_eviction(&mut self, ctx: &mut ClientContext<'_>, timeout_ms: u64) {
+        let failover_at = ctx.ledger.causes.failover_at;
+        let may_be_undone = self.proof.is_some_and(|(_, confirmed)| confirmed < failover_at)
+            && self.safe_until(ctx, timeout_ms) <= failover_at;
+        if ctx.ledger.tolerates("an eviction that a failover may have undone", may_be_undone) {
+            self.proof = None;
+        }
     }
 
     /// No timeout of `timeout_ms` or more can evict the member before then.
