@@ -6,10 +6,13 @@ use sordini_core::metadata::Partition;
 use sordini_log::LogId;
 
 impl World {
-    /// Whether every node listens and every client has finished what it began.
+    /// Whether every node listens and every client has finished what it began. A single node must
+    /// also have synced what `flush=relaxed` has acknowledged, since the audit reads only that.
     pub fn is_converged(&self) -> bool {
         let is_lost = |node: u32| self.nodes[node as usize].is_lost();
-        self.members().all(|node| node.listening || node.is_lost())
+        let is_synced =
+            |node: &Node| self.scenario.cluster || node.shard.node().storage().is_synced();
+        self.members().all(|node| node.listening && is_synced(node) || node.is_lost())
             && self.clients.iter().all(|client| client.is_finished() || is_lost(client.node()))
             && (!self.scenario.cluster
                 || self.is_led()
