@@ -62,6 +62,8 @@ struct Record {
 pub struct Excuses {
     /// The directory of a partition that was damaged beyond repair.
     pub lossy: Option<String>,
+    /// The base offset of its damaged segment.
+    pub lost_from: u64,
     /// Whether the source has records that may never have been committed.
     pub has_uncommitted: bool,
 }
@@ -144,7 +146,12 @@ impl Promise {
             let start = self.offsets.get(key).map_or(0, |(start, _)| *start).max(log.start);
             // A restore appends to the committed offsets.
             let is_exact = !excuses.has_uncommitted && log.name != OFFSETS_TOPIC;
-            let trusted = if is_exact { u64::MAX } else { end };
+            let trusted = match is_exact {
+                true => u64::MAX,
+                // If their last records were skipped, it appends in their place.
+                false if is_lossy && log.name == OFFSETS_TOPIC => end.min(excuses.lost_from),
+                false => end,
+            };
             let lacks = if is_lossy { Ok(()) } else { log.is_within(copy, start, end) };
             lacks
                 .and_then(|()| copy.is_true_to(log, trusted))

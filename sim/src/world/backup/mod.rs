@@ -316,6 +316,7 @@ impl Trial<'_> {
         let lossy = harmful.filter(|(_, is_removed)| is_lossy(*is_removed));
         Ok(Some(Excuses {
             lossy: lossy.map(|(segment, _)| segment.partition.clone()),
+            lost_from: lossy.map_or(0, |(segment, _)| segment.base()),
             has_uncommitted: matches!(self.tool, Tool::Restore | Tool::Import),
         }))
     }

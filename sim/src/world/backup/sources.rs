@@ -33,6 +33,14 @@ pub struct Segment {
     pub may_vanish: bool,
 }
 
+impl Segment {
+    /// The base offset in its file name.
+    pub fn base(&self) -> u64 {
+        let name = self.path.file_name().and_then(|name| name.to_str());
+        name.and_then(|name| name.split('.').next()?.parse().ok()).unwrap_or(0)
+    }
+}
+
 /// The directories that a tool is given, and their segments.
 #[derive(Default)]
 pub struct Sources {
