@@ -94,7 +94,7 @@ fn members(chance: &mut Chance, out: &mut String, shape: &Shape) {
     let classic =
         format!("[[load]]\nkind = \"groups\"\n{common}session = \"3s\"\nrebalance = \"3s\"\n");
     let _ = match chance.odds(1, 2) {
-        true => writeln!(out, "{classic}static = true"),
+        true => writeln!(out, "{classic}static = true\nclients = 2"),
         false => writeln!(
             out,
             "{classic}mixed = true\nclients = {}\n\
