@@ -47,6 +47,7 @@ pub struct TestArgs {
     #[arg(long, default_value_t = 0)]
     seed: u64,
     /// TOML file with a [[fault]] table for each fault to inject from the start
+    #[allow(rustdoc::broken_intra_doc_links)] // TOML, in a help text
     #[arg(long, value_name = "FILE")]
     faults: Option<PathBuf>,
     /// Set a broker configuration key; may be repeated

@@ -596,7 +596,7 @@ pub fn peek(frame: &Bytes) -> Result<Head, Stop> {
     Ok(Head { key: r.i16()?, version: r.i16()?, correlation: r.i32()? })
 }
 
-/// The former home of [`Response`].
+/// The former home of [`crate::response::Response`].
 pub mod answer {
     pub use crate::response::Response as Answer;
 }

@@ -1,7 +1,7 @@
 //! What nodes of a cluster say to each other, as bytes.
 //!
 //! A frame is `u32 length | u8 kind | fields`, all integers big endian. A string is `u16 length |
-//! UTF-8`; a replica and a configuration are those of hard states ([`hard_state`]). Record batches
+//! UTF-8`; a replica and a configuration are those of hard states (`hard_state`). Record batches
 //! are the last field and run to the end of the frame, so that they are never copied into it. The
 //! [`Hello`] at the start of a connection carries the version of all this.
 //!
