@@ -342,6 +342,8 @@ impl Classic {
                     && !has_other_topics
                     && self.fits(draft, self.assigned_bytes()) =>
             {
+                // The SyncGroup deadline was that of the old process.
+                self.members.get_mut(&new).expect("it was inserted").synced = true;
                 mutant!(G08, self.save(draft), ());
                 self.take_joining(&new);
                 let skips = led && call.version >= MAY_SKIP;
