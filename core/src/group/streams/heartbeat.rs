@@ -110,7 +110,9 @@ fn check_member(draft: &Draft<'_, '_>, request: &Request) -> Result<Option<Str>,
         sent == current.previous_member_epoch
             && owned(request).is_some_and(|owned| reconcile::runs_only(&owned, current))
     };
-    match sent <= JOINS || sent == current.member_epoch || has_missed() {
+    // Only a join carries the topology, so members must rejoin if its record was corrupt.
+    let may_go_on = saved.topology.is_some() && (sent == current.member_epoch || has_missed());
+    match sent <= JOINS || may_go_on {
         true => Ok(None),
         false => Err(rules::fenced_epoch(super::KIND, sent, current.member_epoch)),
     }
