@@ -361,12 +361,18 @@ impl Member {
             // Another generation, which it is in, or is not.
             22 | 27 => {}
             25 | 69 | 82 => {
-                let rival = |ctx: &mut ClientContext<'_>| {
+                let other = |ctx: &mut ClientContext<'_>| {
+                    // As in Kafka, a consumer group hands out IDs without keeping them.
+                    let is_first_join =
+                        asked.key == JoinGroupRequest::API_KEY && self.generation < 0;
+                    if code == 25 && is_first_join && self.group >= MIXED {
+                        return Some("an unused member ID in a group that changes its protocol");
+                    }
                     let has_rival = self.is_static && self.claims(ctx).has_rival(self.claim.0);
                     has_rival.then_some("fencing by another process of a static member")
                 };
                 let limits = (self.group, self.timeout_ms());
-                self.membership.evicted(ctx, (asked, code), limits, rival)?;
+                self.membership.evicted(ctx, (asked, code), limits, other)?;
                 self.forget_id();
             }
             _ => {
