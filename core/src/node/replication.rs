@@ -240,14 +240,23 @@ impl Node {
             Received::Contradiction(how) => {
                 self.admission.contradicted(&self.replicas, &mut self.peers, ctx, node, log, how)
             }
-            Received::Repair { from, span, batches } => self.maintenance.on_repair_data(
-                &mut self.replicas,
-                &self.local,
-                &mut self.peers,
-                ctx,
-                (log, from, span),
-                batches,
-            ),
+            Received::Repair { from, span, batches } => {
+                self.maintenance.on_repair_data(
+                    &mut self.replicas,
+                    &self.local,
+                    &mut self.peers,
+                    ctx,
+                    (log, from, span),
+                    batches,
+                );
+                // A repair needs the aborted transactions, which only a follower can get back.
+                let partitions = &self.replicas.partitions;
+                if partitions.get(&log).is_some_and(|p| p.transactions.aborted.has_lost())
+                    && let Some(step) = partitions.yield_to_source(log, from)
+                {
+                    self.step(ctx, step);
+                }
+            }
             Received::Applied => {
                 self.drive(ctx, log);
                 // A snapshot is applied even if it did not move the high watermark.

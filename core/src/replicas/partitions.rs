@@ -263,7 +263,7 @@ impl Partitions {
         true
     }
 
-    /// A repair has timed out. A new leader with corrupt records above its high watermark cannot
+    /// A repair cannot finish. A new leader with corrupt records above its high watermark cannot
     /// begin its epoch, so it transfers leadership to the replica that supplied the first of them.
     pub fn yield_to_source(&self, log: LogId, to: ReplicaId) -> Option<Step> {
         let replica = &self.get(&log)?.replicated.replica;
