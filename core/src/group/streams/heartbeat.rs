@@ -111,8 +111,11 @@ fn check_member(draft: &Draft<'_, '_>, request: &Request) -> Result<Option<Str>,
             && owned(request).is_some_and(|owned| reconcile::runs_only(&owned, current))
     };
     // Only a join carries the topology, so members must rejoin if its record was corrupt.
-    let may_go_on = saved.topology.is_some() && (sent == current.member_epoch || has_missed());
-    match sent <= JOINS || may_go_on {
+    if sent > JOINS && saved.topology.is_none() {
+        let why = "The coordinator has lost the group's topology. The member must rejoin.";
+        return Err(Refused::new(Refusal::MemberEpoch, why.into()));
+    }
+    match sent <= JOINS || sent == current.member_epoch || has_missed() {
         true => Ok(None),
         false => Err(rules::fenced_epoch(super::KIND, sent, current.member_epoch)),
     }
