@@ -195,6 +195,7 @@ fn losses(
 /// The topics as if they came from elsewhere, and the rest of the metadata.
 fn source(host: &dyn Host, found: Found, is_clustered: bool) -> Result<Source> {
     let Found { metadata, mut logs, mut source, origin, .. } = found;
+    let mut unfinished = Vec::new();
     for topic in metadata.topics() {
         let mut known = KafkaTopic {
             id: topic.id,
@@ -211,6 +212,9 @@ fn source(host: &dyn Host, found: Found, is_clustered: bool) -> Result<Source> {
             // The notes name the partitions that no surviving node had. A single broker creates a
             // log only after its metadata are committed, so one that it lacks has no records yet.
             let log = logs.remove(&(topic.id, index));
+            if log.is_none() && origin == Origin::Broker {
+                unfinished.push(format!("{}-{index}", topic.name));
+            }
             let Some(mut log) = log.or((origin != Origin::Backup).then(KafkaLog::default)) else {
                 continue;
             };
@@ -220,6 +224,10 @@ fn source(host: &dyn Host, found: Found, is_clustered: bool) -> Result<Source> {
             source.logs.insert((topic.name.to_string(), index), log);
         }
         source.topics.insert(topic.name.to_string(), known);
+    }
+    if !unfinished.is_empty() {
+        let partitions = names(unfinished);
+        source.notes.push(format!("empty, since they were still being created: {partitions}"));
     }
     let old = metadata.cluster_id().context("the metadata have no cluster ID")?;
     let id = if is_clustered { new_id(host)?.to_string() } else { old.to_owned() };
