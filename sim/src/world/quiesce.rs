@@ -18,6 +18,10 @@ const REST: Nanos = 12 * SECOND;
 /// A disk that had something to do within this time is not at rest. What a full disk refuses is tried again less often.
 const QUIET: Nanos = 2 * SECOND;
 
+/// A cleaning that has advanced may be followed by another for so long: its checkpoint waits until
+/// the replaced files are removed, which takes 5 s.
+const NEXT_CLEANING: Nanos = 8 * SECOND;
+
 /// The longest time that a closed connection may go on for what is on its way.
 const LINGER: Nanos = 3600 * SECOND;
 
@@ -58,7 +62,7 @@ impl World {
     fn settle(&mut self) -> Result<(), Failure> {
         let patience = if self.scenario.cluster { LINGER / 30 } else { LINGER };
         let (mut last, limit) = (self.now + patience, self.now + LINGER);
-        let mut cleaned = self.cleaned();
+        let (mut cleaned, mut sampled_at) = (self.cleaned(), self.now);
         let mut end = self.now + REST;
         // A read gets time to complete, also one that a slow disk has begun before it was healed.
         // A leaked one never does.
@@ -74,8 +78,12 @@ impl World {
                 end = end.max(self.now + QUIET);
             }
             // A throttled cleaner with a small key map needs many passes, each of which advances.
-            if end > last && self.cleaned() > cleaned {
-                (last, cleaned) = (limit.min(self.now + patience), self.cleaned());
+            if end > last || self.now >= sampled_at + SECOND {
+                sampled_at = self.now;
+                if self.cleaned() > cleaned {
+                    (last, cleaned) = (limit.min(self.now + patience), self.cleaned());
+                    end = end.max(self.now + NEXT_CLEANING);
+                }
             }
             if end > last {
                 let what = format!("disk I/O is still running at {} ms", self.now / MS);
