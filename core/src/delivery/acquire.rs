@@ -28,7 +28,11 @@ impl SharePartition {
         bytes_left: &mut u64,
     ) -> Result<Records, Failure> {
         let mut records = Records::empty();
-        self.window.skip(self.window.start()..env.replicas.partition(self.key.log).start().0);
+        let start = env.replicas.partition(self.key.log).start().0;
+        if self.window.start() < start && self.awaits_log_start(env) {
+            return Ok(records);
+        }
+        self.window.skip(self.window.start()..start);
         let rules = self.rules_within_cap(env, common, config);
         let mut from = self.window.start();
         'reads: while let Some(next) = self.window.next_from(from, rules) {

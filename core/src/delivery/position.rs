@@ -24,10 +24,11 @@ pub(super) struct Search {
 impl SharePartition {
     /// Chooses the first position, or takes a step towards it.
     pub fn find_position(&mut self, env: &mut Env<'_, '_>, reset: OffsetReset) {
-        let Phase::Positioning(search) = &mut self.phase else { return };
-        if search.reading.is_some() || self.reread_at.is_some() {
+        let is_due = matches!(&self.phase, Phase::Positioning(search) if search.reading.is_none());
+        if !is_due || self.reread_at.is_some() || self.awaits_log_start(env) {
             return;
         }
+        let Phase::Positioning(search) = &mut self.phase else { return };
         let log = self.key.log;
         let partition = env.replicas.partition(log);
         let (start, until) = (partition.start(), partition.high_watermark());
@@ -59,6 +60,17 @@ impl SharePartition {
                 env.replicas.cold_reads().read_cold(env.ctx, log, op, Ticket::Share(self.number));
             }
         }
+    }
+
+    /// Pauses until the log start offset is committed. A failover may undo a deletion before that,
+    /// and a window that had followed it would have skipped the records for good.
+    pub fn awaits_log_start(&mut self, env: &Env<'_, '_>) -> bool {
+        let partition = env.replicas.partition(self.key.log);
+        let is_pending = !partition.holds(partition.started());
+        if is_pending && self.reread_at.is_none() {
+            self.pause_reads(env);
+        }
+        is_pending
     }
 
     /// The disk has searched a segment.
