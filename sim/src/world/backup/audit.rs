@@ -107,6 +107,11 @@ impl Promise {
         promise
     }
 
+    /// Whether no node had any partition but the metadata log.
+    pub fn is_empty(&self) -> bool {
+        self.offsets.len() <= 1 && self.acknowledged.is_empty()
+    }
+
     /// The offset below which a partition was committed or acknowledged.
     fn end(&self, key: Key, log: &Log) -> u64 {
         // A name may have had other topics.

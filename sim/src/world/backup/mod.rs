@@ -127,7 +127,7 @@ impl Trial<'_> {
         };
         self.converge()?;
         let original = self.world(audit::read)?;
-        let Some(excuses) = self.restore(sources, &original)? else { return Ok(()) };
+        let Some(excuses) = self.restore(sources, &original, &promise)? else { return Ok(()) };
         for (dir, before) in &self.kept {
             let now = self.machine.files.contents(dir);
             if let Some(file) =
@@ -276,7 +276,12 @@ impl Trial<'_> {
 
     /// Restores or imports until the target is complete, and does what the errors advise. `None`
     /// if there is nothing to restore.
-    fn restore(&mut self, sources: Sources, original: &Logs) -> Result<Option<Excuses>, Failure> {
+    fn restore(
+        &mut self,
+        sources: Sources,
+        original: &Logs,
+        promise: &Promise,
+    ) -> Result<Option<Excuses>, Failure> {
         let Sources { mut dirs, segments } = sources;
         let damage = self.machine.odds(2, 3).then(|| self.machine.damage(&segments)).flatten();
         let harmful = damage.filter(|(segment, _)| !segment.has_twin);
@@ -304,7 +309,7 @@ impl Trial<'_> {
                 target.skip_damaged = true;
             } else if let Some(at) = empty.filter(|_| dirs.len() > 1) {
                 dirs.remove(at);
-            } else if original.is_empty() {
+            } else if original.is_empty() || empty.is_some() && promise.is_empty() {
                 return Ok(None);
             } else {
                 return Err(failure(format!("{:?} failed: {error}", self.tool)));
