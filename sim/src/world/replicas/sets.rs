@@ -13,6 +13,8 @@ use sordini_raft::consensus::{Configuration, Epoch, Offset, Replica, ReplicaId};
 #[derive(Clone, Debug, Default)]
 pub(super) struct Sets {
     versions: BTreeMap<(LogId, u64), Configuration>,
+    /// The fewest voters that each log has had. A committed version counts before it is stored.
+    fewest_voters: BTreeMap<LogId, usize>,
     /// Of logs with unclean elections: how far each replica came in each version.
     reached: BTreeMap<(LogId, u64, ReplicaId), (Epoch, Offset)>,
 }
@@ -26,7 +28,7 @@ pub(super) struct Unclean {
 impl Sets {
     /// The fewest voters that a log has had.
     pub fn fewest_voters(&self, log: LogId) -> Option<usize> {
-        self.versions.range((log, 0)..=(log, u64::MAX)).map(|(_, set)| set.voters.len()).min()
+        self.fewest_voters.get(&log).copied()
     }
 
     pub fn observe(
@@ -36,6 +38,10 @@ impl Sets {
         unclean: Option<Unclean>,
         looks: &mut AllLooks,
     ) -> Result<(), Broken> {
+        let voters = replica.hard().configuration.voters.len();
+        if voters > 0 && self.fewest_voters(log).is_none_or(|fewest| voters < fewest) {
+            self.fewest_voters.insert(log, voters);
+        }
         let set = &replica.durable().configuration;
         if set.version == 0 {
             return Ok(());
