@@ -47,12 +47,12 @@ fn describe(
     }
     let found = match node.transact(ctx, &id, |all, _| Ok(all.get(&id).cloned())) {
         Err(why) => return failed(id, code(why, true)),
-        Ok((None, _)) => return failed(id, ErrorCode::TRANSACTIONAL_ID_NOT_FOUND),
-        Ok((Some(found), more)) => {
+        Ok((found, more)) => {
             needs.add(more);
             found
         }
     };
+    let Some(found) = found else { return failed(id, ErrorCode::TRANSACTIONAL_ID_NOT_FOUND) };
     let mut topics: Vec<TopicData> = Vec::new();
     let rights = node.rights(ctx).quiet();
     for (topic, partition) in found.partitions {

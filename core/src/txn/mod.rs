@@ -195,6 +195,8 @@ pub struct Transactions {
     ending: BTreeSet<Str>,
     /// Those that have changed in this step.
     changed: Vec<Str>,
+    /// The log holds the last tombstone once it is committed up to here.
+    forgotten_through: Offset,
     /// For partitions that have lost their marker.
     decisions: Decisions,
     /// The sum of [`Saved::memory`].
@@ -226,6 +228,7 @@ impl Transactions {
     /// Forgets an id, here and in the log.
     fn forget(&mut self, turn: &mut Turn<'_>, id: &Str) {
         self.remove(id);
+        self.changed.push(id.clone());
         turn.records.push(saved::forgotten(id));
     }
 
@@ -397,14 +400,15 @@ impl Transactions {
 
     /// Up to where the log must be committed before anybody may count on what it says of an id.
     pub fn through(&self, id: &str) -> Offset {
-        self.by_id.get(id).map_or(Offset(0), |transaction| transaction.through)
+        self.by_id.get(id).map_or(self.forgotten_through, |transaction| transaction.through)
     }
 
     /// The records of this step are in the log, which ends at `end` now.
     pub fn appended(&mut self, end: Offset) {
         for id in self.changed.drain(..) {
-            if let Some(transaction) = self.by_id.get_mut(&id) {
-                transaction.through = end;
+            match self.by_id.get_mut(&id) {
+                Some(transaction) => transaction.through = end,
+                None => self.forgotten_through = end,
             }
         }
     }

@@ -259,6 +259,7 @@ fn an_id_that_nobody_uses_is_forgotten() {
     rig.carry_on();
     rig.turn(|all, turn| all.expire(turn, Wall(9999)));
     assert!(rig.all.get(&ID).is_none());
+    assert_eq!(rig.all.through(&ID), Offset(rig.log.len() as u64), "responses wait for that");
     rig.restart();
     assert!(rig.all.get(&ID).is_none());
 }
