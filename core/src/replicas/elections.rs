@@ -2,7 +2,8 @@
 //!
 //! Nodes detect failures for all their logs, so a log's own timer is only a fallback while its
 //! leader's node is heard. Once the leader is lost, voters stand in the order of the replica list,
-//! which avoids split votes. Each failed election doubles the timeout.
+//! which avoids split votes. Each failed election doubles the timeout, and the voters then draw
+//! theirs from disjoint ticks.
 
 use super::health::suits;
 use super::leaders::Leaders;
@@ -63,6 +64,26 @@ impl Elections<'_> {
         Timer::Running(timing)
     }
 
+    /// The random number for a tick, of which the replica takes its share of the spread.
+    pub fn chance(self, log: LogId, timing: Timing, drawn: u32) -> u32 {
+        let replica = &self.successors.partitions.at(log).replicated.replica;
+        let voters = &replica.hard().configuration.voters;
+        match voters.iter().position(|id| *id == replica.me()) {
+            Some(place) if replica.standing().leader.is_none() && self.failed(log) > 0 => {
+                interleave(drawn, u32::from(timing.spread) + 1, place as u32, voters.len() as u32)
+            }
+            _ => drawn,
+        }
+    }
+
+    /// How many elections in a row have had no winner.
+    fn failed(self, log: LogId) -> u32 {
+        let replicated = &self.successors.partitions.at(log).replicated;
+        let hard = replicated.replica.hard();
+        // An epoch had its leader even if that could not bring this replica up to date.
+        hard.epoch.saturating_sub(replicated.led_epoch.max(hard.log_epoch))
+    }
+
     fn timing(self, log: LogId, has_quorum: bool) -> Timing {
         let Successors { partitions, peers, health } = self.successors;
         let replica = &partitions.at(log).replicated.replica;
@@ -89,9 +110,7 @@ impl Elections<'_> {
         if log == LogId::METADATA && hard.log_epoch == 0 && before.clone().next().is_some() {
             delay += FOUNDING_TICKS >> (2 * hard.epoch.min(4));
         }
-        // An epoch had its leader even if that could not bring this replica up to date.
-        let led = partitions.at(log).replicated.led_epoch.max(hard.log_epoch);
-        let failed = hard.epoch.saturating_sub(led);
+        let failed = self.failed(log);
         // A sole voter has no rival to back off from, and skips epochs in an unclean election.
         if failed > 0 && !hard.configuration.is_quorum(|id| id == me) {
             let base = (ELECTION_TICKS + slow) << (failed - 1).min(DOUBLINGS_MAX);
@@ -112,5 +131,30 @@ impl Elections<'_> {
         }
         let first = if replica.standing().leader.is_some() { ELECTION_TICKS } else { 1 };
         fixed(first + turn * (TURN_TICKS + slow + peers.margin() / 2) + delay)
+    }
+}
+
+/// Changes `drawn` so that its remainder by `ticks` is one that only the voter at `place` gets.
+/// Rivals restart their timers together after a split vote, and the same draw would repeat it.
+fn interleave(drawn: u32, ticks: u32, place: u32, voters: u32) -> u32 {
+    let Some(last_round) = (ticks / voters).checked_sub(1) else { return drawn };
+    // Halved, so that the sum cannot overflow.
+    let (drawn, tick) = (drawn / 2, drawn / 2 % ticks);
+    drawn - tick + (tick / voters).min(last_round) * voters + place
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_two_voters_draw_the_same_tick() {
+        for (ticks, voters) in [(6, 2), (6, 3), (6, 5), (11, 3), (41, 4)] {
+            for drawn in (0..100).chain(u32::MAX - 100..=u32::MAX) {
+                for place in 0..voters {
+                    assert_eq!(interleave(drawn, ticks, place, voters) % ticks % voters, place);
+                }
+            }
+        }
     }
 }

@@ -60,9 +60,10 @@ impl Replicas {
             }
             Timer::Paused => None,
             Timer::Running(timing) => {
+                let chance = elections.chance(log, timing, rng.next_u32());
                 let partition = partitions.get_mut(&log).expect("it has a timer");
                 partition.replicated.replica.set_timing(timing);
-                Some(Step { log, cause: Cause::Tick { chance: rng.next_u32() } })
+                Some(Step { log, cause: Cause::Tick { chance } })
             }
         }
     }
