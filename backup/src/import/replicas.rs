@@ -92,7 +92,11 @@ struct Survey<'a> {
 impl<'a> Survey<'a> {
     fn of(disk: &dyn Disk, log: &'a KafkaLog, course: &Course) -> Result<Survey<'a>> {
         let (mut stretches, mut hidden) = (Vec::<Stretch<'a>>::new(), Vec::new());
-        let (mut epochs, mut end) = (BTreeMap::new(), log.first());
+        // Our cleaner may remove a log's first segments. Kafka's does not, so there one is missing.
+        let is_ours = log.segments.first().is_some_and(|first| first.next.is_some());
+        let is_cleaned = is_ours && log.first() <= log.compacted_through;
+        let (mut epochs, mut end) =
+            (BTreeMap::new(), if is_cleaned { log.start } else { log.first() });
         let damage = batches::read(disk, log, course, &mut |batch, origin| {
             let (base, next) = (batch.base_offset() as u64, batch.next_offset() as u64);
             let bytes = origin.position..origin.position + batch.size() as u64;
