@@ -14,6 +14,8 @@ pub struct Releases {
     pub is_raised: bool,
     /// Whether the metadata log of some node has had the latest level.
     pub has_latest: bool,
+    /// Whether it was committed there, so that no crash can undo it.
+    pub is_latest: bool,
     /// The nodes that serve below it, and when one last stopped doing so.
     below_latest: (BTreeSet<u32>, Option<Nanos>),
 }
@@ -21,6 +23,7 @@ pub struct Releases {
 impl Releases {
     /// Records whether a serving node has applied the latest level.
     pub fn note_level(&mut self, node: u32, is_latest: bool, now: Nanos) {
+        self.is_latest |= is_latest;
         let (nodes, until) = &mut self.below_latest;
         if !is_latest {
             nodes.insert(node);

@@ -33,7 +33,7 @@ impl World {
     /// Whether the audit can use the APIs of the latest feature level.
     pub(super) fn serves_latest_level(&self) -> bool {
         let is_one_broker = self.scenario.cluster || self.nodes.len() == 1;
-        is_one_broker && !self.nodes[0].is_lost() && self.ledger.releases.has_latest
+        is_one_broker && !self.nodes[0].is_lost() && self.ledger.releases.is_latest
     }
 
     /// Has `__consumer_offsets` created, if no client got that far.
