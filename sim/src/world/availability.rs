@@ -201,6 +201,17 @@ impl World {
         within
             + 50 * (pace.sync + pace.disk + pace.net + pace.work)
             + (SELF_DIAGNOSIS * 1_000_000 / slowest).saturating_sub(SELF_DIAGNOSIS)
+            + self.snapshot_time()
+    }
+
+    /// What tiny chunks add to a metadata snapshot from a slow controller: a round trip each.
+    fn snapshot_time(&self) -> Nanos {
+        let delay = |node: &Node| node.net_more + node.net_delay + node.net_tail / 10;
+        let controller = self.leader(LogId::METADATA).filter(|node| delay(node) > 0);
+        controller.map_or(0, |node| {
+            let bytes = node.shard.node().metadata().give().len();
+            delay(node) * (bytes / self.scenario.limits.state_piece_bytes) as u64
+        })
     }
 
     fn count_elections(
