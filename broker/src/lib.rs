@@ -40,6 +40,7 @@ pub mod readiness;
 mod recording;
 pub mod report;
 mod server;
+mod stages;
 mod startup_signals;
 mod storage;
 #[cfg(feature = "testing")]

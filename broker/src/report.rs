@@ -5,6 +5,8 @@
 
 use crate::cluster_log::ClusterLog;
 use crate::readiness::Gate;
+pub use crate::stages::Stages;
+use crate::stages::{CommitTimes, Sampler};
 use sordini_core::Shard;
 use sordini_core::counts::Times;
 use sordini_core::report::{Place, Row};
@@ -35,6 +37,8 @@ pub struct Report {
     pieces: Vec<Vec<Row>>,
     /// Latencies of journal commits since the start.
     pub syncs: Times,
+    /// Where the time of Produce requests went.
+    pub stages: Stages,
     /// How long the oldest journal commit in flight has been waiting.
     pub pending_sync: Duration,
     /// Events since the start.
@@ -213,6 +217,7 @@ pub(crate) struct Reporting<M> {
     syncs: Times,
     /// Journal commits in flight, with their start times.
     groups: VecDeque<(GroupSeq, Mono)>,
+    sampler: Sampler,
     events: EventCounts,
     observers: Option<(Gate, ClusterLog)>,
     /// The current size of the file system, and what the machine was told last.
@@ -233,6 +238,7 @@ impl<M: HasShard> Reporting<M> {
             open,
             syncs,
             groups,
+            sampler: Sampler::default(),
             events: EventCounts::default(),
             observers,
             disk_size: Default::default(),
@@ -242,6 +248,12 @@ impl<M: HasShard> Reporting<M> {
     /// Tells the machine whenever this size of its file system changes.
     pub fn following(mut self, disk_size: Arc<AtomicU64>) -> Reporting<M> {
         self.disk_size.0 = disk_size;
+        self
+    }
+
+    /// Reports these times of the disk.
+    pub fn timing(mut self, commits: CommitTimes) -> Reporting<M> {
+        self.sampler.commits = commits;
         self
     }
 
@@ -280,6 +292,7 @@ impl<M: HasShard> Reporting<M> {
         if *place == Place::End || !pending.whole {
             let (pending, mut report, _) = self.open.take().expect("just seen");
             (report.syncs, report.events) = (self.syncs.clone(), self.events);
+            report.stages = self.sampler.stages();
             let oldest = self.groups.front().map(|(_, since)| now.mono - *since);
             report.pending_sync = oldest.unwrap_or_default();
             let _ = pending.reply.send(report); // the requester may be gone
@@ -296,6 +309,8 @@ impl<M: HasShard> Reporting<M> {
                 self.groups.push_back((seq, now.mono));
             }
         }
+        let submitted = self.groups.back().map(|(seq, _)| *seq);
+        self.sampler.on_flush(now.mono, self.machine.shard(), submitted, out);
     }
 }
 
@@ -313,6 +328,7 @@ impl<M: HasShard> Machine for Reporting<M> {
         {
             self.syncs.add((now.mono - since).as_nanos() as u64);
         }
+        self.sampler.on_event(now.mono, &event);
         self.machine.step(now, event, out);
     }
 

@@ -16,6 +16,7 @@ use crate::monitor::Monitor;
 use crate::readiness::{Gate, Status, StatusCell};
 use crate::recording::RecordingFile;
 use crate::report::{ReportChannel, Reporting};
+use crate::stages::CommitTimes;
 use crate::startup_signals::StartupSignals;
 use crate::{Broker, checkpoint_request, descriptors, jwks, network_threads};
 use crate::{own_address, resolve, storage};
@@ -307,6 +308,9 @@ impl Server {
     pub fn run(self, on_ready: impl FnOnce(Result<()>) + Send + 'static) -> Result<()> {
         let Server { disk, bound, reports } = self;
         let Bound { setup, listeners, temporary: _temporary, signals: _signals } = bound;
+        let commits = CommitTimes::default();
+        let times = commits.clone();
+        disk.time_commits(Box::new(move |write, sync| times.add(write, sync)));
         let mut host = DiskHost::new(disk, setup.started);
         let (gate, log) = (setup.gate(on_ready), ClusterLog::new(setup.options.peers.clone()));
         host.refetch = jwks::follow(&setup.config, &setup.waker)?;
@@ -317,14 +321,17 @@ impl Server {
         let size = sordini_net::Host::disk(&mut host).size();
         let exit = match &setup.builder.recording {
             None => {
-                let mut machine = Reporting::new(shard, reports, Some((gate, log))).following(size);
+                let mut machine = Reporting::new(shard, reports, Some((gate, log)))
+                    .following(size)
+                    .timing(commits);
                 sordini_net::run(&mut machine, &mut host, listeners, waker, options)
             }
             Some(recording) => {
                 let file = RecordingFile::create(&recording.path)?;
                 let recorder = Recorder::new(shard, &machine, file, recording.max_bytes);
-                let mut machine =
-                    Reporting::new(recorder, reports, Some((gate, log))).following(size);
+                let mut machine = Reporting::new(recorder, reports, Some((gate, log)))
+                    .following(size)
+                    .timing(commits);
                 sordini_net::run(&mut machine, &mut host, listeners, waker, options)
             }
         };

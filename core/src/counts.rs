@@ -99,6 +99,11 @@ impl Times {
         times
     }
 
+    /// How many took less than 2^`power` us.
+    pub fn below(&self, power: u32) -> u64 {
+        self.buckets.iter().take((power * STEPS) as usize + 1).sum()
+    }
+
     /// The time, in ns, that this share of them stayed below; none if there were none.
     pub fn quantile(&self, share: f64) -> Option<f64> {
         let wanted = (share * self.count as f64).ceil().max(1.0) as u64;
@@ -177,6 +182,13 @@ mod tests {
             before = bucket;
         }
         assert_eq!(bucket(u64::MAX), BUCKETS - 1);
+    }
+
+    #[test]
+    fn times_are_counted_below_powers_of_two() {
+        let mut times = Times::default();
+        [0, 63_999, 64_000, 127_999, 128_000].into_iter().for_each(|ns| times.add(ns));
+        assert_eq!([0, 6, 7, 8].map(|power| times.below(power)), [1, 2, 4, 5]);
     }
 
     #[test]

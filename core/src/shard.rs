@@ -286,6 +286,11 @@ impl Shard {
         }
     }
 
+    /// Whether a connection is a client's, and not another node's.
+    pub fn is_client(&self, conn: ConnId) -> bool {
+        self.sessions.contains_key(&conn)
+    }
+
     /// Hands the node's answers to their sessions. A session that has got room again is taken up in the same step.
     fn answer(&mut self, now: Now, out: &mut Outbox) {
         self.charge(now);

@@ -57,8 +57,8 @@ use sordini_log::disk::{
 };
 use sordini_log::format::MARKED;
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 use store::{Ran, SyncJob};
@@ -121,6 +121,9 @@ pub struct Descriptors {
     pub disk: u64,
 }
 
+/// Is told how long a commit batch of the journal took to write, and then to sync.
+pub type CommitTimer = Box<dyn Fn(Duration, Duration) + Send + Sync>;
+
 /// What the threads share.
 struct Shared {
     files: Files,
@@ -133,6 +136,7 @@ struct Shared {
     reads: Queue<ReadJob>,
     pool: Arc<Pool>,
     completions: Completions,
+    timer: OnceLock<CommitTimer>,
 }
 
 impl RealDisk {
@@ -172,6 +176,7 @@ impl RealDisk {
             reads: Queue::new(),
             pool: Arc::default(),
             completions: Completions::new(wake),
+            timer: OnceLock::new(),
         });
         let mut disk = RealDisk {
             shared,
@@ -192,6 +197,11 @@ impl RealDisk {
     /// The process's limit of open files and the disk's share of it, for whoever divides the rest.
     pub fn descriptors(&self) -> Descriptors {
         self.descriptors
+    }
+
+    /// Has `timer` called after each commit batch, on the thread that wrote it. It can be set once.
+    pub fn time_commits(&self, timer: CommitTimer) {
+        self.shared.timer.get_or_init(|| timer);
     }
 
     /// A handle for those who send record batches straight from a segment.
@@ -388,7 +398,17 @@ impl Shared {
         let OpKind::Write { file, at, data, sync } = op.kind else {
             unreachable!("only writes go to the journal's lane");
         };
-        let result = store::write(&self.files, &file, at, &data, sync).map(|()| DiskOk::Unit);
+        let begun = Instant::now();
+        let result = store::write_unsynced(&self.files, &file, at, &data).and_then(|open| {
+            if sync {
+                let written = Instant::now();
+                store::sync_written(&self.files, &file, &open)?;
+                if let (Done::Group(_), Some(timer)) = (op.done, self.timer.get()) {
+                    timer(written - begun, written.elapsed());
+                }
+            }
+            Ok(DiskOk::Unit)
+        });
         (op.done, result)
     }
 

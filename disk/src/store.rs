@@ -119,6 +119,17 @@ pub(crate) fn write(
     data: &Data,
     sync_too: bool,
 ) -> Result<(), DiskError> {
+    let open = write_unsynced(files, name, at, data)?;
+    if sync_too { sync_written(files, name, &open) } else { Ok(()) }
+}
+
+/// Writes, and returns the file.
+pub(crate) fn write_unsynced(
+    files: &Files,
+    name: &FileName,
+    at: u64,
+    data: &Data,
+) -> Result<Arc<Open>, DiskError> {
     let open = open_to_write(files, name, at, data)?;
     if open.direct && matches!(data, Data::Slices(s) if !s.is_empty()) {
         let detail = format!("cannot write {}: journal writes must be whole blocks", name.path());
@@ -137,9 +148,11 @@ pub(crate) fn write(
     written.map_err(|errno| {
         failed(&format!("write {} bytes at {at} of", data.len()), &name.path(), errno)
     })?;
-    if !sync_too {
-        return Ok(());
-    }
+    Ok(open)
+}
+
+/// Makes all of a file durable that was just written.
+pub(crate) fn sync_written(files: &Files, name: &FileName, open: &Open) -> Result<(), DiskError> {
     open.sync().map_err(|errno| failed("sync", &name.path(), errno))?;
     files.lost_error(name).map_or(Ok(()), Err)
 }

@@ -10,7 +10,7 @@ mod shares;
 
 use crate::process;
 use sordini_broker::Certificates;
-use sordini_broker::report::Report;
+use sordini_broker::report::{Report, Stages};
 use sordini_core::api;
 use sordini_core::counts::{Times, Traffic};
 use sordini_core::report::{BrokerRow, GroupRow, OffsetRow, PartitionRow, Row};
@@ -24,6 +24,8 @@ pub const KIND: &str = "text/plain; version=0.0.4; charset=utf-8";
 /// Quantiles cover one to two such windows.
 const WINDOW: Duration = Duration::from_secs(60);
 const QUANTILES: [f64; 4] = [0.5, 0.95, 0.99, 0.999];
+/// The bounds of a histogram's buckets, as powers of two of microseconds: 32 us to 4 s.
+const BOUNDS: std::ops::RangeInclusive<u32> = 5..=22;
 /// The group states that Kafka counts.
 const STATES: [&str; 4] = ["PreparingRebalance", "CompletingRebalance", "Stable", "Empty"];
 
@@ -148,6 +150,7 @@ pub fn page(
     let offsets = rows.filter_map(|row| if let Row::Offset(row) = row { Some(row) } else { None });
     traffic(&mut text, broker, &partitions, state);
     requests(&mut text, broker, report, state);
+    stages(&mut text, &report.stages);
     logs(&mut text, broker, &partitions);
     of_groups(&mut text, &groups.collect::<Vec<_>>(), &offsets.collect::<Vec<_>>());
     text.one("sordini_ready", "gauge", "1 while the broker is ready.", u8::from(is_ready));
@@ -249,6 +252,23 @@ fn requests(text: &mut Text, broker: &BrokerRow, report: &Report, state: &mut Sc
     }
     text.family(SYNCS, "summary", "Time to write and sync a journal commit batch, in ms.");
     text.summary(SYNCS, None, &report.syncs, &recent[""]);
+}
+
+fn stages(text: &mut Text, stages: &Stages) {
+    const NAME: &str = "sordini_stage_seconds";
+    let Stages { queue, write, sync, replicate, respond, .. } = stages;
+    let names = ["queue", "write", "sync", "replicate", "respond"];
+    text.family(NAME, "histogram", "Time spent in each stage of a Produce request.");
+    for (stage, times) in names.iter().zip([queue, write, sync, replicate, respond]) {
+        let bucket = format!("{NAME}_bucket");
+        for power in BOUNDS {
+            let bound = f64::from(1 << power) / 1e6;
+            text.sample(&bucket, &[("stage", stage), ("le", &bound)], times.below(power));
+        }
+        text.sample(&bucket, &[("stage", stage), ("le", &"+Inf")], times.count);
+        text.sample(&format!("{NAME}_sum"), &[("stage", stage)], times.sum_ns as f64 / 1e9);
+        text.sample(&format!("{NAME}_count"), &[("stage", stage)], times.count);
+    }
 }
 
 fn logs(text: &mut Text, broker: &BrokerRow, rows: &[&PartitionRow]) {

@@ -146,6 +146,8 @@ pub(crate) struct Writer {
     pub target: Option<Offset>,
     /// Whether it stands in the storage's queue of logs that should be written now.
     pub ready: bool,
+    /// Whether it stands in the queue of those that are written at the pace.
+    pub is_paced: bool,
     /// Until when it may wait, if it stands in the queue of those that may wait a little.
     pub due: Option<Mono>,
 }
@@ -181,6 +183,11 @@ impl Writer {
     /// Whether its segment may have bytes behind what is written.
     pub fn overshoots(&self) -> bool {
         self.busy() || self.ahead > 0
+    }
+
+    /// The bytes of batches in the piece under way.
+    pub fn piece_bytes(&self) -> u64 {
+        self.piece.map_or(0, |piece| piece.bytes)
     }
 
     /// Whether the piece under way ends inside a batch.

@@ -109,6 +109,8 @@ pub struct Storage {
     /// Segments that a cleaning has replaced and no checkpoint names, each with the time when it
     /// goes.
     replaced: VecDeque<(Mono, LogId, SegmentName)>,
+    /// The log and end offset of the last append. Nothing decides by it.
+    last_append: Option<(LogId, Offset)>,
     /// Rare states that it and who has it came to; see also [`Storage::all_marks`].
     pub marks: MarkCounts,
 }
@@ -153,6 +155,7 @@ impl Storage {
             cleanup_failures: 0,
             reindex: Reindex::default(),
             replaced: VecDeque::new(),
+            last_append: None,
             marks: MarkCounts::default(),
         }
     }
@@ -209,7 +212,7 @@ impl Storage {
         if !self.has_journal() {
             return None;
         }
-        let writes = self.writes.deadline().filter(|_| !self.space.waits());
+        let writes = self.writes.deadline(self.is_paced()).filter(|_| !self.space.waits());
         let replaced = self.replaced.front().map(|(at, _, _)| *at);
         let sweep = self.sweep.deadline().filter(|_| self.is_serving());
         let times = [self.journal.deadline(), writes, self.space.deadline(), sweep];
@@ -309,9 +312,15 @@ impl Storage {
             self.route(log, head.bytes.into());
         }
         self.cached.push(log, head.next, now.mono, self.config.cache_age_ms_max);
+        self.last_append = Some((log, head.next));
         self.cached_bytes += u64::from(head.bytes);
         self.space.unwritten_bytes += u64::from(head.bytes);
         seq
+    }
+
+    /// The log and end offset of the last append, for whoever samples latencies.
+    pub fn last_append(&self) -> Option<(LogId, Offset)> {
+        self.last_append
     }
 
     /// The next batch of a log begins a new segment.

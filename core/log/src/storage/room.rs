@@ -84,6 +84,11 @@ impl Storage {
         most.min(most / 3 + free / 2)
     }
 
+    /// Whether so little waits for its segment that the writes may be spread out.
+    pub(super) fn is_paced(&self) -> bool {
+        self.space.unwritten_bytes < self.backlog_bytes_max() / 4
+    }
+
     /// Whether so much waits for its segment that nothing may linger.
     pub(super) fn is_behind(&self) -> bool {
         self.space.unwritten_bytes >= self.backlog_bytes_max() / 6 * 5

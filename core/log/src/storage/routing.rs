@@ -74,7 +74,7 @@ impl Storage {
         let sizes = log.cache.from(log.told).map(|batch| batch.bytes.len() as u64);
         let saved: u64 = sizes.filter(|bytes| self.may_go_straight(log, *bytes)).sum();
         // Behind other segment writes, the journal is faster for all but the largest.
-        let is_queued = self.writes.pending() >= self.config.pieces_max as usize;
+        let is_queued = self.writes.pending(self.is_paced()) >= self.config.pieces_max as usize;
         let needed = if is_queued { min } else { min.div_ceil(LOG_SHARE) };
         if saved < needed.max(1) || !self.has_unsynced_bytes(min) {
             return false;

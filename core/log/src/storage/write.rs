@@ -5,6 +5,9 @@
 //! and so do segments that are too far behind. Those that waited longest go first: they make the
 //! largest pieces. A few pieces of different logs are under way at the same time, so that nothing
 //! else in the store lane waits long behind them.
+//!
+//! Pieces that nothing waits for are *paced*: logs that fill at the same rate become due together,
+//! and their writes in a row would hold up the journal's syncs for many milliseconds.
 
 use super::{Storage, StorageConfig};
 use crate::disk::{
@@ -22,11 +25,19 @@ use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_marks::Mark;
 use std::collections::VecDeque;
 
+/// The pause after a paced piece of the largest size, ns. In production that is 131 MB/s; under
+/// more load the backlog grows until it ends the pacing.
+const PAUSE_NS: u64 = 4_000_000;
+
 /// The queues of logs that want to be written.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Writes {
     /// To be written now.
     ready: VecDeque<LogId>,
+    /// To be written at the pace. Logs that were written meanwhile are not taken out.
+    paced: VecDeque<LogId>,
+    /// When the next paced piece may start.
+    paced_at: Mono,
     /// To be written at that time, if not sooner: whoever waits longest is in front. Logs that were
     /// written meanwhile are not taken out.
     dirty: VecDeque<(Mono, LogId)>,
@@ -36,19 +47,23 @@ pub(super) struct Writes {
 }
 
 impl Writes {
-    pub fn deadline(&self) -> Option<Mono> {
-        let free = self.pieces < self.pieces_max;
-        self.dirty.front().map(|(due, _)| *due).filter(|_| free)
+    pub fn deadline(&self, is_paced: bool) -> Option<Mono> {
+        let earliest = if is_paced { self.paced_at } else { Mono(0) };
+        let due = match self.paced.is_empty() {
+            true => self.dirty.front().map(|(due, _)| earliest.max(*due)),
+            false => Some(self.paced_at),
+        };
+        due.filter(|_| self.pieces < self.pieces_max)
     }
 
     /// Whether no piece is under way, and none stands ready.
     pub fn rest(&self) -> bool {
-        self.pieces == 0 && self.ready.is_empty()
+        self.pieces == 0 && self.ready.is_empty() && self.paced.is_empty()
     }
 
-    /// Pieces that are under way or queued.
-    pub fn pending(&self) -> usize {
-        self.pieces as usize + self.ready.len()
+    /// Pieces that are under way, or queued for no other reason than those.
+    pub fn pending(&self, is_paced: bool) -> usize {
+        self.pieces as usize + self.ready.len() + if is_paced { 0 } else { self.paced.len() }
     }
 
     pub fn piece_gone(&mut self) {
@@ -64,10 +79,14 @@ impl Writes {
         // The sweep waits for it, and whoever reads.
         let unread = log.writer.owner != DirectoryOwner::Good;
         // What was begun is finished, over the ends of segments.
-        let begun = log.written < log.writer.goal || log.is_straight();
-        if enough || begun || unread || log.writer.target.is_some_and(|t| log.file_synced < t) {
+        let begun = log.written < log.writer.goal;
+        if log.is_straight() || unread || log.writer.target.is_some_and(|t| log.file_synced < t) {
             log.writer.ready = true;
             self.ready.push_back(log.dir.log);
+        } else if enough || begun {
+            if !std::mem::replace(&mut log.writer.is_paced, true) {
+                self.paced.push_back(log.dir.log);
+            }
         } else if log.writer.due.is_none() {
             let due = now.mono.after_ms(config.write_linger_ms);
             log.writer.due = Some(due);
@@ -98,6 +117,11 @@ impl Writes {
         if log.wants_piece() && !std::mem::replace(&mut log.writer.ready, true) {
             self.ready.push_back(log.dir.log);
         }
+    }
+
+    fn next_paced(&mut self, logs: &BTreeMap<LogId, Log>) -> Option<LogId> {
+        let mut queued = std::iter::from_fn(|| self.paced.pop_front());
+        queued.find(|id| logs.get(id).is_some_and(|log| log.writer.is_paced))
     }
 
     /// The first of those that may wait no longer. Whoever is `behind` catches up with few large
@@ -145,6 +169,10 @@ impl Storage {
             let generation = log.generation(self.boot);
             if log.start_piece(generation, &self.config, out) {
                 self.writes.pieces += 1;
+                let most = self.config.piece_bytes_max.max(1);
+                let bytes = if log.is_straight() { 0 } else { log.writer.piece_bytes().min(most) };
+                let paced_at = Mono(now.mono.0 + PAUSE_NS * bytes / most);
+                self.writes.paced_at = self.writes.paced_at.max(paced_at);
                 self.marks.mark_if(Mark::BatchSplit, log.writer.splits_a_batch());
             }
         }
@@ -154,13 +182,16 @@ impl Storage {
     fn next_to_write(&mut self, now: Now) -> Option<LogId> {
         let id = match self.writes.ready.pop_front() {
             Some(id) => id,
+            None if self.is_paced() && now.mono < self.writes.paced_at => return None,
             None => {
-                let behind = self.is_behind();
-                self.writes.longest_waiting(now, behind, &self.logs)?
+                // Those that have lingered come first, or busy logs could starve them.
+                let behind = self.is_behind() && self.writes.paced.is_empty();
+                let waited = self.writes.longest_waiting(now, behind, &self.logs);
+                waited.or_else(|| self.writes.next_paced(&self.logs))?
             }
         };
         if let Some(log) = self.logs.get_mut(&id) {
-            (log.writer.ready, log.writer.due) = (false, None);
+            (log.writer.ready, log.writer.is_paced, log.writer.due) = (false, false, None);
         }
         Some(id)
     }
