@@ -44,7 +44,7 @@ fn text(seed: u64) -> String {
     if focus.is_none() {
         pace(&mut chance, &mut out);
     }
-    limits(&mut chance, &mut out);
+    limits(&mut chance, &mut out, shape);
     boundaries(&mut chance, &mut out, shape);
     // Few runs are as long as the usual wait, and many bugs need a node to lead again.
     if focus.is_some() || !chance.odds(1, 6) {
@@ -298,7 +298,9 @@ fn pace(chance: &mut Chance, out: &mut String) {
 }
 
 /// Few and nasty: most runs have none.
-fn limits(chance: &mut Chance, out: &mut String) {
+fn limits(chance: &mut Chance, out: &mut String, shape: &Shape) {
+    // With a pass for every ten keys, a long run could not afford a step for every batch.
+    let piece_bytes = if shape.is_small { &[1, 300, 5000] } else { &[1000, 2000, 5000] };
     let _ = writeln!(out, "[limits]");
     for (key, nasty) in [
         ("requests_in_flight_max", &[1, 2, 3][..]),
@@ -309,7 +311,7 @@ fn limits(chance: &mut Chance, out: &mut String) {
         ("messages_astray", &[2, 10, 10]),
         ("aborted_filed_min", &[1, 1, 10]),
         ("compaction_keys_max", &[10, 100]),
-        ("compaction_piece_bytes", &[1, 300, 5000]),
+        ("compaction_piece_bytes", piece_bytes),
         ("scan_items_max", &[1, 2, 5]),
     ] {
         if chance.odds(1, 6) {

@@ -74,7 +74,9 @@ impl World {
             self.step()?;
             // Reads for nobody go on for ever: old records are looked through again and again.
             let writes = |lane| self.nodes.iter().any(|node| node.platter.ready_in(lane) > 0);
-            if writes(Lane::Journal) || writes(Lane::Store) {
+            // A cleaning only reads while it collects keys, but it does so with workers.
+            let works = self.nodes.iter().any(|node| !node.jobs.is_empty());
+            if writes(Lane::Journal) || writes(Lane::Store) || works {
                 end = end.max(self.now + QUIET);
             }
             // A throttled cleaner with a small key map needs many passes, each of which advances.
