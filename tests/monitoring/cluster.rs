@@ -156,6 +156,13 @@ fn a_secured_cluster_tells_the_truth_as_it_forms_and_loses_its_nodes() {
     cluster.sums_to("kafka_consumergroup_lag_sum", 2);
     cluster.sums_to("sordini_consumergroup_lag_unknown", 1);
     cluster.sums_to("sordini_ready", 2);
+    let stages = ["queue", "write", "sync", "replicate", "respond"];
+    let count = |stage| cluster.sum(&format!("sordini_stage_seconds_count{{stage=\"{stage}\"}}"));
+    let before = stages.map(count);
+    cluster.ok("produce safe", "x\n");
+    for (stage, before) in stages.into_iter().zip(before) {
+        until(&format!("the stage {stage} is timed"), || count(stage) > before);
+    }
 
     cluster.running.remove(&2);
     cluster.running[&1].logs(&format!("not ready: no metadata quorum: waiting for {two}, {three}"));
