@@ -206,11 +206,10 @@ fn lacks_copies(node: &Node, place: &Place, version: i16, produce: &mut Produce)
     if log.is_some_and(|log| lacks_second_replica(node, log)) {
         return true;
     }
-    let log = log.filter(|log| node.replicas.partitions.leads(*log));
-    let wanted = log.and_then(|log| Some((log, node.replicas.partition(log).copies_wanted()?)));
-    let Some((log, wanted)) = wanted else { return false };
-    produce.wants_copies = true;
-    node.replicas.leaders.isr_len(log) < wanted
+    let Some(log) = log.filter(|log| node.replicas.partitions.leads(*log)) else { return false };
+    let partition = node.replicas.partition(log);
+    produce.wants_copies |= partition.may_want_copies();
+    partition.copies_wanted().is_some_and(|wanted| node.replicas.leaders.isr_len(log) < wanted)
 }
 
 /// Who leads a partition, for a client that came to the wrong node.

@@ -298,6 +298,12 @@ impl Partition {
         (wanted > voters / 2 + 1).then_some(wanted)
     }
 
+    /// Whether that may be so before a record is committed: a majority of four replicas is three,
+    /// but no longer once a reassignment has removed one.
+    pub fn may_want_copies(&self) -> bool {
+        self.config.insync_replicas_min > 2 && self.replicated.is_shared()
+    }
+
     /// Up to where so many replicas have the log durably.
     pub fn copied(&self) -> Offset {
         let replica = &self.replicated.replica;

@@ -265,7 +265,7 @@ impl Replicas {
         let copied = Need::Copied { log, epoch: partition.epoch(), end: partition.end() };
         // Also under flush=relaxed: the source is archived on the strength of this response.
         let committed = [partition.all_committed()].into_iter();
-        committed.chain(partition.copies_wanted().map(|_| copied)).collect()
+        committed.chain(partition.may_want_copies().then_some(copied)).collect()
     }
 
     /// Appends the marker of a coordinator's message, unless a later transaction has begun since.
