@@ -14,10 +14,14 @@ use crate::failure::Failure;
 use crate::load::unclean;
 use sordini_btree::BTreeMap;
 use sordini_core::partition::Partition;
+use sordini_core::seam::Fact;
 use sordini_log::LogId;
 use sordini_raft::consensus::{
     Configuration, Epoch, FENCED_EPOCHS, HardState, Offset, Replica, ReplicaId,
 };
+
+/// Part of the warning with which a controller decides an unclean election.
+const ELECTED: &str = ": unclean election: it ";
 
 /// The check that fails, and what it found.
 type Broken = (&'static str, String);
@@ -33,6 +37,8 @@ pub struct Replicas {
     /// The same for replicas that have been replaced, whose votes may still be in transit.
     former: BTreeMap<(LogId, ReplicaId), Disk>,
     sets: sets::Sets,
+    /// How many of the world's facts were looked at.
+    facts_seen: usize,
     /// The most that any replica of a log on a node has had durably.
     synced: BTreeMap<(LogId, u32), Offset>,
     /// The replicas of each node at the last check, in the order of their logs.
@@ -99,6 +105,7 @@ impl World {
         }
         let first_epoch = self.scenario.limits.first_leader_epoch;
         let is_calm = self.are_running_nodes_calm() && !self.may_have_lost_replicas();
+        self.note_unclean_elections(id);
         let World { nodes, replicas, looks, .. } = self;
         let node = &nodes[id as usize];
         let broken = |check: &'static str, partition: &Partition, what: String| {
@@ -196,6 +203,23 @@ impl World {
         }
         replicas.checked.insert(id, checked);
         Ok(())
+    }
+
+    /// Records who is running when a controller decides an unclean election. Its replica may be
+    /// created much later.
+    fn note_unclean_elections(&mut self, id: u32) {
+        let seen = std::mem::replace(&mut self.replicas.facts_seen, self.facts.len());
+        let is_election =
+            |fact: &Fact| matches!(fact, Fact::Warning(what) if what.contains(ELECTED));
+        if !self.facts[seen..].iter().any(|(.., fact)| is_election(fact)) {
+            return;
+        }
+        let metadata = self.nodes[id as usize].shard.node().metadata();
+        let drafted = metadata.drafted_state().unwrap_or_default();
+        let running = self.nodes.iter().filter(|node| node.listening).map(|node| node.id).collect();
+        for partition in drafted.topic(unclean::TOPIC).iter().flat_map(|t| &t.partitions) {
+            self.replicas.sets.decided(partition.log, partition.members.version, &running);
+        }
     }
 }
 

@@ -17,6 +17,8 @@ pub(super) struct Sets {
     fewest_voters: BTreeMap<LogId, usize>,
     /// Of logs with unclean elections: how far each replica came in each version.
     reached: BTreeMap<(LogId, u64, ReplicaId), (Epoch, Offset)>,
+    /// The nodes that were running when each version of such a log was decided.
+    witnesses: BTreeMap<(LogId, u64), BTreeSet<u32>>,
 }
 
 /// What the simulator knows of a log with unclean elections.
@@ -29,6 +31,12 @@ impl Sets {
     /// The fewest voters that a log has had.
     pub fn fewest_voters(&self, log: LogId) -> Option<usize> {
         self.fewest_voters.get(&log).copied()
+    }
+
+    /// A controller has proposed this version. If that is lost, another may propose it again.
+    pub fn decided(&mut self, log: LogId, version: u64, running: &BTreeSet<u32>) {
+        let known = self.witnesses.entry((log, version)).or_insert_with(|| running.clone());
+        known.retain(|node| running.contains(node));
     }
 
     pub fn observe(
@@ -61,7 +69,7 @@ impl Sets {
         for (before, after) in pairs.into_iter().flatten() {
             let is_elected = after.voters.len() == 1 && after.is_unclean_after(before);
             match unclean.as_ref().filter(|_| is_elected) {
-                Some(unclean) => self.is_best(log, (before, after.voters[0]), unclean, looks)?,
+                Some(unclean) => self.is_best(log, (before, after), unclean, looks)?,
                 None if have_disjoint_quorums(before, after) => {
                     return Err((QUORUMS, format!("{before:?} was followed by {after:?}")));
                 }
@@ -75,17 +83,20 @@ impl Sets {
     fn is_best(
         &self,
         log: LogId,
-        (before, elected): (&Configuration, ReplicaId),
+        (before, after): (&Configuration, &Configuration),
         unclean: &Unclean,
         looks: &mut AllLooks,
     ) -> Result<(), Broken> {
+        let (elected, witnesses) = (after.voters[0], self.witnesses.get(&(log, after.version)));
+        let ran = |node: u32| {
+            unclean.running.contains(&node) && witnesses.is_none_or(|all| all.contains(&node))
+        };
         let reached = |id| self.reached.get(&(log, before.version, id)).copied();
         let own = if before.members().contains(&elected) { reached(elected) } else { Some((0, 0)) };
         if looks.entry(SURVIVOR).or_default().excuses(own.is_none() || unclean.running.is_empty()) {
             return Ok(());
         }
-        let running =
-            before.voters.iter().filter(|id| unclean.running.contains(&(id.node.0 as u32)));
+        let running = before.voters.iter().filter(|id| ran(id.node.0 as u32));
         match running.map(|id| (reached(*id), id)).max().filter(|(best, _)| *best > own) {
             Some((best, id)) => {
                 Err((SURVIVOR, format!("{elected} was elected at {own:?}; {id} was at {best:?}")))
