@@ -445,6 +445,8 @@ impl World {
                 && self.level_refused(id);
             let node = &mut self.nodes[id as usize];
             match &fact {
+                // The process ends for the first one, of which others in that turn may follow.
+                Fact::Fatal(_) if fatal.is_some() => {}
                 Fact::Fatal(_) if is_outdated => fatal = Some(Remedy::Upgrade),
                 Fact::Recovered { .. } => {
                     node.knows_the_time = true;
