@@ -64,6 +64,8 @@ impl World {
         let (mut last, limit) = (self.now + patience, self.now + LINGER);
         let (mut cleaned, mut sampled_at) = (self.cleaned(), self.now);
         let mut end = self.now + REST;
+        // Only a cleaner that the checks expect to catch up is awaited through its pauses.
+        let awaits_cleaner = self.ledger.intervals.cleaner_ms.is_some();
         // A read gets time to complete, also one that a slow disk has begun before it was healed.
         // A leaked one never does.
         let grace = |world: &World| {
@@ -75,7 +77,7 @@ impl World {
             // Reads for nobody go on for ever: old records are looked through again and again.
             let writes = |lane| self.nodes.iter().any(|node| node.platter.ready_in(lane) > 0);
             // A cleaning only reads while it collects keys, but it does so with workers.
-            let works = self.nodes.iter().any(|node| !node.jobs.is_empty());
+            let works = awaits_cleaner && self.nodes.iter().any(|node| !node.jobs.is_empty());
             if writes(Lane::Journal) || writes(Lane::Store) || works {
                 end = end.max(self.now + QUIET);
             }
@@ -84,7 +86,9 @@ impl World {
                 sampled_at = self.now;
                 if self.cleaned() > cleaned {
                     (last, cleaned) = (limit.min(self.now + patience), self.cleaned());
-                    end = end.max(self.now + NEXT_CLEANING);
+                    if awaits_cleaner {
+                        end = end.max(self.now + NEXT_CLEANING);
+                    }
                 }
             }
             if end > last {
