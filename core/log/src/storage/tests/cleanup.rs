@@ -9,7 +9,7 @@ fn written(rig: &mut Rig, name: &str, id: u64) -> LogId {
         rig.append(log, 3, 100);
     }
     rig.run();
-    rig.wait(50);
+    rig.pace(50);
     log
 }
 

@@ -131,7 +131,7 @@ fn a_rotten_batch_in_the_journal_is_held_and_marked() {
     assert!(again.read(log, Offset(8), 100).is_some());
     again.append(log, 2, 100);
     again.run();
-    again.wait(50);
+    again.pace(50);
     assert_eq!(again.storage.log(log).written, Offset(18), "appends go on and are written");
     again.checkpoint();
     again.run();

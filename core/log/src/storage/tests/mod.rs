@@ -191,6 +191,11 @@ impl Rig {
         self.run();
     }
 
+    /// Lets time go by in steps, so that paced pieces follow each other.
+    pub fn pace(&mut self, ms: u64) {
+        (0..ms).for_each(|_| self.wait(1));
+    }
+
     pub fn create(&mut self, name: &str, log: u64) -> LogId {
         self.storage.create(dir(name, log), [log as u8; 16], 0, small());
         LogId(log)
@@ -258,7 +263,7 @@ fn a_new_directory_serves_and_keeps_what_was_appended() {
     rig.run();
     assert_eq!(rig.storage.synced(log), Offset(300));
     assert_eq!(rig.read_all(log), expected(0, 300, 100));
-    rig.wait(100);
+    rig.pace(100);
     assert_eq!(rig.storage.log(log).written, Offset(300));
     assert!(rig.storage.segments(log).len() > 3, "segments roll");
     assert_eq!(rig.read_all(log), expected(0, 300, 100));

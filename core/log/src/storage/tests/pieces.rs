@@ -15,7 +15,7 @@ fn inside_a_batch() -> (Rig, LogId) {
     let log = rig.create("orders-0", 1);
     rig.append(log, 1, 1000);
     rig.run();
-    rig.wait(6); // the directory is made, and the first batch written
+    rig.pace(7); // the directory is made, and the first batch written
     for _ in 0..4 {
         rig.append(log, 1, 1000);
     }
@@ -42,6 +42,7 @@ fn a_piece_ends_with_a_whole_block_and_the_next_goes_on_there() {
     let (mut rig, log) = inside_a_batch();
     let before = file_bytes(&mut rig, "orders-0").len() as u64;
     assert_eq!(before % BLOCK, 0);
+    rig.wait(3); // the pause after that piece
     rig.append(log, 4, 1000);
     rig.flush();
     while writes(&rig).is_empty() {
@@ -128,7 +129,7 @@ fn waiting() -> Rig {
         rig.append(log, 1, 10);
     }
     rig.run();
-    rig.wait(6);
+    rig.pace(9);
     for n in [1, 2, 0] {
         rig.append(logs[n], 1, 1000);
         rig.run();
@@ -192,4 +193,34 @@ fn old_batches_leave_the_cache_and_are_read_from_their_segment() {
     rig.wait(10_000);
     assert_eq!((rig.storage.cached_bytes, rig.storage.deadline()), (0, None));
     assert_eq!(rig.read_all(log), expected(0, 2, 1000));
+}
+
+/// Three logs with directories, which have all just become due.
+fn due_together(backlog_bytes_max: u64) -> Rig {
+    let mut rig = waiting();
+    rig.pace(20);
+    rig.storage.config.backlog_bytes_max = backlog_bytes_max;
+    (1..=3).for_each(|n| _ = rig.append(LogId(n), 1, 4200));
+    rig
+}
+
+#[test]
+fn logs_that_are_due_together_are_written_one_after_a_pause() {
+    let mut rig = due_together(1 << 20);
+    assert_eq!(order(&mut rig), [1]);
+    for next in [2, 3] {
+        let due = rig.storage.deadline().expect("the next piece");
+        assert!((1..=4).contains(&due.ms_since(rig.now.mono)), "{due:?} at {:?}", rig.now);
+        rig.now.mono = due;
+        assert_eq!(order(&mut rig), [next]);
+    }
+}
+
+#[test]
+fn a_backlog_or_a_checkpoint_ends_the_pauses() {
+    assert_eq!(order(&mut due_together(16_000))[..3], [1, 2, 3]);
+    let mut rig = due_together(1 << 20);
+    rig.checkpoint();
+    rig.run();
+    assert!((1..=3).all(|n| rig.storage.log(LogId(n)).written == Offset(3)));
 }
