@@ -29,7 +29,7 @@ impl SharePartition {
     ) -> Result<Records, Failure> {
         let mut records = Records::empty();
         let start = env.replicas.partition(self.key.log).start().0;
-        if self.window.start() < start && self.awaits_log_start(env) {
+        if self.window.start() < start && self.pause_for_log_start(env) {
             return Ok(records);
         }
         self.window.skip(self.window.start()..start);

@@ -25,7 +25,7 @@ impl SharePartition {
     /// Chooses the first position, or takes a step towards it.
     pub fn find_position(&mut self, env: &mut Env<'_, '_>, reset: OffsetReset) {
         let is_due = matches!(&self.phase, Phase::Positioning(search) if search.reading.is_none());
-        if !is_due || self.reread_at.is_some() || self.awaits_log_start(env) {
+        if !is_due || self.reread_at.is_some() || self.pause_for_log_start(env) {
             return;
         }
         let Phase::Positioning(search) = &mut self.phase else { return };
@@ -62,9 +62,9 @@ impl SharePartition {
         }
     }
 
-    /// Pauses until the log start offset is committed. A failover may undo a deletion before that,
-    /// and a window that had followed it would have skipped the records for good.
-    pub fn awaits_log_start(&mut self, env: &Env<'_, '_>) -> bool {
+    /// Pauses, and returns true, while the log start offset is not committed. A failover may still
+    /// undo the deletion, and a window that had followed it would skip the records for good.
+    pub fn pause_for_log_start(&mut self, env: &Env<'_, '_>) -> bool {
         let partition = env.replicas.partition(self.key.log);
         let is_pending = !partition.holds(partition.started());
         if is_pending && self.reread_at.is_none() {
