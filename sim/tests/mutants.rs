@@ -7,11 +7,14 @@ use sordini_sim::world::World;
 use std::path::Path;
 use std::sync::Arc;
 
-/// The check by which a scenario fails, with whichever of its seeds is the first to fail.
+/// The checks by which the seeds of a scenario fail.
+fn failures(scenario: &Arc<Scenario>) -> impl Iterator<Item = &'static str> {
+    let failure = |seed| run(scenario, seed, Watch::default()).failure;
+    scenario.all_seeds().filter_map(failure).map(|failure| failure.check)
+}
+
 fn failing(scenario: &Arc<Scenario>) -> Option<&'static str> {
-    scenario
-        .all_seeds()
-        .find_map(|seed| run(scenario, seed, Watch::default()).failure.map(|failure| failure.check))
+    failures(scenario).next()
 }
 
 /// Those that stand for a check: each must be seen to fail. What no script comes to fails in `sim/src/check/tests.rs`.
@@ -104,10 +107,11 @@ fn every_mutant_is_killed_by_its_own_scenario() {
         assert!(activate(None));
         let clean = failing(&scenario);
         assert!(activate(Some(mutant.id)));
-        let killed = failing(&scenario);
-        println!("{}: {killed:?}, {clean:?} without it", mutant.id);
+        // In some seeds another check notices the bug first.
         let meant = BY_CHECK.iter().find(|(id, _)| *id == mutant.id).map(|(_, check)| *check);
-        if clean.is_some() || killed.is_none() || meant.is_some() && killed != meant {
+        let killed = failures(&scenario).find(|check| meant.is_none_or(|meant| meant == *check));
+        println!("{}: {killed:?}, {clean:?} without it", mutant.id);
+        if clean.is_some() || killed.is_none() {
             wrong.push((mutant.id, killed, clean));
         }
     }
