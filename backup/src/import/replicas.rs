@@ -92,7 +92,7 @@ struct Survey<'a> {
 impl<'a> Survey<'a> {
     fn of(disk: &dyn Disk, log: &'a KafkaLog, course: &Course) -> Result<Survey<'a>> {
         let (mut stretches, mut hidden) = (Vec::<Stretch<'a>>::new(), Vec::new());
-        // Our cleaner may remove a log's first segments. Kafka's does not, so there one is missing.
+        // Our cleaner may remove a log's first segments. In a Kafka log that gap is a lost file.
         let is_ours = log.segments.first().is_some_and(|first| first.next.is_some());
         let is_cleaned = is_ours && log.first() <= log.compacted_through;
         let (mut epochs, mut end) =

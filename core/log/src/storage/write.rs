@@ -61,7 +61,7 @@ impl Writes {
         self.pieces == 0 && self.ready.is_empty() && self.paced.is_empty()
     }
 
-    /// Pieces that are under way, or queued for no other reason than those.
+    /// Pieces that are under way or queued, except those that only wait for the pace.
     pub fn pending(&self, is_paced: bool) -> usize {
         self.pieces as usize + self.ready.len() + if is_paced { 0 } else { self.paced.len() }
     }
