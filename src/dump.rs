@@ -7,6 +7,7 @@ use crate::output::{OutputError, print, visible, visible_lines};
 use anyhow::{Context, Result, bail};
 use bytes::Bytes;
 use clap::Args;
+use sordini_log::disk::LogFile;
 use sordini_log::{checkpoint, journal, segment};
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
@@ -30,7 +31,13 @@ pub fn run(args: &DumpArgs) -> Result<()> {
     match Kind::of(path, &bytes)? {
         Kind::Journal => lines(journal::dump(bytes)),
         Kind::Checkpoint => lines(checkpoint::dump(bytes)),
-        Kind::Segment => lines(segment::dump_log(bytes)),
+        Kind::Segment => {
+            let name = path.file_name().and_then(|name| LogFile::parse(name.to_str()?));
+            match name {
+                Some(LogFile::Segment(name)) => lines(segment::dump_segment(bytes, name.base().0)),
+                _ => lines(segment::dump_log(bytes)),
+            }
+        }
         Kind::Index(base) => lines(segment::dump_index(bytes, base)),
         Kind::TimeIndex(base) => lines(segment::dump_timeindex(bytes, base)),
         Kind::TxnIndex => lines(segment::dump_txnindex(bytes)),

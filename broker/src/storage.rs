@@ -9,6 +9,8 @@ pub fn config(config: &BrokerConfig, memory: MemoryBudget) -> StorageConfig {
     let mut storage = StorageConfig::default();
     storage.journal.file_bytes = u64::from(config.journal_file_bytes);
     storage.straight_bytes_min = config.journal_bypass_bytes;
+    storage.recycle.bytes_max = config.recycle_bytes;
+    storage.recycle.keep_ms = config.recycle_ms;
     // On a small file system, leave most of the space to topics.
     let disk_bytes = config.disk_bytes.unwrap_or(u64::MAX);
     // Recovery holds the ring and a copy of its live part in memory.

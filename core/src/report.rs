@@ -77,6 +77,7 @@ impl Shard {
             disk_free: now.disk_free,
             disk_bytes: node.config().disk_bytes,
             cleanup_failures: node.storage().cleanup_failures(),
+            recycling: node.storage().recycling(),
             read_only: node.storage().room() == Room::ReadOnly,
             journal: (levels.journal_bytes, levels.journal_used),
             cached: (levels.cached_bytes, levels.unwritten_bytes),

@@ -7,6 +7,8 @@
 //! - A file with unsynced writes is synced before it is closed. The kernel reports a failed write-back to
 //!   whoever holds the file open then; closing early would lose the report. If that sync fails, the
 //!   error waits under the file's name for the next sync that asks.
+//! - Every handle of a segment that has a name is in the table, which therefore knows whether the
+//!   file may be recycled.
 //! - Only files that nobody uses are closed, so the table may exceed its limit by one per thread.
 //! - Journal files are opened direct and never evicted: they are few, and always in use.
 
@@ -120,6 +122,15 @@ impl Files {
 
     /// The file, opened if it is not.
     pub(crate) fn open(&self, name: &FileName, missing: Missing) -> Result<Arc<Open>, DiskError> {
+        loop {
+            if let Some(open) = self.try_open(name, missing)? {
+                return Ok(open);
+            }
+        }
+    }
+
+    /// `None` if a segment may have been recycled while it was opened.
+    fn try_open(&self, name: &FileName, missing: Missing) -> Result<Option<Arc<Open>>, DiskError> {
         let forgets = {
             let mut table = self.table();
             // A file that is to be replaced keeps its inode: whoever holds it open sees the new
@@ -127,24 +138,26 @@ impl Files {
             if missing != Missing::Replace
                 && let Some(open) = table.find(name)
             {
-                return Ok(open);
+                return Ok(Some(open));
             }
             table.forgets
         };
         let opened = Arc::new(self.open_new(name, missing)?);
         if matches!(name, FileName::Log(_, LogFile::Metadata)) {
-            return Ok(opened); // read to learn whose directory this is, so its key proves nothing
+            // It is read to learn whose directory this is, so its key proves nothing.
+            return Ok(Some(opened));
         }
         let kept = {
             let mut table = self.table();
             // Writes are ordered with renames and unlinks, and their handle must await its sync.
             if table.forgets != forgets && missing == Missing::Error {
-                return Ok(opened);
+                let is_segment = matches!(name, FileName::Log(_, LogFile::Segment(_)));
+                return Ok((!is_segment).then_some(opened));
             }
             table.enter(name, opened)
         };
         self.make_room();
-        Ok(kept)
+        Ok(Some(kept))
     }
 
     /// The file moved: its handle serves the new name, and the replaced one is closed.
@@ -162,6 +175,12 @@ impl Files {
     pub(crate) fn forget(&self, name: &FileName) {
         let gone = self.table().forget(name);
         drop(gone);
+    }
+
+    /// Forgets a name that is gone, and returns whether a thread still holds the file.
+    pub(crate) fn was_in_use(&self, name: &FileName) -> bool {
+        let gone = self.table().forget(name);
+        gone.is_some_and(|open| Arc::into_inner(open).is_none())
     }
 
     /// All names of a log are gone.

@@ -7,7 +7,7 @@ use crate::files::{Files, Missing, Open};
 use crate::remove::{Removals, Started};
 use crate::transfer::{self, STAGED_BYTES_MIN};
 use crate::{links, os};
-use rustix::fs::{AtFlags, renameat, statat, unlinkat};
+use rustix::fs::{AtFlags, FileType, renameat, statat, unlinkat};
 use rustix::io::Errno;
 use sordini_log::disk::{
     Data, DirName, DiskError, DiskErrorKind, DiskOk, DiskResult, Done, FileName, LogFile,
@@ -81,6 +81,7 @@ pub(crate) fn run(files: &Files, removals: &Removals, op: DiskOp) -> Ran {
         OpKind::Sync { .. } => unreachable!("it goes on beside the lane"),
         OpKind::Truncate { file, len } => truncate(files, &file, len),
         OpKind::Rename { from, to } => rename(files, &from, &to),
+        OpKind::Recycle { from, to } => recycle(files, removals, &from, &to),
         OpKind::RenameDir { from, to } => rename_dir(files, &from, &to),
         OpKind::Unlink { file } => unlink(files, removals, &file),
         OpKind::MakeDir { dir } => make_dir(files, &dir),
@@ -228,6 +229,28 @@ fn rename(files: &Files, from: &FileName, to: &FileName) -> Result<(), DiskError
         .map_err(|errno| failed(&format!("rename to {target}"), &source, errno))?;
     files.renamed(from, to);
     Ok(())
+}
+
+fn recycle(
+    files: &Files,
+    removals: &Removals,
+    from: &FileName,
+    to: &FileName,
+) -> Result<(), DiskError> {
+    let (source, target) = (from.path(), to.path());
+    let fail = |errno| failed(&format!("rename to {target}"), &source, errno);
+    // A symbolic link leads to a file that somebody has moved elsewhere.
+    #[allow(clippy::unnecessary_cast)] // the type depends on the platform
+    let is_own = statat(files.root(), source.as_str(), AtFlags::SYMLINK_NOFOLLOW).is_ok_and(|s| {
+        FileType::from_raw_mode(s.st_mode) == FileType::RegularFile && !is_shared(s.st_nlink as u64)
+    });
+    if !is_own || matches!(from, FileName::Log(dir, _) if files.is_foreign(dir).map_err(fail)?) {
+        return unlink(files, removals, from);
+    }
+    renameat(files.root(), source.as_str(), files.root(), target.as_str()).map_err(fail)?;
+    files.forget(to);
+    // Only after the rename is it certain that nobody else will open the file by its old name.
+    if files.was_in_use(from) { unlink(files, removals, to) } else { Ok(()) }
 }
 
 fn unlink(files: &Files, removals: &Removals, name: &FileName) -> Result<(), DiskError> {

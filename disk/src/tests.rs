@@ -552,3 +552,23 @@ fn a_symbolic_link_is_listed_with_the_length_of_its_target() {
     let entries = reads::entries(&std::fs::File::open(dir.path()).unwrap().into()).unwrap();
     assert_eq!(entries.iter().map(|entry| entry.len).collect::<Vec<_>>(), [100, 100]);
 }
+
+#[test]
+fn a_file_that_is_being_read_or_is_a_symbolic_link_is_not_recycled() {
+    let mut rig = Rig::new(Options::default());
+    let dir = log_dir("t-0", 1);
+    rig.log(&dir);
+    rig.ok(write(segment(&dir, 0), 0, b"being read", true));
+    let held = rig.disk.shared.files.open(&segment(&dir, 0), files::Missing::Error).unwrap();
+    let elsewhere = rig.dir.path().join("elsewhere");
+    std::fs::write(&elsewhere, "moved away").unwrap();
+    std::os::unix::fs::symlink(&elsewhere, rig.dir.path().join(segment(&dir, 1).path())).unwrap();
+    for base in [0, 1] {
+        let to = segment(&dir, base + 10);
+        rig.ok(OpKind::Recycle { from: segment(&dir, base), to: to.clone() });
+        rig.ok(write(to.clone(), 0, b"new", true));
+        assert_eq!(bytes(rig.ok(read(to, 0, 99))), "new");
+    }
+    assert_eq!(transfer::read(&held.file, 0, 99, false).unwrap(), "being read");
+    assert_eq!(std::fs::read(elsewhere).unwrap(), b"moved away");
+}

@@ -340,6 +340,11 @@ fn levels(text: &mut Text, broker: &BrokerRow) {
     text.one(CONNECTIONS, "gauge", "Open client connections.", broker.connections);
     let help = "File removals and other clean-ups that failed, or left foreign files behind.";
     text.one("sordini_cleanup_failures_total", "counter", help, broker.cleanup_failures);
+    let (spare_bytes, recycled) = broker.recycling;
+    let help = "Segments that reused the file of a deleted segment.";
+    text.one("sordini_segments_recycled_total", "counter", help, recycled);
+    let help = "Bytes of the segment files that are kept for reuse, or are being overwritten.";
+    text.one("sordini_recycle_pool_bytes", "gauge", help, spare_bytes);
     let (journal, used) = broker.journal;
     let (cached, unwritten) = broker.cached;
     let pid = std::process::id();

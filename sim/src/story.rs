@@ -192,6 +192,7 @@ pub fn operation(op: &DiskOp) -> String {
         OpKind::Sync { file } => format!("sync {}", file.path()),
         OpKind::Truncate { file, len } => format!("truncate {} {len}", file.path()),
         OpKind::Rename { from, to } => format!("rename {} {}", from.path(), to.path()),
+        OpKind::Recycle { from, to } => format!("recycle {} {}", from.path(), to.path()),
         OpKind::RenameDir { from, to } => format!("rename directory {} {}", from.path(), to.path()),
         OpKind::Unlink { file } => format!("unlink {}", file.path()),
         OpKind::MakeDir { dir } => format!("make directory {}", dir.path()),

@@ -41,6 +41,26 @@ pub struct StorageConfig {
     pub reserve_bytes: u64,
     /// How long to wait before trying again on a full disk.
     pub retry_ms: u64,
+    /// Which files of deleted segments are kept to be overwritten.
+    pub recycle: RecycleConfig,
+}
+
+/// Bounds on the files of deleted segments that are kept for new segments.
+#[derive(Clone, Copy, Debug)]
+pub struct RecycleConfig {
+    /// Their total size.
+    pub bytes_max: u64,
+    /// Smaller files are not worth keeping.
+    pub file_bytes_min: u64,
+    /// How long deleted records stay in them. A log that has not begun a segment for so long keeps
+    /// no file.
+    pub keep_ms: u64,
+}
+
+impl RecycleConfig {
+    /// No file is kept.
+    pub const OFF: RecycleConfig =
+        RecycleConfig { bytes_max: 0, file_bytes_min: 16 << 20, keep_ms: 300_000 };
 }
 
 impl Default for StorageConfig {
@@ -60,6 +80,7 @@ impl Default for StorageConfig {
             pieces_max: 16,
             reserve_bytes: 128 << 20,
             retry_ms: 500,
+            recycle: RecycleConfig { bytes_max: 4 << 30, ..RecycleConfig::OFF },
         }
     }
 }

@@ -19,7 +19,8 @@
 //! - A read of a range that was never written, or beyond the end, is short; it is never invented.
 //! - Only what Sordini wrote is destroyed. The bytes of a log's file never change under another
 //!   name ([`is_shared`]), an unlinked file stays whole for whoever has it open, and
-//!   [`OpKind::RemoveDir`] leaves foreign entries.
+//!   [`OpKind::RemoveDir`] leaves foreign entries. A read never returns bytes that were written to
+//!   its file under a later name ([`OpKind::Recycle`]).
 //! - Names have up to [`crate::names::NAME_MAX`] bytes, and may ignore case. Then a write to
 //!   another log's `partition.metadata` under a different spelling is refused.
 
@@ -245,6 +246,10 @@ pub enum OpKind {
     Truncate { file: FileName, len: u64 },
     /// Give a file another name, replacing what had it. Durable with the directory's sync.
     Rename { from: FileName, to: FileName },
+    /// Give a deleted segment's file the name of a new segment, to be overwritten. Durable with the
+    /// directory's sync. A file that has another link, or that another operation or a reader still
+    /// uses, is unlinked instead. A missing file is no error.
+    Recycle { from: FileName, to: FileName },
     /// Give a directory another name. Durable with the parent's sync. A missing source is no error.
     RenameDir { from: DirName, to: DirName },
     /// Remove a file's name. A missing file is no error.

@@ -19,6 +19,7 @@ pub mod io_errors;
 pub mod journal;
 mod log;
 pub mod names;
+mod recycled;
 pub mod segment;
 pub mod span;
 pub mod storage;

@@ -27,6 +27,7 @@ use crate::disk::{
 use crate::id::{Generation, Offset};
 use crate::journal::Stored;
 use crate::log::Log;
+use crate::recycled::Recycled;
 use crate::segment::{INDEX_ENTRY_BYTES, Segment, TIME_ENTRY_BYTES};
 use crate::tail::Tail;
 use crate::time::Mono;
@@ -109,6 +110,8 @@ struct Run {
     ahead: u64,
     /// Whether it ends early, with a whole block.
     early: bool,
+    /// Zeroes that follow `end` in a recycled file.
+    padding: u64,
 }
 
 /// A piece that would have fewer whole blocks does not end with one: little is gained.
@@ -150,6 +153,10 @@ pub(crate) struct Writer {
     pub is_paced: bool,
     /// Until when it may wait, if it stands in the queue of those that may wait a little.
     pub due: Option<Mono>,
+    /// When this process last began a segment file.
+    pub rolled_at: Option<Mono>,
+    /// The file that it writes to, if that was a deleted segment's.
+    pub recycled: Option<Recycled>,
 }
 
 /// How a completed piece ended.
@@ -264,16 +271,15 @@ impl Log {
                 out.push(DiskOp { kind, done: Done::Nothing });
                 (self.make_home(&mut ops), Run::default())
             }
-            (DirectoryState::Made, DirectoryOwner::Good)
-                if self.leaves_a_file() || self.written >= self.synced && !self.is_straight() =>
-            {
-                (self.sync_piece(&mut ops), Run::default())
-            }
-            (DirectoryState::Made, DirectoryOwner::Good) => {
-                let first = self.cache.from(self.written).next();
-                self.writer.lays(first.expect("the cache holds what is not written").segment);
-                self.write_piece(config, &mut ops)
-            }
+            (DirectoryState::Made, DirectoryOwner::Good) => match self.next_write() {
+                None => (self.sync_piece(&mut ops), Run::default()),
+                Some((segment, at)) => {
+                    self.writer.lays(segment);
+                    let (step, run) = self.write_piece(config, (segment, at), &mut ops);
+                    self.writer.recycled.iter_mut().for_each(|f| f.writes(run.end + run.padding));
+                    (step, run)
+                }
+            },
         };
         if run.early {
             self.writer.goal = run.next; // what is left over may wait for what completes its block
@@ -288,6 +294,20 @@ impl Log {
         let done = Done::Segment { log: self.dir.log, generation, step };
         out.extend(ops.into_iter().map(|kind| DiskOp { kind, done }));
         true
+    }
+
+    /// The segment and the position at which the next piece writes batches, if it writes any.
+    pub fn next_write(&self) -> Option<(Offset, u64)> {
+        let home = (self.writer.directory, self.writer.owner);
+        let writes = home == (DirectoryState::Made, DirectoryOwner::Good)
+            && !self.writer.busy()
+            && (self.written < self.synced || self.is_straight())
+            && !self.leaves_a_file();
+        writes.then(|| {
+            let first = self.cache.from(self.written).next();
+            let first = first.expect("the cache holds what is not written");
+            (first.segment, first.at + self.writer.ahead)
+        })
     }
 
     /// Whether the next batch goes to a new file while the one before is not synced: it seemed to go
@@ -315,10 +335,12 @@ impl Log {
     }
 
     /// Batches of one segment from `written` on.
-    fn write_piece(&self, config: &StorageConfig, ops: &mut Vec<OpKind>) -> (SegmentStep, Run) {
-        let first =
-            self.cache.from(self.written).next().expect("the cache holds what is not written");
-        let (segment, at) = (first.segment, first.at + self.writer.ahead);
+    fn write_piece(
+        &self,
+        config: &StorageConfig,
+        (segment, at): (Offset, u64),
+        ops: &mut Vec<OpKind>,
+    ) -> (SegmentStep, Run) {
         // The journal waits for the file then, and not the other way round.
         let straight = self.is_straight();
         let mut run = self.run(config, straight);
@@ -337,12 +359,17 @@ impl Log {
             run = if gains && wanted <= whole.next { whole } else { run };
         }
         self.cut_leftovers(segment, at, ops);
-        ops.push(OpKind::Write {
-            file: self.file(LogFile::Segment(segment.into())),
-            at,
-            data: Data::Slices(self.slices(segment, at, run.end)),
-            sync: mutant!(S11, straight, false),
-        });
+        let file = self.file(LogFile::Segment(segment.into()));
+        let mut slices = self.slices(segment, at, run.end);
+        match self.writer.recycled.filter(|recycled| recycled.exceeds(run.end)) {
+            // First, so that the piece's sync covers it.
+            Some(_) if closes => ops.push(OpKind::Truncate { file: file.clone(), len: run.end }),
+            Some(recycled) => run.padding = recycled.padding(run.end, config.straight_grain_bytes),
+            None => {}
+        }
+        slices.extend((run.padding > 0).then(|| Bytes::from(vec![0; run.padding as usize])));
+        let (data, sync) = (Data::Slices(slices), mutant!(S11, straight, false));
+        ops.push(OpKind::Write { file, at, data, sync });
         self.write_indexes(segment, run.next, at == 0, ops);
         if mutant!(S07, at == 0, false) {
             ops.push(OpKind::SyncDir { dir: DirName::Log(self.dir.clone()) });

@@ -83,6 +83,8 @@ table! {
     ShareWindowFenced "a leader's write of a window was fenced";
     ShareLockExpired "a share group member's lock expired";
     DeadLettersSent "records were sent to a dead letter queue";
+    SegmentRecycled "a new segment reused the file of a deleted one";
+    RecycledFileCut "the deleted records in a reused file were truncated before it was full";
 }
 
 /// How often each was reached.

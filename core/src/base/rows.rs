@@ -52,6 +52,8 @@ pub struct BrokerRow {
     pub disk_bytes: Option<u64>,
     /// Clean-up operations that failed, or left foreign files behind.
     pub cleanup_failures: u64,
+    /// Bytes of the files that hold deleted records for recycling, and how many were recycled.
+    pub recycling: (u64, u64),
     /// Whether records are refused for want of space.
     pub read_only: bool,
     /// Bytes of the journal's ring, and how many of them hold what no checkpoint covers.

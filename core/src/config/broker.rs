@@ -120,6 +120,10 @@ pub struct BrokerConfig {
     pub telemetry_bytes_max: usize,
     /// `feature.level.max`.
     pub feature_level_max: u16,
+    /// `log.recycle.bytes`.
+    pub recycle_bytes: u64,
+    /// `log.recycle.ms`.
+    pub recycle_ms: u64,
     /// `journal.bypass.bytes`.
     pub journal_bypass_bytes: u64,
     /// `journal.bytes`.
@@ -379,6 +383,8 @@ impl BrokerConfig {
             },
             telemetry_bytes_max: small("telemetry.max.bytes") as usize,
             feature_level_max: number("feature.level.max") as u16,
+            recycle_bytes: number("log.recycle.bytes") as u64,
+            recycle_ms: number("log.recycle.ms") as u64,
             journal_bypass_bytes: number("journal.bypass.bytes") as u64,
             journal_bytes: number("journal.bytes") as u64,
             journal_file_bytes: small("journal.file.bytes"),

@@ -119,6 +119,9 @@ impl Replicas {
         waits: &Waits,
         ctx: &mut TurnContext<'_>,
     ) {
+        if local.stage == Stage::Draining {
+            self.store.storage.stop_recycling(ctx.now, ctx.disk);
+        }
         if self.checkpoints.take_due(&self.store.storage) {
             let mut chunks = self.metadata.checkpoint(&local.limits);
             self.checkpoints.encode(&mut self.partitions, &mut chunks);

@@ -103,7 +103,7 @@ impl Files {
                 return locate(query, (segment.base(), *end), &log, &index, &times, *len)
                     .map(DiskOk::Found);
             }
-            OpKind::Rename { from, to } => {
+            OpKind::Rename { from, to } | OpKind::Recycle { from, to } => {
                 self.checkpoints += u32::from(*to == FileName::Checkpoint);
                 let bytes = self.files.remove(&from.path()).expect("it was written");
                 self.files.insert(to.path(), bytes);

@@ -22,6 +22,7 @@ use sordini_log::disk::{
     Query, RemovalStep, SegmentStep, SweepStep,
 };
 use sordini_log::journal::JournalConfig;
+use sordini_log::storage::RecycleConfig;
 use sordini_log::{GroupSeq, LogDir, SegmentName, StorageConfig};
 use sordini_wire::batch::Batch;
 use sordini_wire::batch::look::RecordRules;
@@ -278,6 +279,7 @@ variants!(OpKind {
     10 List { dir },
     11 Read { file, at, len },
     12 Find { dir, segment, len, end, query },
+    13 Recycle { from, to },
 });
 
 variants!(Done {
@@ -386,7 +388,9 @@ fields!(StorageConfig {
     pieces_max,
     reserve_bytes,
     retry_ms,
+    recycle,
 });
+fields!(RecycleConfig { bytes_max, file_bytes_min, keep_ms });
 
 fields!(Outcomes { verdicts, credentials });
 fields!(Credential { salt, iterations, stored_key, server_key });

@@ -50,6 +50,7 @@ pub enum Purpose {
     Moments,
     Journal,
     Queues,
+    Recycling,
 }
 
 impl Chance {

@@ -1,7 +1,7 @@
 //! The promises about what is not Sordini's: foreign files and hard links.
 
 use super::{Bench, blocks, directories, log, ok, read, run, write};
-use sordini_log::disk::{BLOCK_BYTES, DirName, DiskOk, FileName, LogFile, OpKind};
+use sordini_log::disk::{BLOCK_BYTES, DirName, DiskErrorKind, DiskOk, FileName, LogFile, OpKind};
 use sordini_log::{LogDir, Offset};
 
 /// A disk under test that other programs use too. Paths are below the data directory.
@@ -20,6 +20,7 @@ type Promise = (&'static str, fn(&mut dyn SharedBench));
 const PROMISES: &[Promise] = &[
     ("hard links survive unlinking and removal", links_survive_removal),
     ("hard links survive truncation, overwriting and replacement", links_survive_changes),
+    ("a file is recycled unless it has another link", only_unshared_files_are_recycled),
     ("foreign entries survive their directory's removal", foreign_entries_survive),
     ("what has the name of a new log is renamed", obstacles_are_renamed),
 ];
@@ -71,6 +72,26 @@ fn links_survive_changes(disk: &mut dyn SharedBench) {
     disk.reopen();
     let found = [cut, beside, inline, appended].map(|file| read(disk, file, 0, 100));
     assert_eq!(found, ["01ab", "0ab34", "0123ab", "01234ab"].map(str::as_bytes));
+}
+
+fn only_unshared_files_are_recycled(disk: &mut dyn SharedBench) {
+    let dir = log(disk, "orders-0", 7);
+    let segment = |base| FileName::Log(dir.clone(), LogFile::Segment(Offset(base).into()));
+    ok(disk, write(segment(0), 0, b"01234", true));
+    linked(disk, &dir, 1, b"01234");
+    // The third is missing.
+    for base in 0..3 {
+        ok(disk, OpKind::Recycle { from: segment(base), to: segment(base + 10) });
+        ok(disk, write(segment(base + 10), 0, b"ab", true));
+    }
+    ok(disk, OpKind::SyncDir { dir: DirName::Log(dir.clone()) });
+    disk.reopen();
+    let found = [10, 11, 12].map(|base| read(disk, segment(base), 0, 100));
+    assert_eq!(found, ["ab234", "ab", "ab"].map(str::as_bytes));
+    for file in (0..3).map(segment) {
+        let error = run(disk, OpKind::Read { file, at: 0, len: 1 }).expect_err("its name is gone");
+        assert_eq!(error.kind, DiskErrorKind::NotFound);
+    }
 }
 
 fn foreign_entries_survive(disk: &mut dyn SharedBench) {

@@ -9,6 +9,7 @@ use super::features;
 use super::file_system::{self, DRAWN_HERE};
 use super::focus::Focus;
 use super::queues;
+use super::recycling;
 use super::shape::{DESTRUCTIVE, GARBLED_JOURNAL, Shape};
 use crate::chance::{Chance, Entity, Purpose};
 use crate::fault::target::Trigger;
@@ -56,6 +57,7 @@ fn text(seed: u64) -> String {
             true => faults(&mut chance, &mut out, shape),
             false => write_fault(&mut out, "net_delay", 1, (0, span_s), "1ms..20ms", ""),
         }
+        recycling::draw(seed, &mut out, shape);
         return focus.apply(&mut chance, &out);
     }
     loads(&mut chance, &mut out, shape);
@@ -82,6 +84,7 @@ fn text(seed: u64) -> String {
     features::draw(seed, &mut out, shape);
     file_system::draw(seed, &mut out, shape);
     queues::draw(seed, &mut out, shape);
+    recycling::draw(seed, &mut out, shape);
     out
 }
 

@@ -162,7 +162,8 @@ fn expiry(chance: &mut Chance, out: &mut String, shape: &Shape) {
 /// Faults that strike when a node reaches one of a few marks.
 fn moments(chance: &mut Chance, out: &mut String, shape: &Shape) {
     let (mut marks, span_s) = (MarkSet::names(), shape.span_s);
-    marks.retain(|mark| !super::queues::MARKS.contains(&mark.as_str()));
+    let drawn_elsewhere = [super::queues::MARKS, super::recycling::MARKS].concat();
+    marks.retain(|mark| !drawn_elsewhere.contains(&mark.as_str()));
     let is_allowed =
         |name: &&str| shape.allows(name) && !super::file_system::DRAWN_HERE.contains(name);
     let any: Vec<&str> = FAULTS.iter().map(|row| row.name).filter(is_allowed).collect();

@@ -36,6 +36,7 @@ mod file_system;
 mod focus;
 mod params;
 mod queues;
+mod recycling;
 mod shape;
 mod sizes;
 mod tool;

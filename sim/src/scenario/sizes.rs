@@ -4,7 +4,7 @@ use super::{BadInput, Params};
 use sordini_core::limits::Limits;
 use sordini_log::disk::BLOCK_BYTES;
 use sordini_log::journal::JournalConfig;
-use sordini_log::storage::StorageConfig;
+use sordini_log::storage::{RecycleConfig, StorageConfig};
 
 /// Names of the sets, smallest first.
 pub const SIZES: &[&str] = &["tiny", "small", "default"];
@@ -31,6 +31,7 @@ const TINY: StorageConfig = StorageConfig {
     pieces_max: 2,
     reserve_bytes: 0,
     retry_ms: 5,
+    recycle: RecycleConfig::OFF,
 };
 
 /// So small that the journal wraps every few seconds.
@@ -55,6 +56,7 @@ const SMALL: StorageConfig = StorageConfig {
     pieces_max: 4,
     reserve_bytes: 1 << 20,
     retry_ms: 50,
+    recycle: RecycleConfig::OFF,
 };
 
 /// `[storage]`.
@@ -75,6 +77,8 @@ pub fn storage(root: &Params<'_>) -> Result<StorageConfig, BadInput> {
         ("sync_bytes_max", &mut sizes.sync_bytes_max),
         ("reserve_bytes", &mut sizes.reserve_bytes),
         ("retry_ms", &mut sizes.retry_ms),
+        ("recycle_bytes_max", &mut sizes.recycle.bytes_max),
+        ("recycle_file_bytes_min", &mut sizes.recycle.file_bytes_min),
     ] {
         *field = table.number(key, 0..1 << 40)?.unwrap_or(*field);
     }
@@ -90,6 +94,8 @@ pub fn storage(root: &Params<'_>) -> Result<StorageConfig, BadInput> {
     ] {
         *field = table.number(key, least..1 << 31)?.unwrap_or(*field);
     }
+    // The audit expects deleted records to be gone once the disks have been idle for 2 s.
+    sizes.recycle.keep_ms = table.number("recycle_ms", 1..2000)?.unwrap_or(1500);
     sizes.piece_grain_bytes =
         table.number("piece_grain_bytes", 1..1 << 40)?.unwrap_or(sizes.piece_grain_bytes);
     sizes.pieces_max =

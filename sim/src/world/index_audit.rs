@@ -8,7 +8,7 @@ use crate::failure::Failure;
 use sordini_btree::BTreeMap;
 use sordini_core::config::topic::TopicConfig;
 use sordini_log::LogId;
-use sordini_log::disk::{FileName, LogFile};
+use sordini_log::disk::{BLOCK_BYTES, FileName, LogFile};
 use sordini_log::segment::{IndexEntry, Segment, TimeEntry};
 use sordini_marks::Mark;
 use sordini_wire::batch::walk;
@@ -50,6 +50,9 @@ impl World {
                     let mut compared = compare(node, *log, segment, interval);
                     // A truncated segment keeps the entries of the batches that it has lost.
                     let is_plain = node.life == 1 && node.marks.of(Mark::LogTruncated) == 0;
+                    if is_plain {
+                        compared = compared.and_then(|()| has_no_old_bytes(node, *log, segment));
+                    }
                     if is_constant && is_plain && *log != LogId::METADATA {
                         compared = compared.and_then(|()| obeys_limits(segment, &partition.config));
                     }
@@ -62,6 +65,18 @@ impl World {
             }
         }
         Ok(())
+    }
+}
+
+/// The deleted records in a recycled file must be gone by now.
+fn has_no_old_bytes(node: &Node, log: LogId, segment: &Segment) -> Result<(), String> {
+    let dir = node.shard.node().storage().dir(log);
+    let path = FileName::Log(dir.clone(), LogFile::Segment(segment.name())).path();
+    let bytes = node.platter.content(&path).unwrap_or_default();
+    let rest = bytes.get(segment.bytes as usize..).unwrap_or_default();
+    match rest.len() < BLOCK_BYTES && rest.iter().all(|byte| *byte == 0) {
+        true => Ok(()),
+        false => Err(format!("{path} has {} old bytes beyond its batches", rest.len())),
     }
 }
 

@@ -1,7 +1,7 @@
 //! A storage that reaches everything quickly.
 
 use sordini_log::journal::JournalConfig;
-use sordini_log::storage::StorageConfig;
+use sordini_log::storage::{RecycleConfig, StorageConfig};
 use sordini_sim::chance::Chance;
 use sordini_sim::failure::Failure;
 use sordini_sim::storage::Rig;
@@ -31,6 +31,11 @@ pub fn tiny(seed: u64) -> StorageConfig {
         pieces_max: 1 + chance.below(3) as u32,
         reserve_bytes: 0,
         retry_ms: 5,
+        recycle: RecycleConfig {
+            bytes_max: [0, 10_000, 1 << 20][chance.index(3)],
+            file_bytes_min: 1,
+            keep_ms: 20 + chance.below(200),
+        },
     }
 }
 

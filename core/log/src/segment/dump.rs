@@ -6,11 +6,27 @@ use sordini_wire::batch::{Header, walk};
 
 /// A line for each batch of a segment file, and one for what is no batch.
 pub fn dump_log(bytes: Bytes) -> impl Iterator<Item = String> {
+    dump_segment(bytes, 0)
+}
+
+/// The same for the segment with this base offset. A recycled file may go on with batches of a
+/// deleted segment, which have lower offsets.
+pub fn dump_segment(bytes: Bytes, base: u64) -> impl Iterator<Item = String> {
     let mut at = 0;
     let mut over = false;
     std::iter::from_fn(move || {
         if over || at == bytes.len() {
             return None;
+        }
+        let old = walk(&bytes[at..])
+            .map_while(Result::ok)
+            .take_while(|placed| (0..base as i64).contains(&placed.batch.base_offset()));
+        let old_bytes: usize = old.map(|placed| placed.batch.size()).sum();
+        if old_bytes > 0 {
+            let line =
+                format!("{at}: {old_bytes} bytes of batches below offset {base}, not in use");
+            at += old_bytes;
+            return Some(line);
         }
         match walk(&bytes[at..]).next() {
             Some(Ok(placed)) => {

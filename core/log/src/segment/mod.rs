@@ -11,7 +11,7 @@ mod locate;
 mod rebuild;
 mod whole;
 
-pub use dump::{dump_index, dump_log, dump_timeindex, dump_txnindex};
+pub use dump::{dump_index, dump_log, dump_segment, dump_timeindex, dump_txnindex};
 pub use index::{INDEX_ENTRY_BYTES, IndexEntry, TIME_ENTRY_BYTES, TimeEntry};
 pub use locate::{OPENED_BYTES_MAX, check_range, locate};
 pub(crate) use locate::{later, latest_of, record_at};

@@ -86,7 +86,7 @@ impl Storage {
                 After::DropSegments(log, start) => {
                     self.log_start_durable(log, start);
                     notes.push(Note::LogStartDurable { log, start });
-                    self.drop_segments(log, out);
+                    self.drop_segments(now, log, out);
                 }
                 After::Unlink(log, segments) => self.unlink(log, &segments, out),
                 After::TellHardState(id) => {

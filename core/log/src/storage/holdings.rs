@@ -2,7 +2,7 @@
 
 use super::Storage;
 use crate::disk::{DirName, FileName, LogFile};
-use crate::id::SegmentName;
+use crate::id::{LogId, SegmentName};
 use crate::segment::Segment;
 use sordini_btree::BTreeMap;
 
@@ -40,6 +40,17 @@ impl Storage {
     /// Clean-up operations since the start that failed, or left foreign files behind.
     pub fn cleanup_failures(&self) -> u64 {
         self.cleanup_failures
+    }
+
+    /// The size of the files that hold deleted records for recycling, and how many files were
+    /// recycled since the start.
+    pub fn recycling(&self) -> (u64, u64) {
+        (self.spares.bytes, self.spares.reused)
+    }
+
+    /// The IDs of all logs.
+    pub fn log_ids(&self) -> impl Iterator<Item = LogId> {
+        self.logs.keys().copied()
     }
 
     /// How full it is; costs the same however many logs there are.

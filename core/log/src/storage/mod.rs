@@ -29,6 +29,7 @@ mod remove;
 mod replay;
 mod room;
 mod routing;
+mod spares;
 mod spellings;
 mod straight;
 mod sweep;
@@ -38,7 +39,7 @@ mod truncate;
 mod write;
 
 pub use crate::checkpoint::Section;
-pub use crate::config::StorageConfig;
+pub use crate::config::{RecycleConfig, StorageConfig};
 pub use crate::time_read::{Latest, TimeQuery};
 pub use holdings::{Holdings, Levels};
 
@@ -69,6 +70,7 @@ use sordini_btree::BTreeSet;
 use sordini_marks::MarkCounts;
 use sordini_mutant::mutant;
 use sordini_wire::batch::Batch;
+use spares::Spares;
 use spellings::Spellings;
 use std::collections::VecDeque;
 use sweep::Sweep;
@@ -101,6 +103,7 @@ pub struct Storage {
     space: Space,
     checkpointing: Checkpointing,
     removals: Removals,
+    spares: Spares,
     spellings: Spellings,
     sweep: Sweep,
     /// Clean-up operations that failed, or left foreign files behind.
@@ -150,6 +153,7 @@ impl Storage {
             space: Space::default(),
             checkpointing: Checkpointing::default(),
             removals: Removals::default(),
+            spares: Spares::default(),
             spellings: Spellings::default(),
             sweep: Sweep::default(),
             cleanup_failures: 0,
@@ -217,7 +221,8 @@ impl Storage {
         let sweep = self.sweep.deadline().filter(|_| self.is_serving());
         let times = [self.journal.deadline(), writes, self.space.deadline(), sweep];
         let expiry = self.cached.expire_at.filter(|_| self.is_serving());
-        times.into_iter().chain([replaced, expiry]).flatten().min()
+        let spares = self.spares.deadline().filter(|_| self.is_serving());
+        times.into_iter().chain([replaced, expiry, spares]).flatten().min()
     }
 
     /// Makes a log. Its id must never have been used. True once the returned group is durable; its
@@ -256,6 +261,7 @@ impl Storage {
         let gone = self.logs.remove(&log).unwrap_or_else(|| panic!("{log} does not exist"));
         self.checkpointing.progress(log, None);
         self.untold.remove(&log);
+        self.spares.forget(log);
         self.cached_bytes -= mutant!(S15, gone.cache.bytes(), 0);
         self.space.unwritten_bytes -= gone.appended_bytes - gone.written_bytes;
         let writer = &gone.writer;

@@ -158,7 +158,8 @@ fn sweep_log(log: &mut Log, entries: &[DirEntry], out: &mut Vec<DiskOp>) {
         return;
     }
     let mut ops = Vec::new();
-    for file in entries.iter().filter(|e| !e.is_dir).filter_map(|e| LogFile::parse(&e.name)) {
+    for entry in entries.iter().filter(|entry| !entry.is_dir) {
+        let Some(file) = LogFile::parse(&entry.name) else { continue };
         let (LogFile::Segment(name)
         | LogFile::Index(name)
         | LogFile::TimeIndex(name)
@@ -184,6 +185,8 @@ fn sweep_log(log: &mut Log, entries: &[DirEntry], out: &mut Vec<DiskOp>) {
         log.writer.lays(base);
         if !begun {
             ops.push(OpKind::Truncate { file: log.file(file), len: 0 });
+        } else if let Some(len) = needed_bytes(log, file).filter(|len| *len < entry.len) {
+            ops.push(OpKind::Truncate { file: log.file(file), len });
         }
     }
     // A piece under way begins with this cut, and may have written behind it by now. The next one
@@ -196,6 +199,21 @@ fn sweep_log(log: &mut Log, entries: &[DirEntry], out: &mut Vec<DiskOp>) {
         log.cut_files(&Stale { bytes, ..*stale }, &mut ops);
     }
     out.extend(ops.into_iter().map(|kind| DiskOp { kind, done: Done::Nothing }));
+}
+
+/// The most that a segment file needs, if that is certain. A recycled file is longer if its
+/// truncation failed, or was undone by a power loss.
+fn needed_bytes(log: &Log, file: LogFile) -> Option<u64> {
+    let LogFile::Segment(name) = file else { return None };
+    if let Some(recycled) = log.writer.recycled.filter(|file| name == file.segment.into()) {
+        return recycled.final_len();
+    }
+    let index = log.segments.binary_search_by_key(&name, Segment::name).ok()?;
+    let segment = log.segments[index];
+    let is_closed = index + 1 < log.segments.len() && segment.next <= log.file_synced;
+    // A recovery may yet need the batches that were truncated or lost.
+    let is_final = log.vague.is_none() && !log.faulty.touches(segment.base, segment.next);
+    (is_closed && is_final).then(|| segment.bytes.next_multiple_of(BLOCK_BYTES as u64))
 }
 
 #[cfg(test)]

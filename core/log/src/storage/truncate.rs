@@ -67,6 +67,8 @@ impl Storage {
             self.after
                 .retain(|(_, what)| !matches!(what, After::DropSegments(of, _) if *of == log));
         }
+        // The new log may come to the names and offsets of its spares.
+        self.spares.expire(log);
         let seq = self.cut(log, self.start(log), frame);
         self.after.push_back((seq, After::Unlink(log, unnamed)));
         let entry = self.logs.get_mut(&log).expect("the log exists");
@@ -89,6 +91,9 @@ impl Storage {
         }
         let mut gone = entry.truncate(seq, to);
         gone.segments.extend(entry.cut_cleaned(to));
+        if entry.writer.recycled.take_if(|file| file.segment >= to).is_some() {
+            self.spares.forget_reused(log);
+        }
         self.replaced.retain(|(_, id, name)| (*id, name.base() < to) != (log, false));
         entry.invariants();
         self.cached_bytes -= gone.cached_bytes;

@@ -10,9 +10,7 @@
 //! and their writes in a row would hold up the journal's syncs for many milliseconds.
 
 use super::{Storage, StorageConfig};
-use crate::disk::{
-    DiskErrorKind, DiskOk, DiskOp, DiskResult, Done, FileName, LogFile, OpKind, SegmentStep,
-};
+use crate::disk::{DiskErrorKind, DiskOk, DiskOp, DiskResult, Done, LogFile, OpKind, SegmentStep};
 use crate::id::{Generation, LogId, Offset};
 use crate::io_errors::{Purpose, Verdict};
 use crate::log::Log;
@@ -151,12 +149,14 @@ impl Storage {
     /// refused.
     pub(super) fn pump(&mut self, now: Now, out: &mut Vec<DiskOp>) {
         self.writes.pieces_max = self.config.pieces_max;
+        self.release_spares(now, out);
         if self.space.must_wait(now) {
             return;
         }
         self.removals.submit(out);
         while self.writes.pieces < self.config.pieces_max {
             let Some(id) = self.next_to_write(now) else { break };
+            self.reuse_spare(now, id, out);
             let Some(log) = self.logs.get_mut(&id) else { continue };
             let missing = log.writer.directory == DirectoryState::Missing;
             if missing && self.removals.hold_name(&log.dir.name) {
@@ -255,7 +255,7 @@ impl Storage {
         if matches!(step, SegmentStep::Looked | SegmentStep::Made) {
             self.sweep.next(&self.logs, &self.removals, out);
         }
-        self.drop_segments(id, out);
+        self.drop_segments(now, id, out);
         self.checkpoint_progress(id);
         if let Some(log) = self.logs.get_mut(&id) {
             self.writes.queue(now, &self.config, log);
@@ -323,26 +323,40 @@ impl Storage {
     /// Removes the files of segments that lie below the log's start, which is durable. What is not
     /// in files yet never gets there; but a checkpoint may vouch for a directory that the next
     /// piece makes, so that one is waited for.
-    pub(super) fn drop_segments(&mut self, id: LogId, out: &mut Vec<DiskOp>) {
+    pub(super) fn drop_segments(&mut self, now: Now, id: LogId, out: &mut Vec<DiskOp>) {
         let Some(log) = self.logs.get_mut(&id) else { return };
         if log.writer.directory == DirectoryState::Made && !log.writer.busy() {
             self.space.unwritten_bytes -= log.skip_below_start();
         }
         let gone = log.drop_below_start();
         log.invariants();
-        self.unlink(id, &gone, out);
+        for segment in gone {
+            let is_kept = self.log(id).has_files(&segment) && self.keep_spare(now, id, &segment);
+            self.log(id).unlink(&segment, is_kept, out);
+        }
         self.checkpoint_progress(id);
     }
 
     /// Removes the files of segments that the log does not have any more.
     pub(super) fn unlink(&mut self, id: LogId, segments: &[Segment], out: &mut Vec<DiskOp>) {
         let Some(log) = self.logs.get_mut(&id) else { return };
-        // A rewritten segment has files even if it begins beyond the last that the writer created.
-        let has_files = |segment: &&Segment| segment.round > 0 || segment.base < log.writer.laid;
-        for segment in segments.iter().filter(has_files) {
-            for file in segment.name().all_files() {
-                let file = FileName::Log(log.dir.clone(), file);
-                out.push(DiskOp { kind: OpKind::Unlink { file }, done: Done::Nothing });
+        segments.iter().for_each(|segment| log.unlink(segment, false, out));
+    }
+}
+
+impl Log {
+    /// A rewritten segment has files even if it begins beyond the last that the writer created.
+    fn has_files(&self, segment: &Segment) -> bool {
+        segment.round > 0 || segment.base < self.writer.laid
+    }
+
+    /// Removes a segment's files, or only its indexes if it `is_spare`.
+    fn unlink(&self, segment: &Segment, is_spare: bool, out: &mut Vec<DiskOp>) {
+        let goes = |file: &LogFile| !(is_spare && matches!(file, LogFile::Segment(_)));
+        if self.has_files(segment) {
+            for file in segment.name().all_files().into_iter().filter(goes) {
+                let kind = OpKind::Unlink { file: self.file(file) };
+                out.push(DiskOp { kind, done: Done::Nothing });
             }
         }
     }

@@ -41,7 +41,7 @@ pub const TOPIC: &[Row] = &[
     row("errors.deadletterqueue.group.enable", Boolean, "false", Any, &[], "",
         "Whether share groups may use the topic as their dead letter queue."),
     row("file.delete.delay.ms", Long, "60000", Min(0), &[("log.segment.delete.delay.ms", 1)], "0",
-        "No effect: the files of a deleted segment are removed immediately.").irrelevant(),
+        "No effect: log.recycle.ms bounds how long the file of a deleted segment stays.").irrelevant(),
     row("flush", String, "durable", OneOf(&["durable", "relaxed"]), &[("log.flush", 1)], "relaxed",
         "With `durable`, a record is synced to disk before it is acknowledged. With `relaxed`, the acknowledgement does not wait for the sync, so a crash or power loss can lose the latest records."),
     row("flush.messages", Long, MAX, Min(1), &[("log.flush.interval.messages", 1)], "1",

@@ -161,7 +161,9 @@ pub fn classify(kind: &OpKind) -> (Role, Verb) {
         OpKind::Truncate { file, .. } => (Role::of_file(file), Verb::Truncate),
         OpKind::Rename { from, .. } => (Role::of_file(from), Verb::Rename),
         OpKind::RenameDir { from, .. } => (Role::of_dir(from), Verb::RenameDir),
-        OpKind::Unlink { file } => (Role::of_file(file), Verb::Unlink),
+        OpKind::Unlink { file } | OpKind::Recycle { from: file, .. } => {
+            (Role::of_file(file), Verb::Unlink)
+        }
         OpKind::MakeDir { dir } => (Role::of_dir(dir), Verb::MakeDir),
         OpKind::RemoveDir { dir } => (Role::of_dir(dir), Verb::RemoveDir),
         OpKind::SyncDir { dir } => (Role::of_dir(dir), Verb::SyncDir),

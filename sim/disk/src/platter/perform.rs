@@ -9,7 +9,7 @@ use bytes::Bytes;
 use sordini_btree::BTreeSet;
 use sordini_log::disk::{
     BLOCK_BYTES, Data, DirEntry, DirName, DiskError, DiskErrorKind, DiskOk, DiskResult, FileName,
-    LogFile, OpKind, Query, ReadAt,
+    LogFile, OpKind, Query, ReadAt, is_shared,
 };
 use sordini_log::names::NAME_MAX;
 use sordini_log::segment::locate;
@@ -43,6 +43,8 @@ impl Platter {
                 self.reclaim(replaced);
                 Ok(DiskOk::Unit)
             }
+            OpKind::Recycle { from, .. } if self.is_foreign(&from.dir()) => Ok(DiskOk::Unit),
+            OpKind::Recycle { from, to } => self.recycle(&from.path(), &to.path()),
             OpKind::RenameDir { from, to } => self.rename_dir(&from, &to),
             OpKind::Unlink { file } if self.is_foreign(&file.dir()) => Ok(DiskOk::Unit),
             OpKind::Unlink { file } => self.unlink(&file.path()),
@@ -296,6 +298,21 @@ impl Platter {
         Ok(DiskOk::Unit)
     }
 
+    fn recycle(&mut self, from: &str, to: &str) -> DiskResult {
+        let is_free = |node: NodeId| {
+            self.files.contains_key(&node)
+                && !is_shared(1 + u64::from(self.is_linked(node)))
+                && !self.syncs.iter().any(|(_, file)| file.as_ref() == Ok(&node))
+        };
+        if !self.names.find(from).is_some_and(is_free) {
+            return self.unlink(from);
+        }
+        let replaced = self.names.find(to);
+        self.names.rename(from, to);
+        self.reclaim(replaced);
+        Ok(DiskOk::Unit)
+    }
+
     fn unlink(&mut self, path: &str) -> DiskResult {
         let node = self.names.find(path);
         if node.is_some_and(|node| self.names.is_dir(node)) {
@@ -477,7 +494,7 @@ fn changes_names(kind: &OpKind) -> bool {
         OpKind::SyncDir { .. } | OpKind::List { .. } => false,
         OpKind::Read { .. } | OpKind::Find { .. } => false,
         OpKind::Rename { .. } | OpKind::RenameDir { .. } | OpKind::Unlink { .. } => true,
-        OpKind::MakeDir { .. } | OpKind::RemoveDir { .. } => true,
+        OpKind::Recycle { .. } | OpKind::MakeDir { .. } | OpKind::RemoveDir { .. } => true,
     }
 }
 

@@ -158,7 +158,10 @@ impl Mem {
 
     fn apply(&mut self, op: &OpKind) -> DiskResult {
         match op {
-            OpKind::Unlink { .. } | OpKind::RemoveDir { .. } | OpKind::RenameDir { .. }
+            OpKind::Unlink { .. }
+            | OpKind::Recycle { .. }
+            | OpKind::RemoveDir { .. }
+            | OpKind::RenameDir { .. }
                 if self.denies =>
             {
                 return Err(error(DiskErrorKind::Io, "operation not permitted"));
@@ -178,7 +181,8 @@ impl Mem {
                     bytes.truncate(*len as usize);
                 }
             }
-            OpKind::Rename { from, to } => {
+            OpKind::Recycle { from, .. } if self.find(&from.path()).is_none() => {}
+            OpKind::Rename { from, to } | OpKind::Recycle { from, to } => {
                 let (dir, name) = self.parent(&from.path())?;
                 let node = self.names(dir).remove(&name);
                 let node = node.ok_or_else(|| error(DiskErrorKind::NotFound, &name))?;

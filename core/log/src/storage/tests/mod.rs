@@ -12,6 +12,7 @@ mod mem;
 mod newer;
 mod passed;
 mod pieces;
+mod recycling;
 mod replayed;
 mod restarted;
 mod routing;
@@ -62,6 +63,7 @@ pub fn config() -> StorageConfig {
         pieces_max: 2,
         reserve_bytes: 1 << 20,
         retry_ms: 10,
+        recycle: RecycleConfig::OFF,
     }
 }
 

@@ -1,0 +1,30 @@
+//! What the swarm draws about recycled segment files.
+//!
+//! It has its own RNG stream, so it changes no other draw of a seed.
+
+use super::draw::write_fault;
+use super::shape::Shape;
+use crate::chance::{Chance, Entity, Purpose};
+
+/// The marks that only runs with recycling reach.
+pub(super) const MARKS: &[&str] = &["SegmentRecycled", "RecycledFileCut"];
+
+/// Half of the runs recycle files of any size. In half of those that also have retention, a node
+/// goes down at the moment when it reuses or truncates a file.
+pub(super) fn draw(seed: u64, out: &mut String, shape: &Shape) {
+    let chance = &mut Chance::of(seed, Entity::World, Purpose::Recycling);
+    if chance.odds(1, 2) {
+        return;
+    }
+    let (bytes, ms) = (*chance.pick(&[20_000, 1 << 30]), *chance.pick(&[150, 500, 1500]));
+    let keys = format!(
+        "[storage]\nrecycle_bytes_max = {bytes}\nrecycle_ms = {ms}\nrecycle_file_bytes_min = 1\n"
+    );
+    *out = out.replacen("[storage]\n", &keys, 1);
+    let has_retention = out.contains("log.retention.bytes") || out.contains("log.retention.ms");
+    let kind = *chance.pick(&["power_loss", "power_loss", "process_crash"]);
+    if has_retention && chance.odds(1, 2) && shape.allows(kind) {
+        let own = format!("on = \"{}\"\n", MARKS.join(" "));
+        write_fault(out, kind, 1 + chance.below(3), (0, shape.span_s), "1ms..50ms", &own);
+    }
+}
