@@ -3,7 +3,7 @@
 import itertools
 import json
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from typing import Any
 
@@ -43,8 +43,10 @@ def delete_topic(run: Run, cluster: Cluster, name: str) -> None:
 
 
 @contextmanager
-def topic(run: Run, cluster: Cluster, partitions: int, retention: bool = True) -> Iterator[str]:
-    settings = [f"segment.bytes={SEGMENT_BYTES}"]
+def topic(
+    run: Run, cluster: Cluster, partitions: int, *extra: str, retention: bool = True
+) -> Iterator[str]:
+    settings = [f"segment.bytes={SEGMENT_BYTES}", *extra]
     if retention:
         settings.append(f"retention.bytes={run.options.retention_mib * MIB}")
     name = create_topic(run, cluster, partitions, *settings)
@@ -98,11 +100,17 @@ def metered(
 
 
 def produce(
-    run: Run, cluster: Cluster, load: Load, seconds: float, tls: bool = False, rate: int = 0
+    run: Run,
+    cluster: Cluster,
+    load: Load,
+    seconds: float,
+    tls: bool = False,
+    rate: int = 0,
+    settings: Sequence[str] = (),
 ) -> Sample:
     """A load on a new topic: at a fixed rate of requests, or else as fast as it is answered."""
     words = [*load.arguments(), *([f"--rate={rate}"] if rate else [])]
-    with topic(run, cluster, load.partitions) as name:
+    with topic(run, cluster, load.partitions, *settings) as name:
         meter = Meter(cluster)
         sample = metered(run, meter, bench(run, cluster, name, seconds, *words, tls=tls), seconds)
         written = meter.written_per_byte(run, sample.raw["total_bytes"])

@@ -6,7 +6,7 @@ import time
 from dataclasses import dataclass
 from pathlib import Path
 
-from .workloads import LOADS, Load
+from .workloads import BULK, LOADS, Load
 
 ROOT = Path(__file__).resolve().parents[3]
 FULL_SECONDS = 60.0
@@ -17,6 +17,8 @@ target is not a failure. Needs openssl and util-linux, and for Kafka Java 17 and
 PARTS = {
     "startup": "start to the first response, also after kill -9",
     "loads": "the four loads, sustained with retention, beside the bare disk and loopback",
+    "synced": "the four loads on Kafka with flush.messages=1, to compare with `loads`",
+    "fixed": "latency at 5,000 requests/s",
     "tls": "the four loads over TLS",
     "rates": "latency at fixed rates",
     "cold": "producers beside a reader of uncached data (one node)",
@@ -26,11 +28,13 @@ PARTS = {
     "budget": "the loads within a memory budget (Sordini, one node)",
     "idle": "a small load beside many idle partitions (Sordini, one node)",
 }
-WITH_KAFKA = {"startup", "loads", "tls", "rates", "cold", "tools", "shares"}
+WITH_KAFKA = {"startup", "loads", "synced", "fixed", "tls", "rates", "cold", "tools", "shares"}
+# The defaults under --targets.
+TARGETS = {"only": "loads,synced,fixed,tools", "seconds": 24.0, "warm_up": 45}
 ONE_NODE = {"startup", "cold", "threads", "budget", "idle"}
 # The parts that an option affects, by its flag and its field.
 AFFECTED = {
-    ("--loads", "loads"): {"loads", "tls", "budget"},
+    ("--loads", "loads"): {"loads", "synced", "tls", "budget"},
     ("--warm-up", "warm_up"): WITH_KAFKA - {"startup"},
     ("--kafka-set", "kafka_settings"): WITH_KAFKA,
     ("--retention-mib", "retention_mib"): set(PARTS) - {"startup"},
@@ -42,6 +46,7 @@ AFFECTED = {
 class Options:
     """`parse` describes the fields."""
 
+    targets: bool
     only: list[str]
     nodes: list[int]
     loads: list[Load]
@@ -64,6 +69,10 @@ class Options:
     def share(self, divisor: float) -> float:
         """A fraction of --seconds, but at least a second unless --seconds is less."""
         return max(self.seconds / divisor, min(self.seconds, 1.0))
+
+    def load_seconds(self, load: Load) -> float:
+        """Only the bulk loads need long to fill the page cache and to reach retention."""
+        return self.share(4) if self.targets and load not in BULK else self.seconds
 
     @property
     def lead_in(self) -> float:
@@ -110,10 +119,12 @@ def parse() -> Options:
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
     add = parser.add_argument
+    text = "only the targets for produce requests, in about 15 minutes; other options override it"
+    add("--targets", action="store_true", help=text)
     add("--only", metavar="PART,...", default=",".join(PARTS), help="default: all parts")
     add("--nodes", metavar="N,...", default="1,3", help="cluster sizes (default: 1,3)")
     names = ",".join(LOADS)
-    add("--loads", metavar="LOAD,...", default=names, help=f"of loads, tls and budget ({names})")
+    add("--loads", metavar="LOAD,...", default=names, help=f"of the parts with loads ({names})")
     add("--alone", action="store_true", help="do not start Kafka's broker")
     text = "of a sustained load; the other measurements scale with it (default: 60)"
     add("--seconds", type=positive, default=FULL_SECONDS, help=text)
@@ -137,6 +148,8 @@ def parse() -> Options:
     add("--allow-busy", action="store_true", help="run on a busy machine; marks output not valid")
     add("--plan", action="store_true", help="only print the steps, their duration and disk space")
     add("--render", type=path, metavar="JSON", help="only rewrite the tables and plot beside JSON")
+    if parser.parse_args().targets:
+        parser.set_defaults(**TARGETS)
     args = parser.parse_args()
 
     def chosen(flag: str, text: str, known: list[str]) -> list[str]:
@@ -153,6 +166,10 @@ def parse() -> Options:
     given = {name for name, value in vars(args).items() if value != parser.get_default(name)}
     args.only = chosen("--only", args.only, list(PARTS))
     args.nodes = [int(nodes) for nodes in chosen("--nodes", args.nodes, ["1", "3"])]
+    if args.alone and "synced" in args.only:
+        if "only" in given:
+            parser.error("synced applies to Kafka; leave it or --alone out")
+        args.only.remove("synced")
     if 1 not in args.nodes:
         if "only" in given and (parts := ONE_NODE & set(args.only)):
             parser.error(f"{min(parts)} runs only on one node; add 1 to --nodes")

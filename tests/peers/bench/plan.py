@@ -12,7 +12,7 @@ from .parts import cold, loads, rates, rest, shares, startup, tools, variants, w
 from .results import Measurement, nodes_title
 from .run import FREE_BYTES_MIN, Run
 from .sordini import Sordini
-from .workloads import LARGE, MEDIUM, MIB, PARTITIONS, SEGMENT_BYTES
+from .workloads import LARGE, MEDIUM, MIB, PARTITIONS, SEGMENT_BYTES, SINGLE
 
 # Estimates for two cores, in seconds.
 TURN = 4  # resuming, creating and deleting a topic, and settling
@@ -51,11 +51,19 @@ def warm_up(options: Options, nodes: int, tls: bool) -> Step:
 def shared_steps(options: Options, nodes: int) -> list[Step]:
     brokers, only = options.brokers, options.only
     steps = []
-    for load in options.loads if "loads" in only else []:
+    # No target is about one request in flight on three nodes.
+    chosen = [x for x in options.loads if not (options.targets and x == SINGLE and nodes > 1)]
+    for load in chosen if "loads" in only else []:
         probe = loads.LIMITS * loads.bare_seconds(options) + 1
         probe += loads.append_seconds(options) if load in (MEDIUM, LARGE) else 0
-        seconds = turns(options, options.seconds + probe, brokers) + probe
+        seconds = turns(options, options.load_seconds(load) + probe, brokers) + probe
         steps.append(Step(f"loads: {load.title}", seconds, partial(loads.plaintext, load)))
+    if "synced" in only:
+        seconds = turns(options, loads.synced_seconds(options), 1)
+        steps += [Step(f"synced: {x.title}", seconds, partial(loads.synced, x)) for x in chosen]
+    if "fixed" in only:
+        seconds = turns(options, rates.fixed_seconds(options), brokers)
+        steps.append(Step("fixed", seconds, rates.fixed))
     if "rates" in only:
         seconds = turns(options, rates.seconds(options), brokers * rates.EXPECTED[nodes])
         steps.append(Step("rates", seconds, rates.measure))
@@ -69,7 +77,7 @@ def shared_steps(options: Options, nodes: int) -> list[Step]:
     # Last, because consumers leave __consumer_offsets behind.
     if "tools" in only:
         seconds = turns(options, TOOLS_START + TOOLS_FULL * tools.scale(options), brokers)
-        rehearsal = 0 if options.alone or not options.warm_up else TOOLS_START + TURN + 5
+        rehearsal = TOOLS_START + TURN + 5 if tools.rehearses(options) else 0
         steps.append(Step("tools", seconds + rehearsal, tools.measure))
     if "shares" in only:
         each = TOOLS_START + TOOLS_FULL * tools.scale(options)
@@ -77,6 +85,8 @@ def shared_steps(options: Options, nodes: int) -> list[Step]:
         steps.append(Step("shares", turns(options, each, brokers) + first, shares.measure))
     if not steps:
         return []
+    if options.targets:
+        return [warm_up(options, nodes, tls=False), *steps]
     before, after = (
         Step(f"at rest {c}", brokers * (rest.seconds(options, c) + 1), partial(rest.measure, c))
         for c in (rest.BEFORE, rest.AFTER)

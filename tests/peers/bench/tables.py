@@ -62,6 +62,18 @@ SECTIONS = [
             Column("round trips/s", "exchanges_per_second", whole),
         ],
     ),
+    Section(
+        "synced",
+        "Kafka with a sync for each request",
+        "The sustained loads on topics with `flush.messages=1`.",
+        LOAD,
+    ),
+    Section(
+        "fixed",
+        "Latency below saturation",
+        f"{FIXED}. Latency counts from when a request was due.",
+        [REQUESTS, P50, P99, P999, CORES],
+    ),
     Section("tls", "TLS", "Clients use TLS; replication is in plaintext.", LOAD),
     Section(
         "rates",
@@ -212,13 +224,14 @@ def figures(results: Results, section: Section) -> str | None:
 
 
 def summary(results: Results) -> str | None:
-    columns = [(part, nodes) for part in ("loads", "tls") for nodes in (1, 3)]
+    suffixes = {"loads": "", "tls": ", TLS", "synced": ", Kafka syncing"}
+    columns = [(part, nodes) for part in suffixes for nodes in (1, 3)]
     rows = []
     for load in LOADS.values():
         values = [targets.against_kafka(results, *c, load, "requests_per_second") for c in columns]
         if any(values):
             rows.append([load.title, *(number(value) if value else "" for value in values)])
-    headings = [nodes_title(nodes) + ", TLS" * (part == "tls") for part, nodes in columns]
+    headings = [nodes_title(nodes) + suffixes[part] for part, nodes in columns]
     text = "Sordini's produce rate as a multiple of Kafka's. Above 1, Sordini is faster."
     return f"{text}\n\n{table(['load', *headings], rows)}" if rows else None
 
@@ -228,7 +241,7 @@ def verdicts(results: Results) -> str:
         [
             target.measure,
             "" if target.ratio is None else number(target.ratio),
-            f"{'at least' if target.is_minimum else 'at most'} {target.bound:.2g}",
+            f"{'at least' if target.is_minimum else 'at most'} {target.bound:.3g}",
             target.verdict,
         ]
         for target in targets.evaluate(results)

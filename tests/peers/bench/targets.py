@@ -18,6 +18,7 @@ from .results import (
     ratio,
 )
 from .workloads import (
+    BACKGROUND_RATE,
     BUDGET_BYTES,
     FEW_PARTITIONS,
     LARGE,
@@ -28,8 +29,8 @@ from .workloads import (
     is_saturated,
 )
 
-BARE_SHARE = 0.7
-OVERHEAD_US = 20
+DISK_SHARE, KAFKA_FACTOR = 0.85, 1.1
+OVERHEAD_US = 25
 
 
 class Target(NamedTuple):
@@ -50,7 +51,9 @@ class Target(NamedTuple):
 
 
 def against_kafka(results: Results, part: str, nodes: int, load: Load, key: str) -> float | None:
-    return ratio(*(results.median(part, nodes, load.title, who, key) for who in (SORDINI, KAFKA)))
+    # Sordini always syncs, so it has no turn of its own in that part.
+    own = results.median("loads" if part == "synced" else part, nodes, load.title, SORDINI, key)
+    return ratio(own, results.median(part, nodes, load.title, KAFKA, key))
 
 
 def doubt_about_kafka(results: Results, nodes: int) -> str:
@@ -58,26 +61,29 @@ def doubt_about_kafka(results: Results, nodes: int) -> str:
     return "" if is_warm else "Kafka was not warm"
 
 
-def bare_rate(results: Results, nodes: int, title: str) -> float | None:
+def bare_rate(
+    results: Results, nodes: int, title: str, key: str = "bytes_per_second"
+) -> float | None:
     """Bytes per second. All replicas share one disk, so each has its share of the rate."""
-    return ratio(results.median(BARE, nodes, title, "", "bytes_per_second"), nodes)
+    return ratio(results.median(BARE, nodes, title, "", key), nodes)
 
 
 def bulk(results: Results, nodes: int, load: Load) -> Iterator[Target]:
     def rate(broker: str) -> float | None:
         return results.median("loads", nodes, load.title, broker, "bytes_per_second")
 
-    bare = bare_rate(results, nodes, load.title)
-    baselines = [x for x in (bare and BARE_SHARE * bare, rate(KAFKA)) if x]
+    disk, kafka = bare_rate(results, nodes, load.title, "appended_per_second"), rate(KAFKA)
+    of_disk, of_kafka = disk and DISK_SHARE * disk, kafka and KAFKA_FACTOR * kafka
+    baselines = [x for x in (of_disk, of_kafka) if x]
     value = ratio(rate(SORDINI), min(baselines, default=None))
     name = f"{load.title}, {nodes_title(nodes)}"
-    writer = "the bare writer" if nodes == 1 else "a third of the bare writer"
-    measure = f"{name}: rate / the lower of 70 % of {writer} and Kafka's rate"
+    writer = "the appending writer" if nodes == 1 else "a third of the appending writer"
+    measure = f"{name}: rate / the lower of 85 % of {writer} and 1.1 times Kafka's rate"
     cold = doubt_about_kafka(results, nodes)
     if len(baselines) < 2 and value is not None and value < 1:
         undecided = "a baseline is missing"
     else:
-        undecided = cold if min(baselines, default=None) == rate(KAFKA) else ""
+        undecided = cold if min(baselines, default=None) == of_kafka else ""
     yield Target(measure, value, 1, True, undecided)
     p99 = against_kafka(results, "loads", nodes, load, "p99_us")
     yield Target(f"{name}: p99 / Kafka's", p99, 1, False, cold)
@@ -90,6 +96,17 @@ def single(results: Results) -> Target:
     p50 = results.median("loads", 1, SINGLE.title, SORDINI, "p50_us")
     measure = f"{SINGLE.title}: p50 / (bare sync + bare round trip + {OVERHEAD_US} us)"
     return Target(measure, ratio(p50, floor), 1, False)
+
+
+def tail(results: Results, nodes: int) -> Target:
+    def saturates(broker: str) -> bool:
+        achieved = results.median("fixed", nodes, SMALL.title, broker, "requests_per_second")
+        return achieved is not None and is_saturated(BACKGROUND_RATE, achieved)
+
+    measure = f"p99 at {BACKGROUND_RATE:,} requests/s, {nodes_title(nodes)}: Sordini's / Kafka's"
+    undecided = "Kafka is saturated" if saturates(KAFKA) else doubt_about_kafka(results, nodes)
+    value = against_kafka(results, "fixed", nodes, SMALL, "p99_us")
+    return Target(measure, value, 1, False, undecided)
 
 
 def idle(results: Results) -> Target:
@@ -112,11 +129,16 @@ def evaluate(results: Results) -> Iterator[Target]:
     for nodes in (1, 3):
         value = against_kafka(results, "loads", nodes, SMALL, "requests_per_second")
         measure = f"{SMALL.title}, {nodes_title(nodes)}: rate / Kafka's"
-        yield Target(measure, value, 2, True, doubt_about_kafka(results, nodes))
+        yield Target(measure, value, 2.5, True, doubt_about_kafka(results, nodes))
     for nodes in (1, 3):
         for load in (MEDIUM, LARGE):
             yield from bulk(results, nodes, load)
+    yield from (tail(results, nodes) for nodes in (1, 3))
     yield single(results)
+    for nodes in (1, 3):
+        value = results.median("tools", nodes, "", SORDINI, "written_per_byte")
+        measure = f"the Java producer, {nodes_title(nodes)}: bytes written per byte and replica"
+        yield Target(measure, value, 1.25, False)
     for nodes in (1, 3):
         key = "consumed_per_second"
         rates = (results.median("shares", nodes, "", who, key) for who in (SORDINI, KAFKA))

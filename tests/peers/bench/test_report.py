@@ -57,25 +57,37 @@ class ReportTest(unittest.TestCase):
         self.add("loads", SMALL, KAFKA, requests_per_second=200)
         self.assertEqual(self.target("4 KiB, one node"), (1.5, "missed"))
         self.assertEqual(self.target("4 KiB, three nodes"), (None, "not measured"))
-        self.assertIn("| 64 x 4 KiB | 1.50 | | | |", tables.report(self.results))
+        self.assertIn("| 64 x 4 KiB | 1.50 | | | | | |", tables.report(self.results))
 
     def test_either_baseline_meets_the_bulk_target(self) -> None:
-        self.add("loads", MEDIUM, SORDINI, bytes_per_second=350)
-        self.add(BARE, MEDIUM, "", bytes_per_second=1000)
+        self.add("loads", MEDIUM, SORDINI, bytes_per_second=425)
+        self.add(BARE, MEDIUM, "", appended_per_second=1000)
         name = "100 KB, one node: rate"
         self.assertEqual(self.target(name), (0.5, "undecided: a baseline is missing"))
-        self.add("loads", MEDIUM, KAFKA, bytes_per_second=350)
-        self.assertEqual(self.target(name), (1, "met"))
+        self.add("loads", MEDIUM, KAFKA, bytes_per_second=386)
+        self.assertEqual(self.target(name), (425 / (1.1 * 386), "met"))
 
     def test_three_replicas_share_the_bare_disk(self) -> None:
-        self.add("loads", MEDIUM, SORDINI, 3, bytes_per_second=700)
-        self.add(BARE, MEDIUM, "", 3, bytes_per_second=3000)
+        self.add("loads", MEDIUM, SORDINI, 3, bytes_per_second=850)
+        self.add(BARE, MEDIUM, "", 3, appended_per_second=3000)
         self.assertEqual(self.target("100 KB, three nodes: rate"), (1, "met"))
 
-    def test_one_request_in_flight_gets_20_us(self) -> None:
-        self.add(BARE, SINGLE, "", sync_us=60, exchange_us=20)
+    def test_one_request_in_flight_gets_25_us(self) -> None:
+        self.add(BARE, SINGLE, "", sync_us=55, exchange_us=20)
         self.add("loads", SINGLE, SORDINI, p50_us=101)
         self.assertEqual(self.target("one in flight"), (1.01, "missed"))
+
+    def test_a_syncing_kafka_is_compared_with_the_sustained_load(self) -> None:
+        self.add("loads", SMALL, SORDINI, requests_per_second=300)
+        self.add("synced", SMALL, KAFKA, requests_per_second=50)
+        self.assertIn("| 64 x 4 KiB | | | | | 6.00 | |", tables.report(self.results))
+
+    def test_a_saturated_kafka_is_no_baseline_for_the_tail(self) -> None:
+        for nodes, rate in ((1, 5000), (3, 4000)):
+            self.add("fixed", SMALL, SORDINI, nodes, requests_per_second=5000, p99_us=300)
+            self.add("fixed", SMALL, KAFKA, nodes, requests_per_second=rate, p99_us=200)
+        self.assertEqual(self.target("requests/s, one node"), (1.5, "missed"))
+        self.assertEqual(self.target("requests/s, three"), (1.5, "undecided: Kafka is saturated"))
 
     def test_threaded_is_divided_by_inline(self) -> None:
         self.add("threads", SMALL, INLINE, machine_us=20)

@@ -30,6 +30,7 @@ SINGLE = Load("single", "1 KiB, one in flight", 1, 1024, 1024, 1)
 SMALL = Load("small", "64 x 4 KiB", 64, 4096, 4096, PARTITIONS)
 MEDIUM = Load("medium", "16 x 100 KB", 16, 100_000, 1024, PARTITIONS)
 LARGE = Load("large", "4 x 900 KB", 4, 900_000, 1024, PARTITIONS)
+BULK = (MEDIUM, LARGE)
 LOADS = {load.name: load for load in (SINGLE, SMALL, MEDIUM, LARGE)}
 # Requests per second of SMALL, where something else is the variable.
 BACKGROUND_RATE = 5_000

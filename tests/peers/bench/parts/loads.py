@@ -43,11 +43,23 @@ def bare(run: Run, load: Load) -> Sample:
 
 def plaintext(load: Load, run: Run, clusters: Sequence[Cluster]) -> None:
     hardware = Measurement(BARE, clusters[0].nodes, load.title, "")
-    produce = partial(client.produce, run, load=load, seconds=run.options.seconds)
+    produce = partial(client.produce, run, load=load, seconds=run.options.load_seconds(load))
     run.measure(hardware, partial(bare, run, load))
     for cluster in run.order(clusters):
         run.turn("loads", load.title, cluster, produce)
         run.measure(hardware, partial(bare, run, load))
+
+
+def synced_seconds(options: Options) -> float:
+    """Kafka builds up no backlog in the page cache when it syncs, so a short load is steady."""
+    return options.share(4)
+
+
+def synced(load: Load, run: Run, clusters: Sequence[Cluster]) -> None:
+    seconds, settings = synced_seconds(run.options), ["flush.messages=1"]
+    produce = partial(client.produce, run, load=load, seconds=seconds, settings=settings)
+    for cluster in run.order([cluster for cluster in clusters if cluster.is_jvm]):
+        run.turn("synced", load.title, cluster, produce)
 
 
 def tls(load: Load, run: Run, clusters: Sequence[Cluster]) -> None:

@@ -8,7 +8,7 @@ from .. import client
 from ..cluster import Cluster
 from ..options import Options
 from ..run import Run
-from ..workloads import SMALL
+from ..workloads import BACKGROUND_RATE, SMALL
 
 FIRST_RATE = {1: 2_000, 3: 1_000}  # requests per second, by the number of nodes
 # Lower than the share that counts as saturated, so that one stall does not end a curve.
@@ -40,3 +40,14 @@ def measure(run: Run, clusters: Sequence[Cluster]) -> None:
             if sample and sample.values["requests_per_second"] >= KEEPS_UP * rate:
                 kept_up.add(cluster)
         remaining = [cluster for cluster in remaining if cluster in kept_up]
+
+
+def fixed_seconds(options: Options) -> float:
+    return options.share(4)
+
+
+def fixed(run: Run, clusters: Sequence[Cluster]) -> None:
+    seconds = fixed_seconds(run.options)
+    produce = partial(client.produce, run, load=SMALL, seconds=seconds, rate=BACKGROUND_RATE)
+    for cluster in run.order(clusters):
+        run.turn("fixed", SMALL.title, cluster, produce)

@@ -22,6 +22,11 @@ def scale(options: Options) -> float:
     return min(1.0, options.seconds / FULL_SECONDS)
 
 
+def rehearses(options: Options) -> bool:
+    """The target for these tools counts bytes, which a cold JVM does not change."""
+    return bool(options.warm_up) and not options.alone and not options.targets
+
+
 def tools(run: Run, size: float, cluster: Cluster) -> Sample:
     records, trips = (max(100, int(size * full)) for full in (FULL_RECORDS, FULL_ROUND_TRIPS))
     record_size = f"--record-size={RECORD_BYTES}"
@@ -50,7 +55,7 @@ def tools(run: Run, size: float, cluster: Cluster) -> Sample:
 def measure(run: Run, clusters: Sequence[Cluster]) -> None:
     size = scale(run.options)
     for cluster in clusters:
-        if cluster.is_jvm and run.options.warm_up:
+        if cluster.is_jvm and rehearses(run.options):
             run.turn("rehearsal", "tools", cluster, partial(tools, run, REHEARSAL * size))
     for cluster in run.order(clusters):
         run.turn("tools", "", cluster, partial(tools, run, size))
