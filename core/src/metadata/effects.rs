@@ -135,6 +135,17 @@ impl Metadata {
         }
     }
 
+    /// Those of the `stored` logs that were both created and deleted between these metadata and
+    /// `newer`. A node has one if it crashed before it had stored that the creation was committed.
+    pub(crate) fn skipped_logs(
+        &self,
+        newer: &Metadata,
+        stored: impl Iterator<Item = LogId>,
+    ) -> Vec<LogId> {
+        let (created, living) = (self.log_next..newer.log_next, newer.places());
+        stored.filter(|log| created.contains(log) && !living.contains_key(log)).collect()
+    }
+
     /// Where each log belongs.
     fn places(&self) -> BTreeMap<LogId, (TopicId, i32)> {
         let own = |topic: &Topic| {
@@ -208,6 +219,26 @@ fn is_on(members: &Configuration, config: &BrokerConfig) -> bool {
 mod tests {
     use super::*;
     use crate::metadata::NodeId;
+
+    #[test]
+    fn a_log_that_came_and_went_between_two_snapshots_is_found() {
+        let mut newer = Metadata::new();
+        for n in 1..=2 {
+            let (topic, name) = (TopicId([n; 16]), format!("t{n}").into());
+            let (log, replicas) = (LogId(n.into()), vec![NodeId(0)]);
+            for record in [
+                MetadataRecord::TopicCreated { topic, name },
+                MetadataRecord::PartitionCreated { topic, partition: 0, log, replicas },
+            ] {
+                newer.apply(newer.end(), &record).unwrap();
+            }
+        }
+        let deletion = MetadataRecord::TopicDeleted { topic: TopicId([1; 16]) };
+        newer.apply(newer.end(), &deletion).unwrap();
+        // The metadata log, the deleted log, a living one, and one that the snapshot precedes.
+        let stored = (0..4).map(LogId);
+        assert_eq!(Metadata::new().skipped_logs(&newer, stored), [LogId(1)]);
+    }
 
     #[test]
     fn a_node_outside_the_replica_set_is_told_of_new_settings() {

@@ -159,6 +159,8 @@ impl MetadataLog {
         let mut deleted_topics = self.committed.newer().is_none().then(Vec::new);
         self.committed.catch_up(|metadata, newer| {
             self.sections = Default::default();
+            let skipped = metadata.skipped_logs(&newer, store.storage.log_ids());
+            effects.extend(skipped.into_iter().map(|log| Effect::DeleteLog { log }));
             metadata.become_newer(newer, config, &mut effects);
         });
         let mut applied = Ok(());
