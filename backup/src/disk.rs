@@ -151,6 +151,17 @@ impl dyn Disk + '_ {
         self.write(path, bytes)?.sync().with_context(|| format!("cannot write {}", path.display()))
     }
 
+    /// Makes a file durable that an interrupted run may have left in the page cache. It is written
+    /// again, because a failed sync leaves its pages clean.
+    pub(crate) fn resync(&self, path: &Path) -> Result<()> {
+        let resync = || {
+            let (bytes, file) = (self.read(path)?, self.open(path, Mode::Update)?);
+            file.write_at(&bytes, 0)?;
+            file.sync()
+        };
+        resync().with_context(|| format!("cannot write {}", path.display()))
+    }
+
     /// Replaces a file in `dir` atomically and durably.
     pub(crate) fn replace(&self, dir: &Path, name: &str, bytes: &[u8]) -> Result<()> {
         let new = dir.join(temporary(name));

@@ -67,9 +67,10 @@ impl<'a> Resting<'a> {
              directory",
             dir.display()
         );
-        // An interrupted run may have left it under another name, or its name not durable.
+        // An interrupted run may have left it under another name, and neither of them durable.
         let checkpoints = dir.join("checkpoint");
         if name != "current" {
+            disk.resync(&checkpoints.join(name))?;
             disk.move_file(&checkpoints.join(name), &checkpoints.join("current"))?;
         }
         disk.sync(&checkpoints)?;

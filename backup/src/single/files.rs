@@ -56,15 +56,17 @@ pub struct Copy<'a> {
 impl Copy<'_> {
     /// Copies what the backup does not have. `tell` hears of every piece.
     pub fn run(&self, known: &mut Known, tell: &mut dyn FnMut(u64)) -> Result<Copied> {
-        let (disk, owner) = (self.disk, self.to.join(OWNER));
+        let (disk, id, owner) = (self.disk, self.log.dir.log, self.to.join(OWNER));
         disk.create_dirs(self.to)?;
         let text = directory_owner::encode(&self.log.dir, &self.log.topic_id);
         if disk.read_text(&owner)?.is_none_or(|known| known != text) {
             disk.write_synced(&owner, text.as_bytes())?;
+        } else if !self.log.segments.iter().any(|s| known.contains_key(&(id, s.name()))) {
+            disk.resync(&owner)?;
         }
         let mut copied = Copied::Whole;
         for segment in &self.log.segments {
-            let has = known.entry((self.log.dir.log, segment.name())).or_insert(0);
+            let has = known.entry((id, segment.name())).or_insert(0);
             let path = self.to.join(format!("{}.log", segment.name()));
             if *has == segment.bytes && disk.exists(&path) {
                 continue;
