@@ -4,7 +4,7 @@ use super::summary::Summary;
 use super::{INTERRUPTED, SWARM, Seeds, SwarmArgs, Verdict, repeat};
 use crate::interrupt;
 use crate::output::{Progress, print};
-use anyhow::Result;
+use anyhow::{Result, bail};
 use sordini_sim::run::{Outcome, Watch, run as run_one, words};
 use sordini_sim::scenario::{FIRST_CLUSTER, Scenario, draw};
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -38,6 +38,9 @@ pub fn hunt(args: &SwarmArgs) -> Result<(bool, Summary)> {
     };
     let mut failed = crew.work(&|seed| Arc::new(draw(seed)), &mut summary)?;
     let report = summary.report();
+    if report.runs == 0 && !failed && interrupt::came().is_none() {
+        bail!("no seed was run: pass a longer --time, or more --seeds");
+    }
     let idle = sordini_sim::check::idle(&report.looks, seeds.from >= FIRST_CLUSTER);
     if report.runs >= CAMPAIGN_RUNS && !idle.is_empty() {
         failed = true;
