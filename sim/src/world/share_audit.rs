@@ -11,7 +11,7 @@ use crate::ledger::shares::{Ack, Delivery, Letter, PartitionKey, Progress, Remai
 use crate::ledger::transactions::LogName;
 use crate::load::committed::all_records;
 use crate::load::share::requests::{self, Acks, Offsets};
-use crate::load::wire;
+use crate::load::{tables, wire};
 use crate::routing::Destination;
 use sordini_btree::BTreeMap;
 use sordini_core::seam::ConnId;
@@ -106,8 +106,11 @@ impl World {
                 if start.max(range.start) >= range.end {
                     let hides =
                         |(_, is_aborted): &(Record, bool)| *is_aborted && settings.read_committed;
-                    let (hidden, deliverable): (Vec<_>, Vec<_>) =
+                    let (hidden, mut deliverable): (Vec<_>, Vec<_>) =
                         records.into_iter().partition(hides);
+                    if self.scenario.cluster && tables::tombstone_ms(&log.0).is_some() {
+                        self.drop_obsolete(&mut deliverable);
+                    }
                     let offsets =
                         |all: Vec<(Record, bool)>| all.iter().map(|r| r.0.offset).collect();
                     self.ledger.share_group(name).window(key, &log.0).remains = Some(Remains {
@@ -125,6 +128,17 @@ impl World {
             self.pause(100 * MS)?;
         }
         Ok(())
+    }
+
+    /// Replicas compact at their own pace, so an earlier leader may have lacked records that the
+    /// last one still has.
+    fn drop_obsolete(&mut self, records: &mut Vec<(Record, bool)>) {
+        let committed = records.iter().filter(|(_, is_aborted)| !is_aborted);
+        let latest: BTreeMap<_, _> = committed.map(|(r, _)| (r.key.clone(), r.offset)).collect();
+        records.retain(|(record, _)| {
+            let is_live = latest.get(&record.key) == Some(&record.offset) && record.value.is_some();
+            !self.ledger.tolerates("a record that another replica may have compacted", !is_live)
+        });
     }
 
     /// Accepts records in one session, until a fetch fails or acquires none.
