@@ -224,7 +224,7 @@ mod tests {
     fn a_log_that_came_and_went_between_two_snapshots_is_found() {
         let mut newer = Metadata::new();
         for n in 1..=2 {
-            let (topic, name) = (TopicId([n; 16]), format!("t{n}").into());
+            let (topic, name) = (TopicId([n; 16]), format!("t{n}"));
             let (log, replicas) = (LogId(n.into()), vec![NodeId(0)]);
             for record in [
                 MetadataRecord::TopicCreated { topic, name },

@@ -299,7 +299,11 @@ impl Node {
                 self.peers.introduced_by_relay(hello);
             }
             Frame::Leader(LeaderReport { log, epoch, version, isr }) => {
-                self.on_leader_report(ctx, (from, log), (epoch, version), Some(isr));
+                let at = (epoch, version);
+                if !self.replicas.leaders.is_confirmed(from, log, at) {
+                    self.on_leader_report(ctx, (from, log), at, Some(isr));
+                    self.replicas.leaders.note_relayed(from, log, at);
+                }
             }
             Frame::Listeners(all) => {
                 let warning = self.peers.listeners_received(from, all);

@@ -17,6 +17,9 @@ use sordini_raft::consensus::{Cause, FENCED_EPOCHS};
 
 /// Reports through a relay are repeated every so many ticks: a lost one goes unnoticed there.
 const RELAY_TICKS: u64 = 50;
+/// A relayed report is forgotten after so many rounds, of so many ticks, of a working direct link.
+const UNCONFIRMED_ROUNDS: u8 = 4;
+const ROUND_TICKS: u64 = 5;
 /// Each version of a replica set is assumed to have had fewer leader epochs than this.
 const EPOCHS_PER_VERSION: u64 = 1 << 12;
 
@@ -28,6 +31,9 @@ pub(crate) struct Leaders {
     relays: BTreeMap<NodeId, NodeId>,
     /// Peers that were sent a report through a relay since the last tick.
     relayed: BTreeSet<NodeId>,
+    /// Logs whose report has come only through a relay, with the rounds for which its leader has
+    /// been linked since.
+    unconfirmed: BTreeMap<LogId, u8>,
     /// This node's epochs that a successor's report has replaced, in this tick and the one before.
     superseded: [Vec<(LogId, u32)>; 2],
 }
@@ -140,11 +146,39 @@ impl Leaders {
             return false;
         }
         (known.epoch, known.version) = at;
+        self.unconfirmed.remove(&log);
         match isr {
             Some(isr) if isr.is_empty() => known.leader = None,
             isr => (known.leader, known.isr) = (Some(from), isr),
         }
         true
+    }
+
+    /// Whether this very report is the last one, and has come directly from its leader.
+    pub fn is_confirmed(&self, from: NodeId, log: LogId, at: (u32, u32)) -> bool {
+        let is_it =
+            |known: &Known| (known.leader, (known.epoch, known.version)) == (Some(from), at);
+        self.logs.get(&log).is_some_and(is_it) && !self.unconfirmed.contains_key(&log)
+    }
+
+    /// A report that was not confirmed has come through a relay, and may have been recorded.
+    pub fn note_relayed(&mut self, from: NodeId, log: LogId, at: (u32, u32)) {
+        if self.is_confirmed(from, log, at) {
+            self.unconfirmed.insert(log, 0);
+        }
+    }
+
+    /// A leader repeats its reports once its direct link works again. One that it does not repeat
+    /// is from its previous process, and was overtaken by the new one's hello.
+    fn expire_unconfirmed(&mut self, is_linked: impl Fn(NodeId) -> bool) {
+        self.unconfirmed.retain(|log, rounds| {
+            let Some(known) = self.logs.get_mut(log) else { return false };
+            *rounds = if known.leader.is_some_and(&is_linked) { *rounds + 1 } else { 0 };
+            if *rounds == UNCONFIRMED_ROUNDS {
+                (known.leader, known.version) = (None, 0);
+            }
+            known.leader.is_some()
+        });
     }
 
     /// The size of the ISR of a log that this node leads.
@@ -300,6 +334,11 @@ impl Leaders {
         hello: &Hello,
         ticks: u64,
     ) {
+        if ticks.is_multiple_of(ROUND_TICKS) {
+            self.expire_unconfirmed(|node| {
+                peers.is_linked(node) && peers.is_heard(node) && peers.relay_to(node).is_none()
+            });
+        }
         // A route may change and change back between two ticks.
         let (me, relayed) = (peers.me(), std::mem::take(&mut self.relayed));
         for to in peers.nodes().collect::<Vec<_>>() {
@@ -366,6 +405,24 @@ mod tests {
             assert!(second >= first + FENCED_EPOCHS, "{known}");
         }
         assert_eq!(version_above(&limits, 2048), 2, "a young log skips nothing");
+    }
+
+    #[test]
+    fn a_relayed_report_is_forgotten_unless_its_linked_leader_repeats_it() {
+        let (mut leaders, node, at) = (Leaders::default(), NodeId(0), (2, 1));
+        for log in [LogId(1), LogId(2)] {
+            leaders.record(node, log, at, Some(vec![node]));
+            leaders.note_relayed(node, log, at);
+        }
+        let mut after_rounds = |is_linked: bool, repeated: Option<LogId>| {
+            if let Some(log) = repeated {
+                leaders.record(node, log, at, Some(vec![node]));
+            }
+            (0..UNCONFIRMED_ROUNDS).for_each(|_| leaders.expire_unconfirmed(|_| is_linked));
+            [1, 2].map(|log| leaders.logs[&LogId(log)].leader)
+        };
+        assert_eq!(after_rounds(false, None), [Some(node), Some(node)]);
+        assert_eq!(after_rounds(true, Some(LogId(2))), [None, Some(node)]);
     }
 
     #[test]
