@@ -20,6 +20,7 @@ const RECLAIMED: &str = "reclaimed";
 
 /// A tombstone goes in the third cleaning after it was written, or soon after where a replica lags.
 const CLEANINGS_MAX: u32 = 12;
+const FILLER_BYTES: usize = 500;
 
 impl World {
     /// Caches with a short lifetime are empty after a rest.
@@ -87,7 +88,10 @@ impl World {
         }
         let mut last = None;
         for _ in 0..CLEANINGS_MAX {
-            self.append_filler(&name)?;
+            // A cleaning waits until 1 % of the log is new.
+            for _ in 0..=self.compacted_bytes(&name) / 99 / FILLER_BYTES as u64 {
+                self.append_filler(&name)?;
+            }
             // A cleaning covers only what a checkpoint names.
             for id in 0..self.scenario.nodes {
                 self.want_checkpoint(id);
@@ -101,13 +105,26 @@ impl World {
         Err(Failure::new(RECLAIMED, format!("{name:?} keeps its tombstone at offset {last:?}")))
     }
 
+    /// The size of the largest replica, as far as it is compacted.
+    fn compacted_bytes(&self, (topic, index): &LogName) -> u64 {
+        let replicas = self.nodes.iter().filter(|node| node.listening).flat_map(|node| {
+            let node = node.shard.node();
+            let own = node
+                .partitions()
+                .values()
+                .filter(|p| (&*p.name, p.index) == (topic.as_str(), *index));
+            own.map(|p| node.storage().segments(p.log).iter().filter(|s| s.round > 0))
+        });
+        replicas.map(|segments| segments.map(|segment| segment.bytes).sum()).max().unwrap_or(0)
+    }
+
     fn has_ample_disks(&self) -> bool {
         self.nodes.iter().all(|node| node.platter.capacity >= 1 << 30)
     }
 
     fn append_filler(&mut self, (topic, partition): &LogName) -> Result<(), Failure> {
         let mut batch = BatchBuilder::new(Codec::None);
-        batch.push(self.wall_ms(), Some(&[0xff; 500]), Some(&[0; 8]), &[]);
+        batch.push(self.wall_ms(), Some(&[0xff; FILLER_BYTES]), Some(&[0; 8]), &[]);
         let mut request =
             wire::produce(topic.as_str().into(), Uuid::ZERO, *partition, batch.build());
         request.acks = 1;
