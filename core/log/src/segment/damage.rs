@@ -21,8 +21,9 @@ pub(super) fn is_damage(e: &DiskError) -> bool {
     matches!(e.kind, DiskErrorKind::Corrupt | DiskErrorKind::Io)
 }
 
-/// The first bad batches of `from .. until`, next to each other and nothing beyond, among the `bytes_max` bytes from the batch at `at`
-/// on, which begins with offset `due` or is bad.
+/// The first bad batches of `from .. until`, next to each other and nothing beyond, among the first
+/// `bytes_max` bytes of that range. The search begins with the batch at `at`, which has the base
+/// offset `due` or is bad.
 pub(super) fn find(
     walker: &mut Walker,
     (at, due): (u64, u64),
@@ -30,7 +31,7 @@ pub(super) fn find(
     bytes_max: u64,
 ) -> Result<Found, DiskError> {
     let (mut at, mut due) = (at, due);
-    let end = walker.len.min(at.saturating_add(bytes_max));
+    let mut end = walker.len.min(at.saturating_add(bytes_max));
     let mut bad: Option<Offset> = None;
     while at < end && due < until.0 {
         let (good, next) = match standing(walker, at, due)? {
@@ -50,6 +51,10 @@ pub(super) fn find(
             bad.get_or_insert(Offset(due));
         }
         (at, due) = (place, next);
+        // Without a sound index, the search may have begun far before the range.
+        if next <= from.0 {
+            end = walker.len.min(at.saturating_add(bytes_max));
+        }
     }
     // A base offset that rotted may name a batch of far behind. What nobody asked for may be in no file yet.
     Ok(bad.map_or(Found::Nothing, |from| Found::Damage { from, to: until.min(Offset(due)) }))

@@ -318,6 +318,20 @@ fn damage_is_found_batch_by_batch_and_what_is_good_is_served() {
 }
 
 #[test]
+fn the_bytes_that_are_verified_count_from_the_range_also_without_an_index() {
+    let mut b = build(&vec![(vec![1], 150, false); 30]);
+    b.index.0.clear();
+    let (at, _, from, to) = b.batches[25];
+    b.log.0[at as usize + 100] ^= 1;
+    let ask = |first: usize| {
+        let (from, until) = (Offset(b.batches[first].2), b.segment.next);
+        b.ask(Query::Damage { from, until, bytes_max: 500, epoch: None })
+    };
+    assert_eq!(ask(24), Found::Damage { from: Offset(from), to: Offset(to) });
+    assert_eq!(ask(20), Found::Nothing);
+}
+
+#[test]
 fn the_same_flip_in_a_last_offset_and_the_next_base_offset_costs_two_batches() {
     let mut b = build(&vec![(vec![1], 10, false); 8]);
     let (first, second, end) = (b.batches[2], b.batches[3], b.segment.next);
