@@ -1,19 +1,22 @@
 //! Verifies a stopped data directory: what `sordini check DIR` prints. Reads everything, writes nothing.
 //!
 //! Goes the way that recovery goes (checkpoint, journal, replay), and then further: every batch of every
-//! segment that the checkpoint vouches for, every index entry, every name.
+//! segment that the checkpoint or the journal vouches for, every index entry, every name.
 
-use super::boot;
 use super::replay::rebuild;
+use super::{Replayed, boot};
 use crate::checkpoint::{self, SavedLog};
 use crate::directory_owner;
 use crate::disk::{DirEntry, DiskError, DiskErrorKind, ReadAt};
 use crate::id::{GroupSeq, LogDir, LogId};
 use crate::journal::recover;
+use crate::log::Log;
 use crate::segment::{INDEX_ENTRY_BYTES, IndexEntry, Segment, TIME_ENTRY_BYTES, TimeEntry};
+use crate::span::Spans;
+use crate::tail::Tail;
 use crate::time::Wall;
 use bytes::Bytes;
-use sordini_btree::BTreeMap;
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_wire::batch::walk;
 
 /// How much of a segment is read at a time, but for a larger batch.
@@ -54,7 +57,7 @@ pub struct Problem {
 pub struct Checked {
     /// Logs that exist.
     pub logs: u64,
-    /// Segments of the checkpoint.
+    /// Segments that were read.
     pub segments: u64,
     /// Batches in them.
     pub batches: u64,
@@ -71,6 +74,51 @@ pub fn check(tree: &dyn Tree, tell: &mut dyn FnMut(Problem)) -> Checked {
     let mut check = Check { tree, tell, checked: Checked::default() };
     check.run();
     check.checked
+}
+
+/// What is known of a log's files, apart from its segments.
+#[derive(Clone, Copy)]
+struct Stored<'a> {
+    faulty: &'a Spans,
+    end: u64,
+    /// Bytes that the journal has instead of the file.
+    tail: Option<&'a Tail>,
+}
+
+/// A segment file as a start would mend it.
+struct Mended<'a> {
+    file: &'a dyn ReadAt,
+    tail: Option<&'a Tail>,
+}
+
+impl ReadAt for Mended<'_> {
+    fn read_at(&self, at: u64, buf: &mut [u8]) -> Result<usize, DiskError> {
+        let got = self.file.read_at(at, buf)?;
+        let Some(tail) = self.tail else { return Ok(got) };
+        let from = tail.at.max(at);
+        let to = (tail.at + tail.bytes.len() as u64).min(at + buf.len() as u64);
+        if from >= to || at + (got as u64) < from {
+            return Ok(got);
+        }
+        let within = |start: u64| (from - start) as usize..(to - start) as usize;
+        buf[within(at)].copy_from_slice(&tail.bytes[within(tail.at)]);
+        Ok(got.max((to - at) as usize))
+    }
+}
+
+/// The segments of a log up to its last batch that bypassed the journal. Only the index entries
+/// that the checkpoint knows need be durable.
+fn written(log: &Log, saved: Option<&SavedLog>) -> Vec<Segment> {
+    let known = saved.map_or(&[][..], |saved| &saved.segments);
+    let segments = log.segments.iter().filter(|s| s.next > log.start && s.base < log.written);
+    let written = segments.map(|s| {
+        let known = known.binary_search_by_key(&s.name(), Segment::name).ok().map(|at| known[at]);
+        let (index_entries, time_entries) =
+            known.map_or((0, 0), |k| (k.index_entries, k.time_entries));
+        let (bytes, next) = (log.believed_bytes(s), log.believed_end(s));
+        Segment { bytes, next, index_entries, time_entries, ..*s }
+    });
+    written.collect()
 }
 
 struct Check<'a> {
@@ -127,17 +175,28 @@ impl Check<'_> {
         self.checked.groups = rebuilt.recovered.groups;
         self.checked.journal_bytes = rebuilt.recovered.bytes;
         self.checked.logs = rebuilt.logs.len() as u64;
+        let replay = rebuilt.recovered.replay.iter();
+        let bypassed = replay.filter(|replay| matches!(replay.what, Replayed::Stored { .. }));
+        let bypassed: BTreeSet<LogId> = bypassed.map(|replay| replay.log).collect();
         let mut names = BTreeMap::new();
         for log in rebuilt.logs.values() {
             names.insert(log.dir.name.to_string(), log.dir.log);
             for span in log.faulty.iter() {
                 self.damage(&log.dir.name, format!("offsets {}..{} are lost", span.from, span.to));
             }
-            if let Some(saved) = saved.get(&log.dir.log) {
+            let saved = saved.get(&log.dir.log);
+            // After a truncation or a loss, a recovery may place batches elsewhere than they are.
+            if bypassed.contains(&log.dir.log) && log.vague.is_none() && log.faulty.is_empty() {
+                let segments = written(log, saved);
+                let stored =
+                    Stored { faulty: &log.faulty, end: log.end.0, tail: log.writer.mend.as_ref() };
+                self.log(&log.dir, &segments, stored);
+            } else if let Some(saved) = saved.filter(|saved| saved.made) {
                 // What was cut or dropped since the checkpoint may be gone already.
                 let kept = |s: &&Segment| log.segments.iter().any(|l| l.name() == s.name());
                 let segments: Vec<_> = saved.segments.iter().filter(kept).copied().collect();
-                self.log(saved, &segments, log.end.0);
+                let stored = Stored { faulty: &saved.faulty, end: log.end.0, tail: None };
+                self.log(&saved.dir, &segments, stored);
             }
         }
         self.names(&names);
@@ -174,12 +233,9 @@ impl Check<'_> {
         Some(files)
     }
 
-    /// A log's directory as far as the checkpoint speaks of it.
-    fn log(&mut self, saved: &SavedLog, segments: &[Segment], end: u64) {
-        let LogDir { name, log } = &saved.dir;
-        if !saved.made {
-            return;
-        }
+    /// A log's directory, and these segments in it.
+    fn log(&mut self, dir: &LogDir, segments: &[Segment], stored: Stored<'_>) {
+        let LogDir { name, log } = dir;
         let path = format!("{name}/partition.metadata");
         match self.tree.read(&path).map(|text| directory_owner::log_id(&text)) {
             Ok(Some(found)) if found == *log => {}
@@ -190,18 +246,20 @@ impl Check<'_> {
             Err(e) => self.damage(&path, e),
         }
         for segment in segments {
-            self.segment(name, segment, saved, end);
+            self.segment(name, segment, stored);
         }
     }
 
-    fn segment(&mut self, dir: &str, segment: &Segment, saved: &SavedLog, end: u64) {
+    fn segment(&mut self, dir: &str, segment: &Segment, stored: Stored<'_>) {
         self.checked.segments += 1;
         let path = format!("{dir}/{}.log", segment.name());
         let placed = match self.tree.open(&path) {
-            Ok(file) => match self.batches(&path, &*file, segment, saved, end) {
-                Some(placed) => placed,
-                None => return,
-            },
+            Ok(file) => {
+                let tail = stored.tail.filter(|tail| segment.name() == tail.segment.into());
+                let file = Mended { file: &*file, tail };
+                let Some(placed) = self.batches(&path, &file, segment, stored) else { return };
+                placed
+            }
             Err(e) if segment.bytes > 0 => return self.damage(&path, e),
             Err(_) => return,
         };
@@ -214,8 +272,7 @@ impl Check<'_> {
         path: &str,
         file: &dyn ReadAt,
         segment: &Segment,
-        saved: &SavedLog,
-        end: u64,
+        Stored { faulty, end, .. }: Stored<'_>,
     ) -> Option<BTreeMap<u64, (u64, i64)>> {
         let mut placed = BTreeMap::new();
         let (mut at, mut next, mut want) = (0, segment.base.0, PIECE_BYTES);
@@ -249,7 +306,7 @@ impl Check<'_> {
                     self.damage(path, format!("byte {at}: expected offset {next}, got {base}"));
                     return None;
                 }
-                if base as u64 > next && !lost(&saved.faulty) {
+                if base as u64 > next && !lost(faulty) {
                     self.damage(path, format!("byte {at}: offsets {next}..{base} are missing"));
                 }
                 next = after as u64;
@@ -275,7 +332,7 @@ impl Check<'_> {
         }
         // After a cut there may be more in the file than belongs to the log.
         let expected = segment.next.0.min(end);
-        if next < expected && !saved.faulty.touches(crate::Offset(next), segment.next) {
+        if next < expected && !faulty.touches(crate::Offset(next), segment.next) {
             self.damage(path, format!("ends with offset {next}, expected {expected}"));
         }
         Some(placed)

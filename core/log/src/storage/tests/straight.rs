@@ -243,3 +243,19 @@ fn recovery_restores_the_index_of_direct_writes_whatever_follows() {
         assert_eq!(indexes(&mut again), whole, "{loses_power} {rolls}");
     }
 }
+
+#[test]
+fn a_check_reads_the_large_batches_that_follow_the_checkpoint() {
+    let (mut rig, log) = ready();
+    for _ in 0..10 {
+        rig.append(log, 1, LARGE);
+        rig.run();
+    }
+    rig.disk.lose_power();
+    let (sum, problems) = super::checking::checked(&rig.disk);
+    assert_eq!((sum.segments, sum.batches, problems), (2, 11, vec![]));
+    let path = "orders-0/00000000000000000000.log";
+    rig.disk.file(path).expect("it is durable")[5000] ^= 1;
+    let (_, problems) = super::checking::checked(&rig.disk);
+    assert!(matches!(&problems[..], [problem] if problem.file == path), "{problems:?}");
+}
