@@ -196,3 +196,33 @@ fn a_volume_without_inodes_is_reported_and_its_growth_is_followed() {
     produce(&broker, "t", "two\n");
     broker.stop();
 }
+
+#[test]
+fn a_new_segment_overwrites_a_deleted_one_and_a_shutdown_removes_the_rest() {
+    let data = scratch();
+    let settings = [
+        ["--http", "127.0.0.1:0"],
+        ["--set", "log.segment.bytes=18000000"],
+        ["--set", "log.retention.bytes=1"],
+        ["--set", "log.retention.check.interval.ms=50"],
+    ];
+    let broker = Broker::start(data.path(), settings.as_flattened());
+    // Each round fills a little more than a segment.
+    for (round, letter) in [(1, "a"), (2, "b")] {
+        produce(&broker, "t", &format!("{}\n", letter.repeat(100_000)).repeat(200));
+        until("a spare", || metric(&broker, "sordini_recycle_pool_bytes") > round * (16 << 20));
+    }
+    assert_eq!(metric(&broker, "sordini_segments_recycled_total"), 1);
+    let kept = consume(&broker, "t");
+    assert!(!kept.is_empty() && !kept.contains('a'));
+    broker.stop();
+
+    let mut segments = names(&data.path().join("t-0"), "0");
+    segments.retain(|name| name.ends_with(".log"));
+    let [segment] = &segments[..] else { panic!("{segments:?}") };
+    let bytes = fs::read(data.path().join("t-0").join(segment)).unwrap();
+    assert!(!bytes.chunks(64).any(|chunk| chunk == [b'a'; 64]));
+    let broker = Broker::start(data.path(), &[]);
+    assert!(consume(&broker, "t") == kept);
+    broker.stop();
+}

@@ -74,16 +74,19 @@ impl Storage {
 
     /// Keeps the file of a segment below the log start offset, if the log is likely to need it.
     pub(super) fn keep_spare(&mut self, now: Now, id: LogId, segment: &Segment) -> bool {
+        if self.log_mut(id).writer.recycled.take_if(|file| file.segment == segment.base).is_some() {
+            // Its old bytes have an earlier deadline.
+            self.spares.forget_reused(id);
+            return false;
+        }
         let (log, config) = (self.log(id), self.config.recycle);
         let bytes = self.spares.bytes + segment.bytes;
         let is_busy = log.writer.rolled_at.is_some_and(|at| now.mono < at.after_ms(config.keep_ms));
         let is_kept = is_busy
             && segment.round == 0
             && segment.bytes >= config.file_bytes_min.max(1)
-            // After a truncation, the file may have batches with offsets that are yet to come.
+            // After a truncation, it may not be known where its own batches end.
             && log.vague.is_none()
-            // Its old bytes have an earlier deadline.
-            && log.writer.recycled.is_none_or(|file| file.segment != segment.base)
             && self.has_room_for_spares(now, bytes);
         if is_kept {
             let (base, until) = (Some(segment.base), now.mono.after_ms(config.keep_ms));
@@ -122,7 +125,10 @@ impl Storage {
         };
         let [from, to] = [base, segment].map(|base| log.file(LogFile::Segment(base.into())));
         // If this fails, the piece creates a file, and the sweep removes the spare.
-        out.push(DiskOp { kind: OpKind::Recycle { from, to }, done: Done::Nothing });
+        let recycle = OpKind::Recycle { from, to: to.clone() };
+        // The file may go on with batches that were truncated, and whose offsets are yet to come.
+        let cut = OpKind::Truncate { file: to, len };
+        out.extend([recycle, cut].map(|kind| DiskOp { kind, done: Done::Nothing }));
         log.writer.recycled = Some(Recycled::new(segment, len));
         self.spares.reused += 1;
         self.marks.mark(Mark::SegmentRecycled);

@@ -231,7 +231,7 @@ mod tests {
     fn log() -> Log {
         let dir = LogDir { name: Arc::from("a-0"), log: LogId(1) };
         let mut log = Log::new(dir, [1; 16], 0, LogConfig::default());
-        let segment = |base| Segment::new(Offset(base), Wall(0));
+        let segment = |base| Segment { bytes: 100, ..Segment::new(Offset(base), Wall(0)) };
         log.segments = vec![segment(0), segment(10), segment(20)];
         (log.written, log.end) = (Offset(10), Offset(20));
         log.writer.unswept = true;

@@ -187,3 +187,20 @@ fn a_dump_does_not_list_old_batches() {
     let old = format!("{size}: {} bytes of batches below offset 15, not in use", 2 * size);
     assert_eq!(lines[1..], [old]);
 }
+
+#[test]
+fn a_spare_loses_what_lay_beyond_its_batches() {
+    let (mut rig, log) = with_spares(recycling(1 << 20));
+    rig.disk.file(&path(5)).expect("it is kept").extend([99; 9000]);
+    append(&mut rig, log, 1);
+    assert!(!records_on_disk(&mut rig).contains(&99));
+}
+
+#[test]
+fn a_reused_file_that_is_deleted_leaves_the_pool() {
+    let (mut rig, log) = with_spares(recycling(7000));
+    append(&mut rig, log, 1);
+    rig.storage.set_start(log, Offset(16));
+    rig.run();
+    assert_eq!((files(&rig), rig.storage.recycling()), (vec![], (0, 1)));
+}
