@@ -79,7 +79,8 @@ impl World {
     }
 
     fn drain(&mut self, name: &str, key: PartitionKey, log: &LogName) -> Result<(), Failure> {
-        let end = self.now + PATIENCE + self.ledger.transactions.timeout_ms_max * MS;
+        let patience = PATIENCE + self.ledger.transactions.timeout_ms_max * MS;
+        let (mut end, mut highest) = (self.now + patience, -1);
         let settings = self.ledger.share_group(name).settings.clone();
         for round in 0.. {
             let is_damaged = self.ledger.groups.is_name_damaged(name)
@@ -119,6 +120,10 @@ impl World {
                     });
                     return Ok(());
                 }
+            }
+            // With few locks and lost coordinator messages, a long log takes minutes.
+            if let Some(&(_, start, _)) = found.get(&key).filter(|found| found.1 > highest) {
+                (end, highest) = (self.now + patience, start);
             }
             if self.now > end {
                 let what =
