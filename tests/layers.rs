@@ -9,8 +9,8 @@ const LAYERS: [(&str, bool); 9] = [
     ("base caps counts digest limits pattern validation", true),
     ("acl auth config metadata quota seam", true),
     (
-        "context fetch group introduction offsets partition partition_answers peers response \
-         session share telemetry txn waits",
+        "chunk context fetch group introduction offsets partition partition_answers peers \
+         response session share telemetry txn waits",
         true,
     ),
     ("replicas", false),

@@ -10,6 +10,7 @@ pub mod api;
 pub mod auth;
 pub mod base;
 pub mod caps;
+pub mod chunk;
 pub mod config;
 mod context;
 mod controller;

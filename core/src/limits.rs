@@ -56,6 +56,14 @@ pub struct Limits {
     pub compaction_piece_bytes: u64,
     /// Logs, groups or transactional ids that a pass over all of them visits in one turn.
     pub scan_items_max: usize,
+    /// Bytes of batches in a chunk of tiered storage. Uploads hold up to four times as much.
+    pub chunk_bytes_max: u64,
+    /// Bytes of a chunk that one request reads, and one checksum covers.
+    pub chunk_block_bytes: usize,
+    /// Bytes that are cached of what was read from the object store.
+    pub remote_cache_bytes: u64,
+    /// The timeout of a request to the object store, without the time for its transfer, ms.
+    pub store_timeout_ms: u64,
 }
 
 /// What a fresh broker uses.
@@ -87,6 +95,12 @@ pub const DEFAULT: Limits = Limits {
     compaction_piece_bytes: 256 * 1024,
     // A visit takes a few map lookups, so a slice takes about as long as a sync.
     scan_items_max: 512,
+    // One PUT suffices, so no multipart upload can leak.
+    chunk_bytes_max: 16 << 20,
+    // What a consumer fetches of one partition by default.
+    chunk_block_bytes: 1 << 20,
+    remote_cache_bytes: 64 << 20,
+    store_timeout_ms: 15_000,
 };
 
 impl Default for Limits {

@@ -14,10 +14,13 @@ mod peers;
 mod replication;
 mod shares;
 mod state;
+mod tiering;
 
 pub use crate::context::{RequestContext, Stage, Ticket, TurnContext};
+pub use crate::replicas::remote::StoreCounts;
 pub use crate::response::Reply;
 pub use compat::*;
+pub use tiering::TieringStatus;
 
 use crate::admission::Admission;
 use crate::auth::confidence::Confidence;
@@ -211,6 +214,10 @@ impl Node {
                 let (deliveries, mut env) = self.lend_deliveries(ctx);
                 deliveries.on_read(&mut env, number, result)
             }
+            Ticket::Upload(log) => {
+                let (tiering, mut env) = self.lend_tiering(ctx);
+                tiering.on_disk(&mut env, log, result)
+            }
             Ticket::Groups(..) | Ticket::Transactions(..) => unreachable!("loads use `Load`"),
             Ticket::Follower(log, to) => {
                 self.replicas.on_follower_read(&self.local, &mut self.peers, ctx, (log, to), result)
@@ -302,6 +309,7 @@ impl Node {
         while let Some(inbound) = self.replicas.congestion.next_deferred(&self.replicas.store) {
             self.receive(ctx, inbound);
         }
+        self.flush_tiering(ctx);
         self.reads.retry_fetches(
             &mut self.replicas,
             &self.local,
@@ -329,6 +337,9 @@ impl Node {
             self.coordinators.deadline(),
             self.coordinators.has_share_messages().then_some(Mono::default()),
             self.deliveries.deadline(),
+            self.replicas.store_tasks.deadline(),
+            self.replicas.remote_cache.deadline(),
+            self.maintenance.tiering.deadline(&self.replicas, &self.local),
             self.maintenance.deadline(&self.replicas, &self.local),
         ];
         deadlines.into_iter().flatten().min()

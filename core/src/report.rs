@@ -102,7 +102,7 @@ fn partitions(node: &Node, from: Bound<LogId>, left: &mut usize, into: &mut Vec<
         into.push(Row::Partition(PartitionRow {
             topic: partition.name.clone(),
             partition: partition.index,
-            start: partition.start(),
+            start: partition.log_start(),
             end: partition.high_watermark(),
             bytes: node.storage().size(*log),
             segments,

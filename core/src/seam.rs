@@ -5,6 +5,8 @@
 //! what is listed on this page, and nothing else, so that order, half-open connections, bad framing and
 //! lost completions are inside the simulation.
 
+pub mod store;
+
 pub use crate::auth::confidence::{Hidden, Outcomes};
 pub use crate::base::{ConnId, ListenerId};
 use crate::config::connections::ConnectionLimits;
@@ -19,6 +21,7 @@ pub use sordini_raft::NodeId;
 use sordini_wire::batch::Batch;
 use std::fmt;
 use std::net::SocketAddr;
+use store::{StoreCompletion, StoreOp};
 
 /// Which of the two connections to another node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -75,6 +78,8 @@ pub enum Event {
     FileFailed { log: LogId, generation: Generation, slice: FileSlice, error: DiskError },
     /// A disk operation was answered.
     Disk(Completion),
+    /// The object store has responded.
+    Store(Box<StoreCompletion>),
     /// A [`Job::Check`] is done: the batch as its log is to have it.
     Checked { log: LogId, epoch: u32, result: Result<Batch, Unfit> },
     /// A [`Job::Compact`] is done.
@@ -290,6 +295,8 @@ pub struct Outbox {
     pub net: Vec<NetOp>,
     /// For the workers.
     pub jobs: Vec<Job>,
+    /// For the object store.
+    pub store: Vec<StoreOp>,
     /// For whoever watches.
     pub facts: Vec<Fact>,
 }
@@ -343,7 +350,8 @@ pub struct Adapters<'a, N, D, W> {
 /// one flush, then all effects. `idle` says that no further event waits.
 ///
 /// Facts stay in `out` for the caller, who must look for [`Fact::Fatal`] *before* the effects of
-/// this turn reach anybody: on a fatal fact nothing is submitted and false comes back.
+/// this turn reach anybody: on a fatal fact nothing is submitted and false comes back. Requests to the
+/// object store stay there too, since only some callers have one.
 pub fn turn<M: Machine>(
     machine: &mut M,
     now: Now,
@@ -360,6 +368,7 @@ pub fn turn<M: Machine>(
         out.disk.clear();
         out.net.clear();
         out.jobs.clear();
+        out.store.clear();
         return false;
     }
     // The disk works while responses are sent, unless it may block this thread.
@@ -389,5 +398,5 @@ const _: () = {
     assert!(size_of::<Body>() <= 208);
     assert!(size_of::<NetOp>() <= 216);
     assert!(size_of::<Fact>() <= 40);
-    assert!(size_of::<Outbox>() <= 96);
+    assert!(size_of::<Outbox>() <= 120);
 };

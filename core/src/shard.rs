@@ -543,6 +543,7 @@ impl Machine for Shard {
             }
             Event::Compacted { number, output } => self.node.compacted(&mut ctx, number, output),
             Event::Tick => self.node.tick(&mut ctx),
+            Event::Store(completion) => self.node.on_store(&mut ctx, *completion),
             Event::Checkpoint => self.node.want_checkpoint(),
             Event::DiskSize(bytes) => self.node.set_disk_size(bytes),
             Event::FileFailed { log, generation, slice, error } => {
@@ -597,6 +598,8 @@ impl Machine for Shard {
     fn flush(&mut self, now: Now, out: &mut Outbox) {
         self.node.flush(&mut context(now, out));
         self.settle(now, out);
+        let timeout_ms = self.node.local.limits.store_timeout_ms;
+        self.node.replicas.store_tasks.flush(now.mono, timeout_ms, &mut out.store);
         if self.node.replicas.speaks_to_peers(&self.node.local) {
             self.node.peers.flush(now.mono, out);
         }

@@ -68,7 +68,7 @@ impl Knowledge {
     fn of(node: &Node, partition: &Partition) -> Knowledge {
         Knowledge {
             partition: (partition.name.to_string(), partition.index),
-            start: partition.start(),
+            start: partition.log_start(),
             durable_start: node.storage().durable_start(partition.log),
             end: partition.end(),
             committed: partition.high_watermark(),

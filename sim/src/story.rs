@@ -101,6 +101,7 @@ impl LogNames {
             Event::Compacted { number, output } => {
                 format!("step of compaction {number}: {}", ended(output.is_ok()))
             }
+            Event::Store(completion) => format!("store request {} completes", completion.id),
             Event::DiskSize(bytes) => format!("the disk has {bytes} bytes"),
             Event::Checkpoint => "checkpoint requested".into(),
             Event::Shutdown => "shutdown requested".into(),

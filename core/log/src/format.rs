@@ -81,6 +81,8 @@ pub const FORMATS: &[Format] = &[
     // Written only from feature level 3 on.
     Format { released: None, parts: &[
         (Part::Section(section::METADATA), 3), (Part::Record(32), 0), (Part::Record(33), 0),
+        // Written only once tiered storage is enabled.
+        (Part::Section(section::METADATA), 4), (Part::Record(50), 0), (Part::Record(51), 0),
     ] },
 ];
 

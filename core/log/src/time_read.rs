@@ -176,6 +176,43 @@ impl Default for Latest {
 }
 
 impl TimeQuery {
+    /// Whether records from `from` on, with this largest timestamp, can change the result.
+    pub fn may_match(&self, from: Offset, max_timestamp: i64) -> bool {
+        match self {
+            TimeQuery::At(timestamp) => max_timestamp >= *timestamp,
+            TimeQuery::Max(Latest { best: Found::Record { offset, timestamp, .. }, .. }) => {
+                (max_timestamp, Reverse(from)) > (*timestamp, Reverse(*offset))
+            }
+            TimeQuery::Max(_) => true,
+        }
+    }
+
+    /// Searches `from..until` in batches that are in no log. Returns the answer if that ends it.
+    pub fn search(&mut self, batches: &[Batch], from: Offset, until: Offset) -> Option<Found> {
+        let overlaps = |b: &&Batch| b.next_offset() > from.wire() && b.base_offset() < until.wire();
+        let mut batches: Vec<&Batch> = batches.iter().filter(overlaps).collect();
+        if let TimeQuery::At(timestamp) = *self {
+            batches.retain(|batch| batch.max_timestamp() >= timestamp);
+            return batches.iter().find_map(|batch| record_at(batch, timestamp, from, until));
+        }
+        // The most promising first, so that few are opened.
+        batches.sort_by_key(|batch| Reverse(batch.max_timestamp()));
+        for batch in batches {
+            if self.may_match(Offset(batch.base_offset() as u64), batch.max_timestamp()) {
+                self.found(latest_of(batch, from));
+            }
+        }
+        None
+    }
+
+    /// The best record so far of a search for the largest timestamp.
+    pub fn best(&self) -> &Found {
+        match self {
+            TimeQuery::At(_) => &Found::Nothing,
+            TimeQuery::Max(latest) => &latest.best,
+        }
+    }
+
     /// A segment was searched; whether what was found is the answer.
     pub fn found(&mut self, found: Found) -> bool {
         match self {

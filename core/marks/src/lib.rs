@@ -56,6 +56,9 @@ table! {
     BatchRefused "a batch failed validation against its topic's configuration";
     Recompressed "a batch was recompressed";
     SegmentsExpired "retention advanced the log start offset";
+    ChunkUploaded "a chunk was uploaded, and is not in its manifest yet";
+    SegmentsOffloaded "local retention dropped segments that are in the object store";
+    ChunkDeleted "an object that no manifest lists was deleted";
     AbortedFiled "a transaction index was written";
     AbortedRebuilt "an unreadable transaction index was rebuilt";
     FetchExpired "a fetch reached its maximum wait";

@@ -392,6 +392,31 @@ pub const MUTANTS: &[Mutant] = &[
         known_from: "Rust's own maps, and Go's",
     },
     Mutant {
+        id: "O01",
+        change: "local segments are dropped before their upload is committed",
+        known_from: "any cleanup that trusts a request in flight",
+    },
+    Mutant {
+        id: "O02",
+        change: "a manifest accepts a stale leader's chunk",
+        known_from: "any remote log without fencing",
+    },
+    Mutant {
+        id: "O03",
+        change: "a chunk's footer lacks the aborts whose markers come later",
+        known_from: "any transaction index that is kept with the marker",
+    },
+    Mutant {
+        id: "O04",
+        change: "a listed chunk is deleted when the log start passes its first record",
+        known_from: "any cleanup by the wrong end of a range",
+    },
+    Mutant {
+        id: "O05",
+        change: "blocks from the object store are not verified",
+        known_from: "any reader that trusts its transport",
+    },
+    Mutant {
         id: "Q01",
         change: "an acknowledgement is answered before its commit",
         known_from: "any response sent from memory",

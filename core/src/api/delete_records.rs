@@ -86,7 +86,7 @@ fn delete(
     if is_internal(topic) {
         return (result(-1, ErrorCode::INVALID_TOPIC_EXCEPTION), None);
     }
-    if !node.replicas.partitions.leads(log) {
+    if !node.replicas.partitions.leads(log) || !node.replicas.partition(log).knows_log_start() {
         return (result(-1, ErrorCode::NOT_LEADER_OR_FOLLOWER), None);
     }
     let config = &node.replicas.partition(log).config;

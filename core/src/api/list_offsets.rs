@@ -19,7 +19,7 @@ use crate::offsets::{Asked, Lookup, Search};
 use crate::response::read_error_code;
 use crate::waits::Served;
 use sordini_btree::{BTreeMap, BTreeSet};
-use sordini_log::{Latest, TimeQuery};
+use sordini_log::{Latest, Offset, TimeQuery};
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::list_offsets::{
     ListOffsetsPartition, ListOffsetsPartitionResponse, ListOffsetsRequest,
@@ -34,11 +34,11 @@ const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
 /// The record with the largest timestamp.
 const MAX_TIMESTAMP: i64 = -3;
-/// The start of what is on local disks: all of it.
+/// The start of what is on local disks.
 const EARLIEST_LOCAL: i64 = -4;
-/// The end of what was tiered: nothing was.
+/// The last offset in the object store.
 const LATEST_TIERED: i64 = -5;
-/// The start of what is to be tiered: nothing is.
+/// The next offset to be uploaded.
 const EARLIEST_PENDING_UPLOAD: i64 = -6;
 
 /// Serves a request.
@@ -113,6 +113,7 @@ pub fn handle(
     }
     Ok(node.reads.look_up(
         &mut node.replicas,
+        &node.local,
         &node.waits,
         ctx,
         Lookup::new(call, shape, slots, due),
@@ -181,14 +182,27 @@ fn ask(
     let at = |offset: i64, epoch: i32| {
         Err(ListOffsetsPartitionResponse { offset, leader_epoch: epoch, ..Default::default() })
     };
-    let start = partition.start();
+    let with_epoch =
+        |offset: Offset| at(offset.wire(), partition.epoch_of(offset).map_or(-1, |e| e as i32));
+    let start = partition.log_start();
     let query = match asked.timestamp {
         LATEST => return at(until.wire(), partition.epoch().wire()),
-        EARLIEST | EARLIEST_LOCAL => {
-            let epoch = partition.epoch_of(start).map_or(-1, |e| e as i32);
-            return at(start.wire(), epoch);
+        // A new leader learns it with its claim on the manifest, and clients retry this error.
+        _ if !partition.knows_log_start() && partition.leads().is_some() => {
+            return Err(failed(ErrorCode::NOT_LEADER_OR_FOLLOWER));
         }
-        LATEST_TIERED | EARLIEST_PENDING_UPLOAD => return at(-1, -1),
+        EARLIEST => return with_epoch(start),
+        EARLIEST_LOCAL => return with_epoch(partition.start()),
+        LATEST_TIERED | EARLIEST_PENDING_UPLOAD => {
+            let manifest = node.replicas.metadata.manifest(partition.place());
+            let end = manifest.map(|manifest| manifest.end).filter(|end| *end > start);
+            return match (asked.timestamp, end) {
+                _ if !partition.config.tiering.is_enabled => at(-1, -1),
+                (LATEST_TIERED, Some(end)) => with_epoch(Offset(end.0 - 1)),
+                (LATEST_TIERED, None) => at(-1, -1),
+                _ => with_epoch(end.unwrap_or(start)),
+            };
+        }
         MAX_TIMESTAMP => TimeQuery::Max(Latest::default()),
         timestamp => TimeQuery::At(timestamp),
     };

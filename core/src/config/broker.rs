@@ -6,6 +6,7 @@ use super::fate::{self, RACK_SELECTOR, Verdict};
 use super::group_coordinator::GroupSettings;
 use super::listener::Secret;
 use super::listener::{ListenerConfig, SaslConfig};
+use super::remote::RemoteSettings;
 use super::share::ShareSettings;
 use super::streams::StreamsSettings;
 use super::table::{self, Value, ValueError};
@@ -116,6 +117,8 @@ pub struct BrokerConfig {
     pub groups: GroupSettings,
     /// What holds for delegation tokens.
     pub tokens: TokenSettings,
+    /// What holds for tiered storage.
+    pub remote: RemoteSettings,
     /// `telemetry.max.bytes`.
     pub telemetry_bytes_max: usize,
     /// `feature.level.max`.
@@ -381,6 +384,7 @@ impl BrokerConfig {
                 renewal_ms: number("delegation.token.expiry.time.ms"),
                 lifetime_ms: number("delegation.token.max.lifetime.ms"),
             },
+            remote: RemoteSettings::read(&value),
             telemetry_bytes_max: small("telemetry.max.bytes") as usize,
             feature_level_max: number("feature.level.max") as u16,
             recycle_bytes: number("log.recycle.bytes") as u64,

@@ -12,6 +12,7 @@ pub mod group;
 pub mod group_coordinator;
 pub mod listener;
 pub mod lookup;
+pub mod remote;
 pub mod share;
 pub mod streams;
 pub mod table;

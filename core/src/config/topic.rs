@@ -2,6 +2,7 @@
 
 use super::broker::BrokerConfig;
 use super::lookup::Lookup;
+use super::remote::{self, TopicTiering};
 use super::table::{self, Value, ValueError};
 use super::throttle::ThrottledReplicas;
 use crate::metadata::{Metadata, Resource};
@@ -64,6 +65,8 @@ pub struct TopicConfig {
     pub throttled_leaders: ThrottledReplicas,
     /// `follower.replication.throttled.replicas`.
     pub throttled_followers: ThrottledReplicas,
+    /// `remote.*` and `local.retention.*`.
+    pub tiering: TopicTiering,
 }
 
 /// `compression.type`: what the broker stores.
@@ -184,6 +187,7 @@ impl TopicConfig {
             cleanable_dirty_millionths_min: dirty,
             unclean_leader_election: text("unclean.leader.election.enable") == "true",
             is_dead_letter_queue: text("errors.deadletterqueue.group.enable") == "true",
+            tiering: TopicTiering::read(&value),
             throttled_leaders: throttled("leader.replication.throttled.replicas"),
             throttled_followers: throttled("follower.replication.throttled.replicas"),
         }
@@ -215,6 +219,9 @@ pub enum SettingsError {
     /// A key that some nodes of the cluster may not know.
     #[error("{0}")]
     Level(String),
+    /// Settings of tiered storage that cannot hold.
+    #[error("{0}")]
+    Tiering(String),
     /// Two values that cannot both hold.
     #[error(
         "conflict topic config setting min.compaction.lag.ms ({min}) > max.compaction.lag.ms ({max})"
@@ -241,5 +248,5 @@ pub fn check(lookup: Lookup<'_>, set: &BTreeMap<String, String>) -> Result<(), S
     if min > max {
         return Err(SettingsError::CompactionLag { min, max });
     }
-    Ok(())
+    remote::check(lookup.config, &resolved).map_err(SettingsError::Tiering)
 }

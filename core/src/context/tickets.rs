@@ -28,6 +28,8 @@ pub enum Ticket {
     Repair(u64),
     /// The share partition with this number.
     Share(i64),
+    /// The upload of a chunk of this log.
+    Upload(LogId),
     /// The scrubber.
     Scrub(Suspicion),
 }

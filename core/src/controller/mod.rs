@@ -10,6 +10,7 @@
 mod drafts;
 pub(crate) mod forwarding;
 pub(crate) mod internal_topics;
+mod manifests;
 mod membership;
 mod producer_ids;
 mod propagation;

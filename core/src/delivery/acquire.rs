@@ -28,7 +28,7 @@ impl SharePartition {
         bytes_left: &mut u64,
     ) -> Result<Records, Failure> {
         let mut records = Records::empty();
-        let start = env.replicas.partition(self.key.log).start().0;
+        let start = env.replicas.partition(self.key.log).log_start().0;
         if self.window.start() < start && self.pause_for_log_start(env) {
             return Ok(records);
         }
@@ -74,8 +74,11 @@ impl SharePartition {
     pub fn available(&self, env: &mut Env<'_, '_>, config: &ShareConfig, wanted: u64) -> u64 {
         let (log, until) = (self.key.log, self.readable_end(env, config));
         let next = self.window.next_from(self.window.start(), self.rules(env, config));
-        let from = next.map(|next| Offset(next).max(env.replicas.partition(log).start()));
+        let from = next.map(|next| Offset(next).max(env.replicas.partition(log).log_start()));
         let Some(from) = from.filter(|from| *from < until) else { return 0 };
+        if from < env.replicas.partition(log).start() {
+            return wanted;
+        }
         let bytes_max = u32::try_from(wanted).unwrap_or(u32::MAX);
         match env.replicas.store.read_lent(log, from, until, bytes_max, bytes_max) {
             Read::Hot { batches, next } if next >= until => {
@@ -133,7 +136,13 @@ impl SharePartition {
         let batches = match self.read(env, common, from, until) {
             Batches::Ready(batches) => batches,
             Batches::Later => return Ok(None),
-            Batches::Corrupt => return Err(Failure::Storage),
+            Batches::Remote(batches, aborted) => {
+                return Ok(Some((
+                    batches,
+                    if config.read_committed { aborted } else { Vec::new() },
+                )));
+            }
+            Batches::Corrupt | Batches::Unavailable => return Err(Failure::Storage),
         };
         let filters = mutant!(Q06, config.read_committed, false)
             && batches.iter().any(|batch| batch.attributes().transactional());

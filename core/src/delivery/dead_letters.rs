@@ -203,7 +203,7 @@ impl SharePartition {
         let log = env.replicas.partition(self.key.log);
         let (until, is_sole_voter) = (log.high_watermark(), log.is_sole_voter());
         let gone = Source { end: offset + 1, records: BTreeMap::new() };
-        if offset < log.start().0 {
+        if offset < log.log_start().0 {
             return Ok(gone);
         }
         let later = Progress::Blocked(env.now().after_ms(BLOCKED_MS));
@@ -211,14 +211,14 @@ impl SharePartition {
             return Err(later);
         }
         match self.read(env, common, Offset(offset), until) {
-            Batches::Ready(batches) => {
+            Batches::Ready(batches) | Batches::Remote(batches, _) => {
                 let records = batches[0].records(OPENED_BYTES_MAX).into_iter().flatten().flatten();
                 let records = records.map(|record| (record.offset as u64, record)).collect();
                 Ok(Source { end: batches[0].next_offset() as u64, records })
             }
             Batches::Later => Err(Progress::Reading),
             Batches::Corrupt if is_sole_voter => Ok(gone),
-            Batches::Corrupt => Err(later),
+            Batches::Corrupt | Batches::Unavailable => Err(later),
         }
     }
 }

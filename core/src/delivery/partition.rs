@@ -224,7 +224,7 @@ impl SharePartition {
                 let (value, lease) = (stored::encode(&self.window), self.lease);
                 let log = env.replicas.partition(self.key.log);
                 let last = stored::end(&value) - 1;
-                let last = Some(Offset(last as u64)).filter(|_| last >= log.start().wire());
+                let last = Some(Offset(last as u64)).filter(|_| last >= log.log_start().wire());
                 let end_epoch = last.and_then(|last| log.epoch_of(last)).map_or(-1, |e| e as i32);
                 StateRequest::Write(ShareWindowValue { lease, owner, sequence, end_epoch, ..value })
             }
@@ -271,7 +271,7 @@ impl SharePartition {
         let log = env.replicas.partition(self.key.log);
         let epoch = u32::try_from(value.end_epoch).ok();
         let end = epoch.and_then(|epoch| log.end_of(epoch, log.end())).map(|(_, end)| end);
-        let end = end.unwrap_or(log.end()).clamp(log.start(), log.end()).0;
+        let end = end.unwrap_or(log.end()).clamp(log.log_start(), log.end()).0;
         if end < self.window.end() {
             warn_of_truncation(env, &self.key, end, self.window.end());
             self.window.truncate(end);

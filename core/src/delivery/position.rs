@@ -4,6 +4,7 @@ use super::Env;
 use super::partition::{Phase, SharePartition};
 use crate::config::share::OffsetReset;
 use crate::context::{Suspicion, Ticket};
+use crate::replicas::remote::Unavailable;
 use crate::seam::DiskResult;
 use crate::share::window::Window;
 use sordini_log::disk::{DiskOk, Found, OpKind};
@@ -31,15 +32,23 @@ impl SharePartition {
         let Phase::Positioning(search) = &mut self.phase else { return };
         let log = self.key.log;
         let partition = env.replicas.partition(log);
-        let (start, until) = (partition.start(), partition.high_watermark());
+        let (start, until) = (partition.log_start(), partition.high_watermark());
         let age_ms = match reset {
             OffsetReset::Earliest => return self.begin_at(start),
             OffsetReset::Latest => return self.begin_at(until),
             OffsetReset::ByDuration { ms } => ms,
         };
         let timestamp = env.ctx.now.wall.0.saturating_sub(age_ms).max(0);
-        let (timestamp, from) = *search.next.get_or_insert((timestamp, start));
-        let from = from.max(start);
+        let (timestamp, from) = search.next.get_or_insert((timestamp, start));
+        let mut remote = env.replicas.remote_reads(env.local, env.ctx.now.mono, log);
+        let (timestamp, from) = match remote.find(&mut TimeQuery::At(*timestamp), from) {
+            Ok(Some(Found::Record { offset, .. })) => return self.begin_at(offset),
+            Ok(_) => (*timestamp, *from),
+            Err(why) => {
+                search.is_blocked = why == Unavailable::Failed;
+                return self.pause_reads(env);
+            }
+        };
         if from >= until {
             return self.begin_at(until.max(start));
         }
@@ -66,7 +75,7 @@ impl SharePartition {
     /// undo the deletion, and a window that had followed it would skip the records for good.
     pub fn pause_for_log_start(&mut self, env: &Env<'_, '_>) -> bool {
         let partition = env.replicas.partition(self.key.log);
-        let is_pending = !partition.holds(partition.started());
+        let is_pending = !partition.holds(partition.started()) || !partition.knows_log_start();
         if is_pending && self.reread_at.is_none() {
             self.pause_reads(env);
         }

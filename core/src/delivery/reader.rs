@@ -6,7 +6,9 @@
 use super::partition::SharePartition;
 use super::{Common, Deliveries, Env};
 use crate::context::Ticket;
+use crate::partition::aborted::Aborted;
 use crate::replicas::reader::{LogReader, Piece};
+use crate::replicas::remote::Unavailable;
 use crate::seam::DiskResult;
 use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::{Offset, Read};
@@ -27,6 +29,10 @@ const STEP_BYTES: usize = 256 << 10;
 pub(super) enum Batches {
     /// At least one, beginning with the batch that contains or follows the offset.
     Ready(Vec<Batch>),
+    /// The same from the object store, with the aborted transactions among them.
+    Remote(Vec<Batch>, Vec<Aborted>),
+    /// The object store has failed.
+    Unavailable,
     /// None is readable yet. The partition is woken when that may have changed.
     Later,
     Corrupt,
@@ -69,6 +75,9 @@ impl SharePartition {
         until: Offset,
     ) -> Batches {
         let (log, pieces) = (self.key.log, &mut common.pieces);
+        if from < env.replicas.partition(log).start() {
+            return self.read_remote(env, from);
+        }
         let aborted_start = env.replicas.aborted_start(log);
         // Once compaction has dropped an abort, its records here would pass for committed.
         let covers = |piece: &&Cached| {
@@ -112,6 +121,19 @@ impl SharePartition {
             }
         }
         Batches::Later
+    }
+
+    fn read_remote(&mut self, env: &mut Env<'_, '_>, from: Offset) -> Batches {
+        let mut remote = env.replicas.remote_reads(env.local, env.ctx.now.mono, self.key.log);
+        match remote.read(from, STEP_BYTES as u64) {
+            Ok(found) => Batches::Remote(found.batches, found.aborted),
+            Err(Unavailable::Failed) => Batches::Unavailable,
+            Err(Unavailable::Pending) => {
+                // The store wakes only fetches, not dead letters.
+                self.pause_reads(env);
+                Batches::Later
+            }
+        }
     }
 
     /// Returns whether the read has brought batches.

@@ -39,7 +39,7 @@ impl Deliveries {
         };
         Some(Status {
             log,
-            log_start: partition.start().0,
+            log_start: partition.log_start().0,
             high_watermark: partition.high_watermark().0,
             acquired: count(is_acquired),
             retrying: count(is_retrying),

@@ -15,6 +15,7 @@ pub mod evaluate {
 use crate::base::{Call, ListenerId};
 use crate::metadata::{TopicId, TopicRef};
 use crate::partition::Partition;
+use crate::partition::aborted::Aborted;
 use crate::seam::FileSlice;
 use bytes::Bytes;
 use session::SessionUse;
@@ -145,6 +146,8 @@ pub struct PartRead {
     pub gap_end: Offset,
     /// What was read.
     pub outcome: Outcome,
+    /// Set for a read from the object store: the aborted transactions among its batches.
+    pub remote: Option<Vec<Aborted>>,
 }
 
 /// A fetch that waits: for reads of the disk, or for more to say.

@@ -1,9 +1,10 @@
-//! Background work on logs: retention, compaction, scrubbing and repair.
+//! Background work on logs: retention, compaction, scrubbing, repair and tiering.
 
 mod compaction;
 mod repair;
 mod retention;
 mod scrub;
+pub(crate) mod tiering;
 
 use crate::context::{Local, Stage, TurnContext};
 use crate::replicas::Replicas;
@@ -21,6 +22,7 @@ pub(crate) struct Maintenance {
     scrubber: Scrubber,
     total_size: TotalSize,
     repairs: Repairs,
+    pub tiering: tiering::Tiering,
 }
 
 impl Maintenance {

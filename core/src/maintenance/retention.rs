@@ -4,14 +4,10 @@ use super::Maintenance;
 use crate::base::scan::Periodic;
 use crate::config::lookup::Lookup;
 use crate::context::{Local, TurnContext};
-use crate::partition::retention::{SegmentFacts, expired};
+use crate::partition::retention::expired;
 use crate::replicas::Replicas;
-use sordini_log::segment::Segment;
 use sordini_log::{LogId, Mono, Wall};
 use sordini_marks::Mark;
-
-/// The journal records append times in whole seconds.
-const WALL_GRAIN_MS: i64 = 1000;
 
 /// When periodic work is due next.
 #[derive(Clone, Debug, Default)]
@@ -61,33 +57,18 @@ impl Maintenance {
     /// Drops the segments of one log that are too old or too many.
     pub(crate) fn apply_retention(&self, replicas: &mut Replicas, log: LogId, now: Wall) {
         let partition = replicas.partition(log);
-        if !partition.config.cleanup_delete {
+        // Before its claim, a leader may not know all chunks.
+        if !partition.config.cleanup_delete || partition.is_tiered() && !partition.has_claimed() {
             return;
         }
         let config = &partition.config;
-        let segments = replicas.storage().segments(log);
-        // A segment takes no batch any more once the one after it was begun.
-        let grain = |at: Wall| Wall(at.0.saturating_add(WALL_GRAIN_MS));
-        let begun = segments.iter().skip(1).map(|s: &Segment| s.created);
-        let closed = begun.chain([partition.last_append()]).map(grain);
-        let faulty = replicas.storage().faulty(log);
-        let facts = |(s, appended): (&Segment, Wall)| SegmentFacts {
-            next: s.next,
-            bytes: s.bytes,
-            // The timestamps of corrupt records are unknown, so the append time counts.
-            max_timestamp: match faulty.touches(s.base, s.next) {
-                true => s.max_timestamp.max(appended.0),
-                false => s.max_timestamp,
-            },
-            appended,
-        };
-        let segments: Vec<SegmentFacts> = segments.iter().zip(closed).map(facts).collect();
+        let segments = replicas.extents(log);
         let high_watermark = partition.high_watermark();
         let start =
             expired(&segments, now, config.retention_ms, config.retention_bytes, high_watermark);
-        if let Some(start) = start.filter(|s| *s > partition.start()) {
+        if let Some(start) = start.filter(|s| *s > partition.log_start()) {
             replicas.store.marks().mark(Mark::SegmentsExpired);
-            replicas.trim(log, start);
+            replicas.raise_log_start(log, start);
         }
     }
 }

@@ -26,6 +26,8 @@ impl FeatureLevel {
     /// Share groups, streams groups, client metrics and delegation tokens; version 3 of the
     /// metadata section.
     pub const QUEUES: FeatureLevel = FeatureLevel(3);
+    /// Tiered storage; once it is used, version 4 of the metadata section.
+    pub const TIERING: FeatureLevel = FeatureLevel(3);
     /// The highest level that this build supports.
     pub const LATEST: FeatureLevel = FeatureLevel(3);
 }

@@ -17,6 +17,7 @@ pub mod placement;
 mod queries;
 mod quotas;
 pub mod records;
+pub mod remote;
 mod save;
 mod section_cache;
 pub mod settings;
@@ -274,6 +275,7 @@ pub struct Metadata {
     /// Which formats and peer messages may be used.
     feature_level: FeatureLevel,
     changing: Changing,
+    remote: remote::Remote,
 }
 
 impl Metadata {
@@ -373,9 +375,9 @@ impl Metadata {
     }
 
     /// A number that two states share only if they say the same, for comparisons of runs. How far
-    /// partitions are compacted does not count: that goes on by itself.
+    /// partitions are compacted or uploaded does not count: that goes on by itself.
     pub fn digest(&self) -> u64 {
-        let mut said = Metadata { end: Offset(0), ..self.clone() };
+        let mut said = Metadata { end: Offset(0), remote: Default::default(), ..self.clone() };
         let partitions = said.topics.values_mut().flat_map(|topic| &mut topic.partitions);
         partitions.for_each(|partition| partition.compaction = Compaction::default());
         let bytes = said.save();
@@ -467,6 +469,9 @@ impl Fold for Metadata {
                     return contradiction(format!("deletion of {id}, which does not exist"));
                 };
                 self.names.remove(&topic.name);
+                for index in 0..topic.partitions.len() as i32 {
+                    self.remote.manifests.remove(&(*id, index));
+                }
                 topic.partitions.iter().for_each(|partition| self.changing.remove(partition.log));
                 if let Some(alike) = alike(&topic.name) {
                     self.alike.remove(&alike);
@@ -557,6 +562,8 @@ impl Fold for Metadata {
                     return contradiction(format!("removal of the unknown token {id}"));
                 }
             }
+            MetadataRecord::StoreClaimed { owner } => self.remote.owner = Some(*owner),
+            MetadataRecord::ManifestUpdated { update } => self.update_manifest(at, update)?,
             MetadataRecord::NodeJoined { node, life } => self.node_joined(*node, *life)?,
             MetadataRecord::NodeLeft { node } => self.node_left(*node)?,
             MetadataRecord::PartitionMoves { topic, partition, target } => {
@@ -564,6 +571,7 @@ impl Fold for Metadata {
             }
             MetadataRecord::MembersChanged { topic, partition, members } => {
                 self.members_changed(*topic, *partition, members)?;
+                self.fence_manifest(at, (*topic, *partition));
             }
         }
         self.index_changing(record);

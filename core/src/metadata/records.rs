@@ -13,6 +13,7 @@
 //! writer had.
 
 use super::quotas::put_quota;
+use super::remote::{Owner, Update, put_owner, put_update};
 use super::users::{put_credential, put_user};
 use super::{Compaction, FeatureLevel, NodeId, Resource, ResourceKind, TopicId};
 use crate::acl::{Acl, Grant, Kind, Operation, Pattern};
@@ -73,6 +74,10 @@ pub enum MetadataRecord {
     TokenSet { token: Box<Token> },
     /// A delegation token was revoked, or has expired.
     TokenRemoved { id: String },
+    /// The cluster has this claim on the object store.
+    StoreClaimed { owner: Owner },
+    /// A leader has changed the manifest of its partition.
+    ManifestUpdated { update: Box<Update> },
 }
 
 /// Why bytes are no metadata record.
@@ -140,6 +145,8 @@ const USER_REMOVED: u16 = 31;
 const TOKEN_SET: u16 = 32;
 const TOKEN_REMOVED: u16 = 33;
 const FEATURE_LEVEL_RAISED: u16 = 40;
+const STORE_CLAIMED: u16 = 50;
+const MANIFEST_UPDATED: u16 = 51;
 
 impl MetadataRecord {
     /// The record's bytes, all of them in the newest version.
@@ -238,6 +245,14 @@ impl MetadataRecord {
                 head(&mut out, TOKEN_SET);
                 super::tokens::put_token(&mut out, token);
             }
+            MetadataRecord::StoreClaimed { owner } => {
+                head(&mut out, STORE_CLAIMED);
+                put_owner(&mut out, *owner);
+            }
+            MetadataRecord::ManifestUpdated { update } => {
+                head(&mut out, MANIFEST_UPDATED);
+                put_update(&mut out, update);
+            }
             MetadataRecord::TokenRemoved { id } => {
                 head(&mut out, TOKEN_REMOVED);
                 put_str(&mut out, id);
@@ -316,6 +331,10 @@ impl MetadataRecord {
                 MetadataRecord::UserRemoved { name, hash }
             }
             (TOKEN_SET, 0) => MetadataRecord::TokenSet { token: Box::new(r.token()?) },
+            (STORE_CLAIMED, 0) => MetadataRecord::StoreClaimed { owner: r.owner()? },
+            (MANIFEST_UPDATED, 0) => {
+                MetadataRecord::ManifestUpdated { update: Box::new(r.update()?) }
+            }
             (TOKEN_REMOVED, 0) => MetadataRecord::TokenRemoved { id: r.str("token ID")? },
             _ => return Err(RecordError::Unknown { kind, version }),
         };

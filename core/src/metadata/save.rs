@@ -14,6 +14,7 @@
 //! u32 passwords of users, as in their records
 //! from version 2 on: u16 feature level
 //! from version 3 on: u32 delegation tokens, as in their records
+//! from version 4 on: the owner of the object store, and the manifests (`remote/codec.rs`)
 //! u32 records that are not committed: u32 length | the record
 //! ```
 //!
@@ -21,10 +22,11 @@
 //! has neither, but `u32 replicas: i32 node`, and no nodes, no lists and no records. Integers, `str`
 //! and `text` are those of [`super::records`]. Topics come sorted by id, the rest by name, so that
 //! equal states have equal bytes. Versions 2 and 3 are written from the same feature level on, so
-//! that a node can be rolled back until then.
+//! that a node can be rolled back until then. Version 4 is written once tiered storage is used.
 
 use super::quotas::put_quotas;
 use super::records::{Reader, put_acl, put_compaction, put_nodes, put_resource, put_str, put_text};
+use super::remote::put_manifest;
 use super::settings::Settings;
 use super::users::{Users, put_users};
 use super::{
@@ -39,7 +41,7 @@ use sordini_log::format::section;
 use sordini_log::{LogId, Offset};
 
 /// The newest version of the section.
-const VERSION: u16 = 3;
+const VERSION: u16 = 4;
 
 impl Committed<Metadata> {
     /// Offset of the next record, whether those before it are committed or not.
@@ -113,6 +115,9 @@ impl Metadata {
     }
 
     pub(super) fn version(&self) -> u16 {
+        if !self.remote.is_empty() {
+            return 4;
+        }
         let levels = [FeatureLevel::STORED, FeatureLevel::QUEUES];
         1 + levels.into_iter().filter(|level| self.feature_level >= *level).count() as u16
     }
@@ -126,6 +131,10 @@ impl Metadata {
         out.put_u32(self.configs.len() as u32);
         self.configs.iter().for_each(|(resource, set)| put_configs(out, resource, set));
         self.put_access(out);
+        if !self.remote.is_empty() {
+            self.remote.put_head(out);
+            self.manifests().for_each(|(place, manifest)| put_manifest(out, place, manifest));
+        }
     }
 
     /// Everything before the first topic.
@@ -202,6 +211,9 @@ impl Metadata {
         for _ in 0..if front >= 3 { r.u32("number of tokens")? } else { 0 } {
             let token = r.token()?;
             metadata.tokens.insert(token.id.clone(), token);
+        }
+        if front >= 4 {
+            metadata.remote = r.remote()?;
         }
         metadata.changing = metadata.find_changing();
         Ok(metadata)

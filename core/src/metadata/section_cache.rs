@@ -1,5 +1,6 @@
 //! The metadata section of a checkpoint in chunks, which are encoded again only after a change.
 
+use super::remote::put_manifest;
 use super::save::{put_configs, put_partition, put_topic};
 use super::{Committed, Metadata, MetadataRecord, PartitionId, Resource, Topic};
 use bytes::{BufMut, BytesMut};
@@ -21,6 +22,8 @@ pub struct SectionCache {
     configs: ChunkCache<Resource>,
     changed_configs: BTreeSet<Resource>,
     access: Option<Chunk>,
+    manifests: ChunkCache<PartitionId>,
+    changed_manifests: BTreeSet<PartitionId>,
 }
 
 impl SectionCache {
@@ -38,10 +41,15 @@ impl SectionCache {
             | Record::PartitionMoves { topic, partition, .. }
             | Record::MembersChanged { topic, partition, .. } => {
                 topics.insert((*topic, *partition));
+                let place = (*topic, *partition);
+                self.changed_manifests.extend(metadata.manifest(place).map(|_| place));
             }
+            Record::ManifestUpdated { update } => _ = self.changed_manifests.insert(update.place),
             Record::TopicDeleted { topic } => {
                 let Some(topic) = metadata.topic_by_id(*topic) else { return };
                 topics.extend(keys(topic, HEADER));
+                self.changed_manifests
+                    .extend(keys(topic, 0).filter(|at| metadata.manifest(*at).is_some()));
                 self.changed_configs.insert(Resource::topic(&topic.name));
             }
             Record::ConfigSet { resource, .. } | Record::ConfigRemoved { resource, .. } => {
@@ -59,6 +67,7 @@ impl SectionCache {
             // These are in the head, which is always encoded.
             Record::ClusterId { .. }
             | Record::ProducerIdBlock { .. }
+            | Record::StoreClaimed { .. }
             | Record::NodeJoined { .. }
             | Record::NodeLeft { .. } => {}
         }
@@ -71,6 +80,7 @@ impl SectionCache {
             // In an empty cache, the range of the first key covers all.
             self.changed_topics.extend(metadata.topics.keys().next().map(|id| (*id, HEADER)));
             self.changed_configs.extend(metadata.configs.keys().next().cloned());
+            self.changed_manifests.extend(metadata.remote.manifests.keys().next().copied());
         }
         let mut parts = self.topics.refresh_with(
             size,
@@ -89,6 +99,15 @@ impl SectionCache {
             |resource, set, out| out.put(encoded(|out| put_configs(out, resource, set))),
         ));
         parts.push(self.access.get_or_insert_with(|| part(|out| metadata.put_access(out))).clone());
+        let remote = &metadata.remote;
+        parts.extend((!remote.is_empty()).then(|| part(|out| remote.put_head(out))));
+        // A manifest can be as large as thousands of partitions.
+        parts.extend(self.manifests.refresh_with(
+            size.div_ceil(64),
+            &std::mem::take(&mut self.changed_manifests),
+            |range| remote.manifests.range(range).map(|(place, one)| (*place, one)).collect(),
+            |place, manifest, out| out.put(encoded(|out| put_manifest(out, *place, manifest))),
+        ));
         parts.push(part(|out| metadata.put_tail(out)));
         let bytes = encoded(|out| metadata.put_head(out)).freeze();
         let head =

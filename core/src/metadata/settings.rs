@@ -10,6 +10,7 @@ use crate::config::broker::{BrokerConfig, GivenError};
 use crate::config::client_metrics::{self, SubscriptionError};
 use crate::config::connections::ConnectionLimits;
 use crate::config::group::{self, GroupError};
+use crate::config::remote::{self, REMOTE_ENABLE};
 use crate::config::share::QUEUE_ENABLE;
 use crate::config::table::{self, Mode, Type, ValueError};
 use crate::config::topic::{self, SettingsError};
@@ -161,7 +162,16 @@ impl Admin<'_> {
         }
         self.check_level(old, new)?;
         match resource.kind {
-            ResourceKind::Topic => Ok(topic::check(self.lookup(), new)?),
+            ResourceKind::Topic => {
+                topic::check(self.lookup(), new)?;
+                if super::is_internal(&resource.name) && remote::is_tiered(new) {
+                    return Err(SettingsError::Tiering(
+                        "an internal topic cannot be tiered".into(),
+                    )
+                    .into());
+                }
+                Ok(remote::check_change(old, new).map_err(SettingsError::Tiering)?)
+            }
             ResourceKind::Group => {
                 let is_new =
                     |key: &&String| !key.starts_with("consumer.") && !old.contains_key(*key);
@@ -189,6 +199,10 @@ impl Admin<'_> {
 
     /// Refuses a new value that an earlier release in the cluster would not obey.
     pub(super) fn check_level(&self, old: &Settings, new: &Settings) -> Result<(), SettingsError> {
+        if remote::is_tiered(new) {
+            let required = self.metadata().require_level(FeatureLevel::TIERING, REMOTE_ENABLE);
+            required.map_err(SettingsError::Level)?;
+        }
         let is_set = |key: &&str| new.get(*key).is_some_and(|value| old.get(*key) != Some(value));
         let key = table::RESIZING_KEYS.into_iter().find(is_set).filter(|_| self.nodes.len() > 1);
         let required = key.map(|key| self.metadata().require_level(FeatureLevel::JOIN, key));

@@ -42,8 +42,20 @@ impl Node {
                 Effect::Reconfigure { log, config } => self.replicas.reconfigure(log, config),
             }
         }
+        let mut has_new_manifest = false;
+        for (place, has_garbage) in changes.manifests {
+            if has_garbage && self.local.config.remote.is_writable() {
+                self.maintenance.tiering.note_garbage(place);
+            }
+            if let Some(log) = self.replicas.metadata.partition_at(place).map(|known| known.log) {
+                has_new_manifest |= self.replicas.on_manifest(&mut self.waits, log);
+                self.drive(ctx, log);
+            }
+        }
         let has_changed = changes.assigns || changes.deletes;
-        self.replicas.metadata_applied(end.max(self.replicas.metadata.end()), has_changed);
+        // After a crash, a replica must not take its local start for the log start offset.
+        let is_stored = has_changed || has_new_manifest;
+        self.replicas.metadata_applied(end.max(self.replicas.metadata.end()), is_stored);
         if has_changed {
             let (coordinators, controller, replicas, mut host) = self.lend_coordinators();
             coordinators.follow_leaderships(controller, replicas, &mut host, ctx);
@@ -106,7 +118,8 @@ impl Node {
     }
 
     /// A log has a new replica set.
-    fn apply_assignment(&mut self, ctx: &mut TurnContext<'_>, assignment: Assignment) {
+    fn apply_assignment(&mut self, ctx: &mut TurnContext<'_>, mut assignment: Assignment) {
+        self.replicas.restart_after_store(&mut self.peers, &mut self.waits, &mut assignment);
         let log = assignment.about.log;
         let Some(role) = self.replicas.begin_assignment(&self.local, ctx.now, &assignment) else {
             return;

@@ -5,6 +5,7 @@ use crate::admission::is_supported;
 use crate::base::{ConnId, Incarnation, RequestId};
 use crate::context::TurnContext;
 use crate::controller::forwarding::ForwardedRequest;
+use crate::metadata::MetadataRecord;
 use crate::peers::frame::{Frame, Handshake, LeaderReport, Membership};
 use crate::replicas::events::Inbound;
 use crate::replicas::snapshots::Chunk;
@@ -42,7 +43,11 @@ impl Node {
             | Frame::Members(_)
             | Frame::Alive { .. }
             | Frame::Forgotten { .. } => {}
-            Frame::Log { log, lives, message, batches } => {
+            // The sender repeats it, and this node soon learns of the manifest.
+            Frame::TieredLog { log, .. }
+                if !self.replicas.partitions.get(&log).is_some_and(|p| p.has_manifest()) => {}
+            Frame::Log { log, lives, message, batches }
+            | Frame::TieredLog { log, lives, message, batches } => {
                 let (sender, receiver) = (Incarnation(lives.from), Incarnation(lives.to));
                 self.receive(ctx, Inbound { from, sender, receiver, log, message, batches });
             }
@@ -110,10 +115,21 @@ impl Node {
                     point,
                 );
             }
-            Frame::Draft { record } => {
-                let (controller, replicas, local, peers, mut drafting) = self.lend_controller();
-                controller.propose_compaction(replicas, local, peers, &mut drafting, ctx, &record)
-            }
+            Frame::Draft { record } => match MetadataRecord::decode(&record) {
+                Ok(MetadataRecord::PartitionCompacted { .. }) => {
+                    let (controller, replicas, local, peers, mut drafting) = self.lend_controller();
+                    controller.propose_compaction(
+                        replicas,
+                        local,
+                        peers,
+                        &mut drafting,
+                        ctx,
+                        &record,
+                    )
+                }
+                Ok(record) => self.propose_tiering(ctx, record, false),
+                Err(_) => {}
+            },
             Frame::WantState { log, end, at } => self.replicas.on_snapshot_request(
                 &self.local,
                 &mut self.peers,

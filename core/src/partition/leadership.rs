@@ -13,6 +13,8 @@ use std::ops::Range;
 /// One leadership of one log.
 #[derive(Clone, Debug)]
 pub struct Leadership {
+    /// The log start offset that a tiered partition proposes for its manifest.
+    pub(crate) wanted_start: Offset,
     epoch: Epoch,
     /// Transactions that their coordinators have verified for this leader.
     pub joined: Joined,
@@ -76,6 +78,7 @@ impl Partition {
         let joined = mutant!(R03, None, self.leadership.take().map(|led| led.joined));
         self.leadership = leads.map(|epoch| {
             Box::new(Leadership {
+                wanted_start: Offset(0),
                 epoch,
                 joined: joined.unwrap_or_default(),
                 isr: Isr::default(),

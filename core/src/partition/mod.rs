@@ -15,6 +15,7 @@ pub mod leadership;
 pub mod produce;
 pub mod producers;
 pub mod queue;
+mod remote;
 pub mod replica;
 pub mod retention;
 pub mod saved;
@@ -77,6 +78,8 @@ pub struct Partition {
     start: Offset,
     /// Where it would start after any crash; never above `start`.
     start_durable: Offset,
+    /// What is in the object store, if it is or was tiered.
+    remote: Option<Box<remote::RemoteRange>>,
 }
 
 /// Which partition it is.
@@ -141,6 +144,7 @@ impl Partition {
             last_append,
             start,
             start_durable: start,
+            remote: None,
         }
     }
 
@@ -171,7 +175,7 @@ impl Partition {
         mutant!(T03, self.transactions.stable(self.start, end), end)
     }
 
-    /// Offset of the first record.
+    /// Offset of the first local record; see also [`Partition::log_start`].
     pub fn start(&self) -> Offset {
         self.start
     }
@@ -179,7 +183,7 @@ impl Partition {
     /// Where clients are told that it starts. Only the leader learns of what a majority has given up
     /// that it is for good.
     pub fn start_shown(&self) -> Offset {
-        if self.leads().is_some() { self.start } else { self.start_durable }
+        if self.leads().is_some() { self.log_start() } else { self.durable_log_start() }
     }
 
     /// When it was last appended to.
@@ -199,7 +203,7 @@ impl Partition {
 
     /// What an answer needs that shows where the log starts, or that something lies below.
     pub fn started(&self) -> Need {
-        Need::Started { log: self.log, epoch: self.epoch(), start: self.start }
+        Need::Started { log: self.log, epoch: self.epoch(), start: self.log_start() }
     }
 
     /// Whether a need of this log is true.
@@ -210,7 +214,7 @@ impl Partition {
                 end <= mutant!(B05, known, Offset(known.0 + 1))
             }
             Need::Copied { end, .. } => end <= self.copied(),
-            Need::Started { start, .. } => start <= self.start_durable,
+            Need::Started { start, .. } => start <= self.durable_log_start(),
             Need::Received { end, min_isr, .. } => end <= self.received(min_isr),
             Need::Led { round, .. } => {
                 self.leadership().is_some_and(|led| round <= led.rounds.done)
@@ -242,16 +246,16 @@ impl Partition {
     /// epoch whose records are all gone it is said that it ended where the log starts now: without
     /// an answer, a client would take the log for cut.
     pub fn end_of(&self, epoch: u32, end: Offset) -> Option<(u32, Offset)> {
-        let found = self.replicated.replica.log().history().end_for_client(epoch, end.0);
-        found.map(|(found, at)| match at <= self.start.0 && self.start.0 > 0 {
-            true => (epoch, self.start),
+        let (found, start) = (self.epochs().end_for_client(epoch, end.0), self.log_start());
+        found.map(|(found, at)| match at <= start.0 && start.0 > 0 {
+            true => (epoch, start),
             false => (found, Offset(at)),
         })
     }
 
     /// The epoch that wrote `offset`.
     pub fn epoch_of(&self, offset: Offset) -> Option<u32> {
-        self.replicated.replica.log().history().epoch_of(offset.0)
+        self.epochs().epoch_of(offset.0)
     }
 
     /// The start that was said last, or one before it, is durable wherever it must be.

@@ -112,6 +112,9 @@ pub enum Frame {
     Members(Configuration),
     /// From one replica of a log to another; with the batches that it speaks of.
     Log { log: LogId, lives: Lives, message: Message, batches: Bytes },
+    /// The same from a replica that may have moved records to the object store. A receiver without
+    /// the manifest would take them for deleted, so it drops the frame.
+    TieredLog { log: LogId, lives: Lives, message: Message, batches: Bytes },
     /// The sender leads this log in this epoch.
     Leads { log: LogId, epoch: u32 },
     /// The receiver leads a log and has let go of records that the sender lacks. It wants to know
@@ -237,8 +240,9 @@ impl Frame {
                 out.put_u8(1);
                 replica_set::put_configuration(out, members);
             }
-            Frame::Log { log, lives, message, .. } => {
-                out.put_u8(2);
+            Frame::Log { log, lives, message, .. }
+            | Frame::TieredLog { log, lives, message, .. } => {
+                out.put_u8(if matches!(self, Frame::Log { .. }) { 2 } else { 19 });
                 out.put_u64(log.0);
                 out.put_u64(lives.from);
                 out.put_u64(lives.to);
@@ -366,12 +370,16 @@ fn read(bytes: &mut Bytes) -> Option<Frame> {
         kind @ 20..=23 => Frame::Handshake(handshake(kind, bytes)?),
         membership::KIND => Frame::Membership(membership::read(bytes)?),
         1 => Frame::Members(members(bytes)?),
-        2 => {
+        kind @ (2 | 19) => {
             let log = LogId(bytes.try_get_u64().ok()?);
             let lives = Lives { from: bytes.try_get_u64().ok()?, to: bytes.try_get_u64().ok()? };
             let epoch = bytes.try_get_u32().ok()?;
             let message = Message { epoch, body: body(bytes)? };
-            return Some(Frame::Log { log, lives, message, batches: std::mem::take(bytes) });
+            let batches = std::mem::take(bytes);
+            return Some(match kind {
+                2 => Frame::Log { log, lives, message, batches },
+                _ => Frame::TieredLog { log, lives, message, batches },
+            });
         }
         3 => {
             let log = LogId(bytes.try_get_u64().ok()?);

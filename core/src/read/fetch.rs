@@ -1,7 +1,8 @@
 //! Evaluates the partitions of a fetch, and decides whether there is enough to respond.
 
 use super::{Reads, gaps};
-use crate::context::{Local, Suspicion, Ticket, TurnContext};
+use crate::config::lookup::Lookup;
+use crate::context::{Local, Stage, Suspicion, Ticket, TurnContext};
 use crate::fetch::{
     Fetch, FetchOptions, Outcome, PartRead, ReadError, Target, TopicKey, check_epoch,
 };
@@ -10,10 +11,12 @@ use crate::partition::aborted::Missing;
 use crate::peers::Peers;
 use crate::replicas::Replicas;
 use crate::replicas::reader::Located;
+use crate::replicas::remote::Unavailable;
 use crate::waits::{Served, Wait, Waits};
 use sordini_log::disk::{DiskResult, OpKind};
-use sordini_log::{LogId, Offset, Read};
+use sordini_log::{LogId, Mono, Offset, Read};
 use sordini_mutant::mutant;
+use sordini_wire::batch::Batch;
 
 /// How far a verification goes beyond the size that the failed fetch allowed.
 const SUSPECT_BYTES: u64 = 16 << 20;
@@ -57,8 +60,24 @@ impl Reads {
         mut fetch: Fetch,
     ) -> Served {
         fetch.targets.extend(self.fetch_sessions.take_woken(fetch.session, fetch.call.id));
-        let look =
-            self.read_partitions(replicas, local, &fetch.targets, &fetch.reads, fetch.options);
+        let look = self.read_partitions(
+            replicas,
+            (local, ctx.now.mono),
+            &fetch.targets,
+            &fetch.reads,
+            fetch.options,
+        );
+        if fetch.reads.is_empty()
+            && look.bytes == 0
+            && local.stage == Stage::Serving
+            && look.reads.iter().any(|read| read.remote.is_some())
+        {
+            // A client that does not wait for new records still expects the old ones.
+            let lookup = Lookup { metadata: &replicas.metadata, config: &local.config };
+            let deadline = ctx.now.mono.after_ms(lookup.number("remote.fetch.max.wait.ms") as u64);
+            fetch.options.deadline = fetch.options.deadline.max(deadline);
+            fetch.options.bytes_min = fetch.options.bytes_min.max(1);
+        }
         fetch.reads = look.reads;
         fetch.outstanding = look.cold.len();
         look.unread.into_iter().for_each(|log| replicas.load_aborted_index(ctx, log));
@@ -142,7 +161,7 @@ impl Reads {
     fn read_partitions(
         &self,
         replicas: &mut Replicas,
-        local: &Local,
+        (local, now): (&Local, Mono),
         targets: &[Target],
         earlier: &[PartRead],
         options: FetchOptions,
@@ -181,8 +200,9 @@ impl Reads {
             let first = left == options.bytes_max;
             let allowed = left.min(target.bytes_max.max(0) as u64);
             let limit = if first { None } else { Some(allowed) };
-            let (read, op, behind) = self.read_partition(
+            let (read, op, behind) = Self::read_partition(
                 replicas,
+                (local, now),
                 log,
                 target,
                 earlier.get(slot),
@@ -217,8 +237,8 @@ impl Reads {
     /// Reads one partition, at most `limit` bytes. Without a limit nothing was read before, and the
     /// first batch is returned however large it is. `lent_max` bounds the bytes from the cache.
     fn read_partition(
-        &self,
         replicas: &mut Replicas,
+        (local, now): (&Local, Mono),
         log: LogId,
         target: &Target,
         earlier: Option<&PartRead>,
@@ -239,6 +259,7 @@ impl Reads {
             },
             gap_end: earlier.map_or(Offset(0), |read| read.gap_end),
             outcome: Outcome::Empty,
+            remote: None,
         };
         let mut until = match options.read_committed {
             true => read.last_stable_offset,
@@ -265,6 +286,7 @@ impl Reads {
         if from >= until || limit == Some(0) {
             return (read, None, Behind::Nothing);
         }
+        let local_start = partition.start();
         if options.read_committed {
             match partition.transactions.aborted.missing(from, until) {
                 None => {}
@@ -280,13 +302,32 @@ impl Reads {
         let allowed = limit.unwrap_or(wanted.min(options.bytes_max));
         let [bytes_max, lent] = [allowed, lent_max].map(|n| u32::try_from(n).unwrap_or(u32::MAX));
         let (mut op, mut behind) = (None, Behind::Nothing);
-        let read_from = |from| replicas.store.read_lent(log, from, until, bytes_max, lent);
+        let mut is_pending = false;
+        let read_from = |from| {
+            read.remote = (from < local_start).then(Vec::new);
+            let Some(aborted) = &mut read.remote else {
+                return replicas.store.read_lent(log, from, until, bytes_max, lent);
+            };
+            match replicas.remote_reads(local, now, log).read(from, allowed.min(lent_max)) {
+                Ok(found) => {
+                    *aborted = found.aborted;
+                    let batches = found.batches.into_iter().map(Batch::into_bytes).collect();
+                    Read::Hot { batches, next: found.next }
+                }
+                Err(why) => {
+                    is_pending = why == Unavailable::Pending;
+                    Read::Faulty
+                }
+            }
+        };
         read.outcome = match gaps::skip(from, &mut read.gap_end, read_from) {
+            Read::Faulty if is_pending => Outcome::Empty,
             Read::Empty => Outcome::Empty,
             Read::Faulty => mutant!(B23, Outcome::Error(ReadError::Storage), {
                 let behind = Target { offset: from.0 as i64 + 1, ..target.clone() };
-                return self.read_partition(
+                return Self::read_partition(
                     replicas,
+                    (local, now),
                     log,
                     &behind,
                     earlier,
@@ -325,7 +366,9 @@ impl Reads {
 /// compaction or the removal of the replica may have discarded that.
 fn is_outdated(replicas: &Replicas, target: &Target, read: &PartRead) -> bool {
     let has_records = matches!(read.outcome, Outcome::Hot(_) | Outcome::Cold { .. });
-    let Some(of @ (log, _)) = read.log.filter(|_| has_records) else { return false };
+    let Some(of @ (log, _)) = read.log.filter(|_| has_records && read.remote.is_none()) else {
+        return false;
+    };
     let needed = read.aborted_start.max(Offset(target.offset.max(0) as u64));
     !replicas.store.is_current(of)
         || !replicas.partitions.contains_key(&log)
@@ -346,7 +389,7 @@ fn admit(partition: &Partition, target: &Target) -> Result<Offset, Outcome> {
         }
     }
     let Ok(from) = u64::try_from(target.offset) else { return Err(out_of_range) };
-    if Offset(from) < partition.start() || Offset(from) > partition.end() {
+    if Offset(from) < partition.log_start() || Offset(from) > partition.end() {
         return Err(out_of_range);
     }
     Ok(Offset(from))
@@ -357,7 +400,7 @@ fn admit(partition: &Partition, target: &Target) -> Result<Offset, Outcome> {
 fn admit_to_follower(partition: &Partition, target: &Target) -> Result<Offset, Outcome> {
     check_epoch(partition, target.leader_epoch.max(-1)).map_err(Outcome::Error)?;
     let from = u64::try_from(target.offset).ok().map(Offset);
-    let from = from.filter(|from| *from >= partition.start());
+    let from = from.filter(|from| *from >= partition.log_start());
     from.ok_or(Outcome::Error(ReadError::OutOfRange))
 }
 
@@ -372,6 +415,7 @@ impl PartRead {
             aborted_start: Offset(0),
             gap_end: Offset(0),
             outcome: Outcome::Error(why),
+            remote: None,
         }
     }
 }

@@ -139,14 +139,18 @@ fn aborted_in(replicas: &Replicas, target: &Target, read: &PartRead) -> Vec<Abor
         _ => None,
     };
     let partition = read.log.and_then(|(log, _)| replicas.partitions.get(&log));
-    let Some((until, partition)) = until.zip(partition) else { return Vec::new() };
-    let told = partition.transactions.aborted.between(Offset(target.offset.max(0) as u64), until);
-    told.map(|aborted| AbortedTransaction {
-        producer_id: aborted.producer_id,
-        first_offset: aborted.first.wire(),
-        ..AbortedTransaction::default()
-    })
-    .collect()
+    let local = until.zip(partition).filter(|_| read.remote.is_none());
+    let from = Offset(target.offset.max(0) as u64);
+    let local =
+        local.into_iter().flat_map(|(until, p)| p.transactions.aborted.between(from, until));
+    local
+        .chain(until.and(read.remote.as_ref()).into_iter().flatten())
+        .map(|aborted| AbortedTransaction {
+            producer_id: aborted.producer_id,
+            first_offset: aborted.first.wire(),
+            ..AbortedTransaction::default()
+        })
+        .collect()
 }
 
 /// Whether the client should hear who leads (KIP-951).

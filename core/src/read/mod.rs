@@ -21,6 +21,8 @@ use sordini_log::Mono;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Reads {
     fetch_sessions: FetchSessions,
+    /// The slots of offset lookups that wait for the object store.
+    remote_searches: Vec<(RequestId, usize)>,
 }
 
 impl Reads {
@@ -53,7 +55,7 @@ impl Reads {
                 }
             }
             Wait::Lookup(mut lookup) => {
-                match self.on_lookup_read(replicas, ctx, &mut lookup, slot, result) {
+                match self.on_lookup_read(replicas, local, ctx, &mut lookup, slot, result) {
                     true => (lookup.answers.call, self.lookup_response(replicas, waits, *lookup)),
                     false => (lookup.answers.call, Served::Waits(Wait::Lookup(lookup))),
                 }
@@ -103,6 +105,9 @@ impl Reads {
         ctx: &mut TurnContext<'_>,
     ) {
         self.wake_sessions(waits);
+        if replicas.remote_cache.take_progress() {
+            self.retry_searches(replicas, local, waits, ctx);
+        }
         for id in self.fetch_sessions.take_abandoned() {
             if let Some(Wait::Fetch(fetch)) = waits.get_mut(id) {
                 fetch.options.deadline = ctx.now.mono;
@@ -139,6 +144,7 @@ impl Reads {
         waits: &mut Waits,
         ctx: &mut TurnContext<'_>,
     ) {
+        self.retry_searches(replicas, local, waits, ctx);
         for id in waits.idle_fetches() {
             if let Some(Wait::Fetch(fetch)) = waits.get_mut(id) {
                 fetch.options.deadline = ctx.now.mono;

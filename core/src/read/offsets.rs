@@ -1,10 +1,11 @@
 //! Offset lookups by timestamp. Each searches segment by segment, on disk where necessary.
 
 use super::Reads;
-use crate::context::{Suspicion, Ticket, TurnContext};
+use crate::context::{Local, Stage, Suspicion, Ticket, TurnContext};
 use crate::fetch::ReadError;
 use crate::offsets::{Lookup, Search, Timed};
 use crate::replicas::Replicas;
+use crate::replicas::remote::Unavailable;
 use crate::response::read_error_code;
 use crate::waits::{Served, Wait, Waits};
 use sordini_log::Lookup as TimeLookup;
@@ -16,15 +17,16 @@ use sordini_wire::message::list_offsets::{
 impl Reads {
     /// Starts the searches of a request, one per slot.
     pub(crate) fn look_up(
-        &self,
+        &mut self,
         replicas: &mut Replicas,
+        local: &Local,
         waits: &Waits,
         ctx: &mut TurnContext<'_>,
         mut lookup: Lookup,
     ) -> Served {
         let searches = lookup.searches.clone();
         for (slot, search) in searches.into_iter().enumerate() {
-            continue_search(replicas, ctx, &mut lookup, slot, search);
+            self.search(replicas, local, ctx, &mut lookup, slot, search);
         }
         match lookup.answers.is_complete() {
             true => self.lookup_response(replicas, waits, lookup),
@@ -34,8 +36,9 @@ impl Reads {
 
     /// The disk has searched a segment. True once every slot has its result.
     pub(super) fn on_lookup_read(
-        &self,
+        &mut self,
         replicas: &mut Replicas,
+        local: &Local,
         ctx: &mut TurnContext<'_>,
         lookup: &mut Lookup,
         slot: usize,
@@ -52,7 +55,7 @@ impl Reads {
                 if search.query.found(found) {
                     lookup.answers.fill(slot, Ok(response), None);
                 } else {
-                    continue_search(replicas, ctx, lookup, slot, search);
+                    self.search(replicas, local, ctx, lookup, slot, search);
                 }
             }
             Ok(other) => panic!("a query returned {other:?}"),
@@ -67,6 +70,62 @@ impl Reads {
             }
         }
         lookup.answers.is_complete()
+    }
+
+    /// Continues the searches that wait for the object store.
+    pub(super) fn retry_searches(
+        &mut self,
+        replicas: &mut Replicas,
+        local: &Local,
+        waits: &mut Waits,
+        ctx: &mut TurnContext<'_>,
+    ) {
+        for (id, slot) in std::mem::take(&mut self.remote_searches) {
+            let Some(Wait::Lookup(lookup)) = waits.get_mut(id) else { continue };
+            let search = lookup.searches[slot].clone();
+            self.search(replicas, local, ctx, lookup, slot, search);
+            if lookup.answers.is_complete()
+                && let Some(Wait::Lookup(lookup)) = waits.take(id)
+            {
+                let call = lookup.answers.call;
+                let served = self.lookup_response(replicas, waits, *lookup);
+                replicas.partitions.complete_request(waits, call, served);
+            }
+        }
+    }
+
+    /// Continues a search in the object store, and then in the local log.
+    fn search(
+        &mut self,
+        replicas: &mut Replicas,
+        local: &Local,
+        ctx: &mut TurnContext<'_>,
+        lookup: &mut Lookup,
+        slot: usize,
+        mut search: Search,
+    ) {
+        let Search { log, generation, .. } = search;
+        let partition = replicas.partitions.get(&log);
+        if !partition.is_some_and(|p| p.knows_log_start())
+            || !replicas.store.is_current((log, generation))
+        {
+            return lookup.answers.fill(slot, Err(ReadError::NotLeader), None);
+        }
+        let mut remote = replicas.remote_reads(local, ctx.now.mono, log);
+        let answer = match remote.find(&mut search.query, &mut search.from) {
+            Ok(None) => return continue_search(replicas, ctx, lookup, slot, search),
+            // The local start may have passed the end of the search meanwhile.
+            Ok(Some(found)) => Ok(timed(&found).filter(|found| found.offset < search.until)),
+            Err(Unavailable::Failed) => Err(ReadError::Storage),
+            Err(Unavailable::Pending) if local.stage == Stage::Draining => {
+                Err(ReadError::NotLeader)
+            }
+            Err(Unavailable::Pending) => {
+                lookup.searches[slot] = search;
+                return self.remote_searches.push((lookup.answers.call.id, slot));
+            }
+        };
+        lookup.answers.fill(slot, answer, None);
     }
 
     /// Builds the response to a complete lookup.
@@ -125,7 +184,7 @@ fn continue_search(
 ) {
     let (log, Search { query, from, until, .. }) = (search.log, &search);
     if from >= until {
-        lookup.answers.fill(slot, Ok(None), None);
+        lookup.answers.fill(slot, Ok(timed(query.best())), None);
         return;
     }
     match replicas.storage().find_time(log, query.clone(), *from, *until) {

@@ -55,15 +55,16 @@ impl Replicas {
         if to > high_watermark {
             return PartDone::OutOfRange;
         }
-        if to <= partition.start() {
+        if to <= partition.log_start() {
             // An earlier request may have moved the log start, which is not durable yet.
             return PartDone::Trimmed {
-                low_watermark: partition.start(),
+                low_watermark: partition.log_start(),
                 need: partition.started(),
             };
         }
-        partition.trim(to, &mut self.store.storage);
-        PartDone::Trimmed { low_watermark: to, need: partition.started() }
+        let need = Need::Started { log, epoch: partition.epoch(), start: to };
+        self.raise_log_start(log, to);
+        PartDone::Trimmed { low_watermark: to, need }
     }
 
     /// Whether a batch would have to wait for a worker.
@@ -84,7 +85,7 @@ impl Replicas {
     ) -> PartDone {
         self.note_append(log);
         let partition = self.partitions.get_mut(&log).expect("the caller has seen it");
-        let log_start = partition.start();
+        let log_start = partition.log_start();
         let done = partition.append(ctx.now, batch, &local.limits, &mut self.store.storage);
         partition.invariants();
         match done {
@@ -169,7 +170,7 @@ impl Replicas {
     ) -> PartDone {
         self.note_append(log);
         let partition = self.partitions.get_mut(&log).expect("the caller has seen it");
-        let log_start = partition.start();
+        let log_start = partition.log_start();
         let done = partition.append_checked(ctx.now, batch, &local.limits, &mut self.store.storage);
         partition.invariants();
         match done {
@@ -186,7 +187,7 @@ impl Replicas {
         } else {
             None
         };
-        PartDone::Refused { why, log_start: self.partition(log).start(), need }
+        PartDone::Refused { why, log_start: self.partition(log).log_start(), need }
     }
 
     /// A log has new records, which go to its followers at the end of the turn.

@@ -58,6 +58,7 @@ impl Replicas {
         if let Some(partition) = self.partitions.get_mut(&log) {
             partition.configure(config);
         }
+        self.note_tiered(log);
     }
 
     /// Whether no reassignment is in progress, and all replicas here are durable and intact.
@@ -162,8 +163,11 @@ impl Replicas {
         let is_restarted = members.voters == [me] && added_in(me) == members.version;
         let partition = match begins || is_restarted {
             true => {
-                if local.limits.first_offset > 0 {
-                    let start = Offset(local.limits.first_offset);
+                // What is in the object store survives the loss of all replicas.
+                let manifest =
+                    self.metadata.manifest((about.topic, index)).filter(|_| members.version > 1);
+                let start = manifest.map_or(Offset(local.limits.first_offset), |m| m.end);
+                if start > Offset(0) {
                     storage.restart(log, start, Epoch(0), &Saved::empty_snapshot());
                 }
                 let first = (members.voters[0], epoch);
@@ -175,6 +179,7 @@ impl Replicas {
             }
         };
         self.partitions.insert(log, partition);
+        self.follow_manifest(log);
         Some(Fact::PartitionCreated { topic, partition: index, log })
     }
 
@@ -191,7 +196,7 @@ impl Replicas {
 
     /// Removes a replica with all its data. The empty log stays until its topic is deleted: it may
     /// be assigned here again, and the storage never reuses an id.
-    fn remove_replica(&mut self, peers: &mut Peers, waits: &mut Waits, log: LogId) {
+    pub(super) fn remove_replica(&mut self, peers: &mut Peers, waits: &mut Waits, log: LogId) {
         self.remove_partition(waits, log, &PartDone::NotLeader);
         self.transfers.forget_leaving(log);
         self.end_leadership(waits, log);

@@ -43,6 +43,7 @@ impl Scope {
             | Ticket::Aborted(_)
             | Ticket::Repair(_)
             | Ticket::Share(_)
+            | Ticket::Upload(_)
             | Ticket::Scrub(_) => Scope::Process,
         }
     }
@@ -110,9 +111,11 @@ impl DiskTasks {
         }
     }
 
-    /// How many operations are in flight, but for verifications.
+    /// How many operations are in flight, but for verifications and uploads.
     pub fn count(&self) -> usize {
-        let verifies = |ticket: &Ticket| matches!(ticket, Ticket::Scrub(_) | Ticket::Damage(_));
+        let verifies = |ticket: &Ticket| {
+            matches!(ticket, Ticket::Scrub(_) | Ticket::Damage(_) | Ticket::Upload(_))
+        };
         self.tasks.values().filter(|(ticket, _)| !verifies(ticket)).count()
     }
 }

@@ -3,6 +3,7 @@
 
 use crate::base::Incarnation;
 use crate::context::Suspicion;
+use crate::metadata::PartitionId;
 use crate::metadata::{Effect, Metadata};
 use crate::partition::About;
 use crate::peers::history::History;
@@ -105,6 +106,8 @@ pub(crate) struct MetadataChanges {
     pub assigns: bool,
     /// Whether any log is deleted.
     pub deletes: bool,
+    /// The partitions whose manifests have changed, and whether objects may have become garbage.
+    pub manifests: Vec<(PartitionId, bool)>,
     /// The names of the deleted topics; `None` after a snapshot.
     pub deleted_topics: Option<Vec<Str>>,
 }

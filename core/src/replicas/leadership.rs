@@ -129,6 +129,7 @@ impl Replicas {
                 self.leading.insert(log, epoch);
                 self.transfers.note_displaced(log);
                 self.partitions.note_transactional(log);
+                self.note_tiered(log);
                 self.update_isr(local, peers, ctx.now.mono, log);
             }
         }

@@ -155,10 +155,11 @@ impl MetadataLog {
         store: &Store,
         end: Offset,
     ) -> Result<MetadataChanges, RecordError> {
-        let mut effects = Vec::new();
+        let (mut effects, mut manifests) = (Vec::new(), Vec::new());
         let mut deleted_topics = self.committed.newer().is_none().then(Vec::new);
         self.committed.catch_up(|metadata, newer| {
             self.sections = Default::default();
+            manifests.extend(newer.manifests().map(|(place, _)| (place, false)));
             let skipped = metadata.skipped_logs(&newer, store.storage.log_ids());
             effects.extend(skipped.into_iter().map(|log| Effect::DeleteLog { log }));
             metadata.become_newer(newer, config, &mut effects);
@@ -172,6 +173,7 @@ impl MetadataLog {
             }
             if applied.is_ok() {
                 self.sections.invalidate(metadata, record);
+                metadata.note_manifests(record, &mut manifests);
                 applied = metadata.carry_out(at, record, config, &mut effects);
             }
         });
@@ -190,7 +192,13 @@ impl MetadataLog {
             }
             _ => true,
         });
-        Ok(MetadataChanges { effects, assigns, deletes: !deleted.is_empty(), deleted_topics })
+        Ok(MetadataChanges {
+            effects,
+            assigns,
+            deletes: !deleted.is_empty(),
+            deleted_topics,
+            manifests,
+        })
     }
 }
 

@@ -15,6 +15,7 @@ mod corruption;
 mod disk_tasks;
 mod elections;
 pub(crate) mod events;
+mod extents;
 mod follower_reads;
 mod health;
 mod leaders;
@@ -27,6 +28,7 @@ mod quiescence;
 mod read_index;
 pub(crate) mod reader;
 mod recovery;
+pub(crate) mod remote;
 mod replication;
 mod responses;
 pub(crate) mod snapshots;
@@ -59,8 +61,9 @@ use partitions::Partitions;
 use producer_count::ProducerCount;
 use quiescence::NodeWatch;
 use reader::ColdReads;
+use remote::{RemoteCache, StoreTasks};
 use snapshots::Snapshots;
-use sordini_btree::BTreeMap;
+use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::{Epoch, LogId, Mono, Storage, StorageConfig};
 use store::Store;
 use throttle::Throttle;
@@ -96,6 +99,10 @@ pub(crate) struct Replicas {
     pub throttle: Throttle,
     follower_reads: FollowerReads,
     pub snapshots: Snapshots,
+    pub store_tasks: StoreTasks,
+    pub remote_cache: RemoteCache,
+    /// Tiered logs whose leader may have something to propose or to upload.
+    pub tiered_changes: BTreeSet<LogId>,
 }
 
 impl Replicas {
@@ -123,6 +130,9 @@ impl Replicas {
             throttle: Throttle::default(),
             follower_reads: FollowerReads::default(),
             snapshots: Snapshots::default(),
+            store_tasks: StoreTasks::default(),
+            remote_cache: RemoteCache::default(),
+            tiered_changes: BTreeSet::new(),
         }
     }
 

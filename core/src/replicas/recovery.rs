@@ -220,6 +220,7 @@ impl Replicas {
             self.partitions.note_incomplete(log);
         }
         self.partitions.insert(log, partition);
+        self.follow_manifest(log);
     }
 }
 

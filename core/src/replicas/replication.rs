@@ -319,9 +319,13 @@ impl Replicas {
                 lent.iter().map(Bytes::len).sum(),
             );
         }
-        let from = self.partition(log).replicated.replica.me().life;
-        let lives = Lives { from, to: to.life };
-        peers.say(to.node, &Frame::Log { log, lives, message, batches: Bytes::new() }, lent);
+        let partition = self.partition(log);
+        let lives = Lives { from: partition.replicated.replica.me().life, to: to.life };
+        let frame = match partition.has_manifest() && partition.start() > Offset(0) {
+            true => Frame::TieredLog { log, lives, message, batches: Bytes::new() },
+            false => Frame::Log { log, lives, message, batches: Bytes::new() },
+        };
+        peers.say(to.node, &frame, lent);
     }
 
     fn follower_reads(&mut self) -> (&mut FollowerReads, ColdReads<'_>) {

@@ -76,7 +76,7 @@ impl Replicas {
     pub(super) fn on_log_start(&mut self, waits: &mut Waits, log: LogId, start: Offset) {
         let Some(partition) = self.partitions.get_mut(&log) else { return };
         partition.start_synced(start);
-        waits.started(log, start);
+        waits.started(log, partition.durable_log_start());
     }
 
     /// A repair cannot go on before the next checkpoint is durable.

@@ -102,7 +102,7 @@ impl ValidationQueue {
                 marks.mark_if(Mark::WorkOutdated, !is_valid);
             }
             Err(why) => {
-                let (requester, log_start) = (partition.queue.give_up(), partition.start());
+                let (requester, log_start) = (partition.queue.give_up(), partition.log_start());
                 self.batches -= 1;
                 marks.mark(Mark::BatchRefused);
                 let refused = PartDone::Refused { why: why.into(), log_start, need: None };

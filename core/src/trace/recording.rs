@@ -247,6 +247,7 @@ pub fn hash(out: &Outbox) -> u32 {
     encode(&out.disk, &mut hash);
     encode(&out.net, &mut hash);
     encode(&out.jobs, &mut hash);
+    encode(&out.store, &mut hash);
     encode(&out.facts, &mut hash);
     hash.finalize()
 }

@@ -8,6 +8,9 @@ use crate::auth::scram::Credential;
 use crate::base::{ConnId, ListenerId};
 use crate::config::connections::{Capacity, ConnectionLimits};
 use crate::limits::Limits;
+use crate::seam::store::{
+    StoreCompletion, StoreError, StoreErrorKind, StoreOk, StoreOp, StoreRequest,
+};
 use crate::seam::{
     Body, CloseReason, Completion, DiskError, DiskErrorKind, DiskOp, Done, Event, Fact, FileName,
     FileSlice, Generation, Job, Lane, LogId, Mono, NetOp, NodeId, Now, Offset, Part, PeerAddresses,
@@ -146,6 +149,32 @@ variants!(Event {
     13 Keys { listener, keys },
     14 Checkpoint,
     15 DiskSize(bytes),
+    16 Store(completion),
+});
+
+fields!(StoreOp { id, timeout_ms, request });
+fields!(StoreCompletion { id, result });
+fields!(StoreError { kind, detail });
+
+variants!(StoreRequest {
+    0 Put { key, body },
+    1 Create { key, body },
+    2 Get { key, at, len },
+    3 List { prefix, after },
+    4 Delete { key },
+});
+
+variants!(StoreOk {
+    0 Done,
+    1 Bytes(bytes),
+    2 Keys { keys, has_more },
+});
+
+variants!(StoreErrorKind {
+    0 NotFound,
+    1 Exists,
+    2 Refused,
+    3 Unknown,
 });
 
 variants!(Job {
@@ -371,6 +400,10 @@ fields!(Limits {
     dedupe_bytes_max,
     compaction_piece_bytes,
     scan_items_max,
+    chunk_bytes_max,
+    chunk_block_bytes,
+    remote_cache_bytes,
+    store_timeout_ms,
 });
 
 fields!(StorageConfig {

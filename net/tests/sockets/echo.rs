@@ -233,6 +233,7 @@ impl Machine for Echo {
             | Event::Keys { .. }
             | Event::Checkpoint
             | Event::DiskSize(_)
+            | Event::Store(_)
             | Event::Compacted { .. } => {}
         }
     }

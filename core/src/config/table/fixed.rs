@@ -44,8 +44,6 @@ pub const FIXED: &[Row] = &[
         "__consumer_offsets has a replica on up to three nodes; for more, reassign its partitions and remove the key."),
     row("principal.builder.class", Class, Some("org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder"), Any, PerBroker, Default,
         "Java principal builders cannot be loaded; use ssl.principal.mapping.rules or sasl.oauthbearer.sub.claim.name and remove the key."),
-    row("remote.log.storage.system.enable", Boolean, Some("false"), Any, ReadOnly, Default,
-        "Tiered storage is not supported, so all records stay on the local disk; size it for the full retention and remove the key."),
     row("sasl.oauthbearer.jwt.validator.class", Class, Some("org.apache.kafka.common.security.oauthbearer.DefaultJwtValidator"), Any, ReadOnly, Also(&["org.apache.kafka.common.security.oauthbearer.BrokerJwtValidator"]),
         "Java validators cannot be loaded; the broker checks a token's signature, validity period, audience and issuer. Remove the key if that suffices."),
     row("sasl.server.callback.handler.class", Class, None, Any, ReadOnly, Also(HANDLERS),

@@ -35,7 +35,7 @@ pub const ONE_DIR: &str =
     "There is one data directory, so replicas never move between directories.";
 pub const SHARE: &str =
     "There is no share coordinator: the group coordinator stores the state of share groups.";
-pub const TIERED: &str = "Tiered storage is not supported.";
+pub const TIERED: &str = "Tiered storage is built in. It has no plugins, thread pools or quotas, and memory.budget.bytes sizes its buffers.";
 pub const KERBEROS: &str = "Kerberos (GSSAPI) is not supported.";
 pub const LOGIN: &str =
     "The broker never acts as a SASL client; nodes authenticate each other with mutual TLS.";
@@ -117,7 +117,6 @@ pub const INERT: &[Row] = &[
     row("producer.purgatory.purge.interval.requests", Int, Some("1000"), Any, ReadOnly, BUFFERS),
     row("queued.max.request.bytes", Long, Some("-1"), Any, ReadOnly, BUFFERS),
     row("queued.max.requests", Int, Some("500"), Min(1), ReadOnly, BUFFERS),
-    row("remote.fetch.max.wait.ms", Int, Some("500"), Min(1), ClusterWide, TIERED),
     row("remote.list.offsets.request.timeout.ms", Long, Some("30000"), Min(1), ClusterWide, TIERED),
     row("remote.log.index.file.cache.total.size.bytes", Long, Some("1073741824"), Min(1), ClusterWide, TIERED),
     row("remote.log.manager.copier.thread.pool.size", Int, Some("10"), Min(1), ClusterWide, TIERED),
@@ -129,7 +128,6 @@ pub const INERT: &[Row] = &[
     row("remote.log.manager.fetch.quota.window.num", Int, Some("11"), Min(1), ReadOnly, TIERED),
     row("remote.log.manager.fetch.quota.window.size.seconds", Int, Some("1"), Min(1), ReadOnly, TIERED),
     row("remote.log.manager.follower.thread.pool.size", Int, Some("2"), Min(1), ClusterWide, TIERED),
-    row("remote.log.manager.task.interval.ms", Long, Some("30000"), Min(1), ReadOnly, TIERED),
     row("remote.log.manager.thread.pool.size", Int, Some("2"), Min(1), ReadOnly, TIERED),
     row("remote.log.metadata.custom.metadata.max.bytes", Int, Some("128"), Min(0), ReadOnly, TIERED),
     row("remote.log.metadata.manager.class.name", String, Some("org.apache.kafka.server.log.remote.metadata.storage.TopicBasedRemoteLogMetadataManager"), Any, ReadOnly, TIERED),

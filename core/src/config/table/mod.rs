@@ -260,6 +260,7 @@ impl Row {
             || self.name == "internal.segment.bytes"
             || self.name.starts_with("journal.")
             || self.name.starts_with("rest.")
+            || matches!(self.name, "remote.log.storage.url" | "remote.log.storage.read.only")
     }
 
     /// Reads and checks a value as Kafka does: spaces around it do not count.
@@ -330,7 +331,7 @@ impl Row {
             (Check::Replicas, Value::List(list)) if !replicas(list) => {
                 "must be the literal '*' or a list of replicas in the form partition:broker".into()
             }
-            (Check::Off, Value::Boolean(true)) => "this broker has no tiered storage".into(),
+            (Check::Off, Value::Boolean(true)) => "only false is supported".into(),
             _ => return None,
         };
         Some((value.to_string(), why))

@@ -1,6 +1,6 @@
 //! The keys that can be set on a topic, sorted by name.
 
-use super::Check::{Any, Each, GzipLevel, Min, Off, OneOf, Range, Replicas};
+use super::Check::{Any, Each, GzipLevel, Min, OneOf, Range, Replicas};
 use super::Type::{Boolean, Double, Int, List, Long, String};
 use super::{Check, Fate, Mode, Row, Satisfied, Source, Type};
 
@@ -57,9 +57,9 @@ pub const TOPIC: &[Row] = &[
     row("leader.replication.throttled.replicas", List, "", Replicas, &[], "*",
         "Replicas that count against their node's leader.replication.throttled.rate while they lead and send to a replica that is not in sync: PARTITION:BROKER pairs, or *."),
     row("local.retention.bytes", Long, "-2", Min(-2), &[("log.local.retention.bytes", 1)], "",
-        "No effect: tiered storage is not supported, so retention.bytes applies.").irrelevant(),
+        "Bytes of a tiered partition that stay on the local disk. -1 is unlimited, and -2 takes retention.bytes."),
     row("local.retention.ms", Long, "-2", Min(-2), &[("log.local.retention.ms", 1)], "",
-        "No effect: tiered storage is not supported, so retention.ms applies.").irrelevant(),
+        "Time in ms for which records of a tiered topic stay on the local disk. -1 is unlimited, and -2 takes retention.ms."),
     row("max.compaction.lag.ms", Long, MAX, Min(1), &[("log.cleaner.max.compaction.lag.ms", 1)], "1",
         "Age in ms at which a record becomes due for compaction regardless of the dirty ratio, provided that later records follow it."),
     row("max.message.bytes", Int, "1048588", Min(0), &[("message.max.bytes", 1)], "100",
@@ -79,11 +79,11 @@ pub const TOPIC: &[Row] = &[
     row("preallocate", Boolean, "false", Any, &[("log.preallocate", 1)], "true",
         "No effect: segments are written in large chunks and need no preallocation.").irrelevant(),
     row("remote.log.copy.disable", Boolean, "false", Any, &[], "",
-        "No effect: tiered storage is not supported.").irrelevant(),
+        "Stops the uploads of a tiered topic. Its history stays readable until retention deletes it."),
     row("remote.log.delete.on.disable", Boolean, "false", Any, &[], "",
-        "No effect: tiered storage is not supported.").irrelevant(),
-    row("remote.storage.enable", Boolean, "false", Off, &[], "",
-        "Tiered storage is not supported, so only false is accepted.").fixed(Satisfied::Default),
+        "Confirms that turning remote.storage.enable off deletes the records in the object store."),
+    row("remote.storage.enable", Boolean, "false", Any, &[], "",
+        "Moves the history of the topic to the object store. Needs remote.log.storage.system.enable, and excludes compaction."),
     row("replication.factor", Int, "1", Range(1, 32_767), &[], "",
         "The controller adds replicas to partitions that have fewer, as nodes become available. It removes none. A reassignment to fewer replicas deletes the key."),
     row("rest.json.keys", String, "preserved", OneOf(&["preserved", "sorted"]), &[], "",

@@ -223,6 +223,7 @@ impl Node {
     ) -> Served {
         self.reads.look_up(
             &mut self.replicas,
+            &self.local,
             &self.waits,
             ctx,
             Lookup::new(call, shape, searches, due),

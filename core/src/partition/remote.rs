@@ -1,0 +1,87 @@
+//! Where a tiered partition starts.
+//!
+//! Raft replicates the *local* start ([`Partition::start`]), so a new replica copies only the
+//! local tail. The log start offset that clients see is the manifest's. A deletion raises that
+//! first, and the local start after it.
+
+use super::Partition;
+use crate::metadata::PartitionId;
+use crate::metadata::remote::{Manifest, extend_epochs};
+use sordini_log::{Epoch, Offset};
+use sordini_raft::EpochHistory;
+use std::borrow::Cow;
+
+/// The committed manifest without its chunks.
+#[derive(Clone, Debug)]
+pub(super) struct RemoteRange {
+    epoch: Epoch,
+    start: Offset,
+    end: Offset,
+    epochs: EpochHistory,
+}
+
+impl Partition {
+    /// Its topic's id and its index.
+    pub fn place(&self) -> PartitionId {
+        (self.topic, self.index)
+    }
+
+    /// The log start offset, across both tiers.
+    pub fn log_start(&self) -> Offset {
+        self.across_tiers(self.start)
+    }
+
+    /// Whether the log start offset moves through a manifest.
+    pub fn is_tiered(&self) -> bool {
+        self.remote.is_some() || self.config.tiering.is_enabled
+    }
+
+    /// Whether this node knows of a manifest.
+    pub fn has_manifest(&self) -> bool {
+        self.remote.is_some()
+    }
+
+    /// Whether this leader's claim on the manifest is committed. Only then does it know all changes
+    /// that earlier leaders have made.
+    pub fn has_claimed(&self) -> bool {
+        self.remote.as_ref().is_some_and(|remote| self.leads() == Some(remote.epoch))
+    }
+
+    /// Whether [`Partition::log_start`] is current. If not, it may be too low.
+    pub fn knows_log_start(&self) -> bool {
+        self.remote.is_none() || self.start == Offset(0) || self.has_claimed()
+    }
+
+    /// The log start offset that no failover undoes.
+    pub(crate) fn durable_log_start(&self) -> Offset {
+        self.across_tiers(self.start_durable)
+    }
+
+    pub(crate) fn follow_manifest(
+        &mut self,
+        Manifest { epoch, start, end, epochs, .. }: &Manifest,
+    ) {
+        let (epoch, epochs) = (Epoch(*epoch), epochs.clone());
+        self.remote = Some(Box::new(RemoteRange { epoch, start: *start, end: *end, epochs }));
+    }
+
+    /// The leader epochs from the log start offset on.
+    pub(super) fn epochs(&self) -> Cow<'_, EpochHistory> {
+        let local = self.replicated.replica.log().history();
+        let Some(remote) = self.remote.as_ref().filter(|_| self.log_start() < self.start) else {
+            return Cow::Borrowed(local);
+        };
+        let mut all = remote.epochs.clone();
+        extend_epochs(&mut all, local, remote.end.min(self.end()));
+        Cow::Owned(all)
+    }
+
+    fn across_tiers(&self, local: Offset) -> Offset {
+        match &self.remote {
+            // Only a deletion from before the topic was tiered can have passed the manifest's end.
+            Some(remote) if self.start > remote.end && self.has_claimed() => local,
+            Some(remote) => remote.start.min(local),
+            None => local,
+        }
+    }
+}

@@ -1,0 +1,101 @@
+//! The replicas' side of tiered storage: they follow their manifests, and read from the store.
+
+mod cache;
+mod reads;
+mod tasks;
+
+pub(crate) use cache::{RemoteCache, Unavailable};
+pub(crate) use reads::RemoteReads;
+pub use tasks::StoreCounts;
+pub(crate) use tasks::{Purpose, StoreTasks};
+
+use super::Replicas;
+use super::events::Assignment;
+use crate::context::Local;
+use crate::peers::Peers;
+use crate::waits::Waits;
+use sordini_log::{LogId, Mono, Offset};
+use sordini_marks::Mark;
+
+impl Replicas {
+    /// Lends what reading below the local start of a log takes.
+    pub(crate) fn remote_reads<'a>(
+        &'a mut self,
+        local: &'a Local,
+        now: Mono,
+        log: LogId,
+    ) -> RemoteReads<'a> {
+        let Replicas { remote_cache: cache, store_tasks: tasks, partitions, metadata, .. } = self;
+        RemoteReads { cache, tasks, partition: partitions.at(log), metadata, local, now }
+    }
+
+    /// Gives a partition its committed manifest. Returns whether it had none before.
+    pub(super) fn follow_manifest(&mut self, log: LogId) -> bool {
+        let Some(partition) = self.partitions.tracked().get_mut_unmarked(&log) else {
+            return false;
+        };
+        let manifest = self.metadata.manifest(partition.place());
+        let is_first = manifest.is_some() && !partition.has_manifest();
+        manifest.into_iter().for_each(|manifest| partition.follow_manifest(manifest));
+        self.note_tiered(log);
+        is_first
+    }
+
+    /// A manifest has changed: deletes the local records below its start, and wakes what waits.
+    /// Returns whether the partition had no manifest before.
+    pub(crate) fn on_manifest(&mut self, waits: &mut Waits, log: LogId) -> bool {
+        let is_first = self.follow_manifest(log);
+        let Some(partition) = self.partitions.get(&log) else { return false };
+        if let Some(manifest) = self.metadata.manifest(partition.place())
+            && partition.has_claimed()
+            && let start = manifest.start.min(partition.high_watermark())
+            && start > partition.start()
+        {
+            self.trim(log, start);
+        }
+        waits.started(log, self.partition(log).durable_log_start());
+        waits.look_again(log);
+        is_first
+    }
+
+    /// Deletes the records below `start` from a log that this node leads, in both tiers.
+    pub(crate) fn raise_log_start(&mut self, log: LogId, start: Offset) {
+        if !self.partition(log).is_tiered() {
+            return self.trim(log, start);
+        }
+        let led = self.partitions.leadership_mut(log).expect("the caller leads it");
+        led.wanted_start = led.wanted_start.max(start);
+        self.note_tiered(log);
+    }
+
+    /// Asks for a look at a log's manifest at the end of this turn.
+    pub(super) fn note_tiered(&mut self, log: LogId) {
+        if self.partitions.get(&log).is_some_and(|p| p.is_tiered() && p.leads().is_some()) {
+            self.tiered_changes.insert(log);
+        }
+    }
+
+    /// The winner of an unclean election may lack records that are in the store. It then gives up
+    /// its log and begins after them, so that they are not lost.
+    pub(crate) fn restart_after_store(
+        &mut self,
+        peers: &mut Peers,
+        waits: &mut Waits,
+        assignment: &mut Assignment,
+    ) {
+        let (log, members) = (assignment.about.log, &assignment.members);
+        let Some(partition) = self.partitions.get(&log) else { return };
+        let Some(manifest) = self.metadata.manifest(partition.place()) else { return };
+        let (replica, end) = (&partition.replicated.replica, manifest.end.0);
+        let has_won = members.voters == [replica.me()]
+            && members.is_unclean_after(&replica.hard().configuration);
+        let has_diverged = !manifest.chunks.is_empty()
+            && partition.high_watermark() < manifest.end
+            && replica.log().epoch_before(end) != manifest.epochs.epoch_of(end - 1);
+        if has_won && (partition.end() < manifest.end || has_diverged) {
+            self.store.marks().mark(Mark::UncleanlyElected);
+            self.remove_replica(peers, waits, log);
+            assignment.begins = true;
+        }
+    }
+}
