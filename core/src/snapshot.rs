@@ -69,7 +69,7 @@ impl Knowledge {
         Knowledge {
             partition: (partition.name.to_string(), partition.index),
             start: partition.log_start(),
-            durable_start: node.storage().durable_start(partition.log),
+            durable_start: node.storage().durable_start(partition.log).min(partition.log_start()),
             end: partition.end(),
             committed: partition.high_watermark(),
             faulty: node.storage().faulty(partition.log).iter().copied().collect(),

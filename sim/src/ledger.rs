@@ -191,6 +191,8 @@ impl RestartSnapshots {
 pub struct Ledger {
     /// Whether the brokers are one cluster.
     pub is_cluster: bool,
+    /// Whether topics may be tiered.
+    pub is_tiered: bool,
     /// The nodes, as their operator sees them.
     pub fleet: fleet::Fleet,
     /// What is installed on its machines.

@@ -13,6 +13,7 @@
 //! | [`ledger`] | what clients were promised and saw: all that checks may look at |
 //! | [`platter`], [`link`], [`clock`], [`chance`] | disk, connection, clock and randomness as values |
 //! | [`routing`] | which broker of a cluster a client sends a request to |
+//! | [`store`] | the object store as a value, and its contract |
 //! | [`image`] | a real data directory under a simulated disk |
 //! | [`shrink`] | of a run that fails, what is needed for it to fail |
 //! | [`explain`] | a run as one page with a lane for each node and client |
@@ -46,6 +47,7 @@ pub mod run;
 pub mod scenario;
 pub mod shrink;
 pub mod storage;
+pub mod store;
 mod story;
 pub mod watchdog;
 pub mod world;

@@ -146,6 +146,8 @@ pub struct PartRead {
     pub gap_end: Offset,
     /// What was read.
     pub outcome: Outcome,
+    /// Whether `log_start` may be below what an earlier leader has reported.
+    pub is_start_unknown: bool,
     /// Set for a read from the object store: the aborted transactions among its batches.
     pub remote: Option<Vec<Aborted>>,
 }

@@ -18,6 +18,8 @@ pub(super) struct RemoteRange {
     start: Offset,
     end: Offset,
     epochs: EpochHistory,
+    /// Whether another node can have committed later changes.
+    may_lag: bool,
 }
 
 impl Partition {
@@ -49,7 +51,9 @@ impl Partition {
 
     /// Whether [`Partition::log_start`] is current. If not, it may be too low.
     pub fn knows_log_start(&self) -> bool {
-        self.remote.is_none() || self.start == Offset(0) || self.has_claimed()
+        self.remote.as_ref().is_none_or(|remote| !remote.may_lag)
+            || self.start == Offset(0)
+            || self.has_claimed()
     }
 
     /// The log start offset that no failover undoes.
@@ -60,9 +64,11 @@ impl Partition {
     pub(crate) fn follow_manifest(
         &mut self,
         Manifest { epoch, start, end, epochs, .. }: &Manifest,
+        may_lag: bool,
     ) {
         let (epoch, epochs) = (Epoch(*epoch), epochs.clone());
-        self.remote = Some(Box::new(RemoteRange { epoch, start: *start, end: *end, epochs }));
+        self.remote =
+            Some(Box::new(RemoteRange { epoch, start: *start, end: *end, epochs, may_lag }));
     }
 
     /// The leader epochs from the log start offset on.

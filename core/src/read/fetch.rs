@@ -259,6 +259,7 @@ impl Reads {
             },
             gap_end: earlier.map_or(Offset(0), |read| read.gap_end),
             outcome: Outcome::Empty,
+            is_start_unknown: !partition.knows_log_start() && partition.leads().is_some(),
             remote: None,
         };
         let mut until = match options.read_committed {
@@ -415,6 +416,7 @@ impl PartRead {
             aborted_start: Offset(0),
             gap_end: Offset(0),
             outcome: Outcome::Error(why),
+            is_start_unknown: false,
             remote: None,
         }
     }

@@ -207,7 +207,7 @@ fn partition_data(
         partition_index: target.partition,
         high_watermark: read.high_watermark.wire(),
         last_stable_offset: read.last_stable_offset.wire(),
-        log_start_offset: read.log_start.wire(),
+        log_start_offset: if read.is_start_unknown { -1 } else { read.log_start.wire() },
         aborted_transactions: options.read_committed.then(Vec::new),
         ..PartitionData::default()
     };

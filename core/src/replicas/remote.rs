@@ -31,12 +31,13 @@ impl Replicas {
 
     /// Gives a partition its committed manifest. Returns whether it had none before.
     pub(super) fn follow_manifest(&mut self, log: LogId) -> bool {
+        let may_lag = self.partitions.is_clustered();
         let Some(partition) = self.partitions.tracked().get_mut_unmarked(&log) else {
             return false;
         };
         let manifest = self.metadata.manifest(partition.place());
         let is_first = manifest.is_some() && !partition.has_manifest();
-        manifest.into_iter().for_each(|manifest| partition.follow_manifest(manifest));
+        manifest.into_iter().for_each(|manifest| partition.follow_manifest(manifest, may_lag));
         self.note_tiered(log);
         is_first
     }

@@ -51,6 +51,8 @@ pub enum Purpose {
     Journal,
     Queues,
     Recycling,
+    Tiering,
+    Store,
 }
 
 impl Chance {

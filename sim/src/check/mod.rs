@@ -138,6 +138,7 @@ pub const OF_THE_RUN: &[(&str, &str)] = &[
     (METADATA_TRUE, "every healthy node eventually reports the actual leaders and ISRs"),
     (CONVERGED, "after all faults end, every operation completes in time"),
     (RESTORED, "a restore or import has what was committed, no more, and harms no other file"),
+    (TIERS, "manifests are dense, their objects exist, no others leak, and disks are emptied"),
     ("harness", "the run acknowledges some work, and its faults have a target"),
 ];
 
@@ -168,6 +169,9 @@ pub const ACCESS: &str = "access_enforced";
 
 /// The check of a scenario's backup, restore or import.
 pub const RESTORED: &str = "restored_whole";
+
+/// The check of tiered storage.
+pub const TIERS: &str = "tiers_whole";
 
 /// Which checks a scenario wants.
 #[derive(Clone, Debug)]
@@ -220,7 +224,7 @@ pub fn idle(looks: &AllLooks, only_clusters: bool) -> Vec<&'static str> {
     let applies = |runs| runs == Runs::All || only_clusters && runs == Runs::Clusters;
     let is_excluded = |name| EXCLUSIONS.iter().any(|e| applies(e.runs) && e.names.contains(&name));
     let inline = ["answered_in_time", "disk_remembers", AVAILABLE, ELECTIONS, METADATA_TRUE];
-    let inline = inline.into_iter().chain([RESTORED, COPIES, QUORUMS, INDEXES, REPORTED]);
+    let inline = inline.into_iter().chain([RESTORED, COPIES, QUORUMS, INDEXES, REPORTED, TIERS]);
     let names = CHECKS.iter().map(|check| check.name).chain(inline);
     let is_idle = |name| looks.get(name).is_none_or(|looks: &Looks| looks.judged == 0);
     names.filter(|name| !is_excluded(*name) && is_idle(*name)).collect()

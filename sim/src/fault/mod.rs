@@ -46,6 +46,8 @@ mod process_stop;
 mod release;
 mod segment_missing;
 mod stale_lap;
+mod store_fails;
+mod store_wrong;
 mod sync_lies;
 pub mod target;
 mod timers;
@@ -190,6 +192,8 @@ pub const FAULTS: &[Row] = &[
     release::ROW,
     segment_missing::ROW,
     stale_lap::ROW,
+    store_fails::ROW,
+    store_wrong::ROW,
     sync_lies::ROW,
     timers::ROW,
     torn_tail::ROW,

@@ -98,6 +98,10 @@ impl Ledger {
         start: i64,
         wall_ms: i64,
     ) -> Result<(), Failure> {
+        let is_unknown = start == -1 && self.is_tiered && self.is_cluster;
+        if self.tolerates("an unknown log start offset of a tiered topic", is_unknown) {
+            return Ok(());
+        }
         let start_max = self.start_max(part);
         // A follower learns the log start offset later than its leader.
         let went_back = start < known.floor && !self.is_stale_fetch;

@@ -267,6 +267,12 @@ impl Load for Configs {
         };
         let (topic, now) = (ctx.topic, ctx.wall_ms);
         let is_retriable = code.is_some_and(|code| ctx.is_retriable(asked, code));
+        // A tiered topic cannot be compacted, keep less than its local retention, or lose its key.
+        let conflicts = ctx.ledger.is_tiered
+            && (matches!(act, Act::SetAlone(_))
+                || ["cleanup.policy", "retention.bytes", "retention.ms"]
+                    .iter()
+                    .any(|key| act.touches(key)));
         let configs = &mut ctx.ledger.configs;
         let outcome = match code {
             Some(0) => {
@@ -275,7 +281,7 @@ impl Load for Configs {
                 Outcome::Success
             }
             // A lag beyond the other one.
-            Some(40) if act.touches(".compaction.lag.ms") => {
+            Some(40) if conflicts || act.touches(".compaction.lag.ms") => {
                 let refused = |(key, n): &(_, u64)| configs.refused((topic, *key), *n);
                 sent.iter().for_each(refused);
                 Outcome::Refused(40)

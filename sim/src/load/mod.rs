@@ -46,6 +46,7 @@ pub(crate) mod streams;
 pub(crate) mod tables;
 mod telemetry;
 mod tenure;
+mod tiering;
 mod tokens;
 mod topics;
 pub(crate) mod transactional;
@@ -289,6 +290,7 @@ pub const LOADS: &[Row] = &[
     streams::ROW,
     tables::ROW,
     telemetry::ROW,
+    tiering::ROW,
     tokens::ROW,
     topics::ROW,
     transactions::ROW,

@@ -234,7 +234,7 @@ pub fn brought(
         return Ok(Err(ErrorCode::NOT_LEADER_OR_FOLLOWER.0)); // it is the same for the client
     }
     let mut view = View {
-        start: partition.log_start_offset.max(0),
+        start: partition.log_start_offset,
         end: partition.high_watermark,
         ..View::default()
     };

@@ -11,6 +11,7 @@ use super::focus::Focus;
 use super::queues;
 use super::recycling;
 use super::shape::{DESTRUCTIVE, GARBLED_JOURNAL, Shape};
+use super::tiering;
 use crate::chance::{Chance, Entity, Purpose};
 use crate::fault::target::Trigger;
 use crate::fault::{FAULTS, KINDS, PATIENT};
@@ -85,6 +86,7 @@ fn text(seed: u64) -> String {
     file_system::draw(seed, &mut out, shape);
     queues::draw(seed, &mut out, shape);
     recycling::draw(seed, &mut out, shape);
+    tiering::draw(seed, &mut out, shape);
     out
 }
 
@@ -351,7 +353,7 @@ const STATEFUL: &[&str] =
 
 /// Always a producer; every other load in some runs.
 fn loads(chance: &mut Chance, out: &mut String, shape: &Shape) {
-    let elsewhere = [features::DRAWN_HERE, queues::DRAWN_HERE].concat();
+    let elsewhere = [features::DRAWN_HERE, queues::DRAWN_HERE, tiering::DRAWN_HERE].concat();
     let is_allowed = |name| shape.allows(name) && !elsewhere.contains(&name);
     for row in LOADS.iter().filter(|row| is_allowed(row.name)) {
         let one_in = match row.name {
@@ -415,7 +417,9 @@ pub(super) fn own(chance: &mut Chance, kind: &str) -> String {
 fn faults(chance: &mut Chance, out: &mut String, shape: &Shape) {
     let (span_s, over_budget) = (shape.span_s, shape.is_destructive);
     let share = *chance.pick(if shape.is_small { &[8, 15, 30] } else { &[2, 3, 5] });
-    let is_allowed = |name| shape.allows(name) && !DRAWN_HERE.contains(&name);
+    let is_allowed = |name| {
+        shape.allows(name) && !DRAWN_HERE.contains(&name) && !tiering::DRAWN_HERE.contains(&name)
+    };
     let allowed: Vec<_> = FAULTS.iter().filter(|row| is_allowed(row.name)).collect();
     let sure = chance.index(allowed.len());
     let kind = chance.odds(2, 3).then(|| *chance.pick(KINDS)).filter(|_| !over_budget);

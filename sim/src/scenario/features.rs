@@ -162,10 +162,14 @@ fn expiry(chance: &mut Chance, out: &mut String, shape: &Shape) {
 /// Faults that strike when a node reaches one of a few marks.
 fn moments(chance: &mut Chance, out: &mut String, shape: &Shape) {
     let (mut marks, span_s) = (MarkSet::names(), shape.span_s);
-    let drawn_elsewhere = [super::queues::MARKS, super::recycling::MARKS].concat();
+    let drawn_elsewhere =
+        [super::queues::MARKS, super::recycling::MARKS, super::tiering::MARKS].concat();
     marks.retain(|mark| !drawn_elsewhere.contains(&mark.as_str()));
-    let is_allowed =
-        |name: &&str| shape.allows(name) && !super::file_system::DRAWN_HERE.contains(name);
+    let is_allowed = |name: &&str| {
+        shape.allows(name)
+            && !super::file_system::DRAWN_HERE.contains(name)
+            && !super::tiering::DRAWN_HERE.contains(name)
+    };
     let any: Vec<&str> = FAULTS.iter().map(|row| row.name).filter(is_allowed).collect();
     let endings: Vec<&str> = ENDINGS.iter().copied().filter(is_allowed).collect();
     for _ in 0..*chance.pick(&[0, 0, 1, 2]) {

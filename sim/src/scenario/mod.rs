@@ -39,6 +39,7 @@ mod queues;
 mod recycling;
 mod shape;
 mod sizes;
+mod tiering;
 mod tool;
 
 pub use draw::draw;
@@ -126,6 +127,8 @@ pub struct Pace {
     pub disk: Nanos,
     /// A worker's look at the records of a batch.
     pub work: Nanos,
+    /// A request to the object store, or its response.
+    pub store: Nanos,
     /// From something's arrival to the turn that takes it.
     pub turn: Nanos,
     /// Bytes that may be on their way to a client at once.
@@ -145,6 +148,7 @@ impl Default for Pace {
             sync: 120_000,
             disk: 60_000,
             work: 500_000,
+            store: 2_000_000,
             turn: 10_000,
             window: 256 << 10,
             split: 5,
@@ -320,6 +324,7 @@ fn pace(root: &Params<'_>) -> Result<Pace, BadInput> {
         ("disk", &mut pace.disk),
         ("work", &mut pace.work),
         ("turn", &mut pace.turn),
+        ("store", &mut pace.store),
     ] {
         *field = table.time(key)?.unwrap_or(*field);
     }

@@ -133,6 +133,11 @@ pub fn limits(root: &Params<'_>) -> Result<Limits, BadInput> {
         number("compaction_keys_max", limits.compaction_keys_max as u64)? as usize;
     limits.compaction_piece_bytes =
         number("compaction_piece_bytes", limits.compaction_piece_bytes)?;
+    limits.chunk_bytes_max = number("chunk_bytes_max", limits.chunk_bytes_max)?;
+    limits.chunk_block_bytes =
+        number("chunk_block_bytes", limits.chunk_block_bytes as u64)? as usize;
+    limits.remote_cache_bytes = number("remote_cache_bytes", limits.remote_cache_bytes)?;
+    limits.store_timeout_ms = number("store_timeout_ms", limits.store_timeout_ms)?;
     let first = |key, end: u64| Ok(table.number(key, 0..end)?.unwrap_or(0));
     let wait_ms = table.number("preferred_wait_ms", 0..1 << 31)?;
     limits.preferred_wait_ms = wait_ms.unwrap_or(limits.preferred_wait_ms);

@@ -81,6 +81,7 @@ impl World {
         self.drain_share_groups()?;
         self.audit_streams_groups()?;
         self.stop_replacing_dead_nodes()?;
+        self.audit_store()?;
         self.come_to_rest()?;
         self.audit_seals()?;
         self.audit_caches()?;
@@ -217,6 +218,7 @@ impl World {
             let home = self.home(self.ledger.topics[usize::from(part.topic.0)].node);
             let node = self.links.find(*conn).map_or(home, |link| link.node);
             let bites = self.nodes[node as usize].platter.counts.bites;
+            let asked_at = self.now;
             let asked = self.ask_across_elections(conn, &request, 12, FetchRequest::API_KEY);
             if asked.as_ref().is_err_and(|e| e.check == CLOSED) {
                 *conn = self.connect(None, node);
@@ -250,6 +252,18 @@ impl World {
                     self.find_leader(conn, part)?;
                 }
                 continue; // what it was about to read has changed: clients ask again
+            }
+            // The object store may have failed a moment ago, and a new leader must claim its manifest.
+            let is_pending = match &answer {
+                Ok(view) => {
+                    self.ledger.is_tiered
+                        && (view.start < 0 || view.records.is_empty() && at < view.end)
+                }
+                Err(code) => *code == 56 && self.was_store_troubled(asked_at),
+            };
+            if is_pending {
+                self.pause(SECOND / 20)?;
+                continue;
             }
             if answer == Err(56) && self.scenario.cluster {
                 let is_whole = |world: &World| world.is_whole();
@@ -304,6 +318,9 @@ impl World {
             match found {
                 Some(found) if found.error_code == 0 => return Ok(found.offset),
                 Some(found) if found.error_code == 6 && self.scenario.cluster => {
+                    if self.ledger.is_tiered {
+                        self.pause(SECOND / 20)?; // for the claim of a new leader
+                    }
                     self.find_leader(conn, part)?;
                 }
                 _ => {

@@ -8,6 +8,7 @@ use crate::load::{Asked, Outcome};
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::Message;
 use sordini_wire::message::fetch::FetchRequest;
+use sordini_wire::message::list_offsets::ListOffsetsRequest;
 use sordini_wire::message::share_fetch::ShareFetchRequest;
 
 /// No disk of this size fills up in a run.
@@ -60,11 +61,19 @@ impl World {
         self.ledger.causes.has_lost_disk || fleet.operator.is_some() || !fleet.leaving.is_empty()
     }
 
+    /// Whether a request reads records, and a fault of the object store can have affected it.
+    pub(super) fn is_delayed_by_store(&self, asked: &Asked) -> bool {
+        [FetchRequest::API_KEY, ShareFetchRequest::API_KEY, ListOffsetsRequest::API_KEY]
+            .contains(&asked.key)
+            && self.was_store_troubled(asked.at)
+    }
+
     /// Whether a storage error in response to this request has a cause.
     fn explains_storage_error(&self, asked: &Asked) -> bool {
         let since = asked.at.saturating_sub(self.ledger.latest(SPACE_RETRY_MS));
         let is_full = self.nodes.iter().any(|node| node.short_of_space_at >= Some(since));
         match asked.key {
+            _ if self.is_delayed_by_store(asked) => true,
             FetchRequest::API_KEY | ShareFetchRequest::API_KEY => self.has_harmed_a_disk(),
             _ => is_full || self.has_harmed_a_disk(),
         }

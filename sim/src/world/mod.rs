@@ -11,6 +11,7 @@
 //! | `mod` | the state, and what each event does |
 //! | `node` | a node's turn, its deaths and births |
 //! | `disk` | its disk operations |
+//! | `store`, `store_audit` | the object store, and the manifests against it |
 //! | `net` | links: pieces on their way, resets, the kernel's windows |
 //! | `scheduled_crashes` | ends that wait for a process: storms of crashes, crashes at an operation |
 //! | `client` | the body of a client: connecting, timeouts, frames |
@@ -72,6 +73,8 @@ mod restart_audit;
 pub mod scheduled_crashes;
 mod share_audit;
 pub mod stands;
+pub mod store;
+mod store_audit;
 mod streams_audit;
 mod strikes;
 pub mod trace;
@@ -138,6 +141,8 @@ pub enum WorldEvent {
     Strike { n: u32 },
     /// A fault is over.
     Mend { n: u32 },
+    /// A request reaches the object store, or a response its node.
+    Store { number: u64 },
 }
 
 /// Nodes, clients, links, and what will happen.
@@ -160,6 +165,8 @@ pub struct World {
     /// Connections.
     pub links: Links,
     wires: wires::Wires,
+    /// The object store.
+    pub store: store::Store,
     /// What clients were promised.
     pub ledger: Ledger,
     /// What brokers reported, without the moves of high watermarks, which are too many.
@@ -220,6 +227,7 @@ impl World {
     pub fn new(seed: u64, scenario: Arc<Scenario>) -> World {
         let mut ledger = Ledger::default();
         ledger.is_cluster = scenario.cluster;
+        ledger.is_tiered = scenario.broker.remote.is_enabled;
         ledger.first_offset = scenario.limits.first_offset as i64;
         ledger.first_producer_epoch = scenario.limits.first_producer_epoch as i16;
         ledger.reads_nearby = scenario.broker.reads_nearby;
@@ -251,6 +259,7 @@ impl World {
             clients,
             links: Links::default(),
             wires: wires::Wires::default(),
+            store: store::Store::new(seed),
             ledger,
             facts: Vec::new(),
             logs: BTreeMap::new(),
@@ -353,6 +362,7 @@ impl World {
             WorldEvent::Doom { node, life } => self.scheduled_crashes(node, life),
             WorldEvent::Strike { n } => self.strike_due(n),
             WorldEvent::Mend { n } => self.mend(n),
+            WorldEvent::Store { number } => self.store_arrival(number)?,
         }
         Ok(true)
     }

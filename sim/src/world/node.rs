@@ -127,7 +127,7 @@ pub struct Node {
     /// Whether a process ever listened: from then on a full disk is no reason to end.
     pub founded: bool,
     pub(crate) shard: Shard,
-    out: Outbox,
+    pub(super) out: Outbox,
     pub(super) inbox: Vec<Event>,
     /// What its workers have not done yet.
     pub(super) jobs: Vec<Job>,
@@ -414,6 +414,8 @@ impl World {
         }
         if alive {
             self.effects(id);
+            self.check_manifests(id)?;
+            self.start_store(id)?;
         }
         self.tell_stands(id);
         if let Some(what) = self.nodes[id as usize].platter.destroyed() {

@@ -11,6 +11,8 @@ use super::World;
 use crate::failure::Failure;
 use crate::heap::{MS, Nanos};
 use crate::link::Link;
+use sordini_wire::message::Message;
+use sordini_wire::message::list_offsets::ListOffsetsRequest;
 
 /// The check that fails.
 const NAME: &str = "answered_in_time";
@@ -51,6 +53,10 @@ impl World {
             }
             false => (node.is_well(asked.at, self.now), OWED_MAX),
         };
+        // A fetch must still end with its maximum wait, or with that for the store.
+        let is_overdue = asked.key != ListOffsetsRequest::API_KEY
+            && self.now >= asked.at + 2 * asked.patience.max(500 * MS);
+        let is_well = is_well && (is_overdue || !self.is_delayed_by_store(&asked));
         let looks = self.looks.entry(NAME).or_default();
         if !is_with_broker || looks.excuses(!is_well) {
             self.clients[id as usize].owed = None;

@@ -149,6 +149,7 @@ impl World {
             WorldEvent::Work { node, life } => (14, node.into(), life.into()),
             WorldEvent::Strike { n } => (11, n.into(), 0),
             WorldEvent::Mend { n } => (12, n.into(), 0),
+            WorldEvent::Store { number } => (16, number, 0),
         };
         self.hash.number(self.now);
         self.hash.number(kind << 56 | b << 40 ^ a);
@@ -213,6 +214,7 @@ impl fmt::Display for WorldEvent {
             WorldEvent::Doom { node, .. } => write!(f, "scheduled crash of node {node}"),
             WorldEvent::Work { node, .. } => write!(f, "worker of node {node}"),
             WorldEvent::Strike { n } => write!(f, "start of fault {n}"),
+            WorldEvent::Store { .. } => write!(f, "object store"),
             WorldEvent::Mend { n } => write!(f, "end of fault {n}"),
         }
     }

@@ -1,0 +1,71 @@
+//! What the swarm draws about tiered storage.
+//!
+//! It has its own RNG stream and comes last in a scenario, so it changes no other draw of a seed.
+
+use super::draw::{own, write_fault};
+use super::shape::Shape;
+use crate::chance::{Chance, Entity, Purpose};
+use crate::load::LOADS;
+use std::fmt::Write;
+
+/// The load and the faults that are drawn here, and not with the others.
+pub(super) const DRAWN_HERE: &[&str] = &["store_fails", "store_wrong", "tiering"];
+/// The marks that only tiered runs reach.
+pub(super) const MARKS: &[&str] = &["ChunkDeleted", "ChunkUploaded", "SegmentsOffloaded"];
+
+/// Seeds with this bit are tiered, unless they have a focus; a quarter of the others are.
+const ALWAYS_TIERED: u64 = 1 << 59;
+
+pub(super) fn draw(seed: u64, out: &mut String, shape: &Shape) {
+    let chance = &mut Chance::of(seed, Entity::World, Purpose::Tiering);
+    if !chance.odds(1, 4) && seed & ALWAYS_TIERED == 0 {
+        return;
+    }
+    // A long run would have thousands of the smallest chunks.
+    let scale = if shape.is_small { 1 } else { 20 };
+    let mut size = |choices: &[u64]| chance.pick(choices) * scale;
+    let limits = format!(
+        "[limits]\nchunk_bytes_max = {}\nchunk_block_bytes = {}\nremote_cache_bytes = {}\n\
+         store_timeout_ms = 1000\n",
+        size(&[1000, 5000, 1 << 20]),
+        size(&[200, 1000, 1 << 20]),
+        size(&[50_000, 1 << 20]),
+    );
+    let segment = size(&[1024, 4000, 100_000]);
+    let pace = format!("[pace]\nstore = \"{}\"\n", chance.pick(&["100us", "1ms", "1ms", "10ms"]));
+    *out = out.replacen("[limits]\n", &limits, 1).replacen("[pace]\n", &pace, 1);
+    let mut add = |chance: &mut Chance, kind: &str, more: &str| {
+        let row = LOADS.iter().find(|row| row.name == kind).expect("it is in the table");
+        let own = (row.draw)(chance);
+        let _ = write!(
+            out,
+            "[[load]]\nkind = \"{kind}\"\ntimeout = \"1s\"\nbackoff = \"20ms\"\n{own}{more}"
+        );
+    };
+    add(chance, "tiering", &format!("segment = {segment}\n"));
+    // These read or delete old records.
+    for kind in ["consume", "delete_records", "epochs", "seek", "transactions"] {
+        if chance.odds(1, 4) {
+            add(chance, kind, "rate = \"10/s\"\n");
+        }
+    }
+    faults(chance, out, shape);
+}
+
+fn faults(chance: &mut Chance, out: &mut String, shape: &Shape) {
+    for _ in 0..chance.below(4) {
+        let (own, mend) = (own(chance, "store_fails"), *chance.pick(&["20ms..500ms", "500ms..3s"]));
+        write_fault(out, "store_fails", 1 + chance.below(2), (0, shape.span_s), mend, &own);
+    }
+    if chance.odds(1, 8) {
+        write_fault(out, "store_wrong", 1, (500, shape.span_s), "500ms..2s", "");
+    }
+    for _ in 0..chance.below(3) {
+        let kind = *chance.pick(&["power_loss", "process_crash", "depose", "pause"]);
+        if shape.allows(kind) {
+            let own = format!("{}on = \"{}\"\n", own(chance, kind), chance.pick(MARKS));
+            let mend = *chance.pick(&["1ms..50ms", "700ms..1500ms"]);
+            write_fault(out, kind, 1 + chance.below(2), (0, shape.span_s), mend, &own);
+        }
+    }
+}

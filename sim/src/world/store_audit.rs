@@ -1,0 +1,97 @@
+//! The check `tiers_whole`: manifests against the bucket, at every commit and at rest.
+
+use super::World;
+use super::audit::PATIENCE;
+use super::store::{FOREIGN, LATE_MAX};
+use crate::check::TIERS;
+use crate::failure::Failure;
+use crate::heap::{MS, SECOND};
+use sordini_core::metadata::remote::{CHUNK_PREFIX, Manifest};
+use sordini_core::seam::store::StoreRequest;
+
+impl World {
+    /// After a node's turn: each manifest is dense, and the bucket has all that it lists.
+    pub(super) fn check_manifests(&mut self, id: u32) -> Result<(), Failure> {
+        let metadata = self.nodes[id as usize].shard.node().metadata();
+        let (known, listed) = &mut self.store.listed;
+        if !self.scenario.broker.remote.is_writable() || metadata.end() <= *known {
+            return Ok(());
+        }
+        *known = metadata.end();
+        listed.clear();
+        for (place, manifest) in metadata.manifests() {
+            self.looks.entry(TIERS).or_default().judge();
+            if !is_dense(manifest) {
+                return Err(Failure::new(TIERS, format!("a gap or an overlap in {manifest:?}")));
+            }
+            for chunk in &manifest.chunks {
+                let (key, size) =
+                    (chunk.name.key(place), chunk.bytes + u64::from(chunk.footer_bytes));
+                if self.store.bucket.objects.get(&key).map(|o| o.len() as u64) != Some(size) {
+                    return Err(Failure::new(TIERS, format!("{key} is listed, but not stored")));
+                }
+                listed.insert(key);
+            }
+        }
+        Ok(())
+    }
+
+    /// No request removes an object that is listed, or that is not ours.
+    pub(super) fn check_deletion(&self, node: u32, request: &StoreRequest) -> Result<(), Failure> {
+        let StoreRequest::Delete { key } = request else { return Ok(()) };
+        match self.store.listed.1.contains(key) || FOREIGN.contains(&key.as_str()) {
+            true => Err(Failure::new(TIERS, format!("node {node} deleted {key}, which must stay"))),
+            false => Ok(()),
+        }
+    }
+
+    /// Once faults have ended, the history leaves the disks, and all garbage the bucket.
+    pub(super) fn audit_store(&mut self) -> Result<(), Failure> {
+        let settings = &self.scenario.broker.remote;
+        if !settings.is_writable() || self.nodes.iter().all(|node| !node.listening) {
+            return Ok(());
+        }
+        let end = self.now + LATE_MAX + PATIENCE + 120 * settings.interval_ms * MS;
+        while let Some(what) = self.leaked_chunk().or_else(|| self.local_history()) {
+            if self.now > end {
+                return Err(Failure::new(TIERS, what));
+            }
+            self.pause(SECOND)?;
+        }
+        Ok(())
+    }
+
+    fn leaked_chunk(&self) -> Option<String> {
+        let is_ours = |key: &&String| key.starts_with(CHUNK_PREFIX) && !FOREIGN.contains(&&***key);
+        let mut keys = self.store.bucket.objects.keys().filter(is_ours);
+        let key = keys.find(|key| !self.store.listed.1.contains(*key))?;
+        Some(format!("no manifest lists {key}, and it is never deleted"))
+    }
+
+    /// A leader with a closed segment that is not uploaded, or with more than its local retention.
+    fn local_history(&self) -> Option<String> {
+        let nodes = self.nodes.iter().filter(|node| node.listening).map(|node| node.shard.node());
+        let mut all = nodes.flat_map(|node| node.partitions().values().map(move |p| (node, p)));
+        all.find_map(|(node, partition)| {
+            let name = (partition.name.to_string(), partition.index);
+            // Uploads stop at corrupt records that no replica can repair.
+            let is_blocked = self.ledger.causes.damaged.contains(&name)
+                || partition.last_stable_offset() < partition.end();
+            partition.leads().filter(|_| partition.config.uploads() && !is_blocked)?;
+            let end = node.metadata().manifest(partition.place()).map(|manifest| manifest.end);
+            let segments = node.storage().segments(partition.log).iter();
+            let kept: Vec<_> =
+                segments.filter(|s| s.bytes > 0 && s.next > partition.start()).collect();
+            let rest: u64 = kept.iter().skip(1).map(|segment| segment.bytes).sum();
+            let is_late = end < Some(kept.last()?.base)
+                || partition.config.tiering.local_bytes.is_some_and(|limit| rest >= limit);
+            is_late.then(|| format!("{name:?} is uploaded up to {end:?}, and keeps {kept:?}"))
+        })
+    }
+}
+
+fn is_dense(Manifest { start, end, chunks, .. }: &Manifest) -> bool {
+    chunks.first().is_none_or(|first| (first.name.base..first.next).contains(start))
+        && chunks.is_sorted_by(|a, b| a.next == b.name.base)
+        && chunks.last().map_or(*start, |last| last.next) == *end
+}
