@@ -199,7 +199,7 @@ fn only_the_allocator_allows_unsafe_code() {
 
 #[test]
 fn nothing_is_left_half_done() {
-    for folder in ["core", "net", "disk", "sim", "client", "broker", "http", "backup", "src"] {
+    for folder in ["core", "net", "disk", "sim", "client", "broker", "http", "backup", "store", "src"] {
         absent(folder, &["todo!(", "unimplemented!(", "dbg!("]);
     }
 }
@@ -219,6 +219,7 @@ fn only_the_composition_knows_both_net_and_disk() {
         ),
         ("backup", &["sordini-core", "sordini-log", "sordini-wire", "sordini-mutant"]),
         ("net", &["sordini-core"]),
+        ("store", &["sordini-core"]),
         ("disk", &["sordini-log", "sordini-wire"]),
         ("client", &["sordini-core", "sordini-wire"]),
         ("http", &["sordini-broker", "sordini-client", "sordini-core", "sordini-wire"]),
@@ -231,6 +232,7 @@ fn only_the_composition_knows_both_net_and_disk() {
                 "sordini-net",
                 "sordini-disk",
                 "sordini-client",
+                "sordini-store",
                 "sordini-sim-disk",
             ],
         ),
@@ -263,7 +265,7 @@ fn only_the_composition_knows_both_net_and_disk() {
 
 #[test]
 fn libraries_have_no_command_line_and_leave_output_and_exit_to_the_program() {
-    for member in ["client", "broker", "http", "backup"] {
+    for member in ["client", "broker", "http", "backup", "store"] {
         let manifest = read(format!("{member}/Cargo.toml"));
         assert!(!manifest.contains("clap"), "only src/ parses arguments, not {member}");
         absent(member, &["print!(", "println!(", "stdout()", "stderr()"]);
@@ -295,7 +297,7 @@ fn the_library_page_shows_the_example_that_ci_runs() {
 #[test]
 fn every_file_begins_by_saying_what_it_is_for() {
     for folder in
-        ["core", "net", "disk", "sim", "client", "broker", "http", "backup", "src", "tests"]
+        ["core", "net", "disk", "sim", "client", "broker", "http", "backup", "store", "src", "tests"]
     {
         for (path, text) in sources(folder) {
             let shown = path.display();

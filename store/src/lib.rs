@@ -1,0 +1,177 @@
+//! The object store of tiered storage: an S3 bucket or a directory.
+//!
+//! A [`Store`] only moves bytes, and sends each request once. Retries, concurrency and checksums
+//! belong to its caller (`sordini_core::seam::store`).
+
+#![warn(missing_docs)]
+
+mod credentials;
+mod diagnosis;
+mod directory;
+mod location;
+mod s3;
+mod variables;
+
+pub use location::Location;
+
+use anyhow::{Context, Result};
+use directory::Directory;
+use s3::Bucket;
+use sordini_core::seam::store::{
+    StoreCompletion, StoreError, StoreErrorKind, StoreOp, StoreRequest, StoreResult,
+};
+use std::collections::BTreeMap;
+use std::sync::{Arc, mpsc};
+use std::time::Duration;
+use tokio::runtime::Handle;
+use tokio::sync::{Semaphore, oneshot};
+use variables::Variables;
+
+/// Requests that a directory works on at once, each on a thread.
+const DIRECTORY_REQUESTS_MAX: usize = 8;
+
+/// How to open a store.
+#[derive(Clone)]
+pub struct Options {
+    /// Refuses every write and deletion.
+    pub is_read_only: bool,
+    /// Asks the EC2 instance metadata service if there are no other credentials.
+    pub uses_instance_metadata: bool,
+    /// The timeout of [`Store::execute`].
+    pub timeout: Duration,
+    /// Replaces `HOME` and the `AWS_*` variables of the process.
+    pub variables: Option<BTreeMap<String, String>>,
+}
+
+impl Default for Options {
+    fn default() -> Options {
+        Options {
+            is_read_only: false,
+            uses_instance_metadata: false,
+            timeout: Duration::from_secs(120),
+            variables: None,
+        }
+    }
+}
+
+/// An open store with its thread. Dropping it abandons the requests in flight.
+pub struct Store {
+    backend: Backend,
+    is_read_only: bool,
+    timeout: Duration,
+    runtime: Handle,
+    _stop: oneshot::Sender<()>,
+}
+
+#[derive(Clone)]
+enum Backend {
+    Bucket(Arc<Bucket>),
+    Directory(Arc<Directory>, Arc<Semaphore>),
+}
+
+impl Store {
+    /// Opens `s3://BUCKET/PREFIX` or `file:///DIRECTORY`. It sends no request, so it succeeds
+    /// during an outage. A missing directory is created, unless the store is read-only.
+    pub fn open(url: &str, options: &Options) -> Result<Store> {
+        Store::at(&url.parse()?, options)
+    }
+
+    /// Like [`Store::open`], with a parsed URL.
+    pub fn at(location: &Location, options: &Options) -> Result<Store> {
+        let backend = match location {
+            Location::S3 { bucket, prefix } => {
+                let variables = Variables::new(options.variables.clone());
+                Bucket::open(bucket, prefix, &variables, options.uses_instance_metadata)
+                    .map(|bucket| Backend::Bucket(bucket.into()))
+            }
+            Location::Directory(root) => Directory::open(root, options.is_read_only).map(|root| {
+                Backend::Directory(root.into(), Semaphore::new(DIRECTORY_REQUESTS_MAX).into())
+            }),
+        };
+        let backend = backend.with_context(|| format!("cannot open {location}"))?;
+        let (runtime, _stop) = start_thread().context("cannot start the object store's thread")?;
+        let Options { is_read_only, timeout, .. } = *options;
+        Ok(Store { backend, is_read_only, timeout, runtime, _stop })
+    }
+
+    /// Starts a request. `done` is called on the store's thread, at the latest after the timeout.
+    pub fn submit(&self, op: StoreOp, done: impl FnOnce(StoreCompletion) + Send + 'static) {
+        let StoreOp { id, timeout_ms, request } = op;
+        let (admitted, backend) = (self.admit(&request), self.backend.clone());
+        let result = async move {
+            admitted?;
+            let timeout = Duration::from_millis(timeout_ms);
+            tokio::time::timeout(timeout, backend.execute(request)).await.unwrap_or_else(|_| {
+                let why =
+                    format!("no response within {timeout:?}; check the store and its network");
+                Err(failure(StoreErrorKind::Unknown, why))
+            })
+        };
+        self.runtime.spawn(async move { done(StoreCompletion { id, result: result.await }) });
+    }
+
+    /// Sends a request and waits for its result. Many threads may call this at once.
+    pub fn execute(&self, request: StoreRequest) -> StoreResult {
+        let (sender, result) = mpsc::channel();
+        let timeout_ms = self.timeout.as_millis().try_into().unwrap_or(u64::MAX);
+        let op = StoreOp { id: 0, timeout_ms, request };
+        self.submit(op, move |completion| drop(sender.send(completion.result)));
+        result.recv().unwrap_or_else(|_| Err(panicked()))
+    }
+
+    fn admit(&self, request: &StoreRequest) -> Result<(), StoreError> {
+        let refuse = |why: String| Err(failure(StoreErrorKind::Refused, why));
+        let key = match request {
+            StoreRequest::Get { key, .. } => key,
+            StoreRequest::List { prefix, .. } if prefix.is_empty() => return Ok(()),
+            StoreRequest::List { prefix, .. } => match prefix.strip_suffix('/') {
+                Some(path) => path,
+                None => return refuse(format!("the prefix {prefix:?} must end with a slash")),
+            },
+            _ if self.is_read_only => return refuse("the object store is read-only".into()),
+            StoreRequest::Put { key, .. }
+            | StoreRequest::Create { key, .. }
+            | StoreRequest::Delete { key } => key,
+        };
+        if location::is_key(key) { Ok(()) } else { refuse(format!("{key:?} is not a valid key")) }
+    }
+}
+
+impl Backend {
+    async fn execute(self, request: StoreRequest) -> StoreResult {
+        match self {
+            Backend::Bucket(bucket) => bucket.execute(request).await,
+            Backend::Directory(directory, slots) => {
+                // While a mount hangs, requests wait here, where their timeout frees them.
+                let slot = slots.acquire_owned().await;
+                let work = tokio::task::spawn_blocking(move || {
+                    let _slot = slot;
+                    directory.execute(&request)
+                });
+                work.await.unwrap_or_else(|_| Err(panicked()))
+            }
+        }
+    }
+}
+
+/// Starts a runtime that ends when the sender is dropped.
+fn start_thread() -> std::io::Result<(Handle, oneshot::Sender<()>)> {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .thread_name("store-io")
+        .build()?;
+    let (handle, (stop, stopped)) = (runtime.handle().clone(), oneshot::channel());
+    std::thread::Builder::new().name("store".into()).spawn(move || {
+        _ = runtime.block_on(stopped);
+        runtime.shutdown_background();
+    })?;
+    Ok((handle, stop))
+}
+
+fn failure(kind: StoreErrorKind, detail: String) -> StoreError {
+    StoreError { kind, detail }
+}
+
+fn panicked() -> StoreError {
+    failure(StoreErrorKind::Unknown, "the object store's client has panicked".into())
+}
