@@ -71,7 +71,6 @@ fn a_critical_key_is_irrelevant_only_if_it_tunes_something_that_cannot_be_enable
     let families = [
         ("zookeeper.", "zookeeper.connect=a:2181"),
         ("control.plane.", "zookeeper.connect=a:2181"),
-        ("remote.log.", "remote.log.storage.system.enable=true"),
     ];
     for (_, switch) in families {
         let (key, value) = switch.split_once('=').expect("a pair");
@@ -90,6 +89,8 @@ fn a_critical_key_is_irrelevant_only_if_it_tunes_something_that_cannot_be_enable
         let of_oauth = row.name.strip_prefix("sasl.oauthbearer.").unwrap_or_default();
         let is_excused = prefixes.any(|prefix| row.name.starts_with(prefix))
             || outbound.iter().any(|prefix| of_oauth.starts_with(prefix))
+            // They tune the plugins of Kafka's tiered storage.
+            || row.name.starts_with("remote.log.")
             || is_timer(row.name);
         assert!(is_excused, "{} must be obeyed or refused", row.name);
     }
@@ -109,7 +110,6 @@ fn values_that_are_satisfied_are_accepted_and_others_refused() {
         ("sasl.server.max.receive.size", "65536", "1024"),
         ("offsets.topic.replication.factor", "2", "5"),
         ("transaction.state.log.min.isr", "1", "3"),
-        ("remote.log.storage.system.enable", "FALSE", "true"),
         ("sasl.jaas.config", "A required username=a;", "A required user_a=\"xyzzy\";"),
     ] {
         let verdict = BrokerConfig::judge(key, satisfied);

@@ -1,6 +1,7 @@
 //! The options of a broker, shared by every way of running one.
 
 use crate::config::{Overrides, Peers};
+use crate::store::DefaultStore;
 use crate::{Bound, Broker};
 use anyhow::Result;
 use sordini_client::Address;
@@ -40,6 +41,7 @@ pub(crate) struct Layout {
     pub defaults: Vec<(&'static str, String)>,
     /// The user's values of these keys are dropped with a warning.
     pub fixed: Vec<&'static str>,
+    pub store: DefaultStore,
 }
 
 impl Layout {

@@ -43,6 +43,7 @@ mod server;
 mod stages;
 mod startup_signals;
 mod storage;
+mod store;
 #[cfg(feature = "testing")]
 pub mod testing;
 mod topics;

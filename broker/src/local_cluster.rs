@@ -4,6 +4,7 @@ use crate::builder::Layout;
 use crate::config::Peers;
 use crate::handle::wait_until_ready;
 use crate::server::BACKLOG;
+use crate::store::{self, DefaultStore};
 use crate::{Bound, Broker, Builder, resolve, topics};
 use anyhow::{Context, Result, ensure};
 use sordini_client::Connection;
@@ -39,6 +40,7 @@ impl Builder {
         let data = self.overrides.data.clone().context("a local cluster needs a data directory")?;
         let topics = std::mem::take(&mut self.topics);
         self.layout.defaults.push(("default.replication.factor", nodes.min(3).to_string()));
+        self.layout.store = DefaultStore::Shared(data.join(store::DIRECTORY));
         self.layout.fixed.extend(Layout::PLACEMENT.into_iter().chain(["node.id", "broker.id"]));
         if nodes > 1 {
             ensure!(self.overrides.advertise.is_none(), "nodes cannot share an advertised address");

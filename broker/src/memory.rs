@@ -1,6 +1,7 @@
 //! The memory budget, and the buffer sizes that follow from it.
 
 use sordini_core::config::broker::BrokerConfig;
+use sordini_core::limits::Limits;
 use std::fs;
 use std::path::Path;
 
@@ -10,6 +11,8 @@ const DEFAULT_BYTES: u64 = 512 << 20;
 const MIN_BYTES: u64 = 32 << 20;
 /// Code, stacks and staging buffers, which do not shrink with the budget.
 const FIXED_BYTES: u64 = 32 << 20;
+/// A larger chunk saves few requests, and makes a failed upload expensive.
+const CHUNK_BYTES_MAX: u64 = 64 << 20;
 
 /// `memory.budget.bytes`, divided among the buffers that fill under load. The shares leave a sixth
 /// for the journal's queue and the allocator.
@@ -27,6 +30,12 @@ impl MemoryBudget {
         MemoryBudget(
             limit.map_or(DEFAULT_BYTES, |bytes| (bytes / 2).clamp(MIN_BYTES, DEFAULT_BYTES)),
         )
+    }
+
+    /// Takes a quarter for tiered storage if that is enabled.
+    pub fn split(self, is_tiered: bool) -> (MemoryBudget, TieringBudget) {
+        let part = if is_tiered { self.0 / 4 } else { 0 };
+        (MemoryBudget(self.0 - part), TieringBudget(part))
     }
 
     fn variable_bytes(self) -> u64 {
@@ -64,6 +73,22 @@ impl MemoryBudget {
     }
 }
 
+/// The part of the budget for uploads and remote reads.
+#[derive(Clone, Copy, Debug)]
+pub struct TieringBudget(pub u64);
+
+impl TieringBudget {
+    /// Uploads hold four chunks, and get up to half. The other limits are the defaults.
+    pub fn limits(self) -> Limits {
+        if self.0 == 0 {
+            return Limits::default();
+        }
+        let chunk_bytes_max = (self.0 / 8).min(CHUNK_BYTES_MAX);
+        let remote_cache_bytes = self.0 - 4 * chunk_bytes_max;
+        Limits { chunk_bytes_max, remote_cache_bytes, ..Limits::default() }
+    }
+}
+
 /// The lowest of the machine's memory and the limits of this process's cgroups, in the file system
 /// at `root`. Libraries for this read only the topmost cgroup, which misses systemd's `MemoryMax`.
 fn limit(root: &Path) -> Option<u64> {
@@ -93,7 +118,6 @@ fn limit(root: &Path) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sordini_core::limits::Limits;
     use sordini_log::StorageConfig;
 
     fn limit_with(files: &[(&str, &str)]) -> Option<u64> {
@@ -139,6 +163,16 @@ mod tests {
     fn a_small_budget_leaves_room_for_the_process_itself() {
         let mib = |budget: MemoryBudget| (budget.cache_bytes() >> 20, budget.backlog_bytes() >> 20);
         assert_eq!([128 << 20, MIN_BYTES].map(MemoryBudget).map(mib), [(33, 25), (5, 4)]);
+    }
+
+    #[test]
+    fn tiered_storage_takes_its_memory_from_the_other_buffers() {
+        let mib = |budget: u64| {
+            let (rest, tiering) = MemoryBudget(budget << 20).split(true);
+            let Limits { chunk_bytes_max, remote_cache_bytes, .. } = tiering.limits();
+            [rest.0, chunk_bytes_max, remote_cache_bytes].map(|bytes| bytes >> 20)
+        };
+        assert_eq!([32, 512, 4096].map(mib), [[24, 1, 4], [384, 16, 64], [3072, 64, 768]]);
     }
 
     #[test]

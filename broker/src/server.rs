@@ -11,13 +11,14 @@ use crate::discovery::{self, Roster};
 use crate::handle::{Ready, wait_until_ready};
 use crate::host::DiskHost;
 use crate::in_process::{InProcess, Router};
-use crate::memory::MemoryBudget;
+use crate::memory::{MemoryBudget, TieringBudget};
 use crate::monitor::Monitor;
 use crate::readiness::{Gate, Status, StatusCell};
 use crate::recording::RecordingFile;
 use crate::report::{ReportChannel, Reporting};
 use crate::stages::CommitTimes;
 use crate::startup_signals::StartupSignals;
+use crate::store::{self, StoreChoice};
 use crate::{Broker, checkpoint_request, descriptors, jwks, network_threads};
 use crate::{own_address, resolve, storage};
 use anyhow::{Context, Result};
@@ -59,7 +60,10 @@ pub(crate) struct Setup {
     pub builder: Builder,
     pub config: BrokerConfig,
     pub options: Options,
+    /// Without the part for tiered storage.
     memory: MemoryBudget,
+    tiering_memory: TieringBudget,
+    store: Option<StoreChoice>,
     pub waker: LoopWaker,
     /// Of the client listeners.
     pub addresses: Vec<SocketAddr>,
@@ -93,6 +97,8 @@ impl Bound {
             tracing::warn!("{key}: {why}");
         }
         let (config, certificates) = settings.verify().map_err(|why| given.locate(why))?;
+        let store = StoreChoice::new(&settings, &config, &builder.layout.store);
+        let store = store.map_err(|why| given.locate(why))?;
         let mut joined = None;
         let peers = match &settings.membership {
             Membership::Alone => None,
@@ -123,7 +129,8 @@ impl Bound {
         }
         warn_of_risks(&settings, &config, &addresses);
         let is_open = settings.ports()[..addresses.len()].iter().any(|port| port.is_open);
-        let (defaults, memory) = (Options::default(), MemoryBudget::of(&config));
+        let (memory, tiering_memory) = MemoryBudget::of(&config).split(store.is_some());
+        let defaults = Options::default();
         let options = Options {
             network_threads: network_threads::count(&config),
             file_bytes_max: memory.file_bytes(),
@@ -145,6 +152,8 @@ impl Bound {
             config,
             options,
             memory,
+            tiering_memory,
+            store,
             reports: Arc::new(ReportChannel::new(waker.clone())),
             waker,
             addresses,
@@ -180,8 +189,11 @@ impl Bound {
             rustix::fs::statvfs(&*data).ok().and_then(|fs| fs.f_blocks.checked_mul(fs.f_frsize));
         let storage = storage::config(config, *memory);
         let reserved = descriptors + network_threads::DESCRIPTORS * options.network_threads as u64;
+        let reserved = reserved + if config.remote.is_enabled { store::DESCRIPTORS } else { 0 };
         options.connections_max =
             descriptors::connections_max(config, disk.descriptors(), &storage, reserved)?;
+        // Only now, because it may be inside the data directory.
+        self.setup.open_store()?;
         Ok(Server { disk, bound: self, reports: None })
     }
 }
@@ -199,6 +211,12 @@ impl Builder {
 }
 
 impl Setup {
+    /// Gives the event loop its object store, if tiered storage is enabled.
+    pub fn open_store(&mut self) -> Result<()> {
+        self.options.store = self.store.as_ref().map(StoreChoice::open).transpose()?;
+        Ok(())
+    }
+
     /// The arguments of the core, as a recording stores them.
     pub fn machine_setup(&self, seed: [u8; 32]) -> MachineSetup {
         let config = &self.config;
@@ -220,7 +238,7 @@ impl Setup {
                 fetch_sessions_max: config.fetch_sessions_max as usize,
                 check_bytes_max: self.memory.validation_bytes(),
                 dedupe_bytes_max: self.memory.dedupe_bytes(),
-                ..Limits::default()
+                ..self.tiering_memory.limits()
             },
             storage,
         }
@@ -233,12 +251,14 @@ impl Setup {
         let of_machine = [
             ("journal.bytes", journal_bytes),
             (DEDUPE, self.memory.dedupe_bytes().min(dedupe_max.expect("a number in the table"))),
-            ("memory.budget.bytes", self.memory.0),
+            ("memory.budget.bytes", self.memory.0 + self.tiering_memory.0),
             (network_threads::KEY, self.options.network_threads as u64),
         ];
         let unset = of_machine.into_iter().filter(|(key, _)| !self.config.given.contains_key(*key));
         let mut all = self.config.derived_defaults.clone();
         all.extend(unset.map(|(key, value)| (key.to_owned(), value.to_string())));
+        let default_store = self.store.as_ref().filter(|_| self.config.remote.url.is_none());
+        all.extend(default_store.map(|choice| (store::URL.into(), choice.url.clone())));
         all
     }
 

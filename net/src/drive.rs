@@ -7,6 +7,7 @@
 
 use crate::alarm::Alarm;
 use crate::network::Network;
+use crate::store::StoreQueue;
 use crate::system::Listeners;
 use crate::waker::LoopWaker;
 use crate::workers::Workers;
@@ -34,6 +35,7 @@ pub async fn drive<M: Machine, H: Host>(
         alarm: Alarm::new(waker.clone(), options.signals)?,
         network: Network::new(listeners, waker.clone(), options.clone())?,
         workers: Workers::new(waker.clone()),
+        store: StoreQueue::new(options.store.clone(), waker.clone()),
         waker,
         options,
         machine,
@@ -54,6 +56,7 @@ struct Loop<'a, M, H> {
     host: &'a mut H,
     network: Network,
     workers: Workers,
+    store: StoreQueue,
     alarm: Alarm,
     waker: LoopWaker,
     options: Options,
@@ -100,6 +103,7 @@ impl<M: Machine, H: Host> Loop<'_, M, H> {
             };
             let ok = turn(self.machine, now, &mut events, idle, adapters, &mut self.out);
             drop(events);
+            self.store.submit(&mut self.out.store);
             let drained = self.tell(ok)?;
             self.network.start_reads(self.host);
             if drained {
@@ -114,6 +118,7 @@ impl<M: Machine, H: Host> Loop<'_, M, H> {
         self.host.completions(&mut self.completions);
         self.batch.extend(self.completions.drain(..).map(Event::Disk));
         self.workers.done(&mut self.batch);
+        self.store.done(&mut self.batch);
         self.alarm.note(now);
         if self.stop.is_none() && self.alarm.rings() {
             self.stop = Some(now + self.options.grace);

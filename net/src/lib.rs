@@ -29,6 +29,7 @@
 //! | `conn`, `inflow`, `outflow` | one connection and its two directions |
 //! | `pipe`, `tls` | a socket with or without encryption |
 //! | `workers` | the pools for jobs |
+//! | `store` | requests to the object store |
 //! | `system` | what all of it stands on: tokio, or tokio simulated |
 //! | `os` | the calls that only Linux has |
 
@@ -48,6 +49,7 @@ mod outflow;
 mod peer_port;
 mod pipe;
 mod resolver;
+mod store;
 mod system;
 mod threads;
 mod tls;
@@ -59,6 +61,7 @@ mod workers;
 pub use drive::drive;
 pub use listen::listen;
 pub use peer_port::peer_descriptors;
+pub use store::{ObjectStore, StoreReply};
 #[cfg(madsim)]
 pub use system::Environment;
 pub use system::Listeners;
@@ -140,6 +143,8 @@ pub struct Options {
     pub file_bytes_max: u64,
     /// Whether SIGTERM and SIGINT mean the orderly end. Another one that comes 1 s after the first or later ends at once.
     pub signals: bool,
+    /// The object store of tiered storage. Without one, every request to it is refused.
+    pub store: Option<std::sync::Arc<dyn ObjectStore>>,
 }
 
 impl Default for Options {
@@ -160,6 +165,7 @@ impl Default for Options {
             file_chunk_bytes: 512 << 10,
             file_bytes_max: 64 << 20,
             signals: true,
+            store: None,
         }
     }
 }

@@ -4,9 +4,9 @@
 
 use super::overrides::OverrideArgs;
 use crate::output::{count, print, story, table};
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use clap::Subcommand;
-use sordini_broker::config::{self, ConfigError, ConfigReport};
+use sordini_broker::config::{self, ConfigError, ConfigReport, StoreReport};
 use std::path::PathBuf;
 
 /// `sordini config`
@@ -30,11 +30,13 @@ Examples:
   sordini config check server.properties --node 2 --peers 1@a:9093,2@b:9093,3@c:9093
 
 Run it where the broker will run: it reads the environment, certificates and data directory that
-`serve` would. Exit code 1 means that `serve` would refuse the configuration.";
+`serve` would. With tiered storage, it also puts, gets and deletes a small object. Exit code 1 means
+that `serve` would refuse the configuration, or that the object store does not work.";
 
 /// Runs the command.
 pub fn run(ConfigCommand::Check { file, overrides }: &ConfigCommand) -> Result<()> {
-    let ConfigReport { keys: mut fates, errors, ports } = config::check(file, &overrides.get())?;
+    let (report, store) = config::check_with_store(file, &overrides.get())?;
+    let ConfigReport { keys: mut fates, errors, ports } = report;
     let mut general = String::new();
     for ConfigError { key, error } in &errors {
         match key.is_empty() {
@@ -66,5 +68,9 @@ pub fn run(ConfigCommand::Check { file, overrides }: &ConfigCommand) -> Result<(
     print(&text)?;
     let refused = count(errors.len() as u64, "setting");
     ensure!(errors.is_empty(), "`sordini serve` would refuse {refused} in {}", file.display());
+    if let Some(StoreReport { url, outcome }) = store {
+        let found = outcome.with_context(|| format!("the object store {url} does not work"))?;
+        print(&format!("\nobject store {url}: {found}\n"))?;
+    }
     Ok(())
 }

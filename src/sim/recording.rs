@@ -10,6 +10,7 @@ use crate::build;
 use crate::output::print;
 use anyhow::{Context, Result, ensure};
 use sordini_core::Shard;
+use sordini_core::seam::store::{StoreOp, StoreRequest};
 use sordini_core::seam::{Fact, Job, Machine, Now, Outbox};
 use sordini_core::trace::recording::{MachineSetup, Next, Reader, Turn, hash};
 use sordini_sim::explain::page;
@@ -270,6 +271,7 @@ fn told(at: u64, who: &str, turn: &Turn, out: &Outbox, names: &LogNames) -> Stri
     turn.events.iter().for_each(|event| line(names.event(event)));
     out.disk.iter().for_each(|op| line(format!("  disk: {}", operation(op))));
     out.net.iter().for_each(|op| line(format!("  net: {}", net_operation(op))));
+    out.store.iter().for_each(|op| line(format!("  store: {}", store_operation(op))));
     for job in &out.jobs {
         line(match job {
             Job::Check { log, .. } => format!("  job: validate a batch for {}", names.of(*log)),
@@ -278,4 +280,15 @@ fn told(at: u64, who: &str, turn: &Turn, out: &Outbox, names: &LogNames) -> Stri
     }
     out.facts.iter().for_each(|fact| line(format!("  {}", names.fact(fact))));
     text
+}
+
+fn store_operation(StoreOp { id, request, .. }: &StoreOp) -> String {
+    let what = match request {
+        StoreRequest::Put { key, .. } => format!("put {key}"),
+        StoreRequest::Create { key, .. } => format!("create {key}"),
+        StoreRequest::Get { key, at, len } => format!("get {len} bytes at {at} of {key}"),
+        StoreRequest::List { prefix, .. } => format!("list {prefix}"),
+        StoreRequest::Delete { key } => format!("delete {key}"),
+    };
+    format!("request {id}, {what}")
 }

@@ -20,6 +20,7 @@ pub use properties::{ConfigError, Overrides};
 pub(crate) use settings::Settings;
 
 use crate::jwks;
+use crate::store::StoreChoice;
 use anyhow::Result;
 use properties::Blame;
 use sordini_core::config::fate::Verdict;
@@ -40,6 +41,10 @@ pub struct ConfigReport {
 
 /// Validates a configuration file without binding a port or changing a file.
 pub fn check(file: &Path, overrides: &Overrides) -> Result<ConfigReport> {
+    Ok(validate(file, overrides)?.0)
+}
+
+fn validate(file: &Path, overrides: &Overrides) -> Result<(ConfigReport, Option<StoreChoice>)> {
     let mut given = Properties::read(Some(file), overrides, &Default::default())?;
     let mut outcomes: BTreeMap<String, (&str, String)> = BTreeMap::new();
     for (key, verdict) in &given.verdicts {
@@ -59,17 +64,40 @@ pub fn check(file: &Path, overrides: &Overrides) -> Result<ConfigReport> {
         outcomes.insert(key.clone(), ("warning", why.clone()));
     }
     let mut errors = std::mem::take(&mut given.invalid);
-    let mut ports = None;
+    let (mut ports, mut store) = (None, None);
     match Settings::new(&given.keys, overrides) {
         Err(invalid) => errors.push(invalid),
         Ok(settings) => {
-            let verified = settings.verify();
-            errors.extend(verified.and_then(|(config, _)| jwks::check(&config).blame("")).err());
+            let verified = settings.verify().and_then(|(config, _)| {
+                jwks::check(&config).blame("")?;
+                StoreChoice::new(&settings, &config, &Default::default())
+            });
+            errors.extend(verified.map(|choice| store = choice).err());
             for (key, why) in &settings.warnings {
                 outcomes.insert(key.clone(), ("warning", why.clone()));
             }
             ports = Some(settings.ports());
         }
     }
-    Ok(ConfigReport { keys: outcomes, errors, ports })
+    Ok((ConfigReport { keys: outcomes, errors, ports }, store))
+}
+
+/// The result of testing an object store.
+#[derive(Debug)]
+pub struct StoreReport {
+    /// The store.
+    pub url: String,
+    /// What has worked and whether the prefix is claimed, or the cause of the first failure.
+    pub outcome: Result<String>,
+}
+
+/// Like [`check`]. If the configuration is valid and enables tiered storage, it also lists the
+/// object store and, unless that is read-only, puts, gets and deletes an object.
+pub fn check_with_store(
+    file: &Path,
+    overrides: &Overrides,
+) -> Result<(ConfigReport, Option<StoreReport>)> {
+    let (report, store) = validate(file, overrides)?;
+    let store = store.filter(|_| report.errors.is_empty());
+    Ok((report, store.map(StoreChoice::probe)))
 }

@@ -6,6 +6,7 @@ use super::ports::{self, Port};
 use super::properties::{Blame, ConfigError, Keys, Overrides};
 use super::protocols;
 use crate::certificates::{Certificates, HTTP, PEERS, PeerTls};
+use crate::store;
 use crate::{network_threads, resolve};
 use anyhow::{Context, Result, anyhow, ensure};
 use rustls::pki_types::ServerName;
@@ -222,6 +223,11 @@ impl Settings {
             if self.given.get(ALLOW).is_some_and(|value| value.eq_ignore_ascii_case("false")) {
                 all.push((ALLOW.into(), why));
             }
+        }
+        if !self.given.get(store::ENABLE).is_some_and(|value| value.eq_ignore_ascii_case("true")) {
+            let why = format!("It has no effect without {}=true.", store::ENABLE);
+            let set = store::KEYS.into_iter().filter(|key| self.given.contains_key(*key));
+            all.extend(set.map(|key| (key.into(), why.clone())));
         }
         if self.number("broker.id").is_some_and(|id| id >= 0 && id != i64::from(self.node.0)) {
             let why = format!("It has no effect: node.id wins, and this is node {}.", self.node.0);

@@ -12,6 +12,7 @@ use crate::builder::Layout;
 use crate::config::Peers;
 use crate::network_threads;
 use crate::server::Setup;
+use crate::store::DefaultStore;
 use crate::{Bound, Broker, Builder, topics};
 use anyhow::{Result, ensure};
 use sordini_client::admin::NewTopic;
@@ -141,7 +142,8 @@ fn configure(
             ports.len()
         );
     }
-    let Layout { defaults, fixed } = &mut builder.layout;
+    let Layout { defaults, fixed, store } = &mut builder.layout;
+    *store = DefaultStore::Temporary(Arc::default());
     defaults.extend(DEFAULTS.map(|(key, value)| (key, value.into())));
     defaults.push(("default.replication.factor", ports.len().min(3).to_string()));
     fixed.extend(Layout::PLACEMENT.into_iter().filter(|key| *key != "listeners"));
@@ -155,6 +157,7 @@ fn configure(
             node = node.node(u32::from(index) + 1, peers.clone());
         }
         let Bound { mut setup, listeners, .. } = Bound::new(node, Some(ports.listen()?))?;
+        setup.open_store()?;
         setup.config.disk_bytes = Some(DISK_BYTES);
         setup.options.linger = Duration::from_millis(200);
         all.push((setup, listeners));

@@ -17,6 +17,8 @@ pub struct RemoteSettings {
     pub is_enabled: bool,
     /// `remote.log.storage.url`.
     pub url: Option<String>,
+    /// `remote.log.storage.instance.metadata.enable`.
+    pub uses_instance_metadata: bool,
     /// `remote.log.storage.read.only`.
     pub is_read_only: bool,
     /// `remote.log.manager.task.interval.ms`.
@@ -33,6 +35,7 @@ impl RemoteSettings {
         RemoteSettings {
             is_enabled: flag("remote.log.storage.system.enable"),
             url: value("remote.log.storage.url").map(|v| v.to_string()).filter(|v| !v.is_empty()),
+            uses_instance_metadata: flag("remote.log.storage.instance.metadata.enable"),
             is_read_only: flag("remote.log.storage.read.only"),
             interval_ms: ms("remote.log.manager.task.interval.ms"),
         }

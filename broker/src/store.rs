@@ -1,0 +1,99 @@
+//! Chooses and opens the object store of tiered storage.
+
+#[cfg(feature = "tiered")]
+mod adapter;
+#[cfg(not(feature = "tiered"))]
+#[path = "store/missing.rs"]
+mod adapter;
+#[cfg(feature = "tiered")]
+mod probe;
+
+use crate::config::{ConfigError, Membership, Settings, StoreReport};
+use anyhow::{Context, Result, ensure};
+use sordini_core::config::broker::BrokerConfig;
+use sordini_core::config::remote::RemoteSettings;
+use sordini_net::ObjectStore;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+pub const ENABLE: &str = "remote.log.storage.system.enable";
+pub const URL: &str = "remote.log.storage.url";
+/// The keys that describe the store.
+pub const KEYS: [&str; 3] =
+    [URL, "remote.log.storage.read.only", "remote.log.storage.instance.metadata.enable"];
+/// The name of the default store within a data directory.
+pub const DIRECTORY: &str = "remote";
+/// An upper bound of the core's requests in flight, each of which has a socket or a file.
+pub const DESCRIPTORS: u64 = 96;
+
+/// The store of a node that is given no URL.
+#[derive(Clone, Debug, Default)]
+pub enum DefaultStore {
+    /// In its data directory, unless it is part of a cluster.
+    #[default]
+    Own,
+    /// The directory that the nodes in one process share.
+    Shared(PathBuf),
+    /// A shared directory that is created on first use, and removed with the last node.
+    #[cfg(feature = "testing")]
+    Temporary(Arc<std::sync::OnceLock<tempfile::TempDir>>),
+}
+
+impl DefaultStore {
+    fn url(&self, settings: &Settings) -> Result<String> {
+        let path = match self {
+            DefaultStore::Own => {
+                ensure!(
+                    settings.membership == Membership::Alone,
+                    "a cluster needs an object store that all nodes share: set it to \
+                     s3://BUCKET/PREFIX, or to file:///DIRECTORY on a shared file system"
+                );
+                settings.data.join(DIRECTORY)
+            }
+            DefaultStore::Shared(path) => path.clone(),
+            #[cfg(feature = "testing")]
+            DefaultStore::Temporary(shared) => {
+                let new = tempfile::tempdir().context("cannot create a temporary directory")?;
+                shared.get_or_init(|| new).path().into()
+            }
+        };
+        let path = std::path::absolute(path)?;
+        Ok(format!("file://{}", path.to_str().context("the default is not UTF-8; set the key")?))
+    }
+}
+
+/// A valid URL, for which there are credentials.
+pub struct StoreChoice {
+    pub url: String,
+    remote: RemoteSettings,
+}
+
+impl StoreChoice {
+    /// None if tiered storage is disabled. It sends no request, since a node must start during an
+    /// outage of its store.
+    pub fn new(
+        settings: &Settings,
+        config: &BrokerConfig,
+        default: &DefaultStore,
+    ) -> Result<Option<StoreChoice>, ConfigError> {
+        let choose = || {
+            let url = config.remote.url.clone().map_or_else(|| default.url(settings), Ok)?;
+            // A read-only store creates no directory.
+            adapter::open(&url, &RemoteSettings { is_read_only: true, ..config.remote.clone() })?;
+            anyhow::Ok(StoreChoice { url, remote: config.remote.clone() })
+        };
+        let key = if cfg!(feature = "tiered") { URL } else { ENABLE };
+        let chosen = config.remote.is_enabled.then(choose).transpose();
+        chosen.map_err(|error| ConfigError { key: key.into(), error: error.context(key) })
+    }
+
+    pub fn open(&self) -> Result<Arc<dyn ObjectStore>> {
+        tracing::info!(url = self.url, read_only = self.remote.is_read_only, "tiered storage");
+        adapter::open(&self.url, &self.remote).context(URL)
+    }
+
+    /// Tries each kind of request that the broker will send.
+    pub fn probe(self) -> StoreReport {
+        StoreReport { outcome: adapter::probe(&self.url, &self.remote), url: self.url }
+    }
+}

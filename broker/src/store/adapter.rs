@@ -1,0 +1,36 @@
+//! Connects `sordini-store` to the event loop.
+
+pub use super::probe::probe;
+use anyhow::Result;
+use sordini_core::config::remote::RemoteSettings;
+use sordini_core::seam::store::StoreOp;
+use sordini_net::{ObjectStore, StoreReply};
+use sordini_store::{Options, Store};
+use std::fmt;
+use std::sync::Arc;
+
+pub fn open(url: &str, remote: &RemoteSettings) -> Result<Arc<dyn ObjectStore>> {
+    Ok(Arc::new(Adapter(Store::open(url, &options(remote))?)))
+}
+
+pub fn options(remote: &RemoteSettings) -> Options {
+    Options {
+        is_read_only: remote.is_read_only,
+        uses_instance_metadata: remote.uses_instance_metadata,
+        ..Options::default()
+    }
+}
+
+struct Adapter(Store);
+
+impl ObjectStore for Adapter {
+    fn submit(&self, op: StoreOp, reply: StoreReply) {
+        self.0.submit(op, reply);
+    }
+}
+
+impl fmt::Debug for Adapter {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Store")
+    }
+}

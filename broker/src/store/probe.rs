@@ -1,0 +1,65 @@
+//! The requests with which `sordini config check` tests an object store.
+
+use super::adapter::options;
+use anyhow::{Context, Result, bail, ensure};
+use bytes::Bytes;
+use sordini_core::config::remote::RemoteSettings;
+use sordini_core::limits::Limits;
+use sordini_core::metadata::remote::{OWNER_PREFIX, Owner};
+use sordini_core::seam::store::{StoreErrorKind, StoreOk, StoreRequest};
+use sordini_store::{Location, Options, Store};
+use std::hash::{BuildHasher, RandomState};
+use std::path::Path;
+use std::time::Duration;
+
+const BODY: Bytes = Bytes::from_static(b"Written by `sordini config check`; safe to delete.\n");
+
+/// Returns what has worked, and whether the prefix is claimed.
+pub fn probe(url: &str, remote: &RemoteSettings) -> Result<String> {
+    let location = url.parse()?;
+    let missing: Vec<&Path> = match &location {
+        Location::Directory(root) => root.ancestors().take_while(|path| !path.exists()).collect(),
+        Location::S3 { .. } => Vec::new(),
+    };
+    let timeout = Duration::from_millis(Limits::default().store_timeout_ms);
+    let store = Store::at(&location, &Options { timeout, ..options(remote) });
+    let outcome = store.and_then(|store| test(&store, remote.is_read_only));
+    // A check leaves nothing behind.
+    _ = missing.into_iter().try_for_each(std::fs::remove_dir);
+    outcome
+}
+
+fn test(store: &Store, is_read_only: bool) -> Result<String> {
+    let list = StoreRequest::List { prefix: OWNER_PREFIX.into(), after: None };
+    let StoreOk::Keys { keys, .. } = store.execute(list).context("cannot list")? else {
+        unreachable!("a listing returns keys")
+    };
+    let claim = match keys.iter().rfind(|key| Owner::number_of(key).is_some()) {
+        Some(key) => format!("The prefix is already claimed ({key}): only its cluster can upload."),
+        None => "No cluster has claimed the prefix.".into(),
+    };
+    if is_read_only {
+        return Ok(format!("list works (read-only). {claim}"));
+    }
+    let key = format!("config-check-{:016x}", RandomState::new().hash_one(()));
+    let put = store.execute(StoreRequest::Create { key: key.clone(), body: vec![BODY] });
+    let tested = put.context("cannot put").and_then(|_| test_object(store, &key));
+    // Also after a failure, which may have had an effect.
+    let deleted = store.execute(StoreRequest::Delete { key });
+    tested.and(deleted.context("cannot delete"))?;
+    Ok(format!("list, put, get and delete work. {claim}"))
+}
+
+fn test_object(store: &Store, key: &str) -> Result<()> {
+    let get = StoreRequest::Get { key: key.into(), at: 2, len: 8 };
+    let read = store.execute(get).context("cannot get")?;
+    ensure!(read == StoreOk::Bytes(BODY.slice(2..10)), "a ranged get has returned wrong bytes");
+    match store.execute(StoreRequest::Create { key: key.into(), body: vec![BODY] }) {
+        Err(error) if error.kind == StoreErrorKind::Exists => Ok(()),
+        Err(error) => Err(error).context("cannot put conditionally"),
+        Ok(_) => bail!(
+            "the store ignores If-None-Match, so two clusters could claim one prefix; use a \
+             version with conditional writes"
+        ),
+    }
+}
