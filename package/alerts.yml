@@ -130,6 +130,55 @@ groups:
           summary: "{{ $labels.instance }} has corrupt records that are not being repaired"
           description: Start the other replicas. The node's log names the offsets.
 
+  - name: sordini-tiered-storage
+    rules:
+      - alert: SordiniStoreNotOwned
+        expr: sordini_remote_owns_store == 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} does not see its cluster's claim, and uploads nothing"
+          description: Its log says whether the object store is unreachable or the wrong one.
+
+      - alert: SordiniStoreErrors
+        # S3 fails a few requests in normal operation.
+        expr: rate(sordini_remote_errors_total[5m]) / rate(sordini_remote_requests_total[5m]) > 0.05
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Requests of {{ $labels.instance }} to the object store keep failing"
+          description: Its log and `sordini config check` name the cause.
+
+      - alert: SordiniUploadsStalled
+        expr: |
+          sum by (job, topic) (
+            sordini_remote_backlog_bytes > 0 and changes(sordini_remote_end_offset[5m]) == 0
+          )
+        # Uploads wait for an open transaction, which may last 15 minutes.
+        for: 20m
+        labels: {severity: warning}
+        annotations:
+          summary: "Closed segments of {{ $labels.topic }} are not being uploaded"
+          description: They stay on the disk. Check the object store, and for a hanging transaction.
+
+      - alert: SordiniUploadsBehind
+        # The minimum, because each segment that closes adds to the backlog for a while.
+        expr: |
+          min_over_time(kafka_server_brokertopicmetrics_remotecopylagbytes{topic=""}[15m])
+          > 0.1 * sordini_disk_size_bytes
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A tenth of the disk of {{ $labels.instance }} awaits upload"
+          description: Check the bandwidth to the object store, add partitions or limit producers.
+
+      - alert: SordiniStoreCorruption
+        expr: increase(sordini_remote_corrupt_reads_total[1h]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has read corrupt bytes from the object store"
+          description: No client got them. The log names the object; restore it if this repeats.
+
   - name: sordini-clients
     rules:
       - alert: SordiniRequestErrors

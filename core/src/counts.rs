@@ -167,6 +167,25 @@ impl Errors {
     }
 }
 
+/// What this process has asked of the object store.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct StoreCounts {
+    /// Completed requests.
+    pub requests: u64,
+    /// Those that failed or timed out.
+    pub errors: u64,
+    /// The uploads of chunks among the requests, and among the errors.
+    pub uploads: (u64, u64),
+    /// The same for reads of chunks.
+    pub reads: (u64, u64),
+    /// Reads that returned other bytes than were uploaded.
+    pub corrupt_reads: u64,
+    /// The bytes of successful writes.
+    pub bytes_written: u64,
+    /// The bytes of successful reads.
+    pub bytes_read: u64,
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

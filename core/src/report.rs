@@ -5,9 +5,11 @@
 //! the moment in which it was made, and so is the lag in it; two rows may be of different moments.
 
 mod cluster;
+mod remote;
 
 pub use crate::base::rows::{BrokerRow, GroupPlace, GroupRow, OffsetRow, PartitionRow, Row};
 pub use crate::base::rows::{ClientMetricsRow, ClusterRow, LedRow, ReplicationRow, ShareRow};
+pub use crate::base::rows::{RemoteRow, StoreRow};
 pub use crate::base::{Condition, Readiness};
 use crate::node::Node;
 use crate::shard::Shard;
@@ -89,6 +91,7 @@ impl Shard {
             shares: node.deliveries.counts(),
             share_sessions: node.deliveries.sessions(),
             share_bytes: node.deliveries.memory(),
+            store: remote::store(node, now.mono),
         }
     }
 }
@@ -99,6 +102,7 @@ fn partitions(node: &Node, from: Bound<LogId>, left: &mut usize, into: &mut Vec<
             continue;
         }
         let segments = node.storage().segments(*log).len();
+        let remote = remote::partition(node, *log, partition);
         into.push(Row::Partition(PartitionRow {
             topic: partition.name.clone(),
             partition: partition.index,
@@ -106,10 +110,12 @@ fn partitions(node: &Node, from: Bound<LogId>, left: &mut usize, into: &mut Vec<
             end: partition.high_watermark(),
             bytes: node.storage().size(*log),
             segments,
+            remote,
             corrupt: node.storage().faulty(*log).iter().map(|span| span.to.0 - span.from.0).sum(),
             traffic: partition.traffic,
         }));
-        *left = left.saturating_sub(1 + segments / SEGMENTS_PER_ROW);
+        let chunks = remote.map_or(0, |remote| remote.chunks as usize);
+        *left = left.saturating_sub(1 + (segments + chunks) / SEGMENTS_PER_ROW);
         if *left == 0 {
             return Place::Partitions(*log);
         }

@@ -6,6 +6,7 @@
 
 mod clients;
 mod cluster;
+mod remote;
 mod shares;
 
 use crate::process;
@@ -152,6 +153,7 @@ pub fn page(
     requests(&mut text, broker, report, state);
     stages(&mut text, &report.stages);
     logs(&mut text, broker, &partitions);
+    remote::write(&mut text, broker, &partitions);
     of_groups(&mut text, &groups.collect::<Vec<_>>(), &offsets.collect::<Vec<_>>());
     text.one("sordini_ready", "gauge", "1 while the broker is ready.", u8::from(is_ready));
     cluster::write(&mut text, broker, report);

@@ -286,3 +286,65 @@ tests:
         eval_time: 17m
         exp_samples:
           - {labels: '{alertname="SordiniCertificateExpiring"}', value: 1}
+
+  - name: the object store is down
+    interval: 1m
+    input_series:
+      - series: sordini_remote_owns_store{job="s", instance="a"}
+        values: 1 0x40
+      - series: sordini_remote_requests_total{job="s", instance="a"}
+        values: 0+10x40
+      - series: sordini_remote_errors_total{job="s", instance="a"}
+        values: 0+10x40
+      - series: sordini_remote_backlog_bytes{job="s", instance="a", topic="t", partition="0"}
+        values: 0+10x40
+      - series: sordini_remote_end_offset{job="s", instance="a", topic="t", partition="0"}
+        values: 7x40
+      - series: kafka_server_brokertopicmetrics_remotecopylagbytes{job="s", instance="a"}
+        values: 0+10x40
+      - series: sordini_disk_size_bytes{job="s", instance="a"}
+        values: 1000x40
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 4m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 13m
+        exp_samples:
+          - {labels: '{alertname="SordiniStoreNotOwned"}', value: 1}
+          - {labels: '{alertname="SordiniStoreErrors"}', value: 1}
+      - expr: *firing
+        eval_time: 35m
+        exp_samples:
+          - {labels: '{alertname="SordiniStoreNotOwned"}', value: 1}
+          - {labels: '{alertname="SordiniStoreErrors"}', value: 1}
+          - {labels: '{alertname="SordiniUploadsStalled"}', value: 1}
+          - {labels: '{alertname="SordiniUploadsBehind"}', value: 1}
+
+  - name: busy uploads with rare errors fire nothing, but a corrupt read does
+    interval: 1m
+    input_series:
+      - series: sordini_remote_owns_store{job="s", instance="a"}
+        values: 0 1x40
+      - series: sordini_remote_requests_total{job="s", instance="a"}
+        values: 0+1000x40
+      - series: sordini_remote_errors_total{job="s", instance="a"}
+        values: 0+1x40
+      - series: sordini_remote_backlog_bytes{job="s", instance="a", topic="t", partition="0"}
+        values: 50x40
+      - series: sordini_remote_end_offset{job="s", instance="a", topic="t", partition="0"}
+        values: 0+100x40
+      - series: kafka_server_brokertopicmetrics_remotecopylagbytes{job="s", instance="a"}
+        values: 50x40
+      - series: sordini_disk_size_bytes{job="s", instance="a"}
+        values: 1000x40
+      - series: sordini_remote_corrupt_reads_total{job="s", instance="a"}
+        values: 0x32 1x7
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 30m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 35m
+        exp_samples:
+          - {labels: '{alertname="SordiniStoreCorruption"}', value: 1}

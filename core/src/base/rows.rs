@@ -1,7 +1,7 @@
 //! The rows of the broker's report, from which metrics and the web page are made.
 
 use super::{Condition, Readiness};
-use crate::counts::{Errors, Refusals, Requests, ShareCounts, Traffic};
+use crate::counts::{Errors, Refusals, Requests, ShareCounts, StoreCounts, Traffic};
 use sordini_log::Offset;
 use sordini_raft::NodeId;
 use sordini_wire::codec::Codec;
@@ -76,6 +76,36 @@ pub struct BrokerRow {
     pub share_sessions: usize,
     /// What counts towards `max.share.state.bytes`.
     pub share_bytes: u64,
+    /// Set if tiered storage is enabled.
+    pub store: Option<StoreRow>,
+}
+
+/// A node's use of the object store.
+#[derive(Clone, Copy, Debug)]
+pub struct StoreRow {
+    /// Whether it has recently seen its cluster's claim; none if the store is read-only.
+    pub is_owned: Option<bool>,
+    /// The memory that remote reads use or have reserved.
+    pub cache_bytes: u64,
+    /// Its requests since the start.
+    pub counts: StoreCounts,
+}
+
+/// The remote tier of a partition.
+#[derive(Clone, Copy, Debug)]
+pub struct RemoteRow {
+    /// The first offset on the leader's disk.
+    pub local_start: Offset,
+    /// The next offset to upload.
+    pub end: Offset,
+    /// The size of the batches in the store.
+    pub bytes: u64,
+    /// The objects that hold them.
+    pub chunks: u64,
+    /// The closed segments that are not completely uploaded.
+    pub backlog_segments: u64,
+    /// Their size.
+    pub backlog_bytes: u64,
 }
 
 /// A node's view of its cluster.
@@ -132,6 +162,8 @@ pub struct PartitionRow {
     pub start: Offset,
     /// Offset behind the last one that is committed.
     pub end: Offset,
+    /// Set if it is tiered, and this node is its leader.
+    pub remote: Option<RemoteRow>,
     /// Bytes of its batches.
     pub bytes: u64,
     /// Segments that they lie in.

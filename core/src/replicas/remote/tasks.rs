@@ -1,6 +1,7 @@
 //! The requests to the object store that are in flight, and their timeouts.
 
 use super::cache::Part;
+pub use crate::counts::StoreCounts;
 use crate::seam::store::{StoreCompletion, StoreError, StoreErrorKind, StoreOk};
 use crate::seam::store::{StoreOp, StoreRequest, StoreResult};
 use sordini_btree::{BTreeMap, BTreeSet};
@@ -20,21 +21,6 @@ pub(crate) enum Purpose {
     Upload(LogId),
     /// A client's read.
     Read(Part),
-}
-
-/// What this process has asked of the object store.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct StoreCounts {
-    /// Completed requests.
-    pub requests: u64,
-    /// Those that failed or timed out.
-    pub errors: u64,
-    /// Reads that returned other bytes than were uploaded.
-    pub corrupt_reads: u64,
-    /// The bytes of successful writes.
-    pub bytes_written: u64,
-    /// The bytes of successful reads.
-    pub bytes_read: u64,
 }
 
 #[derive(Clone, Debug)]
@@ -85,6 +71,12 @@ impl StoreTasks {
         let Task { purpose, due, bytes } = self.tasks.remove(&id)?;
         self.due.remove(&(due, id));
         self.counts.requests += 1;
+        let count = |(all, failed): (u64, u64)| (all + 1, failed + u64::from(result.is_err()));
+        match purpose {
+            Purpose::Upload(_) => self.counts.uploads = count(self.counts.uploads),
+            Purpose::Read(_) => self.counts.reads = count(self.counts.reads),
+            _ => {}
+        }
         match result {
             Ok(StoreOk::Bytes(read)) => self.counts.bytes_read += read.len() as u64,
             Ok(_) => self.counts.bytes_written += bytes,
