@@ -2,7 +2,7 @@
 
 use crate::cli::BrokerArg;
 use crate::cluster::resize::{self, MoveArgs};
-use crate::output::{combine_errors, count, json_text, print, table, visible};
+use crate::output::{combine_errors, count, json_text, print, story, table, visible};
 use crate::trim;
 use anyhow::{Result, bail, ensure};
 use clap::{Args, Subcommand};
@@ -10,10 +10,12 @@ use serde_json::json;
 use sordini_client::admin::{self, NewTopic, add_partitions, alter_configs, describe_configs};
 use sordini_client::offsets;
 use sordini_client::offsets::Start;
-use sordini_client::{BrokerError, Cluster, error_code};
+use sordini_client::{BrokerError, Cluster, Topic, error_code};
+use sordini_core::config::remote::REMOTE_ENABLE;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::describe_configs::DescribeConfigsResourceResult;
 use sordini_wire::primitive::Str;
+use std::collections::BTreeMap;
 
 /// Config source of a value that was set on the topic itself.
 const SOURCE_TOPIC: i8 = 1;
@@ -212,16 +214,23 @@ fn describe(args: DescribeArgs) -> Result<()> {
     };
     let mut configs = all_configs(&mut cluster, &args.name)?;
     let flush = configs.iter().find(|c| c.name == *FLUSH).map(value);
+    let is_tiered = configs.iter().any(|c| c.name == *REMOTE_ENABLE && value(c) == "true");
+    let tiers = if is_tiered { tiers(&mut cluster, &topic, &indexes) } else { BTreeMap::new() };
     configs.retain(|c| args.all || c.config_source == SOURCE_TOPIC);
     if args.json {
         let partitions: Vec<_> = topic
             .partitions
             .iter()
             .map(|p| {
-                json!({ "partition": p.index, "leader": p.leader, "epoch": p.leader_epoch,
+                let mut row = json!({ "partition": p.index, "leader": p.leader, "epoch": p.leader_epoch,
                         "replicas": p.replicas, "in_sync": p.in_sync,
                         "first_offset": places[&p.index].first,
-                        "next_offset": places[&p.index].end })
+                        "next_offset": places[&p.index].end });
+                if let Some((local, tiered)) = tiers.get(&p.index) {
+                    row["first_local_offset"] = json!(local);
+                    row["last_tiered_offset"] = json!(tiered);
+                }
+                row
             })
             .collect();
         let configs: serde_json::Map<_, _> =
@@ -259,7 +268,36 @@ fn describe(args: DescribeArgs) -> Result<()> {
     if let Some(loss) = flush.as_deref().and_then(loss) {
         text += &format!("\n{loss}\n");
     }
+    if !tiers.is_empty() {
+        let rows = tiers.iter().map(|(index, (local, tiered))| {
+            let tiered = tiered.map_or("-".into(), |offset| offset.to_string());
+            vec![index.to_string(), local.to_string(), tiered]
+        });
+        text += "\n";
+        let headings = ["partition", "first local offset", "last tiered offset"];
+        text += &table(&headings, &rows.collect::<Vec<_>>());
+    }
     Ok(print(&text)?)
+}
+
+/// The first local and the last tiered offset of each partition. A failure is only reported,
+/// because Kafka before 3.9 has tiered topics but not this lookup.
+fn tiers(
+    cluster: &mut Cluster,
+    topic: &Topic,
+    indexes: &[i32],
+) -> BTreeMap<i32, (i64, Option<i64>)> {
+    let lookups = [offsets::EARLIEST_LOCAL, offsets::LATEST_TIERED];
+    match lookups.map(|timestamp| offsets::list(cluster, topic, indexes, timestamp)) {
+        [Ok(local), Ok(tiered)] => {
+            let last = |index| Some(tiered[index].offset).filter(|offset| *offset >= 0);
+            indexes.iter().map(|index| (*index, (local[index].offset, last(index)))).collect()
+        }
+        [Err(error), _] | [_, Err(error)] => {
+            eprintln!("the tiers are not shown: {}", story(&error));
+            BTreeMap::new()
+        }
+    }
 }
 
 /// What a crash may take of a topic; nothing is known of another broker's.

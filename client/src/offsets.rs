@@ -19,6 +19,10 @@ const ELECTION_TIMEOUT: Duration = Duration::from_secs(10);
 pub const EARLIEST: i64 = -2;
 /// The timestamp that selects the log end offset.
 pub const LATEST: i64 = -1;
+/// The timestamp that selects the first offset on the leader's disk (KIP-405).
+pub const EARLIEST_LOCAL: i64 = -4;
+/// The timestamp that selects the last offset in the object store, or -1 (KIP-1005).
+pub const LATEST_TIERED: i64 = -5;
 
 /// A position to start consuming from. Parsed from `beginning` (`earliest`), `end` (`latest`),
 /// `OFFSET`, `-N`, `@TIME` (see [`parse_time`]) or a relative time without the `@`.

@@ -24,6 +24,7 @@ const FILES: &[(&str, &str)] = files![
     "route.js",
     "schemas.js",
     "subjects.js",
+    "tiers.js",
     "topic-admin.js",
     "topics.js",
     "users.js",

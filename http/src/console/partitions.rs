@@ -202,6 +202,10 @@ pub enum Lookup {
     End,
     /// The last stable offset.
     Stable,
+    /// The first offset on the leader's disk.
+    LocalStart,
+    /// The last offset in the object store, or -1.
+    LastTiered,
     /// The first offset at or after a time, or -1.
     Time(i64),
 }
@@ -241,6 +245,8 @@ fn list(
     let timestamp = match lookup {
         Lookup::Start => sordini_client::offsets::EARLIEST,
         Lookup::End | Lookup::Stable => sordini_client::offsets::LATEST,
+        Lookup::LocalStart => sordini_client::offsets::EARLIEST_LOCAL,
+        Lookup::LastTiered => sordini_client::offsets::LATEST_TIERED,
         Lookup::Time(ms) => ms.max(0),
     };
     let partition = |id: &&TopicPartition| ListOffsetsPartition {

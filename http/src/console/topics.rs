@@ -9,6 +9,7 @@ use anyhow::Result;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use sordini_client::admin::describe_configs;
+use sordini_core::config::remote::REMOTE_ENABLE;
 
 /// The query of the list.
 #[derive(Debug, Default, Deserialize)]
@@ -89,17 +90,32 @@ pub fn detail(survey: &Survey, query: &DetailQuery) -> Result<Value, ApiError> {
     partitions::assess(survey, &mut topics);
     let figures = Figures::of(survey, &topics)?;
     let (page, paging) = ListQuery::new("", query.page).cut(&topics[0].partitions);
+    let tiers = survey.or_note("Tiers", tiers(survey, &query.name, page)).flatten();
     let rows = page.iter().map(|one| {
         let mut row = one.to_json();
         row["start"] = long(figures.starts.get(&one.id).copied());
         row["end"] = long(figures.ends.get(&one.id).copied());
         row["bytes"] = long(figures.sizes.get(&one.id).copied());
+        if let Some([local, tiered]) = &tiers {
+            row["local_start"] = long(local.get(&one.id).copied());
+            row["last_tiered"] = long(tiered.get(&one.id).copied());
+        }
         row
     });
     let mut response = figures.summary(&topics[0]);
     response["partitions"] = rows.collect();
     response["paging"] = paging;
     Ok(response)
+}
+
+/// The first local and the last tiered offsets, if the topic is tiered.
+fn tiers(survey: &Survey, name: &str, page: &[Partition]) -> Result<Option<[Numbers; 2]>> {
+    let keys = vec![REMOTE_ENABLE.into()];
+    let configs =
+        survey.privileged(|cluster| describe_configs(cluster, name, Some(keys.clone())))?;
+    let is_tiered = configs.iter().any(|config| config.value.as_deref() == Some("true"));
+    let lookups = [Lookup::LocalStart, Lookup::LastTiered];
+    Ok(is_tiered.then(|| partitions::offsets(survey, page, lookups)))
 }
 
 /// What the options and the ACLs let the caller do with a topic.

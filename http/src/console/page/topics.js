@@ -7,6 +7,7 @@ import { UNKNOWN, bytes, count, total } from "./format.js";
 import { groupList } from "./groups.js";
 import { recordsView } from "./records.js";
 import { href } from "./route.js";
+import { tiersSection } from "./tiers.js";
 import { addPartitions, deleteRecords, deleteTopic, editConfig } from "./topic-admin.js";
 import {
   actionColumn, badge, facts, filterForm, heading, input, link, live, note, pager, quiet, table,
@@ -139,6 +140,7 @@ function partitions(route, name) {
       ["Health", el("span", { class: "badges" }, healthBadges(topic.health))],
     ]),
     table("Partitions", topic.partitions, columns),
+    ...tiersSection(topic.partitions),
     pager(route, topic.paging),
     note("Records are counted by offsets, including transaction markers and compacted records."),
   ]);
