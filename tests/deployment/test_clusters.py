@@ -1,6 +1,7 @@
 """The compose file and the Helm chart, with real brokers but no container engine or Kubernetes."""
 
 import json
+import socket
 import subprocess
 import tempfile
 import unittest
@@ -174,6 +175,25 @@ class Clusters(unittest.TestCase):
         pods[0].sordini("cluster decommission 3")
         pods[0].sordini("cluster check --wait 60")
 
+    def test_chart_starts_with_tiered_storage_while_the_store_is_down(self) -> None:
+        closed = self.enterContext(socket.socket())
+        closed.bind(("127.0.0.1", 0))
+        store = {
+            "url": "s3://bucket/prefix",
+            "region": "eu-west-1",
+            "endpoint": f"https://127.0.0.1:{closed.getsockname()[1]}",
+            "credentialsSecret": "keys",
+            "caSecret": "authority",
+        }
+        release = Release({"tieredStorage": store, "serviceAccountName": "broker"})
+        release.secrets["keys"] = {"AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "secret"}
+        release.secrets["authority"] = self.tls_secret(release)
+        self.assertEqual(release.template["spec"]["serviceAccountName"], "broker")
+        names = ["KAFKA_REMOTE_LOG_STORAGE_URL", "AWS_REGION", "AWS_ENDPOINT_URL"]
+        self.assertEqual([release.env(0)[name] for name in names], list(store.values())[:3])
+        self.assertEqual(release.env(0)["KAFKA_REMOTE_LOG_STORAGE_SYSTEM_ENABLE"], "true")
+        self.install(release)
+
     def test_chart_selects_its_own_pods(self) -> None:
         release = Release({"antiAffinity": "preferred", "allowedClients": [{"podSelector": {}}]})
         [budget], [policy] = release.all("PodDisruptionBudget"), release.all("NetworkPolicy")
@@ -195,6 +215,7 @@ class Clusters(unittest.TestCase):
             ({"image": {"repository": "sordini", "tag": 1.10}}, "image.tag: quote it"),
             ({"image": {"repository": "sordini", "digest": "latest"}}, "expected sha256:"),
             ({"config": {"log.retention.ms": 2**53 + 1}}, "log.retention.ms: quote it"),
+            ({"tieredStorage": {"region": "eu-west-1"}}, "tieredStorage.url: expected"),
             ({"founders": 1}, "no node can join"),
             ({"antiAffinity": "none"}, "expected required or preferred"),
         ]:

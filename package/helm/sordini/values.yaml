@@ -51,6 +51,20 @@ storage:
   # The default is the cluster's default class.
   className: ""
 
+tieredStorage:
+  # Such as s3://BUCKET/PREFIX. It enables tiered storage; see docs/object-store.md.
+  url: ""
+  region: ""
+  # Of an S3-compatible store. With http://, records travel unencrypted.
+  endpoint: ""
+  # A Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. A role needs none.
+  credentialsSecret: ""
+  # A Secret with the ca.crt of the endpoint, if no public CA has signed its certificate.
+  caSecret: ""
+
+# An existing ServiceAccount, such as one with a role for the bucket.
+serviceAccountName: ""
+
 resources:
   requests: {cpu: 500m, memory: 1Gi}
 

@@ -91,6 +91,14 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
     {{- $_ := set $own "ssl.keystore.certificate.chain" (printf "${dir:%s:tls.crt}" $tls) -}}
   {{- end -}}
 {{- end -}}
+{{- $store := .Values.tieredStorage | default dict -}}
+{{- if compact (values $store) -}}
+  {{- if not (hasPrefix "s3://" (toString $store.url)) -}}
+    {{- fail "tieredStorage.url: expected s3://BUCKET/PREFIX" -}}
+  {{- end -}}
+  {{- $_ := set $own "remote.log.storage.system.enable" "true" -}}
+  {{- $_ := set $own "remote.log.storage.url" $store.url -}}
+{{- end -}}
 {{- range $key, $value := .Values.config -}}
   {{- if hasKey $own $key -}}
     {{- fail (printf "config: the chart sets %s itself" $key) -}}

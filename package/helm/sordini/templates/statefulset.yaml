@@ -1,5 +1,7 @@
 {{- $name := include "sordini.name" . }}
 {{- $clientSecret := include "sordini.clientSecret" . }}
+{{- /* With --reuse-values, a release from an older chart lacks it. */}}
+{{- $store := .Values.tieredStorage | default dict }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -20,6 +22,9 @@ spec:
     spec:
       # The hook's wait, one more attempt, and the broker's own 30 s.
       terminationGracePeriodSeconds: {{ add .Values.safeStopSeconds 75 }}
+      {{- with .Values.serviceAccountName }}
+      serviceAccountName: {{ . | quote }}
+      {{- end }}
       automountServiceAccountToken: false
       # A service named kafka-... would add variables that look like configuration keys.
       enableServiceLinks: false
@@ -96,10 +101,22 @@ spec:
             - name: SORDINI_COMMAND_CONFIG
               value: /etc/sordini/client/client.properties
             {{- end }}
+            {{- with $store.region }}
+            - {name: AWS_REGION, value: {{ . | quote }}}
+            {{- end }}
+            {{- with $store.endpoint }}
+            - {name: AWS_ENDPOINT_URL, value: {{ . | quote }}}
+            - {name: AWS_ALLOW_HTTP, value: {{ hasPrefix "http://" . | quote }}}
+            {{- end }}
+            {{- if $store.caSecret }}
+            - {name: AWS_CA_BUNDLE, value: /etc/sordini/store/ca.crt}
+            {{- end }}
             {{- include "sordini.config" . | trim | nindent 12 }}
-          {{- with .Values.configSecret }}
+          {{- with compact (list .Values.configSecret $store.credentialsSecret) }}
           envFrom:
+            {{- range . }}
             - secretRef: {name: {{ . | quote }}}
+            {{- end }}
           {{- end }}
           # A pod that joins opens its HTTP port once a member has responded.
           startupProbe:
@@ -144,6 +161,9 @@ spec:
             {{- if $clientSecret }}
             - {name: client, mountPath: /etc/sordini/client, readOnly: true}
             {{- end }}
+            {{- if $store.caSecret }}
+            - {name: store, mountPath: /etc/sordini/store, readOnly: true}
+            {{- end }}
       volumes:
         # The start script writes the configuration here, passwords included.
         - name: tmp
@@ -155,6 +175,10 @@ spec:
         {{- with $clientSecret }}
         - name: client
           secret: {secretName: {{ . | quote }}, defaultMode: 288} # 0440
+        {{- end }}
+        {{- with $store.caSecret }}
+        - name: store
+          secret: {secretName: {{ . | quote }}, items: [{key: ca.crt, path: ca.crt}]}
         {{- end }}
   volumeClaimTemplates:
     - metadata:
