@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Installs the third-party clients of the interop tests, pinned, in target/clients or the directory
 # named. Missing programs, such as Java, Go and Chromium, come from apt, which needs root.
+# SeaweedFS, the S3 server, needs micromamba or WEED.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 dir=${1:-$here/../../target/clients}
@@ -20,6 +21,7 @@ from_system javac default-jdk-headless
 from_system mvn maven
 from_system go golang-go
 from_system curl curl
+"$here/seaweedfs.sh" install > /dev/null
 "$here/venv.sh" "$dir/venv" "$here/requirements.txt"
 if ! cmp -s "$here/package.json" "$dir/node/installed.json"; then
     echo "installing Node clients into $dir/node" >&2

@@ -1,0 +1,1 @@
+"""The benchmark of tiered storage, against SeaweedFS on this machine."""
