@@ -75,6 +75,8 @@ mod stop;
 mod test_broker;
 mod tester;
 mod tidy;
+mod tiered;
+mod tiers;
 mod transaction_kill;
 mod unclean;
 mod watch;

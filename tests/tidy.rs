@@ -199,7 +199,9 @@ fn only_the_allocator_allows_unsafe_code() {
 
 #[test]
 fn nothing_is_left_half_done() {
-    for folder in ["core", "net", "disk", "sim", "client", "broker", "http", "backup", "store", "src"] {
+    for folder in
+        ["core", "net", "disk", "sim", "client", "broker", "http", "backup", "store", "src"]
+    {
         absent(folder, &["todo!(", "unimplemented!(", "dbg!("]);
     }
 }
@@ -296,9 +298,9 @@ fn the_library_page_shows_the_example_that_ci_runs() {
 
 #[test]
 fn every_file_begins_by_saying_what_it_is_for() {
-    for folder in
-        ["core", "net", "disk", "sim", "client", "broker", "http", "backup", "store", "src", "tests"]
-    {
+    for folder in [
+        "core", "net", "disk", "sim", "client", "broker", "http", "backup", "store", "src", "tests",
+    ] {
         for (path, text) in sources(folder) {
             let shown = path.display();
             assert!(

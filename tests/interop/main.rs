@@ -19,6 +19,7 @@ mod record;
 mod report;
 mod security;
 mod streams;
+mod tiered;
 mod wrappers;
 
 #[path = "../broker.rs"]
@@ -43,5 +44,7 @@ mod recordings;
 mod shell;
 #[path = "../tester.rs"]
 mod tester;
+#[path = "../tiers.rs"]
+mod tiers;
 #[path = "../wire.rs"]
 mod wire;
