@@ -62,7 +62,10 @@ class Nodes(Cluster):
         self.start()
         until("a healthy cluster", self.is_healthy)
         tiered = ["remote.storage.enable=true", f"local.retention.bytes={local}"]
-        keys = [f"segment.bytes={segment}", *(tiered if self.store else [f"retention.bytes={local}"])]
+        keys = [
+            f"segment.bytes={segment}",
+            *(tiered if self.store else [f"retention.bytes={local}"]),
+        ]
         configs = " ".join(f"--config {key}" for key in keys)
         self.run(f"topic create {TOPIC} -p {PARTITIONS} -r {self.nodes} {configs}")
         if self.store:
