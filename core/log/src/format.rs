@@ -83,6 +83,7 @@ pub const FORMATS: &[Format] = &[
         (Part::Section(section::METADATA), 3), (Part::Record(32), 0), (Part::Record(33), 0),
         // Written only once tiered storage is enabled.
         (Part::Section(section::METADATA), 4), (Part::Record(50), 0), (Part::Record(51), 0),
+        (Part::Record(52), 0),
     ] },
 ];
 

@@ -59,6 +59,7 @@ table! {
     ChunkUploaded "a chunk was uploaded, and is not in its manifest yet";
     SegmentsOffloaded "local retention dropped segments that are in the object store";
     ChunkDeleted "an object that no manifest lists was deleted";
+    CutTaken "a recovery point was written to the object store";
     AbortedFiled "a transaction index was written";
     AbortedRebuilt "an unreadable transaction index was rebuilt";
     FetchExpired "a fetch reached its maximum wait";

@@ -417,6 +417,16 @@ pub const MUTANTS: &[Mutant] = &[
         known_from: "any reader that trusts its transport",
     },
     Mutant {
+        id: "O06",
+        change: "a recovery point reads its end offsets while transactions commit",
+        known_from: "any snapshot that is taken partition by partition",
+    },
+    Mutant {
+        id: "O07",
+        change: "retention deletes a chunk that a kept recovery point names",
+        known_from: "any garbage collector that overlooks a root",
+    },
+    Mutant {
         id: "Q01",
         change: "an acknowledgement is answered before its commit",
         known_from: "any response sent from memory",

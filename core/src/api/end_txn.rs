@@ -70,7 +70,7 @@ pub fn handle(
 /// Holds a commit while a backup reads the end offsets, and counts it afterwards.
 fn pass_commit_gate(node: &mut Node, ctx: &TurnContext<'_>) -> Result<(), Stop> {
     let (gate, stalled_ms) = (node.coordinators.commit_gate(), ctx.request.stalled_ms);
-    if ctx.now.mono < gate.paused_until && stalled_ms < PAUSE_MS_MAX {
+    if gate.is_paused(ctx.now.mono) && stalled_ms < PAUSE_MS_MAX {
         let need = Need::Told { log: LogId::METADATA };
         return Err(Stop::Until { need, wait_ms: stalled_ms + PAUSE_POLL_MS });
     }

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 
 /// The topic key that turns tiering on.
 pub const REMOTE_ENABLE: &str = "remote.storage.enable";
+const CUT_INTERVAL: &str = "remote.log.recovery.point.interval.ms";
 const DELETE_ON_DISABLE: &str = "remote.log.delete.on.disable";
 
 /// A broker's settings.
@@ -23,6 +24,10 @@ pub struct RemoteSettings {
     pub is_read_only: bool,
     /// `remote.log.manager.task.interval.ms`.
     pub interval_ms: u64,
+    /// `remote.log.recovery.point.interval.ms`.
+    pub cut_interval_ms: u64,
+    /// `remote.log.recovery.points`.
+    pub cuts_kept: usize,
 }
 
 impl RemoteSettings {
@@ -32,12 +37,15 @@ impl RemoteSettings {
             Some(Value::Number(n)) => n.min(i32::MAX.into()) as u64,
             other => panic!("{key} has a number in the table, not {other:?}"),
         };
+        let interval_ms = ms("remote.log.manager.task.interval.ms");
         RemoteSettings {
             is_enabled: flag("remote.log.storage.system.enable"),
             url: value("remote.log.storage.url").map(|v| v.to_string()).filter(|v| !v.is_empty()),
             uses_instance_metadata: flag("remote.log.storage.instance.metadata.enable"),
             is_read_only: flag("remote.log.storage.read.only"),
-            interval_ms: ms("remote.log.manager.task.interval.ms"),
+            interval_ms,
+cut_interval_ms: value(CUT_INTERVAL).map_or(10 * interval_ms, |_| ms(CUT_INTERVAL)),
+cuts_kept: ms("remote.log.recovery.points") as usize,
         }
     }
 

@@ -30,6 +30,8 @@ pub enum Ticket {
     Share(i64),
     /// The upload of a chunk of this log.
     Upload(LogId),
+    /// The upload of a tail for a cut.
+    Cut,
     /// The scrubber.
     Scrub(Suspicion),
 }

@@ -49,6 +49,7 @@ fn is_acceptable(metadata: &Metadata, record: &MetadataRecord) -> bool {
                 _ => true,
             }
         }
+        MetadataRecord::CutsKept { kept } => kept != metadata.kept_cuts(),
         _ => false,
     }
 }

@@ -1,4 +1,4 @@
-//! Holds transaction commits while a backup reads the end offsets of all partitions.
+//! Holds transaction commits while a backup or a cut reads the end offsets of all partitions.
 
 use super::Coordinators;
 use crate::base::Needs;
@@ -14,11 +14,36 @@ pub struct CommitGate {
     pub paused_until: Mono,
     /// How many of them this process has let through.
     pub commits: i64,
+    /// The newest cut that has paused them, and until when.
+    cut: (u64, Mono),
+}
+
+impl CommitGate {
+    pub(crate) fn is_paused(&self, now: Mono) -> bool {
+        now < self.paused_until.max(self.cut.1)
+    }
+
+    /// A repeated or late request never lengthens the pause of its cut.
+    pub(crate) fn pause_for_cut(&mut self, number: u64, until: Mono) {
+        if number > self.cut.0 || number == self.cut.0 && until < self.cut.1 {
+            self.cut = (number, until);
+        }
+    }
+}
+
+fn is_committing(all: &Transactions) -> bool {
+    all.has_ending() && all.all().any(|(_, saved)| saved.status == Status::PrepareCommit)
 }
 
 impl Coordinators {
     pub(crate) fn commit_gate(&mut self) -> &mut CommitGate {
         &mut self.commit_gate
+    }
+
+    /// The count of commits, if this log's coordinator is loaded and writes no commit markers.
+    pub(crate) fn commits_if_quiet(&self, log: LogId) -> Option<i64> {
+        let (_, all) = self.transactions.runtime.loaded().find(|(loaded, _)| *loaded == log)?;
+        (!is_committing(all)).then_some(self.commit_gate.commits)
     }
 
     /// The log of each loaded transaction coordinator and whether it is writing commit markers, and
@@ -31,9 +56,6 @@ impl Coordinators {
         let loaded = self.transactions.runtime.loaded();
         loaded.clone().for_each(|(log, _)| replicas.partitions.note_read(ctx, log));
         let needs = loaded.clone().map(|(log, _)| replicas.partition(log).all_committed());
-        let is_committing = |all: &Transactions| {
-            all.has_ending() && all.all().any(|(_, saved)| saved.status == Status::PrepareCommit)
-        };
         (loaded.map(|(log, all)| (log, is_committing(all))).collect(), needs.collect())
     }
 }

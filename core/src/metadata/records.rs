@@ -13,7 +13,7 @@
 //! writer had.
 
 use super::quotas::put_quota;
-use super::remote::{Owner, Update, put_owner, put_update};
+use super::remote::{KeptCuts, Owner, Update, put_owner, put_update};
 use super::users::{put_credential, put_user};
 use super::{Compaction, FeatureLevel, NodeId, Resource, ResourceKind, TopicId};
 use crate::acl::{Acl, Grant, Kind, Operation, Pattern};
@@ -78,6 +78,8 @@ pub enum MetadataRecord {
     StoreClaimed { owner: Owner },
     /// A leader has changed the manifest of its partition.
     ManifestUpdated { update: Box<Update> },
+    /// The controller keeps these cuts in the object store, and no others.
+    CutsKept { kept: KeptCuts },
 }
 
 /// Why bytes are no metadata record.
@@ -147,6 +149,7 @@ const TOKEN_REMOVED: u16 = 33;
 const FEATURE_LEVEL_RAISED: u16 = 40;
 const STORE_CLAIMED: u16 = 50;
 const MANIFEST_UPDATED: u16 = 51;
+const CUTS_KEPT: u16 = 52;
 
 impl MetadataRecord {
     /// The record's bytes, all of them in the newest version.
@@ -245,6 +248,7 @@ impl MetadataRecord {
                 head(&mut out, TOKEN_SET);
                 super::tokens::put_token(&mut out, token);
             }
+MetadataRecord::CutsKept { kept } => { head(&mut out, CUTS_KEPT); kept.put(&mut out); }
             MetadataRecord::StoreClaimed { owner } => {
                 head(&mut out, STORE_CLAIMED);
                 put_owner(&mut out, *owner);
@@ -331,6 +335,7 @@ impl MetadataRecord {
                 MetadataRecord::UserRemoved { name, hash }
             }
             (TOKEN_SET, 0) => MetadataRecord::TokenSet { token: Box::new(r.token()?) },
+(CUTS_KEPT, 0) => MetadataRecord::CutsKept { kept: r.kept_cuts()? },
             (STORE_CLAIMED, 0) => MetadataRecord::StoreClaimed { owner: r.owner()? },
             (MANIFEST_UPDATED, 0) => {
                 MetadataRecord::ManifestUpdated { update: Box::new(r.update()?) }

@@ -5,9 +5,13 @@
 //! conditional writes, and tells for good which unlisted objects are garbage.
 
 mod codec;
+mod cut;
+mod heartbeat;
 mod keys;
 
 pub(super) use codec::{put_manifest, put_owner, put_update};
+pub use cut::{CUT_PREFIX, CutEntry, CutHeader, CutId, KeptCuts, POINT_PREFIX, Position};
+pub use heartbeat::Heartbeat;
 pub use keys::{CHUNK_PREFIX, OWNER_PREFIX, partition_prefix};
 
 use super::{Metadata, MetadataRecord, PartitionId, RecordError};
@@ -107,13 +111,14 @@ pub enum Change {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Remote {
     pub owner: Option<Owner>,
+    pub cuts: KeptCuts,
     /// Kept until the topic is deleted, also if tiering is turned off.
     pub manifests: BTreeMap<PartitionId, Manifest>,
 }
 
 impl Remote {
     pub fn is_empty(&self) -> bool {
-        self.owner.is_none() && self.manifests.is_empty()
+        self.owner.is_none() && self.manifests.is_empty() && self.cuts == KeptCuts::default()
     }
 }
 
@@ -169,7 +174,8 @@ impl Manifest {
         *self = Manifest { epoch: self.epoch, start, end: start, ..Manifest::default() };
     }
 
-    fn truncate(&mut self, end: Offset) {
+    /// Drops the offsets from `end` on. The last chunk may then have more than it is listed with.
+    pub fn truncate(&mut self, end: Offset) {
         if end <= self.start {
             self.restart(end);
         } else if end < self.end {
@@ -195,6 +201,21 @@ impl Metadata {
     /// The cluster's claim on the object store, once a node has tiering enabled.
     pub fn store_owner(&self) -> Option<Owner> {
         self.remote.owner
+    }
+
+    /// The cuts whose objects must stay in the store.
+    pub fn kept_cuts(&self) -> &KeptCuts {
+        &self.remote.cuts
+    }
+
+    /// For offline tools: replaces the claim, without a record.
+    pub fn set_store_owner(&mut self, owner: Owner) {
+        self.remote.owner = Some(owner);
+    }
+
+    /// For offline tools: gives a partition the history that it had in another metadata log.
+    pub fn adopt_manifest(&mut self, place: PartitionId, manifest: Manifest) {
+        self.remote.manifests.insert(place, Manifest { changed_at: Offset(0), ..manifest });
     }
 
     /// The manifest of a partition that is or was tiered.

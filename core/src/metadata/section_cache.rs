@@ -3,7 +3,7 @@
 use super::remote::put_manifest;
 use super::save::{put_configs, put_partition, put_topic};
 use super::{Committed, Metadata, MetadataRecord, PartitionId, Resource, Topic};
-use bytes::{BufMut, BytesMut};
+use bytes::{BufMut, Bytes, BytesMut};
 use sordini_btree::BTreeSet;
 use sordini_log::checkpoint::{Chunk, ChunkCache, Section};
 use sordini_log::format::section;
@@ -68,9 +68,19 @@ impl SectionCache {
             Record::ClusterId { .. }
             | Record::ProducerIdBlock { .. }
             | Record::StoreClaimed { .. }
+| Record::CutsKept { .. }
             | Record::NodeJoined { .. }
             | Record::NodeLeft { .. } => {}
         }
+    }
+
+    /// The same bytes in the form that [`Metadata::given`] reads.
+    pub fn snapshot(&mut self, metadata: &Committed<Metadata>, size: usize) -> Vec<Bytes> {
+        let mut parts: Vec<_> = self.chunks(metadata, size).iter().map(Chunk::bytes).cloned().collect();
+        let mut head = encoded(|out| out.put_u16(metadata.version()));
+        metadata.put_head(&mut head);
+        parts[0] = head.freeze();
+        parts
     }
 
     /// The section, in chunks of at most `size` partitions or resources.

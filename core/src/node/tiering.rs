@@ -4,8 +4,9 @@ use super::Node;
 use crate::context::{Stage, TurnContext};
 use crate::maintenance::tiering::{Env, Output, Tiering};
 use crate::metadata::MetadataRecord;
-use crate::peers::frame::Frame;
+use crate::peers::frame::{CutBody, CutMessage, Frame};
 use crate::replicas::remote::StoreCounts;
+use crate::seam::NodeId;
 use crate::seam::store::StoreCompletion;
 use sordini_log::{LogId, Mono};
 
@@ -18,6 +19,9 @@ pub struct TieringStatus {
     pub cache_bytes: u64,
     /// Its requests.
     pub counts: StoreCounts,
+    /// On the controller, unless recovery points are off: the time whose changes a restore from
+    /// the store could lose, ms. Before the first recovery point, the time since its election.
+    pub recovery_point_age_ms: Option<u64>,
 }
 
 impl Node {
@@ -26,6 +30,7 @@ impl Node {
         TieringStatus {
             owns_store: self.maintenance.tiering.owns_store(&self.replicas, now),
             cache_bytes: self.replicas.remote_cache.bytes(),
+recovery_point_age_ms: self.maintenance.tiering.cuts.age_ms(&self.replicas, now),
             counts: self.replicas.store_tasks.counts,
         }
     }
@@ -40,8 +45,8 @@ impl Node {
         &'a mut self,
         ctx: &'a mut TurnContext<'b>,
     ) -> (&'a mut Tiering, Env<'a, 'b>) {
-        let Node { maintenance, replicas, local, waits, rng, .. } = self;
-        (&mut maintenance.tiering, Env { replicas, local, waits, rng, ctx })
+        let Node { maintenance, replicas, local, peers, waits, rng, .. } = self;
+        (&mut maintenance.tiering, Env { replicas, local, peers, waits, rng, ctx })
     }
 
     /// End of a turn: runs the timers of the store, and does the work that is due.
@@ -57,10 +62,36 @@ impl Node {
         let (tiering, mut env) = self.lend_tiering(ctx);
         for output in tiering.flush(&mut env) {
             match output {
+Output::Cut(to, message) if to == self.local.me() => self.on_cut_message(ctx, to, message),
+Output::Cut(to, message) => self.peers.route(to, Frame::Cut(Box::new(message))),
                 Output::Drive(log) => self.drive(ctx, log),
                 Output::Propose(record) => self.propose_tiering(ctx, record, true),
             }
         }
+    }
+
+    /// Takes a request of the controller for a cut, or a leader's response.
+    pub(super) fn on_cut_message(&mut self, ctx: &mut TurnContext<'_>, from: NodeId, message: CutMessage) {
+        if self.local.stage != Stage::Serving || !self.local.config.remote.is_writable() {
+            return;
+        }
+        let (gate, mut commits) = (self.coordinators.commit_gate(), None);
+        match message.body {
+            CutBody::Pause { ms } => {
+                gate.pause_for_cut(message.cut, ctx.now.mono.after_ms(ms));
+                commits = self.coordinators.commits_if_quiet(message.log);
+            }
+            CutBody::Resume => gate.pause_for_cut(message.cut, ctx.now.mono),
+            _ => {}
+        }
+        let (tiering, mut env) = self.lend_tiering(ctx);
+        tiering.cuts.on_message(&mut env, from, message, commits);
+    }
+
+    /// Whether this is a compaction that would spoil the running cut. Its leader repeats it.
+    pub(super) fn waits_for_cut(&self, record: &MetadataRecord) -> bool {
+        let MetadataRecord::PartitionCompacted { topic, partition, .. } = *record else { return false };
+        self.maintenance.tiering.cuts.holds_compaction((topic, partition))
     }
 
     /// Gives a record to the controller. Only this node's own are sent on.
@@ -73,7 +104,7 @@ impl Node {
         if self.replicas.is_controller() {
             let (controller, replicas, local, peers, mut drafting) = self.lend_controller();
             controller.propose_tiering(replicas, local, peers, &mut drafting, ctx, record);
-        } else if is_own && let Some((controller, _)) = self.replicas.leader_of(LogId::METADATA) {
+        } else if is_own && !matches!(record, MetadataRecord::CutsKept { .. }) && let Some((controller, _)) = self.replicas.leader_of(LogId::METADATA) {
             self.peers.say(controller, &Frame::Draft { record: record.encode() }, &[]);
         }
     }

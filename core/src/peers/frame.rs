@@ -30,6 +30,7 @@ use std::net::IpAddr;
 use std::ops::Range;
 
 mod cluster;
+mod cut;
 mod handshake;
 mod membership;
 mod query;
@@ -39,6 +40,7 @@ mod transaction;
 mod unclean;
 
 pub use cluster::{LeaderReport, Loss};
+pub use cut::{CutBody, CutMessage};
 pub use handshake::{Directory, Handshake, Levels};
 use handshake::{handshake, put_handshake};
 pub use membership::{Invitation, Membership, Profile};
@@ -183,6 +185,8 @@ pub enum Frame {
     Rebuild { topic: TopicId, partition: i32, loss: Loss },
     /// The names of the sender's client listeners.
     Listeners(Listeners),
+    /// A step of a cut for the object store.
+    Cut(Box<CutMessage>),
 }
 
 /// Why bytes are no frame.
@@ -327,6 +331,7 @@ impl Frame {
                 out.put_u8(30);
                 put_query(out, query);
             }
+Frame::Cut(message) => cut::put(out, message),
             Frame::Unclean(message) => unclean::put(out, message),
             Frame::WantProducerIds => out.put_u8(7),
             Frame::ProducerIds(ids) => {
@@ -399,6 +404,7 @@ fn read(bytes: &mut Bytes) -> Option<Frame> {
         }
         6 => Frame::Transaction(transaction(bytes)?),
         30 => Frame::Query(query(bytes)?),
+cut::KIND => Frame::Cut(Box::new(cut::read(bytes)?)),
         unclean::KIND => Frame::Unclean(unclean::read(bytes)?),
         kind @ (50..=59 | cluster::LED_VERSION) => cluster::read(kind, bytes)?,
         7 => Frame::WantProducerIds,

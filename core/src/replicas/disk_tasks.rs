@@ -44,6 +44,7 @@ impl Scope {
             | Ticket::Repair(_)
             | Ticket::Share(_)
             | Ticket::Upload(_)
+| Ticket::Cut
             | Ticket::Scrub(_) => Scope::Process,
         }
     }
@@ -114,7 +115,7 @@ impl DiskTasks {
     /// How many operations are in flight, but for verifications and uploads.
     pub fn count(&self) -> usize {
         let verifies = |ticket: &Ticket| {
-            matches!(ticket, Ticket::Scrub(_) | Ticket::Damage(_) | Ticket::Upload(_))
+            matches!(ticket, Ticket::Scrub(_) | Ticket::Damage(_) | Ticket::Upload(_) | Ticket::Cut)
         };
         self.tasks.values().filter(|(ticket, _)| !verifies(ticket)).count()
     }

@@ -80,6 +80,11 @@ impl MetadataLog {
         self.sections.chunks(&self.committed, limits.scan_items_max)
     }
 
+    /// The committed metadata for a cut. Only what has changed is encoded.
+    pub fn snapshot(&mut self, limits: &Limits) -> Vec<bytes::Bytes> {
+        self.sections.snapshot(&self.committed, limits.scan_items_max)
+    }
+
     /// Recovery has found the metadata in a checkpoint.
     pub(super) fn load(&mut self, section: &Section) -> Result<(), String> {
         self.committed =

@@ -260,6 +260,7 @@ impl Row {
             || self.name == "internal.segment.bytes"
             || self.name.starts_with("journal.")
             || self.name.starts_with("rest.")
+            || self.name.starts_with("remote.log.recovery.")
             || self.name == "remote.log.storage.instance.metadata.enable"
             || matches!(self.name, "remote.log.storage.url" | "remote.log.storage.read.only")
     }

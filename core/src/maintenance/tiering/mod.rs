@@ -3,6 +3,7 @@
 //! Acknowledgements never wait for the store; only committed history moves there. Reads are in
 //! `replicas/remote`, and the manifests in `metadata/remote`.
 
+mod cuts;
 mod leader;
 mod owner;
 mod sweep;
@@ -11,11 +12,15 @@ mod upload;
 use crate::base::scan::Periodic;
 use crate::context::{Local, Stage, TurnContext};
 use crate::metadata::{MetadataRecord, PartitionId};
+use crate::base::Need;
+use crate::peers::Peers;
+use crate::peers::frame::CutMessage;
 use crate::replicas::Replicas;
 use crate::replicas::remote::Purpose;
 use crate::seam::store::StoreCompletion;
-use crate::seam::{DiskResult, Fact};
+use crate::seam::{DiskResult, Fact, NodeId};
 use crate::waits::Waits;
+use cuts::Cuts;
 use owner::Ownership;
 use rand_chacha::ChaCha8Rng;
 use sordini_btree::BTreeSet;
@@ -32,6 +37,7 @@ const WARNING_MS: u64 = 60_000;
 pub(crate) struct Env<'a, 'b> {
     pub replicas: &'a mut Replicas,
     pub local: &'a Local,
+    pub peers: &'a mut Peers,
     pub waits: &'a mut Waits,
     pub rng: &'a mut ChaCha8Rng,
     pub ctx: &'a mut TurnContext<'b>,
@@ -44,11 +50,14 @@ pub(crate) enum Output {
     Propose(MetadataRecord),
     /// Acts on the effects of a replica.
     Drive(LogId),
+    /// Sends a message of a cut, possibly to this node.
+    Cut(NodeId, CutMessage),
 }
 
 /// See the module.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Tiering {
+pub cuts: Cuts,
     ownership: Ownership,
     uploads: Uploads,
     sweeper: Sweeper,
@@ -77,6 +86,10 @@ impl Env<'_, '_> {
     fn now(&self) -> Mono {
         self.ctx.now.mono
     }
+
+    fn confirm_leadership(&mut self, log: LogId) -> Option<Need> {
+        self.replicas.read_index.confirm_leadership(&mut self.replicas.partitions, self.peers, log)
+    }
 }
 
 impl Tiering {
@@ -101,6 +114,7 @@ impl Tiering {
         if settings.is_writable() {
             let owner = self.ownership.confirmed(&env.replicas.metadata, now);
             self.uploads.advance(env, owner);
+if self.cuts.flush(env, owner, &mut out) { self.sweeper.release(); }
             self.sweeper.advance(env, owner.is_some());
         }
         out
@@ -122,7 +136,7 @@ impl Tiering {
             Some(self.scan.deadline()),
             self.ownership.deadline(),
             self.uploads.deadline(),
-            self.sweeper.deadline(),
+            self.sweeper.deadline(),self.cuts.deadline(),
         ];
         all.into_iter().flatten().min()
     }
@@ -136,7 +150,8 @@ impl Tiering {
         match env.replicas.store_tasks.complete(id, &result) {
             None => {}
             Some(Purpose::Owner) => self.ownership.on_store(env, result),
-            Some(Purpose::Sweep) => self.sweeper.on_store(env, result),
+            Some(Purpose::Sweep) => self.sweeper.on_store(env, &self.cuts, result),
+Some(Purpose::Cut(task)) => self.cuts.on_store(env, task, result),
             Some(Purpose::Upload(log)) => self.uploads.on_store(env, log, result),
             Some(Purpose::Read(part)) => {
                 let (now, Replicas { remote_cache, store_tasks, .. }) =

@@ -1,11 +1,12 @@
-//! The controller deletes the chunks that no manifest lists.
+//! The controller deletes the objects that no manifest and no cut names.
 //!
 //! It keeps no durable list of them, because a put can land at any later time. It lists a
 //! partition's objects after a deletion, and all objects after its election and periodically.
 
+use super::cuts::{Cuts, Verdict};
 use super::{Env, Warning};
 use crate::metadata::PartitionId;
-use crate::metadata::remote::{CHUNK_PREFIX, ChunkName, partition_prefix};
+use crate::metadata::remote::{CHUNK_PREFIX, CUT_PREFIX, partition_prefix};
 use crate::replicas::remote::Purpose;
 use crate::seam::store::{StoreOk, StoreRequest, StoreResult};
 use sordini_btree::BTreeSet;
@@ -22,6 +23,8 @@ const DELETES_MAX: usize = 16;
 pub(super) struct Sweeper {
     /// The prefixes of the next round.
     dirty: BTreeSet<String>,
+    /// The prefixes with chunks that only cuts still need.
+    held: BTreeSet<String>,
     /// The rest of this round, last first, each with the key at which its listing continues.
     round: Vec<(String, Option<String>)>,
     /// The prefix of the last listing, and the garbage that it found.
@@ -35,6 +38,12 @@ pub(super) struct Sweeper {
 impl Sweeper {
     pub fn note(&mut self, place: PartitionId) {
         self.dirty.insert(partition_prefix(place));
+    }
+
+    /// A cut was dropped, or has failed.
+    pub fn release(&mut self) {
+        self.dirty.extend(std::mem::take(&mut self.held));
+        self.dirty.insert(CUT_PREFIX.into());
     }
 
     pub fn deadline(&self) -> Option<Mono> {
@@ -67,7 +76,7 @@ impl Sweeper {
         if self.round.is_empty() {
             if self.full_due <= now || self.dirty.contains(CHUNK_PREFIX) {
                 self.full_due = now.after_ms(FULL_INTERVALS * interval_ms);
-                self.dirty = BTreeSet::from_iter([CHUNK_PREFIX.to_owned()]);
+                self.dirty = BTreeSet::from_iter([CHUNK_PREFIX, CUT_PREFIX].map(String::from));
             }
             self.round.extend(std::mem::take(&mut self.dirty).into_iter().map(|p| (p, None)));
         }
@@ -77,15 +86,19 @@ impl Sweeper {
         }
     }
 
-    pub fn on_store(&mut self, env: &mut Env<'_, '_>, result: StoreResult) {
+    pub fn on_store(&mut self, env: &mut Env<'_, '_>, cuts: &Cuts, result: StoreResult) {
         self.in_flight -= 1;
         match result {
             Ok(StoreOk::Keys { mut keys, has_more }) => {
                 if has_more {
                     self.round.push((self.page.0.clone(), keys.last().cloned()));
                 }
-                let is_garbage = |(place, name)| env.replicas.metadata.is_garbage(place, name);
-                keys.retain(|key| ChunkName::parse(key).is_some_and(is_garbage));
+                let Some(schedule) = cuts.schedule(env.replicas) else { return self.full_due = Mono(0) };
+                keys.retain(|key| {
+                    let verdict = schedule.judge(&env.replicas.metadata, key);
+                    if let Verdict::Hold(place) = verdict { self.held.insert(partition_prefix(place)); }
+                    verdict == Verdict::Delete
+                });
                 self.page.1 = keys;
             }
             Ok(_) => env.replicas.store.marks().mark(Mark::ChunkDeleted),

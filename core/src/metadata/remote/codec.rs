@@ -48,6 +48,7 @@ impl Remote {
     pub fn put_head(&self, out: &mut BytesMut) {
         out.put_u8(u8::from(self.owner.is_some()));
         put_owner(out, self.owner.unwrap_or_default());
+        self.cuts.put(out);
         out.put_u32(self.manifests.len() as u32);
     }
 }
@@ -57,7 +58,7 @@ fn put_place(out: &mut BytesMut, (topic, index): PartitionId) {
     out.put_i32(index);
 }
 
-fn put_chunk(out: &mut BytesMut, chunk: &Chunk) {
+pub(super) fn put_chunk(out: &mut BytesMut, chunk: &Chunk) {
     let ChunkName { base, owner, seen, attempt } = chunk.name;
     [base.0, owner, seen.0, attempt, chunk.next.0, chunk.bytes]
         .iter()
@@ -96,17 +97,21 @@ impl Reader<'_> {
 
     pub fn remote(&mut self) -> Result<Remote, RecordError> {
         let (has_owner, owner) = (self.u8("whether there is an owner")? != 0, self.owner()?);
-        let mut remote = Remote { owner: has_owner.then_some(owner), ..Remote::default() };
+        let cuts = self.kept_cuts()?;
+let mut remote = Remote { owner: has_owner.then_some(owner), cuts, ..Remote::default() };
         for _ in 0..self.u32("number of manifests")? {
-            let (place, epoch) = (self.place()?, self.u32("leader epoch")?);
-            let (changed_at, start, end) = (self.offset()?, self.offset()?, self.offset()?);
-            let (epochs, count) = (self.epochs()?, self.u32("number of chunks")?);
-            let chunks = (0..count).map(|_| self.chunk()).collect::<Result<_, _>>()?;
-            remote
-                .manifests
-                .insert(place, Manifest { epoch, changed_at, start, end, epochs, chunks });
+            let (place, manifest) = self.manifest()?;
+            remote.manifests.insert(place, manifest);
         }
         Ok(remote)
+    }
+
+    pub(super) fn manifest(&mut self) -> Result<(PartitionId, Manifest), RecordError> {
+        let (place, epoch) = (self.place()?, self.u32("leader epoch")?);
+        let (changed_at, start, end) = (self.offset()?, self.offset()?, self.offset()?);
+        let (epochs, count) = (self.epochs()?, self.u32("number of chunks")?);
+        let chunks = (0..count).map(|_| self.chunk()).collect::<Result<_, _>>()?;
+        Ok((place, Manifest { epoch, changed_at, start, end, epochs, chunks }))
     }
 
     fn offset(&mut self) -> Result<Offset, RecordError> {
@@ -117,7 +122,7 @@ impl Reader<'_> {
         Ok((self.topic()?, self.i32("partition")?))
     }
 
-    fn chunk(&mut self) -> Result<Chunk, RecordError> {
+    pub(super) fn chunk(&mut self) -> Result<Chunk, RecordError> {
         let (base, owner, seen) = (self.offset()?, self.u64("owner")?, self.offset()?);
         Ok(Chunk {
             name: ChunkName { base, owner, seen, attempt: self.u64("attempt")? },

@@ -5,7 +5,7 @@ pub use crate::counts::StoreCounts;
 use crate::seam::store::{StoreCompletion, StoreError, StoreErrorKind, StoreOk};
 use crate::seam::store::{StoreOp, StoreRequest, StoreResult};
 use sordini_btree::{BTreeMap, BTreeSet};
-use sordini_log::{LogId, Mono};
+use sordini_log::{Epoch, LogId, Mono};
 
 /// The slowest transfer that does not time out, about 250 KB/s.
 const BYTES_PER_MS_MIN: u64 = 256;
@@ -21,6 +21,21 @@ pub(crate) enum Purpose {
     Upload(LogId),
     /// A client's read.
     Read(Part),
+    /// The taking of cuts.
+    Cut(CutTask),
+}
+
+/// A request for cuts.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum CutTask {
+    /// A leader writes a chunk of this log's tail.
+    Tail(LogId),
+    /// The controller writes the object of the cut with this number.
+    Object(u64),
+    /// The controller of this epoch reads the index of a kept cut.
+    Index(Epoch),
+    /// The controller writes its heartbeat.
+    Heartbeat,
 }
 
 #[derive(Clone, Debug)]

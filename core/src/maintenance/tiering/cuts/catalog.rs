@@ -1,0 +1,112 @@
+//! The indexes of the kept cuts. A new controller reads them back from the store, in slices.
+
+use super::Index;
+use super::writer::SLICE_BYTES;
+use crate::maintenance::tiering::{Env, Warning};
+use crate::metadata::Metadata;
+use crate::metadata::remote::{CutEntry, CutHeader, CutId};
+use crate::replicas::remote::{CutTask, Purpose};
+use crate::seam::store::{StoreOk, StoreRequest, StoreResult};
+use bytes::{Buf, BytesMut};
+use sordini_btree::BTreeMap;
+use sordini_log::Epoch;
+
+/// See the module.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Catalog {
+    indexes: BTreeMap<CutId, Index>,
+    loading: Option<Loading>,
+    warning: Warning,
+}
+
+#[derive(Clone, Debug, Default)]
+struct Loading {
+    header: CutHeader,
+    /// The size and CRC of what was read.
+    read: (u64, u32),
+    /// The beginning of the next entry.
+    rest: BytesMut,
+    index: Index,
+}
+
+impl Catalog {
+    pub fn get(&self, id: CutId) -> Option<&Index> {
+        self.indexes.get(&id)
+    }
+
+    /// The index of the newest kept cut.
+    pub fn newest(&self, metadata: &Metadata) -> Option<&Index> {
+        self.get(metadata.kept_cuts().cuts.last()?.id)
+    }
+
+    pub fn is_loading(&self) -> bool {
+        self.loading.is_some()
+    }
+
+    /// Adds an index, and drops those of cuts that are not kept.
+    pub fn insert(&mut self, metadata: &Metadata, id: CutId, index: Index) {
+        self.indexes.insert(id, index);
+        self.indexes.retain(|id, _| metadata.kept_cuts().cuts.iter().any(|cut| cut.id == *id));
+    }
+
+    /// Begins to read the newest index that is missing.
+    pub fn load(&mut self, env: &mut Env<'_, '_>, epoch: Epoch) {
+        let mut kept = env.replicas.metadata.kept_cuts().cuts.iter();
+        if self.loading.is_none()
+            && let Some(&header) = kept.rfind(|cut| !self.indexes.contains_key(&cut.id))
+        {
+            self.proceed(env, epoch, Loading { header, ..Loading::default() });
+        }
+    }
+
+    pub fn on_store(&mut self, env: &mut Env<'_, '_>, epoch: Epoch, result: StoreResult) {
+        let Some(mut loading) = self.loading.take() else { return };
+        match result {
+            Ok(StoreOk::Bytes(bytes)) if loading.take(&bytes) => self.proceed(env, epoch, loading),
+            Ok(_) => self.fail(env, &loading, "it is corrupt"),
+            Err(error) => self.fail(env, &loading, &error.detail),
+        }
+    }
+
+    fn proceed(&mut self, env: &mut Env<'_, '_>, epoch: Epoch, loading: Loading) {
+        let Loading { header, read, .. } = loading;
+        if read.0 < header.index.0 {
+            let len = (header.index.0 - read.0).min(SLICE_BYTES as u64);
+            let get = StoreRequest::Get { key: header.id.key(), at: CutHeader::BYTES + read.0, len };
+            env.replicas.store_tasks.submit(get, Purpose::Cut(CutTask::Index(epoch)));
+            self.loading = Some(loading);
+        } else if read == header.index {
+            self.insert(&env.replicas.metadata, header.id, loading.index);
+            self.load(env, epoch);
+        } else {
+            self.fail(env, &loading, "it is corrupt");
+        }
+    }
+
+    fn fail(&mut self, env: &mut Env<'_, '_>, loading: &Loading, why: &str) {
+        let what = format!(
+            "expired objects stay until the recovery point {} is read or replaced: {why}",
+            loading.header.id.key()
+        );
+        self.warning.report(env.ctx, &what);
+    }
+}
+
+impl Loading {
+    /// Decodes the entries that these bytes complete. False if they are corrupt.
+    fn take(&mut self, bytes: &[u8]) -> bool {
+        let mut hasher = crc32fast::Hasher::new_with_initial(self.read.1);
+        hasher.update(bytes);
+        self.read = (self.read.0 + bytes.len() as u64, hasher.finalize());
+        self.rest.extend_from_slice(bytes);
+        while let Ok(len) = (&self.rest[..]).try_get_u32().map(|len| 4 + len as usize)
+            && len <= self.rest.len()
+        {
+            let Ok((place, entry)) = CutEntry::take(&mut self.rest.split_to(len).freeze()) else {
+                return false;
+            };
+            self.index.insert(place, entry);
+        }
+        !bytes.is_empty()
+    }
+}

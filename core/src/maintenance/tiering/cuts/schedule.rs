@@ -1,0 +1,262 @@
+//! The cuts of one controller epoch: when they are taken, which are kept, and what is garbage.
+//!
+//! A cut names only chunks that a manifest lists at that time, its own, and those of the newest
+//! kept cut. So garbage stays garbage, and a deposed controller's deletions are harmless.
+
+use super::Index;
+use super::attempt::{Attempt, Outcome, name_of};
+use super::catalog::Catalog;
+use crate::maintenance::tiering::{Env, Output, PROPOSE_AGAIN_MS, Warning};
+use crate::metadata::remote::{Chunk, ChunkName, CutHeader, CutId, Heartbeat, KeptCuts, Owner};
+use crate::metadata::{Metadata, MetadataRecord, PartitionId};
+use crate::peers::frame::CutMessage;
+use crate::replicas::remote::{CutTask, Purpose};
+use crate::seam::store::{StoreRequest, StoreResult};
+use sordini_log::{Epoch, Mono};
+use sordini_marks::Mark;
+use sordini_mutant::mutant;
+
+/// The longest pause of commits at first, and after attempts for which that was too short, ms.
+const PAUSE_MS: (u64, u64) = (500, 4000);
+/// The least and the most time between two heartbeats, ms.
+const HEARTBEAT_MS: (u64, u64) = (1000, 30_000);
+
+/// What becomes of a listed object.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Verdict {
+    Keep,
+    /// Only a cut may still need this chunk of a manifest.
+    Hold(PartitionId),
+    Delete,
+}
+
+/// See the module.
+#[derive(Clone, Debug)]
+pub(crate) struct Schedule {
+    pub epoch: Epoch,
+    /// How many cuts are kept.
+    count: usize,
+    /// The number of the running attempt, or of the next.
+    number: u64,
+    attempt: Option<Attempt>,
+    /// The record that ends the attempt, until it is committed.
+    proposal: Option<KeptCuts>,
+    /// When the next attempt begins, or the proposal is repeated.
+    due: Mono,
+    heartbeat_due: Mono,
+    catalog: Catalog,
+    /// The wall time up to which the newest cut has everything, ms.
+    current_ms: i64,
+    /// The age of that at some instant, ms.
+    age: (Mono, u64),
+    pause_ms: u64,
+    holds_compaction: bool,
+    has_failed: bool,
+    has_released: bool,
+    warning: Warning,
+}
+
+impl Schedule {
+    pub(super) fn new(env: &Env<'_, '_>, epoch: Epoch) -> Schedule {
+        let (newest, wall_ms) = (env.replicas.metadata.kept_cuts().cuts.last(), env.ctx.now.wall.0);
+        let current_ms = newest.map_or(wall_ms, |cut| cut.taken_ms);
+        Schedule {
+            epoch,
+            count: env.local.config.remote.cuts_kept,
+            number: (u64::from(epoch.0) << 32).max(newest.map_or(0, |cut| cut.id.number + 1)),
+            attempt: None,
+            proposal: None,
+            due: retry_at(env),
+            heartbeat_due: env.now(),
+            catalog: Catalog::default(),
+            current_ms,
+            age: (env.now(), wall_ms.saturating_sub(current_ms).max(0) as u64),
+            pause_ms: PAUSE_MS.0,
+            holds_compaction: false,
+            has_failed: false,
+            has_released: false,
+            warning: Warning::default(),
+        }
+    }
+
+    pub(super) fn deadline(&self) -> Mono {
+        let attempt = self.attempt.as_ref().filter(|_| self.proposal.is_none());
+        let own = attempt.map_or(Some(self.due), Attempt::deadline);
+        own.map_or(self.heartbeat_due, |due| due.min(self.heartbeat_due))
+    }
+
+    pub(super) fn age_ms(&self, now: Mono) -> Option<u64> {
+        let (at, age_ms) = self.age;
+        (self.count > 0).then(|| age_ms + now.0.saturating_sub(at.0) / 1_000_000)
+    }
+
+    pub(super) fn holds_compaction(&self, place: PartitionId) -> bool {
+        self.holds_compaction && self.attempt.as_ref().is_some_and(|a| !a.index.contains_key(&place))
+    }
+
+    /// Returns whether objects may have become garbage.
+    pub(super) fn flush(
+        &mut self,
+        env: &mut Env<'_, '_>,
+        owner: Option<Owner>,
+        out: &mut Vec<Output>,
+    ) -> bool {
+        if self.heartbeat_due <= env.now() {
+            self.heartbeat(env, owner.is_some());
+        }
+        if self.attempt.is_none() && self.proposal.is_none() && self.due <= env.now() {
+            self.due = retry_at(env);
+            owner.into_iter().for_each(|owner| self.begin(env, owner));
+        }
+        if let (Some(attempt), None) = (&mut self.attempt, &self.proposal) {
+            let last = self.catalog.newest(&env.replicas.metadata);
+            if let Some(outcome) = attempt.flush(env, last, out) {
+                self.on_outcome(env, outcome);
+            }
+        }
+        if self.proposal.take_if(|kept| kept == env.replicas.metadata.kept_cuts()).is_some() {
+            self.has_released = true;
+            self.succeed(env);
+        } else if let Some(kept) = self.proposal.as_ref().filter(|_| self.due <= env.now()) {
+            out.push(Output::Propose(MetadataRecord::CutsKept { kept: kept.clone() }));
+            self.due = env.now().after_ms(PROPOSE_AGAIN_MS);
+        }
+        std::mem::take(&mut self.has_released)
+    }
+
+    pub(super) fn on_response(&mut self, env: &Env<'_, '_>, response: CutMessage) {
+        if let Some(attempt) = self.attempt.as_mut().filter(|a| a.id.number == response.cut) {
+            attempt.on_response(env, self.catalog.newest(&env.replicas.metadata), response);
+        }
+    }
+
+    pub(super) fn on_store(&mut self, env: &mut Env<'_, '_>, task: CutTask, result: StoreResult) {
+        match (task, &mut self.attempt) {
+            (CutTask::Index(epoch), _) if epoch == self.epoch => {
+                self.catalog.on_store(env, epoch, result);
+                self.has_released |= !self.catalog.is_loading();
+            }
+            (CutTask::Object(number), Some(attempt)) if number == self.number => {
+                attempt.on_store(result);
+            }
+            _ => {}
+        }
+    }
+
+    /// Decides on a key that a listing has found.
+    pub fn judge(&self, metadata: &Metadata, key: &str) -> Verdict {
+        let (owner, kept) = (metadata.store_owner().unwrap_or_default(), &metadata.kept_cuts().cuts);
+        // Until a restored cluster has a cut, those of its predecessor are the only ones.
+        let is_restored = owner.number > 1 && kept.is_empty() && self.count > 0;
+        let has_ended = |id| id < CutId { owner: owner.number, number: self.number };
+        let is_garbage = if let Some((place, name)) = ChunkName::parse(key) {
+            let is_unlisted = metadata.is_garbage(place, name);
+            let is_named = || mutant!(O07, self.names(metadata, place, name), false);
+            if is_unlisted && (is_restored || is_named()) {
+                return Verdict::Hold(place);
+            }
+            is_unlisted
+        } else if let Some((place, name)) = ChunkName::parse_tail(key) {
+            has_ended(CutId { owner: name.owner, number: name.seen.0 })
+                && !self.names(metadata, place, name)
+        } else {
+            CutId::parse(key).is_some_and(|id| has_ended(id) && kept.iter().all(|cut| cut.id != id))
+        };
+        if is_garbage && !is_restored { Verdict::Delete } else { Verdict::Keep }
+    }
+
+    /// Whether a kept or running cut may name a chunk. Only the newest keeps a deleted topic: a
+    /// restore could not tell its missing objects from damage.
+    fn names(&self, metadata: &Metadata, place: PartitionId, name: ChunkName) -> bool {
+        let has = |chunks: &[Chunk]| chunks.binary_search_by_key(&name, |c| c.name).is_ok();
+        let names = |index: &Index| {
+            index.get(&place).is_some_and(|entry| has(&entry.manifest.chunks) || has(&entry.tail))
+        };
+        let count = if metadata.topic_by_id(place.0).is_some() { usize::MAX } else { 1 };
+        let mut kept = metadata.kept_cuts().cuts.iter().rev().take(count);
+        kept.any(|cut| self.catalog.get(cut.id).is_none_or(names))
+            || self.attempt.as_ref().is_some_and(|attempt| names(&attempt.index))
+    }
+
+    fn heartbeat(&mut self, env: &mut Env<'_, '_>, owns_store: bool) {
+        let interval_ms = env.local.config.remote.interval_ms.clamp(HEARTBEAT_MS.0, HEARTBEAT_MS.1);
+        if !owns_store {
+            return self.heartbeat_due = env.now().after_ms(HEARTBEAT_MS.0);
+        }
+        self.heartbeat_due = env.now().after_ms(interval_ms);
+        self.catalog.load(env, self.epoch);
+        let cut = env.replicas.metadata.kept_cuts().cuts.last().copied().unwrap_or_default().id;
+        let (written_ms, current_ms) = (env.ctx.now.wall.0, self.current_ms);
+        let body = vec![Heartbeat { written_ms, interval_ms, cut, current_ms }.encode()];
+        let put = StoreRequest::Put { key: Heartbeat::KEY.into(), body };
+        env.replicas.store_tasks.submit(put, Purpose::Cut(CutTask::Heartbeat));
+    }
+
+    fn begin(&mut self, env: &mut Env<'_, '_>, owner: Owner) {
+        let metadata = &env.replicas.metadata;
+        if self.count == 0 {
+            let none = KeptCuts { cuts: Vec::new(), seen: metadata.end() };
+            self.proposal = (!metadata.kept_cuts().cuts.is_empty()).then_some(none);
+        } else if !self.catalog.is_loading() {
+            let (id, last) =
+                (CutId { owner: owner.number, number: self.number }, self.catalog.newest(metadata));
+            self.attempt = Some(Attempt::new(env, id, self.pause_ms, last));
+            self.catalog.load(env, self.epoch);
+        }
+    }
+
+    fn on_outcome(&mut self, env: &mut Env<'_, '_>, outcome: Outcome) {
+        let kept = &env.replicas.metadata.kept_cuts().cuts;
+        let why = match outcome {
+            Outcome::Written(header) => {
+                self.propose([&kept[..], &[header]].concat());
+                return env.replicas.store.marks().mark(Mark::CutTaken);
+            }
+            // It counts as a cut. Otherwise an idle cluster would keep expired records for ever.
+            Outcome::Unchanged if kept.len() > 1 => return self.propose(kept[1..].to_vec()),
+            Outcome::Unchanged => return self.succeed(env),
+            Outcome::Overtaken => {
+                self.pause_ms = (2 * self.pause_ms).min(PAUSE_MS.1);
+                "a transaction committed, or its coordinator moved, while offsets were read".into()
+            }
+            Outcome::Compacted(place) => {
+                self.holds_compaction = true;
+                format!("{} was compacted meanwhile", name_of(&env.replicas.metadata, place))
+            }
+            Outcome::Failed(why) => {
+                self.holds_compaction = false;
+                why
+            }
+        };
+        // Any failover can spoil one attempt.
+        if std::mem::replace(&mut self.has_failed, true) {
+            let what = format!("cannot take a recovery point, and will try again: {why}");
+            self.warning.report(env.ctx, &what);
+        }
+        (self.attempt, self.due, self.has_released) = (None, retry_at(env), true);
+        self.number += 1;
+    }
+
+    fn propose(&mut self, mut cuts: Vec<CutHeader>) {
+        cuts.drain(..cuts.len().saturating_sub(self.count));
+        let seen = self.attempt.as_ref().expect("it has an outcome").seen;
+        (self.proposal, self.due) = (Some(KeptCuts { cuts, seen }), Mono(0));
+    }
+
+    fn succeed(&mut self, env: &Env<'_, '_>) {
+        let Some(Attempt { id, index, taken: (at, taken_ms), .. }) = self.attempt.take() else {
+            return;
+        };
+        self.catalog.insert(&env.replicas.metadata, id, index);
+        (self.current_ms, self.age) = (taken_ms, (at, 0));
+        (self.pause_ms, self.holds_compaction, self.has_failed) = (PAUSE_MS.0, false, false);
+        self.due = at.after_ms(env.local.config.remote.cut_interval_ms).max(retry_at(env));
+        self.number += 1;
+    }
+}
+
+/// The earliest time for the next attempt.
+fn retry_at(env: &Env<'_, '_>) -> Mono {
+    let settings = &env.local.config.remote;
+    env.now().after_ms(settings.interval_ms.min(settings.cut_interval_ms))
+}
