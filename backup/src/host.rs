@@ -3,6 +3,7 @@
 use crate::cluster::Connection;
 use crate::disk::{Disk, Guard};
 use anyhow::Result;
+use sordini_core::seam::store::{StoreError, StoreErrorKind, StoreRequest, StoreResult};
 use sordini_wire::error::ErrorCode;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64};
@@ -41,6 +42,12 @@ pub trait Host {
 
     /// Connects to a broker. Network errors are [`Transient`](crate::cluster::Transient).
     fn connect(&self, host: &str, port: u16) -> Result<Box<dyn Connection + '_>>;
+
+    /// Sends a request to the object store once, and waits for its result.
+    fn store(&self, _request: StoreRequest) -> StoreResult {
+        let detail = "this host has no object store".into();
+        Err(StoreError { kind: StoreErrorKind::Refused, detail })
+    }
 
     /// The error for a broker's error code. `operation` completes "cannot ...".
     fn refusal(&self, code: ErrorCode, operation: String) -> anyhow::Error;

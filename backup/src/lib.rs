@@ -7,7 +7,7 @@
 //! |---|---|
 //! | [`single`] | backs up a running broker through its data directory |
 //! | [`cluster`] | backs up a cluster over the Kafka protocol |
-//! | [`restore`] | makes a data directory of a backup, or of the directories of stopped nodes |
+//! | [`restore`] | makes a data directory of a backup, an object store, or stopped nodes |
 //! | [`import`] | makes one of Kafka's log directories; has the writer that `restore` shares |
 //! | [`host`], [`disk`] | what the caller supplies |
 //!
@@ -16,6 +16,7 @@
 
 #![warn(missing_docs)]
 
+mod bucket;
 pub mod cluster;
 pub mod disk;
 pub mod host;

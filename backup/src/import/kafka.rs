@@ -3,6 +3,8 @@
 
 use super::metadata::{self, KafkaMetadata, KafkaTopic};
 use super::replicas;
+use crate::bucket::claim::Access;
+use sordini_core::metadata::remote::{Chunk, Manifest, Owner};
 use crate::disk::{Disk, Guard, Lock};
 use crate::host::{Course, Host, Total};
 use crate::text::names;
@@ -85,6 +87,10 @@ pub struct KafkaLog {
     pub repairs: Vec<String>,
     /// The damage that hides records after its last segment.
     pub torn: Option<String>,
+    /// If the segments are objects, the key and chunk of each.
+    pub chunks: Vec<(String, Chunk)>,
+    /// The records before the segments, which stay in the object store.
+    pub tiered: Manifest,
 }
 
 /// A topic's name and a partition's index.
@@ -103,6 +109,8 @@ pub struct Source {
     pub logs: BTreeMap<Place, KafkaLog>,
     /// What a broker of ours knew, but for its topics.
     pub rest: Option<Metadata>,
+    /// The claim that the result has on the source's object store.
+    pub store: Option<(Owner, Access)>,
     /// Held so that no broker starts meanwhile.
     pub locks: Vec<Guard>,
     /// The Kafka nodes whose directories were given, in that order.

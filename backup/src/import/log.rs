@@ -5,6 +5,7 @@
 use super::groups::{Commits, Ends};
 use super::kafka::KafkaLog;
 use super::{batches, replicas};
+use crate::bucket::chunks;
 use crate::disk::{Disk, File};
 use crate::host::{Course, Host};
 use crate::owned::{self, OWNER};
@@ -144,7 +145,7 @@ fn copy_from(
     copy.commits = ends.map(|_| Commits::default());
     let (start, until) = (from.first(), cut.and_then(|cut| cut.end));
     let (mut gap, mut is_compacted) = (None, job.is_compacted);
-    let damage = batches::read(host.disk(), from, course, &mut |batch, origin| {
+    let damage = read(host, from, course, &mut |batch, origin| {
         let skipped = copy.saved.end.0.max(start)..batch.base_offset() as u64;
         let is_unexplained = !skipped.is_empty() && skipped.end > from.compacted_through;
         // A missing file leaves a gap before the next one. Only compaction leaves any other.
@@ -202,6 +203,13 @@ fn copy_from(
     };
     let (damage, repairs) = (damage.places, from.repairs.clone());
     Ok(Moved { log, saved, producer_id, damage, records, repairs, doubted, gap, ended, commits })
+}
+
+fn read<'a>(host: &dyn Host, log: &'a KafkaLog, course: &Course, take: &mut batches::Take<'_, 'a>) -> Result<batches::Damage> {
+    match log.chunks.is_empty() {
+        true => batches::read(host.disk(), log, course, take),
+        false => chunks::read(host, log, course, take),
+    }
 }
 
 impl<'a> Move<'a> {

@@ -8,7 +8,7 @@ use sordini_core::config::lookup::Lookup;
 use sordini_core::config::topic::TopicConfig;
 use sordini_core::metadata::Metadata;
 use sordini_core::partition::retention::{SegmentFacts, expired};
-use sordini_log::{Segment, Wall};
+use sordini_log::{Offset, Segment, Wall};
 use sordini_wire::batch::Marker;
 
 /// Adds what the copied partitions show. `moved` has the order of `jobs`. Returns the topics of
@@ -28,9 +28,11 @@ pub fn findings(
         let topic = TopicConfig::resolve(metadata, config, name);
         of_topic.iter().for_each(|(job, moved)| partition(job, moved, &topic, notes));
         let due: u64 =
-            of_topic.iter().map(|(_, moved)| expired_records(moved, &topic, now_ms)).sum();
+            of_topic.iter().map(|(job, moved)| expired_records(job, moved, &topic, now_ms)).sum();
         if due > 0 {
-            let records = count(of_topic.iter().flat_map(|(_, m)| &m.records).sum(), "record");
+            let local: u64 = of_topic.iter().flat_map(|(_, moved)| &moved.records).sum();
+let tiered = of_topic.iter().map(|(job, _)| tiered_below(job, Offset(u64::MAX)));
+let records = count(local + tiered.sum::<u64>(), "record");
             let [ms, bytes] = [topic.retention_ms, topic.retention_bytes]
                 .map(|limit| limit.map_or(-1, |limit| limit as i64));
             let what = format!("{due} of {records} (retention.ms={ms}, retention.bytes={bytes})");
@@ -94,7 +96,7 @@ fn partition(job: &Job<'_>, moved: &Moved, topic: &TopicConfig, notes: &mut Vec<
 }
 
 /// How many records retention would delete now.
-fn expired_records(moved: &Moved, topic: &TopicConfig, now_ms: i64) -> u64 {
+fn expired_records(job: &Job<'_>, moved: &Moved, topic: &TopicConfig, now_ms: i64) -> u64 {
     let segments = &moved.log.segments;
     let closed = segments.iter().skip(1).map(|next| next.created).chain(moved.saved.last_append);
     let facts = |(s, appended): (&Segment, Wall)| SegmentFacts {
@@ -103,11 +105,18 @@ fn expired_records(moved: &Moved, topic: &TopicConfig, now_ms: i64) -> u64 {
         max_timestamp: s.max_timestamp,
         appended,
     };
-    let facts: Vec<SegmentFacts> = segments.iter().zip(closed).map(facts).collect();
+let tiered = job.from.tiered.chunks.iter().map(|chunk| SegmentFacts { next: chunk.next, bytes: chunk.bytes, max_timestamp: chunk.max_timestamp, appended: Wall(chunk.appended_ms) });
+let facts: Vec<SegmentFacts> = tiered.chain(segments.iter().zip(closed).map(facts)).collect();
     let (ms, bytes) = (topic.retention_ms, topic.retention_bytes);
     let start = expired(&facts, Wall(now_ms), ms, bytes, moved.log.end);
     let Some(start) = start.filter(|_| topic.cleanup_delete) else { return 0 };
-    segments.iter().zip(&moved.records).filter(|(s, _)| s.next <= start).map(|(_, n)| n).sum()
+let local = segments.iter().zip(&moved.records).filter(|(s, _)| s.next <= start);
+tiered_below(job, start) + local.map(|(_, n)| n).sum::<u64>()
+}
+
+/// Tiered records are not read, so their markers count too.
+fn tiered_below(job: &Job<'_>, offset: Offset) -> u64 {
+    offset.min(job.from.tiered.end).0.saturating_sub(job.from.tiered.start.0)
 }
 
 fn groups(moved: &[Moved], lookup: Lookup<'_>, now_ms: i64, notes: &mut Vec<String>) {

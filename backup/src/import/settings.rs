@@ -7,6 +7,7 @@ use crate::text::{count, names};
 use anyhow::{Context, Result};
 use sordini_core::config::broker::BrokerConfig;
 use sordini_core::config::fate::Verdict;
+use sordini_core::config::remote::REMOTE_ENABLE;
 use sordini_core::config::table;
 use sordini_core::config::{group, throttle};
 use sordini_core::metadata::settings::Settings;
@@ -184,6 +185,15 @@ fn enter_group(
     Ok(())
 }
 
+/// Kafka's remote segments are in the format of its plugin, so its topics arrive untiered.
+pub fn drop_tiering(Source { topics, notes, .. }: &mut Source) {
+    for (name, topic) in topics {
+        if topic.settings.remove(REMOTE_ENABLE).is_some_and(|on| on.eq_ignore_ascii_case("true")) {
+            notes.push(format!("{name}: records that are only in tiered storage were not imported"));
+        }
+    }
+}
+
 /// Sets the configs of a topic that was just created.
 pub fn enter_topic(
     metadata: &mut Metadata,
@@ -200,9 +210,6 @@ pub fn enter_topic(
     let factor = topic.replication_factor();
     if factor > if is_internal(name) { 3 } else { 1 } {
         settings.entry(REPLICATION_FACTOR.into()).or_insert_with(|| factor.to_string());
-    }
-    if settings.remove("remote.storage.enable").is_some_and(|on| on.eq_ignore_ascii_case("true")) {
-        notes.push(format!("{name}: records that are only in tiered storage were not imported"));
     }
     if name == "__share_group_state" {
         notes.push(

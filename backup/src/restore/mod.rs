@@ -1,13 +1,16 @@
-//! Restore: a new data directory out of a backup or the directories of surviving nodes,
-//! as of their end or an earlier point.
+//! Restore: a new data directory out of a backup, an object store or the directories of
+//! surviving nodes, as of their end or an earlier point.
 //!
 //! Each log is copied up to that point, and what a broker knows beside it is made of its records
 //! again, as for records that come from Kafka ([`crate::import`]). The result is a single broker.
 //! If the source was a cluster it gets a new cluster ID, so that no old replica can join it.
 
+mod bucket;
 mod directory;
+mod history;
 mod rewind;
 
+pub use crate::bucket::claim::Access;
 pub use rewind::Point;
 
 use crate::cluster::manifest::Manifest;
@@ -21,6 +24,7 @@ use crate::text::names;
 use anyhow::{Context, Result, bail, ensure};
 use directory::{Directory, Replica};
 use sordini_core::metadata::{Metadata, MetadataRecord, Resource, ResourceKind, TopicId};
+use sordini_core::config::remote::is_tiered;
 use sordini_core::seam::NodeId;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -45,18 +49,45 @@ enum Origin {
     Broker,
     /// A backup over the network. No transaction that is open in it had committed.
     Backup,
+    /// A recovery point, of which the same is true.
+    Bucket,
     /// Replicas, each with its own lag.
     Nodes,
 }
 
 /// Restores a backup, the directory of a stopped broker, or those of a cluster's surviving nodes.
+/// The result never writes to the source's object store.
 pub fn run(host: &dyn Host, dirs: &[PathBuf], point: &Point, target: &Target) -> Result<Report> {
+    run_with(host, dirs, point, target, Access::ReadOnly)
+}
+
+/// Like [`run`], but the result can take over the host's object store.
+pub fn run_with(host: &dyn Host, dirs: &[PathBuf], point: &Point, target: &Target, access: Access) -> Result<Report> {
     let found = match dirs {
-        [dir] if Manifest::is_in(host.disk(), dir) => backup(host, dir)?,
-        dirs => directories(host, dirs)?,
+        [dir] if Manifest::is_in(host.disk(), dir) => {
+            ensure!(
+                access == Access::ReadOnly,
+                "this backup has all its records, and needs a new prefix: omit --take-over"
+            );
+            backup(host, dir)?
+        }
+        dirs => {
+            let mut found = directories(host, dirs)?;
+            history::attach(host, &mut found, access)?;
+            found
+        }
     };
+    write(host, found, dirs, point, target)
+}
+
+/// Restores the newest recovery point in the host's object store that is not later than `until_ms`.
+pub fn from_store(host: &dyn Host, until_ms: Option<i64>, target: &Target, access: Access) -> Result<Report> {
+    write(host, bucket::find(host, until_ms, target, access)?, &[], &Point::default(), target)
+}
+
+fn write(host: &dyn Host, found: Found, dirs: &[PathBuf], point: &Point, target: &Target) -> Result<Report> {
     let (origin, node) = (found.origin, found.node.unwrap_or(NodeId(1)));
-    let is_clustered = origin == Origin::Nodes || !found.metadata.nodes().is_empty();
+    let is_clustered = matches!(origin, Origin::Nodes | Origin::Bucket) || !found.metadata.nodes().is_empty();
     let mut source = source(host, found, is_clustered)?;
     if let Some((topic, index)) = point.offsets.keys().find(|p| !source.logs.contains_key(p)) {
         bail!("--offset {topic}-{index}: the backup has no such partition");
@@ -64,9 +95,10 @@ pub fn run(host: &dyn Host, dirs: &[PathBuf], point: &Point, target: &Target) ->
     let is_rewound = point.time_ms.is_some() || !point.offsets.is_empty();
     let mut cuts = match origin {
         Origin::Broker if !is_rewound => None,
-        Origin::Backup if !is_rewound => Some(BTreeMap::new()),
+        Origin::Backup | Origin::Bucket if !is_rewound => Some(BTreeMap::new()),
         _ => Some(rewind::plan(host, &mut source, point, is_clustered)?),
     };
+cuts.iter().try_for_each(|cuts| history::refuse_rewind(&source, point, cuts))?;
     // Their state is of another instant than the partitions, whose transactions are all ended.
     let coordinators = source.logs.iter().filter(|((topic, _), _)| topic == TRANSACTION_TOPIC);
     if let Some(cuts) = cuts.as_mut().filter(|_| coordinators.clone().next().is_some()) {
@@ -92,9 +124,20 @@ fn backup(host: &dyn Host, dir: &Path) -> Result<Found> {
         logs.insert((log.id()?, log.partition), log.source(dir));
     }
     let metadata = snapshot.metadata;
+    let tiered = metadata.configured(ResourceKind::Topic).filter(|t| is_tiered(metadata.configs(t)));
+    let tiered = names(tiered.map(|topic| &topic.name));
+    if !tiered.is_empty() {
+        source.notes.push(format!(
+            "these tiered topics have all their records on the local disk. To upload them again, \
+             give the cluster a new remote.log.storage.url: {tiered}"
+        ));
+    }
+    Ok(Found { node: first_node(&metadata), metadata, logs, origin: Origin::Backup, source })
+}
+
+fn first_node(metadata: &Metadata) -> Option<NodeId> {
     let alone = metadata.topics().next().map(|topic| topic.partitions[0].replicas[0]);
-    let node = metadata.nodes().keys().next().copied().or(alone);
-    Ok(Found { metadata, logs, node, origin: Origin::Backup, source })
+    metadata.nodes().keys().next().copied().or(alone)
 }
 
 /// The newest metadata, and the most complete replica of each partition.

@@ -11,6 +11,7 @@
 
 mod files;
 mod places;
+mod tiered;
 
 use crate::disk::{Disk, Lock, Mode};
 use crate::host::{Host, Total};
@@ -122,6 +123,7 @@ pub fn run(host: &dyn Host, data: &Path, dir: &Path) -> Result<Report> {
         ..checkpoint
     };
     backup.checkpoint.logs.iter_mut().for_each(|log| log.replaced.clear());
+    tiered::detach(host, &mut backup.checkpoint)?;
     // Twice: then nothing needs what only the backup before had.
     backup.replace()?;
     backup.replace()?;
