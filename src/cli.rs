@@ -89,7 +89,7 @@ enum Command {
     /// Back up a running broker or cluster, fully or incrementally
     #[command(after_help = BACKUP_EXAMPLES)]
     Backup(backup::BackupArgs),
-    /// Restore a backup or a surviving node, optionally to an earlier time or offset
+    /// Restore a backup, a bucket or a surviving node, optionally to an earlier state
     #[command(after_help = RESTORE_EXAMPLES)]
     Restore(backup::restore::RestoreArgs),
     /// Import the topics, records and consumer groups of a stopped Kafka node
@@ -338,6 +338,7 @@ const RESTORE_EXAMPLES: &str = "\
 Examples:
   sordini restore /mnt/backup/sordini --data /var/lib/sordini
   sordini restore /var/lib/last-node --data /var/lib/sordini    the only node that is left
+  sordini restore s3://logs/prod --data /var/lib/sordini        a lost cluster with tiered storage
   sordini restore /mnt/backup/sordini --until 2026-11-20T18:00:00Z
   sordini restore /mnt/backup/sordini --until -2h
   sordini restore /mnt/backup/sordini --offset orders-0=1234 --offset orders-1=987";

@@ -42,7 +42,7 @@ mod group;
 mod health;
 mod import;
 mod interrupt;
-#[cfg(not(all(feature = "sim", feature = "test-broker")))]
+#[cfg(not(all(feature = "sim", feature = "test-broker", feature = "tiered")))]
 mod missing;
 mod output;
 mod private;

@@ -18,7 +18,8 @@ const TOKEN_VARIABLE: &str = "SORDINI_TEST_TOKEN";
 /// How often an attached server checks that its parent process exists.
 const PARENT_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 /// The options of the broker `main`.
-const MAIN_OPTIONS: [&str; 7] = ["listen", "nodes", "console", "topics", "seed", "faults", "set"];
+const MAIN_OPTIONS: [&str; 8] =
+    ["listen", "nodes", "from", "console", "topics", "seed", "faults", "set"];
 
 /// `sordini test`
 #[derive(Args, Clone, Debug)]
@@ -30,6 +31,10 @@ pub struct TestArgs {
     /// Number of nodes of the first broker, 1 to 9; they listen on consecutive ports
     #[arg(long, value_name = "COUNT")]
     nodes: Option<u16>,
+    /// Start the first broker from the newest recovery point in this object store, which is only
+    /// read: s3://BUCKET/PREFIX or file:///DIRECTORY
+    #[arg(long, value_name = "URL")]
+    from: Option<String>,
     /// Address of the HTTP API that creates brokers and injects faults
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:9080")]
     http: Address,
@@ -84,13 +89,16 @@ async fn serve_standalone(args: &TestArgs, token: Option<String>) -> Result<()> 
     let server = TestServer::bind(resolve(&args.http)?, token)?;
     let config = args.set.iter().cloned().collect();
     let (nodes, topics) = (args.nodes, args.topics.clone());
-    let spec = BrokerSpec { nodes, topics, seed: args.seed, config, ..Default::default() };
+    let mut spec = BrokerSpec { nodes, topics, seed: args.seed, config, ..Default::default() };
     let console = args.console.as_ref().map(resolve).transpose()?;
     ensure!(
         has_token || console.is_none_or(|console| console.ip().is_loopback()),
         "--console can be reached from other machines, and anyone there could read and write all \
          records; set --token TEXT, or listen on 127.0.0.1"
     );
+    if let Some(url) = &args.from {
+        crate::backup::fork::prepare(&mut spec, url)?;
+    }
     let default = (!spec.config.contains_key("listeners")).then(|| ([127, 0, 0, 1], 9092).into());
     let main = spec.start(args.listen.as_ref().map(resolve).transpose()?.or(default))?;
     for fault in args.faults.as_deref().map(read_faults).transpose()?.unwrap_or_default() {

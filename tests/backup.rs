@@ -1,5 +1,6 @@
 //! `sordini backup` of a broker at work, and `sordini restore`.
 
+mod bucket;
 mod cluster;
 mod integrity;
 mod losses;

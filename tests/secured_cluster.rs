@@ -46,12 +46,17 @@ impl SecuredCluster {
         let client_config = write_config(dir.path(), "client.properties", 3);
         let (nodes, listen) = ([None, None, None], [(); 3].map(|()| reserve()));
         let mut cluster = SecuredCluster { nodes, listen, program, common, client_config, dir };
-        cluster.nodes = std::thread::scope(|scope| {
-            let (cluster, more) = (&cluster, &more);
+        cluster.start_all(more);
+        cluster
+    }
+
+    /// Starts all nodes together.
+    pub fn start_all(&mut self, more: impl Fn(&Path, usize) -> Vec<String> + Sync) {
+        self.nodes = std::thread::scope(|scope| {
+            let (cluster, more) = (&*self, &more);
             let start = |id| scope.spawn(move || cluster.spawn(id, &more(cluster.dir(), id)));
             [1, 2, 3].map(start).map(|node| Some(node.join().expect("it starts")))
         });
-        cluster
     }
 
     /// The directory that has all files.

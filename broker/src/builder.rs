@@ -32,6 +32,8 @@ pub struct Builder {
     pub(crate) handles_signals: bool,
     pub(crate) shutdown_timeout: Option<Duration>,
     pub(crate) recording: Option<Recording>,
+    #[cfg(feature = "testing")]
+    pub(crate) image: Option<crate::testing::DataImage>,
 }
 
 /// Properties that depend on how the broker is run, not on its user.

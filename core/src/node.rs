@@ -214,7 +214,10 @@ impl Node {
                 let (deliveries, mut env) = self.lend_deliveries(ctx);
                 deliveries.on_read(&mut env, number, result)
             }
-Ticket::Cut => { let (tiering, mut env) = self.lend_tiering(ctx); tiering.cuts.on_disk(&mut env, result) }
+            Ticket::Cut => {
+                let (tiering, mut env) = self.lend_tiering(ctx);
+                tiering.cuts.on_disk(&mut env, result)
+            }
             Ticket::Upload(log) => {
                 let (tiering, mut env) = self.lend_tiering(ctx);
                 tiering.on_disk(&mut env, log, result)

@@ -2,7 +2,10 @@
 
 pub mod cluster;
 mod disk;
+#[cfg(feature = "test-broker")]
+pub mod fork;
 pub mod restore;
+mod store;
 mod system;
 
 pub use system::System;

@@ -1,10 +1,10 @@
 //! `sordini restore`: its options.
 
-use super::System;
+use super::{System, store};
 use crate::import::{TargetArgs, show};
 use anyhow::{Context, Result, ensure};
 use clap::Args;
-use sordini_backup::restore::{self, Point};
+use sordini_backup::restore::{self, Access, Point};
 use sordini_client::time::parse_time;
 use std::ops::Range;
 use std::path::PathBuf;
@@ -18,7 +18,8 @@ type Place = (String, u32);
 /// `sordini restore`
 #[derive(Args, Debug)]
 pub struct RestoreArgs {
-    /// A backup, the data directory of a stopped broker, or those of a cluster's surviving nodes
+    /// A backup, the data directory of a stopped broker, those of a cluster's surviving nodes, or
+    /// the URL of a cluster's object store (s3://BUCKET/PREFIX, file:///DIRECTORY)
     #[arg(required = true, value_name = "DIR")]
     dirs: Vec<PathBuf>,
     /// The new data directory
@@ -31,6 +32,15 @@ pub struct RestoreArgs {
     /// Omit a partition's records from this offset on, such as orders-0=1234; may be repeated
     #[arg(long = "offset", value_name = "PARTITION=OFFSET", value_parser = place)]
     offsets: Vec<(Place, u64)>,
+    /// Restore a copy that only reads the object store, as a drill. The source may keep running
+    #[arg(long, conflicts_with_all = ["force", "take_over"])]
+    read_only: bool,
+    /// With data directories: make the result the writer of their object store
+    #[arg(long, value_name = "URL")]
+    take_over: Option<String>,
+    /// Take the object store over without checking that its cluster has stopped
+    #[arg(long)]
+    force: bool,
     #[command(flatten)]
     target: TargetArgs,
 }
@@ -39,7 +49,28 @@ pub struct RestoreArgs {
 pub fn run(args: &RestoreArgs) -> Result<()> {
     let point = Point { time_ms: args.until, offsets: args.offsets.iter().cloned().collect() };
     let target = args.target.prepare(&args.data)?;
-    show(&restore::run(&System::default(), &args.dirs, &point, &target)?, &args.data)
+    let source_url =
+        args.dirs.iter().filter_map(|dir| dir.to_str()).find(|dir| dir.contains("://"));
+    let Some(url) = source_url.or(args.take_over.as_deref()) else {
+        ensure!(!args.force, "--force applies to an object store: add --take-over URL, or omit it");
+        return show(&restore::run(&System::default(), &args.dirs, &point, &target)?, &args.data);
+    };
+    if source_url.is_some() {
+        let is_alone = args.dirs.len() == 1 && args.take_over.is_none();
+        ensure!(is_alone, "an object store is restored alone: omit other sources and --take-over");
+        ensure!(point.offsets.is_empty(), "a recovery point is restored whole: omit --offset");
+    }
+    let access = match (args.read_only, args.force) {
+        (true, _) => Access::ReadOnly,
+        (false, true) => Access::Force,
+        (false, false) => Access::TakeOver,
+    };
+    let system = System::default().with_store(store::open(url, args.read_only, &target.config)?);
+    let report = match source_url {
+        Some(_) => restore::from_store(&system, args.until, &target, access)?,
+        None => restore::run_with(&system, &args.dirs, &point, &target, access)?,
+    };
+    show(&report, &args.data)
 }
 
 fn time(text: &str) -> Result<i64> {

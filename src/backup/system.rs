@@ -2,6 +2,7 @@
 
 use super::cluster::{Client, classify};
 use super::disk::Files;
+use super::store::Execute;
 use crate::interrupt;
 use crate::output::{Progress, size, visible};
 use anyhow::{Context, Result, anyhow, ensure};
@@ -10,6 +11,7 @@ use sordini_backup::disk::{Disk, Guard};
 use sordini_backup::host::{Claim, Course, Host, Job, Total};
 use sordini_client::connection::RESPONSE_TIMEOUT;
 use sordini_client::{Address, BrokerError, Connection, ErrorCode, Security, time};
+use sordini_core::seam::store::{StoreRequest, StoreResult};
 use sordini_disk::RealDisk;
 use sordini_log::disk::{BootStep, DirName, Disk as _, DiskOp, Done, OpKind};
 use std::fs::File;
@@ -27,6 +29,7 @@ const THREADS: usize = 6;
 pub struct System {
     began: Instant,
     security: Security,
+    store: Option<Execute>,
 }
 
 impl Default for System {
@@ -38,7 +41,12 @@ impl Default for System {
 impl System {
     /// With these settings for its connections.
     pub fn secured(security: Security) -> System {
-        System { began: Instant::now(), security }
+        System { began: Instant::now(), security, store: None }
+    }
+
+    /// With an object store.
+    pub fn with_store(self, store: Execute) -> System {
+        System { store: Some(store), ..self }
     }
 }
 
@@ -122,6 +130,10 @@ impl Host for System {
         let address = Address { host: host.to_owned(), port };
         let connection = Connection::open(&address, &self.security, RESPONSE_TIMEOUT);
         Ok(Box::new(Client(connection.map_err(classify)?)))
+    }
+
+    fn store(&self, request: StoreRequest) -> StoreResult {
+        self.store.as_ref().expect("a command that uses the store opens it")(request)
     }
 
     fn refusal(&self, code: ErrorCode, operation: String) -> anyhow::Error {

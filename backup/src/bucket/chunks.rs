@@ -33,7 +33,8 @@ pub fn read<'a>(
             if is_new && batch.next_offset() as u64 > log.start {
                 next = batch.next_offset();
                 let follows_damage = damage.tail_bytes.take().is_some();
-                if take(&batch.view(), Origin { segment, position: 0, follows_damage })?.is_break() {
+                if take(&batch.view(), Origin { segment, position: 0, follows_damage })?.is_break()
+                {
                     return Ok(damage);
                 }
             }

@@ -80,7 +80,9 @@ fn refuse_running(host: &dyn Host) -> Result<()> {
         return Ok(());
     }
     let (seconds, time) = (silence_ms.div_ceil(1000), host.show_time(first.written_ms));
-    host.warn(&format!("sordini: a cluster used this store at {time}; watching it for {seconds} s"));
+    host.warn(&format!(
+        "sordini: a cluster used this store at {time}; watching it for {seconds} s"
+    ));
     host.run(1, Total::Pieces(seconds, "seconds"), &|host, _, course| {
         while course.done.fetch_add(1, Relaxed) < seconds && !course.is_over.load(Relaxed) {
             host.sleep(Duration::from_secs(1));

@@ -28,7 +28,8 @@ pub fn choose(
     skips_damage: bool,
     notes: &mut Vec<String>,
 ) -> Result<RecoveryPoint> {
-    let ids: Vec<CutId> = list(host, POINT_PREFIX)?.iter().filter_map(|k| CutId::parse(k)).collect();
+    let ids: Vec<CutId> =
+        list(host, POINT_PREFIX)?.iter().filter_map(|k| CutId::parse(k)).collect();
     ensure!(
         !ids.is_empty(),
         "the object store has no recovery point: its cluster has not completed one, or has \
@@ -48,7 +49,9 @@ pub fn choose(
             point.missing = missing(host, objects.map(|(key, _)| key).collect())?;
             let deleted = newest.as_ref().map(|newest| point.drop_deleted(newest)).transpose()?;
             let Some(key) = point.missing.first().filter(|_| !skips_damage) else {
-                notes.extend(passed.iter().map(|why| format!("NOT THE NEWEST recovery point: {why}")));
+                notes.extend(
+                    passed.iter().map(|why| format!("NOT THE NEWEST recovery point: {why}")),
+                );
                 notes.extend(deleted.into_iter().flatten());
                 return Ok(point);
             };
@@ -63,7 +66,8 @@ impl RecoveryPoint {
     /// Leaves out the topics that were deleted later and have lost objects. Returns the notes.
     fn drop_deleted(&mut self, later: &Metadata) -> Result<Vec<String>> {
         let (mut deleted, mut notes) = (BTreeSet::new(), Vec::new());
-        for (place, entry) in self.index.iter().filter(|(at, _)| later.topic_by_id(at.0).is_none()) {
+        for (place, entry) in self.index.iter().filter(|(at, _)| later.topic_by_id(at.0).is_none())
+        {
             let gone = entry.objects(*place).filter(|(key, _)| self.missing.remove(key));
             deleted.extend(gone.map(|_| place.0));
         }

@@ -4,7 +4,6 @@
 use super::metadata::{self, KafkaMetadata, KafkaTopic};
 use super::replicas;
 use crate::bucket::claim::Access;
-use sordini_core::metadata::remote::{Chunk, Manifest, Owner};
 use crate::disk::{Disk, Guard, Lock};
 use crate::host::{Course, Host, Total};
 use crate::text::names;
@@ -12,6 +11,7 @@ use crate::{LOCK_FILE, workers};
 use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use sordini_core::metadata::remote::{Chunk, Manifest, Owner};
 use sordini_core::metadata::{Metadata, TopicId};
 use sordini_wire::primitive::Uuid;
 use std::collections::{BTreeMap, BTreeSet};

@@ -205,7 +205,12 @@ fn copy_from(
     Ok(Moved { log, saved, producer_id, damage, records, repairs, doubted, gap, ended, commits })
 }
 
-fn read<'a>(host: &dyn Host, log: &'a KafkaLog, course: &Course, take: &mut batches::Take<'_, 'a>) -> Result<batches::Damage> {
+fn read<'a>(
+    host: &dyn Host,
+    log: &'a KafkaLog,
+    course: &Course,
+    take: &mut batches::Take<'_, 'a>,
+) -> Result<batches::Damage> {
     match log.chunks.is_empty() {
         true => batches::read(host.disk(), log, course, take),
         false => chunks::read(host, log, course, take),

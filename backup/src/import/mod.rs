@@ -89,7 +89,7 @@ pub(crate) struct Order<'a> {
 /// Imports the log directories of a stopped Kafka node, or of several of one cluster.
 pub fn run(host: &dyn Host, dirs: &[PathBuf], target: &Target) -> Result<Report> {
     let mut source = Source::find(host, dirs)?;
-settings::drop_tiering(&mut source);
+    settings::drop_tiering(&mut source);
     ensure!(!source.topics.is_empty(), "there are no topics in these directories");
     take(host, source, &Order { sources: dirs, args: target, node: NodeId(1), cuts: None })
 }
@@ -185,7 +185,9 @@ pub(crate) fn take(host: &dyn Host, mut source: Source, order: &Order<'_>) -> Re
     let now_ms = host.now_ms();
     let deletions = report::findings(&jobs, &moved, &target.metadata, &config, now_ms, &mut notes);
     settings::expiring(&mut target.metadata, &deletions, order.args.keep_expired, &mut notes)?;
-if let Some(store) = source.store { tiered::enter(host, &mut target.metadata, store, (&jobs, &moved), &mut notes)?; }
+    if let Some(store) = source.store {
+        tiered::enter(host, &mut target.metadata, store, (&jobs, &moved), &mut notes)?;
+    }
     let (topics, partitions) = (source.topics.len() as u64, moved.len() as u64);
     let bytes = moved.iter().flat_map(|moved| &moved.log.segments).map(|s| s.bytes).sum();
     for Moved { log, saved, .. } in moved {

@@ -31,8 +31,8 @@ pub fn findings(
             of_topic.iter().map(|(job, moved)| expired_records(job, moved, &topic, now_ms)).sum();
         if due > 0 {
             let local: u64 = of_topic.iter().flat_map(|(_, moved)| &moved.records).sum();
-let tiered = of_topic.iter().map(|(job, _)| tiered_below(job, Offset(u64::MAX)));
-let records = count(local + tiered.sum::<u64>(), "record");
+            let tiered = of_topic.iter().map(|(job, _)| tiered_below(job, Offset(u64::MAX)));
+            let records = count(local + tiered.sum::<u64>(), "record");
             let [ms, bytes] = [topic.retention_ms, topic.retention_bytes]
                 .map(|limit| limit.map_or(-1, |limit| limit as i64));
             let what = format!("{due} of {records} (retention.ms={ms}, retention.bytes={bytes})");
@@ -105,13 +105,18 @@ fn expired_records(job: &Job<'_>, moved: &Moved, topic: &TopicConfig, now_ms: i6
         max_timestamp: s.max_timestamp,
         appended,
     };
-let tiered = job.from.tiered.chunks.iter().map(|chunk| SegmentFacts { next: chunk.next, bytes: chunk.bytes, max_timestamp: chunk.max_timestamp, appended: Wall(chunk.appended_ms) });
-let facts: Vec<SegmentFacts> = tiered.chain(segments.iter().zip(closed).map(facts)).collect();
+    let tiered = job.from.tiered.chunks.iter().map(|chunk| SegmentFacts {
+        next: chunk.next,
+        bytes: chunk.bytes,
+        max_timestamp: chunk.max_timestamp,
+        appended: Wall(chunk.appended_ms),
+    });
+    let facts: Vec<SegmentFacts> = tiered.chain(segments.iter().zip(closed).map(facts)).collect();
     let (ms, bytes) = (topic.retention_ms, topic.retention_bytes);
     let start = expired(&facts, Wall(now_ms), ms, bytes, moved.log.end);
     let Some(start) = start.filter(|_| topic.cleanup_delete) else { return 0 };
-let local = segments.iter().zip(&moved.records).filter(|(s, _)| s.next <= start);
-tiered_below(job, start) + local.map(|(_, n)| n).sum::<u64>()
+    let local = segments.iter().zip(&moved.records).filter(|(s, _)| s.next <= start);
+    tiered_below(job, start) + local.map(|(_, n)| n).sum::<u64>()
 }
 
 /// Tiered records are not read, so their markers count too.

@@ -189,7 +189,8 @@ fn enter_group(
 pub fn drop_tiering(Source { topics, notes, .. }: &mut Source) {
     for (name, topic) in topics {
         if topic.settings.remove(REMOTE_ENABLE).is_some_and(|on| on.eq_ignore_ascii_case("true")) {
-            notes.push(format!("{name}: records that are only in tiered storage were not imported"));
+            notes
+                .push(format!("{name}: records that are only in tiered storage were not imported"));
         }
     }
 }

@@ -1,8 +1,8 @@
 //! A recovery point as the source of a restore.
 
 use super::{Access, Found, Origin, history};
-use crate::bucket::point::{self, RecoveryPoint};
 use crate::bucket::claim;
+use crate::bucket::point::{self, RecoveryPoint};
 use crate::host::Host;
 use crate::import::kafka::{KafkaLog, KafkaSegment, Source};
 use crate::import::{TRANSACTION_TOPIC, Target};
@@ -28,24 +28,31 @@ pub(super) fn find(
     let (mut logs, mut lost) = (BTreeMap::new(), BTreeSet::new());
     for topic in metadata.topics() {
         for partition in 0..topic.partitions.len() as u32 {
-            let (place, name) = ((topic.id, partition as i32), format!("{}-{partition}", topic.name));
+            let (place, name) =
+                ((topic.id, partition as i32), format!("{}-{partition}", topic.name));
             let log = index.remove(&place).map(|entry| {
                 let mut log = KafkaLog { path: (&name).into(), ..log(place, entry) };
                 notes.extend(history::drop_missing(&name, place, &mut log.tiered, &missing));
                 log
             });
-            lost.extend((log.is_none() && *topic.name != *TRANSACTION_TOPIC).then_some(&*topic.name));
+            lost.extend(
+                (log.is_none() && *topic.name != *TRANSACTION_TOPIC).then_some(&*topic.name),
+            );
             logs.insert((topic.id, partition), log.unwrap_or_default());
         }
-        let tiering = TopicConfig::resolve(&metadata, &BrokerConfig::default(), &topic.name).tiering;
+        let tiering =
+            TopicConfig::resolve(&metadata, &BrokerConfig::default(), &topic.name).tiering;
         if tiering.is_enabled && tiering.is_copy_disabled {
             let name = &topic.name;
-            notes.push(format!("LOST, because of remote.log.copy.disable: the local tail of {name}"));
+            notes.push(format!(
+                "LOST, because of remote.log.copy.disable: the local tail of {name}"
+            ));
         }
     }
     if !lost.is_empty() {
         let lost = names(lost);
-        notes.push(format!("LOST, since they were neither tiered nor compacted; now empty: {lost}"));
+        notes
+            .push(format!("LOST, since they were neither tiered nor compacted; now empty: {lost}"));
     }
     notes.push(history::advice(access).into());
     let source = Source { notes, store: Some((owner, access)), ..Source::default() };
@@ -77,7 +84,12 @@ fn log(place: PartitionId, entry: CutEntry) -> KafkaLog {
     for (key, chunk) in entry.objects(place) {
         if chunk.next > base && base < position.end {
             let (bytes, written_ms) = (chunk.bytes, chunk.appended_ms);
-            log.segments.push(KafkaSegment { base: base.0, bytes, written_ms, ..Default::default() });
+            log.segments.push(KafkaSegment {
+                base: base.0,
+                bytes,
+                written_ms,
+                ..Default::default()
+            });
             log.chunks.push((key, *chunk));
             base = chunk.next;
         }

@@ -28,7 +28,8 @@ pub(super) fn attach(host: &dyn Host, found: &mut Found, access: Access) -> Resu
              remote.log.storage.url"
         );
         let owner = claim::successor(host, newest, access)?;
-        let keys = metadata.manifests().flat_map(|(at, m)| m.chunks.iter().map(move |c| c.name.key(at)));
+        let keys =
+            metadata.manifests().flat_map(|(at, m)| m.chunks.iter().map(move |c| c.name.key(at)));
         absent = missing(host, keys.collect())?;
         Some(owner)
     };
@@ -56,7 +57,9 @@ pub(super) fn attach(host: &dyn Host, found: &mut Found, access: Access) -> Resu
 fn is_behind(log: &KafkaLog, manifest: &Manifest) -> bool {
     let last = log.history.last().map(|(epoch, _)| *epoch);
     let is_older = last.is_some() && last < manifest.epochs.last();
-    log.end < manifest.start.0 || is_older || log.end < manifest.end.0 && last <= Some(manifest.epoch)
+    log.end < manifest.start.0
+        || is_older
+        || log.end < manifest.end.0 && last <= Some(manifest.epoch)
 }
 
 /// A manifest has no gaps, so it begins after its last missing chunk. Returns the note.
@@ -66,7 +69,8 @@ pub(super) fn drop_missing(
     manifest: &mut Manifest,
     missing: &BTreeSet<String>,
 ) -> Option<String> {
-    let last = manifest.chunks.iter().rposition(|chunk| missing.contains(&chunk.name.key(place)))?;
+    let last =
+        manifest.chunks.iter().rposition(|chunk| missing.contains(&chunk.name.key(place)))?;
     let (from, Chunk { name: chunk, next, .. }) = (manifest.start, manifest.chunks[last]);
     manifest.start = next;
     manifest.chunks.drain(..=last);

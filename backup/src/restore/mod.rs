@@ -23,8 +23,8 @@ use crate::import::{Order, Report, TRANSACTION_TOPIC, Target, apply, new_id, tak
 use crate::text::names;
 use anyhow::{Context, Result, bail, ensure};
 use directory::{Directory, Replica};
-use sordini_core::metadata::{Metadata, MetadataRecord, Resource, ResourceKind, TopicId};
 use sordini_core::config::remote::is_tiered;
+use sordini_core::metadata::{Metadata, MetadataRecord, Resource, ResourceKind, TopicId};
 use sordini_core::seam::NodeId;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -62,7 +62,13 @@ pub fn run(host: &dyn Host, dirs: &[PathBuf], point: &Point, target: &Target) ->
 }
 
 /// Like [`run`], but the result can take over the host's object store.
-pub fn run_with(host: &dyn Host, dirs: &[PathBuf], point: &Point, target: &Target, access: Access) -> Result<Report> {
+pub fn run_with(
+    host: &dyn Host,
+    dirs: &[PathBuf],
+    point: &Point,
+    target: &Target,
+    access: Access,
+) -> Result<Report> {
     let found = match dirs {
         [dir] if Manifest::is_in(host.disk(), dir) => {
             ensure!(
@@ -81,13 +87,25 @@ pub fn run_with(host: &dyn Host, dirs: &[PathBuf], point: &Point, target: &Targe
 }
 
 /// Restores the newest recovery point in the host's object store that is not later than `until_ms`.
-pub fn from_store(host: &dyn Host, until_ms: Option<i64>, target: &Target, access: Access) -> Result<Report> {
+pub fn from_store(
+    host: &dyn Host,
+    until_ms: Option<i64>,
+    target: &Target,
+    access: Access,
+) -> Result<Report> {
     write(host, bucket::find(host, until_ms, target, access)?, &[], &Point::default(), target)
 }
 
-fn write(host: &dyn Host, found: Found, dirs: &[PathBuf], point: &Point, target: &Target) -> Result<Report> {
+fn write(
+    host: &dyn Host,
+    found: Found,
+    dirs: &[PathBuf],
+    point: &Point,
+    target: &Target,
+) -> Result<Report> {
     let (origin, node) = (found.origin, found.node.unwrap_or(NodeId(1)));
-    let is_clustered = matches!(origin, Origin::Nodes | Origin::Bucket) || !found.metadata.nodes().is_empty();
+    let is_clustered =
+        matches!(origin, Origin::Nodes | Origin::Bucket) || !found.metadata.nodes().is_empty();
     let mut source = source(host, found, is_clustered)?;
     if let Some((topic, index)) = point.offsets.keys().find(|p| !source.logs.contains_key(p)) {
         bail!("--offset {topic}-{index}: the backup has no such partition");
@@ -98,7 +116,7 @@ fn write(host: &dyn Host, found: Found, dirs: &[PathBuf], point: &Point, target:
         Origin::Backup | Origin::Bucket if !is_rewound => Some(BTreeMap::new()),
         _ => Some(rewind::plan(host, &mut source, point, is_clustered)?),
     };
-cuts.iter().try_for_each(|cuts| history::refuse_rewind(&source, point, cuts))?;
+    cuts.iter().try_for_each(|cuts| history::refuse_rewind(&source, point, cuts))?;
     // Their state is of another instant than the partitions, whose transactions are all ended.
     let coordinators = source.logs.iter().filter(|((topic, _), _)| topic == TRANSACTION_TOPIC);
     if let Some(cuts) = cuts.as_mut().filter(|_| coordinators.clone().next().is_some()) {
@@ -124,7 +142,8 @@ fn backup(host: &dyn Host, dir: &Path) -> Result<Found> {
         logs.insert((log.id()?, log.partition), log.source(dir));
     }
     let metadata = snapshot.metadata;
-    let tiered = metadata.configured(ResourceKind::Topic).filter(|t| is_tiered(metadata.configs(t)));
+    let tiered =
+        metadata.configured(ResourceKind::Topic).filter(|t| is_tiered(metadata.configs(t)));
     let tiered = names(tiered.map(|topic| &topic.name));
     if !tiered.is_empty() {
         source.notes.push(format!(

@@ -20,7 +20,10 @@ pub fn detach(host: &dyn Host, checkpoint: &mut Checkpoint) -> Result<()> {
         let mut new = Committed::new(state);
         for (at, record) in old.tail() {
             let is_claim = matches!(record, MetadataRecord::StoreClaimed { .. });
-            new.drafted(*at, if is_claim { MetadataRecord::StoreClaimed { owner } } else { record.clone() });
+            new.drafted(
+                *at,
+                if is_claim { MetadataRecord::StoreClaimed { owner } } else { record.clone() },
+            );
         }
         *saved = new.section();
     }

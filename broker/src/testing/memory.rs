@@ -1,5 +1,6 @@
 //! The [`Host`] of a test broker, on the simulator's in-memory disk.
 
+use super::DataImage;
 use super::controls::Controls;
 use crate::jwks::Refetch;
 use sordini_core::seam::{Completion, DiskError, DiskErrorKind, Fact, FileSlice, Now};
@@ -60,6 +61,11 @@ impl MemoryHost {
             disk: MemoryDisk { platter, done, controls, started },
             refetch: Refetch::default(),
         }
+    }
+
+    /// Fills the empty disk.
+    pub fn load(&mut self, image: &DataImage) {
+        image.put_on(&mut self.disk.platter);
     }
 
     /// The event loop has ended. With `loses_power`, everything that was not synced is lost.

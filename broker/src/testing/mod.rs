@@ -27,6 +27,7 @@ mod controls;
 mod exploration;
 mod fault;
 mod history;
+mod image;
 mod leaders;
 mod logins;
 mod machine;
@@ -45,6 +46,7 @@ pub use controls::DiskBehavior;
 pub use exploration::{Exploration, Failure, Outcome, Verdict, explore, parse_faults, schedule};
 pub use fault::{Fault, FaultKind, Matches, When, parse_duration};
 pub use history::*;
+pub use image::DataImage;
 pub use operator::Operator;
 pub use registry::{Applications, FaultRegistry, Restart};
 

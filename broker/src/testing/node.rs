@@ -1,5 +1,6 @@
 //! The thread of one node: it runs the event loop, and again after each stop or crash.
 
+use super::DataImage;
 use super::controlled::{ControlledMachine, HALTED};
 use super::controls::{Controls, Halt};
 use super::history::History;
@@ -28,13 +29,18 @@ pub(super) struct Node {
     pub registry: Arc<FaultRegistry>,
     pub history: Arc<History>,
     pub seed: u64,
+    /// What node 1 starts with. All nodes get room for it.
+    pub image: DataImage,
 }
 
 impl Node {
     /// Runs the node until it is ended or fails.
     pub fn run(self, mut listeners: Listeners) -> Result<()> {
         let Node { setup, controls, .. } = &self;
-        let mut host = MemoryHost::new(DISK_BYTES, controls.clone());
+        let mut host = MemoryHost::new(DISK_BYTES + self.image.bytes(), controls.clone());
+        if controls.id == 1 {
+            host.load(&self.image);
+        }
         // Services use whichever node is running, so to them a test broker is always ready.
         let mut gate = setup.gate(drop);
         gate.update(Readiness::Ready);

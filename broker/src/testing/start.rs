@@ -7,7 +7,7 @@ use super::nodes::Nodes;
 use super::operator::Shared;
 use super::ports::{NodePorts, Placement};
 use super::registry::FaultRegistry;
-use super::{TIMEOUT, TestBroker};
+use super::{DataImage, TIMEOUT, TestBroker};
 use crate::builder::Layout;
 use crate::config::Peers;
 use crate::network_threads;
@@ -45,6 +45,11 @@ const DEFAULTS: [(&str, &str); 16] = [
 ];
 
 impl Builder {
+    /// The data with which node 1 of an in-memory broker starts. The other nodes join it.
+    pub fn image(self, image: DataImage) -> Builder {
+        Builder { image: Some(image), ..self }
+    }
+
     /// Starts a single broker without files, and waits until it is ready. `seed` determines all
     /// its random choices, and which requests a probabilistic fault hits.
     pub fn start_in_memory(self, seed: u64) -> Result<TestBroker> {
@@ -81,6 +86,7 @@ fn start(
     seed: u64,
 ) -> Result<TestBroker> {
     let topics = std::mem::take(&mut builder.topics);
+    let image = builder.image.take().unwrap_or_default();
     let (mut setups, listeners): (Vec<_>, Vec<_>) =
         configure(builder, placement, &ports)?.into_iter().unzip();
     let id = |setup: &Setup| setup.config.node_id.0;
@@ -106,7 +112,8 @@ fn start(
         handle.on_stop = Some(Box::new(move || ended.end()));
         let (registry, history) = (broker.registry.clone(), broker.history.clone());
         let (nodes, ports) = (broker.shared.nodes.clone(), broker.ports[n].clone());
-        let node = Node { setup, controls, nodes, ports, registry, history, seed };
+        let image = image.clone();
+        let node = Node { image, setup, controls, nodes, ports, registry, history, seed };
         broker.brokers.push(handle.spawn(move |_| node.run(listeners))?.0);
     }
     match wait_until_ready(&broker, &topics) {

@@ -44,8 +44,8 @@ impl RemoteSettings {
             uses_instance_metadata: flag("remote.log.storage.instance.metadata.enable"),
             is_read_only: flag("remote.log.storage.read.only"),
             interval_ms,
-cut_interval_ms: value(CUT_INTERVAL).map_or(10 * interval_ms, |_| ms(CUT_INTERVAL)),
-cuts_kept: ms("remote.log.recovery.points") as usize,
+            cut_interval_ms: value(CUT_INTERVAL).map_or(10 * interval_ms, |_| ms(CUT_INTERVAL)),
+            cuts_kept: ms("remote.log.recovery.points") as usize,
         }
     }
 

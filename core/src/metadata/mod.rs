@@ -562,7 +562,7 @@ impl Fold for Metadata {
                     return contradiction(format!("removal of the unknown token {id}"));
                 }
             }
-MetadataRecord::CutsKept { kept } => self.remote.cuts = kept.clone(),
+            MetadataRecord::CutsKept { kept } => self.remote.cuts = kept.clone(),
             MetadataRecord::StoreClaimed { owner } => self.remote.owner = Some(*owner),
             MetadataRecord::ManifestUpdated { update } => self.update_manifest(at, update)?,
             MetadataRecord::NodeJoined { node, life } => self.node_joined(*node, *life)?,

@@ -248,7 +248,10 @@ impl MetadataRecord {
                 head(&mut out, TOKEN_SET);
                 super::tokens::put_token(&mut out, token);
             }
-MetadataRecord::CutsKept { kept } => { head(&mut out, CUTS_KEPT); kept.put(&mut out); }
+            MetadataRecord::CutsKept { kept } => {
+                head(&mut out, CUTS_KEPT);
+                kept.put(&mut out);
+            }
             MetadataRecord::StoreClaimed { owner } => {
                 head(&mut out, STORE_CLAIMED);
                 put_owner(&mut out, *owner);
@@ -335,7 +338,7 @@ MetadataRecord::CutsKept { kept } => { head(&mut out, CUTS_KEPT); kept.put(&mut 
                 MetadataRecord::UserRemoved { name, hash }
             }
             (TOKEN_SET, 0) => MetadataRecord::TokenSet { token: Box::new(r.token()?) },
-(CUTS_KEPT, 0) => MetadataRecord::CutsKept { kept: r.kept_cuts()? },
+            (CUTS_KEPT, 0) => MetadataRecord::CutsKept { kept: r.kept_cuts()? },
             (STORE_CLAIMED, 0) => MetadataRecord::StoreClaimed { owner: r.owner()? },
             (MANIFEST_UPDATED, 0) => {
                 MetadataRecord::ManifestUpdated { update: Box::new(r.update()?) }

@@ -68,7 +68,7 @@ impl SectionCache {
             Record::ClusterId { .. }
             | Record::ProducerIdBlock { .. }
             | Record::StoreClaimed { .. }
-| Record::CutsKept { .. }
+            | Record::CutsKept { .. }
             | Record::NodeJoined { .. }
             | Record::NodeLeft { .. } => {}
         }
@@ -76,7 +76,8 @@ impl SectionCache {
 
     /// The same bytes in the form that [`Metadata::given`] reads.
     pub fn snapshot(&mut self, metadata: &Committed<Metadata>, size: usize) -> Vec<Bytes> {
-        let mut parts: Vec<_> = self.chunks(metadata, size).iter().map(Chunk::bytes).cloned().collect();
+        let mut parts: Vec<_> =
+            self.chunks(metadata, size).iter().map(Chunk::bytes).cloned().collect();
         let mut head = encoded(|out| out.put_u16(metadata.version()));
         metadata.put_head(&mut head);
         parts[0] = head.freeze();

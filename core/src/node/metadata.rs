@@ -74,7 +74,10 @@ impl Node {
 
     /// Sends the compactor's decision, if it has just made one, to the controller.
     pub(super) fn propose_compaction(&mut self, ctx: &mut TurnContext<'_>) {
-        let Some(record) = self.maintenance.take_proposal().filter(|r| !self.waits_for_cut(r)) else { return };
+        let Some(record) = self.maintenance.take_proposal().filter(|r| !self.waits_for_cut(r))
+        else {
+            return;
+        };
         let record = record.encode();
         if self.replicas.is_controller() {
             let (controller, replicas, local, peers, mut drafting) = self.lend_controller();

@@ -83,7 +83,7 @@ impl Node {
             Frame::MetadataEnd { round, end } => {
                 self.coordinators.on_metadata_end(&self.peers, from, round, end)
             }
-Frame::Cut(message) => self.on_cut_message(ctx, from, *message),
+            Frame::Cut(message) => self.on_cut_message(ctx, from, *message),
             Frame::Unclean(message) => {
                 self.controller.on_unclean(
                     &self.replicas,
@@ -117,7 +117,7 @@ Frame::Cut(message) => self.on_cut_message(ctx, from, *message),
                 );
             }
             Frame::Draft { record } => match MetadataRecord::decode(&record) {
-Ok(record) if self.waits_for_cut(&record) => {}
+                Ok(record) if self.waits_for_cut(&record) => {}
                 Ok(MetadataRecord::PartitionCompacted { .. }) => {
                     let (controller, replicas, local, peers, mut drafting) = self.lend_controller();
                     controller.propose_compaction(
@@ -309,7 +309,7 @@ Ok(record) if self.waits_for_cut(&record) => {}
         // Replication is never relayed: it needs the handshake that compares data directories.
         match *frame {
             _ if !self.peers.nodes().any(|node| node == from) => {}
-Frame::Cut(message) => self.on_cut_message(ctx, from, *message),
+            Frame::Cut(message) => self.on_cut_message(ctx, from, *message),
             Frame::Hello(hello) if hello.node == from => {
                 // The direct link may have overtaken it, with reports that it would erase.
                 if !self.peers.is_heard(from) {

@@ -30,7 +30,7 @@ impl Node {
         TieringStatus {
             owns_store: self.maintenance.tiering.owns_store(&self.replicas, now),
             cache_bytes: self.replicas.remote_cache.bytes(),
-recovery_point_age_ms: self.maintenance.tiering.cuts.age_ms(&self.replicas, now),
+            recovery_point_age_ms: self.maintenance.tiering.cuts.age_ms(&self.replicas, now),
             counts: self.replicas.store_tasks.counts,
         }
     }
@@ -62,8 +62,10 @@ recovery_point_age_ms: self.maintenance.tiering.cuts.age_ms(&self.replicas, now)
         let (tiering, mut env) = self.lend_tiering(ctx);
         for output in tiering.flush(&mut env) {
             match output {
-Output::Cut(to, message) if to == self.local.me() => self.on_cut_message(ctx, to, message),
-Output::Cut(to, message) => self.peers.route(to, Frame::Cut(Box::new(message))),
+                Output::Cut(to, message) if to == self.local.me() => {
+                    self.on_cut_message(ctx, to, message)
+                }
+                Output::Cut(to, message) => self.peers.route(to, Frame::Cut(Box::new(message))),
                 Output::Drive(log) => self.drive(ctx, log),
                 Output::Propose(record) => self.propose_tiering(ctx, record, true),
             }
@@ -71,7 +73,12 @@ Output::Cut(to, message) => self.peers.route(to, Frame::Cut(Box::new(message))),
     }
 
     /// Takes a request of the controller for a cut, or a leader's response.
-    pub(super) fn on_cut_message(&mut self, ctx: &mut TurnContext<'_>, from: NodeId, message: CutMessage) {
+    pub(super) fn on_cut_message(
+        &mut self,
+        ctx: &mut TurnContext<'_>,
+        from: NodeId,
+        message: CutMessage,
+    ) {
         if self.local.stage != Stage::Serving || !self.local.config.remote.is_writable() {
             return;
         }
@@ -90,7 +97,9 @@ Output::Cut(to, message) => self.peers.route(to, Frame::Cut(Box::new(message))),
 
     /// Whether this is a compaction that would spoil the running cut. Its leader repeats it.
     pub(super) fn waits_for_cut(&self, record: &MetadataRecord) -> bool {
-        let MetadataRecord::PartitionCompacted { topic, partition, .. } = *record else { return false };
+        let MetadataRecord::PartitionCompacted { topic, partition, .. } = *record else {
+            return false;
+        };
         self.maintenance.tiering.cuts.holds_compaction((topic, partition))
     }
 
@@ -104,7 +113,10 @@ Output::Cut(to, message) => self.peers.route(to, Frame::Cut(Box::new(message))),
         if self.replicas.is_controller() {
             let (controller, replicas, local, peers, mut drafting) = self.lend_controller();
             controller.propose_tiering(replicas, local, peers, &mut drafting, ctx, record);
-        } else if is_own && !matches!(record, MetadataRecord::CutsKept { .. }) && let Some((controller, _)) = self.replicas.leader_of(LogId::METADATA) {
+        } else if is_own
+            && !matches!(record, MetadataRecord::CutsKept { .. })
+            && let Some((controller, _)) = self.replicas.leader_of(LogId::METADATA)
+        {
             self.peers.say(controller, &Frame::Draft { record: record.encode() }, &[]);
         }
     }

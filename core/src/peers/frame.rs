@@ -331,7 +331,7 @@ impl Frame {
                 out.put_u8(30);
                 put_query(out, query);
             }
-Frame::Cut(message) => cut::put(out, message),
+            Frame::Cut(message) => cut::put(out, message),
             Frame::Unclean(message) => unclean::put(out, message),
             Frame::WantProducerIds => out.put_u8(7),
             Frame::ProducerIds(ids) => {
@@ -404,7 +404,7 @@ fn read(bytes: &mut Bytes) -> Option<Frame> {
         }
         6 => Frame::Transaction(transaction(bytes)?),
         30 => Frame::Query(query(bytes)?),
-cut::KIND => Frame::Cut(Box::new(cut::read(bytes)?)),
+        cut::KIND => Frame::Cut(Box::new(cut::read(bytes)?)),
         unclean::KIND => Frame::Unclean(unclean::read(bytes)?),
         kind @ (50..=59 | cluster::LED_VERSION) => cluster::read(kind, bytes)?,
         7 => Frame::WantProducerIds,

@@ -44,7 +44,7 @@ impl Scope {
             | Ticket::Repair(_)
             | Ticket::Share(_)
             | Ticket::Upload(_)
-| Ticket::Cut
+            | Ticket::Cut
             | Ticket::Scrub(_) => Scope::Process,
         }
     }

@@ -4,7 +4,7 @@ use anyhow::Result;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
-use sordini_broker::testing::TestBroker;
+use sordini_broker::testing::{DataImage, TestBroker};
 use sordini_broker::{Builder, parse_topic};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -34,6 +34,9 @@ pub struct BrokerSpec {
     pub faults: Option<String>,
     /// The ID of an exploration, whose current faults it has from the start.
     pub exploration: Option<String>,
+    /// The data that it starts with, also after a reset. Requests cannot set it.
+    #[serde(skip)]
+    pub image: Option<DataImage>,
 }
 
 impl BrokerSpec {
@@ -61,6 +64,7 @@ impl BrokerSpec {
         let builder = Builder::ephemeral().topics(topics.collect::<Result<Vec<_>>>()?);
         let builder =
             self.config.iter().fold(builder, |builder, (key, value)| builder.set(key, value));
+        let builder = self.image.iter().cloned().fold(builder, Builder::image);
         builder.users(&self.users)
     }
 }

@@ -11,7 +11,8 @@ use std::fmt::Write;
 /// The load and the faults that are drawn here, and not with the others.
 pub(super) const DRAWN_HERE: &[&str] = &["store_fails", "store_wrong", "tiering"];
 /// The marks that only tiered runs reach.
-pub(super) const MARKS: &[&str] = &["ChunkDeleted", "ChunkUploaded", "SegmentsOffloaded"];
+pub(super) const MARKS: &[&str] =
+    &["ChunkDeleted", "ChunkUploaded", "CutTaken", "SegmentsOffloaded"];
 
 /// Seeds with this bit are tiered, unless they have a focus; a quarter of the others are.
 const ALWAYS_TIERED: u64 = 1 << 59;
@@ -50,6 +51,20 @@ pub(super) fn draw(seed: u64, out: &mut String, shape: &Shape) {
         }
     }
     faults(chance, out, shape);
+    cuts(chance, out, shape);
+}
+
+fn cuts(chance: &mut Chance, out: &mut String, shape: &Shape) {
+    let interval_ms = chance.pick(&[100, 300, 1000]) * if shape.is_small { 1 } else { 5 };
+    let kept = *chance.pick(&[0, 1, 1, 2, 2, 2, 2, 3]);
+    let broker = format!(
+        "[broker]\n\"remote.log.recovery.point.interval.ms\" = {interval_ms}\n\
+         \"remote.log.recovery.points\" = {kept}\n"
+    );
+    *out = out.replacen("[broker]\n", &broker, 1);
+    if kept > 0 && !shape.is_destructive && !out.contains("\ntool = ") && chance.odds(2, 3) {
+        *out = out.replacen('\n', "\ntool = \"bucket\"\n", 1);
+    }
 }
 
 fn faults(chance: &mut Chance, out: &mut String, shape: &Shape) {

@@ -18,13 +18,16 @@ pub enum Tool {
     Restore,
     /// An import of the nodes' segments, laid out as Kafka's.
     Import,
+    /// A restore from the object store alone.
+    Bucket,
 }
 
-const TOOLS: [(&str, Tool); 4] = [
+const TOOLS: [(&str, Tool); 5] = [
     ("backup", Tool::Backup),
     ("backup_data", Tool::BackupData),
     ("restore", Tool::Restore),
     ("import", Tool::Import),
+    ("bucket", Tool::Bucket),
 ];
 
 impl Tool {

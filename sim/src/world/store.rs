@@ -19,8 +19,8 @@ use sordini_log::Offset;
 /// The longest delay of a request that has already been reported as failed.
 pub(super) const LATE_MAX: Nanos = 3 * SECOND;
 /// Objects of others, with keys that resemble ours.
-pub(super) const FOREIGN: [&str; 3] =
-    ["owner/notes", "topics/AAAAAAAAAAAAAAAAAAAAAA/0/0-0-0-0", "topics/README"];
+pub(super) const FOREIGN: [&str; 4] =
+    ["cuts/points/1-1", "owner/notes", "topics/AAAAAAAAAAAAAAAAAAAAAA/0/0-0-0-0", "topics/README"];
 
 /// What a fault does to a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,6 +67,7 @@ pub struct Store {
     pub(super) troubled_until: Option<Nanos>,
     /// The end of the newest committed metadata, and the keys that they list.
     pub(super) listed: (Offset, BTreeSet<String>),
+    pub(super) cuts: super::cut_audit::Cuts,
     flights: BTreeMap<u64, Flight>,
     next: u64,
     chance: Chance,
@@ -91,8 +92,18 @@ impl Store {
         let mut chance = Chance::of(seed, Entity::World, Purpose::Store);
         let objects = FOREIGN.iter().map(|key| (key.to_string(), Bytes::from("foreign"))).collect();
         let bucket = Bucket { objects, page_keys: *chance.pick(&[5, 100, 1000]) };
-        let (faults, wrong, listed, flights) = Default::default();
-        Store { bucket, faults, wrong, troubled_until: None, listed, flights, next: 0, chance }
+        let (faults, wrong, listed, cuts, flights) = Default::default();
+        Store {
+            bucket,
+            faults,
+            wrong,
+            troubled_until: None,
+            listed,
+            cuts,
+            flights,
+            next: 0,
+            chance,
+        }
     }
 
     fn trouble(&mut self, node: u32) -> Option<Trouble> {
@@ -101,7 +112,7 @@ impl Store {
         Some(*self.chance.pick(&fault.troubles))
     }
 
-    fn distort(&mut self, result: StoreResult, trouble: Option<Trouble>) -> StoreResult {
+    pub(super) fn distort(&mut self, result: StoreResult, trouble: Option<Trouble>) -> StoreResult {
         match (result, trouble) {
             (_, Some(Trouble::Unconfirmed)) => error(Unknown, "injected connection reset"),
             (Ok(StoreOk::Bytes(_)), Some(Trouble::Missing)) => error(NotFound, "injected 404"),

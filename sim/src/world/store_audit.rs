@@ -33,13 +33,14 @@ impl World {
                 listed.insert(key);
             }
         }
-        Ok(())
+        self.check_cuts(id)
     }
 
     /// No request removes an object that is listed, or that is not ours.
     pub(super) fn check_deletion(&self, node: u32, request: &StoreRequest) -> Result<(), Failure> {
         let StoreRequest::Delete { key } = request else { return Ok(()) };
-        match self.store.listed.1.contains(key) || FOREIGN.contains(&key.as_str()) {
+        let is_needed = self.store.listed.1.contains(key) || self.store.cuts.named.contains(key);
+        match is_needed || FOREIGN.contains(&key.as_str()) {
             true => Err(Failure::new(TIERS, format!("node {node} deleted {key}, which must stay"))),
             false => Ok(()),
         }
@@ -52,7 +53,12 @@ impl World {
             return Ok(());
         }
         let end = self.now + LATE_MAX + PATIENCE + 120 * settings.interval_ms * MS;
-        while let Some(what) = self.leaked_chunk().or_else(|| self.local_history()) {
+        let since = self.now;
+        while let Some(what) = self
+            .leaked_chunk()
+            .or_else(|| self.local_history())
+            .or_else(|| self.unsettled_cuts(since))
+        {
             if self.now > end {
                 return Err(Failure::new(TIERS, what));
             }
@@ -64,7 +70,8 @@ impl World {
     fn leaked_chunk(&self) -> Option<String> {
         let is_ours = |key: &&String| key.starts_with(CHUNK_PREFIX) && !FOREIGN.contains(&&***key);
         let mut keys = self.store.bucket.objects.keys().filter(is_ours);
-        let key = keys.find(|key| !self.store.listed.1.contains(*key))?;
+        let is_held = |key: &str| self.may_lack_cuts() && self.store.cuts.named.contains(key);
+        let key = keys.find(|key| !self.store.listed.1.contains(*key) && !is_held(key))?;
         Some(format!("no manifest lists {key}, and it is never deleted"))
     }
 

@@ -9,15 +9,15 @@ mod owner;
 mod sweep;
 mod upload;
 
+use crate::base::Need;
 use crate::base::scan::Periodic;
 use crate::context::{Local, Stage, TurnContext};
 use crate::metadata::{MetadataRecord, PartitionId};
-use crate::base::Need;
 use crate::peers::Peers;
 use crate::peers::frame::CutMessage;
 use crate::replicas::Replicas;
 use crate::replicas::remote::Purpose;
-use crate::seam::store::StoreCompletion;
+use crate::seam::store::{StoreCompletion, StoreErrorKind};
 use crate::seam::{DiskResult, Fact, NodeId};
 use crate::waits::Waits;
 use cuts::Cuts;
@@ -32,6 +32,10 @@ use upload::Uploads;
 const PROPOSE_AGAIN_MS: u64 = 500;
 /// The least time between two warnings of one kind, ms.
 const WARNING_MS: u64 = 60_000;
+
+/// Why a fork misses an object.
+const EXPIRED: &str = ". These records have probably expired in the cluster that owns the store: \
+                       read from a later offset, or start again from a newer recovery point";
 
 /// The other components, as tiering uses them.
 pub(crate) struct Env<'a, 'b> {
@@ -57,7 +61,7 @@ pub(crate) enum Output {
 /// See the module.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Tiering {
-pub cuts: Cuts,
+    pub cuts: Cuts,
     ownership: Ownership,
     uploads: Uploads,
     sweeper: Sweeper,
@@ -114,7 +118,9 @@ impl Tiering {
         if settings.is_writable() {
             let owner = self.ownership.confirmed(&env.replicas.metadata, now);
             self.uploads.advance(env, owner);
-if self.cuts.flush(env, owner, &mut out) { self.sweeper.release(); }
+            if self.cuts.flush(env, owner, &mut out) {
+                self.sweeper.release();
+            }
             self.sweeper.advance(env, owner.is_some());
         }
         out
@@ -136,7 +142,8 @@ if self.cuts.flush(env, owner, &mut out) { self.sweeper.release(); }
             Some(self.scan.deadline()),
             self.ownership.deadline(),
             self.uploads.deadline(),
-            self.sweeper.deadline(),self.cuts.deadline(),
+            self.sweeper.deadline(),
+            self.cuts.deadline(),
         ];
         all.into_iter().flatten().min()
     }
@@ -151,13 +158,16 @@ if self.cuts.flush(env, owner, &mut out) { self.sweeper.release(); }
             None => {}
             Some(Purpose::Owner) => self.ownership.on_store(env, result),
             Some(Purpose::Sweep) => self.sweeper.on_store(env, &self.cuts, result),
-Some(Purpose::Cut(task)) => self.cuts.on_store(env, task, result),
+            Some(Purpose::Cut(task)) => self.cuts.on_store(env, task, result),
             Some(Purpose::Upload(log)) => self.uploads.on_store(env, log, result),
             Some(Purpose::Read(part)) => {
+                let is_missing = result.as_ref().is_err_and(|e| e.kind == StoreErrorKind::NotFound);
+                let hint =
+                    if is_missing && env.local.config.remote.is_read_only { EXPIRED } else { "" };
                 let (now, Replicas { remote_cache, store_tasks, .. }) =
                     (env.now(), &mut *env.replicas);
                 if let Err(what) = remote_cache.on_read(store_tasks, env.waits, now, part, result) {
-                    self.read_warning.report(env.ctx, &what);
+                    self.read_warning.report(env.ctx, &(what + hint));
                 }
             }
         }

@@ -93,10 +93,14 @@ impl Sweeper {
                 if has_more {
                     self.round.push((self.page.0.clone(), keys.last().cloned()));
                 }
-                let Some(schedule) = cuts.schedule(env.replicas) else { return self.full_due = Mono(0) };
+                let Some(schedule) = cuts.schedule(env.replicas) else {
+                    return self.full_due = Mono(0);
+                };
                 keys.retain(|key| {
                     let verdict = schedule.judge(&env.replicas.metadata, key);
-                    if let Verdict::Hold(place) = verdict { self.held.insert(partition_prefix(place)); }
+                    if let Verdict::Hold(place) = verdict {
+                        self.held.insert(partition_prefix(place));
+                    }
                     verdict == Verdict::Delete
                 });
                 self.page.1 = keys;

@@ -98,7 +98,7 @@ impl Reader<'_> {
     pub fn remote(&mut self) -> Result<Remote, RecordError> {
         let (has_owner, owner) = (self.u8("whether there is an owner")? != 0, self.owner()?);
         let cuts = self.kept_cuts()?;
-let mut remote = Remote { owner: has_owner.then_some(owner), cuts, ..Remote::default() };
+        let mut remote = Remote { owner: has_owner.then_some(owner), cuts, ..Remote::default() };
         for _ in 0..self.u32("number of manifests")? {
             let (place, manifest) = self.manifest()?;
             remote.manifests.insert(place, manifest);

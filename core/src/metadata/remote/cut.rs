@@ -87,7 +87,8 @@ impl CutId {
     /// The inverse of [`CutId::key`].
     pub fn parse(key: &str) -> Option<CutId> {
         let (owner, number) = key.strip_prefix(POINT_PREFIX)?.split_once('-')?;
-        let id = CutId { owner: owner.parse().ok()?, number: u64::from_str_radix(number, 16).ok()? };
+        let id =
+            CutId { owner: owner.parse().ok()?, number: u64::from_str_radix(number, 16).ok()? };
         (id.key() == key).then_some(id)
     }
 }

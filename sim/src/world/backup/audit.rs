@@ -5,11 +5,14 @@ use crate::check::Looks;
 use crate::failure::Failure;
 use crate::ledger::RecordId;
 use crate::load::wire;
+use crate::scenario::Tool;
 use crate::world::World;
 use crate::world::audit::{CLOSED, PATIENCE};
+use crate::world::cut_audit::Cut;
 use bytes::Bytes;
 use sordini_backup::import::{OFFSETS_TOPIC, TRANSACTION_TOPIC};
 use sordini_btree::{BTreeMap, BTreeSet};
+use sordini_core::config::topic::TopicConfig;
 use sordini_core::metadata::TopicId;
 use sordini_core::partition::{Partition, marker_of};
 use sordini_log::LogId;
@@ -69,8 +72,13 @@ pub struct Excuses {
 }
 
 fn replicas(world: &World) -> impl Iterator<Item = (Key, u64, &Partition)> {
-    world.nodes.iter().map(|node| node.shard.node()).flat_map(|node| {
-        let start = |p: &Partition| p.start().max(node.storage().start(p.log)).0;
+    // An import gets only the local segments.
+    let is_local = world.scenario.tool == Some(Tool::Import);
+    world.nodes.iter().map(|node| node.shard.node()).flat_map(move |node| {
+        let start = move |p: &Partition| match p.has_manifest() && !is_local {
+            true => p.log_start().0,
+            false => p.start().max(node.storage().start(p.log)).0,
+        };
         node.partitions().values().map(move |p| ((p.topic, p.index), start(p), p))
     })
 }
@@ -110,6 +118,26 @@ impl Promise {
     /// Whether no node had any partition but the metadata log.
     pub fn is_empty(&self) -> bool {
         self.offsets.len() <= 1 && self.acknowledged.is_empty()
+    }
+
+    /// Leaves out what a cut does not cover: topics that are neither tiered nor compacted, and
+    /// the tails of those whose uploads are disabled.
+    pub(super) fn confine(&mut self, world: &World, cut: &Cut, original: &mut Logs) {
+        original.retain(|key, log| {
+            if may_be_frozen(world, cut, *key) {
+                self.acknowledged.remove(&(log.name.clone(), key.1));
+                let end = &mut self.offsets.entry(*key).or_default().1;
+                *end = cut.index[key].position.end.0.min(*end);
+            }
+            let latest = world.nodes[world.home(0) as usize].shard.node().metadata();
+            let is_covered = |metadata| {
+                let config = TopicConfig::resolve(metadata, &world.scenario.broker, &log.name);
+                config.tiering.is_enabled || config.cleanup_compact
+            };
+            cut.index.contains_key(key)
+                || cut.metadata.topic_by_id(key.0).is_none()
+                || is_covered(&cut.metadata) && is_covered(latest)
+        });
     }
 
     /// The offset below which a partition was committed or acknowledged.
@@ -166,7 +194,38 @@ impl Promise {
     }
 }
 
+/// Whether a partition's uploads may have been disabled when a cut was taken.
+pub(super) fn may_be_frozen(world: &World, cut: &Cut, key: Key) -> bool {
+    cut.index.get(&key).is_some_and(|entry| entry.position.last_epoch.is_none())
+        && world.scenario.text.contains("toggles = true")
+}
+
+/// Every restored transaction has ended, and is committed only if the cut has its marker.
+pub(super) fn has_outcomes_of(cut: &Cut, original: &Logs, restored: &Logs) -> Result<(), Failure> {
+    for (key, entry) in &cut.index {
+        let Some((log, copy)) = original.get(key).zip(restored.get(key)) else { continue };
+        let (end, wrong) = (entry.position.end.0, |what| failure(format!("{}: {what}", log.name)));
+        // Disabled uploads may end inside a transaction.
+        if entry.position.last_epoch.is_none() {
+            continue;
+        }
+        log.is_within(copy, log.start, end).map_err(wrong)?;
+        for (offset, record) in copy.records.range(..end) {
+            let is_late = log.commit_marker(*offset).is_some_and(|marker| marker >= end);
+            if record.outcome.is_none_or(|(is_visible, _)| is_visible && is_late) {
+                return Err(wrong(format!("the open transaction at {offset} was not aborted")));
+            }
+        }
+    }
+    Ok(())
+}
+
 impl Log {
+    /// The offset that has made a record visible to `read_committed`.
+    pub fn commit_marker(&self, offset: u64) -> Option<u64> {
+        self.records.get(&offset)?.outcome.and_then(|(is_visible, at)| is_visible.then_some(at))
+    }
+
     /// Whether `copy` has its records and committed transactions between these offsets.
     fn is_within(&self, copy: &Log, start: u64, end: u64) -> Result<(), String> {
         let mut keys = BTreeSet::new();
@@ -253,7 +312,7 @@ impl Reader {
             world.run_until(PATIENCE, "liveness", "an election", |w| w.leader(log).is_some())?;
             let leader = world.leader(log).expect("it was waited for");
             let (node, partition) = (leader.id, &leader.shard.node().partitions()[&log]);
-            self.next = self.next.max(partition.start().0);
+            self.next = self.next.max(partition.log_start().0);
             if self.next >= partition.end().0 {
                 return self.agrees().map_err(|what| failure(format!("{topic}-{index}: {what}")));
             }

@@ -6,13 +6,17 @@ use crate::chance::Chance;
 use crate::failure::Failure;
 use crate::heap::{MS, Nanos, SECOND};
 use crate::load::wire;
+use crate::store::{Bucket, error};
 use crate::world::audit::CLOSED;
+use crate::world::store::Trouble;
 use crate::world::{Death, World};
 use anyhow::{Result, anyhow, ensure};
 use sordini_backup::cluster::{Cluster, Connection, Transient};
 use sordini_backup::disk::{Disk, File, Guard, Lock, Mode, Stat};
 use sordini_backup::host::{Claim, Course, Host, Job, Total};
 use sordini_backup::{CHECKPOINT_REQUEST, FORMAT_FILE, INCOMPLETE};
+use sordini_core::metadata::remote::CutId;
+use sordini_core::seam::store::{StoreErrorKind, StoreRequest, StoreResult};
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::Message;
 use sordini_wire::message::fetch::{FetchRequest, FetchResponse};
@@ -34,6 +38,8 @@ const TRIPS_MAX: u64 = 30_000;
 const LOADED_MAX: Nanos = 20 * SECOND;
 /// One response in so many is lost.
 const LOSS_ONE_IN: u64 = 40;
+/// So many requests to the store fail in a row at most, which a tool must outlast.
+const STORE_FAILURES_MAX: u32 = 4;
 
 /// The host of the tools.
 pub struct Machine<'a> {
@@ -46,6 +52,12 @@ pub struct Machine<'a> {
     pub kill_after: Cell<Option<u64>>,
     /// The number after which the tool is, perhaps while it has paused commits.
     pub die_after: Cell<Option<u64>>,
+    /// The object store, as the cluster has left it.
+    pub bucket: RefCell<Bucket>,
+    /// The cut whose object was read last.
+    pub last_cut: Cell<Option<CutId>>,
+    /// The requests to the store that have failed in a row.
+    store_failures: Cell<u32>,
     deadline: Cell<Nanos>,
     /// When the tool began, and how much retention and compaction had removed by then.
     begun: Cell<(Nanos, u128)>,
@@ -56,8 +68,20 @@ impl<'a> Machine<'a> {
         let (deadline, chance) = (Cell::new(world.now + PATIENCE), RefCell::new(chance));
         let (world, failure) = (RefCell::new(world), RefCell::default());
         let (kill_after, die_after) = (Cell::default(), Cell::default());
-        let begun = Cell::default();
-        Machine { world, files, chance, failure, kill_after, die_after, deadline, begun }
+        let (begun, bucket, last_cut, store_failures) = Default::default();
+        Machine {
+            world,
+            files,
+            chance,
+            failure,
+            kill_after,
+            die_after,
+            bucket,
+            last_cut,
+            store_failures,
+            deadline,
+            begun,
+        }
     }
 
     pub fn odds(&self, n: u64, m: u64) -> bool {
@@ -72,6 +96,11 @@ impl<'a> Machine<'a> {
     pub fn stop_writers(&self) {
         let world = &mut **self.world.borrow_mut();
         world.clients.iter_mut().for_each(|client| client.making = false);
+    }
+
+    /// The cluster is lost, as far as the tools can tell from its object store.
+    pub fn copy_bucket(&self) {
+        self.bucket.replace(self.world.borrow().store.bucket.clone());
     }
 
     /// A tool is started.
@@ -211,6 +240,30 @@ impl Host for Machine<'_> {
 
     fn connect(&self, _: &str, port: u16) -> Result<Box<dyn Connection + '_>> {
         Ok(Box::new(Client { machine: self, node: port.into() }))
+    }
+
+    fn store(&self, request: StoreRequest) -> StoreResult {
+        if self.files.stat(Path::new("/")).is_err() {
+            return error(StoreErrorKind::Unknown, "the tool was killed");
+        }
+        if let StoreRequest::Get { key, .. } = &request {
+            self.last_cut.set(CutId::parse(key).or(self.last_cut.get()));
+        }
+        let fails = self.store_failures.get() < STORE_FAILURES_MAX && self.odds(1, 8);
+        self.store_failures.update(|count| if fails { count + 1 } else { 0 });
+        let troubles = [
+            Trouble::Refused,
+            Trouble::Unconfirmed,
+            Trouble::Flipped,
+            Trouble::Short,
+            Trouble::Missing,
+        ];
+        let trouble = fails.then(|| *self.chance.borrow_mut().pick(&troubles));
+        if trouble == Some(Trouble::Refused) {
+            return error(StoreErrorKind::Refused, "injected 503 Slow Down");
+        }
+        let result = self.bucket.borrow_mut().apply(&request);
+        self.world.borrow_mut().store.distort(result, trouble)
     }
 
     fn refusal(&self, code: ErrorCode, operation: String) -> anyhow::Error {

@@ -6,6 +6,7 @@
 //! result, and must serve what the ledger and the cluster had when the copy began.
 
 mod audit;
+mod bucket;
 mod disk;
 mod host;
 mod sources;
@@ -19,12 +20,13 @@ use crate::heap::MS;
 use crate::image::{Held, Image};
 use crate::platter::Base;
 use crate::scenario::{Scenario, Tool};
-use audit::{Excuses, Logs, Promise};
+pub(super) use audit::Promise;
+use audit::{Excuses, Logs};
 use disk::{Contents, Files, Mishap, Trap};
 use host::{Client, LIVE, Machine};
 use sordini_backup::disk::Disk;
 use sordini_backup::import::{self, Target};
-use sordini_backup::restore::{self, Point};
+use sordini_backup::restore::{self, Access, Point};
 use sordini_backup::{FORMAT_FILE, INCOMPLETE, cluster, single};
 use sordini_btree::BTreeSet;
 use sources::Sources;
@@ -45,6 +47,15 @@ size = "tiny"
 "log.cleaner.enable" = false
 "log.retention.ms" = -1
 "#;
+const RESTORED_TIERING: &str = r#"
+"remote.log.storage.system.enable" = true
+"remote.log.manager.task.interval.ms" = 100
+"#;
+
+fn target() -> Target {
+    let node = Some(Scenario::parse("", RESTORED_BROKER).expect("a scenario").broker.node_id);
+    Target { data: TARGET.into(), node, keep_expired: true, ..Target::default() }
+}
 
 fn failure(what: impl Into<String>) -> Failure {
     Failure::new(RESTORED, what.into())
@@ -67,7 +78,9 @@ impl World {
         let folding = if chance.odds(1, 4) { vec!["backup", "new"] } else { Vec::new() };
         let files = Files::new(folding, self.wall_ms());
         let machine = Machine::new(&mut fork, files, chance);
-        if let Err(failure) = (Trial { machine, tool, kept: Vec::new() }).run() {
+        if let Err(failure) =
+            (Trial { machine, tool, access: Access::ReadOnly, kept: Vec::new() }).run()
+        {
             *self = fork;
             return Err(failure);
         }
@@ -89,6 +102,8 @@ impl World {
 struct Trial<'a> {
     machine: Machine<'a>,
     tool: Tool,
+    /// What the result may do with the object store.
+    access: Access,
     /// Directories that no tool may change, with their files.
     kept: Vec<(PathBuf, Contents)>,
 }
@@ -96,6 +111,10 @@ struct Trial<'a> {
 impl Trial<'_> {
     fn world<T>(&self, act: impl FnOnce(&mut World) -> T) -> T {
         act(&mut self.machine.world.borrow_mut())
+    }
+
+    fn is_tiered(&self) -> bool {
+        self.world(|world| world.scenario.broker.remote.is_enabled)
     }
 
     fn run(mut self) -> Result<(), Failure> {
@@ -108,6 +127,7 @@ impl Trial<'_> {
         let mut promise = self.world(|world| Promise::of(world));
         self.world(World::heal);
         let is_level = match self.tool {
+            Tool::Bucket => return self.restore_bucket(is_unclean),
             Tool::Import => true,
             Tool::Restore => is_unclean || self.machine.odds(1, 3),
             Tool::Backup | Tool::BackupData => is_unclean,
@@ -123,8 +143,16 @@ impl Trial<'_> {
         let sources = match self.tool {
             Tool::Import => self.machine.lay_out_as_kafka()?,
             Tool::Restore => self.machine.copy_nodes(is_level),
-            Tool::Backup | Tool::BackupData => self.back_up(&mut promise, !is_level)?,
+            _ => self.back_up(&mut promise, !is_level)?,
         };
+        self.machine.copy_bucket();
+        // Chunks may have expired since a backup, which only a takeover finds out.
+        if self.is_tiered()
+            && (self.tool == Tool::BackupData
+                || self.tool == Tool::Restore && self.machine.odds(1, 2))
+        {
+            self.access = Access::Force;
+        }
         self.converge()?;
         let original = self.world(audit::read)?;
         let Some(excuses) = self.restore(sources, &original, &promise)? else { return Ok(()) };
@@ -286,14 +314,15 @@ impl Trial<'_> {
         let damage = self.machine.odds(2, 3).then(|| self.machine.damage(&segments)).flatten();
         let harmful = damage.filter(|(segment, _)| !segment.has_twin);
         dirs.iter().for_each(|dir| self.keep(dir.clone()));
-        let node = Some(Scenario::parse("", RESTORED_BROKER).expect("a scenario").broker.node_id);
-        let mut target =
-            Target { data: TARGET.into(), node, keep_expired: true, ..Target::default() };
+        let mut target = target();
         let mut mishaps = self.machine.below(3);
         loop {
             let tool = || match self.tool {
                 Tool::Import => import::run(&self.machine, &dirs, &target).map(drop),
-                _ => restore::run(&self.machine, &dirs, &Point::default(), &target).map(drop),
+                _ => {
+                    restore::run_with(&self.machine, &dirs, &Point::default(), &target, self.access)
+                        .map(drop)
+                }
             };
             let Some((error, is_explained)) = self.attempt(mishaps > 0, &tool)? else { break };
             let has = |name| self.machine.files.stat(&target.data.join(name)).is_ok();
@@ -307,6 +336,8 @@ impl Trial<'_> {
             } else if error.contains("--skip-damaged") && harmful.is_some() && !target.skip_damaged
             {
                 target.skip_damaged = true;
+            } else if error.contains("omit --take-over") {
+                self.access = Access::ReadOnly;
             } else if let Some(at) = empty.filter(|_| dirs.len() > 1) {
                 dirs.remove(at);
             } else if original.is_empty() || empty.is_some() && promise.is_empty() {
@@ -340,9 +371,17 @@ impl Trial<'_> {
         }
         let (seed, wall_ms) = self.world(|world| (world.seed, world.wall_ms()));
         let image = Image { dirs: dirs.into_iter().collect(), files, wall_ms, held: Held::new() };
-        let scenario = Scenario::parse("", RESTORED_BROKER).and_then(|s| s.on(Arc::new(image)));
+        let mut text = RESTORED_BROKER.to_owned();
+        if self.is_tiered() {
+            // A copy must leave the store alone, also if it is not told to.
+            let is_read_only = self.access == Access::ReadOnly && self.machine.odds(1, 2);
+            text += &format!("{RESTORED_TIERING}\"remote.log.storage.read.only\" = {is_read_only}");
+        }
+        let scenario = Scenario::parse("", &text).and_then(|s| s.on(Arc::new(image)));
         let mut world = World::new(seed, Arc::new(scenario.expect("a scenario")));
+        world.store.bucket = self.machine.bucket.borrow().clone();
         let logs = world.recover().and_then(|()| audit::read(&mut world));
+        let logs = logs.and_then(|logs| self.check_store(&mut world).map(|()| logs));
         logs.map_err(|found| failure(format!("the restored broker: {found}")))
     }
 }

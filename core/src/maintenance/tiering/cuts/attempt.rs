@@ -256,7 +256,11 @@ impl Attempt {
         let is_covered = config.tiering.is_enabled || config.cleanup_compact || topic.internal();
         match self.step {
             Step::Pause | Step::Verify => {
-                mutant!(O06, self.requests.add(log, place, CutBody::Pause { ms: self.pause_ms }), ())
+                mutant!(
+                    O06,
+                    self.requests.add(log, place, CutBody::Pause { ms: self.pause_ms }),
+                    ()
+                )
             }
             Step::Upload => {
                 let old = last.and_then(|last| last.get(&place));

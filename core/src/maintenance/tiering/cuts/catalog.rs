@@ -72,7 +72,8 @@ impl Catalog {
         let Loading { header, read, .. } = loading;
         if read.0 < header.index.0 {
             let len = (header.index.0 - read.0).min(SLICE_BYTES as u64);
-            let get = StoreRequest::Get { key: header.id.key(), at: CutHeader::BYTES + read.0, len };
+            let get =
+                StoreRequest::Get { key: header.id.key(), at: CutHeader::BYTES + read.0, len };
             env.replicas.store_tasks.submit(get, Purpose::Cut(CutTask::Index(epoch)));
             self.loading = Some(loading);
         } else if read == header.index {

@@ -91,7 +91,8 @@ impl Schedule {
     }
 
     pub(super) fn holds_compaction(&self, place: PartitionId) -> bool {
-        self.holds_compaction && self.attempt.as_ref().is_some_and(|a| !a.index.contains_key(&place))
+        self.holds_compaction
+            && self.attempt.as_ref().is_some_and(|a| !a.index.contains_key(&place))
     }
 
     /// Returns whether objects may have become garbage.
@@ -145,7 +146,8 @@ impl Schedule {
 
     /// Decides on a key that a listing has found.
     pub fn judge(&self, metadata: &Metadata, key: &str) -> Verdict {
-        let (owner, kept) = (metadata.store_owner().unwrap_or_default(), &metadata.kept_cuts().cuts);
+        let (owner, kept) =
+            (metadata.store_owner().unwrap_or_default(), &metadata.kept_cuts().cuts);
         // Until a restored cluster has a cut, those of its predecessor are the only ones.
         let is_restored = owner.number > 1 && kept.is_empty() && self.count > 0;
         let has_ended = |id| id < CutId { owner: owner.number, number: self.number };

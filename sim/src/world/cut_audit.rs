@@ -1,0 +1,120 @@
+//! The check `tiers_whole` for recovery points: a kept one has all its objects, no other object
+//! stays, and a healthy cluster takes new ones.
+
+use super::World;
+use super::backup::Promise;
+use super::store::FOREIGN;
+use crate::check::TIERS;
+use crate::failure::Failure;
+use crate::heap::{MS, Nanos};
+use crate::store::Bucket;
+use sordini_btree::{BTreeMap, BTreeSet};
+use sordini_core::metadata::remote::{CUT_PREFIX, CutEntry, CutHeader, CutId, Heartbeat};
+use sordini_core::metadata::{Metadata, PartitionId};
+use std::sync::Arc;
+
+/// What the newest committed metadata say of cuts.
+#[derive(Clone, Default)]
+pub struct Cuts {
+    /// Every cut that was ever kept.
+    pub(super) all: BTreeMap<CutId, Arc<Cut>>,
+    /// The keys that must stay.
+    pub(super) named: BTreeSet<String>,
+    /// For each recent cut, what was committed when it was kept. Later ones must have that.
+    pub(super) promises: BTreeMap<CutId, Arc<Promise>>,
+}
+
+impl std::fmt::Debug for Cuts {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.named.fmt(f)
+    }
+}
+
+/// The contents of a cut's object.
+pub(super) struct Cut {
+    pub header: CutHeader,
+    pub index: BTreeMap<PartitionId, CutEntry>,
+    pub metadata: Metadata,
+    /// The key and size of each chunk.
+    objects: Vec<(PartitionId, String, u64)>,
+}
+
+impl Cut {
+    pub fn is_within(&self, keys: &BTreeSet<String>) -> bool {
+        self.objects.iter().all(|(_, key, _)| keys.contains(key))
+    }
+
+    pub fn read(bucket: &Bucket, id: CutId) -> Option<Cut> {
+        let mut bytes = bucket.objects.get(&id.key())?.clone();
+        let header = CutHeader::decode(&bytes.split_to(CutHeader::BYTES as usize))?;
+        let mut entries = bytes.split_to(header.index.0 as usize);
+        let (mut index, mut objects) = (BTreeMap::new(), Vec::new());
+        while !entries.is_empty() {
+            let (place, entry) = CutEntry::take(&mut entries).ok()?;
+            for (key, chunk) in entry.objects(place) {
+                objects.push((place, key, chunk.bytes + u64::from(chunk.footer_bytes)));
+            }
+            index.insert(place, entry);
+        }
+        Some(Cut { header, index, metadata: Metadata::given(&bytes).ok()?, objects })
+    }
+}
+
+impl World {
+    /// A node has committed newer metadata than any before.
+    pub(super) fn check_cuts(&mut self, node: u32) -> Result<(), Failure> {
+        let metadata = self.nodes[node as usize].shard.node().metadata();
+        let (kept, mut named) = (&metadata.kept_cuts().cuts, BTreeSet::new());
+        for header @ CutHeader { id, .. } in kept {
+            let lacks = |key: &str| Failure::new(TIERS, format!("the kept {id:?} lacks {key}"));
+            if !self.store.cuts.all.contains_key(id) {
+                let cut = Cut::read(&self.store.bucket, *id).ok_or_else(|| lacks("its object"))?;
+                self.store.cuts.all.insert(*id, Arc::new(cut));
+                let promise = self.scenario.tool.map(|_| (*id, Arc::new(Promise::of(self))));
+                self.store.cuts.promises.extend(promise);
+                if self.store.cuts.promises.len() > kept.len() + 1 {
+                    self.store.cuts.promises.pop_first();
+                }
+            }
+            named.insert(id.key());
+            for (place, key, size) in &self.store.cuts.all[id].objects {
+                if kept.last() == Some(header) || metadata.topic_by_id(place.0).is_some() {
+                    let stored = self.store.bucket.objects.get(key);
+                    stored.filter(|bytes| bytes.len() as u64 == *size).ok_or_else(|| lacks(key))?;
+                    named.insert(key.clone());
+                }
+            }
+        }
+        self.store.cuts.named = named;
+        Ok(())
+    }
+
+    /// Whether a controller reports a recovery point with all that was committed at this time.
+    pub(super) fn has_cut_since(&self, since: Nanos) -> bool {
+        self.nodes.iter().filter(|node| node.listening).any(|node| {
+            let (own, now) = (node.shard.node(), node.clock.mono(self.now));
+            let age = own.tiering_status(now).recovery_point_age_ms;
+            // Its clock may be slow.
+            age.is_some_and(|ms| 2 * (ms + 1) * MS < self.now - since)
+                && !own.metadata().kept_cuts().cuts.is_empty()
+        })
+    }
+
+    /// Cuts stop at corrupt records that no replica can repair, and at a lost partition.
+    pub(super) fn may_lack_cuts(&self) -> bool {
+        !self.ledger.causes.damaged.is_empty() || self.nodes.iter().any(super::Node::is_lost)
+    }
+
+    /// What is wrong with the cuts of a cluster that has been at rest since this time.
+    pub(super) fn unsettled_cuts(&self, since: Nanos) -> Option<String> {
+        if self.scenario.broker.remote.cuts_kept > 0 && !self.has_cut_since(since) {
+            return (!self.may_lack_cuts()).then(|| "no recovery point is taken".into());
+        }
+        let stays = |key: &str| {
+            key == Heartbeat::KEY || FOREIGN.contains(&key) || self.store.cuts.named.contains(key)
+        };
+        let mut keys = self.store.bucket.objects.keys();
+        let key = keys.find(|key| key.starts_with(CUT_PREFIX) && !stays(key))?;
+        Some(format!("no kept cut names {key}, and it is never deleted"))
+    }
+}
