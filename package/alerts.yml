@@ -172,6 +172,17 @@ groups:
           summary: "A tenth of the disk of {{ $labels.instance }} awaits upload"
           description: Check the bandwidth to the object store, add partitions or limit producers.
 
+      - alert: SordiniRecoveryPointOld
+        # Only the controller reports it, and the controller can change.
+        expr: |
+          max by (job) (sordini_remote_recovery_point_age_seconds)
+          > 3 * max by (job) (sordini_remote_recovery_point_interval_seconds)
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "A restore from the bucket would lose {{ $value | humanizeDuration }}"
+          description: The controller's log says why it cannot take a recovery point.
+
       - alert: SordiniStoreCorruption
         expr: increase(sordini_remote_corrupt_reads_total[1h]) > 0
         labels: {severity: critical}

@@ -287,6 +287,22 @@ tests:
         exp_samples:
           - {labels: '{alertname="SordiniCertificateExpiring"}', value: 1}
 
+  - name: no recovery point is taken
+    interval: 1m
+    input_series:
+      - series: sordini_remote_recovery_point_age_seconds{job="s", instance="a"}
+        values: 0+60x40
+      - series: sordini_remote_recovery_point_interval_seconds{job="s", instance="a"}
+        values: 300x40
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 20m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="SordiniRecoveryPointOld"}', value: 1}
+
   - name: the object store is down
     interval: 1m
     input_series:

@@ -89,6 +89,8 @@ pub struct StoreRow {
     pub cache_bytes: u64,
     /// Its requests since the start.
     pub counts: StoreCounts,
+    /// On the controller: the age of the newest recovery point, and the configured interval, ms.
+    pub recovery_point_ms: Option<(u64, u64)>,
 }
 
 /// The remote tier of a partition.

@@ -12,6 +12,7 @@ pub(super) fn store(node: &Node, now: Mono) -> Option<StoreRow> {
         is_owned: settings.is_writable().then_some(status.owns_store),
         cache_bytes: status.cache_bytes,
         counts: status.counts,
+        recovery_point_ms: status.recovery_point_age_ms.map(|age| (age, settings.cut_interval_ms)),
     })
 }
 

@@ -18,7 +18,7 @@ pub(super) fn write(text: &mut Text, broker: &BrokerRow, rows: &[&PartitionRow])
     }
 }
 
-fn store(text: &mut Text, StoreRow { is_owned, cache_bytes, counts }: StoreRow) {
+fn store(text: &mut Text, StoreRow { is_owned, cache_bytes, counts, recovery_point_ms }: StoreRow) {
     for (name, help, value) in [
         ("copybytes", "Bytes written to the object store.", counts.bytes_written),
         ("copyrequests", "Uploads of chunks.", counts.uploads.0),
@@ -37,6 +37,15 @@ fn store(text: &mut Text, StoreRow { is_owned, cache_bytes, counts }: StoreRow) 
         text.one(&format!("sordini_remote_{name}_total"), "counter", help, value);
     }
     text.one("sordini_remote_cache_bytes", "gauge", "Memory of remote reads.", cache_bytes);
+    if let Some((age, interval)) = recovery_point_ms {
+        for (name, help, ms) in [
+            ("age", "The time whose changes a restore from the store could lose.", age),
+            ("interval", "The configured time between two recovery points.", interval),
+        ] {
+            let name = format!("sordini_remote_recovery_point_{name}_seconds");
+            text.one(&name, "gauge", help, ms as f64 / 1000.0);
+        }
+    }
     if let Some(is_owned) = is_owned {
         let help = "1 while the node sees its cluster's claim in the store, and so may upload.";
         text.one("sordini_remote_owns_store", "gauge", help, u8::from(is_owned));

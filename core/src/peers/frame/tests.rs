@@ -13,6 +13,10 @@ use sordini_raft::consensus::{Ack, Append, Body, Candidacy, Holding, Span};
 use sordini_wire::primitive::Uuid;
 use sordini_wire::record::group::ShareWindowValue;
 
+fn cut(body: CutBody) -> Frame {
+    Frame::Cut(Box::new(CutMessage { cut: 1, serial: 2, log: LogId(7), body }))
+}
+
 fn relay(frame: Frame) -> Frame {
     Frame::Relay { from: NodeId(1), to: NodeId(2), frame: Box::new(frame) }
 }
@@ -115,6 +119,10 @@ fn all() -> Vec<Frame> {
             point: CleanPoint { through: Offset(9), horizon: Offset(4) },
         },
         Frame::Draft { record: Bytes::from_static(b"record") },
+        cut(CutBody::Pause { ms: 500 }),
+        cut(CutBody::Quiet { epoch: 2, commits: 3 }),
+        cut(CutBody::Uploaded { chunk: Default::default(), cleaned: Default::default() }),
+        cut(CutBody::Restart { start: Offset(4) }),
         Frame::Confirm { log, epoch: 5, round: 8 },
         Frame::Confirmed { log, epoch: 5, round: 9 },
         Frame::Progress { log, progress: Progress { version: 3, ready: vec![member] } },
