@@ -21,12 +21,16 @@ def rates(values: list[float]) -> str:
     return f"{megabytes(median(values))} MB/s ({', '.join(map(megabytes, values))})"
 
 
+def peak_memory(pid: int) -> tuple[int, int]:
+    return proc.peak_resident(pid), 1024 * proc.field(f"/proc/{pid}/status", "RssFile")
+
+
 @dataclass
 class Figures:
     options: Namespace
     scratch: Path
     store: Store
-    peak_resident: int = 0
+    peak: tuple[int, int] = (0, 0)  # resident bytes, and the mapped files among them
 
     @contextmanager
     def nodes(self, count: int, segment: int, local: int, tiered: bool = True) -> Iterator[Nodes]:
@@ -35,7 +39,7 @@ class Figures:
             nodes.begin(segment, local)
             yield nodes
             if tiered:
-                self.peak_resident = max(self.peak_resident, *map(proc.peak_resident, nodes.pids))
+                self.peak = max(self.peak, *map(peak_memory, nodes.pids))
         finally:
             nodes.remove()
 
@@ -48,13 +52,13 @@ class Figures:
             with self.nodes(1, 16 * MIB, 32 * MIB, tiered=False) as node:
                 result = node.bench("large", self.options.seconds)
                 plain.append(result["bytes_per_second"])
-                plain_cpu.append(node.cpu() / result["total_bytes"] * 1e9)
+                plain_cpu.append(result["cpu_per_gb"])
             with self.nodes(1, 16 * MIB, 32 * MIB) as node:
                 since, before = time.monotonic(), proc.cpu(store)
                 result = node.bench("large", self.options.seconds)
                 shares.append((proc.cpu(store) - before) / (time.monotonic() - since) / cores)
                 tiered.append(result["bytes_per_second"])
-                tiered_cpu.append(node.cpu() / result["total_bytes"] * 1e9)
+                tiered_cpu.append(result["cpu_per_gb"])
                 uploaded.append(node.metric(f"{METRIC}copybytes_total") / result["total_bytes"])
         ratio, share = median(tiered) / median(plain), median(shares)
         yield "producers, untiered", rates(plain)
@@ -99,4 +103,5 @@ class Figures:
 
     def memory(self) -> Rows:
         what = f"peak resident memory of a tiering node (budget: {self.options.budget} MiB)"
-        yield what, memory(self.peak_resident)
+        yield what, memory(self.peak[0])
+        yield "the program's code in that", memory(self.peak[1])

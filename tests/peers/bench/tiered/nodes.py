@@ -73,11 +73,13 @@ class Nodes(Cluster):
 
     def bench(self, load: str, seconds: float, more: str = "") -> dict[str, Any]:
         shape = f"--topic {TOPIC} --connections {PARTITIONS} --warm-up 0 --seconds {seconds}"
-        return dict(json.loads(self.run(f"bench {load} {shape} {more} --json")))
+        before = self.cpu()
+        result = json.loads(self.run(f"bench {load} {shape} {more} --json"))
+        return {**result, "cpu_per_gb": (self.cpu() - before) / max(result["total_bytes"], 1) * 1e9}
 
     def fill(self, size: int, local_max: int) -> None:
         """Produces `size` bytes, and waits until a node has no more than `local_max`."""
-        self.bench("consume", 0.1, f"--fill-bytes {size}")
+        self.bench("consume", 0.5, f"--fill-bytes {size}")
         until("the uploads", lambda: self.metric(f"{METRIC}copylagbytes ") == 0)
         until("the local retention", lambda: self.local_bytes() <= local_max)
 
