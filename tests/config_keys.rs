@@ -154,7 +154,9 @@ fn another(row: &Row) -> String {
         ("max.connections.per.ip.overrides", ..) => "127.0.0.9:1".into(),
         ("replica.selector.class", ..) => sordini_core::config::fate::RACK_SELECTOR.into(),
         ("broker.id" | "compression.gzip.level", ..) => "7".into(),
-        ("memory.budget.bytes", ..) => "134217728".into(),
+        ("memory.budget.bytes" | "log.local.retention.bytes" | "local.retention.bytes", ..) => {
+            "134217728".into()
+        }
         ("group.share.min.delivery.count.limit", ..) => "3".into(),
         (_, Type::Double, _) => "0.25".into(),
         _ if !row.nasty.is_empty() => row.nasty.into(),

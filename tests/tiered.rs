@@ -68,7 +68,9 @@ fn a_secured_cluster_serves_and_deletes_its_history_with_a_node_down() {
     fed(PRODUCE, &records(150..250));
     await_offload(ok);
     ok("topic alter history --unset local.retention.ms");
-    until("the leader applies it", || !ok(DESCRIBE).contains("local.retention.ms"));
+    for id in (1..=3).filter(|id| *id != leader as usize) {
+        until("each node applies it", || !cluster.ok(id, DESCRIBE, "").contains("local.retention"));
+    }
     fed(PRODUCE, &records(250..260));
 
     assert_eq!(ok(CONSUME), lines(0..260));

@@ -5,7 +5,9 @@ use crate::members::lines;
 use crate::ports::reserve;
 use crate::process::{line_with, spawn, until};
 use crate::shell::{Shell, root, scratch};
-use crate::tiers::{CONSUME, CREATE, PRODUCE, await_offload, check, options, program, records};
+use crate::tiers::{
+    CONSUME, CREATE, NO_PROXY, PRODUCE, await_offload, check, options, program, records,
+};
 use sordini_core::seam::store::{StoreOk, StoreRequest};
 use sordini_store::{Options, Store};
 use std::process::{Child, Command};
@@ -33,7 +35,8 @@ impl SeaweedFs {
     }
 
     fn store(&self) -> Store {
-        let variables = self.variables().into_iter().map(|(name, to)| (name.into(), to.into()));
+        let variables =
+            self.variables().into_iter().chain(NO_PROXY).map(|(name, to)| (name.into(), to.into()));
         let options = Options { variables: Some(variables.collect()), ..Options::default() };
         Store::open(URL, &options).expect("it opens")
     }

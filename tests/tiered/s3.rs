@@ -2,6 +2,7 @@
 
 use crate::certificates::path;
 use crate::shell::scratch;
+use crate::tiers::NO_PROXY;
 use sordini_core::seam::store::{StoreErrorKind, StoreOp, StoreRequest};
 use sordini_store::{Options, Store};
 use std::fs;
@@ -58,7 +59,11 @@ fn open(
         ("AWS_ALLOW_HTTP", "true"),
         ("HOME", "/nonexistent"),
     ];
-    let variables = fixed.iter().chain(more).map(|(name, to)| (name.to_string(), to.to_string()));
+    let variables = fixed
+        .iter()
+        .chain(&NO_PROXY)
+        .chain(more)
+        .map(|(name, to)| (name.to_string(), to.to_string()));
     let variables = Some(variables.collect());
     Store::open(
         "s3://bucket/prefix",
