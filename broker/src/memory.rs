@@ -11,6 +11,8 @@ const DEFAULT_BYTES: u64 = 512 << 20;
 const MIN_BYTES: u64 = 32 << 20;
 /// Code, stacks and staging buffers, which do not shrink with the budget.
 const FIXED_BYTES: u64 = 32 << 20;
+/// The code, the thread and the connections of the object store's client.
+const STORE_CLIENT_BYTES: u64 = 16 << 20;
 /// A larger chunk saves few requests, and makes a failed upload expensive.
 const CHUNK_BYTES_MAX: u64 = 64 << 20;
 
@@ -83,8 +85,9 @@ impl TieringBudget {
         if self.0 == 0 {
             return Limits::default();
         }
-        let chunk_bytes_max = (self.0 / 8).min(CHUNK_BYTES_MAX);
-        let remote_cache_bytes = self.0 - 4 * chunk_bytes_max;
+        let buffers = self.0 - STORE_CLIENT_BYTES.min(self.0 / 2);
+        let chunk_bytes_max = (buffers / 8).min(CHUNK_BYTES_MAX);
+        let remote_cache_bytes = buffers - 4 * chunk_bytes_max;
         Limits { chunk_bytes_max, remote_cache_bytes, ..Limits::default() }
     }
 }
@@ -172,7 +175,7 @@ mod tests {
             let Limits { chunk_bytes_max, remote_cache_bytes, .. } = tiering.limits();
             [rest.0, chunk_bytes_max, remote_cache_bytes].map(|bytes| bytes >> 20)
         };
-        assert_eq!([32, 512, 4096].map(mib), [[24, 1, 4], [384, 16, 64], [3072, 64, 768]]);
+        assert_eq!([128, 512, 4096].map(mib), [[96, 2, 8], [384, 14, 56], [3072, 64, 752]]);
     }
 
     #[test]
