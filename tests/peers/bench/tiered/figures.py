@@ -81,8 +81,10 @@ class Figures:
                 result = node.bench("consume", self.options.seconds)
                 cold.append(result["bytes_per_second"])
                 consumed += result["total_bytes"]
+            ranged = self.store.get_rate(f"{node.prefix}/topics/", self.options.seconds, MIB)
             fetched = node.metric(f"{METRIC}fetchbytes_total") - before
         yield f"{PARALLEL_GETS} parallel GETs", rates(bare)
+        yield "the same in ranges of 1 MiB", rates([ranged])
         yield f"{PARTITIONS} cold consumers", rates(cold)
         yield "bytes from the store / bytes consumed", number(fetched / consumed)
         yield "consumers / GETs (target: 0.8)", number(median(cold) / median(bare))

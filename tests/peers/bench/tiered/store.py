@@ -39,14 +39,24 @@ class Store:
         header = "x-amz-content-sha256: UNSIGNED-PAYLOAD"
         return output("curl", *options.split(), "-u", user, "-H", header, *arguments)
 
-    def get_rate(self, prefix: str, seconds: float) -> float:
-        """Bytes per second of parallel GETs of the first thousand objects below a prefix."""
+    def get_rate(self, prefix: str, seconds: float, block: int = 0) -> float:
+        """Bytes per second of parallel GETs of the first thousand objects below a prefix.
+
+        With `block`, each request reads only so many bytes.
+        """
         bucket = f"{self.variables['AWS_ENDPOINT_URL']}/bucket"
         listing = self.curl(f"{bucket}?prefix={quote(prefix, safe='')}")
         objects = re.findall(r"<Key>(.*?)</Key>.*?<Size>(\d+)</Size>", listing)
+        options = ["-Z", "--parallel-immediate", "--parallel-max", str(PARALLEL_GETS)]
+        if block:
+            # Repeated, so that the start of curl does not count.
+            objects = ([(key, block) for key, size in objects if int(size) > block] * 256)[:256]
+            options += ["--range", f"0-{block - 1}"]
+            if not objects:
+                raise BenchError("the objects are too small: raise --history or --budget")
         urls = [word for key, _ in objects for word in (f"{bucket}/{key}", "-o", os.devnull)]
         since, total = time.monotonic(), 0
         while time.monotonic() - since < seconds:
-            self.curl("-Z", "--parallel-immediate", "--parallel-max", str(PARALLEL_GETS), *urls)
+            self.curl(*options, *urls)
             total += sum(int(size) for _, size in objects)
         return total / (time.monotonic() - since)
