@@ -183,3 +183,37 @@ impl ChunkBuilder {
         self.body.push(bytes.freeze());
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use sordini_wire::batch::BatchBuilder;
+    use sordini_wire::codec::Codec;
+
+    #[test]
+    fn every_byte_of_a_chunk_is_verified() {
+        let mut builder = ChunkBuilder::new(200);
+        for offset in 0..5 {
+            let mut batch = BatchBuilder::new(Codec::None).base_offset(offset);
+            batch.push(100 - offset, None, Some(b"value"), &[]);
+            builder.push(batch.build_batch());
+        }
+        let aborted = vec![Aborted { producer_id: 1, first: Offset(3), marker: Offset(9) }];
+        let (chunk, body) = builder.finish(ChunkName::default(), 0, aborted.clone());
+        assert_eq!((chunk.next, chunk.max_timestamp), (Offset(5), 100));
+        let read = |object: Bytes| {
+            let footer = Footer::verify(&chunk, &object[chunk.bytes as usize..])?;
+            let batches = footer.blocks.iter().map(|block| {
+                let bytes = object.slice(block.at as usize..).slice(..block.len as usize);
+                Some(block.verify(bytes)?.len())
+            });
+            Some((batches.collect::<Option<Vec<_>>>()?, footer.aborted))
+        };
+        assert_eq!(read(body.concat().into()), Some((vec![2, 2, 1], aborted)));
+        for at in 0..body.concat().len() {
+            let mut object = body.concat();
+            object[at] ^= 1;
+            assert_eq!(read(object.into()), None, "byte {at}");
+        }
+    }
+}

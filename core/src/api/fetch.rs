@@ -132,7 +132,16 @@ pub fn handle(
         &mut node.peers,
         &node.waits,
         ctx,
-        Fetch { call, options, targets, session, reads, outstanding: 0, has_idle },
+        Fetch {
+            call,
+            options,
+            targets,
+            session,
+            reads,
+            outstanding: 0,
+            is_extended: false,
+            has_idle,
+        },
     ))
 }
 

@@ -169,6 +169,8 @@ pub struct Fetch {
     pub outstanding: usize,
     /// Whether its session had idle partitions, which wake it too.
     pub has_idle: bool,
+    /// Whether its deadline was extended for the object store, which happens once.
+    pub is_extended: bool,
 }
 
 impl Fetch {

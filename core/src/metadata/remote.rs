@@ -8,6 +8,8 @@ mod codec;
 mod cut;
 mod heartbeat;
 mod keys;
+#[cfg(test)]
+mod tests;
 
 pub(super) use codec::{put_manifest, put_owner, put_update};
 pub use cut::{CUT_PREFIX, CutEntry, CutHeader, CutId, KeptCuts, POINT_PREFIX, Position};

@@ -67,7 +67,7 @@ impl Reads {
             &fetch.reads,
             fetch.options,
         );
-        if fetch.reads.is_empty()
+        if !fetch.is_extended
             && look.bytes == 0
             && local.stage == Stage::Serving
             && look.reads.iter().any(|read| read.remote.is_some())
@@ -77,6 +77,7 @@ impl Reads {
             let deadline = ctx.now.mono.after_ms(lookup.number("remote.fetch.max.wait.ms") as u64);
             fetch.options.deadline = fetch.options.deadline.max(deadline);
             fetch.options.bytes_min = fetch.options.bytes_min.max(1);
+            fetch.is_extended = true;
         }
         fetch.reads = look.reads;
         fetch.outstanding = look.cold.len();
@@ -322,6 +323,9 @@ impl Reads {
             }
         };
         read.outcome = match gaps::skip(from, &mut read.gap_end, read_from) {
+            Read::Faulty if is_pending && local.stage == Stage::Draining => {
+                Outcome::Error(ReadError::NotLeader)
+            }
             Read::Faulty if is_pending => Outcome::Empty,
             Read::Empty => Outcome::Empty,
             Read::Faulty => mutant!(B23, Outcome::Error(ReadError::Storage), {

@@ -143,7 +143,8 @@ impl Load for Tiering {
         };
         let response: IncrementalAlterConfigsResponse = wire::decoded(body, asked.version)?;
         let code = response.responses.first().map_or(-1, |resource| resource.error_code);
-        let is_compacted = super::tables::tombstone_ms(&name).is_some();
+        let is_compacted =
+            super::tables::tombstone_ms(&name).is_some() || name.ends_with("changelog");
         if mode == Mode::On && code == 0 || is_compacted {
             self.done.insert(id);
         }

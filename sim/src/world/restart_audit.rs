@@ -10,6 +10,7 @@ use crate::ledger::RestartSnapshots;
 use crate::ledger::replicas::Derived;
 use crate::platter::Fates;
 use sordini_core::partition::Partition;
+use sordini_log::LogId;
 
 /// Every start reads the whole ring: with a larger one these would take longer than the run.
 pub(super) const RING_BYTES_MAX: u64 = 32 << 20;
@@ -146,6 +147,9 @@ impl Node {
         let derived = |partition: &Partition| {
             let (start, end, transactions) =
                 (partition.start(), partition.end(), &partition.transactions);
+            // A new process claims its manifests at once, and may die before that is committed.
+            let is_claiming = partition.log == LogId::METADATA && node.config().remote.is_enabled;
+            let end = if is_claiming { partition.high_watermark() } else { end };
             let first = |id| Some((id, transactions.first_of(id)?.max(start).0));
             let aborted = transactions.aborted.between(start, end);
             let history = partition.replicated.replica.log().history().entries().iter();

@@ -15,8 +15,10 @@ use sordini_log::{LogId, Mono};
 use sordini_wire::batch::Batch;
 use std::sync::Arc;
 
-/// How long a part is protected from eviction until its first use, ms.
-const PROTECTED_MS: u64 = 1000;
+/// How long a part that a reader waits for is protected from eviction, ms.
+const PROTECTED_MS: u64 = 100;
+/// How long a part that was read ahead is protected from further read-ahead, ms.
+const AHEAD_MS: u64 = 2000;
 /// How long an idle part is kept, ms.
 const IDLE_MS: u64 = 10_000;
 /// How long readers get the error of a failed request before it is repeated, and the period of
@@ -79,6 +81,8 @@ struct Entry {
     /// When it arrived, or was last used.
     at: Mono,
     is_used: bool,
+    /// Whether no reader has asked for it yet.
+    is_ahead: bool,
 }
 
 /// See the module.
@@ -96,9 +100,13 @@ pub(crate) struct RemoteCache {
 }
 
 impl Entry {
-    fn is_protected(&self, now: Mono) -> bool {
-        matches!(self.state, State::Loading(_))
-            || !self.is_used && now < self.at.after_ms(PROTECTED_MS)
+    fn is_protected(&self, now: Mono, from: &Wanted) -> bool {
+        let ms = match (self.is_ahead, from.is_ahead) {
+            (_, true) => AHEAD_MS,
+            (true, false) => 0,
+            (false, false) => PROTECTED_MS,
+        };
+        matches!(self.state, State::Loading(_)) || !self.is_used && now < self.at.after_ms(ms)
     }
 }
 
@@ -113,6 +121,7 @@ impl RemoteCache {
         let Wanted { log, place, chunk, block, is_ahead } = wanted;
         let part = Part { log, chunk: chunk.name, block: block.map(|block| block.at) };
         if let Some(entry) = self.entries.get_mut(&part) {
+            entry.is_ahead &= is_ahead;
             let contents = match &entry.state {
                 State::Loading(_) => return Err(Unavailable::Pending),
                 State::Failed => return Err(Unavailable::Failed),
@@ -132,7 +141,7 @@ impl RemoteCache {
         self.expires_at.get_or_insert(now.after_ms(RETRY_MS));
         if self.make_room(now, &wanted, bytes, capacity) {
             let state = State::Loading(Box::new(wanted));
-            self.entries.insert(part, Entry { state, bytes, at: now, is_used: false });
+            self.entries.insert(part, Entry { state, bytes, at: now, is_used: false, is_ahead });
             self.loading += 1;
             let request = StoreRequest::Get { key: chunk.name.key(place), at, len };
             tasks.submit(request, Purpose::Read(part));
@@ -154,9 +163,13 @@ impl RemoteCache {
             if part.block.is_some() == wanted.block.is_some() && entry.bytes > 0 {
                 (total, count) = (total + entry.bytes, count + 1);
                 // The reader that asks for read-ahead is not done with its own block.
-                match entry.is_protected(now) || wanted.is_ahead && entry.at == now {
+                match entry.is_protected(now, wanted) || wanted.is_ahead && entry.at == now {
                     true => protected += entry.bytes,
-                    false => idle.push((entry.at, *part)),
+                    false => idle.push((
+                        !entry.is_used && entry.at.after_ms(AHEAD_MS) > now,
+                        entry.at,
+                        *part,
+                    )),
                 }
             }
         }
@@ -166,7 +179,7 @@ impl RemoteCache {
             return false;
         }
         idle.sort_unstable();
-        for (_, part) in idle.into_iter().take((count + 1).saturating_sub(count_min)) {
+        for (.., part) in idle.into_iter().take((count + 1).saturating_sub(count_min)) {
             if total > capacity {
                 total -= self.entries.remove(&part).expect("just listed").bytes;
             }

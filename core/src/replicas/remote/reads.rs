@@ -61,7 +61,7 @@ impl<'a> RemoteReads<'a> {
         if *from >= until {
             return Ok(None);
         }
-        let chunks = self.chunks_from(*from)?;
+        let chunks = self.chunks_from(*from).or(Err(Unavailable::Failed))?;
         // The largest timestamp is at least that of any chunk or block that is wholly in range.
         let is_max = matches!(query, TimeQuery::Max(_));
         let whole = chunks[1..].iter().filter(|chunk| is_max && chunk.next <= until);
@@ -96,7 +96,7 @@ impl<'a> RemoteReads<'a> {
             return Err(Unavailable::Failed);
         }
         // An earlier leader may have deleted these records.
-        if self.partition.leads().is_some() && !self.partition.has_claimed() {
+        if self.partition.leads().is_some() && !self.partition.knows_log_start() {
             return Err(Unavailable::Pending);
         }
         let chunks = self.metadata.manifest(self.partition.place()).map(|m| m.chunks_from(from));
@@ -110,8 +110,7 @@ impl<'a> RemoteReads<'a> {
         bytes_max: u64,
     ) -> Result<RemoteBatches, Unavailable> {
         let footer = self.footer(chunk, false)?;
-        // A follower may not know yet that the rest of the chunk is committed.
-        let end = chunk.next.min(self.partition.last_stable_offset());
+        let end = chunk.next.min(self.partition.start());
         let (mut batches, mut bytes, mut next) = (Vec::new(), 0, from);
         'blocks: for block in footer.blocks_from(from) {
             let all = match self.block(chunk, block) {
