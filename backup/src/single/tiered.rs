@@ -4,6 +4,7 @@ use crate::bucket::claim::detached;
 use crate::host::Host;
 use crate::resting::metadata_of;
 use anyhow::Result;
+use sordini_core::metadata::remote::offline;
 use sordini_core::metadata::{Committed, MetadataRecord};
 use sordini_log::checkpoint::Checkpoint;
 use sordini_log::format::section;
@@ -16,7 +17,7 @@ pub fn detach(host: &dyn Host, checkpoint: &mut Checkpoint) -> Result<()> {
     for saved in checkpoint.sections.iter_mut().filter(|saved| saved.name == section::METADATA) {
         let old = Committed::load(saved.version, &saved.bytes)?;
         let mut state = old.state().clone();
-        state.set_store_owner(owner);
+        offline::set_owner(&mut state, owner);
         let mut new = Committed::new(state);
         for (at, record) in old.tail() {
             let is_claim = matches!(record, MetadataRecord::StoreClaimed { .. });

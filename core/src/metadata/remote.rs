@@ -8,6 +8,7 @@ mod codec;
 mod cut;
 mod heartbeat;
 mod keys;
+pub mod offline;
 #[cfg(test)]
 mod tests;
 
@@ -208,16 +209,6 @@ impl Metadata {
     /// The cuts whose objects must stay in the store.
     pub fn kept_cuts(&self) -> &KeptCuts {
         &self.remote.cuts
-    }
-
-    /// For offline tools: replaces the claim, without a record.
-    pub fn set_store_owner(&mut self, owner: Owner) {
-        self.remote.owner = Some(owner);
-    }
-
-    /// For offline tools: gives a partition the history that it had in another metadata log.
-    pub fn adopt_manifest(&mut self, place: PartitionId, manifest: Manifest) {
-        self.remote.manifests.insert(place, Manifest { changed_at: Offset(0), ..manifest });
     }
 
     /// The manifest of a partition that is or was tiered.

@@ -54,7 +54,7 @@ struct Reading {
     cleaned: CleanPoint,
     reader: LogReader,
     builder: ChunkBuilder,
-    awaits_disk: bool,
+    is_reading: bool,
 }
 
 impl Uploader {
@@ -77,7 +77,7 @@ impl Uploader {
     pub fn deadline(&self) -> Option<Mono> {
         match &self.reading {
             _ if !self.unsent.is_empty() => Some(Mono(0)),
-            Some(reading) => (!reading.awaits_disk).then_some(Mono(0)),
+            Some(reading) => (!reading.is_reading).then_some(Mono(0)),
             None => (!self.queue.is_empty() && !self.is_full).then_some(self.paused_until),
         }
     }
@@ -94,7 +94,7 @@ impl Uploader {
         {
             self.reading = owner.and_then(|owner| self.begin(env, owner, request));
         }
-        if let Some(mut reading) = self.reading.take_if(|reading| !reading.awaits_disk)
+        if let Some(mut reading) = self.reading.take_if(|reading| !reading.is_reading)
             && reading.is_valid(env.replicas)
         {
             let reader = &mut reading.reader;
@@ -153,12 +153,12 @@ impl Uploader {
         let mut reader = LogReader::new(env.replicas.storage(), log);
         reader.skip_to(from);
         let builder = ChunkBuilder::new(env.local.limits.chunk_block_bytes);
-        let (until, awaits_disk) = (target.end, false);
-        Some(Reading { request, name, until, epoch, cleaned, reader, builder, awaits_disk }.into())
+        let (until, is_reading) = (target.end, false);
+        Some(Reading { request, name, until, epoch, cleaned, reader, builder, is_reading }.into())
     }
 
     fn on_piece(&mut self, env: &mut Env<'_, '_>, mut reading: Box<Reading>, piece: Piece) {
-        reading.awaits_disk = matches!(piece, Piece::Asked);
+        reading.is_reading = matches!(piece, Piece::Asked);
         let batches = match piece {
             Piece::Asked => return self.reading = Some(reading),
             Piece::Batches(batches) => batches,
