@@ -10,7 +10,7 @@ use crate::heap::{MS, Nanos};
 use crate::store::Bucket;
 use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_core::metadata::remote::{CUT_PREFIX, CutEntry, CutHeader, CutId, Heartbeat};
-use sordini_core::metadata::{Metadata, PartitionId};
+use sordini_core::metadata::{FeatureLevel, Metadata, PartitionId};
 use std::sync::Arc;
 
 /// What the newest committed metadata say of cuts.
@@ -105,9 +105,19 @@ impl World {
         !self.ledger.causes.damaged.is_empty() || self.nodes.iter().any(super::Node::is_lost)
     }
 
+    /// Whether the feature level allows tiered storage.
+    pub(super) fn may_tier(&self) -> bool {
+        self.nodes
+            .iter()
+            .any(|node| node.shard.node().metadata().feature_level() >= FeatureLevel::TIERING)
+    }
+
     /// What is wrong with the cuts of a cluster that has been at rest since this time.
     pub(super) fn unsettled_cuts(&self, since: Nanos) -> Option<String> {
-        if self.scenario.broker.remote.cuts_kept > 0 && !self.has_cut_since(since) {
+        if self.scenario.broker.remote.cuts_kept > 0
+            && self.may_tier()
+            && !self.has_cut_since(since)
+        {
             return (!self.may_lack_cuts()).then(|| "no recovery point is taken".into());
         }
         let stays = |key: &str| {

@@ -11,7 +11,7 @@
 //! | `mod` | the state, and what each event does |
 //! | `node` | a node's turn, its deaths and births |
 //! | `disk` | its disk operations |
-//! | `store`, `store_audit`, `cut_audit` | the object store, and the manifests and cuts against it |
+//! | `store`, `store_audit`, `cut_audit` | the object store, and manifests and cuts against it |
 //! | `net` | links: pieces on their way, resets, the kernel's windows |
 //! | `scheduled_crashes` | ends that wait for a process: storms of crashes, crashes at an operation |
 //! | `client` | the body of a client: connecting, timeouts, frames |

@@ -18,6 +18,10 @@ use std::path::Path;
 impl Trial<'_> {
     /// The store is as the faults have left it, or as after the next recovery point.
     pub(super) fn restore_bucket(mut self, is_unclean: bool) -> Result<(), Failure> {
+        if !self.world(|world| world.may_tier()) {
+            self.world(|world| world.looks.entry(RESTORED).or_default().excuses(true));
+            return Ok(());
+        }
         let has_cut = self.world(|world| !world.store.cuts.all.is_empty());
         if is_unclean {
             self.converge()?;

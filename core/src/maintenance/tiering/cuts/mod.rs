@@ -85,7 +85,7 @@ impl Cuts {
         self.schedule.as_ref().is_some_and(|schedule| schedule.holds_compaction(place))
     }
 
-    /// Takes a message. With a pause comes the node's count of commits, if the coordinator is quiet.
+    /// Takes a message. A pause comes with the node's count of commits if its coordinator is quiet.
     pub fn on_message(
         &mut self,
         env: &mut Env<'_, '_>,
