@@ -41,6 +41,8 @@ pub struct Replica {
     pub reach: (u32, u64),
     /// Whether it was still copying the partition.
     pub is_learner: bool,
+    /// Whether it was removed from the partition, and its log is not deleted yet.
+    pub is_removed: bool,
 }
 
 impl Directory {
@@ -63,9 +65,6 @@ impl Directory {
         let mut replicas = BTreeMap::new();
         for log in found.logs.iter().filter(|log| log.dir.log != LogId::METADATA) {
             let kept = kept(log);
-            if node.is_some_and(|node| is_clustered && kept.has_left(node)) {
-                continue;
-            }
             let contents = contents.remove(&log.dir.log).context("a log without contents")?;
             let mut history = histories.remove(&log.dir.log).unwrap_or_default();
             begin(&mut history, kept.hard.log_epoch, log.end.0);
@@ -82,6 +81,7 @@ impl Directory {
                 },
                 reach: (kept.hard.log_epoch, log.end.0),
                 is_learner: learners.any(|id| Some(id.node) == node && id.life == kept.life),
+                is_removed: node.is_some_and(|node| is_clustered && kept.has_left(node)),
             };
             replicas.insert((TopicId(log.topic_id), log.partition), replica);
         }

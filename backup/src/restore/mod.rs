@@ -189,8 +189,12 @@ fn directories(host: &dyn Host, paths: &[PathBuf]) -> Result<Found> {
     }
     let mut best = BTreeMap::new();
     for (key, mut replicas) in all {
-        replicas.sort_by_key(|replica| Reverse(replica.reach));
+        // A removed replica may be stale, so it only makes up for damage in another.
+        replicas.sort_by_key(|replica| (replica.is_removed, Reverse(replica.reach)));
         let mut first = replicas.remove(0);
+        if first.is_removed {
+            continue;
+        }
         first.log.others = replicas.into_iter().map(|replica| replica.log).collect();
         best.insert(key, first);
     }
