@@ -17,7 +17,7 @@ pub fn run(args: &DeterminismArgs) -> Result<Verdict> {
     }
     let (mut events, mut next) = (0, args.seeds.from);
     while next < args.seeds.to {
-        let last = args.seeds.to.min(next + args.jobs.max(1) as u64);
+        let last = args.seeds.to.min(next + args.jobs as u64);
         let compared: Vec<Result<Compared>> = std::thread::scope(|scope| {
             let work = |seed| scope.spawn(move || compare(&args.file, seed, false));
             let threads: Vec<_> = (next..last).map(work).collect();

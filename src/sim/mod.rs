@@ -80,7 +80,7 @@ pub struct RunArgs {
     #[arg(long, value_parser = clap::value_parser!(u64).range(..u64::MAX))]
     seed: Option<u64>,
     /// Number of parallel runs
-    #[arg(long, default_value_t = 1)]
+    #[arg(long, default_value_t = 1, value_parser = jobs)]
     jobs: usize,
     /// Start from a stopped broker's data directory (read only) and check that its data survives
     #[arg(long, value_name = "DIR")]
@@ -100,7 +100,7 @@ pub struct SwarmArgs {
     #[arg(long, value_parser = duration)]
     time: Option<Duration>,
     /// Number of parallel runs
-    #[arg(long, default_value_t = 1)]
+    #[arg(long, default_value_t = 1, value_parser = jobs)]
     jobs: usize,
     /// Print coverage marks: how often each rare state was reached
     #[arg(long)]
@@ -183,7 +183,7 @@ pub struct DeterminismArgs {
     #[arg(long, default_value = "0..20")]
     seeds: Seeds,
     /// Number of seeds compared in parallel
-    #[arg(long, default_value_t = 1)]
+    #[arg(long, default_value_t = 1, value_parser = jobs)]
     jobs: usize,
 }
 
@@ -206,7 +206,7 @@ pub struct NightlyArgs {
     #[arg(long, default_value_t = 20)]
     twice: u64,
     /// Number of parallel runs
-    #[arg(long, default_value_t = 1)]
+    #[arg(long, default_value_t = 1, value_parser = jobs)]
     jobs: usize,
 }
 
@@ -267,6 +267,10 @@ fn duration(text: &str) -> Result<Duration, String> {
         _ => return Err(expected()),
     };
     Ok(Duration::from_millis(number.saturating_mul(ms)))
+}
+
+fn jobs(text: &str) -> Result<usize, &'static str> {
+    text.parse().ok().filter(|jobs| *jobs > 0).ok_or("expected a number of at least 1")
 }
 
 /// What the first Ctrl-C is told.

@@ -111,7 +111,7 @@ impl Workers<'_> {
         // A panic of the broker is a result, told like any other.
         std::panic::set_hook(Box::new(|_| {}));
         let heeded = std::thread::scope(|scope| -> Result<()> {
-            for _ in 0..self.jobs.max(1) {
+            for _ in 0..self.jobs {
                 let (told, next, stop) = (told.clone(), &next, &stop);
                 scope.spawn(move || {
                     while !stop.load(Ordering::Relaxed)
