@@ -1,6 +1,7 @@
 //! Segment and index files in words, for `sordini dump`.
 
 use super::index::{INDEX_ENTRY_BYTES, IndexEntry, TIME_ENTRY_BYTES, TimeEntry};
+use crate::disk::BLOCK_BYTES;
 use bytes::Bytes;
 use sordini_wire::batch::{Header, walk};
 
@@ -35,6 +36,11 @@ pub fn dump_segment(bytes: Bytes, base: u64) -> impl Iterator<Item = String> {
                 at += placed.batch.size();
                 Some(line)
             }
+            _ if is_recycled_tail(&bytes, at, base) => {
+                over = true;
+                let left = bytes.len() - at;
+                Some(format!("{at}: zero padding, as in a recycled file; {left} bytes left"))
+            }
             Some(Err(e)) => {
                 over = true;
                 Some(format!("{at}: not a batch: {e}; {} bytes left", bytes.len() - at))
@@ -45,6 +51,18 @@ pub fn dump_segment(bytes: Bytes, base: u64) -> impl Iterator<Item = String> {
             }
         }
     })
+}
+
+/// Whether zeroes fill the block from `at` on, and no batch of this segment follows. Zeroes before
+/// such a batch are corruption, and a log's first segment is never recycled.
+fn is_recycled_tail(bytes: &[u8], at: usize, base: u64) -> bool {
+    let end = (at + 1).next_multiple_of(BLOCK_BYTES).min(bytes.len());
+    let offsets = base..=base.saturating_add(u32::MAX.into());
+    let is_own = |from: usize| {
+        let placed = walk(&bytes[from..]).next().and_then(Result::ok);
+        placed.is_some_and(|placed| offsets.contains(&(placed.batch.base_offset() as u64)))
+    };
+    base > 0 && bytes[at..end].iter().all(|byte| *byte == 0) && !(at..bytes.len()).any(is_own)
 }
 
 fn batch_line(at: usize, b: &Header, crc: &str) -> String {

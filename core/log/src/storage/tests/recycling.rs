@@ -189,6 +189,19 @@ fn a_dump_does_not_list_old_batches() {
 }
 
 #[test]
+fn a_dump_tells_padding_from_zeroed_batches() {
+    let last_line = |following| {
+        let [first, last] = [15, following].map(|base| batch(Offset(base), 1, 100, 0).into_bytes());
+        let mut file = first.to_vec();
+        file.resize(crate::disk::BLOCK_BYTES, 0);
+        file.extend([&last[30..], &last[..]].concat());
+        crate::segment::dump_segment(file.into(), 15).last().expect("a line")
+    };
+    assert!(last_line(7).contains("zero padding"));
+    assert!(last_line(40).contains("not a batch"));
+}
+
+#[test]
 fn a_spare_loses_what_lay_beyond_its_batches() {
     let (mut rig, log) = with_spares(recycling(1 << 20));
     rig.disk.file(&path(5)).expect("it is kept").extend([99; 9000]);
