@@ -259,12 +259,15 @@ impl World {
         let Some(node) = self.links.find(conn).map(|l| l.node) else { return };
         let delay = self.latency(node);
         let byte_ns = self.nodes[node as usize].byte_ns;
+        let is_tiny = self.nodes[node as usize].tiny > 0;
         let bytes = if let Piece::Bytes(bytes) = &piece { bytes.len() as u64 } else { 0 };
         let link = self.links.find_mut(conn).expect("found above");
         let (from, to) = (Actor::Node(node), other_end(link));
         let text = self.story.is_some().then(|| piece.show(Bytes::len));
         let lasts = bytes * byte_ns.max(link.byte_ns);
-        link.transit += lasts;
+        // With a full socket buffer, the rest of a response waits until this piece has arrived.
+        let holds_up_rest = !link.queued.is_empty() && (is_tiny || !link.takes());
+        link.transit += lasts + if holds_up_rest { delay } else { 0 };
         let at = link.outward.send(self.now, delay, lasts, piece);
         self.heap.push(at, WorldEvent::Outward { conn });
         self.tell_as(Kind::Send { to, arrives: at }, from, || text.unwrap_or_default());
