@@ -358,6 +358,8 @@ impl Log {
             let wanted = target.unwrap_or(Offset(self.written.0 + 1));
             run = if gains && wanted <= whole.next { whole } else { run };
         }
+        // If an earlier process's file was missing, recovery or this piece creates it again.
+        let may_be_new = at == 0 || self.writer.stale.is_some();
         self.cut_leftovers(segment, at, ops);
         let file = self.file(LogFile::Segment(segment.into()));
         let mut slices = self.slices(segment, at, run.end);
@@ -371,7 +373,7 @@ impl Log {
         let (data, sync) = (Data::Slices(slices), mutant!(S11, straight, false));
         ops.push(OpKind::Write { file, at, data, sync });
         self.write_indexes(segment, run.next, at == 0, ops);
-        if mutant!(S07, at == 0, false) {
+        if mutant!(S07, may_be_new, false) {
             ops.push(OpKind::SyncDir { dir: DirName::Log(self.dir.clone()) });
         }
         if syncs {
