@@ -171,6 +171,9 @@ impl Replicas {
         log: LogId,
         request: (NodeId, Offset, u64),
     ) {
+        if log == LogId::METADATA {
+            self.snapshots.hold_metadata(self.health.ticks());
+        }
         let Replicas { partitions, active, snapshots, metadata, .. } = self;
         let Some(partition) = partitions.get(&log) else { return };
         // A follower asks again only as long as it gets Appends.

@@ -31,6 +31,8 @@ use sordini_raft::consensus::{Append, Cause, ReplicaId};
 
 /// A chunk is requested again after this long, ms.
 const RETRY_MS: u64 = 500;
+/// The metadata log keeps its records for so many ticks after a request for its snapshot.
+const CATCH_UP_TICKS: u64 = 20;
 
 /// Snapshots on their way between replicas.
 #[derive(Clone, Debug, Default)]
@@ -42,6 +44,8 @@ pub(crate) struct Snapshots {
     /// Replicas that have no complete state either: they asked this leader, in this epoch, while
     /// its own was incomplete.
     lacking: BTreeMap<(LogId, NodeId), Epoch>,
+    /// The tick until which the metadata log is not trimmed.
+    metadata_held_until: u64,
 }
 
 /// A snapshot that is being fetched.
@@ -90,6 +94,16 @@ impl Download {
 }
 
 impl Snapshots {
+    /// A node fetches the metadata snapshot. Trimming the log would outdate it, and on a slow link
+    /// could do so again and again.
+    pub(super) fn hold_metadata(&mut self, tick: u64) {
+        self.metadata_held_until = tick + CATCH_UP_TICKS;
+    }
+
+    pub(super) fn holds_metadata(&self, tick: u64) -> bool {
+        tick < self.metadata_held_until
+    }
+
     /// A log is gone.
     pub(super) fn forget(&mut self, log: LogId) {
         self.lent.retain(|(of, _), _| *of != log);

@@ -91,7 +91,7 @@ impl Replicas {
         self.health.on_checkpoint();
         let partition = self.partitions.get_mut(&LogId::METADATA).expect("there since boot");
         let start = self.metadata.saved_end().min(partition.high_watermark());
-        if start > partition.start() {
+        if start > partition.start() && !self.snapshots.holds_metadata(self.health.ticks()) {
             partition.trim(start, &mut self.store.storage);
         }
     }
