@@ -66,6 +66,17 @@ pub struct Chunk {
     pub appended_ms: i64,
 }
 
+/// A transaction with records in a manifest's chunks, whose marker comes after them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct PendingMarker {
+    /// Its producer.
+    pub producer_id: i64,
+    /// The epoch of its last batch.
+    pub producer_epoch: i16,
+    /// Its outcome, which was committed before the upload.
+    pub is_aborted: bool,
+}
+
 /// The remote part of a partition. The chunks cover `start..end` without gaps or overlaps.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Manifest {
@@ -81,6 +92,8 @@ pub struct Manifest {
     pub epochs: EpochHistory,
     /// Oldest first.
     pub chunks: Vec<Chunk>,
+    /// The markers that are only on the disks. A log that loses them writes them again.
+    pub markers: Vec<PendingMarker>,
 }
 
 /// A leader's change to a manifest.
@@ -104,7 +117,7 @@ pub enum Change {
     /// there, which removes something only if the log has lost committed records.
     Claim { end: Offset },
     /// A chunk was uploaded. `epochs` are the leader epochs of its offsets.
-    Add { chunk: Chunk, epochs: EpochHistory },
+    Add { chunk: Chunk, epochs: EpochHistory, markers: Vec<PendingMarker> },
     /// Retention or DeleteRecords raises the log start offset.
     Start { start: Offset },
     /// Tiering was turned off: all chunks go, and the log starts at its local start.
@@ -157,7 +170,8 @@ impl Manifest {
                 self.epoch = update.epoch;
                 self.truncate(*end);
             }
-            Change::Add { chunk, epochs } => {
+            Change::Add { chunk, epochs, markers } => {
+                self.markers.clone_from(markers);
                 extend_epochs(&mut self.epochs, epochs, self.end);
                 self.end = chunk.next;
                 self.chunks.push(*chunk);
@@ -184,6 +198,7 @@ impl Manifest {
         } else if end < self.end {
             self.end = end;
             self.epochs.truncate(end.0);
+            self.markers.clear();
             self.chunks.retain(|chunk| chunk.name.base < end);
             self.chunks.last_mut().expect("the chunks cover the start").next = end;
         }

@@ -130,6 +130,7 @@ impl Replicas {
                 self.transfers.note_displaced(log);
                 self.partitions.note_transactional(log);
                 self.note_tiered(log);
+                self.rewrite_markers(local, ctx.now, log);
                 self.update_isr(local, peers, ctx.now.mono, log);
             }
         }

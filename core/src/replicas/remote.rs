@@ -14,8 +14,9 @@ use super::events::Assignment;
 use crate::context::Local;
 use crate::peers::Peers;
 use crate::waits::Waits;
-use sordini_log::{LogId, Mono, Offset};
+use sordini_log::{LogId, Mono, Now, Offset};
 use sordini_marks::Mark;
+use sordini_wire::batch::Marker;
 
 impl Replicas {
     /// Lends what reading below the local start of a log takes.
@@ -67,6 +68,21 @@ impl Replicas {
         let led = self.partitions.leadership_mut(log).expect("the caller leads it");
         led.wanted_start = led.wanted_start.max(start);
         self.note_tiered(log);
+    }
+
+    /// A leader whose log ends with its chunks has lost the markers that followed. Without them, a
+    /// copy of the log would give those transactions the outcome of their producers' next ones.
+    pub(crate) fn rewrite_markers(&mut self, local: &Local, now: Now, log: LogId) {
+        let Some(partition) = self.partitions.get(&log).filter(|p| p.leads().is_some()) else {
+            return;
+        };
+        let manifest =
+            self.metadata.manifest(partition.place()).filter(|m| m.end == partition.end());
+        for lost in manifest.map(|manifest| manifest.markers.clone()).unwrap_or_default() {
+            let marker = if lost.is_aborted { Marker::Abort } else { Marker::Commit };
+            let batch = marker.batch(now.wall.0, lost.producer_id, lost.producer_epoch, 0);
+            _ = self.append_own(local, now, log, batch.build_batch());
+        }
     }
 
     /// Asks for a look at a log's manifest at the end of this turn.

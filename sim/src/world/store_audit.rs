@@ -6,8 +6,10 @@ use super::store::{FOREIGN, LATE_MAX};
 use crate::check::TIERS;
 use crate::failure::Failure;
 use crate::heap::{MS, SECOND};
+use sordini_btree::BTreeMap;
 use sordini_core::metadata::remote::{CHUNK_PREFIX, Manifest};
 use sordini_core::seam::store::StoreRequest;
+use sordini_wire::batch::split;
 
 impl World {
     /// After a node's turn: each manifest is dense, and the bucket has all that it lists.
@@ -63,6 +65,32 @@ impl World {
                 return Err(Failure::new(TIERS, what));
             }
             self.pause(SECOND)?;
+        }
+        self.check_markers()?;
+        Ok(())
+    }
+
+    /// A manifest knows the marker of every transaction that is open after its last chunk.
+    fn check_markers(&self) -> Result<(), Failure> {
+        let metadata = self.nodes[self.home(0) as usize].shard.node().metadata();
+        for (place, manifest) in metadata.manifests() {
+            let Some(chunk) = manifest.chunks.last() else { continue };
+            let Some(object) = self.store.bucket.objects.get(&chunk.name.key(place)) else {
+                continue;
+            };
+            let batches = split(object.slice(..chunk.bytes as usize)).unwrap_or_default();
+            let whole = batches.last().is_some_and(|last| last.next_offset() == chunk.next.wire());
+            let transactional = batches.iter().filter(|b| whole && b.attributes().transactional());
+            let last: BTreeMap<i64, bool> =
+                transactional.map(|b| (b.producer_id(), b.attributes().control())).collect();
+            for (id, has_ended) in last {
+                if has_ended == manifest.markers.iter().any(|marker| marker.producer_id == id) {
+                    return Err(Failure::new(
+                        TIERS,
+                        format!("the marker of producer {id} in {manifest:?}"),
+                    ));
+                }
+            }
         }
         Ok(())
     }

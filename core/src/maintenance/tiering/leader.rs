@@ -21,6 +21,10 @@ impl Tiering {
         is_periodic: bool,
         out: &mut Vec<Output>,
     ) {
+        // A single broker leads from its recovery on, without an election.
+        if !env.local.is_clustered() {
+            env.replicas.rewrite_markers(env.local, env.ctx.now, log);
+        }
         let uploaded = self.uploads.uncommitted(env.replicas, log);
         let partition = env.replicas.partitions.get(&log);
         let Some(partition) = partition.filter(|p| p.is_tiered() && p.leads().is_some()) else {

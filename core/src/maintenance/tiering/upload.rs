@@ -7,9 +7,9 @@
 use super::{Env, Warning};
 use crate::chunk::ChunkBuilder;
 use crate::context::Ticket;
-use crate::metadata::remote::{Change, ChunkName, Owner, Update};
+use crate::metadata::remote::{Change, ChunkName, Owner, PendingMarker, Update};
 use crate::partition::Partition;
-use crate::partition::aborted::Missing;
+use crate::partition::aborted::{Aborted, Missing};
 use crate::replicas::Replicas;
 use crate::replicas::reader::{LogReader, Piece};
 use crate::replicas::remote::Purpose;
@@ -59,6 +59,8 @@ struct Reading {
     appended_ms: i64,
     reader: LogReader,
     builder: ChunkBuilder,
+    /// The epochs of the producers with an open transaction where the chunk ends so far.
+    writers: BTreeMap<i64, i16>,
 }
 
 impl Uploads {
@@ -190,6 +192,11 @@ impl Uploads {
                 is_done = true;
                 break;
             }
+            if batch.attributes().control() {
+                reading.writers.remove(&batch.producer_id());
+            } else if batch.attributes().transactional() {
+                reading.writers.insert(batch.producer_id(), batch.producer_epoch());
+            }
             reading.builder.push(batch);
         }
         let stage = if is_done { reading.send(env) } else { Some(Stage::Ready(reading)) };
@@ -201,7 +208,8 @@ impl Uploads {
 fn begin(env: &mut Env<'_, '_>, owner: Owner, log: LogId) -> Option<(Reading, u64)> {
     let replicas = &mut *env.replicas;
     let partition = replicas.partitions.get(&log).filter(|partition| partition.has_claimed())?;
-    let base = replicas.metadata.manifest(partition.place())?.end;
+    let manifest = replicas.metadata.manifest(partition.place())?;
+    let base = manifest.end;
     let extent = replicas.local_extents(log).into_iter().find(|extent| extent.next > base)?;
     let mut until = extent.next.min(partition.last_stable_offset());
     match partition.transactions.aborted.missing(base, until) {
@@ -220,6 +228,7 @@ fn begin(env: &mut Env<'_, '_>, owner: Owner, log: LogId) -> Option<(Reading, u6
         appended_ms: extent.appended.0,
         reader: LogReader::new(replicas.storage(), log),
         builder: ChunkBuilder::new(env.local.limits.chunk_block_bytes),
+        writers: manifest.markers.iter().map(|m| (m.producer_id, m.producer_epoch)).collect(),
     };
     reading.reader.skip_to(base);
     (base < until).then_some((reading, extent.bytes.min(env.local.limits.chunk_bytes_max)))
@@ -240,14 +249,22 @@ impl Reading {
         let (log, name, next) = (self.reader.log, self.name, self.builder.next()?);
         let partition = env.replicas.partition(log);
         let aborted = partition.transactions.aborted.between(name.base, next);
-        let aborted = mutant!(O03, aborted.copied().collect(), {
+        let aborted: Vec<Aborted> = mutant!(O03, aborted.copied().collect(), {
             aborted.filter(|aborted| aborted.marker < next).copied().collect()
         });
+        let later: BTreeSet<i64> =
+            aborted.iter().filter(|a| a.marker >= next).map(|a| a.producer_id).collect();
+        let marker = |(producer_id, producer_epoch)| PendingMarker {
+            producer_id,
+            producer_epoch,
+            is_aborted: later.contains(&producer_id),
+        };
+        let markers = self.writers.into_iter().map(marker).collect();
         let (chunk, body) = self.builder.finish(name, self.appended_ms, aborted);
         let mut epochs = partition.replicated.replica.log().history().clone();
         epochs.truncate(next.0);
         epochs.trim(name.base.0.saturating_sub(1));
-        let (place, change) = (partition.place(), Change::Add { chunk, epochs });
+        let (place, change) = (partition.place(), Change::Add { chunk, epochs, markers });
         let request = StoreRequest::Put { key: name.key(place), body };
         env.replicas.store_tasks.submit(request, Purpose::Upload(log));
         Some(Stage::Store(Box::new(Update { place, epoch: self.epoch.0, seen: name.seen, change })))

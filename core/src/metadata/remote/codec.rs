@@ -1,6 +1,6 @@
 //! Manifests and their updates, in metadata records and in the checkpoint.
 
-use super::{Change, Chunk, ChunkName, Manifest, Owner, Remote, Update};
+use super::{Change, Chunk, ChunkName, Manifest, Owner, PendingMarker, Remote, Update};
 use crate::metadata::records::Reader;
 use crate::metadata::{PartitionId, RecordError};
 use bytes::{BufMut, BytesMut};
@@ -24,10 +24,11 @@ pub fn put_update(out: &mut BytesMut, update: &Update) {
         Change::Claim { end } => (CLAIM, end),
         Change::Start { start } => (START, start),
         Change::Clear { start } => (CLEAR, start),
-        Change::Add { chunk, epochs } => {
+        Change::Add { chunk, epochs, markers } => {
             out.put_u8(ADD);
             put_chunk(out, chunk);
-            return put_epochs(out, epochs);
+            put_epochs(out, epochs);
+            return put_markers(out, markers);
         }
     };
     out.put_u8(kind);
@@ -41,6 +42,7 @@ pub fn put_manifest(out: &mut BytesMut, place: PartitionId, manifest: &Manifest)
     put_epochs(out, &manifest.epochs);
     out.put_u32(manifest.chunks.len() as u32);
     manifest.chunks.iter().for_each(|chunk| put_chunk(out, chunk));
+    put_markers(out, &manifest.markers);
 }
 
 impl Remote {
@@ -69,6 +71,15 @@ pub(super) fn put_chunk(out: &mut BytesMut, chunk: &Chunk) {
     out.put_i64(chunk.appended_ms);
 }
 
+fn put_markers(out: &mut BytesMut, markers: &[PendingMarker]) {
+    out.put_u32(markers.len() as u32);
+    for marker in markers {
+        out.put_i64(marker.producer_id);
+        out.put_i16(marker.producer_epoch);
+        out.put_u8(marker.is_aborted.into());
+    }
+}
+
 fn put_epochs(out: &mut BytesMut, epochs: &EpochHistory) {
     out.put_u32(epochs.entries().len() as u32);
     for (epoch, start) in epochs.entries() {
@@ -87,7 +98,11 @@ impl Reader<'_> {
         let (place, epoch, seen) = (self.place()?, self.u32("leader epoch")?, self.offset()?);
         let change = match self.u8("kind of update")? {
             CLAIM => Change::Claim { end: self.offset()? },
-            ADD => Change::Add { chunk: self.chunk()?, epochs: self.epochs()? },
+            ADD => Change::Add {
+                chunk: self.chunk()?,
+                epochs: self.epochs()?,
+                markers: self.markers()?,
+            },
             START => Change::Start { start: self.offset()? },
             CLEAR => Change::Clear { start: self.offset()? },
             _ => return Err(self.damaged("kind of update")),
@@ -111,7 +126,10 @@ impl Reader<'_> {
         let (changed_at, start, end) = (self.offset()?, self.offset()?, self.offset()?);
         let (epochs, count) = (self.epochs()?, self.u32("number of chunks")?);
         let chunks = (0..count).map(|_| self.chunk()).collect::<Result<_, _>>()?;
-        Ok((place, Manifest { epoch, changed_at, start, end, epochs, chunks }))
+        Ok((
+            place,
+            Manifest { epoch, changed_at, start, end, epochs, chunks, markers: self.markers()? },
+        ))
     }
 
     fn offset(&mut self) -> Result<Offset, RecordError> {
@@ -133,6 +151,18 @@ impl Reader<'_> {
             max_timestamp: self.i64("timestamp")?,
             appended_ms: self.i64("append time")?,
         })
+    }
+
+    fn markers(&mut self) -> Result<Vec<PendingMarker>, RecordError> {
+        let mut markers = Vec::new();
+        for _ in 0..self.u32("number of markers")? {
+            markers.push(PendingMarker {
+                producer_id: self.i64("producer ID")?,
+                producer_epoch: self.u16("producer epoch")? as i16,
+                is_aborted: self.u8("outcome")? != 0,
+            });
+        }
+        Ok(markers)
     }
 
     fn epochs(&mut self) -> Result<EpochHistory, RecordError> {

@@ -27,7 +27,8 @@ fn upload(metadata: &Metadata) -> (ChunkName, MetadataRecord) {
     let name = ChunkName { base, owner: 1, seen: metadata.end(), attempt: 9 };
     let chunk = Chunk { name, next: Offset(base.0 + 10), ..Chunk::default() };
     let epochs = EpochHistory::from_entries(vec![(epoch, base.0)]).unwrap();
-    (name, update(metadata, epoch, Change::Add { chunk, epochs }))
+    let markers = vec![PendingMarker { producer_id: 3, producer_epoch: 4, is_aborted: true }];
+    (name, update(metadata, epoch, Change::Add { chunk, epochs, markers }))
 }
 
 fn with_chunks(count: usize) -> (Metadata, Vec<ChunkName>) {
