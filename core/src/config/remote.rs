@@ -4,6 +4,7 @@ use super::broker::BrokerConfig;
 use super::table::Value;
 use super::topic::TopicConfig;
 use crate::metadata::members::nodes::is_true;
+use crate::metadata::{Metadata, ResourceKind};
 use std::collections::BTreeMap;
 
 /// The topic key that turns tiering on.
@@ -126,6 +127,17 @@ pub(super) fn check(broker: &BrokerConfig, topic: &TopicConfig) -> Result<(), St
                 "with remote.log.copy.disable=true, new records stay on the local disk: set \
                  local.retention.{unit} to -2"
             ));
+        }
+    }
+    Ok(())
+}
+
+/// A broker's default must not make a tiered topic compacted.
+pub(crate) fn check_default_compaction(metadata: &Metadata) -> Result<(), String> {
+    for topic in metadata.configured(ResourceKind::Topic) {
+        let settings = metadata.configs(topic);
+        if is_tiered(settings) && !settings.contains_key("cleanup.policy") {
+            return Err(format!("{} is tiered: set its cleanup.policy=delete first", topic.name));
         }
     }
     Ok(())

@@ -234,6 +234,9 @@ impl Admin<'_> {
             self.check_broker_key(key, value)?;
             let checked = match (key.as_str(), node_of(&resource.name)) {
                 (CORDONED, Some(node)) => self.check_cordon(node, value),
+                ("log.cleanup.policy", _) if elements(value).any(|one| one == "compact") => {
+                    remote::check_default_compaction(self.metadata())
+                }
                 (DECOMMISSION, Some(node)) if is_true(value) => self.check_decommission(node),
                 _ => Ok(()),
             };

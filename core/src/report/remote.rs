@@ -21,7 +21,9 @@ pub(super) fn partition(node: &Node, log: LogId, partition: &Partition) -> Optio
     partition.leads().filter(|_| partition.is_tiered())?;
     let manifest = node.metadata().manifest(partition.place());
     let end = manifest.map_or(partition.start(), |manifest| manifest.end);
-    let uploads = partition.config.uploads() && !node.config().remote.is_read_only;
+    let tiering = partition.config.tiering;
+    let uploads =
+        tiering.is_enabled && !tiering.is_copy_disabled && !node.config().remote.is_read_only;
     let closed = node.storage().segments(log).iter().rev().skip(1);
     let backlog = closed.take_while(|segment| uploads && segment.next > end);
     Some(RemoteRow {

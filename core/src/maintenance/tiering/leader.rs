@@ -38,6 +38,14 @@ impl Tiering {
             );
             self.read_warning.report(env.ctx, &what);
         }
+        if partition.config.tiering.is_enabled && partition.config.cleanup_compact {
+            let what = format!(
+                "{} is not uploaded, because log.cleanup.policy makes it compacted: set its \
+                 cleanup.policy=delete",
+                partition.name
+            );
+            self.read_warning.report(env.ctx, &what);
+        }
         let (place, metadata) = (partition.place(), &env.replicas.metadata);
         let change = next_change(partition, metadata.manifest(place));
         let (epoch, seen) = (partition.epoch().0, metadata.end());
