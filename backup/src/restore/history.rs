@@ -2,10 +2,11 @@
 //! manifests list them.
 
 use super::{Access, Found, Point};
-use crate::bucket::{claim, missing};
+use crate::bucket::{claim, missing, point};
 use crate::host::Host;
 use crate::import::kafka::{KafkaLog, Place, Source};
 use crate::import::log::Cut;
+use crate::text::names;
 use anyhow::{Context, Result, ensure};
 use sordini_core::metadata::PartitionId;
 use sordini_core::metadata::remote::{Chunk, Manifest};
@@ -28,6 +29,26 @@ pub(super) fn attach(host: &dyn Host, found: &mut Found, access: Access) -> Resu
              remote.log.storage.url"
         );
         let owner = claim::successor(host, newest, access)?;
+        if access == Access::TakeOver
+            && let Ok(point) = point::choose(host, None, false, &mut Vec::new())
+        {
+            // The new owner deletes that point, which may have the only copy of these records.
+            let ahead = point.index.iter().filter_map(|(&(id, index), entry)| {
+                let local = logs.get(&(id, index as u32)).map_or(0, |log| log.end);
+                let tiered = metadata.manifest((id, index)).map_or(0, |manifest| manifest.end.0);
+                let topic = point.metadata.topic_by_id(id)?;
+                let is_deleted =
+                    metadata.topic_by_id(id).is_none() && metadata.end() > point.metadata.end();
+                (entry.position.end.0 > local.max(tiered) && !is_deleted)
+                    .then(|| format!("{}-{index}", topic.name))
+            });
+            let ahead = names(ahead);
+            ensure!(
+                ahead.is_empty(),
+                "the newest recovery point has later records of {ahead}. Restore from the URL, add \
+                 the directories of other nodes, or give those records up with --force"
+            );
+        }
         let keys =
             metadata.manifests().flat_map(|(at, m)| m.chunks.iter().map(move |c| c.name.key(at)));
         absent = missing(host, keys.collect())?;
@@ -105,7 +126,8 @@ pub(super) fn advice(access: Access) -> &'static str {
         Access::ReadOnly => {
             "tiered records were not copied. This copy reads them from the source's object store \
              until they expire there, and NEVER UPLOADS: start it with \
-             remote.log.storage.system.enable=true, that remote.log.storage.url and \
+             remote.log.storage.system.enable=true, the source's remote.log.storage.url (by \
+             default, file:// and the directory `remote` in its data directory) and \
              remote.log.storage.read.only=true. To replace the source, see docs/bucket-restore.md"
         }
         Access::TakeOver | Access::Force => {

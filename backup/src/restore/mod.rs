@@ -218,6 +218,12 @@ fn losses(
         for (index, partition) in (0..).zip(&topic.partitions) {
             let others = partition.replicas.iter().filter(|node| !given.contains(node)).count();
             match replicas.get(&(topic.id, index)) {
+                None if metadata.manifest((topic.id, index as i32)).is_some() => {
+                    notes.push(format!(
+                        "LOST, since no given node had a replica: the local tail of {}-{index}",
+                        topic.name
+                    ))
+                }
                 None => absent.push(format!("{}-{index}", topic.name)),
                 Some(replica) if replica.is_learner => {
                     learners.push(format!("{}-{index} at offset {}", topic.name, replica.log.end));
