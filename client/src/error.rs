@@ -83,7 +83,7 @@ pub fn combine_errors(mut errors: Vec<anyhow::Error>) -> anyhow::Result<()> {
 fn remedy(code: ErrorCode, is_explained: bool) -> Option<&'static str> {
     Some(match code {
         ErrorCode::KAFKA_STORAGE_ERROR if !is_explained => {
-            "the disk may be full or a file unreadable; see the broker's log"
+            "the disk may be full or a file unreadable, or the object store failed; see the broker's log"
         }
         ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => "`sordini topic list` shows the existing topics",
         ErrorCode::TOPIC_ALREADY_EXISTS => "use another name, or --if-not-exists",

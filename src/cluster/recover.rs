@@ -135,7 +135,7 @@ fn copies(cluster: &mut Cluster, offline: &Partitions) -> Result<Copies> {
 fn plan(offline: &Partitions, copies: &Copies) -> String {
     let row = |(place @ (topic, index), partition): (&(Str, i32), &MetadataResponsePartition)| {
         let (running, effect) = match copies.get(place) {
-            None => ("-".to_owned(), "starts empty: all records are lost"),
+            None => ("-".to_owned(), "starts empty: all records are lost, unless tiered"),
             Some(copies) => (copies.join(", "), "keeps the most complete of these copies"),
         };
         let down = list(partition.offline_replicas.iter().copied());

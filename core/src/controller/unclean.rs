@@ -264,7 +264,14 @@ impl Controller {
             return;
         };
         self.unclean.surveys.remove(&place);
+        let manifest = self.proposed.manifest(place).filter(|manifest| !manifest.chunks.is_empty());
+        let tiered_end = manifest.map_or(0, |manifest| manifest.end.0);
         let outcome = match best {
+            _ if best.map_or(0, |(position, _)| position.end) < tiered_end => format!(
+                "continues on node {} after its tiered records, at offset {tiered_end}. Any \
+                 acknowledged records after that are lost",
+                node.0
+            ),
             None => format!("starts empty on node {}, and all its records are lost", node.0),
             Some((LogPosition { epoch, end, is_intact }, _)) => format!(
                 "continues from the replica on node {}, which ends at offset {end} in epoch \

@@ -138,7 +138,7 @@ impl Attempt {
             self.outcome.get_or_insert(Outcome::Failed(match self.step {
                 Step::Upload => format!("{name} was not uploaded; see the log of its leader"),
                 Step::Pause => format!("{name} is loading, or cannot write a commit's markers"),
-                _ => format!("{name} has no leader that responds; see `sordini cluster status`"),
+                _ => format!("{name} has no leader, or one without write access to the store"),
             }));
         }
         if was_pausing && (self.outcome.is_some() || !self.is_pausing()) {
