@@ -125,6 +125,8 @@ fn topic(row: &Row, on_broker: Option<(&str, &str)>, on_topic: Option<(&str, &st
     // A level counts only for its own codec.
     let codec = row.name.strip_prefix("compression.").and_then(|key| key.strip_suffix(".level"));
     let set = codec.map(|codec| ("compression.type", codec)).into_iter().chain(on_topic);
+    // Unlimited is also what a local retention inherits by default.
+    let set = set.chain(row.name.contains("local.retention").then_some(("retention.bytes", "9")));
     let set = set.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
     let lookup = Lookup { metadata: &Metadata::new(), config: &configured(on_broker) };
     format!("{:#?}", TopicConfig::from_settings(lookup, &set))

@@ -377,6 +377,12 @@ impl ClientContext<'_> {
         self.ledger.configs.propagation.lagged(self.asked_ms(asked))
     }
 
+    /// Whether a Fetch may be empty because `remote.fetch.max.wait.ms` has passed.
+    pub fn may_have_awaited_store(&mut self, asked: &Asked) -> bool {
+        let has_waited = self.ledger.is_tiered && self.now >= asked.at + self.ledger.soonest(500);
+        self.ledger.tolerates("a fetch that timed out on the object store", has_waited)
+    }
+
     /// Whether `code` is a retriable error that only a cluster may return.
     pub fn is_retriable(&self, asked: &Asked, code: i16) -> bool {
         match ErrorCode(code) {

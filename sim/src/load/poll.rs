@@ -171,12 +171,10 @@ impl Load for Poll {
         if answer.session_id == 0 {
             self.told.clear();
         }
-        // After `remote.fetch.max.wait.ms`.
-        let has_timed_out = ctx.ledger.is_tiered && ctx.now >= asked.at + ctx.ledger.soonest(500);
         let hides = is_empty && !ctx.ledger.is_stale_fetch;
         if hides
             && let Some(hidden) = known.iter().find(|(part, known)| self.lacks(part, known))
-            && !ctx.ledger.tolerates("a fetch that timed out on the object store", has_timed_out)
+            && !ctx.may_have_awaited_store(asked)
         {
             let what = format!("the fetch was empty, although {hidden:?} has more records");
             return Err(Failure::new("consumer_view", what));

@@ -239,7 +239,11 @@ fn read(
         ctx.ledger.see(Place { part, offset: at }, id)?;
         due += 1;
     }
-    if due == offset && offset < known.end && !asked.is_stale_fetch {
+    if due == offset
+        && offset < known.end
+        && !asked.is_stale_fetch
+        && !ctx.may_have_awaited_store(asked)
+    {
         let what = format!(
             "{part:?} has no record at offset {offset}, although its end offset was {}",
             known.end
