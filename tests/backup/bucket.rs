@@ -1,12 +1,13 @@
 //! Restores and forks from an object store, and the other tools on tiered topics.
 
-use super::losses::transfer;
+use super::losses::{connect, transfer};
 use super::{check, ok, run};
 use crate::broker::Broker;
 use crate::cluster::{PROGRAM, client};
 use crate::process::{serve, until};
 use crate::secured_cluster::SecuredCluster;
 use crate::shell::{Shell, scratch, text};
+use crate::tiers::partition;
 use sordini_client::time::now_ms;
 use sordini_core::metadata::remote::Heartbeat;
 use std::collections::BTreeMap;
@@ -181,4 +182,29 @@ fn copies_keep_the_history_and_write_to_the_store_only_after_a_takeover() {
     let successor = start(dir, "successor");
     await_recovery_point(dir);
     assert_eq!(successor.ok("consume old"), "one\ntwo\n");
+}
+
+#[test]
+fn a_transaction_keeps_its_outcome_when_its_marker_is_lost_with_the_tail() {
+    let scratch = scratch();
+    let (dir, source) = (scratch.path(), start(scratch.path(), "source"));
+    for topic in ["debit", "credit"] {
+        source.ok(&format!("topic create {topic} {TIERED} --config internal.segment.bytes=100"));
+    }
+    let bank = &mut connect(&source.broker.addr.to_string());
+    transfer(bank, "paid", None).and_then(|open| open.commit(bank)).expect("committed");
+    until("the record is uploaded, without its marker", || {
+        partition(&source.ok("topic describe debit --json"))["last_tiered_offset"] == 0
+    });
+    // Recovery points omit the tail of such a topic.
+    source.ok("topic alter debit --set remote.log.copy.disable=true");
+    await_recovery_point(dir);
+    source.broker.kill();
+
+    ok(&run("restore", Path::new(&url(dir)), &dir.join("drill"), &["--read-only"]));
+    let drill = start(dir, "drill");
+    until("the marker", || partition(&drill.ok("topic describe debit --json"))["next_offset"] == 2);
+    drill.ok(&format!("backup {}/backup", dir.display()));
+    ok(&run("restore", &dir.join("backup"), &dir.join("copy"), &[]));
+    assert_eq!(start(dir, "copy").ok("consume debit --committed"), "paid\n");
 }
