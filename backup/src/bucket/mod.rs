@@ -23,9 +23,17 @@ fn retry<T>(
     request: &StoreRequest,
     accept: &dyn Fn(StoreOk) -> Option<T>,
 ) -> Result<Option<T>, StoreError> {
-    let mut pauses = BACKOFF_MS.into_iter();
+    // Failures in a row have their own limit: a missing object uses up all the other attempts.
+    let (mut after_response, mut after_failure) = (BACKOFF_MS.iter(), BACKOFF_MS.iter());
     loop {
-        match (host.store(request.clone()).map(accept), pauses.next()) {
+        let result = host.store(request.clone()).map(accept);
+        let pause = if result.as_ref().is_err_and(|error| error.kind != StoreErrorKind::NotFound) {
+            after_failure.next()
+        } else {
+            after_failure = BACKOFF_MS.iter();
+            after_response.next()
+        };
+        match (result, pause.copied()) {
             (result @ Ok(Some(_)), _) | (result, None) => return result,
             (Err(error), _) if error.kind == StoreErrorKind::Exists => return Err(error),
             (_, Some(ms)) => host.sleep(Duration::from_millis(ms)),
