@@ -8,6 +8,7 @@ use crate::process::{serve, until};
 use crate::secured_cluster::SecuredCluster;
 use crate::shell::{Shell, scratch, text};
 use crate::tiers::partition;
+use sordini_client::admin::ConfigResource;
 use sordini_client::time::now_ms;
 use sordini_core::metadata::remote::Heartbeat;
 use std::collections::BTreeMap;
@@ -207,4 +208,38 @@ fn a_transaction_keeps_its_outcome_when_its_marker_is_lost_with_the_tail() {
     drill.ok(&format!("backup {}/backup", dir.display()));
     ok(&run("restore", &dir.join("backup"), &dir.join("copy"), &[]));
     assert_eq!(start(dir, "copy").ok("consume debit --committed"), "paid\n");
+}
+
+#[test]
+fn a_takeover_from_an_old_backup_does_not_drop_the_records_of_a_recovery_point() {
+    let scratch = scratch();
+    let (dir, source) = (scratch.path(), start(scratch.path(), "source"));
+    source.ok(&format!("topic create events {TIERED}"));
+    source.fed("produce events", "one\n");
+    await_recovery_point(dir);
+    source.broker.kill();
+    let copied = Command::new("cp").args(["-a", "source", "old"]).current_dir(dir).status();
+    assert!(copied.expect("cp runs").success());
+    let source = start(dir, "source");
+    source.fed("produce events", "two\n");
+    await_recovery_point(dir);
+    source.broker.kill();
+
+    let output = run("restore", &dir.join("old"), &dir.join("new"), &["--take-over", &url(dir)]);
+    let refusal = text(&output.stderr);
+    assert!(refusal.contains("has later records of events-0"), "{refusal}");
+}
+
+#[test]
+fn a_default_of_compaction_cannot_stop_the_uploads() {
+    let scratch = scratch();
+    let source = start(scratch.path(), "source");
+    source.ok(&format!("topic create events {TIERED}"));
+    let cluster = &mut connect(&source.broker.addr.to_string());
+    let compact = [("log.cleanup.policy", Some("compact"))];
+    let mut alter = || ConfigResource::Cluster.alter(cluster, compact.into_iter(), false);
+    let refusal = format!("{:#}", alter().expect_err("refused"));
+    assert!(refusal.contains("events is tiered"), "{refusal}");
+    source.ok("topic alter events --set cleanup.policy=delete");
+    alter().expect("accepted");
 }
