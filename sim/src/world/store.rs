@@ -10,7 +10,7 @@ use crate::heap::{Nanos, SECOND};
 use crate::store::{Bucket, error};
 use bytes::Bytes;
 use sordini_btree::{BTreeMap, BTreeSet};
-use sordini_core::metadata::remote::OWNER_PREFIX;
+use sordini_core::metadata::remote::{CHUNK_PREFIX, OWNER_PREFIX};
 use sordini_core::seam::Event;
 use sordini_core::seam::store::StoreErrorKind::{NotFound, Refused, Unknown};
 use sordini_core::seam::store::{StoreCompletion, StoreOk, StoreRequest, StoreResult};
@@ -179,6 +179,10 @@ impl World {
             Leg::Request(request, trouble) => {
                 self.check_deletion(node, &request)?;
                 let result = self.store.bucket.apply(&request);
+                if result.is_err() && self.reads_expired_chunk(node, life, &request) {
+                    let until = self.now + self.ledger.latest(500);
+                    self.store.troubled_until = self.store.troubled_until.max(Some(until));
+                }
                 if trouble != Some(Trouble::Late) {
                     let leg = Leg::Response(self.store.distort(result, trouble));
                     self.fly(0, Flight { node, life, id, leg });
@@ -190,6 +194,17 @@ impl World {
             Leg::Response(_) => {}
         }
         Ok(())
+    }
+
+    /// Whether a node reads a chunk whose removal from the manifest it has not applied yet.
+    fn reads_expired_chunk(&self, node: u32, life: u32, request: &StoreRequest) -> bool {
+        let StoreRequest::Get { key, .. } = request else { return false };
+        let (host, (end, listed)) = (&self.nodes[node as usize], &self.store.listed);
+        key.starts_with(CHUNK_PREFIX)
+            && !listed.contains(key)
+            && host.listening
+            && host.life == life
+            && host.shard.node().metadata().end() < *end
     }
 
     fn fly(&mut self, delay: Nanos, flight: Flight) {
