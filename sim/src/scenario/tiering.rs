@@ -52,6 +52,19 @@ pub(super) fn draw(seed: u64, out: &mut String, shape: &Shape) {
     }
     faults(chance, out, shape);
     cuts(chance, out, shape);
+    // Leaders change while their uploads are in flight.
+    if shape.allows("depose") && chance.odds(1, 3) {
+        let slow = "how = \"slow\"\npercent = 30\nall = true\n";
+        write_fault(out, "store_fails", 2, (0, shape.span_s), "2s..3s", slow);
+        write_fault(
+            out,
+            "depose",
+            3,
+            (0, shape.span_s),
+            "700ms..1500ms",
+            "on = \"ChunkUploaded\"\n",
+        );
+    }
 }
 
 fn cuts(chance: &mut Chance, out: &mut String, shape: &Shape) {

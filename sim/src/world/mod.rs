@@ -79,6 +79,7 @@ mod store_audit;
 mod streams_audit;
 mod strikes;
 pub mod trace;
+mod upload_audit;
 pub mod wires;
 mod work;
 

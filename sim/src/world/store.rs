@@ -68,6 +68,7 @@ pub struct Store {
     /// The end of the newest committed metadata, and the keys that they list.
     pub(super) listed: (Offset, BTreeSet<String>),
     pub(super) cuts: super::cut_audit::Cuts,
+    pub(super) uploads: super::upload_audit::Uploads,
     flights: BTreeMap<u64, Flight>,
     next: u64,
     chance: Chance,
@@ -92,7 +93,7 @@ impl Store {
         let mut chance = Chance::of(seed, Entity::World, Purpose::Store);
         let objects = FOREIGN.iter().map(|key| (key.to_string(), Bytes::from("foreign"))).collect();
         let bucket = Bucket { objects, page_keys: *chance.pick(&[5, 100, 1000]) };
-        let (faults, wrong, listed, cuts, flights) = Default::default();
+        let (faults, wrong, listed, cuts, uploads, flights) = Default::default();
         Store {
             bucket,
             faults,
@@ -100,6 +101,7 @@ impl Store {
             troubled_until: None,
             listed,
             cuts,
+            uploads,
             flights,
             next: 0,
             chance,
@@ -153,6 +155,13 @@ impl World {
                 let result = wrong.apply(&op.request);
                 self.fly(0, flight(Leg::Response(result)));
                 continue;
+            }
+            if let StoreRequest::Put { key, .. } = &op.request {
+                self.store.uploads.on_put(
+                    node,
+                    self.nodes[node as usize].shard.node().metadata(),
+                    key,
+                );
             }
             let delay = match trouble {
                 Some(Trouble::Lost) => continue,

@@ -20,7 +20,7 @@ impl World {
             return Ok(());
         }
         *known = metadata.end();
-        listed.clear();
+        let before = std::mem::take(listed);
         for (place, manifest) in metadata.manifests() {
             self.looks.entry(TIERS).or_default().judge();
             if !is_dense(manifest) {
@@ -32,8 +32,12 @@ impl World {
                 if self.store.bucket.objects.get(&key).map(|o| o.len() as u64) != Some(size) {
                     return Err(Failure::new(TIERS, format!("{key} is listed, but not stored")));
                 }
+                if !before.contains(&key) {
+                    self.store.uploads.check_added(place, chunk.name)?;
+                }
                 listed.insert(key);
             }
+            self.store.uploads.on_manifest(place, manifest);
         }
         self.check_cuts(id)
     }

@@ -118,7 +118,7 @@ impl Tiering {
         if settings.is_writable() {
             let owner = self.ownership.confirmed(&env.replicas.metadata, now);
             self.uploads.advance(env, owner);
-            if self.cuts.flush(env, owner, &mut out) {
+            if self.cuts.flush(env, owner, &self.uploads, &mut out) {
                 self.sweeper.release();
             }
             self.sweeper.advance(env, owner.is_some());

@@ -66,12 +66,17 @@ struct Reading {
 impl Uploads {
     /// Asks for the next chunk of a log.
     pub fn enqueue(&mut self, log: LogId) {
-        if !self.active.contains_key(&log)
-            && !self.finished.contains_key(&log)
-            && self.queued.insert(log)
-        {
+        if !self.is_pending(log) {
+            self.queued.insert(log);
             self.queue.push_back(log);
         }
+    }
+
+    /// Whether a chunk of the log is queued, being uploaded, or not yet committed.
+    pub fn is_pending(&self, log: LogId) -> bool {
+        self.queued.contains(&log)
+            || self.active.contains_key(&log)
+            || self.finished.contains_key(&log)
     }
 
     /// The result of a log's upload, while the manifest may still accept it.

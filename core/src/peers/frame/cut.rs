@@ -40,7 +40,7 @@ pub enum CutBody {
     Upload { from: Offset, target: Position, previous: Position, cleaned: Option<CleanPoint> },
     /// The chunk is stored. It was read from files that were compacted to `cleaned`.
     Uploaded { chunk: Chunk, cleaned: CleanPoint },
-    /// The tail cannot be continued. The local log starts at `start`.
+    /// The tail cannot be continued, or the manifest has passed it. The local log starts at `start`.
     Restart { start: Offset },
     /// Compaction has left no batch in the rest of the range.
     Exhausted,

@@ -23,7 +23,7 @@ mod writer;
 
 pub(super) use schedule::Verdict;
 
-use super::{Env, Output};
+use super::{Env, Output, Uploads};
 use crate::metadata::PartitionId;
 use crate::metadata::remote::{CutEntry, Owner};
 use crate::peers::frame::{CutBody, CutMessage};
@@ -54,10 +54,11 @@ impl Cuts {
         &mut self,
         env: &mut Env<'_, '_>,
         owner: Option<Owner>,
+        uploads: &Uploads,
         out: &mut Vec<Output>,
     ) -> bool {
         self.responder.flush(env, out);
-        self.uploader.flush(env, owner, out);
+        self.uploader.flush(env, owner, uploads, out);
         if self.schedule(env.replicas).is_none() {
             let epoch = controller_epoch(env.replicas);
             self.schedule = epoch.map(|epoch| Box::new(Schedule::new(env, epoch)));
@@ -98,7 +99,11 @@ impl Cuts {
             CutBody::Pause { .. } | CutBody::Locate => {
                 self.responder.on_request(env, from, message, commits);
             }
-            CutBody::Upload { .. } => self.uploader.on_request(from, message),
+            CutBody::Upload { .. } => {
+                // Begins the chunks that are due, so that the tail need not have their records.
+                env.replicas.tiered_changes.insert(message.log);
+                self.uploader.on_request(from, message);
+            }
             _ => self.schedule.iter_mut().for_each(|own| own.on_response(env, message)),
         }
     }

@@ -6,7 +6,7 @@
 use super::responder::epoch_before;
 use crate::chunk::ChunkBuilder;
 use crate::context::Ticket;
-use crate::maintenance::tiering::{Env, Output, Warning};
+use crate::maintenance::tiering::{Env, Output, Uploads, Warning};
 use crate::metadata::remote::{ChunkName, Owner, Position};
 use crate::partition::Partition;
 use crate::peers::frame::{CutBody, CutMessage};
@@ -83,7 +83,13 @@ impl Uploader {
     }
 
     /// Begins one request, and reads one piece.
-    pub fn flush(&mut self, env: &mut Env<'_, '_>, owner: Option<Owner>, out: &mut Vec<Output>) {
+    pub fn flush(
+        &mut self,
+        env: &mut Env<'_, '_>,
+        owner: Option<Owner>,
+        uploads: &Uploads,
+        out: &mut Vec<Output>,
+    ) {
         let bytes: u64 = self.sending.values().map(|(_, bytes)| bytes).sum();
         self.is_full =
             self.sending.len() >= PUTS_MAX || bytes > env.local.limits.chunk_bytes_max / 2;
@@ -92,7 +98,7 @@ impl Uploader {
             && self.paused_until <= env.now()
             && let Some((_, request)) = self.queue.pop_first()
         {
-            self.reading = owner.and_then(|owner| self.begin(env, owner, request));
+            self.reading = owner.and_then(|owner| self.begin(env, owner, uploads, request));
         }
         if let Some(mut reading) = self.reading.take_if(|reading| !reading.is_reading)
             && reading.is_valid(env.replicas)
@@ -131,6 +137,7 @@ impl Uploader {
         &mut self,
         env: &mut Env<'_, '_>,
         owner: Owner,
+        uploads: &Uploads,
         request: Addressed,
     ) -> Option<Box<Reading>> {
         let CutMessage { cut, log, body, .. } = request.1;
@@ -144,8 +151,13 @@ impl Uploader {
             self.respond(request, CutBody::Diverged);
             return None;
         }
-        if from < partition.start() || !expected.is_none_or(continues) {
+        let tiered_end = env.replicas.metadata.manifest(partition.place()).map(|m| m.end);
+        if from < partition.start() || Some(from) < tiered_end || !expected.is_none_or(continues) {
             self.respond(request, CutBody::Restart { start: partition.start() });
+            return None;
+        }
+        // A tail would store the backlog twice, and take bandwidth from its upload.
+        if uploads.is_pending(log) || partition.is_tiered() && !partition.has_claimed() {
             return None;
         }
         let (owner, attempt) = (owner.number, env.rng.next_u64());
