@@ -231,6 +231,10 @@ impl Walker<'_> {
     /// the index names, or the end. Nothing in a batch says of which log it is, and a page that was misdirected is full of good
     /// ones; but these do not go on behind it.
     pub fn is_confirmed(&mut self, head: &Head) -> bool {
+        // A last batch whose base offset has grown would hide the records up to the end.
+        if head.end() == self.len && head.base < self.end && self.end < head.next {
+            return false;
+        }
         let indexes = self.indexes;
         let entry = |n| IndexEntry::read(indexes.index, n).ok().flatten();
         let in_front = |n| Ok(entry(n).is_some_and(|e| u64::from(e.position) < head.at));

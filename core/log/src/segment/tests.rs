@@ -440,6 +440,17 @@ fn a_last_batch_with_a_corrupt_base_offset_does_not_pass_for_an_earlier_one() {
     assert_eq!(found.unwrap(), Found::Damage { from: Offset(102), to: until });
 }
 
+#[test]
+fn a_last_batch_with_a_corrupt_base_offset_does_not_pass_for_a_later_one() {
+    let mut b = build(&vec![(vec![1, 2], 10, false); 4]);
+    b.log.0[b.batches[3].0 as usize + 7] ^= 0x01; // offset 106 becomes 107
+    b.log.0[b.batches[2].0 as usize + 11] ^= 0x40; // its length
+    let (until, none) = (b.segment.next, File(Vec::new()));
+    let query = Query::Range { offset: Offset(107), until, bytes_max: 1, epoch: None };
+    let served = locate(&query, b.offsets(), &b.log, &none, &none, b.segment.bytes);
+    assert!(served.is_err(), "{served:?}");
+}
+
 proptest! {
     #[test]
     fn whatever_rots_the_second_look_speaks_of_what_it_was_asked_about(

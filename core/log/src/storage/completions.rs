@@ -224,6 +224,9 @@ impl Storage {
         if let SweepStep::Log(id) = step
             && let (Some(log), Some(entries)) = (self.logs.get(&id), entries)
         {
+            if super::sweep::is_postponed(log, &entries) && self.sweep.deadline().is_none() {
+                self.sweep.back_off(now);
+            }
             self.reindex.find(log, &entries);
             self.find_missing(id, &entries, notes);
         }

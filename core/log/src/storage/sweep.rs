@@ -10,6 +10,7 @@
 //! ([`crate::writer`]).
 
 use super::remove::Removals;
+use crate::SegmentName;
 use crate::disk::{
     BLOCK_BYTES, DirEntry, DirName, DiskErrorKind, DiskOk, DiskOp, DiskResult, Done, LogFile,
     OpKind, SweepStep,
@@ -153,6 +154,28 @@ fn sweep_root(entries: &[DirEntry], removals: &Removals, out: &mut Vec<DiskOp>) 
     }
 }
 
+/// Whether a cleaning may be writing a segment, or has written it. One that a crash interrupted
+/// may have left files of the same round.
+fn is_of_cleaning(log: &Log, name: SegmentName) -> bool {
+    name.round() > 0 && name.round() == log.round && (log.is_cleaned || log.cleaned.is_some())
+}
+
+/// Whether a listing has files that can be judged only after the log's cleaning.
+pub(super) fn is_postponed(log: &Log, entries: &[DirEntry]) -> bool {
+    let files = entries.iter().filter_map(|entry| LogFile::parse(&entry.name));
+    files.filter_map(segment_of).any(|name| is_of_cleaning(log, name))
+}
+
+fn segment_of(file: LogFile) -> Option<SegmentName> {
+    match file {
+        LogFile::Segment(name)
+        | LogFile::Index(name)
+        | LogFile::TimeIndex(name)
+        | LogFile::TxnIndex(name) => Some(name),
+        _ => None,
+    }
+}
+
 fn sweep_log(log: &mut Log, entries: &[DirEntry], out: &mut Vec<DiskOp>) {
     if !std::mem::take(&mut log.writer.unswept) {
         return;
@@ -160,17 +183,10 @@ fn sweep_log(log: &mut Log, entries: &[DirEntry], out: &mut Vec<DiskOp>) {
     let mut ops = Vec::new();
     for entry in entries.iter().filter(|entry| !entry.is_dir) {
         let Some(file) = LogFile::parse(&entry.name) else { continue };
-        let (LogFile::Segment(name)
-        | LogFile::Index(name)
-        | LogFile::TimeIndex(name)
-        | LogFile::TxnIndex(name)) = file
-        else {
-            continue;
-        };
+        let Some(name) = segment_of(file) else { continue };
         let base = name.base();
-        let is_new = log.is_cleaned || log.cleaned.is_some();
-        if name.round() > 0 && name.round() == log.round && is_new {
-            continue; // a cleaning is writing it, or has written it
+        if is_of_cleaning(log, name) {
+            continue;
         }
         if log.replaced.contains(&name) {
             continue; // it has its time
