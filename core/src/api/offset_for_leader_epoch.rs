@@ -77,6 +77,9 @@ fn end_of(
     let partition = node.replicas.partition(log);
     check_epoch(partition, asked.current_leader_epoch)?;
     let Ok(epoch) = u32::try_from(asked.leader_epoch) else { return Ok(None) };
+    if !partition.knows_end_of(epoch) {
+        return Err(ReadError::NotLeader);
+    }
     // A client may not learn of an end that could still vanish.
     let end = partition.high_watermark();
     let found = partition.end_of(epoch, end);

@@ -56,6 +56,14 @@ impl Partition {
             || self.has_claimed()
     }
 
+    /// False if an epoch may end among offloaded records that this node's metadata do not list yet.
+    pub(crate) fn knows_end_of(&self, epoch: u32) -> bool {
+        let first = self.replicated.replica.log().history().entries().first();
+        self.knows_log_start()
+            || self.remote.as_ref().is_some_and(|remote| remote.end >= self.start)
+            || first.is_some_and(|(first, _)| *first <= epoch)
+    }
+
     /// The log start offset that no failover undoes.
     pub(crate) fn durable_log_start(&self) -> Offset {
         self.across_tiers(self.start_durable)

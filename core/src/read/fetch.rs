@@ -387,6 +387,9 @@ fn admit(partition: &Partition, target: &Target) -> Result<Offset, Outcome> {
     check_epoch(partition, target.leader_epoch.max(-1)).map_err(Outcome::Error)?;
     let out_of_range = Outcome::Error(ReadError::OutOfRange);
     if target.last_fetched_epoch >= 0 {
+        if !partition.knows_end_of(target.last_fetched_epoch as u32) {
+            return Err(Outcome::Error(ReadError::NotLeader));
+        }
         let end_of = partition.end_of(target.last_fetched_epoch as u32, partition.end());
         let Some((epoch, end)) = end_of else { return Err(out_of_range) };
         if (epoch as i32) < target.last_fetched_epoch || end.wire() < target.offset {
