@@ -217,8 +217,12 @@ impl Snapshots {
         metadata: &Metadata,
         log: LogId,
     ) -> Option<Step> {
-        let mut voters = self.complete_voters(successors.partitions.at(log), metadata);
-        let to = voters.find(|id| successors.may_take_over(log, *id))?;
+        let voters = || self.complete_voters(successors.partitions.at(log), metadata);
+        // A voter without links to a quorum would hand the log straight back.
+        let is_linked = |id: &ReplicaId| successors.candidates(log).any(|f| f.id == *id);
+        let has_choice = voters().any(|id| is_linked(&id));
+        let mut suitable = voters().filter(|id| !has_choice || is_linked(id));
+        let to = suitable.find(|id| successors.may_take_over(log, *id))?;
         Some(Step { log, cause: Cause::HandOver { to } })
     }
 
