@@ -25,11 +25,13 @@ fn make(_: &Params<'_>) -> Result<Arc<dyn Fault>, BadInput> {
 impl Fault for Pause {
     fn strike(&self, world: &mut World, hit: &mut Hit) -> bool {
         world.nodes[hit.node as usize].paused += 1;
+        hit.memo = world.now;
         true
     }
 
     fn mend(&self, world: &mut World, hit: &mut Hit) {
         world.nodes[hit.node as usize].paused -= 1;
+        world.prolong_store_trouble(hit.memo);
         world.wake(hit.node);
     }
 }

@@ -34,6 +34,7 @@ use crate::scenario::{BadInput, Params};
 use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_wire::batch::BatchBuilder;
 use sordini_wire::codec::Codec;
+use sordini_wire::error::ErrorCode;
 use sordini_wire::message::Message;
 use sordini_wire::message::add_partitions_to_txn::{
     AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, AddPartitionsToTxnTopic,
@@ -491,9 +492,11 @@ impl Transactor {
                 }
                 Ok(Outcome::Step)
             }
-            // Its time was up.
+            // It has timed out, or its id has expired after a commit whose response was lost.
             code if is_shut_out(code) => {
-                transaction.end = End::Decided { commits: false };
+                let is_forgotten = code == ErrorCode::INVALID_PRODUCER_ID_MAPPING.0 && commits;
+                transaction.end =
+                    if is_forgotten { End::Unknown } else { End::Decided { commits: false } };
                 self.shut_out(ctx, asked, code)?;
                 Ok(Outcome::Step)
             }

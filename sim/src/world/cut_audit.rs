@@ -91,6 +91,10 @@ impl World {
 
     /// Whether a controller reports a recovery point with all that was committed at this time.
     pub(super) fn has_cut_since(&self, since: Nanos) -> bool {
+        // Until a new controller has taken a cut, the age rests on two wall clocks.
+        if self.ledger.ahead_ms + self.ledger.behind_ms > 0 && self.now < since + 5000 * MS {
+            return false;
+        }
         self.nodes.iter().filter(|node| node.listening).any(|node| {
             let (own, now) = (node.shard.node(), node.clock.mono(self.now));
             let age = own.tiering_status(now).recovery_point_age_ms;

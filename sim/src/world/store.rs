@@ -137,6 +137,14 @@ impl World {
         self.store.troubled_until >= Some(since)
     }
 
+    /// A node that was paused since then sees the failures of its requests only now.
+    pub(crate) fn prolong_store_trouble(&mut self, since: Nanos) {
+        if self.was_store_troubled(since) {
+            let until = self.now + self.ledger.latest(500);
+            self.store.troubled_until = self.store.troubled_until.max(Some(until));
+        }
+    }
+
     /// Sends the requests of a node's turn.
     pub(super) fn start_store(&mut self, node: u32) -> Result<(), Failure> {
         let life = self.nodes[node as usize].life;
