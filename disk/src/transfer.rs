@@ -6,7 +6,7 @@
 
 use bytes::Bytes;
 use rustix::buffer::spare_capacity;
-use rustix::io::{Errno, pread, pwritev, retry_on_intr};
+use rustix::io::{Errno, pread, pwrite, pwritev, retry_on_intr};
 use sordini_log::disk::{BLOCK_BYTES, Block, Data};
 use std::fs::File;
 use std::io::IoSlice;
@@ -22,21 +22,26 @@ pub(crate) fn write(file: &File, at: u64, data: &Data, direct: bool) -> Result<(
             let grain = if direct { BLOCK_BYTES } else { 1 };
             write_all(file, at, blocks.as_bytes(), grain)
         }
-        Data::Slices(slices) => write_gathered(file, at, 1, |i| slices.get(i).map(|s| &s[..])),
+        Data::Slices(slices) => write_gathered(file, at, |i| slices.get(i).map(|s| &s[..])),
     }
 }
 
 /// Writes contiguous bytes. After a short write goes on at the last multiple of `grain`.
-fn write_all(file: &File, at: u64, bytes: &[u8], grain: usize) -> Result<(), Errno> {
-    write_gathered(file, at, grain, |i| (i == 0).then_some(bytes))
+fn write_all(file: &File, mut at: u64, mut bytes: &[u8], grain: usize) -> Result<(), Errno> {
+    while !bytes.is_empty() {
+        let wrote = retry_on_intr(|| pwrite(file, bytes, at))? / grain * grain;
+        if wrote == 0 {
+            return Err(Errno::IO);
+        }
+        (at, bytes) = (at + wrote as u64, &bytes[wrote..]);
+    }
+    Ok(())
 }
 
-/// Writes the slices that `slice` gives by number until it gives none. After a short write goes on
-/// at the last multiple of `grain`.
+/// Writes the slices that `slice` gives by number until it gives none.
 fn write_gathered<'a>(
     file: &File,
     mut at: u64,
-    grain: usize,
     slice: impl Fn(usize) -> Option<&'a [u8]>,
 ) -> Result<(), Errno> {
     // The next byte to write is byte `skip` of slice `index`.
@@ -57,8 +62,7 @@ fn write_gathered<'a>(
         if count == 0 {
             return Ok(());
         }
-        let wrote = retry_on_intr(|| pwritev(file, &gathered[..count], at))?;
-        let mut wrote = wrote - wrote % grain;
+        let mut wrote = retry_on_intr(|| pwritev(file, &gathered[..count], at))?;
         if wrote == 0 {
             return Err(Errno::IO); // neither progress nor a reason: not a device to trust
         }

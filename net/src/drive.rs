@@ -115,6 +115,7 @@ impl<M: Machine, H: Host> Loop<'_, M, H> {
 
     /// Collects the events of the next turn.
     fn gather(&mut self, now: Mono) -> Result<(), NetError> {
+        self.waker.begin_turn();
         self.host.completions(&mut self.completions);
         self.batch.extend(self.completions.drain(..).map(Event::Disk));
         self.workers.done(&mut self.batch);

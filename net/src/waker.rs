@@ -24,7 +24,7 @@ struct Shared {
     rung: AtomicBool,
     /// Somebody asked for the orderly end.
     stop: AtomicBool,
-    /// Wakes the loop's future; none before it sleeps for the first time.
+    /// Wakes the loop's future; none while it is awake.
     sleeper: Mutex<Option<Waker>>,
     ready: Mutex<Vec<ConnId>>,
     answers: Mutex<Vec<FileAnswer>>,
@@ -161,6 +161,13 @@ impl LoopWaker {
             }
         }
         self.shared.rung.swap(false, Ordering::AcqRel)
+    }
+
+    /// The loop is about to look at all its sources. Until it listens again, a ring does not
+    /// schedule it: that would cost an empty poll of the sockets after each inline sync.
+    pub(crate) fn begin_turn(&self) {
+        *lock(&self.shared.sleeper) = None;
+        self.shared.rung.swap(false, Ordering::AcqRel);
     }
 
     /// Whether nothing waits to be looked at.
