@@ -1,20 +1,36 @@
 //! The allocator, and when it returns freed memory to the system.
 //!
 //! By itself mimalloc purges every second under load, which costs page faults and splits the huge
-//! pages that direct writes benefit from, and never while it is idle. A broker wants the opposite.
-//! The two calls for that have no safe binding, and are the project's only `unsafe` code.
+//! pages that direct writes benefit from, and never while it is idle. A broker wants the opposite,
+//! as far as its budget allows. The calls for that have no safe binding, and are the project's
+//! only `unsafe` code.
 
 #![allow(unsafe_code)]
 
 use libmimalloc_sys::{mi_collect, mi_option_set_default, mi_option_t};
+use mimalloc::MiMalloc;
 use rustix::time::{ClockId, clock_gettime};
+use std::alloc::{GlobalAlloc, Layout};
+use std::cell::Cell;
 use std::ffi::c_long;
-use std::time::Duration;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
 use std::{io, thread};
 
 /// Frames of some kilobytes are freed in any order, which costs glibc's allocator long searches.
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: Allocator = Allocator;
+
+/// Counts the requests to release the free pages that threads keep for themselves.
+static RELEASES: AtomicU64 = AtomicU64::new(0);
+
+thread_local! {
+    /// The last of those that this thread has served.
+    static RELEASED: Cell<u64> = const { Cell::new(0) };
+}
+
+/// Beyond this resident size, freed memory is not kept.
+static BUDGET_BYTES: AtomicU64 = AtomicU64::new(u64::MAX);
 
 /// `mi_option_purge_delay`, which the binding does not name.
 const PURGE_DELAY: mi_option_t = 15;
@@ -22,27 +38,133 @@ const BUSY_PURGE_MS: c_long = 60_000;
 const INTERVAL: Duration = Duration::from_secs(2);
 /// A process that used less CPU in an interval is idle.
 const IDLE_CPU: Duration = Duration::from_millis(100);
+/// The least and the most time between two checks of the resident size, ms.
+const CHECK_MS: (u64, u64) = (5, 100);
+/// Threads release their pages when the resident size has changed by more than this.
+const RELEASE_BYTES_MIN: u64 = 1 << 20;
+/// Up to this resident size, even busy threads can afford that.
+const SMALL_HEAP_BYTES: u64 = 128 << 20;
+/// Huge pages add tens of MiB, so they need this much room within the budget.
+const HUGE_PAGES_ROOM_BYTES: u64 = 128 << 20;
 
-/// Keeps freed memory while the process is busy, and releases it when it is idle. Must be called
-/// before any other thread is started.
+/// mimalloc, in which only the thread that owns a page can release it.
+struct Allocator;
+
+// SAFETY: every call is passed on unchanged. `mi_collect` does not call back into Rust.
+unsafe impl GlobalAlloc for Allocator {
+    #[inline]
+    unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
+        let releases = RELEASES.load(Ordering::Relaxed);
+        if releases != 0 && RELEASED.replace(releases) != releases {
+            unsafe { mi_collect(true) };
+        }
+        unsafe { MiMalloc.alloc(layout) }
+    }
+
+    #[inline]
+    unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
+        unsafe { MiMalloc.alloc_zeroed(layout) }
+    }
+
+    #[inline]
+    unsafe fn dealloc(&self, pointer: *mut u8, layout: Layout) {
+        unsafe { MiMalloc.dealloc(pointer, layout) }
+    }
+
+    #[inline]
+    unsafe fn realloc(&self, pointer: *mut u8, layout: Layout, size: usize) -> *mut u8 {
+        unsafe { MiMalloc.realloc(pointer, layout, size) }
+    }
+}
+
+/// Keeps freed memory while the process is busy and within its budget, and releases it otherwise.
+/// Must be called before any other thread is started.
 pub fn release_when_idle() -> io::Result<()> {
     // SAFETY: options are not synchronized, and no other thread exists yet.
     unsafe { mi_option_set_default(PURGE_DELAY, BUSY_PURGE_MS) };
-    let release = || {
-        loop {
-            let before = cpu_time();
-            thread::sleep(INTERVAL);
-            if cpu_time().saturating_sub(before) < IDLE_CPU {
-                // SAFETY: it has no preconditions, and is thread-safe.
-                unsafe { mi_collect(true) };
-            }
+    let has_huge_pages = os::allows_huge_pages();
+    os::allow_huge_pages(false);
+    thread::Builder::new().name("allocator".into()).spawn(move || watch(has_huge_pages)).map(drop)
+}
+
+/// Sets the memory budget of the whole process.
+pub fn set_budget(bytes: u64) {
+    BUDGET_BYTES.store(bytes, Ordering::Relaxed);
+}
+
+fn watch(has_huge_pages: bool) {
+    let (mut is_busy, mut is_huge, mut released_at) = (false, false, 0);
+    let mut interval = (Instant::now(), cpu_time());
+    loop {
+        let is_over = interval.0.elapsed() >= INTERVAL;
+        is_busy = is_busy && !is_over || cpu_time().saturating_sub(interval.1) >= IDLE_CPU;
+        if is_over {
+            interval = (Instant::now(), cpu_time());
         }
-    };
-    thread::Builder::new().name("allocator".into()).spawn(release).map(drop)
+        let resident = os::resident_bytes().unwrap_or(0);
+        let budget = BUDGET_BYTES.load(Ordering::Relaxed);
+        let room = budget.saturating_sub(resident);
+        // In an idle process, the kernel would fill the released ranges again to make huge pages.
+        let wants_huge = has_huge_pages && is_busy && room >= HUGE_PAGES_ROOM_BYTES;
+        if std::mem::replace(&mut is_huge, wants_huge) != wants_huge {
+            os::allow_huge_pages(wants_huge);
+        }
+        if room == 0 || is_over && !is_busy {
+            // SAFETY: it has no preconditions, and is thread-safe.
+            unsafe { mi_collect(true) };
+        }
+        // It takes a pass over the event loop's pages, so it must be worth that.
+        let is_due = is_over && !is_busy || room == 0 && resident <= SMALL_HEAP_BYTES;
+        if is_due && resident.abs_diff(released_at) > RELEASE_BYTES_MIN {
+            released_at = resident;
+            RELEASES.fetch_add(1, Ordering::Relaxed);
+        }
+        // A busy broker can grow by about 1 MiB in a millisecond.
+        // Far beyond the budget, partitions or clients hold the memory, and haste would not help.
+        let ms = if is_busy && resident / 2 < budget {
+            (room >> 20).clamp(CHECK_MS.0, CHECK_MS.1)
+        } else {
+            CHECK_MS.1
+        };
+        thread::sleep(Duration::from_millis(ms));
+    }
 }
 
 fn cpu_time() -> Duration {
     clock_gettime(ClockId::ProcessCPUTime).try_into().unwrap_or_default()
+}
+
+#[cfg(all(target_os = "linux", not(sordini_portable)))]
+mod os {
+    use rustix::thread::{disable_transparent_huge_pages, transparent_huge_pages_are_disabled};
+
+    /// False if the operator has turned them off, as with `MIMALLOC_ALLOW_THP=0`.
+    pub fn allows_huge_pages() -> bool {
+        transparent_huge_pages_are_disabled() == Ok(false)
+    }
+
+    pub fn allow_huge_pages(is_allowed: bool) {
+        _ = disable_transparent_huge_pages(!is_allowed); // a sandbox may refuse it
+    }
+
+    pub fn resident_bytes() -> Option<u64> {
+        let sizes = std::fs::read_to_string("/proc/self/statm").ok()?;
+        let pages: u64 = sizes.split(' ').nth(1)?.parse().ok()?;
+        Some(pages * rustix::param::page_size() as u64)
+    }
+}
+
+#[cfg(not(all(target_os = "linux", not(sordini_portable))))]
+mod os {
+    pub fn allows_huge_pages() -> bool {
+        false
+    }
+
+    pub fn allow_huge_pages(_: bool) {}
+
+    pub fn resident_bytes() -> Option<u64> {
+        None
+    }
 }
 
 #[cfg(test)]

@@ -64,6 +64,11 @@ impl MemoryBudget {
         self.0 / 8
     }
 
+    /// Records on their way to one other node.
+    pub fn replication_bytes(self) -> u64 {
+        (self.0 / 64).min(Limits::default().replication_bytes_max)
+    }
+
     /// Requests that have arrived in part, with room for one more of the largest size.
     pub fn unfinished_bytes(self, request_bytes_max: u32) -> u64 {
         self.0 / 4 + u64::from(request_bytes_max)

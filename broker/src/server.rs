@@ -171,6 +171,11 @@ impl Bound {
         Monitor::new(&self.setup).users.exist()
     }
 
+    /// `memory.budget.bytes`, or its default on this machine.
+    pub fn memory_budget_bytes(&self) -> u64 {
+        self.setup.memory.0 + self.setup.tiering_memory.0
+    }
+
     /// Locks the data directory, creating it if it is missing.
     pub fn open(self) -> Result<Server> {
         self.open_reserving(0)
@@ -238,6 +243,7 @@ impl Setup {
                 fetch_sessions_max: config.fetch_sessions_max as usize,
                 check_bytes_max: self.memory.validation_bytes(),
                 dedupe_bytes_max: self.memory.dedupe_bytes(),
+                replication_bytes_max: self.memory.replication_bytes(),
                 ..self.tiering_memory.limits()
             },
             storage,

@@ -64,6 +64,9 @@ pub struct Limits {
     pub remote_cache_bytes: u64,
     /// The timeout of a request to the object store, without the time for its transfer, ms.
     pub store_timeout_ms: u64,
+    /// Bytes of records that are being read for one node, or wait for its socket. Beyond it, Appends
+    /// wait.
+    pub replication_bytes_max: u64,
 }
 
 /// What a fresh broker uses.
@@ -101,6 +104,8 @@ pub const DEFAULT: Limits = Limits {
     chunk_block_bytes: 1 << 20,
     remote_cache_bytes: 64 << 20,
     store_timeout_ms: 15_000,
+    // Below the 16 MiB at which a connection drops messages.
+    replication_bytes_max: 8 << 20,
 };
 
 impl Default for Limits {

@@ -326,6 +326,7 @@ impl Node {
         coordinators.flush(controller, replicas, &mut host, ctx);
         self.maintenance.compact(&mut self.replicas, &self.local, ctx);
         self.propose_compaction(ctx);
+        self.replicas.send_queued(&self.local, &mut self.peers, ctx);
         self.replicate(ctx);
         self.advance_transfers(ctx);
         self.replicas.flush_storage(&self.local, &self.waits, ctx);

@@ -81,6 +81,7 @@ pub fn run(args: &ServeArgs) -> Result<()> {
     }
     // All ports are bound before the data directory is touched.
     let bound = builder.bind()?;
+    crate::allocator::set_budget(bound.memory_budget_bytes());
     let http = args.http.bind(bound.has_users())?;
     let mut server = bound.open_reserving(http.as_ref().map_or(0, HttpServer::descriptors))?;
     let scheme = if args.http.is_tls() { "https" } else { "http" };

@@ -60,6 +60,7 @@ table! {
     SegmentsOffloaded "local retention dropped segments that are in the object store";
     ChunkDeleted "an object that no manifest lists was deleted";
     CutTaken "a recovery point was written to the object store";
+    AppendQueued "an Append waited for room on its connection";
     AbortedFiled "a transaction index was written";
     AbortedRebuilt "an unreadable transaction index was rebuilt";
     FetchExpired "a fetch reached its maximum wait";

@@ -149,11 +149,10 @@ pub fn handle(
         if let Some((answer, needs)) = answer {
             produce.answers.fill(slot, answer, needs);
         }
-        produce.places.push((place.name, place.id, place.index));
+        // The name would keep the whole request in memory until it is committed.
+        produce.places.push((place.name.detached(), place.id, place.index));
     }
     if !produce.answers.is_complete() {
-        // A name would keep the whole request in memory.
-        produce.places.iter_mut().for_each(|(name, ..)| *name = name.detached());
         return Ok(Served::Waits(Wait::Produce(Box::new(produce))));
     }
     match produce.finish() {

@@ -236,6 +236,11 @@ impl Peers {
         peer.map_or(0, |peer| peer.lanes[Lane::Records as usize].delay)
     }
 
+    /// The bytes for a node's record connection that the kernel has not taken yet.
+    pub(crate) fn unsent_record_bytes(&self, node: NodeId) -> u64 {
+        self.all.get(&node).map_or(0, |peer| peer.lanes[Lane::Records as usize].waiting)
+    }
+
     /// The round trip of control messages to a node, in ticks. The echo adds up to two.
     pub fn round_trip(&self, node: NodeId) -> u16 {
         let peer = self.all.get(&node).filter(|peer| peer.liveness.status.is_some());

@@ -3,7 +3,7 @@
 use super::reader::{ColdReads, LogReader, Piece};
 use crate::context::{Ticket, TurnContext};
 use crate::partition::Partition;
-use crate::seam::DiskResult;
+use crate::seam::{DiskResult, NodeId};
 use bytes::Bytes;
 use sordini_btree::BTreeMap;
 use sordini_log::{LogId, Offset};
@@ -26,6 +26,12 @@ impl FollowerReads {
     /// Whether a read for a replica is in flight.
     pub fn has(&self, flow: (LogId, ReplicaId)) -> bool {
         self.0.contains_key(&flow)
+    }
+
+    /// About how many bytes are being read for a node.
+    pub fn bytes(&self, node: NodeId) -> u64 {
+        let own = self.0.iter().filter(|((_, to), _)| to.node == node);
+        own.map(|(_, (reader, _))| u64::from(reader.piece_bytes)).sum()
     }
 
     /// This node's replica of a log was removed.

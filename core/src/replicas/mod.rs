@@ -31,6 +31,7 @@ mod recovery;
 pub(crate) mod remote;
 mod replication;
 mod responses;
+mod send_queue;
 pub(crate) mod snapshots;
 mod storage;
 mod store;
@@ -62,6 +63,7 @@ use producer_count::ProducerCount;
 use quiescence::NodeWatch;
 use reader::ColdReads;
 use remote::{RemoteCache, StoreTasks};
+use send_queue::SendQueue;
 use snapshots::Snapshots;
 use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::{Epoch, LogId, Mono, Storage, StorageConfig};
@@ -96,6 +98,7 @@ pub(crate) struct Replicas {
     pub active: ActiveLogs,
     pub nodes: NodeWatch,
     pub congestion: Congestion,
+    send_queue: SendQueue,
     pub throttle: Throttle,
     follower_reads: FollowerReads,
     pub snapshots: Snapshots,
@@ -127,6 +130,7 @@ impl Replicas {
             active: ActiveLogs::default(),
             nodes: NodeWatch::default(),
             congestion: Congestion::default(),
+            send_queue: SendQueue::default(),
             throttle: Throttle::default(),
             follower_reads: FollowerReads::default(),
             snapshots: Snapshots::default(),

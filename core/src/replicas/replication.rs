@@ -4,7 +4,9 @@ use super::Replicas;
 use super::events::{Event, Inbound, Received, Step};
 use super::follower_reads::{FollowerReads, batches_to_send, limit_span, span_of};
 use super::reader::ColdReads;
+use super::send_queue::{Source, Window};
 use super::snapshots::{Downloaded, IndexNeeded};
+use super::throttle::is_still_due;
 use crate::base::{Condition, Incarnation};
 use crate::context::{Local, TurnContext};
 use crate::metadata::MetadataRecord;
@@ -15,6 +17,7 @@ use crate::seam::{DiskResult, Fact};
 use crate::waits::Waits;
 use bytes::Bytes;
 use sordini_log::{LogId, Now, Offset, Read, Room, Storage};
+use sordini_marks::Mark;
 use sordini_raft::NodeId;
 use sordini_raft::consensus::{Append, Body, Effect, Holding, Message, ReplicaId, Span};
 use sordini_wire::batch::{self, Batch};
@@ -244,6 +247,53 @@ impl Replicas {
         ctx: &mut TurnContext<'_>,
         log: LogId,
         to: ReplicaId,
+        message: Message,
+    ) {
+        if let Body::Append(Append { span, .. }) = message.body
+            && span.from < span.to
+            && log != LogId::METADATA
+        {
+            let Replicas { send_queue, follower_reads: reads, store, .. } = self;
+            let window = Window { peers, reads, bytes_max: local.limits.replication_bytes_max };
+            let source = || Source::of(&mut store.storage, log, span);
+            if send_queue.holds(&window, (log, to), message, source) {
+                return store.marks().mark(Mark::AppendQueued);
+            }
+        }
+        self.send_now(local, peers, ctx, (log, to), message);
+    }
+
+    /// End of a turn: sends the queued Appends for which there is room.
+    pub(crate) fn send_queued(
+        &mut self,
+        local: &Local,
+        peers: &mut Peers,
+        ctx: &mut TurnContext<'_>,
+    ) {
+        let bytes_max = local.limits.replication_bytes_max;
+        while let Some((flow @ (log, to), message, source)) =
+            self.send_queue.next(&Window { peers, reads: &self.follower_reads, bytes_max })
+        {
+            if !is_still_due(&self.partitions, log, to, &message) {
+                continue;
+            }
+            let span = span_of(&message.body).expect("it is an Append");
+            // Its records may have left the cache meanwhile.
+            match source == Source::Cache
+                && Source::of(&mut self.store.storage, log, span) == Source::Disk
+            {
+                true => self.send_to_replica(local, peers, ctx, log, to, message),
+                false => self.send_now(local, peers, ctx, flow, message),
+            }
+        }
+    }
+
+    fn send_now(
+        &mut self,
+        local: &Local,
+        peers: &mut Peers,
+        ctx: &mut TurnContext<'_>,
+        (log, to): (LogId, ReplicaId),
         mut message: Message,
     ) {
         let mut lent = Vec::new();

@@ -267,7 +267,12 @@ impl Throttle {
 }
 
 /// Whether a held Append is still what the leader would send.
-fn is_still_due(partitions: &Partitions, log: LogId, to: ReplicaId, message: &Message) -> bool {
+pub(super) fn is_still_due(
+    partitions: &Partitions,
+    log: LogId,
+    to: ReplicaId,
+    message: &Message,
+) -> bool {
     let (Some(partition), Body::Append(append)) = (partitions.get(&log), &message.body) else {
         return false;
     };

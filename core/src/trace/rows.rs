@@ -404,6 +404,7 @@ fields!(Limits {
     chunk_block_bytes,
     remote_cache_bytes,
     store_timeout_ms,
+    replication_bytes_max,
 });
 
 fields!(StorageConfig {

@@ -318,6 +318,7 @@ fn limits(chance: &mut Chance, out: &mut String, shape: &Shape) {
         ("compaction_keys_max", &[10, 100]),
         ("compaction_piece_bytes", piece_bytes),
         ("scan_items_max", &[1, 2, 5]),
+        ("replication_bytes_max", &[1000, 20_000]),
     ] {
         if chance.odds(1, 6) {
             let _ = writeln!(out, "{key} = {}", chance.pick(nasty));

@@ -123,6 +123,7 @@ pub fn limits(root: &Params<'_>) -> Result<Limits, BadInput> {
     limits.group_log_bytes_min = number("group_log_bytes_min", limits.group_log_bytes_min)?;
     limits.check_ns_max = number("check_ns_max", limits.check_ns_max)?;
     limits.check_bytes_max = number("check_bytes_max", limits.check_bytes_max)?;
+    limits.replication_bytes_max = number("replication_bytes_max", limits.replication_bytes_max)?;
     limits.state_piece_bytes =
         number("state_piece_bytes", limits.state_piece_bytes as u64)? as usize;
     limits.messages_astray = number("messages_astray", limits.messages_astray)?;
