@@ -36,7 +36,9 @@ fn check(ledger: &Ledger, _: &Views, looks: &mut Looks) -> Result<(), String> {
         let (limits, every_ms) = (limits(ledger, log), intervals.retention_ms);
         let rest: u64 = log.segments.iter().skip(1).map(|(_, bytes)| bytes).sum();
         let has_records = !log.segments.is_empty();
-        let is_large = |limit: i64| has_records && rest as i64 >= limit;
+        // The previous leader's segments may have had other boundaries.
+        let was_checked = log.led_ms > every_ms + SLACK_MS;
+        let is_large = |limit: i64| has_records && was_checked && rest as i64 >= limit;
         let producers_ms = ledger.expiry.producers_ms.map(|ms| ms + intervals.producers_ms);
         let is_table = ledger.table_keys.keys().any(|(name, _)| name == topic);
         let what = if is_due(limits.ms.map(|ms| ms + every_ms)) && has_records {

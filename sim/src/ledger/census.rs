@@ -48,6 +48,8 @@ pub struct IdleLog {
     pub node: u32,
     /// For how long nothing was appended, ms.
     pub idle_ms: i64,
+    /// For how long this node has led it, ms.
+    pub led_ms: i64,
     /// Base offset and length of each segment that has records at or above the log start offset.
     pub segments: Vec<(i64, u64)>,
     /// How many producers it remembers.

@@ -276,6 +276,9 @@ impl World {
                 self.run_until(PATIENCE, "liveness", "the repair of lost records", is_whole)?;
                 continue;
             }
+            if answer == Err(56) {
+                self.repeat_damage(topic, part.partition);
+            }
             if answer == Err(56) && self.ledger.is_damaged(Place { part, offset: at }) {
                 whole.refused.push(at);
                 at += 1;

@@ -106,7 +106,19 @@ impl World {
 
     /// Cuts stop at corrupt records that no replica can repair, and at a lost partition.
     pub(super) fn may_lack_cuts(&self) -> bool {
-        !self.ledger.causes.damaged.is_empty() || self.nodes.iter().any(super::Node::is_lost)
+        !self.ledger.causes.damaged.is_empty()
+            || self.nodes.iter().any(super::Node::is_lost)
+            || self.has_lost_sole_replica()
+    }
+
+    /// Whether a replaced disk has left a partition of one replica without a leader.
+    fn has_lost_sole_replica(&self) -> bool {
+        let nodes = || self.nodes.iter().filter(|node| node.listening).map(|n| n.shard.node());
+        let is_led = |log| {
+            nodes().any(|node| node.partitions().get(&log).is_some_and(|p| p.leads().is_some()))
+        };
+        let mut all = nodes().flat_map(|node| node.metadata().topics()).flat_map(|t| &t.partitions);
+        self.ledger.causes.has_lost_disk && all.any(|p| p.replicas.len() == 1 && !is_led(p.log))
     }
 
     /// Whether the feature level allows tiered storage.

@@ -95,6 +95,18 @@ impl World {
         }
     }
 
+    /// Tells the ledger of a partition's damage again: it may not have known the topic then.
+    pub(super) fn repeat_damage(&mut self, topic: &str, index: i32) {
+        for node in &self.nodes {
+            let all = node.shard.node().partitions().values();
+            let own = all.filter(|partition| *partition.name == *topic && partition.index == index);
+            for (from, to) in own.filter_map(|partition| node.damaged.get(&partition.log)).flatten()
+            {
+                self.ledger.damage(topic, index, node.id, *from..*to);
+            }
+        }
+    }
+
     /// A lane is not stuck any more.
     pub fn unstick(&mut self, id: u32, lane: Lane) {
         let node = &mut self.nodes[id as usize];

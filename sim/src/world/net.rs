@@ -444,7 +444,7 @@ impl World {
     fn is_deleted(&self, id: u32, file: &FileName) -> bool {
         let FileName::Log(dir, kind) = file else { return false };
         let topic = dir.name.rsplit_once('-').map_or("", |(topic, _)| topic);
-        if topic.starts_with(TRANSACTIONS) || self.scenario.cluster {
+        if topic.starts_with(TRANSACTIONS) || self.scenario.cluster || self.ledger.is_tiered {
             let storage = self.nodes[id as usize].shard.node().storage();
             let is_it = |s: &Segment| *kind == LogFile::Segment(s.name());
             return !storage.contains(dir.log) || !storage.segments(dir.log).iter().any(is_it);

@@ -8,6 +8,7 @@ use crate::ledger::census::IdleLog;
 use crate::link::Piece;
 use sordini_btree::BTreeMap;
 use sordini_core::partition::Partition;
+use sordini_core::seam::Fact;
 use sordini_core::seam::{CloseReason, ConnId};
 use sordini_log::disk::Lane;
 use sordini_log::{LogId, Offset};
@@ -115,12 +116,15 @@ impl World {
             let segments = node.shard.node().storage().segments(partition.log).iter();
             let kept = segments.filter(|s| s.bytes > 0 && s.next > partition.start());
             let has_grown = ends.get(&partition.log) != Some(&partition.end());
+            let is_election = |fact: &Fact| matches!(fact, Fact::Leads { log, epoch: Some(_) } if *log == partition.log);
+            let elected = self.facts.iter().rev().find(|(.., fact)| is_election(fact));
             IdleLog {
                 name: (partition.name.to_string(), partition.index),
                 node: node.id,
                 idle_ms: rest_ms - if has_grown { timeout_ms } else { 0 },
                 segments: kept.map(|segment| (segment.base.0 as i64, segment.bytes)).collect(),
                 producers: partition.producers.len(),
+                led_ms: ((self.now - elected.map_or(0, |(at, ..)| *at)) / MS) as i64,
             }
         };
         // A disk that stays full may keep the broker from deleting anything.
