@@ -210,3 +210,21 @@ fn list_transactions_refuses_a_pattern_that_takes_too_long() {
     };
     assert_eq!([list(".*01.*"), list("(?:(?:.*1.{20})?){100}x")], [(0, 20), (128, 0)]);
 }
+
+#[test]
+fn a_response_that_waits_for_its_commit_does_not_hold_its_request() {
+    let mut rig = Rig::new();
+    rig.create("orders", &[]);
+    let (request, mut out) = (produce("orders", batch(Codec::None, 0, b"v")), Outbox::default());
+    // The cache has no use for the second request, which is a duplicate.
+    let [_, memory] = [(); 2].map(|()| {
+        let mut bytes = frame(&request, PRODUCE);
+        bytes.extend_from_slice(&[0]);
+        let memory = bytes.split_off(bytes.len() - 1).freeze();
+        rig.shard.step(rig.now, Event::Bytes { conn: CONN, bytes }, &mut out);
+        rig.shard.flush(rig.now, &mut out);
+        memory
+    });
+    assert!(!out.net.iter().any(|op| matches!(op, NetOp::Send { .. })));
+    assert!(memory.is_unique());
+}
