@@ -314,6 +314,7 @@ fn a_worker_is_reused_and_replaced_when_it_dies_or_hangs() {
     register_new(&broker, "C");
     let second = the_worker(&broker);
     signal(second, Signal::STOP);
+    until("the worker to stop", || ps("stat", second).is_some_and(|stat| stat.starts_with('T')));
     assert_exceeds(register(&broker, "D", &avro(&record("D", []))), "time limit");
     for pid in [first, second] {
         assert_eq!(ps("stat", pid), None, "it was not reaped");
