@@ -29,21 +29,22 @@ fn check(ledger: &Ledger, _: &Views, looks: &mut Looks) -> Result<(), String> {
         if ledger.causes.damaged.contains(&log.name) && looks.excuses(true) {
             continue;
         }
+
+        let (limits, every_ms) = (limits(ledger, log), intervals.retention_ms);
+        let rest: u64 = log.segments.iter().skip(1).map(|(_, bytes)| bytes).sum();
+        let has_records = !log.segments.is_empty();
+        let is_large = limits.bytes.is_some_and(|limit| has_records && rest as i64 >= limit);
+        // The previous leader's segments may have had other boundaries.
+        let is_unchecked = is_large && looks.excuses(log.led_ms <= every_ms + SLACK_MS);
         let mut is_due = |ms: Option<i64>| {
             let left_ms = ms.map(|ms| log.idle_ms - ms - SLACK_MS).filter(|left| *left > 0);
             left_ms.is_some_and(|left_ms| !looks.excuses(skew_ms >= left_ms))
         };
-        let (limits, every_ms) = (limits(ledger, log), intervals.retention_ms);
-        let rest: u64 = log.segments.iter().skip(1).map(|(_, bytes)| bytes).sum();
-        let has_records = !log.segments.is_empty();
-        // The previous leader's segments may have had other boundaries.
-        let was_checked = log.led_ms > every_ms + SLACK_MS;
-        let is_large = |limit: i64| has_records && was_checked && rest as i64 >= limit;
         let producers_ms = ledger.expiry.producers_ms.map(|ms| ms + intervals.producers_ms);
         let is_table = ledger.table_keys.keys().any(|(name, _)| name == topic);
         let what = if is_due(limits.ms.map(|ms| ms + every_ms)) && has_records {
             "records beyond retention.ms"
-        } else if is_due(limits.bytes.map(|_| every_ms)) && limits.bytes.is_some_and(is_large) {
+        } else if is_due(limits.bytes.map(|_| every_ms)) && is_large && !is_unchecked {
             "segments beyond retention.bytes"
         } else if is_due(producers_ms) && log.producers > 0 {
             "expired producers"

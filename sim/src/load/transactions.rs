@@ -495,6 +495,8 @@ impl Transactor {
             // It has timed out, or its id has expired after a commit whose response was lost.
             code if is_shut_out(code) => {
                 let is_forgotten = code == ErrorCode::INVALID_PRODUCER_ID_MAPPING.0 && commits;
+                ctx.ledger
+                    .tolerates("an unknown outcome of a commit whose ID expired", is_forgotten);
                 transaction.end =
                     if is_forgotten { End::Unknown } else { End::Decided { commits: false } };
                 self.shut_out(ctx, asked, code)?;

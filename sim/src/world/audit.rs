@@ -239,7 +239,8 @@ impl World {
                 if replicas.any(|p| {
                     leads(p, topic, part) && (p.log_start().wire()..p.start().wire()).contains(&at)
                 }) {
-                    continue; // the segment was offloaded before it was sent
+                    self.ledger.tolerates("a segment that was offloaded before its send", true);
+                    continue;
                 }
                 let start = self.log_start(conn, topic, part)?;
                 if start > at && self.may_expire(part) {
@@ -280,6 +281,7 @@ impl World {
                 self.repeat_damage(topic, part.partition);
             }
             if answer == Err(56) && self.ledger.is_damaged(Place { part, offset: at }) {
+                self.ledger.tolerates("a corrupt record in the final audit", true);
                 whole.refused.push(at);
                 at += 1;
                 whole.end = whole.end.max(at);

@@ -53,6 +53,7 @@ impl World {
         self.count_elections(&majority, original.now, original.facts.len())?;
         let fork = std::mem::replace(self, original);
         self.hash.number(fork.hash.finish());
+        self.ledger.causes.tolerated = fork.ledger.causes.tolerated;
         (self.events, self.looks, self.longest_outage) =
             (fork.events, fork.looks, fork.longest_outage);
         Ok(())
@@ -226,13 +227,18 @@ impl World {
                 _ => None,
             })
         };
+        // A healed node is healthy only once its slow disk operations have returned.
+        let slow = majority.0.iter().map(|id| self.nodes[*id as usize].slow_until);
+        let since = slow.fold(since, Nanos::max).min(self.now);
+        let early = self.facts[facts..].iter().take_while(|(at, ..)| *at < since).count();
+        self.ledger.tolerates("elections while a healed disk is still slow", early > 0);
         let mut newest: BTreeMap<LogId, u32> = BTreeMap::new();
         for (log, epoch) in epochs(0) {
             newest.entry(log).and_modify(|known| *known = epoch.max(*known)).or_insert(epoch);
         }
         // Replicas that an unclean election has dropped are fenced, and depose no one.
         let mut elections: BTreeMap<LogId, u64> = BTreeMap::new();
-        for (log, epoch) in epochs(facts) {
+        for (log, epoch) in epochs(facts + early) {
             *elections.entry(log).or_default() += u64::from(newest[&log] - epoch < FENCED_EPOCHS);
         }
         // A single replica begins an epoch at each start of its node.

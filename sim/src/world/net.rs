@@ -422,7 +422,7 @@ impl World {
                     let nameless =
                         e.error.kind == DiskErrorKind::Stale && platter.is_nameless(e.log);
                     let excused = met || nameless || gone && dropped;
-                    if !excused {
+                    if !self.ledger.tolerates("a send from a deleted or corrupt segment", excused) {
                         let what = format!("{}: {}", e.slice.file.path(), e.error);
                         return Err(Failure::new("served_bytes", what));
                     }

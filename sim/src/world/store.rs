@@ -140,6 +140,7 @@ impl World {
     /// A node that was paused since then sees the failures of its requests only now.
     pub(crate) fn prolong_store_trouble(&mut self, since: Nanos) {
         if self.was_store_troubled(since) {
+            self.ledger.tolerates("a store failure that is seen after a pause", true);
             let until = self.now + self.ledger.latest(500);
             self.store.troubled_until = self.store.troubled_until.max(Some(until));
         }
@@ -197,6 +198,7 @@ impl World {
                 self.check_deletion(node, &request)?;
                 let result = self.store.bucket.apply(&request);
                 if result.is_err() && self.reads_expired_chunk(node, life, &request) {
+                    self.ledger.tolerates("a read of an expired chunk on lagging metadata", true);
                     let until = self.now + self.ledger.latest(500);
                     self.store.troubled_until = self.store.troubled_until.max(Some(until));
                 }

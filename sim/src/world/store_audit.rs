@@ -60,6 +60,7 @@ impl World {
         }
         let end = self.now + LATE_MAX + PATIENCE + 120 * settings.interval_ms * MS;
         let since = self.now;
+        self.ledger.tolerates("no recovery point after corruption or loss", self.may_lack_cuts());
         while let Some(what) = self
             .leaked_chunk()
             .or_else(|| self.local_history())

@@ -3,6 +3,7 @@
 use super::failure;
 use crate::check::Looks;
 use crate::failure::Failure;
+use crate::heap::MS;
 use crate::ledger::RecordId;
 use crate::load::wire;
 use crate::scenario::Tool;
@@ -335,6 +336,9 @@ impl Reader {
                 tries = 0;
             } else if data.error_code == ErrorCode::NONE.0 {
                 isolation_level = 0;
+            } else if world.was_store_troubled(world.now) {
+                world.ledger.tolerates("an audit that waits for the object store", true);
+                world.pause(50 * MS)?;
             }
         }
         Err(failure(format!("{topic}-{index} cannot be read at offset {}", self.next)))
