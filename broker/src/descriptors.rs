@@ -28,7 +28,7 @@ pub fn connections_max(
 ) -> Result<usize> {
     let Descriptors { limit, disk } = descriptors;
     // One more file is being prepared, and the first is shorter.
-    let journal = storage.journal.bytes.div_ceil(storage.journal.file_bytes) + 2;
+    let journal = storage.journal.bytes.div_ceil(storage.journal.file_bytes).max(3) + 2;
     let others = disk + journal + RESERVE;
     let left = limit.saturating_sub(others);
     if left < CONNECTIONS_MIN {

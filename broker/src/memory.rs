@@ -16,8 +16,8 @@ const STORE_CLIENT_BYTES: u64 = 16 << 20;
 /// A larger chunk saves few requests, and makes a failed upload expensive.
 const CHUNK_BYTES_MAX: u64 = 64 << 20;
 
-/// `memory.budget.bytes`, divided among the buffers that fill under load. The shares leave a sixth
-/// for the journal's queue and the allocator.
+/// `memory.budget.bytes`, divided among the buffers that fill under load. They rarely all fill
+/// at once, which leaves room for the journal's queue and the allocator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MemoryBudget(pub u64);
 
@@ -41,7 +41,7 @@ impl MemoryBudget {
     }
 
     fn variable_bytes(self) -> u64 {
-        self.0 - FIXED_BYTES.min(self.0 / 2)
+        self.0 - FIXED_BYTES.min(self.0 / 8 * 5)
     }
 
     /// The tail cache.
@@ -52,6 +52,21 @@ impl MemoryBudget {
     /// The part of the cache that may wait for its segment.
     pub fn backlog_bytes(self) -> u64 {
         self.variable_bytes() / 15 * 4
+    }
+
+    /// The journal, which recovery holds in memory beside the code.
+    pub fn journal_bytes(self) -> u64 {
+        (self.0 / 2).min(self.variable_bytes())
+    }
+
+    /// A commit batch. The journal keeps the buffers of two.
+    pub fn group_bytes(self) -> u64 {
+        self.0 / 64
+    }
+
+    /// Large Produce requests that are being received or wait for room.
+    pub fn intake_bytes(self) -> u64 {
+        self.variable_bytes() / 8
     }
 
     /// Batches that wait for validation.
@@ -170,7 +185,7 @@ mod tests {
     #[test]
     fn a_small_budget_leaves_room_for_the_process_itself() {
         let mib = |budget: MemoryBudget| (budget.cache_bytes() >> 20, budget.backlog_bytes() >> 20);
-        assert_eq!([128 << 20, MIN_BYTES].map(MemoryBudget).map(mib), [(33, 25), (5, 4)]);
+        assert_eq!([128 << 20, MIN_BYTES].map(MemoryBudget).map(mib), [(33, 25), (4, 3)]);
     }
 
     #[test]
@@ -188,6 +203,7 @@ mod tests {
         let (budget, storage) = (MemoryBudget(DEFAULT_BYTES), StorageConfig::default());
         assert_eq!(budget.cache_bytes(), storage.cache_bytes_max);
         assert_eq!(budget.backlog_bytes(), storage.backlog_bytes_max);
+        assert_eq!(budget.intake_bytes(), Limits::default().intake_bytes_max);
         assert_eq!(budget.validation_bytes(), Limits::default().check_bytes_max);
     }
 }

@@ -244,6 +244,7 @@ impl Setup {
                 check_bytes_max: self.memory.validation_bytes(),
                 dedupe_bytes_max: self.memory.dedupe_bytes(),
                 replication_bytes_max: self.memory.replication_bytes(),
+                intake_bytes_max: self.memory.intake_bytes(),
                 ..self.tiering_memory.limits()
             },
             storage,

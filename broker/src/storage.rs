@@ -13,11 +13,10 @@ pub fn config(config: &BrokerConfig, memory: MemoryBudget) -> StorageConfig {
     storage.recycle.keep_ms = config.recycle_ms;
     // On a small file system, leave most of the space to topics.
     let disk_bytes = config.disk_bytes.unwrap_or(u64::MAX);
-    // Recovery holds the ring and a copy of its live part in memory.
+    let share = (disk_bytes / 8).max(3 * storage.journal.file_bytes);
     let recoverable =
-        if config.given.contains_key("journal.bytes") { u64::MAX } else { memory.0 / 2 };
-    let share = (disk_bytes / 8).min(recoverable).max(3 * storage.journal.file_bytes);
-    storage.journal.bytes = config.journal_bytes.min(share);
+        if config.given.contains_key("journal.bytes") { u64::MAX } else { memory.journal_bytes() };
+    storage.journal.bytes = config.journal_bytes.min(share).min(recoverable);
     storage.reserve_bytes = storage.reserve_bytes.min(disk_bytes / 5);
     // While a checkpoint frees one half of the ring, the other must not fill up. A larger backlog
     // gives larger segment writes.
@@ -26,7 +25,8 @@ pub fn config(config: &BrokerConfig, memory: MemoryBudget) -> StorageConfig {
     // Two commit batches must fit the smallest file, because the unused end of a file counts as
     // lost capacity.
     let smallest = storage.journal.file_bytes.min(storage.journal.first_file_bytes);
-    storage.journal.group_bytes_max = storage.journal.group_bytes_max.min(smallest / 2);
+    storage.journal.group_bytes_max =
+        storage.journal.group_bytes_max.min(smallest / 2).min(memory.group_bytes());
     storage
 }
 
@@ -41,7 +41,7 @@ mod tests {
             let broker = BrokerConfig::new(given.into_iter().collect()).unwrap();
             config(&broker, MemoryBudget(budget_mib << 20)).journal.bytes >> 20
         };
-        assert_eq!([512, 128, 32].map(|budget| journal_mib(budget, None)), [192, 64, 48]);
+        assert_eq!([512, 128, 32].map(|budget| journal_mib(budget, None)), [192, 64, 12]);
         assert_eq!(journal_mib(32, Some("201326592")), 192);
     }
 

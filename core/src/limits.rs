@@ -67,6 +67,9 @@ pub struct Limits {
     /// Bytes of records that are being read for one node, or wait for its socket. Beyond it, Appends
     /// wait.
     pub replication_bytes_max: u64,
+    /// Bytes of large Produce requests that are being received or wait for room. Beyond it,
+    /// connections take turns.
+    pub intake_bytes_max: u64,
 }
 
 /// What a fresh broker uses.
@@ -106,6 +109,7 @@ pub const DEFAULT: Limits = Limits {
     store_timeout_ms: 15_000,
     // Below the 16 MiB at which a connection drops messages.
     replication_bytes_max: 8 << 20,
+    intake_bytes_max: 60 << 20,
 };
 
 impl Default for Limits {

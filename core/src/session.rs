@@ -93,6 +93,8 @@ pub struct Session {
     is_finishing: bool,
     /// Whether the network knows the length of the incomplete frame.
     is_announced: bool,
+    /// Whether the incomplete frame waits for its turn to be received.
+    is_queued: bool,
 }
 
 impl Session {
@@ -119,6 +121,7 @@ impl Session {
             closing: false,
             is_finishing: false,
             is_announced: false,
+            is_queued: false,
         }
     }
 
@@ -309,17 +312,41 @@ impl Session {
         self.unsent
     }
 
+    /// Whether its own bounds or its state keep it from taking another request.
+    fn is_blocked(&self, limits: &Limits) -> bool {
+        self.is_finishing
+            || self.slots.len() >= limits.requests_in_flight_max
+            || self.held_until.is_some()
+            || self.is_owed_enough(limits)
+            || matches!(self.entry.stage, Stage::Refused)
+    }
+
+    /// The ID, API key and length of the request that is held or incomplete, unless the session
+    /// could not take it anyway.
+    pub(crate) fn next_request(&self, limits: &Limits) -> Option<(RequestId, i16, usize)> {
+        let (key, bytes) = match &self.held {
+            Some(frame) => (i16::from_be_bytes(*frame.first_chunk()?), frame.len()),
+            None => self.splitter.incomplete()?,
+        };
+        let id = RequestId { conn: self.conn, seq: self.first + self.slots.len() as u64 };
+        let is_able = !self.closing && !self.entry.is_stranger() && !self.is_blocked(limits);
+        is_able.then_some((id, key, bytes))
+    }
+
+    /// Stops or resumes receiving the incomplete request, with the next [`Session::steer`].
+    pub(crate) fn set_queued(&mut self, is_queued: bool) {
+        if is_queued && !self.is_queued {
+            self.splitter.detach();
+        }
+        self.is_queued = is_queued;
+    }
+
     /// Tells the network whether to read on, and how much to make room for; called after each step.
     pub fn steer(&mut self, limits: &Limits, net: &mut Vec<NetOp>) {
         if self.closing {
             return;
         }
-        let off = self.held.is_some()
-            || self.is_finishing
-            || self.slots.len() >= limits.requests_in_flight_max
-            || self.held_until.is_some()
-            || self.is_owed_enough(limits)
-            || matches!(self.entry.stage, Stage::Refused);
+        let off = self.held.is_some() || self.is_queued || self.is_blocked(limits);
         if off != self.reading_off {
             self.reading_off = off;
             let conn = self.conn;

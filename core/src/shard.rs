@@ -4,6 +4,7 @@
 //! session in the order of the requests. This file routes; it decides only who is served next.
 
 mod entry;
+mod intake;
 #[cfg(test)]
 pub(crate) mod tests;
 mod throttle;
@@ -28,12 +29,14 @@ use crate::snapshot::Snapshot;
 use crate::waits::{Served, Wait};
 use bytes::Bytes;
 use entry::{Dismissal, Entered};
+use intake::{Demand, Intake};
 use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::{LogId, Room, StorageConfig};
 use sordini_marks::{Mark, MarkCounts};
 use sordini_wire::api::{ApiKey, request_header_version};
 use sordini_wire::message::Message;
 use sordini_wire::message::header::RequestHeader;
+use sordini_wire::message::produce::ProduceRequest;
 use sordini_wire::primitive::{Reader, Str};
 use std::time::Duration;
 
@@ -57,6 +60,7 @@ pub struct Shard {
     dismissals: BTreeMap<(Mono, ConnId), Dismissal>,
     /// Those who are held back until then.
     held_back: BTreeSet<(Mono, ConnId)>,
+    intake: Intake,
     /// Requests that were answered, counted.
     requests: Requests,
     /// Denials and failed logins, counted.
@@ -87,6 +91,7 @@ impl Shard {
             ready: BTreeSet::new(),
             dismissals: BTreeMap::new(),
             held_back: BTreeSet::new(),
+            intake: Intake::default(),
             requests: Requests::default(),
             refusals: Refusals::default(),
             listening: false,
@@ -280,10 +285,24 @@ impl Shard {
             }
             self.answer(now, out);
         }
-        if let Some(session) = self.sessions.get_mut(&conn) {
-            session.steer(self.node.limits(), &mut out.net);
-            session.invariants(self.node.limits());
-        }
+        self.steer(now.mono, conn, out);
+    }
+
+    /// Decides whether a connection is read.
+    fn steer(&mut self, now: Mono, conn: ConnId, out: &mut Outbox) {
+        let Some(session) = self.sessions.get_mut(&conn) else { return };
+        let (limits, is_stalled) = (&self.node.local.limits, session.is_stalled());
+        let demand = session.next_request(limits).and_then(|(id, key, bytes)| {
+            // A request that waits for its own partition must not hold up the others.
+            let counts =
+                key == ProduceRequest::API_KEY && (!is_stalled || self.node.waits.is_stalled(id));
+            counts.then_some(Demand { seq: id.seq, bytes: bytes as u64, is_stalled })
+        });
+        let is_queued = self.intake.update(now, conn, demand, limits.intake_bytes_max);
+        self.node.replicas.store.marks().mark_if(Mark::RequestQueued, is_queued);
+        session.set_queued(is_queued);
+        session.steer(limits, &mut out.net);
+        session.invariants(limits);
     }
 
     /// Whether a connection is a client's, and not another node's.
@@ -410,6 +429,9 @@ impl Shard {
                 break;
             }
         }
+        while let Some(conn) = self.intake.next(now.mono, self.node.limits().intake_bytes_max) {
+            self.steer(now.mono, conn, out);
+        }
         if !self.listening_to_peers && self.node.replicas.speaks_to_peers(&self.node.local) {
             self.listening_to_peers = true;
             out.net.push(NetOp::ListenToPeers);
@@ -458,6 +480,7 @@ impl Shard {
             self.held_back.remove(&(until, conn));
         }
         self.ready.remove(&conn);
+        self.intake.remove(conn);
         self.node.forget(conn);
     }
 }
@@ -608,7 +631,10 @@ impl Machine for Shard {
     fn deadline(&self) -> Option<Mono> {
         let dismissal = self.dismissals.keys().next().map(|(at, _)| *at);
         let release = self.held_back.first().map(|(at, _)| *at);
-        [self.node.deadline(), dismissal, release, self.unread_until].into_iter().flatten().min()
+        [self.node.deadline(), dismissal, release, self.unread_until, self.intake.deadline()]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     fn owes(&self, conn: ConnId) -> bool {

@@ -533,6 +533,11 @@ impl Waits {
         last.is_some_and(|(_, (_, wait))| matches!(wait, Wait::Stalled(_) | Wait::Held(_)))
     }
 
+    /// Whether a request waits for room or for a worker.
+    pub(crate) fn is_stalled(&self, id: RequestId) -> bool {
+        matches!(self.waits.get(&id), Some((_, Wait::Stalled(_))))
+    }
+
     /// A connection is gone, and with it all that waits there.
     pub fn forget(&mut self, conn: ConnId) {
         let gone: Vec<RequestId> = self.waits.range(all_of(conn)).map(|(id, _)| *id).collect();

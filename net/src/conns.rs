@@ -511,6 +511,7 @@ impl Conns {
             }
             NetOp::ReadOff { .. } => {
                 conn.reading = false;
+                conn.inflow.pause();
                 self.reports.progress(id, conn);
                 // It may read on once it knows.
                 if conn.sent > 0 {

@@ -48,6 +48,8 @@ pub(crate) struct Inflow {
     come: usize,
     /// Allocation for the next frame, learnt from the last large one; 0: the shared buffer.
     typical: usize,
+    /// Whether reading was stopped within the frame under way.
+    was_paused: bool,
 }
 
 /// What a read brought.
@@ -81,6 +83,14 @@ impl Inflow {
     /// So many more bytes complete the frame under way.
     pub fn expect(&mut self, bytes: usize) {
         self.missing = bytes;
+    }
+
+    /// Reading stops. The rest of a frame gets no memory until it resumes, and the next frame
+    /// begins in the shared buffer, since it will probably wait too.
+    pub fn pause(&mut self) {
+        if self.missing > 0 || self.come > 0 {
+            (self.room, self.typical, self.was_paused) = (BytesMut::new(), 0, true);
+        }
     }
 
     /// The machine has seen the last read. If it does not expect more of the frame, its memory is
@@ -135,7 +145,8 @@ impl Inflow {
 
     /// The next frame will be about as long as this one.
     fn learn(&mut self) {
-        let len = if self.come < DIRECT_BYTES_MIN { 0 } else { self.come + self.come / 8 };
+        let is_shared = std::mem::take(&mut self.was_paused) || self.come < DIRECT_BYTES_MIN;
+        let len = if is_shared { 0 } else { self.come + self.come / 8 };
         self.typical = len.min(TYPICAL_BYTES_MAX);
     }
 

@@ -90,6 +90,7 @@ table! {
     DeadLettersSent "records were sent to a dead letter queue";
     SegmentRecycled "a new segment reused the file of a deleted one";
     RecycledFileCut "the deleted records in a reused file were truncated before it was full";
+    RequestQueued "a large Produce request waited for its turn to be received";
 }
 
 /// How often each was reached.

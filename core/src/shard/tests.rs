@@ -163,6 +163,8 @@ struct Rig {
     jobs: Vec<Job>,
     /// Connections that the shard ended.
     closed: Vec<ConnId>,
+    /// Connections that it does not read.
+    unread: Vec<ConnId>,
     warnings: Vec<String>,
     /// What was logged about clients.
     logged: Vec<String>,
@@ -195,6 +197,7 @@ impl Rig {
             closed,
             warnings: Vec::new(),
             logged: Vec::new(),
+            unread: Vec::new(),
             limits: 0,
         };
         rig.turn(Event::Boot);
@@ -248,6 +251,8 @@ impl Rig {
                     }
                     NetOp::Close { conn, .. } => self.closed.push(conn),
                     NetOp::Limit(_) => self.limits += 1,
+                    NetOp::ReadOff { conn } => self.unread.push(conn),
+                    NetOp::ReadOn { conn } => self.unread.retain(|unread| *unread != conn),
                     _ => {}
                 }
             }

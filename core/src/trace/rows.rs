@@ -405,6 +405,7 @@ fields!(Limits {
     remote_cache_bytes,
     store_timeout_ms,
     replication_bytes_max,
+    intake_bytes_max,
 });
 
 fields!(StorageConfig {

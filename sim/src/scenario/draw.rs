@@ -327,7 +327,8 @@ fn limits(chance: &mut Chance, out: &mut String, shape: &Shape) {
     if chance.odds(1, 2) {
         // Every batch goes to a worker.
         let _ = writeln!(out, "check_ns_max = 1");
-        let _ = writeln!(out, "check_bytes_max = {}", chance.pick(&[1, 1000, 1 << 20, 1 << 20]));
+        let bytes = chance.pick(&[1, 1000, 1 << 20, 1 << 20]);
+        let _ = writeln!(out, "check_bytes_max = {bytes}\nintake_bytes_max = {bytes}");
     }
 }
 

@@ -163,7 +163,8 @@ fn expiry(chance: &mut Chance, out: &mut String, shape: &Shape) {
 fn moments(chance: &mut Chance, out: &mut String, shape: &Shape) {
     let (mut marks, span_s) = (MarkSet::names(), shape.span_s);
     let drawn_elsewhere =
-        [super::queues::MARKS, super::recycling::MARKS, super::tiering::MARKS].concat();
+        [super::queues::MARKS, super::recycling::MARKS, super::tiering::MARKS, super::focus::MARKS]
+            .concat();
     marks.retain(|mark| !drawn_elsewhere.contains(&mark.as_str()));
     let is_allowed = |name: &&str| {
         shape.allows(name)

@@ -11,6 +11,9 @@ use super::shape::Shape;
 use crate::chance::Chance;
 use toml::{Table, Value};
 
+/// The marks at which only focuses aim faults.
+pub(super) const MARKS: &[&str] = &["RequestQueued"];
+
 /// A state that a run aims for.
 pub(super) struct Focus {
     span_s: u64,

@@ -5,7 +5,7 @@
 //! so that a load which begins finds the files made before it comes to them.
 
 use super::files::{self, FileState, RingFile};
-use super::{FULL_RETRY_MS, Journal, blocks_of};
+use super::{FULL_RETRY_MS, Journal, JournalConfig, blocks_of};
 use crate::disk::{BLOCK_BYTES, Data, DirName, DiskOp, Done, FileName, OpKind};
 use crate::time::{Mono, Now};
 use std::sync::Arc;
@@ -75,11 +75,7 @@ impl Journal {
         if self.ring.files.iter().any(|f| f.state != FileState::Ready) {
             return;
         }
-        let bytes = if self.ring.files.is_empty() {
-            self.config.first_file_bytes
-        } else {
-            self.config.file_bytes
-        };
+        let bytes = self.next_file_bytes();
         // A ring could never turn whose other files, all of them free, had no room: the file that is being
         // written stays. And a group that is put without asking for room (a boot's, say), or is longer than any file of
         // a former configuration, may find no place, while the checkpoint that would free one waits
@@ -96,6 +92,20 @@ impl Journal {
         let len = u64::from(blocks) * BLOCK_BYTES as u64;
         let kind = OpKind::Create { file: FileName::Journal(number), len };
         out.push(DiskOp { kind, done: Done::JournalFile(number) });
+    }
+
+    /// Recovery holds the whole ring in memory, so one that is too small for three files of the
+    /// full size gets shorter ones, until a group needs more.
+    fn next_file_bytes(&self) -> u64 {
+        let JournalConfig { bytes, file_bytes, first_file_bytes, .. } = self.config;
+        if self.ring.files.is_empty() {
+            return first_file_bytes;
+        }
+        let short =
+            (bytes.saturating_sub(first_file_bytes) / 2).max(first_file_bytes).min(file_bytes);
+        let next = self.queue.front().unwrap_or(&self.open);
+        let fits = next.blocks(self.echo.entries.len(), 0) < blocks_of(short);
+        if fits { short } else { file_bytes }
     }
 
     /// Whether so much of the ring is used that more of it should be there.

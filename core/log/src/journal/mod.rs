@@ -55,7 +55,7 @@ const SPARES_MAX: usize = 2;
 pub struct JournalConfig {
     /// All files together; the ring is not grown beyond.
     pub bytes: u64,
-    /// A file.
+    /// A file. Shorter ones are made if `bytes` has no room for two beside the first.
     pub file_bytes: u64,
     /// The first file, which is small so that a start takes milliseconds.
     pub first_file_bytes: u64,

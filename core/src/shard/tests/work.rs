@@ -302,6 +302,31 @@ fn workers_with_too_much_to_do_stall_who_would_add_to_it_and_nobody_else() {
 }
 
 #[test]
+fn a_connection_is_not_read_while_other_large_requests_wait() {
+    let mut rig =
+        slow_within(Limits { check_bytes_max: 1, intake_bytes_max: 1, ..Limits::default() });
+    let third = ConnId(3);
+    rig.turn(opened(third));
+    rig.send_batch(CONN, "orders", 0);
+    let begin = |rig: &mut Rig, conn, sequence| {
+        let mut rest = frame(&produce("others", batch(Codec::None, sequence, b"value")), PRODUCE);
+        rig.turn(Event::Bytes { conn, bytes: rest.split_to(20) });
+        Event::Bytes { conn, bytes: rest }
+    };
+    let rests = [begin(&mut rig, OTHER, 0), begin(&mut rig, third, 1)];
+    assert_eq!(rig.unread, [third]);
+    let [first, second] = rests;
+    rig.turn(first);
+    assert_eq!(rig.unread, [third, OTHER]);
+    rig.work(0);
+    assert_eq!(rig.unread, []);
+    rig.turn(second);
+    rig.work(0);
+    rig.work(0);
+    assert_eq!([OTHER, third].map(|conn| rig.produced(conn)), [Some((0, 0)), Some((0, 1))]);
+}
+
+#[test]
 fn only_long_work_goes_to_the_workers() {
     let mut rig = Rig::new();
     rig.slow = true;

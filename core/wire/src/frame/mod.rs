@@ -106,6 +106,18 @@ impl FrameSplitter {
         Ok(Some(frame))
     }
 
+    /// The first two bytes and the length of an incomplete frame. In a request they are its API key.
+    pub fn incomplete(&self) -> Option<(i16, usize)> {
+        let length = self.announced()?.ok().filter(|length| self.held < PREFIX + length)?;
+        let mut bytes = self.pieces.iter().flatten().skip(PREFIX);
+        Some((i16::from_be_bytes([*bytes.next()?, *bytes.next()?]), length))
+    }
+
+    /// Copies what it holds, so that it keeps no larger read buffer alive.
+    pub fn detach(&mut self) {
+        self.pieces.iter_mut().for_each(|piece| *piece = BytesMut::from(&piece[..]));
+    }
+
     /// The length of the next frame, once its four bytes are there.
     fn announced(&self) -> Option<Result<usize, FrameError>> {
         let mut prefix = [0; PREFIX];

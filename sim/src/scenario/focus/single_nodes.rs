@@ -90,6 +90,26 @@ pub(super) const FOCUSES: &[Focus] = &[
         fault = [{ kind = "misdirected_write", role = "journal", restart = true,
             when = "500ms..3s", times = 4 }]
     "# },
+    // A ring of short files meets batches that need one of the full size.
+    Focus { span_s: 3, is_destructive: false, fragment: r#"
+        storage = { size = "tiny", journal_bytes = 61440, journal_file_bytes = 81920,
+            journal_first_file_bytes = 20480, group_bytes_max = 8192, straight_bytes_min = 65536 }
+        load = [{ kind = "produce", rate = "<5|30>/s", records = "1..24", bytes = "900..1100" }]
+        fault = [
+            { kind = "crash_at", verb = "<create|sync_dir>", role = "journal", rest = "1ms",
+              when = "1ms..2s", mend = "2s", times = 4 },
+            { kind = "power_loss", when = "300ms..3s", mend = "1ms..20ms", times = 4 },
+        ]
+    "# },
+    // Connections break or hang while producers take turns to send.
+    Focus { span_s: 2, is_destructive: false, fragment: r#"
+        limits = { intake_bytes_max = <1|3000> }
+        pace = { split = 1 }
+        load = [{ kind = "produce", rate = "60/s", clients = 6, in_flight = <1|5>,
+            bytes = "500..2000", backoff = "1ms" }]
+        fault = [{ kind = "<conn_reset|half_open|net_clog|disk_slow|process_stop>",
+            on = "RequestQueued", when = "100ms..2s", mend = "20ms..500ms", times = 4 }]
+    "# },
     // Metadata batches are as large as the batches that bypass the journal.
     Focus { span_s: 3, is_destructive: false, fragment: r#"
         storage = { size = "tiny", straight_bytes_min = 1 }

@@ -143,6 +143,24 @@ fn a_full_ring_grows_for_what_does_not_ask_and_goes_on_when_files_are_recycled()
 }
 
 #[test]
+fn a_small_ring_gets_a_file_of_the_full_size_only_for_a_group_that_needs_it() {
+    let config = JournalConfig { file_bytes: 64 * BLOCK_BYTES as u64, ..small() };
+    let mut rig = Rig::new(config);
+    for next in 0..100 {
+        let seq = rig.group([append(1, next, next, 3000)]);
+        rig.journal.recycle(seq);
+    }
+    assert_eq!(rig.journal.size(), config.bytes);
+    let largest = append(1, 100, 100, config.batch_bytes_max());
+    let seq = rig.put(largest.clone());
+    rig.flush(); // makes the file
+    rig.flush();
+    rig.sync();
+    assert_eq!(rig.journal.size(), config.bytes + config.file_bytes);
+    assert_eq!(recovered(&rig.platter, seq).expect("intact").groups[0].frames, [largest]);
+}
+
+#[test]
 fn the_seal_comes_ten_milliseconds_after_the_last_sync_and_only_once() {
     let mut rig = Rig::new(small());
     rig.now = at_ms(100);
