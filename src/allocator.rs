@@ -7,13 +7,13 @@
 
 #![allow(unsafe_code)]
 
-use libmimalloc_sys::{mi_collect, mi_option_set_default, mi_option_t};
+use libmimalloc_sys::{mi_collect, mi_is_in_heap_region, mi_option_set_default, mi_option_t};
 use mimalloc::MiMalloc;
 use rustix::time::{ClockId, clock_gettime};
-use std::alloc::{GlobalAlloc, Layout};
+use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 use std::ffi::c_long;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 use std::{io, thread};
 
@@ -32,6 +32,11 @@ thread_local! {
 /// Beyond this resident size, freed memory is not kept.
 static BUDGET_BYTES: AtomicU64 = AtomicU64::new(u64::MAX);
 
+/// Whether new blocks come from the system's allocator. It is never reset.
+static IS_COMPACT: AtomicBool = AtomicBool::new(false);
+
+/// A smaller budget cannot afford mimalloc's pages for each thread and size, of about 10 MiB.
+const MIMALLOC_BUDGET_BYTES_MIN: u64 = 64 << 20;
 /// `mi_option_purge_delay`, which the binding does not name.
 const PURGE_DELAY: mi_option_t = 15;
 const BUSY_PURGE_MS: c_long = 60_000;
@@ -50,10 +55,14 @@ const HUGE_PAGES_ROOM_BYTES: u64 = 128 << 20;
 /// mimalloc, in which only the thread that owns a page can release it.
 struct Allocator;
 
-// SAFETY: every call is passed on unchanged. `mi_collect` does not call back into Rust.
+// SAFETY: every call is passed on unchanged, and a block goes back to the allocator that it came
+// from. `mi_collect` does not call back into Rust.
 unsafe impl GlobalAlloc for Allocator {
     #[inline]
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
+        if IS_COMPACT.load(Ordering::Relaxed) {
+            return unsafe { System.alloc(layout) };
+        }
         let releases = RELEASES.load(Ordering::Relaxed);
         if releases != 0 && RELEASED.replace(releases) != releases {
             unsafe { mi_collect(true) };
@@ -63,18 +72,44 @@ unsafe impl GlobalAlloc for Allocator {
 
     #[inline]
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
+        if IS_COMPACT.load(Ordering::Relaxed) {
+            return unsafe { System.alloc_zeroed(layout) };
+        }
         unsafe { MiMalloc.alloc_zeroed(layout) }
     }
 
     #[inline]
     unsafe fn dealloc(&self, pointer: *mut u8, layout: Layout) {
+        if is_from_system(pointer) {
+            return unsafe { System.dealloc(pointer, layout) };
+        }
         unsafe { MiMalloc.dealloc(pointer, layout) }
     }
 
     #[inline]
     unsafe fn realloc(&self, pointer: *mut u8, layout: Layout, size: usize) -> *mut u8 {
+        if is_from_system(pointer) {
+            return unsafe { System.realloc(pointer, layout, size) };
+        }
         unsafe { MiMalloc.realloc(pointer, layout, size) }
     }
+}
+
+#[inline]
+fn is_from_system(pointer: *mut u8) -> bool {
+    // SAFETY: it accepts any address.
+    IS_COMPACT.load(Ordering::Relaxed) && !unsafe { mi_is_in_heap_region(pointer.cast()) }
+}
+
+/// For work that comes before the budget is known: its first huge pages would stay for good.
+pub fn without_huge_pages<T>(work: impl FnOnce() -> T) -> T {
+    if !os::allows_huge_pages() {
+        return work();
+    }
+    os::allow_huge_pages(false);
+    let result = work();
+    os::allow_huge_pages(true);
+    result
 }
 
 /// Keeps freed memory while the process is busy and within its budget, and releases it otherwise.
@@ -90,6 +125,11 @@ pub fn release_when_idle() -> io::Result<()> {
 /// Sets the memory budget of the whole process.
 pub fn set_budget(bytes: u64) {
     BUDGET_BYTES.store(bytes, Ordering::Relaxed);
+    if bytes < MIMALLOC_BUDGET_BYTES_MIN && system::configure() {
+        IS_COMPACT.store(true, Ordering::Relaxed);
+        // SAFETY: it has no preconditions.
+        unsafe { mi_collect(true) };
+    }
 }
 
 fn watch(has_huge_pages: bool) {
@@ -112,6 +152,9 @@ fn watch(has_huge_pages: bool) {
         if room == 0 || is_over && !is_busy {
             // SAFETY: it has no preconditions, and is thread-safe.
             unsafe { mi_collect(true) };
+            if IS_COMPACT.load(Ordering::Relaxed) {
+                system::trim();
+            }
         }
         // It takes a pass over the event loop's pages, so it must be worth that.
         let is_due = is_over && !is_busy || room == 0 && resident <= SMALL_HEAP_BYTES;
@@ -165,6 +208,36 @@ mod os {
     pub fn resident_bytes() -> Option<u64> {
         None
     }
+}
+
+#[cfg(all(target_os = "linux", target_env = "gnu", not(sordini_portable)))]
+mod system {
+    /// Larger blocks are mapped, so they are returned as soon as they are freed.
+    const HEAP_BLOCK_BYTES_MAX: i32 = 256 << 10;
+
+    /// Returns whether the allocator is compact now.
+    pub fn configure() -> bool {
+        // SAFETY: both only set a number, under the allocator's lock.
+        unsafe {
+            libc::mallopt(libc::M_ARENA_MAX, 1) == 1
+                && libc::mallopt(libc::M_MMAP_THRESHOLD, HEAP_BLOCK_BYTES_MAX) == 1
+        }
+    }
+
+    pub fn trim() {
+        // SAFETY: it has no preconditions, and is thread-safe.
+        unsafe { libc::malloc_trim(0) };
+    }
+}
+
+#[cfg(not(all(target_os = "linux", target_env = "gnu", not(sordini_portable))))]
+mod system {
+    /// musl's allocator is compact by design.
+    pub fn configure() -> bool {
+        cfg!(target_env = "musl")
+    }
+
+    pub fn trim() {}
 }
 
 #[cfg(test)]
