@@ -246,6 +246,11 @@ impl Admission {
         if ticks.is_multiple_of(POSITION_TICKS) {
             for node in peers.nodes().collect::<Vec<_>>() {
                 peers.send_accepted(node);
+                // The founder may have failed before it told everyone, and the peer cannot vote yet.
+                if replicas.health.is_cut_off() && peers.hello(node).is_some_and(|h| h.members == 0)
+                {
+                    send_members(replicas, peers, node);
+                }
             }
             // Only after other writes, so that an idle node writes nothing. A seal follows each.
             let has_written = replicas.storage().durable().0 > self.stored_in.0 + 1;
@@ -362,9 +367,13 @@ fn announce(replicas: &Replicas, peers: &mut Peers, to: NodeId) {
     peers.send_listeners(to);
     peers.send_accepted(to);
     peers.send_alive(to);
-    let members = replicas.partitions.metadata_replicas().clone();
-    if members.version > 0 {
-        peers.say(to, &Frame::Members(members), &[]);
-    }
+    send_members(replicas, peers, to);
     replicas.leaders.announce(peers, replicas.metadata.feature_level(), to);
+}
+
+fn send_members(replicas: &Replicas, peers: &mut Peers, to: NodeId) {
+    let members = replicas.partitions.metadata_replicas();
+    if members.version > 0 {
+        peers.say(to, &Frame::Members(members.clone()), &[]);
+    }
 }
