@@ -101,15 +101,10 @@ fn is_from_system(pointer: *mut u8) -> bool {
     IS_COMPACT.load(Ordering::Relaxed) && !unsafe { mi_is_in_heap_region(pointer.cast()) }
 }
 
-/// For work that comes before the budget is known: its first huge pages would stay for good.
-pub fn without_huge_pages<T>(work: impl FnOnce() -> T) -> T {
-    if !os::allows_huge_pages() {
-        return work();
-    }
-    os::allow_huge_pages(false);
-    let result = work();
-    os::allow_huge_pages(true);
-    result
+/// Undoes what the process does first: it disables huge pages, since mimalloc's first ones would
+/// stay for good, whatever the budget.
+pub fn restore_huge_pages() {
+    os::allow_huge_pages(os::allows_huge_pages());
 }
 
 /// Keeps freed memory while the process is busy and within its budget, and releases it otherwise.
@@ -179,11 +174,29 @@ fn cpu_time() -> Duration {
 
 #[cfg(all(target_os = "linux", not(sordini_portable)))]
 mod os {
+    use libmimalloc_sys::mi_option_is_enabled;
     use rustix::thread::{disable_transparent_huge_pages, transparent_huge_pages_are_disabled};
+    use std::sync::atomic::{AtomicBool, Ordering};
+
+    /// `mi_option_allow_thp`, which the binding does not name.
+    const ALLOW_THP: super::mi_option_t = 43;
+
+    static WERE_ALLOWED: AtomicBool = AtomicBool::new(false);
+
+    // SAFETY: the function needs no runtime. Its priority puts it before mimalloc's constructor.
+    #[used]
+    #[unsafe(link_section = ".init_array.00100")]
+    static START: extern "C" fn() = start;
+
+    extern "C" fn start() {
+        WERE_ALLOWED.store(transparent_huge_pages_are_disabled() == Ok(false), Ordering::Relaxed);
+        allow_huge_pages(false);
+    }
 
     /// False if the operator has turned them off, as with `MIMALLOC_ALLOW_THP=0`.
     pub fn allows_huge_pages() -> bool {
-        transparent_huge_pages_are_disabled() == Ok(false)
+        // SAFETY: it only reads an option that mimalloc's constructor has set.
+        WERE_ALLOWED.load(Ordering::Relaxed) && unsafe { mi_option_is_enabled(ALLOW_THP) }
     }
 
     pub fn allow_huge_pages(is_allowed: bool) {
@@ -194,6 +207,12 @@ mod os {
         let sizes = std::fs::read_to_string("/proc/self/statm").ok()?;
         let pages: u64 = sizes.split(' ').nth(1)?.parse().ok()?;
         Some(pages * rustix::param::page_size() as u64)
+    }
+
+    #[test]
+    fn the_option_is_the_one_for_huge_pages() {
+        // SAFETY: no test sets an option. Its neighbors have other defaults.
+        assert_eq!(unsafe { libmimalloc_sys::mi_option_get(ALLOW_THP) }, 1);
     }
 }
 

@@ -63,10 +63,11 @@ use std::process::ExitCode;
 
 fn main() -> ExitCode {
     #[cfg(feature = "http")]
-    if let Some(code) = allocator::without_huge_pages(sordini_http::run_schema_worker) {
+    if let Some(code) = sordini_http::run_schema_worker() {
         return code;
     }
-    let cli = allocator::without_huge_pages(cli::Cli::parse);
+    let cli = cli::Cli::parse();
+    allocator::restore_huge_pages();
     #[cfg(feature = "sim")]
     if let Some(command) = cli.sim() {
         return sim::run(command);
