@@ -128,7 +128,9 @@ impl Ring {
     /// Blocks that are certainly left for groups of at most `group` blocks once groups of the sizes
     /// `queued` have been placed; 0 if these do not even fit. A group never crosses files, so each
     /// file but one may lose nearly a group at its end.
-    pub fn room(&self, queued: impl Iterator<Item = usize>, group: usize) -> usize {
+    ///
+    /// Also 0 while a group of `longest` blocks must wait for a checkpoint: the ring would grow for it.
+    pub fn room(&self, queued: impl Iterator<Item = usize>, group: usize, longest: usize) -> usize {
         let mut tail = self.tail;
         let mut taken = vec![];
         for blocks in queued {
@@ -138,6 +140,17 @@ impl Ring {
                 taken.push(place.index);
             }
             tail = Some((place.index, place.at + blocks as u32));
+        }
+        if longest > group {
+            let fits = |free: &mut dyn FnMut(usize) -> bool| {
+                self.place_after(tail, free, longest).is_some()
+            };
+            let mut is_free = |i| self.is_free(i) && !taken.contains(&i);
+            let mut is_recyclable =
+                |i: usize| self.files[i].state == FileState::Ready && tail.is_none_or(|t| t.0 != i);
+            if !fits(&mut is_free) && fits(&mut is_recyclable) {
+                return 0;
+            }
         }
         let rest = tail.map_or(0, |(i, at)| (self.files[i].blocks - at) as usize);
         let free = (0..self.files.len()).filter(|i| self.is_free(*i) && !taken.contains(i));

@@ -121,6 +121,8 @@ pub struct Journal {
     open: Open,
     /// Full groups in front of it, oldest first.
     queue: VecDeque<Open>,
+    /// Blocks of the longest group since the start.
+    longest: usize,
     /// The group that is with the disk.
     flight: Option<Flight>,
     /// Groups before this one are covered by a checkpoint.
@@ -231,6 +233,7 @@ impl Journal {
             ring,
             open: Open::new(next, vec![], vec![]),
             queue: VecDeque::new(),
+            longest: 0,
             flight: None,
             first: GroupSeq(1),
             synced: GroupSeq(next.0 - 1),
@@ -268,6 +271,7 @@ impl Journal {
             self.close();
         }
         self.open.put(&frame);
+        self.longest = self.longest.max(self.open.blocks(ECHO_MAX, 0));
         self.open.seq
     }
 
@@ -344,7 +348,7 @@ impl Journal {
         let waiting = || self.queue.iter().chain([&self.open]).filter(|g| !g.is_empty());
         let queued = waiting().map(|g| g.blocks(ECHO_MAX, 0));
         let held = queued.clone().sum::<usize>() as u64 * BLOCK_BYTES as u64;
-        let ring = self.ring.room(queued, group) as u64 * BLOCK_BYTES as u64;
+        let ring = self.ring.room(queued, group, self.longest) as u64 * BLOCK_BYTES as u64;
         ring.saturating_sub(self.reserve()).min(self.config.queue_bytes_max.saturating_sub(held))
     }
 

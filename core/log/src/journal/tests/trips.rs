@@ -161,6 +161,25 @@ fn a_small_ring_gets_a_file_of_the_full_size_only_for_a_group_that_needs_it() {
 }
 
 #[test]
+fn long_groups_wait_for_checkpoints_instead_of_growing_the_ring() {
+    let config = JournalConfig { file_bytes: 64 * BLOCK_BYTES as u64, ..small() };
+    let mut rig = Rig::new(config);
+    rig.group([append(1, 0, 0, 3000)]);
+    for next in 1..20 {
+        if rig.journal.room() == 0 {
+            rig.journal.recycle(rig.journal.open_seq());
+        }
+        assert!(rig.journal.room() > 0);
+        let seq = rig.put(append(1, next, next, 40 * BLOCK_BYTES));
+        rig.flush();
+        rig.flush();
+        rig.sync();
+        assert_eq!(rig.journal.synced(), seq);
+    }
+    assert!(rig.journal.size() <= config.bytes + 2 * config.file_bytes);
+}
+
+#[test]
 fn the_seal_comes_ten_milliseconds_after_the_last_sync_and_only_once() {
     let mut rig = Rig::new(small());
     rig.now = at_ms(100);
