@@ -390,6 +390,7 @@ impl Node {
         self.waits.forget(conn);
         self.coordinators.connection_closed(conn);
         self.deliveries.connection_closed(conn);
+        self.replicas.pipelines.connection_closed(conn);
         self.clients.telemetry.connection_closed(conn);
     }
 

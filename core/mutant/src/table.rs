@@ -387,6 +387,11 @@ pub const MUTANTS: &[Mutant] = &[
         known_from: "any index without a checksum",
     },
     Mutant {
+        id: "K14",
+        change: "a new producer's second batch is accepted although its first has failed",
+        known_from: "librdkafka producers during a leader change",
+    },
+    Mutant {
         id: "N01",
         change: "response order depends on hash map iteration",
         known_from: "Rust's own maps, and Go's",

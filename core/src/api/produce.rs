@@ -17,6 +17,8 @@
 //! Refused: records for the broker's own topics (INVALID_TOPIC_EXCEPTION), and everything while the
 //! disk is full (KAFKA_STORAGE_ERROR, with the cause and the remedy in words).
 
+mod order;
+
 use super::Stop;
 use super::transactions::{self, Knows};
 use crate::acl::{Kind, Operation};
@@ -33,6 +35,7 @@ use crate::response::produce::{
 };
 use crate::txn::Producer;
 use crate::waits::{Served, Wait};
+use order::PipelinedBatch;
 use sordini_btree::BTreeMap;
 use sordini_log::{LogId, Now, Room};
 use sordini_marks::Mark;
@@ -132,6 +135,7 @@ pub fn handle(
         due,
     };
     for (slot, mut place) in places.into_iter().enumerate() {
+        let pipelined = PipelinedBatch::of(node, call, &place);
         let mut answer = match refused {
             _ if let Some(code) = place.excluded => Some(excluded(code)),
             Some(ErrorCode::KAFKA_STORAGE_ERROR) => Some(disk_full()),
@@ -139,8 +143,14 @@ pub fn handle(
             None if acks == -1 && lacks_copies(node, &place, call.version, &mut produce) => {
                 Some(failed(ErrorCode::NOT_ENOUGH_REPLICAS))
             }
+            None if pipelined.as_ref().is_some_and(|pipelined| pipelined.overtakes) => {
+                Some(order::refusal())
+            }
             None => append(node, ctx, call, slot, &mut place, transactional_id.is_some()),
         };
+        if let Some(pipelined) = pipelined {
+            pipelined.finish(node, answer.as_ref());
+        }
         if let Some((answer, _)) = &mut answer
             && answer.error_code == ErrorCode::NOT_LEADER_OR_FOLLOWER.0
         {

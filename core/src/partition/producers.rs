@@ -149,7 +149,7 @@ struct Before {
 }
 
 /// The sequence number after `sequence`.
-fn next(sequence: i32) -> i32 {
+pub(crate) fn next(sequence: i32) -> i32 {
     mutant!(K12, if sequence == i32::MAX { 0 } else { sequence + 1 }, sequence.wrapping_add(1))
 }
 
@@ -179,6 +179,11 @@ impl Producers {
             true => Verdict::Append,
             false => Verdict::OutOfOrder { expected },
         }
+    }
+
+    /// Whether a remembered batch of a producer begins below this offset.
+    pub(crate) fn has_batch_below(&self, id: i64, offset: Offset) -> bool {
+        self.by_id.get(&id).and_then(|p| p.batches.first()).is_some_and(|b| b.base < offset)
     }
 
     /// Notes an appended batch, also when the log is replayed. At most `producers_max` are kept.

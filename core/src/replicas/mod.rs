@@ -23,6 +23,7 @@ mod leadership;
 mod metadata_log;
 pub(crate) mod owner;
 mod partitions;
+pub(crate) mod pipelines;
 mod producer_count;
 mod quiescence;
 mod read_index;
@@ -59,6 +60,7 @@ use leaders::Leaders;
 pub(crate) use leaders::version_above;
 use metadata_log::MetadataLog;
 use partitions::Partitions;
+use pipelines::Pipelines;
 use producer_count::ProducerCount;
 use quiescence::NodeWatch;
 use reader::ColdReads;
@@ -85,6 +87,7 @@ pub(crate) struct Replicas {
 
     pub validation: ValidationQueue,
     pub producer_count: ProducerCount,
+    pub pipelines: Pipelines,
     /// Logs that were appended to in this turn.
     appended: Vec<LogId>,
 
@@ -121,6 +124,7 @@ impl Replicas {
             aborted_indexes: AbortedIndexes::default(),
             validation: ValidationQueue::default(),
             producer_count: ProducerCount::default(),
+            pipelines: Pipelines::default(),
             appended: Vec::new(),
             leading: BTreeMap::new(),
             leaders: Leaders::default(),

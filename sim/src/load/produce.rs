@@ -139,6 +139,9 @@ struct Batch {
     doubtful: bool,
     /// In flight with a sequence behind a gap: must be refused.
     stale: bool,
+    sends: u32,
+    /// Whether its first attempt met a full disk or the wrong leader.
+    was_turned_away: bool,
 }
 
 /// What a record of this load has besides the rest of its value: its number, lengths and times. Far more than there is, so that the
@@ -260,6 +263,8 @@ impl Load for Produce {
             bytes: None,
             doubtful: false,
             stale: false,
+            sends: 0,
+            was_turned_away: false,
         };
         for (n, id) in ids.iter().enumerate() {
             ctx.ledger.date(*id, batch.time(n), ctx.wall_ms);
@@ -295,6 +300,7 @@ impl Load for Produce {
         }
         let (producer, idempotent, header) = (self.producer, self.idempotent, self.header);
         let batch = self.batches.get_mut(self.in_flight)?;
+        batch.sends += 1;
         let value = &mut self.value;
         if batch.bytes.is_none() {
             let mut builder = BatchBuilder::new(batch.codec);
@@ -403,7 +409,9 @@ impl Produce {
     ) -> Result<Outcome, Failure> {
         let answer = wire::produced(answer, asked.version)?;
         self.timeouts += u32::from(answer.error_code == 7);
-        let batch = self.batches.front().expect("answers come in order");
+        let batch = self.batches.front_mut().expect("answers come in order");
+        batch.was_turned_away |= batch.sends == 1 && matches!(answer.error_code, 6 | 56);
+        let batch = &self.batches[0];
         // What was acknowledged before it was durable may be gone, and with it what is known of the producer.
         let forgotten = (batch.stale || answer.error_code == 45)
             && (ctx.ledger.may_have_lost(ctx.client, batch.part)
@@ -447,6 +455,16 @@ impl Produce {
             // What was in flight came first; or what a batch that is damaged or gone said of its producer's sequences is gone with it. A
             // new producer id is needed.
             45 if self.idempotent && (!known || ctx.ledger.has_damage(batch.part)) => {
+                let has_cause = forgotten
+                    || ctx.ledger.has_damage(batch.part)
+                    || !ctx.ledger.causes.flipped.is_empty()
+                    || !self.retries
+                    || !batch.was_turned_away
+                    || batch.sends > 2;
+                if !ctx.ledger.tolerates("a producer's first batch was overtaken", has_cause) {
+                    let what = format!("{:?} was overtaken before its first retry", batch.first);
+                    return Err(Failure::new("idempotence", what));
+                }
                 self.overtaken = true;
                 return Ok(Outcome::Unknown(45));
             }

@@ -5,6 +5,22 @@ use sordini_wire::message::find_coordinator::{FindCoordinatorRequest, FindCoordi
 use sordini_wire::message::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
 
 #[test]
+fn the_batches_behind_a_failed_one_get_a_retriable_error() {
+    let mut rig = Rig::new();
+    assert_eq!(rig.produce("t", batch(Codec::None, 0, b"v")), 3);
+    rig.create("t", &[]);
+    let codes = [1, 2, 0, 1, 2].map(|n| rig.produce("t", batch(Codec::None, n, b"v")));
+    assert_eq!(codes, [6, 6, 0, 0, 0]);
+    let free = std::mem::take(&mut rig.now.disk_free);
+    rig.wait(1);
+    assert_eq!(rig.produce("t", batch(Codec::None, 3, b"v")), 56);
+    rig.now.disk_free = free;
+    rig.wait(1);
+    let codes = [4, 3, 4, 6].map(|n| rig.produce("t", batch(Codec::None, n, b"v")));
+    assert_eq!(codes, [6, 0, 0, 45]);
+}
+
+#[test]
 fn a_transaction_with_its_own_epoch_starts_at_sequence_zero() {
     let mut rig = Rig::new();
     rig.create("t", &[]);

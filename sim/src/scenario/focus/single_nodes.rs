@@ -110,6 +110,14 @@ pub(super) const FOCUSES: &[Focus] = &[
         fault = [{ kind = "<conn_reset|half_open|net_clog|disk_slow|process_stop>",
             on = "RequestQueued", when = "100ms..2s", mend = "20ms..500ms", times = 4 }]
     "# },
+    // The disk gets space between the first batches of a producer.
+    Focus { span_s: 2, is_destructive: false, fragment: r#"
+        storage = { reserve_bytes = 1048576 }
+        pace = { net = "5ms" }
+        load = [{ kind = "produce", rate = "50/s", clients = 4, anew = 3, backoff = "1ms" }]
+        fault = [{ kind = "disk_full", left = 500000, when = "300ms..2s", mend = "5ms..20ms",
+            times = 16 }]
+    "# },
     // Metadata batches are as large as the batches that bypass the journal.
     Focus { span_s: 3, is_destructive: false, fragment: r#"
         storage = { size = "tiny", straight_bytes_min = 1 }
