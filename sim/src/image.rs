@@ -76,7 +76,9 @@ impl Scenario {
     fn beginning_with(mut self, image: Arc<Image>) -> Scenario {
         let journal = image.files.iter().filter(|(path, _)| path.starts_with("journal/"));
         let largest = journal.map(|(_, base)| base.len()).max().unwrap_or(0);
-        self.storage.journal.file_bytes = self.storage.journal.file_bytes.max(largest / 4);
+        let sizes = &mut self.storage.journal;
+        sizes.file_bytes = sizes.file_bytes.max(largest / 4);
+        sizes.bytes = sizes.bytes.max(sizes.first_file_bytes + 2 * sizes.file_bytes);
         self.image = Some(image);
         self
     }

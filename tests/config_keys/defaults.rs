@@ -60,7 +60,7 @@ fn describe_configs_reports_derived_defaults() {
         ["broker.id=7", "log.retention.check.interval.ms=500", "memory.budget.bytes=33554432"];
     let all = described("7", &keys.map(|key| ["--set", key]).concat());
     for (key, value) in [
-        ("journal.bytes", "50331648"),
+        ("journal.bytes", "12582912"),
         ("leader.imbalance.check.interval.seconds", "1"),
         ("log.cleaner.dedupe.buffer.size", "8388608"),
         ("node.id", "7"),
