@@ -28,10 +28,17 @@ impl Focus {
             true => (clusters::FOCUSES, 4, 3),
             false => (single_nodes::FOCUSES, 3, 1),
         };
-        if !shape.is_small || !chance.odds(1, one_in) {
+        if !shape.is_small {
             return None;
         }
-        let focus = chance.pick(focuses);
+        let focus = if chance.odds(1, one_in) {
+            chance.pick(focuses)
+        } else if !shape.is_cluster() && chance.odds(1, 5) {
+            // A share of its own, which new focuses do not dilute.
+            &single_nodes::DIRECT_WRITES
+        } else {
+            return None;
+        };
         let Focus { span_s, is_destructive, .. } = *focus;
         *shape =
             Shape { nodes, founders: nodes, replicas: nodes, span_s, is_destructive, ..*shape };

@@ -143,7 +143,7 @@ pub(super) const FOCUSES: &[Focus] = &[
 
 /// Power fails during the first direct write of a log after a checkpoint.
 #[rustfmt::skip]
-const DIRECT_WRITES: Focus = Focus { span_s: 3, is_destructive: false, fragment: r#"
+pub(super) const DIRECT_WRITES: Focus = Focus { span_s: 3, is_destructive: false, fragment: r#"
     topic = { partitions = <2|5> }
     storage = { size = "tiny", straight_bytes_min = 1000, journal_bytes = 65536,
         journal_file_bytes = 20480, journal_first_file_bytes = 20480, group_bytes_max = 8192 }
