@@ -277,7 +277,8 @@ impl World {
                 self.run_until(PATIENCE, "liveness", "the repair of lost records", is_whole)?;
                 continue;
             }
-            if answer == Err(56) {
+            // Repeating it for every refused offset would take quadratic time.
+            if answer == Err(56) && !self.ledger.is_damaged(Place { part, offset: at }) {
                 self.repeat_damage(topic, part.partition);
             }
             if answer == Err(56) && self.ledger.is_damaged(Place { part, offset: at }) {
