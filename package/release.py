@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Packages built binaries, one per platform, without cargo. See docs/releasing.md."""
+"""Packages built binaries, one per platform, without cargo. See docs/internals/releasing.md."""
 
 from __future__ import annotations
 

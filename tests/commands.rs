@@ -196,7 +196,7 @@ fn power_failures_are_rehearsed_on_a_data_directory_that_stays_as_it_is() {
     let hash = |said: &str| said.split("hash ").nth(1).map(|rest| rest[..16].to_owned());
     assert_eq!(hash(&again), hash(&said));
 
-    // The one that docs/testing.md names, whose journal is a hundredth of this one's.
+    // The one that docs/internals/testing.md names, whose journal is a hundredth of this one's.
     let named = concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios/storage/power_loss.toml");
     let small = sordini(["sim", "run", named, "--seed", "1", "--image", path], "");
     assert!(small.status.success(), "{}", text(&small.stdout));

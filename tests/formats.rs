@@ -1,8 +1,8 @@
 //! What was stored opens for ever: the data directories in `tests/data/formats`, as released
 //! programs wrote them.
 //!
-//! A directory of a newer format is refused instead, and left as it is. docs/formats.md has the
-//! rules, and says how the next directories are made.
+//! A directory of a newer format is refused instead, and left as it is. docs/internals/formats.md
+//! has the rules, and says how the next directories are made.
 
 mod nodes;
 mod state;
@@ -367,7 +367,10 @@ fn released() -> u32 {
 
 #[test]
 fn every_directory_that_a_release_wrote_opens_and_goes_on() {
-    assert!(!archives(released() + 1).exists(), "it is not released: see docs/formats.md");
+    assert!(
+        !archives(released() + 1).exists(),
+        "it is not released: see docs/internals/formats.md"
+    );
     for format in 1..=released() {
         goes_on(format, "stopped");
         goes_on(format, "killed");

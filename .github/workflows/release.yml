@@ -1,5 +1,5 @@
 # Builds each platform once, packages all of them, checks the packages on each platform, and for a
-# tag drafts a release. See docs/releasing.md.
+# tag drafts a release. See docs/internals/releasing.md.
 name: release
 
 on:

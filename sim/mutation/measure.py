@@ -1,4 +1,4 @@
-"""Measures the swarm with generated mutants (docs/testing.md). Start it through run.sh.
+"""Measures the swarm with generated mutants (docs/internals/testing.md). Start it through run.sh.
 
 One build has all mutants. A baseline notes which of them each seed reaches. A seed that does not
 reach a mutant runs the same with it, so it is skipped, and only its CPU time is counted.

@@ -1,8 +1,9 @@
 //! The checkpoint file: all that recovery needs besides the journal behind it.
 //!
 //! One file per shard, written whole, never changed: `next` is written and synced, `current` becomes
-//! `previous`, `next` becomes `current`. Every byte is drawn in `docs/checkpoint.md`. Integers are
-//! little-endian; the last four bytes are the CRC-32 of all before them, so a file is whole or nothing.
+//! `previous`, `next` becomes `current`. Every byte is drawn in `docs/internals/checkpoint.md`.
+//! Integers are little-endian; the last four bytes are the CRC-32 of all before them, so a file is
+//! whole or nothing.
 
 mod encoded;
 

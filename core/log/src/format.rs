@@ -9,7 +9,7 @@
 //! So whoever stores something new adds a row for it to the last format, or begins the next one if
 //! that has been released, and writes a reader beside the old one. Older programs then refuse the
 //! directory once it has the new part, instead of dropping what they do not know.
-//! `docs/formats.md` lists what each format has.
+//! `docs/internals/formats.md` lists what each format has.
 
 pub use crate::compatibility::check;
 use std::fmt;

@@ -3,8 +3,8 @@
 //! Every reader of committed records is told of those among its records, so they are kept as long
 //! as the records are. Those whose segment a checkpoint names go to a file beside it, in Kafka's
 //! own format, which goes with the segment. The next checkpoint says no more of them than how many
-//! there are and their CRC. `docs/segments.md` draws the file; when it is written and read is
-//! decided in `core/src/replicas/aborted_index.rs`.
+//! there are and their CRC. `docs/internals/segments.md` draws the file; when it is written and
+//! read is decided in `core/src/replicas/aborted_index.rs`.
 
 use super::marker_of;
 use sordini_btree::BTreeMap;

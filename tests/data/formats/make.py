@@ -7,8 +7,8 @@ runs the released PROGRAM (`sordini`) and writes, into the folder NUMBER beside 
 `stopped.tar.gz` (a broker that was stopped in order) and `killed.tar.gz` (one that was killed with
 `kill -9` under load), and the same of three nodes as `cluster-stopped` and `cluster-killed`. Each
 has a `.json` that says what must be read back. RELEASE is the commit or version of the program. It
-needs the Python clients of `tests/clients/setup.sh`; docs/formats.md has the commands. With NAMEs,
-such as `cluster-killed`, it writes only those.
+needs the Python clients of `tests/clients/setup.sh`; docs/internals/formats.md has the commands.
+With NAMEs, such as `cluster-killed`, it writes only those.
 
 The stopped directories begin at the highest feature level, the single one as an import from Kafka.
 The killed ones begin at level 1: the single broker stays there, and the cluster is raised in its

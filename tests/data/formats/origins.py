@@ -57,7 +57,7 @@ def damage_journal(data: Path, pattern: bytes) -> None:
 
 
 def frame(kind: int, log: bytes) -> bytes:
-    """The pattern of a frame's header from its kind on (docs/journal.md)."""
+    """The pattern of a frame's header from its kind on (docs/internals/journal.md)."""
     return bytes([kind]) + rb"\x00{3}..\x00{6}" + log + rb"\x00{20}"
 
 

@@ -7,7 +7,7 @@
 //!
 //! Bytes on disk: [`block`] (4 KiB with checksum and laps), [`group`] (frames and footer),
 //! [`frame`], [`files`] (the ring). What is believed after a crash: [`recovery`]. All of it is
-//! drawn in `docs/journal.md`.
+//! drawn in `docs/internals/journal.md`.
 //!
 //! A payload is copied once, from the caller's slice into the blocks of the open group, striped
 //! around the tags. Blocks live in one vector for each group, which comes back from the disk

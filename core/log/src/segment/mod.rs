@@ -2,7 +2,8 @@
 //!
 //! What is here is bookkeeping: where the next batch goes, when a new file begins, which batches get
 //! an index entry. A batch's place is decided when it is appended, long before anybody writes it, so
-//! that a checkpoint can name extents which are still on their way. `docs/segments.md` draws the files.
+//! that a checkpoint can name extents which are still on their way. `docs/internals/segments.md`
+//! draws the files.
 
 mod damage;
 mod dump;

@@ -3,7 +3,7 @@
 //! A direct write saves the journal's copy, but costs a sync of its own before the journal's. That
 //! pays only when the disk's bandwidth is the limit, and only for a log with enough bytes. So a
 //! batch that could be written directly is *held* until the journal starts its next commit batch,
-//! which it would have waited for anyway. See `docs/journal.md`.
+//! which it would have waited for anyway. See `docs/internals/journal.md`.
 
 use super::Storage;
 use crate::id::{GroupSeq, LogId};
