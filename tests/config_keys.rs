@@ -1,7 +1,7 @@
 //! Every broker key of Kafka has a fate, and `sordini config check` shows it.
 
 mod defaults;
-mod readers;
+mod fields;
 
 use crate::certificates::{AUTHORIZER, make_certificates, path};
 use crate::configured::Node;

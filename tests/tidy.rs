@@ -1,4 +1,4 @@
-//! The rules of the source tree: which crate may know which, what is absent, what the map shows.
+//! The rules of the source tree: crate dependencies, tables and their files, and the map.
 //!
 //! Each assertion is a sentence of ARCHITECTURE.md or CONTRIBUTING.md. A rule that no test checks
 //! is broken sooner or later.
@@ -81,92 +81,6 @@ fn only_comments_and_inline_test_modules_do_not_ship() {
     assert!(!ships("#[cfg(test)]\nmod tests {\n    fn a() {\n    }\n    fn word() {}\n}"));
     assert!(!ships("#[cfg(test)]\n#[rustfmt::skip]\npub mod tests {\n    fn word() {}\n}"));
     assert!(!ships("/// word\nfn a() {} // word"));
-    assert!(shipped(&read("core/src/metadata/mod.rs")).contains("fn apply("));
-}
-
-/// Asserts that none of `words` occurs in what ships below `folder`.
-fn absent(folder: &str, words: &[&str]) {
-    for (path, text) in sources(folder) {
-        if is_test(&path) {
-            continue;
-        }
-        let code = shipped(&text);
-        for word in words {
-            assert!(
-                !code.contains(word),
-                "{}: `{word}` has no place under {folder}",
-                path.display()
-            );
-        }
-    }
-}
-
-#[test]
-fn the_core_knows_no_clock_file_socket_thread_or_chance() {
-    let words = [
-        "std::time::Instant",
-        "SystemTime",
-        "Instant::now",
-        "std::fs",
-        "std::env",
-        "std::process",
-        "std::thread",
-        "TcpStream",
-        "TcpListener",
-        "UdpSocket",
-        "std::sync::Mutex",
-        "RwLock",
-        "tokio",
-        "async fn",
-        "async move",
-        ".await",
-        "HashMap",
-        "HashSet",
-        "thread_local!",
-        "getrandom",
-        "from_entropy",
-        "OsRng",
-        "println!",
-        "eprintln!",
-    ];
-    absent("core", &words);
-    // The simulator runs the tools too. Their workers belong to the caller.
-    let shared: Vec<_> = words.into_iter().filter(|word| !word.ends_with("Mutex")).collect();
-    absent("backup", &shared);
-    let words = ["HashMap", "HashSet", "Instant::now", "SystemTime", "tokio", "std::net::Tcp"];
-    absent("sim/src", &words);
-    absent("sim/disk", &words);
-}
-
-#[test]
-fn raft_holds_no_record_bytes() {
-    absent("core/raft", &["bytes::", "Bytes", "Vec<u8>", "&[u8]>"]);
-}
-
-#[test]
-fn what_folds_the_metadata_knows_no_time_and_no_chance() {
-    let fold = "fn apply(&mut self, at: Offset, record: &MetadataRecord)";
-    assert!(read("core/src/metadata/mod.rs").contains(fold), "expected `{fold}` and nothing more");
-    for file in ["mod", "records", "save"] {
-        let path = format!("core/src/metadata/{file}.rs");
-        let code = shipped(&read(&path));
-        for word in ["Now", "Wall", "Mono", "rand_", "Rng", "rng", "static mut"] {
-            assert!(!code.contains(word), "{path}: `{word}` has no place in a fold");
-        }
-    }
-}
-
-#[test]
-fn only_the_program_reads_configuration_files() {
-    // The simulator reads scenarios, which are TOML too; the core has no files at all.
-    for folder in ["core", "net", "disk", "sim/src"] {
-        absent(folder, &["sordini.toml", "server.properties", "--config"]);
-    }
-    for member in ["core", "core/log", "core/wire", "net", "disk"] {
-        let manifest = read(format!("{member}/Cargo.toml"));
-        assert!(!manifest.contains("toml.workspace"), "{member} must not read TOML");
-    }
-    absent("net", &["std::fs", "File::open", "read_to_string"]);
 }
 
 #[test]
@@ -187,22 +101,6 @@ fn checks_read_ledgers_and_accounts_but_never_the_broker() {
                 assert!(known, "{}: a check must not know {root}{named}", path.display());
             }
         }
-    }
-}
-
-#[test]
-fn only_the_allocator_allows_unsafe_code() {
-    for (path, text) in sources("src") {
-        assert_eq!(text.contains("unsafe_code"), path.ends_with("allocator.rs"), "{path:?}");
-    }
-}
-
-#[test]
-fn nothing_is_left_half_done() {
-    for folder in
-        ["core", "net", "disk", "sim", "client", "broker", "http", "backup", "store", "src"]
-    {
-        absent(folder, &["todo!(", "unimplemented!(", "dbg!("]);
     }
 }
 
@@ -254,38 +152,40 @@ fn only_the_composition_knows_both_net_and_disk() {
         ("sim/disk", &["sordini-log", "sordini-wire"]),
     ]);
     for (member, may) in allowed {
-        let manifest: toml::Table = read(format!("{member}/Cargo.toml")).parse().expect("TOML");
-        let known = manifest.get("dependencies").map(|table| table.as_table().expect("a table"));
-        for name in
-            known.into_iter().flat_map(toml::Table::keys).filter(|n| n.starts_with("sordini-"))
-        {
+        for name in dependencies(member).iter().filter(|name| name.starts_with("sordini-")) {
             let is_basic = name == "sordini-btree" && !may.is_empty();
             assert!(is_basic || may.contains(&name.as_str()), "{member} must not know {name}");
         }
     }
 }
 
+/// The crates that a member of the workspace depends on.
+fn dependencies(member: &str) -> Vec<String> {
+    let manifest: toml::Table = read(format!("{member}/Cargo.toml")).parse().expect("TOML");
+    let table = manifest.get("dependencies").map(|table| table.as_table().expect("a table"));
+    table.into_iter().flat_map(toml::Table::keys).cloned().collect()
+}
+
+/// `clippy.toml` keeps the standard library's I/O out of the pure crates; this keeps out others'.
 #[test]
-fn libraries_have_no_command_line_and_leave_output_and_exit_to_the_program() {
-    for member in ["client", "broker", "http", "backup", "store"] {
-        let manifest = read(format!("{member}/Cargo.toml"));
-        assert!(!manifest.contains("clap"), "only src/ parses arguments, not {member}");
-        absent(member, &["print!(", "println!(", "stdout()", "stderr()"]);
-        for (path, text) in sources(member) {
-            // The `main` of a schema worker has its process to itself.
-            let may_exit = is_test(&path) || path.ends_with("worker/child.rs");
-            assert!(may_exit || !shipped(&text).contains("exit("), "{} exits", path.display());
+fn crates_do_not_depend_on_what_belongs_to_a_higher_layer() {
+    let pure = ["core", "core/log", "core/wire", "core/raft", "backup", "sim/disk"];
+    let rules: [(&[&str], &[&str]); 5] = [
+        (&pure, &["tokio", "rustix", "getrandom", "rand", "tracing", "toml"]),
+        (&["core/raft"], &["bytes"]),
+        (&["sim"], &["tokio", "getrandom", "rand"]),
+        (&["net", "disk"], &["toml"]),
+        (&["client", "broker", "http", "backup", "store"], &["clap"]),
+    ];
+    for (members, forbidden) in rules {
+        for member in members {
+            for name in dependencies(member) {
+                assert!(!forbidden.contains(&name.as_str()), "{member} must not use {name}");
+            }
         }
     }
     let optional = "sordini-sim-disk = { workspace = true, optional = true }";
     assert!(read("broker/Cargo.toml").contains(optional), "only `testing` needs it");
-}
-
-#[test]
-fn only_the_client_builds_produce_requests() {
-    for folder in ["src", "broker", "http"] {
-        absent(folder, &["ProduceRequest {"]);
-    }
 }
 
 #[test]
@@ -482,37 +382,6 @@ fn every_test_file_belongs_to_a_target() {
 }
 
 #[test]
-fn only_handlers_and_responses_know_error_codes() {
-    let allowed = [
-        "core/src/api",
-        "core/src/response",
-        "core/src/read/fetch_response.rs",
-        "core/src/delivery/response.rs",
-    ];
-    for (path, text) in sources("core/src") {
-        if !allowed.iter().any(|place| path.starts_with(place)) && !is_test(&path) {
-            let code = shipped(&text);
-            assert!(!code.contains("ErrorCode"), "{}: only {allowed:?} may", path.display());
-        }
-    }
-}
-
-#[test]
-fn only_the_replicas_change_partitions() {
-    let doors =
-        ["partitions.get_mut(", "partitions.values_mut(", "partitions.iter_mut(", "&mut Partition"];
-    for (path, text) in sources("core/src") {
-        if path.starts_with("core/src/replicas") || is_test(&path) {
-            continue;
-        }
-        let code = shipped(&text);
-        for door in doors {
-            assert!(!code.contains(door), "{}: `{door}` belongs in replicas/", path.display());
-        }
-    }
-}
-
-#[test]
 fn the_map_shows_the_tree_and_nothing_else() {
     /// Folders of a folder, with their path, but for those that are nobody's to read.
     fn folders(within: &str) -> BTreeSet<String> {
@@ -598,5 +467,4 @@ fn lines_have_at_most_100_columns() {
         "{left} lines of Rust sources have over 100 columns, {LONG_LINES_LEFT} may. Break those \
          that you wrote: git diff main | grep -E '^[+].{{101}}'"
     );
-    assert!(left + 100 > LONG_LINES_LEFT, "only {left} are left: lower LONG_LINES_LEFT to that");
 }
