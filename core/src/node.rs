@@ -20,6 +20,7 @@ pub use crate::context::{RequestContext, Stage, Ticket, TurnContext};
 pub use crate::replicas::remote::StoreCounts;
 pub use crate::response::Reply;
 pub use compat::*;
+pub(crate) use lending::Lent;
 pub use tiering::TieringStatus;
 
 use crate::admission::Admission;
@@ -28,7 +29,7 @@ use crate::base::ConnId;
 use crate::config::broker::BrokerConfig;
 use crate::context::Local;
 use crate::controller::{Controller, Drafting};
-use crate::coordinator::{Coordinators, Host, LoadRead};
+use crate::coordinator::{Coordinators, LoadRead};
 use crate::delivery::Deliveries;
 use crate::fetch::ReadError;
 use crate::limits::Limits;
@@ -103,14 +104,6 @@ impl Node {
         }
     }
 
-    /// Borrows the coordinators, and the components that their methods take.
-    pub(crate) fn lend_coordinators(
-        &mut self,
-    ) -> (&mut Coordinators, &mut Controller, &mut Replicas, Host<'_>) {
-        let Node { coordinators, controller, replicas, local, peers, waits, rng, .. } = self;
-        (coordinators, controller, replicas, Host { local, peers, waits, rng })
-    }
-
     /// Borrows the controller, and what a proposal takes.
     pub(crate) fn lend_controller(
         &mut self,
@@ -150,14 +143,10 @@ impl Node {
             return;
         };
         match ticket {
-            Ticket::Request { id, slot } => self.reads.on_request_read(
-                &mut self.replicas,
-                &self.local,
-                &mut self.peers,
-                &mut self.waits,
-                ctx,
-                (id, slot, result),
-            ),
+            Ticket::Request { id, slot } => {
+                let (Lent { reads, replicas, .. }, mut cx) = self.lend(ctx);
+                reads.on_request_read(replicas, &mut cx, id, slot, result)
+            }
             Ticket::Damage(suspicion) => {
                 let Some(damage) = self.replicas.cold_reads().on_verified(ctx, suspicion, result)
                 else {
@@ -200,27 +189,26 @@ impl Node {
                 }
             }
             Ticket::Load { topic, index, log } => {
-                let (coordinators, controller, replicas, mut host) = self.lend_coordinators();
+                let (Lent { coordinators, controller, replicas, .. }, mut cx) = self.lend(ctx);
                 coordinators.on_read(
                     controller,
                     replicas,
-                    &mut host,
-                    ctx,
+                    &mut cx,
                     topic,
                     LoadRead { index, log, result },
                 )
             }
             Ticket::Share(number) => {
-                let (deliveries, mut env) = self.lend_deliveries(ctx);
-                deliveries.on_read(&mut env, number, result)
+                let (Lent { deliveries, replicas, .. }, mut cx) = self.lend(ctx);
+                deliveries.on_read(replicas, &mut cx, number, result)
             }
             Ticket::Cut => {
-                let (tiering, mut env) = self.lend_tiering(ctx);
-                tiering.cuts.on_disk(&mut env, result)
+                let (Lent { tiering, replicas, .. }, mut cx) = self.lend(ctx);
+                tiering.cuts.on_disk(replicas, &mut cx, result)
             }
             Ticket::Upload(log) => {
-                let (tiering, mut env) = self.lend_tiering(ctx);
-                tiering.on_disk(&mut env, log, result)
+                let (Lent { tiering, replicas, .. }, mut cx) = self.lend(ctx);
+                tiering.on_disk(replicas, &mut cx, log, result)
             }
             Ticket::Groups(..) | Ticket::Transactions(..) => unreachable!("loads use `Load`"),
             Ticket::Follower(log, to) => {
@@ -303,8 +291,8 @@ impl Node {
             &self.local.limits,
             ctx.now.mono,
         );
-        let (coordinators, controller, replicas, mut host) = self.lend_coordinators();
-        coordinators.tick(controller, replicas, &mut host, ctx);
+        let (Lent { coordinators, controller, replicas, .. }, mut cx) = self.lend(ctx);
+        coordinators.tick(controller, replicas, &mut cx);
         self.maintenance.tick(&mut self.replicas, &self.local, ctx);
     }
 
@@ -314,16 +302,11 @@ impl Node {
             self.receive(ctx, inbound);
         }
         self.flush_tiering(ctx);
-        self.reads.retry_fetches(
-            &mut self.replicas,
-            &self.local,
-            &mut self.peers,
-            &mut self.waits,
-            ctx,
-        );
+        let (Lent { reads, replicas, .. }, mut cx) = self.lend(ctx);
+        reads.retry_fetches(replicas, &mut cx);
         self.flush_shares(ctx);
-        let (coordinators, controller, replicas, mut host) = self.lend_coordinators();
-        coordinators.flush(controller, replicas, &mut host, ctx);
+        let (Lent { coordinators, controller, replicas, .. }, mut cx) = self.lend(ctx);
+        coordinators.flush(controller, replicas, &mut cx);
         self.maintenance.compact(&mut self.replicas, &self.local, ctx);
         self.propose_compaction(ctx);
         self.replicas.send_queued(&self.local, &mut self.peers, ctx);
@@ -361,8 +344,8 @@ impl Node {
                 }
                 Wait::Fetch(fetch) => {
                     self.replicas.store.marks().mark(Mark::FetchExpired);
-                    let Node { reads, replicas, local, peers, waits, .. } = self;
-                    (fetch.call, reads.fetch(replicas, local, peers, waits, ctx, *fetch))
+                    let (Lent { reads, replicas, .. }, mut cx) = self.lend(ctx);
+                    (fetch.call, reads.fetch(replicas, &mut cx, *fetch))
                 }
                 Wait::Lookup(mut lookup) => {
                     lookup.answers.fill_rest(&Err(ReadError::TimedOut));
@@ -399,15 +382,10 @@ impl Node {
         self.replicas.checkpoints.request(self.local.stage);
         self.local.stage = Stage::Draining;
         self.deliveries.drain();
-        self.reads.complete_idle_fetches(
-            &mut self.replicas,
-            &self.local,
-            &mut self.peers,
-            &mut self.waits,
-            ctx,
-        );
-        let (coordinators, controller, replicas, mut host) = self.lend_coordinators();
-        coordinators.drain(controller, replicas, &mut host, ctx);
+        let (Lent { reads, replicas, .. }, mut cx) = self.lend(ctx);
+        reads.complete_idle_fetches(replicas, &mut cx);
+        let (Lent { coordinators, controller, replicas, .. }, mut cx) = self.lend(ctx);
+        coordinators.drain(controller, replicas, &mut cx);
     }
 
     /// Routes what the storage reports.

@@ -12,7 +12,7 @@ use crate::acl::{Kind, Operation};
 use crate::base::{Call, Need, Needs};
 use crate::group::share::saved::Saved;
 use crate::metadata::Metadata;
-use crate::node::{Node, TurnContext};
+use crate::node::{Lent, Node, TurnContext};
 use crate::share::messages::Status;
 use crate::share::stored;
 use crate::share::window::{State, Window};
@@ -52,8 +52,9 @@ pub fn handle(
                 let all = windows.values().flat_map(|topic| topic.values().flatten());
                 let logs: Vec<LogId> = all.map(|(log, _)| *log).collect();
                 let since = ctx.request.held_since.unwrap_or(ctx.now.mono);
-                let (deliveries, mut env) = node.lend_deliveries(ctx);
-                let (known, waits) = deliveries.statuses(&mut env, (&asked.group_id, since), &logs);
+                let (Lent { deliveries, replicas, .. }, mut cx) = node.lend(ctx);
+                let (known, waits) =
+                    deliveries.statuses(replicas, &mut cx, (&asked.group_id, since), &logs);
                 is_waiting |= waits;
                 group.topics = topics(node, ctx, asked.topics.is_some(), windows, |log, window| {
                     partition(window, known.get(&log), wants_more)

@@ -17,7 +17,7 @@ use crate::base::Call;
 use crate::fetch::session::{SessionError, SessionRequest, SessionUse, Viewer};
 use crate::fetch::{Fetch, FetchOptions, Target, TopicKey};
 use crate::metadata::TopicId;
-use crate::node::{Node, TurnContext};
+use crate::node::{Lent, Node, TurnContext};
 use crate::quota::{self, Client, Limit};
 use crate::response::Response;
 pub use crate::response::read_error_code as error_code;
@@ -125,22 +125,19 @@ pub fn handle(
     let idle = node.reads.fetch_sessions().idle_bytes_max(session);
     let most: u64 = targets.iter().map(|target| target.bytes_max.max(0) as u64).chain(idle).sum();
     options.bytes_min = options.bytes_min.min(most.max(1));
-    let (reads, has_idle) = (Vec::new(), idle.is_some());
-    Ok(node.reads.fetch(
-        &mut node.replicas,
-        &node.local,
-        &mut node.peers,
-        &node.waits,
-        ctx,
+    let (Lent { reads, replicas, .. }, mut cx) = node.lend(ctx);
+    Ok(reads.fetch(
+        replicas,
+        &mut cx,
         Fetch {
             call,
             options,
             targets,
             session,
-            reads,
+            reads: Vec::new(),
             outstanding: 0,
             is_extended: false,
-            has_idle,
+            has_idle: idle.is_some(),
         },
     ))
 }

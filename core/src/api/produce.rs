@@ -22,12 +22,14 @@ mod order;
 use super::Stop;
 use super::transactions::{self, Knows};
 use crate::acl::{Kind, Operation};
-use crate::base::{Call, Need, Scarce};
-use crate::metadata::{TopicId, TopicRef, is_internal};
-use crate::node::{Node, TurnContext};
+use crate::base::{Call, Need};
+use crate::metadata::{TopicId, TopicRef};
+use crate::node::{Lent, Node, TurnContext};
 use crate::partition::produce::Refusal;
 use crate::partition::queue::Asker;
-use crate::partition_answers::{PartOp, PartitionAnswers};
+use crate::partition_answers::PartitionAnswers;
+use crate::replicas::Replicas;
+use crate::replicas::append_checks::Rejection;
 pub use crate::response::produce::Produce;
 use crate::response::produce::{
     BY_ID, PartitionResult, batch_error_code, batch_result, disk_full, failed, unknown,
@@ -37,9 +39,8 @@ use crate::txn::Producer;
 use crate::waits::{Served, Wait};
 use order::PipelinedBatch;
 use sordini_btree::BTreeMap;
-use sordini_log::{LogId, Now, Room};
+use sordini_log::{LogId, Room};
 use sordini_marks::Mark;
-use sordini_raft::consensus::ReplicaId;
 use sordini_wire::batch::Batch;
 use sordini_wire::batch::validate::from_client;
 use sordini_wire::error::ErrorCode;
@@ -61,6 +62,8 @@ struct Place {
     id: Uuid,
     index: i32,
     data: PartitionProduceData,
+    /// None if this node's metadata lack the partition.
+    log: Option<LogId>,
     /// Why the batch is not looked at: its producer has no right to write there, or it is no part
     /// of his transaction.
     excluded: Option<ErrorCode>,
@@ -72,6 +75,11 @@ impl Place {
             true => TopicRef::Id(TopicId(self.id.0)),
             false => TopicRef::Name(&self.name),
         }
+    }
+
+    /// Its batch, if that is well-formed. The CRC is not checked.
+    fn batch(&self) -> Option<Batch> {
+        Batch::parse(self.data.records.as_ref()?.contiguous()?).ok()
     }
 }
 
@@ -86,31 +94,15 @@ pub fn handle(
     let due = (request.acks != 0).then(|| super::due(ctx, request.timeout_ms));
     let (acks, transactional_id) = (request.acks, request.transactional_id.clone());
     let mut places = places(request, call.version);
+    for place in &mut places {
+        place.log = node.replicas.metadata.log_of(&place.topic(call.version), place.index);
+    }
     check_rights(node, ctx, call.version, transactional_id.as_deref(), &mut places);
-    hold_for_transfer(node, ctx, &places, call.version, timeout_ms)?;
-    // A node without room must still send clients on to the leaders.
-    let is_led = |place: &Place| {
-        node.replicas
-            .metadata
-            .log_of(&place.topic(call.version), place.index)
-            .is_some_and(|log| node.replicas.partitions.leads(log))
-    };
-    let room = match node.room() {
-        Room::Full | Room::ReadOnly if node.local.is_clustered() && !places.iter().any(is_led) => {
-            Room::Free
-        }
-        room => room,
-    };
-    let scarce = match room {
-        Room::Full => Some(Scarce::Room),
-        Room::Free
-            if node.replicas.validation.is_full(&node.local.limits)
-                && adds_work(node, ctx.now, &places, call.version) =>
-        {
-            Some(Scarce::Workers)
-        }
-        _ => None,
-    };
+    hold_for_transfer(&node.replicas, ctx, &places, timeout_ms)?;
+    let room = node.replicas.room_for(&node.local, places.iter().filter_map(|place| place.log));
+    let allowed = places.iter().filter(|place| place.excluded.is_none());
+    let batches = allowed.filter_map(|place| Some((place.log?, place.batch()?)));
+    let scarce = node.replicas.scarcity(&node.local, ctx.now, room, batches);
     if let Some(scarce) = scarce
         && ctx.request.stalled_ms < timeout_ms
     {
@@ -140,7 +132,7 @@ pub fn handle(
             _ if let Some(code) = place.excluded => Some(excluded(code)),
             Some(ErrorCode::KAFKA_STORAGE_ERROR) => Some(disk_full()),
             Some(code) => Some(failed(code)),
-            None if acks == -1 && lacks_copies(node, &place, call.version, &mut produce) => {
+            None if acks == -1 && is_below_min_isr(node, &place, &mut produce) => {
                 Some(failed(ErrorCode::NOT_ENOUGH_REPLICAS))
             }
             None if pipelined.as_ref().is_some_and(|pipelined| pipelined.overtakes) => {
@@ -173,52 +165,26 @@ pub fn handle(
 
 /// Holds a request while one of its partitions changes leaders.
 fn hold_for_transfer(
-    node: &Node,
+    replicas: &Replicas,
     ctx: &TurnContext<'_>,
     places: &[Place],
-    version: i16,
     timeout_ms: u64,
 ) -> Result<(), Stop> {
-    let (replicas, wait_ms) = (&node.replicas, timeout_ms.min(TRANSFER_WAIT_MS));
+    let wait_ms = timeout_ms.min(TRANSFER_WAIT_MS);
     if !replicas.transfers.is_active() || ctx.request.stalled_ms >= wait_ms {
         return Ok(());
     }
-    let mut logs = places
-        .iter()
-        .filter_map(|place| node.replicas.metadata.log_of(&place.topic(version), place.index));
-    match logs.find(|log| replicas.transfers.has(*log)) {
+    match places.iter().filter_map(|place| place.log).find(|log| replicas.transfers.has(*log)) {
         Some(log) => Err(Stop::Until { need: Need::Told { log }, wait_ms }),
         None => Ok(()),
     }
 }
 
-/// Whether a partition needs both of its two replicas, this is one, and the other is down. With more
-/// replicas there may be a leader elsewhere, which NOT_LEADER_OR_FOLLOWER makes clients look for.
-fn lacks_second_replica(node: &Node, log: LogId) -> bool {
-    let Some(partition) = node.replicas.partitions.get(&log) else { return false };
-    let members = &partition.replicated.replica.hard().configuration;
-    let is_down = |id: &&ReplicaId| id.node != node.me() && !node.peers().is_reachable(id.node);
-    partition.config.insync_replicas_min > 1
-        && members.voters.len() == 2
-        && members.incoming.is_empty()
-        && members.voters.iter().any(|id| id.node == node.me())
-        && members.voters.iter().filter(is_down).count() == 1
-}
-
-/// Whether a topic wants its records on more replicas than are in sync. Notes whether it wants
-/// more than a majority.
-fn lacks_copies(node: &Node, place: &Place, version: i16, produce: &mut Produce) -> bool {
-    if !node.local.is_clustered() {
-        return false;
-    }
-    let log = node.replicas.metadata.log_of(&place.topic(version), place.index);
-    if log.is_some_and(|log| lacks_second_replica(node, log)) {
-        return true;
-    }
-    let Some(log) = log.filter(|log| node.replicas.partitions.leads(*log)) else { return false };
-    let partition = node.replicas.partition(log);
-    produce.wants_copies |= partition.may_want_copies();
-    partition.copies_wanted().is_some_and(|wanted| node.replicas.leaders.isr_len(log) < wanted)
+/// Also notes whether the response must wait for more replicas than a majority.
+fn is_below_min_isr(node: &Node, place: &Place, produce: &mut Produce) -> bool {
+    let Some(log) = place.log else { return false };
+    produce.wants_copies |= node.replicas.waits_for_min_isr(&node.local, log);
+    node.replicas.is_below_min_isr(&node.local, &node.peers, log)
 }
 
 /// Who leads a partition, for a client that came to the wrong node.
@@ -228,9 +194,8 @@ fn leader(
     place: &Place,
     produce: &mut Produce,
 ) -> Option<LeaderIdAndEpoch> {
-    let log = node.replicas.metadata.log_of(&place.topic(produce.call().version), place.index)?;
     let (broker, epoch) =
-        node.replicas.leader_for(&node.local, &node.peers, log, ctx.request.listener)?;
+        node.replicas.leader_for(&node.local, &node.peers, place.log?, ctx.request.listener)?;
     if produce.leaders.iter().all(|leader| leader.node_id != broker.node.0) {
         produce.leaders.push(NodeEndpoint {
             node_id: broker.node.0,
@@ -272,19 +237,6 @@ fn check_rights(
     }
 }
 
-/// Whether any of these batches would have to wait for a worker.
-fn adds_work(node: &Node, now: Now, places: &[Place], version: i16) -> bool {
-    places.iter().filter(|place| place.excluded.is_none()).any(|place| {
-        let Some(log) = node.replicas.metadata.log_of(&place.topic(version), place.index) else {
-            return false;
-        };
-        let records = place.data.records.clone().and_then(|r| r.contiguous()).unwrap_or_default();
-        node.replicas.partitions.leads(log)
-            && Batch::parse(records)
-                .is_ok_and(|batch| node.replicas.needs_worker(&node.local, now, log, batch))
-    })
-}
-
 /// Sees to it that every partition is part of the transaction before anything is written.
 fn join(
     node: &mut Node,
@@ -297,11 +249,7 @@ fn join(
     let knows = Knows { joining: version >= 12, abortable: version >= 11, again };
     let mut stop = None;
     for place in places.iter_mut().filter(|place| place.excluded.is_none()) {
-        let topic = place.topic(version);
-        let records = place.data.records.clone().and_then(|r| r.contiguous()).unwrap_or_default();
-        let (Some(log), Ok(batch)) =
-            (node.replicas.metadata.log_of(&topic, place.index), Batch::parse(records))
-        else {
+        let (Some(log), Some(batch)) = (place.log, place.batch()) else {
             continue; // the answer will say what is wrong
         };
         if batch.attributes().transactional() && node.replicas.partitions.leads(log) {
@@ -329,8 +277,14 @@ fn places(request: ProduceRequest, version: i16) -> Vec<Place> {
     for topic in request.topic_data {
         for data in topic.partition_data {
             let index = data.index;
-            let place =
-                Place { name: topic.name.clone(), id: topic.topic_id, index, data, excluded: None };
+            let place = Place {
+                name: topic.name.clone(),
+                id: topic.topic_id,
+                index,
+                data,
+                log: None,
+                excluded: None,
+            };
             if several {
                 let name = (version < BY_ID).then(|| topic.name.clone());
                 let at = *known.entry((index, topic.topic_id, name)).or_insert(places.len());
@@ -373,41 +327,33 @@ fn append(
     if batch.attributes().transactional() && !has_transactional_id {
         return Some(failed(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED));
     }
-    let topic = place.topic(call.version);
-    let Some(log) = node.replicas.metadata.log_of(&topic, place.index) else {
+    let Some(log) = place.log else {
         if !node.replicas.is_controller() {
             // It may be too new for this node to have heard of it.
             return Some(failed(ErrorCode::NOT_LEADER_OR_FOLLOWER));
         }
+        let topic = place.topic(call.version);
         let no_id = matches!(topic, TopicRef::Id(id) if node.metadata().topic_by_id(id).is_none());
         return Some(unknown(no_id));
     };
-    if !node.replicas.partitions.leads(log) {
-        return Some(failed(ErrorCode::NOT_LEADER_OR_FOLLOWER));
+    let (Lent { replicas, .. }, mut cx) = node.lend(ctx);
+    match replicas.produce(&mut cx, log, batch, Asker { id: call.id, slot }) {
+        Ok(done) => batch_result(done, call.version),
+        Err(why) => Some(rejected(why)),
     }
-    if is_internal(&node.replicas.partition(log).name) {
-        return Some(failed(ErrorCode::INVALID_TOPIC_EXCEPTION));
+}
+
+fn rejected(why: Rejection) -> PartitionResult {
+    match why {
+        Rejection::NotLeader => failed(ErrorCode::NOT_LEADER_OR_FOLLOWER),
+        Rejection::InternalTopic => failed(ErrorCode::INVALID_TOPIC_EXCEPTION),
+        Rejection::DiskFull => disk_full(),
+        Rejection::TooManyProducers => {
+            let mut result = failed(ErrorCode::POLICY_VIOLATION);
+            result.0.error_message = Some(Str::of(TOO_MANY_PRODUCERS));
+            result
+        }
     }
-    if node.local.is_clustered() && !node.replicas.has_space(&node.peers, log) {
-        return Some(disk_full());
-    }
-    if !node.replicas.producer_count.admits(
-        &node.replicas.partitions,
-        &node.local.config,
-        &node.local.limits,
-        ctx,
-        log,
-        batch.producer_id(),
-    ) {
-        let mut answer = failed(ErrorCode::POLICY_VIOLATION);
-        answer.0.error_message = Some(Str::of(TOO_MANY_PRODUCERS));
-        return Some(answer);
-    }
-    let asker = Asker { id: call.id, slot };
-    batch_result(
-        node.replicas.run(&node.local, &mut node.peers, ctx, PartOp::Append { log, batch, asker }),
-        call.version,
-    )
 }
 
 #[cfg(test)]

@@ -11,7 +11,7 @@ use super::{Stop, fetch, groups};
 use crate::acl::{Kind, Operation};
 use crate::base::Call;
 use crate::delivery::{FetchLimits, SessionError, SessionKey, ShareRequest, parse_acks};
-use crate::node::{Node, TurnContext};
+use crate::node::{Lent, Node, TurnContext};
 use crate::share::messages::PartitionKey;
 use crate::waits::Served;
 use sordini_btree::{BTreeMap, BTreeSet};
@@ -151,8 +151,8 @@ pub(super) fn deliver(
             }
         }
     }
-    let (deliveries, mut env) = node.lend_deliveries(ctx);
-    let served = deliveries.serve(&mut env, request).map_err(|why| match why {
+    let (Lent { deliveries, replicas, .. }, mut cx) = node.lend(ctx);
+    let served = deliveries.serve(replicas, &mut cx, request).map_err(|why| match why {
         SessionError::NotFound => Refusal::bare(ErrorCode::SHARE_SESSION_NOT_FOUND),
         SessionError::Epoch => Refusal::bare(ErrorCode::INVALID_SHARE_SESSION_EPOCH),
         SessionError::Limit => Refusal::new(

@@ -5,13 +5,13 @@
 
 mod by_name;
 
+use super::Coordinators;
 use super::expiry::Expiry;
 use super::kinds::{Kind, LoadRead};
 use super::runtime::{Absent, Loading, Runtime, StateMachine};
-use super::{Coordinators, Host};
 use crate::acl::Rights;
 use crate::base::{Call, ConnId, Need, Needs};
-use crate::context::{Cap, CapWarning, Local, Stage, TurnContext};
+use crate::context::{Cap, CapWarning, Context, Local, Stage, TurnContext};
 use crate::digest;
 use crate::group::describe::Listed;
 use crate::group::{Answer, Groups, Leaves, Refusal, Reply, Turn};
@@ -38,17 +38,15 @@ const CATCH_UP_MS: u64 = 1000;
 
 pub(super) const KIND: Kind = Kind {
     topic: &OFFSETS,
-    start: |all, _, replicas, host, ctx| all.start_groups(replicas, host, ctx),
-    follow_leaderships: |all, _, replicas, host, ctx| {
-        all.follow_group_leaderships(replicas, host, ctx)
-    },
-    on_read: |all, _, replicas, host, ctx, read| all.on_groups_read(replicas, host, ctx, read),
-    tick: |all, _, replicas, host, ctx| all.groups_tick(replicas, host, ctx),
-    flush: |all, _, replicas, host, ctx| all.groups_flush(replicas, host, ctx),
-    drain: |all, _, replicas, host, ctx| all.close_groups(replicas, host, ctx),
-    age: |all, _, replicas, host, ctx, (_, wall)| {
+    start: |all, _, replicas, cx| all.start_groups(replicas, cx),
+    follow_leaderships: |all, _, replicas, cx| all.follow_group_leaderships(replicas, cx),
+    on_read: |all, _, replicas, cx, read| all.on_groups_read(replicas, cx, read),
+    tick: |all, _, replicas, cx| all.groups_tick(replicas, cx),
+    flush: |all, _, replicas, cx| all.groups_flush(replicas, cx),
+    drain: |all, _, replicas, cx| all.close_groups(replicas, cx),
+    age: |all, _, replicas, cx, (_, wall)| {
         for index in all.groups.runtime.indexes() {
-            all.with_groups(replicas, host, ctx, index, |groups, turn| groups.expire(turn, wall));
+            all.with_groups(replicas, cx, index, |groups, turn| groups.expire(turn, wall));
         }
     },
     on_topics_deleted: Coordinators::delete_offsets_of_deleted_topics,
@@ -156,16 +154,9 @@ impl GroupCoordinators {
 
 impl Coordinators {
     /// The node serves: loads the group coordinators.
-    fn start_groups(
-        &mut self,
-        replicas: &mut Replicas,
-        host: &mut Host<'_>,
-        ctx: &mut TurnContext<'_>,
-    ) {
-        self.groups
-            .expiry
-            .begin_at(ctx.now.mono.after_ms(host.local.config.groups.retention_check_ms));
-        self.follow_group_leaderships(replicas, host, ctx);
+    fn start_groups(&mut self, replicas: &mut Replicas, cx: &mut Context<'_, '_>) {
+        self.groups.expiry.begin_at(cx.now().after_ms(cx.local.config.groups.retention_check_ms));
+        self.follow_group_leaderships(replicas, cx);
     }
 
     /// Topics were deleted: so are the offsets that groups committed for them. After a snapshot of
@@ -173,12 +164,11 @@ impl Coordinators {
     fn delete_offsets_of_deleted_topics(
         &mut self,
         replicas: &mut Replicas,
-        host: &mut Host<'_>,
-        ctx: &mut TurnContext<'_>,
+        cx: &mut Context<'_, '_>,
         names: Option<&[Str]>,
     ) {
         for index in self.groups.runtime.indexes() {
-            self.with_groups(replicas, host, ctx, index, |groups, turn| match names {
+            self.with_groups(replicas, cx, index, |groups, turn| match names {
                 Some(names) => groups.forget_named_topics(turn, names),
                 None => groups.forget_topics(turn),
             });
@@ -186,39 +176,29 @@ impl Coordinators {
     }
 
     /// Starts and stops group coordinators.
-    fn follow_group_leaderships(
-        &mut self,
-        replicas: &mut Replicas,
-        host: &mut Host<'_>,
-        ctx: &mut TurnContext<'_>,
-    ) {
+    fn follow_group_leaderships(&mut self, replicas: &mut Replicas, cx: &mut Context<'_, '_>) {
         for index in self.groups.runtime.deposed(replicas) {
-            self.with_groups(replicas, host, ctx, index, |groups, turn| groups.close(turn));
+            self.with_groups(replicas, cx, index, |groups, turn| groups.close(turn));
             self.groups.runtime.remove(index);
         }
-        if host.local.stage == Stage::Serving {
+        if cx.local.stage == Stage::Serving {
             for (index, led) in self.groups.runtime.unclaimed(replicas) {
                 let loading = self.groups.runtime.start(
                     &mut self.barriers,
                     replicas,
-                    host.local,
-                    ctx,
+                    cx.local,
+                    cx.turn,
                     index,
                     led,
                 );
-                self.open_groups_if_loaded(replicas, host, ctx, index, loading);
+                self.open_groups_if_loaded(replicas, cx, index, loading);
             }
         }
     }
 
     /// Runs the timers of the groups, and continues loads.
-    fn groups_tick(
-        &mut self,
-        replicas: &mut Replicas,
-        host: &mut Host<'_>,
-        ctx: &mut TurnContext<'_>,
-    ) {
-        let now = ctx.now.mono;
+    fn groups_tick(&mut self, replicas: &mut Replicas, cx: &mut Context<'_, '_>) {
+        let now = cx.now();
         if self.groups.deadline().is_none_or(|due| due > now) {
             return;
         }
@@ -232,45 +212,38 @@ impl Coordinators {
                 let loading = self.groups.runtime.continue_load(
                     &mut self.barriers,
                     replicas,
-                    host.local,
-                    ctx,
+                    cx.local,
+                    cx.turn,
                     index,
                 );
-                self.open_groups_if_loaded(replicas, host, ctx, index, loading);
+                self.open_groups_if_loaded(replicas, cx, index, loading);
                 if loading == Loading::Idle {
-                    let done = self.with_groups(replicas, host, ctx, index, Groups::tick);
+                    let done = self.with_groups(replicas, cx, index, Groups::tick);
                     for key in done.into_iter().flat_map(|(reminders, _)| reminders) {
-                        self.remind_leader(replicas, host, ctx, key);
+                        self.remind_leader(replicas, cx, key);
                     }
                 }
             }
         }
         let GroupCoordinators { expiry, runtime, .. } = &mut self.groups;
         let (count, every_ms) =
-            (host.local.limits.scan_items_max, host.local.config.groups.retention_check_ms);
+            (cx.local.limits.scan_items_max, cx.local.config.groups.retention_check_ms);
         for (index, ids) in expiry.next(runtime, count, now, every_ms) {
-            let wall = replicas.store.wall(ctx.now);
-            self.with_groups(replicas, host, ctx, index, |groups, turn| {
+            let wall = replicas.store.wall(cx.turn.now);
+            self.with_groups(replicas, cx, index, |groups, turn| {
                 groups.expire_ids(turn, wall, ids)
             });
         }
     }
 
     /// End of a turn: removes the members of closed connections, and advances quorum reads.
-    fn groups_flush(
-        &mut self,
-        replicas: &mut Replicas,
-        host: &mut Host<'_>,
-        ctx: &mut TurnContext<'_>,
-    ) {
+    fn groups_flush(&mut self, replicas: &mut Replicas, cx: &mut Context<'_, '_>) {
         for conn in std::mem::take(&mut self.groups.closed) {
             for index in self.groups.runtime.indexes() {
-                self.with_groups(replicas, host, ctx, index, |groups, turn| {
-                    groups.forget(turn, conn)
-                });
+                self.with_groups(replicas, cx, index, |groups, turn| groups.forget(turn, conn));
             }
         }
-        self.by_name_flush(replicas, host.local, host.peers, host.waits, ctx.now.mono);
+        self.by_name_flush(replicas, cx.local, cx.peers, cx.waits, cx.now());
     }
 
     /// All groups sorted by id, what a response that shows them needs, and whether all are loaded.
@@ -288,14 +261,9 @@ impl Coordinators {
     }
 
     /// The node stops: fails the requests that wait for other members.
-    fn close_groups(
-        &mut self,
-        replicas: &mut Replicas,
-        host: &mut Host<'_>,
-        ctx: &mut TurnContext<'_>,
-    ) {
+    fn close_groups(&mut self, replicas: &mut Replicas, cx: &mut Context<'_, '_>) {
         for index in self.groups.runtime.indexes() {
-            self.with_groups(replicas, host, ctx, index, |groups, turn| groups.close(turn));
+            self.with_groups(replicas, cx, index, |groups, turn| groups.close(turn));
         }
     }
 
@@ -306,13 +274,12 @@ impl Coordinators {
     pub(crate) fn coordinate<R>(
         &mut self,
         replicas: &mut Replicas,
-        host: &mut Host<'_>,
-        ctx: &mut TurnContext<'_>,
+        cx: &mut Context<'_, '_>,
         group: &str,
         act: impl FnOnce(&mut Groups, &mut Turn<'_>) -> R,
     ) -> Result<(R, Need), Refusal> {
-        let index = self.read_group(replicas, ctx, group)?;
-        self.with_groups(replicas, host, ctx, index, act).ok_or(Refusal::TooLarge)
+        let index = self.read_group(replicas, cx.turn, group)?;
+        self.with_groups(replicas, cx, index, act).ok_or(Refusal::TooLarge)
     }
 
     /// The coordinator that serves a request. The response waits until it is confirmed.
@@ -334,17 +301,16 @@ impl Coordinators {
     pub(crate) fn gather(
         &mut self,
         replicas: &mut Replicas,
-        host: &mut Host<'_>,
-        ctx: &mut TurnContext<'_>,
+        cx: &mut Context<'_, '_>,
         call: Call,
         group: &str,
         act: impl FnOnce(&mut Groups, &mut Turn<'_>),
     ) -> Result<Served, Refusal> {
-        let index = self.read_group(replicas, ctx, group)?;
+        let index = self.read_group(replicas, cx.turn, group)?;
         let ((), need, mut answers) =
-            self.run_groups(replicas, host, ctx, index, act).ok_or(Refusal::TooLarge)?;
+            self.run_groups(replicas, cx, index, act).ok_or(Refusal::TooLarge)?;
         let own = answers.extract_if(.., |answer| answer.call.id == call.id).next();
-        respond_to_members(replicas, host.peers, host.waits, need, answers);
+        respond_to_members(replicas, cx.peers, cx.waits, need, answers);
         Ok(own.map_or(Served::Waits(Wait::Members), |answer| served(answer, need)))
     }
 
@@ -352,13 +318,12 @@ impl Coordinators {
     fn with_groups<R>(
         &mut self,
         replicas: &mut Replicas,
-        host: &mut Host<'_>,
-        ctx: &mut TurnContext<'_>,
+        cx: &mut Context<'_, '_>,
         index: i32,
         act: impl FnOnce(&mut Groups, &mut Turn<'_>) -> R,
     ) -> Option<(R, Need)> {
-        let (done, need, answers) = self.run_groups(replicas, host, ctx, index, act)?;
-        respond_to_members(replicas, host.peers, host.waits, need, answers);
+        let (done, need, answers) = self.run_groups(replicas, cx, index, act)?;
+        respond_to_members(replicas, cx.peers, cx.waits, need, answers);
         Some((done, need))
     }
 
@@ -367,20 +332,19 @@ impl Coordinators {
     fn run_groups<R>(
         &mut self,
         replicas: &mut Replicas,
-        host: &mut Host<'_>,
-        ctx: &mut TurnContext<'_>,
+        cx: &mut Context<'_, '_>,
         index: i32,
         act: impl FnOnce(&mut Groups, &mut Turn<'_>) -> R,
     ) -> Option<(R, Need, Vec<Answer>)> {
         let record_bytes_max = replicas.record_bytes_max();
-        let budget = self.groups.runtime.budget(host.local.config.caps.group_bytes);
+        let budget = self.groups.runtime.budget(cx.local.config.caps.group_bytes);
         let coordinator = self.groups.runtime.open_mut(index)?;
         let mut turn = Turn {
-            now: ctx.now,
-            settings: &host.local.config.groups,
-            chance: host.rng,
+            now: cx.turn.now,
+            settings: &cx.local.config.groups,
+            chance: cx.rng,
             topics: &replicas.metadata,
-            rights: Rights::of(&host.local.config, &replicas.metadata, ctx.asker()),
+            rights: Rights::of(&cx.local.config, &replicas.metadata, cx.turn.asker()),
             record_bytes_max,
             budget,
             records: Vec::new(),
@@ -389,17 +353,17 @@ impl Coordinators {
         };
         let done = act(&mut coordinator.state, &mut turn);
         let Turn { records, mut answers, producer, budget, .. } = turn;
-        self.groups.cap_warning.report(ctx, Cap::Groups, budget.has_refused());
+        self.groups.cap_warning.report(cx.turn, Cap::Groups, budget.has_refused());
         match self
             .groups
             .runtime
-            .append_drafted(replicas, host.local, ctx, index, &records, producer)
+            .append_drafted(replicas, cx.local, cx.turn, index, &records, producer)
         {
             Ok(all) => Some((done, mutant!(G02, all, Need::Nothing), answers)),
             Err(mut undone) => {
                 answers.iter_mut().for_each(Answer::withdraw);
                 undone.dismiss_all(&mut answers);
-                respond_to_members(replicas, host.peers, host.waits, Need::Nothing, answers);
+                respond_to_members(replicas, cx.peers, cx.waits, Need::Nothing, answers);
                 None
             }
         }
@@ -436,13 +400,12 @@ impl Coordinators {
     pub(super) fn on_offsets_marker(
         &mut self,
         replicas: &mut Replicas,
-        host: &mut Host<'_>,
-        ctx: &mut TurnContext<'_>,
+        cx: &mut Context<'_, '_>,
         index: i32,
         producer_id: i64,
         commits: bool,
     ) {
-        self.with_groups(replicas, host, ctx, index, |groups, turn| {
+        self.with_groups(replicas, cx, index, |groups, turn| {
             groups.transaction_ended(turn, producer_id, commits)
         });
     }
@@ -451,31 +414,29 @@ impl Coordinators {
     fn on_groups_read(
         &mut self,
         replicas: &mut Replicas,
-        host: &mut Host<'_>,
-        ctx: &mut TurnContext<'_>,
+        cx: &mut Context<'_, '_>,
         LoadRead { index, log, result }: LoadRead,
     ) {
         let loading = self.groups.runtime.on_read(
             &mut self.barriers,
             replicas,
-            host.local,
-            ctx,
+            cx.local,
+            cx.turn,
             (index, log),
             result,
         );
-        self.open_groups_if_loaded(replicas, host, ctx, index, loading);
+        self.open_groups_if_loaded(replicas, cx, index, loading);
     }
 
     fn open_groups_if_loaded(
         &mut self,
         replicas: &mut Replicas,
-        host: &mut Host<'_>,
-        ctx: &mut TurnContext<'_>,
+        cx: &mut Context<'_, '_>,
         index: i32,
         loading: Loading,
     ) {
         if loading == Loading::Finished {
-            self.with_groups(replicas, host, ctx, index, |groups, turn| groups.open(turn));
+            self.with_groups(replicas, cx, index, |groups, turn| groups.open(turn));
         }
     }
 }

@@ -2,9 +2,9 @@
 //!
 //! The node never names a kind for these events, so a new kind changes nothing in it.
 
-use super::{Coordinators, Host, groups, transactions};
+use super::{Coordinators, groups, transactions};
 use crate::base::ConnId;
-use crate::context::TurnContext;
+use crate::context::Context;
 use crate::controller::Controller;
 use crate::metadata::internal::{INTERNAL_TOPICS, InternalTopic};
 use crate::replicas::Replicas;
@@ -30,15 +30,12 @@ const _: () = {
     assert!(kind == KINDS.len(), "a coordinator's topic is missing from INTERNAL_TOPICS");
 };
 
-type Hook =
-    fn(&mut Coordinators, &mut Controller, &mut Replicas, &mut Host<'_>, &mut TurnContext<'_>);
+type Hook = fn(&mut Coordinators, &mut Controller, &mut Replicas, &mut Context<'_, '_>);
 
-type HookWith<T> =
-    fn(&mut Coordinators, &mut Controller, &mut Replicas, &mut Host<'_>, &mut TurnContext<'_>, T);
+type HookWith<T> = fn(&mut Coordinators, &mut Controller, &mut Replicas, &mut Context<'_, '_>, T);
 
 /// `None` after a metadata snapshot, which does not say which topics were deleted.
-type TopicsHook =
-    fn(&mut Coordinators, &mut Replicas, &mut Host<'_>, &mut TurnContext<'_>, Option<&[Str]>);
+type TopicsHook = fn(&mut Coordinators, &mut Replicas, &mut Context<'_, '_>, Option<&[Str]>);
 
 /// One kind of coordinator. Each hook is documented at the method of the same name below. None
 /// has a default, so that a new kind must decide about every event.
@@ -71,11 +68,10 @@ impl Coordinators {
         &mut self,
         controller: &mut Controller,
         replicas: &mut Replicas,
-        host: &mut Host<'_>,
-        ctx: &mut TurnContext<'_>,
+        cx: &mut Context<'_, '_>,
     ) {
         for kind in KINDS {
-            (kind.start)(self, controller, replicas, host, ctx);
+            (kind.start)(self, controller, replicas, cx);
         }
     }
 
@@ -84,11 +80,10 @@ impl Coordinators {
         &mut self,
         controller: &mut Controller,
         replicas: &mut Replicas,
-        host: &mut Host<'_>,
-        ctx: &mut TurnContext<'_>,
+        cx: &mut Context<'_, '_>,
     ) {
         for kind in KINDS {
-            (kind.follow_leaderships)(self, controller, replicas, host, ctx);
+            (kind.follow_leaderships)(self, controller, replicas, cx);
         }
     }
 
@@ -97,13 +92,12 @@ impl Coordinators {
         &mut self,
         controller: &mut Controller,
         replicas: &mut Replicas,
-        host: &mut Host<'_>,
-        ctx: &mut TurnContext<'_>,
+        cx: &mut Context<'_, '_>,
         topic: &str,
         read: LoadRead,
     ) {
         let kind = KINDS.iter().find(|kind| kind.topic.name == topic).expect("a kind submitted it");
-        (kind.on_read)(self, controller, replicas, host, ctx, read);
+        (kind.on_read)(self, controller, replicas, cx, read);
     }
 
     /// Runs the timers that are due, and continues loads.
@@ -111,11 +105,10 @@ impl Coordinators {
         &mut self,
         controller: &mut Controller,
         replicas: &mut Replicas,
-        host: &mut Host<'_>,
-        ctx: &mut TurnContext<'_>,
+        cx: &mut Context<'_, '_>,
     ) {
         for kind in KINDS {
-            (kind.tick)(self, controller, replicas, host, ctx);
+            (kind.tick)(self, controller, replicas, cx);
         }
     }
 
@@ -124,13 +117,12 @@ impl Coordinators {
         &mut self,
         controller: &mut Controller,
         replicas: &mut Replicas,
-        host: &mut Host<'_>,
-        ctx: &mut TurnContext<'_>,
+        cx: &mut Context<'_, '_>,
     ) {
         for kind in KINDS {
-            (kind.flush)(self, controller, replicas, host, ctx);
+            (kind.flush)(self, controller, replicas, cx);
         }
-        self.deliver_messages(controller, replicas, host, ctx);
+        self.deliver_messages(controller, replicas, cx);
     }
 
     /// The node shuts down: completes the requests that would otherwise wait indefinitely.
@@ -138,11 +130,10 @@ impl Coordinators {
         &mut self,
         controller: &mut Controller,
         replicas: &mut Replicas,
-        host: &mut Host<'_>,
-        ctx: &mut TurnContext<'_>,
+        cx: &mut Context<'_, '_>,
     ) {
         for kind in KINDS {
-            (kind.drain)(self, controller, replicas, host, ctx);
+            (kind.drain)(self, controller, replicas, cx);
         }
     }
 
@@ -151,13 +142,12 @@ impl Coordinators {
         &mut self,
         controller: &mut Controller,
         replicas: &mut Replicas,
-        host: &mut Host<'_>,
-        ctx: &mut TurnContext<'_>,
+        cx: &mut Context<'_, '_>,
         until: Mono,
         wall: Wall,
     ) {
         for kind in KINDS {
-            (kind.age)(self, controller, replicas, host, ctx, (until, wall));
+            (kind.age)(self, controller, replicas, cx, (until, wall));
         }
     }
 
@@ -165,12 +155,11 @@ impl Coordinators {
     pub(crate) fn on_topics_deleted(
         &mut self,
         replicas: &mut Replicas,
-        host: &mut Host<'_>,
-        ctx: &mut TurnContext<'_>,
+        cx: &mut Context<'_, '_>,
         names: Option<&[Str]>,
     ) {
         for kind in KINDS {
-            (kind.on_topics_deleted)(self, replicas, host, ctx, names);
+            (kind.on_topics_deleted)(self, replicas, cx, names);
         }
     }
 

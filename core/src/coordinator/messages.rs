@@ -4,11 +4,11 @@
 //! Some are for this node, some for others. None relies on the journal's order: a message tells only
 //! of what is committed, and waits here until it is. It is dropped if its sender is deposed first.
 
+use super::Coordinators;
 use super::barriers::Barrier;
 use super::outgoing::Outbound;
-use super::{Coordinators, Host};
 use crate::base::Needs;
-use crate::context::{Local, TurnContext};
+use crate::context::{Context, Local, TurnContext};
 use crate::controller::Controller;
 use crate::metadata::internal::{OFFSETS_TOPIC, TRANSACTION_TOPIC, partition_of};
 use crate::partition::produce::Stale;
@@ -129,25 +129,22 @@ impl Coordinators {
         &mut self,
         controller: &mut Controller,
         replicas: &mut Replicas,
-        host: &mut Host<'_>,
-        ctx: &mut TurnContext<'_>,
+        cx: &mut Context<'_, '_>,
     ) {
         loop {
             while let Some(message) = self.messages.sent.pop_front() {
-                self.route(controller, replicas, host, ctx, message);
+                self.route(controller, replicas, cx, message);
             }
             let late = self.messages.late.first_entry();
-            if let Some(late) = late.filter(|late| late.key().0 <= ctx.now.mono) {
+            if let Some(late) = late.filter(|late| late.key().0 <= cx.now()) {
                 match late.remove() {
-                    Late::Message(message) => {
-                        self.deliver(controller, replicas, host, ctx, message)
-                    }
-                    Late::Query(to, query) => self.send_query(replicas, host, ctx, to, query),
+                    Late::Message(message) => self.deliver(controller, replicas, cx, message),
+                    Late::Query(to, query) => self.send_query(replicas, cx, to, query),
                 }
                 continue;
             }
-            self.serve_joins(controller, replicas, host.local, host.peers, ctx);
-            let ready = self.messages.written.take_ready(replicas, host.waits);
+            self.serve_joins(controller, replicas, cx.local, cx.peers, cx.turn);
+            let ready = self.messages.written.take_ready(replicas, cx.waits);
             if ready.is_empty() {
                 return;
             }
@@ -155,11 +152,9 @@ impl Coordinators {
                 match outgoing {
                     Outgoing::Message(message) => self.messages.sent.push_back(message),
                     Outgoing::Response(to, Query::Share(response)) => {
-                        self.send_share(replicas, host, ctx, to, response)
+                        self.send_share(replicas, cx, to, response)
                     }
-                    Outgoing::Response(to, response) => {
-                        self.send_query(replicas, host, ctx, to, response)
-                    }
+                    Outgoing::Response(to, response) => self.send_query(replicas, cx, to, response),
                 }
             }
         }
@@ -180,19 +175,18 @@ impl Coordinators {
     pub(super) fn is_on_time(
         &mut self,
         replicas: &mut Replicas,
-        host: &mut Host<'_>,
-        ctx: &TurnContext<'_>,
+        cx: &mut Context<'_, '_>,
         copy: impl FnOnce() -> Late,
     ) -> bool {
-        let astray = host.local.limits.messages_astray;
-        if astray == 0 || !host.rng.next_u64().is_multiple_of(astray) {
+        let astray = cx.local.limits.messages_astray;
+        if astray == 0 || !cx.rng.next_u64().is_multiple_of(astray) {
             return true;
         }
         replicas.store.marks().mark(Mark::MessageAstray);
-        let fate = host.rng.next_u64();
+        let fate = cx.rng.next_u64();
         // One in three is lost, one comes late, and one comes in time and again.
         if !fate.is_multiple_of(3) {
-            let at = ctx.now.mono.after_ms((fate >> 8) % LATE_MS_MAX);
+            let at = cx.now().after_ms((fate >> 8) % LATE_MS_MAX);
             self.messages.late.insert((at, self.barriers.next_number()), copy());
         }
         fate % 3 == 2
@@ -203,18 +197,17 @@ impl Coordinators {
         &mut self,
         controller: &mut Controller,
         replicas: &mut Replicas,
-        host: &mut Host<'_>,
-        ctx: &mut TurnContext<'_>,
+        cx: &mut Context<'_, '_>,
         message: Message,
     ) {
-        if !self.is_on_time(replicas, host, ctx, || Late::Message(message.clone())) {
+        if !self.is_on_time(replicas, cx, || Late::Message(message.clone())) {
             return;
         }
-        match self.receiver(replicas, host.local, &message) {
-            Receiver::Here => self.deliver(controller, replicas, host, ctx, message),
+        match self.receiver(replicas, cx.local, &message) {
+            Receiver::Here => self.deliver(controller, replicas, cx, message),
             Receiver::Node(node) => {
-                let frame = frame_for(replicas, host.peers, node, message);
-                host.peers.route(node, frame);
+                let frame = frame_for(replicas, cx.peers, node, message);
+                cx.peers.route(node, frame);
             }
             Receiver::Missing(end) if mutant!(R10, false, true) => {
                 self.messages.sent.push_back(Message::Marked(end));
@@ -256,8 +249,7 @@ impl Coordinators {
         &mut self,
         controller: &mut Controller,
         replicas: &mut Replicas,
-        host: &mut Host<'_>,
-        ctx: &mut TurnContext<'_>,
+        cx: &mut Context<'_, '_>,
         message: Message,
     ) {
         match message {
@@ -269,12 +261,12 @@ impl Coordinators {
                         .leadership_mut(log)
                         .is_some_and(|led| led.joined.said(&join, done))
                 {
-                    host.waits.told(log);
+                    cx.waits.told(log);
                 }
             }
-            Message::End(end) => self.on_marker(replicas, host, ctx, end),
+            Message::End(end) => self.on_marker(replicas, cx, end),
             Message::Marked(end) => {
-                self.on_marker_written(controller, replicas, host.local, ctx, &end)
+                self.on_marker_written(controller, replicas, cx.local, cx.turn, &end)
             }
         }
     }
@@ -371,37 +363,31 @@ impl Coordinators {
     }
 
     /// A coordinator asks a partition to write a marker.
-    fn on_marker(
-        &mut self,
-        replicas: &mut Replicas,
-        host: &mut Host<'_>,
-        ctx: &mut TurnContext<'_>,
-        end: End,
-    ) {
+    fn on_marker(&mut self, replicas: &mut Replicas, cx: &mut Context<'_, '_>, end: End) {
         let Some(log) = led_log_at(replicas, &end.place) else {
             // It was deleted, with all that was in it; or another node leads it by now.
-            if !host.local.is_clustered() {
+            if !cx.local.is_clustered() {
                 self.messages.sent.push_back(Message::Marked(end));
             }
             return;
         };
         let Some(writer) =
-            self.inherited_transaction(replicas, host.local, log, end.marker.producer.id)
+            self.inherited_transaction(replicas, cx.local, log, end.marker.producer.id)
         else {
-            return self.write_marker(replicas, host, ctx, log, end);
+            return self.write_marker(replicas, cx, log, end);
         };
         if !end.marker.can_end(writer) {
             // It is for another transaction, which has nothing open here.
-            return self.acknowledge_marker(replicas, host.peers, log, end, false);
+            return self.acknowledge_marker(replicas, cx.peers, log, end, false);
         }
         // Before KIP-890 a producer's transactions share an epoch, so this may be a delayed
         // duplicate of an earlier marker. Only the coordinator can tell.
         let coordinator =
             transaction_log(replicas, &end.id).and_then(|log| replicas.leader_of(log));
-        let can_ask = !coordinator.is_some_and(|(node, _)| host.peers.predates_queries(node));
+        let can_ask = !coordinator.is_some_and(|(node, _)| cx.peers.predates_queries(node));
         match end.marker.producer == writer && can_ask {
-            true => self.request_outcome(replicas, host.local, host.peers, ctx, log, writer.id),
-            false => self.write_marker(replicas, host, ctx, log, end),
+            true => self.request_outcome(replicas, cx.local, cx.peers, cx.turn, log, writer.id),
+            false => self.write_marker(replicas, cx, log, end),
         }
     }
 
@@ -409,29 +395,21 @@ impl Coordinators {
     pub(super) fn write_marker(
         &mut self,
         replicas: &mut Replicas,
-        host: &mut Host<'_>,
-        ctx: &mut TurnContext<'_>,
+        cx: &mut Context<'_, '_>,
         log: LogId,
         end: End,
     ) {
         let before = replicas.partition(log).end();
-        let done = replicas.append_end(ctx.now, log, &end);
+        let done = replicas.append_end(cx.turn.now, log, &end);
         if done == Err(Stale::Coordinator) {
             return; // it has been replaced, and will find out
         }
         let partition = replicas.partition(log);
         let (is_appended, index) = (partition.end() > before, partition.index);
         if done.is_ok() && *end.place.0 == *OFFSETS_TOPIC {
-            self.on_offsets_marker(
-                replicas,
-                host,
-                ctx,
-                index,
-                end.marker.producer.id,
-                end.marker.commits,
-            );
+            self.on_offsets_marker(replicas, cx, index, end.marker.producer.id, end.marker.commits);
         }
-        self.acknowledge_marker(replicas, host.peers, log, end, is_appended);
+        self.acknowledge_marker(replicas, cx.peers, log, end, is_appended);
     }
 
     /// Tells the coordinator that the transaction is not open here, once that is certain.
@@ -446,7 +424,7 @@ impl Coordinators {
         let mut needs = Needs::from(replicas.partition(log).all_committed());
         if !is_appended {
             // It could be open under a later leader.
-            needs.add(replicas.read_index.confirm_leadership(&mut replicas.partitions, peers, log));
+            needs.add(replicas.confirm_leadership(peers, log));
         }
         let needs = mutant!(R14, needs, Needs::none());
         self.messages.written.push(needs, Outgoing::Message(Message::Marked(end)));

@@ -16,15 +16,11 @@ pub(crate) mod transactions;
 
 pub(crate) use kinds::LoadRead;
 
-use crate::context::Local;
 use crate::metadata::Metadata;
-use crate::peers::Peers;
 use crate::share::messages::Message;
-use crate::waits::Waits;
 use barriers::Barriers;
 use groups::GroupCoordinators;
 use messages::MessageQueue;
-use rand_chacha::ChaCha8Rng;
 use sordini_raft::NodeId;
 use sordini_wire::api::ApiKey;
 use transactions::TransactionCoordinators;
@@ -37,16 +33,6 @@ const ITEMS_PER_PARTITION: usize = 8;
 
 /// Array items in any request.
 const ITEMS_MAX: usize = 1_000_000;
-
-/// What running a group coordinator takes. Any change of a group can draw a member id, and complete
-/// the requests of other members, whose responses wait for a quorum. So everything that reaches a
-/// group, as a transaction marker does, needs all of these. Other functions take what they use.
-pub(crate) struct Host<'a> {
-    pub local: &'a Local,
-    pub peers: &'a mut Peers,
-    pub waits: &'a mut Waits,
-    pub rng: &'a mut ChaCha8Rng,
-}
 
 /// The coordinators of every kind in [`kinds::KINDS`], and what they share.
 #[derive(Clone, Debug, Default)]

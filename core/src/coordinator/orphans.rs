@@ -4,9 +4,9 @@
 //! once it is loaded, its state is committed and its leadership is confirmed. Time decides only
 //! when to ask: without a decision the transaction stays open, and the operator is told.
 
-use super::{Coordinators, Host};
+use super::Coordinators;
 use crate::base::Needs;
-use crate::context::{Local, Stage, TurnContext};
+use crate::context::{Context, Local, Stage, TurnContext};
 use crate::metadata::internal::TRANSACTION_TOPIC;
 use crate::partition::Partition;
 use crate::partition::leadership::Inquiry;
@@ -143,7 +143,7 @@ impl Coordinators {
         let mut needs = Needs::none();
         for log in logs {
             needs.add([replicas.partition(log).all_committed()]);
-            needs.add(replicas.read_index.confirm_leadership(&mut replicas.partitions, peers, log));
+            needs.add(replicas.confirm_leadership(peers, log));
         }
         self.messages.respond(needs, from, Query::OutcomeResponse(question, outcome));
     }
@@ -152,17 +152,16 @@ impl Coordinators {
     pub(super) fn on_outcome(
         &mut self,
         replicas: &mut Replicas,
-        host: &mut Host<'_>,
-        ctx: &mut TurnContext<'_>,
+        cx: &mut Context<'_, '_>,
         question: &Question,
         outcome: Outcome,
     ) {
         let Question { producer, place: place @ (topic, index), number } = question;
         let coordinators = replicas.metadata.topic(TRANSACTION_TOPIC).map(|t| t.partitions.len());
         let Some(log) = replicas.metadata.log_at(place) else { return };
-        let inquiry = self.inquiry(replicas, host.local, ctx.now.mono, log, producer.id);
+        let inquiry = self.inquiry(replicas, cx.local, cx.now(), log, producer.id);
         let Some(inquiry) = inquiry.filter(|inquiry| inquiry.number == *number) else { return };
-        let (first, later) = (inquiry.first, ctx.now.mono.after_ms(RECHECK_MS));
+        let (first, later) = (inquiry.first, cx.now().after_ms(RECHECK_MS));
         let what = format!(
             "{topic}-{index}: the transaction of producer {} at offset {first}",
             producer.id
@@ -177,9 +176,9 @@ impl Coordinators {
                     return;
                 }
                 let how = if end.marker.commits { "committed" } else { "aborted" };
-                self.write_marker(replicas, host, ctx, log, end);
+                self.write_marker(replicas, cx, log, end);
                 if is_complete && !replicas.partition(log).transactions.is_open(producer.id) {
-                    ctx.facts.push(Fact::Warning(format!(
+                    cx.turn.facts.push(Fact::Warning(format!(
                         "{what} had no marker; it is now {how}, as its coordinator had decided"
                     )));
                 }
@@ -196,7 +195,7 @@ impl Coordinators {
         };
         inquiry.due = later;
         if !std::mem::replace(&mut inquiry.is_reported, true) {
-            ctx.facts.push(Fact::Warning(format!(
+            cx.turn.facts.push(Fact::Warning(format!(
                 "{what} is hanging and its outcome is unknown: {cause}. read_committed consumers \
                  stop there. To abort it, run kafka-transactions.sh abort --topic {topic} \
                  --partition {index} --start-offset {first}"

@@ -1,8 +1,8 @@
 //! Confirmed reads of other nodes' state.
 
-use super::{Coordinators, Host};
+use super::Coordinators;
 use crate::base::Needs;
-use crate::context::TurnContext;
+use crate::context::Context;
 use crate::peers::frame::{Frame, Query};
 use crate::replicas::Replicas;
 use sordini_log::LogId;
@@ -13,14 +13,13 @@ impl Coordinators {
     pub(super) fn send_query(
         &mut self,
         replicas: &mut Replicas,
-        host: &mut Host<'_>,
-        ctx: &mut TurnContext<'_>,
+        cx: &mut Context<'_, '_>,
         to: NodeId,
         query: Query,
     ) {
-        match to == host.local.me() {
-            true => self.handle_query(replicas, host, ctx, to, query),
-            false => host.peers.route(to, Frame::Query(query)),
+        match to == cx.local.me() {
+            true => self.handle_query(replicas, cx, to, query),
+            false => cx.peers.route(to, Frame::Query(query)),
         }
     }
 
@@ -28,18 +27,14 @@ impl Coordinators {
     pub(crate) fn handle_query(
         &mut self,
         replicas: &mut Replicas,
-        host: &mut Host<'_>,
-        ctx: &mut TurnContext<'_>,
+        cx: &mut Context<'_, '_>,
         from: NodeId,
         query: Query,
     ) {
         match query {
             Query::MetadataEndRequest { number } if replicas.is_controller() => {
-                let needs: Needs = replicas
-                    .read_index
-                    .confirm_leadership(&mut replicas.partitions, host.peers, LogId::METADATA)
-                    .into_iter()
-                    .collect();
+                let needs: Needs =
+                    replicas.confirm_leadership(cx.peers, LogId::METADATA).into_iter().collect();
                 let end = replicas.partition(LogId::METADATA).high_watermark();
                 self.messages.respond(needs, from, Query::MetadataEndResponse { number, end });
             }
@@ -48,23 +43,18 @@ impl Coordinators {
                 self.barriers.on_response(number, end);
             }
             Query::OutcomeRequest(question) => {
-                self.on_outcome_request(replicas, host.peers, from, question)
+                self.on_outcome_request(replicas, cx.peers, from, question)
             }
             Query::OutcomeResponse(question, outcome) => {
-                self.on_outcome(replicas, host, ctx, &question, outcome);
+                self.on_outcome(replicas, cx, &question, outcome);
             }
-            Query::Share(message) => self.on_share_message(replicas, host, ctx, from, message),
+            Query::Share(message) => self.on_share_message(replicas, cx, from, message),
             Query::Join(join, log) => self.on_join(replicas, join, log),
         }
     }
 
     /// Passes the barriers that the metadata have reached, and asks the controller about the rest.
-    pub(crate) fn barriers_tick(
-        &mut self,
-        replicas: &mut Replicas,
-        host: &mut Host<'_>,
-        ctx: &mut TurnContext<'_>,
-    ) {
+    pub(crate) fn barriers_tick(&mut self, replicas: &mut Replicas, cx: &mut Context<'_, '_>) {
         if self.barriers.advance(replicas.metadata.end()) {
             self.retry_unplaced_ends(replicas);
         }
@@ -72,12 +62,11 @@ impl Coordinators {
         let Some((controller, _)) = replicas.leader_of(LogId::METADATA) else { return };
         self.send_query(
             replicas,
-            host,
-            ctx,
+            cx,
             controller,
             Query::MetadataEndRequest { number: request.number() },
         );
-        if host.peers.predates_queries(controller) && host.peers.is_heard(controller) {
+        if cx.peers.predates_queries(controller) && cx.peers.is_heard(controller) {
             // The high watermark in its heartbeats is all that such a controller offers.
             self.barriers.wait_for_heartbeats(request, replicas.metadata.known_end());
         }

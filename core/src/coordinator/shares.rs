@@ -1,9 +1,9 @@
 //! Serves the leaders' loads and writes of share windows, and carries all messages of share groups.
 
+use super::Coordinators;
 use super::messages::Late;
-use super::{Coordinators, Host};
 use crate::base::Needs;
-use crate::context::TurnContext;
+use crate::context::Context;
 use crate::group::Refusal;
 use crate::peers::frame::Query;
 use crate::replicas::Replicas;
@@ -15,14 +15,13 @@ impl Coordinators {
     pub(crate) fn send_share(
         &mut self,
         replicas: &mut Replicas,
-        host: &mut Host<'_>,
-        ctx: &mut TurnContext<'_>,
+        cx: &mut Context<'_, '_>,
         to: NodeId,
         message: Message,
     ) {
         let query = Query::Share(message);
-        if self.is_on_time(replicas, host, ctx, || Late::Query(to, query.clone())) {
-            self.send_query(replicas, host, ctx, to, query);
+        if self.is_on_time(replicas, cx, || Late::Query(to, query.clone())) {
+            self.send_query(replicas, cx, to, query);
         }
     }
 
@@ -30,16 +29,11 @@ impl Coordinators {
     pub(super) fn remind_leader(
         &mut self,
         replicas: &mut Replicas,
-        host: &mut Host<'_>,
-        ctx: &mut TurnContext<'_>,
+        cx: &mut Context<'_, '_>,
         key: WindowKey,
     ) {
-        let leader = match host.local.is_clustered() {
-            true => replicas.leader_of(key.log).map(|(node, _)| node),
-            false => Some(host.local.me()),
-        };
-        if let Some(leader) = leader {
-            self.send_share(replicas, host, ctx, leader, Message::Resume(key));
+        if let Some(leader) = replicas.leader_node(cx.local, key.log) {
+            self.send_share(replicas, cx, leader, Message::Resume(key));
         }
     }
 
@@ -61,16 +55,13 @@ impl Coordinators {
     pub(super) fn on_share_message(
         &mut self,
         replicas: &mut Replicas,
-        host: &mut Host<'_>,
-        ctx: &mut TurnContext<'_>,
+        cx: &mut Context<'_, '_>,
         from: NodeId,
         message: Message,
     ) {
         match message {
             Message::State(tag, key, request) => {
-                if let Some((needs, response)) =
-                    self.serve_state(replicas, host, ctx, tag, key, request)
-                {
+                if let Some((needs, response)) = self.serve_state(replicas, cx, tag, key, request) {
                     self.respond_share(needs, from, response);
                 }
             }
@@ -82,8 +73,7 @@ impl Coordinators {
     fn serve_state(
         &mut self,
         replicas: &mut Replicas,
-        host: &mut Host<'_>,
-        ctx: &mut TurnContext<'_>,
+        cx: &mut Context<'_, '_>,
         tag: Tag,
         key: WindowKey,
         request: StateRequest,
@@ -96,17 +86,16 @@ impl Coordinators {
         if is_deposed || !replicas.metadata.has_seen(key.log) {
             return None;
         }
-        let served =
-            self.coordinate(replicas, host, ctx, &key.group, |groups, turn| match request {
-                StateRequest::Load { owner, .. } => groups
-                    .load_window(turn, &key, (owner, tag.sequence))
-                    .map(|value| value.map(|value| Message::Loaded(tag, value))),
-                StateRequest::Write(value) => {
-                    groups.write_window(turn, &key, value).map(|()| Some(Message::Committed(tag)))
-                }
-            });
+        let served = self.coordinate(replicas, cx, &key.group, |groups, turn| match request {
+            StateRequest::Load { owner, .. } => groups
+                .load_window(turn, &key, (owner, tag.sequence))
+                .map(|value| value.map(|value| Message::Loaded(tag, value))),
+            StateRequest::Write(value) => {
+                groups.write_window(turn, &key, value).map(|()| Some(Message::Committed(tag)))
+            }
+        });
         // The commit confirms this coordinator, and a stale refusal only causes another load.
-        ctx.request.reads.clear();
+        cx.turn.request.reads.clear();
         match served {
             Ok((Ok(response), need)) => Some((need.into(), response?)),
             Ok((Err(why), need)) => Some((need.into(), Message::Refused(tag, why))),

@@ -1,12 +1,12 @@
 //! The transaction coordinators of this node, and the markers that they send.
 
+use super::Coordinators;
 use super::expiry::Expiry;
 use super::kinds::{Kind, LoadRead};
 use super::messages::waits_for_topics;
 use super::runtime::{Absent, Loading, Runtime, StateMachine};
-use super::{Coordinators, Host};
 use crate::base::{Need, Needs};
-use crate::context::{Cap, CapWarning, Local, Stage, TurnContext};
+use crate::context::{Cap, CapWarning, Context, Local, Stage, TurnContext};
 use crate::controller::Controller;
 use crate::metadata::Metadata;
 use crate::metadata::internal::{OFFSETS_TOPIC, TRANSACTION_TOPIC, TRANSACTIONS};
@@ -29,26 +29,26 @@ const REPLAY_BYTES_MAX: usize = 64 << 20;
 pub(super) const KIND: Kind = Kind {
     topic: &TRANSACTIONS,
     start: Coordinators::start_transactions,
-    follow_leaderships: |all, controller, replicas, host, ctx| {
-        all.follow_transaction_leaderships(controller, replicas, host.local, ctx)
+    follow_leaderships: |all, controller, replicas, cx| {
+        all.follow_transaction_leaderships(controller, replicas, cx.local, cx.turn)
     },
-    on_read: |all, controller, replicas, host, ctx, read| {
-        all.on_transactions_read(controller, replicas, host.local, ctx, read)
+    on_read: |all, controller, replicas, cx, read| {
+        all.on_transactions_read(controller, replicas, cx.local, cx.turn, read)
     },
-    tick: |all, controller, replicas, host, ctx| {
-        all.transactions_tick(controller, replicas, host.local, ctx)
+    tick: |all, controller, replicas, cx| {
+        all.transactions_tick(controller, replicas, cx.local, cx.turn)
     },
     flush: Coordinators::transactions_flush,
     // No request waits in this coordinator, and none of its state belongs to a connection.
-    drain: |_, _, _, _, _| {},
+    drain: |_, _, _, _| {},
     connection_closed: |_, _| {},
-    age: |all, controller, replicas, host, ctx, (until, wall)| {
+    age: |all, controller, replicas, cx, (until, wall)| {
         for index in all.transactions.runtime.indexes() {
             all.with_transactions(
                 controller,
                 replicas,
-                host.local,
-                ctx,
+                cx.local,
+                cx.turn,
                 index,
                 |transactions, turn| {
                     transactions.time_out(turn, until);
@@ -58,7 +58,7 @@ pub(super) const KIND: Kind = Kind {
         }
     },
     // A deleted partition is noticed when its marker is sent.
-    on_topics_deleted: |_, _, _, _, _| {},
+    on_topics_deleted: |_, _, _, _| {},
     deadline: |all| all.transactions.deadline(),
     memory: |all| all.transactions.runtime.memory(),
 };
@@ -145,15 +145,14 @@ impl Coordinators {
         &mut self,
         controller: &mut Controller,
         replicas: &mut Replicas,
-        host: &mut Host<'_>,
-        ctx: &mut TurnContext<'_>,
+        cx: &mut Context<'_, '_>,
     ) {
-        let first_check = ctx.now.mono.after_ms(host.local.config.transactional_id_check_ms);
+        let first_check = cx.now().after_ms(cx.local.config.transactional_id_check_ms);
         self.transactions.expiry.begin_at(first_check);
-        if host.local.is_clustered() {
-            self.barriers.start_numbers(host.rng.next_u64());
+        if cx.local.is_clustered() {
+            self.barriers.start_numbers(cx.rng.next_u64());
         }
-        self.follow_transaction_leaderships(controller, replicas, host.local, ctx);
+        self.follow_transaction_leaderships(controller, replicas, cx.local, cx.turn);
     }
 
     /// Starts and stops transaction coordinators.
@@ -229,11 +228,10 @@ impl Coordinators {
         &mut self,
         controller: &mut Controller,
         replicas: &mut Replicas,
-        host: &mut Host<'_>,
-        ctx: &mut TurnContext<'_>,
+        cx: &mut Context<'_, '_>,
     ) {
-        if !self.transactions.is_swept && host.local.stage == Stage::Serving {
-            self.end_orphans(replicas, host, ctx);
+        if !self.transactions.is_swept && cx.local.stage == Stage::Serving {
+            self.end_orphans(replicas, cx);
         }
         for index in self.transactions.ending.clone() {
             let Some(coordinator) = self.transactions.runtime.get_mut(index) else { continue };
@@ -242,15 +240,15 @@ impl Coordinators {
             let ends = self.with_transactions(
                 controller,
                 replicas,
-                host.local,
-                ctx,
+                cx.local,
+                cx.turn,
                 index,
                 |transactions, turn| transactions.carry_on(turn, committed, epoch),
             );
             self.send_markers(ends.unwrap_or_default());
         }
-        if self.transactions.tell_again_at <= ctx.now.mono {
-            self.transactions.tell_again_at = ctx.now.mono.after_ms(TELL_AGAIN_MS);
+        if self.transactions.tell_again_at <= cx.now() {
+            self.transactions.tell_again_at = cx.now().after_ms(TELL_AGAIN_MS);
         }
     }
 
@@ -277,14 +275,9 @@ impl Coordinators {
 
     /// On a single node, once all coordinators are loaded: ends the open transactions that none of
     /// them knows. The coordinator's record or the marker was lost.
-    fn end_orphans(
-        &mut self,
-        replicas: &mut Replicas,
-        host: &mut Host<'_>,
-        ctx: &mut TurnContext<'_>,
-    ) {
+    fn end_orphans(&mut self, replicas: &mut Replicas, cx: &mut Context<'_, '_>) {
         // In a cluster no node knows all transactions: see `orphans`.
-        if !self.transactions.is_loaded() || host.local.is_clustered() {
+        if !self.transactions.is_loaded() || cx.local.is_clustered() {
             return;
         }
         // Such a state may be that of an earlier transaction, whose markers end no later one.
@@ -320,14 +313,14 @@ impl Coordinators {
         }
         for (log, marker, coordinator_epoch) in orphans {
             let partition = replicas.partition(log);
-            ctx.facts.push(Fact::Warning(format!(
+            cx.turn.facts.push(Fact::Warning(format!(
                 "{}-{}: no coordinator knows the open transaction of producer {}: it was {}",
                 partition.name,
                 partition.index,
                 marker.producer.id,
                 if marker.commits { "committed" } else { "aborted" }
             )));
-            let _ = self.end_transaction(replicas, host, ctx, log, &marker, coordinator_epoch);
+            let _ = self.end_transaction(replicas, cx, log, &marker, coordinator_epoch);
         }
     }
 
@@ -436,18 +429,17 @@ impl Coordinators {
     pub(crate) fn end_transaction(
         &mut self,
         replicas: &mut Replicas,
-        host: &mut Host<'_>,
-        ctx: &mut TurnContext<'_>,
+        cx: &mut Context<'_, '_>,
         log: LogId,
         marker: &Marker,
         coordinator_epoch: i32,
     ) -> Result<Need, Stale> {
-        replicas.partitions.note_read(ctx, log);
-        replicas.append_marker(ctx.now, log, marker, coordinator_epoch)?;
+        replicas.partitions.note_read(cx.turn, log);
+        replicas.append_marker(cx.turn.now, log, marker, coordinator_epoch)?;
         let partition = replicas.partition(log);
         let (need, index) = (partition.all_committed(), partition.index);
         if *partition.name == *OFFSETS_TOPIC {
-            self.on_offsets_marker(replicas, host, ctx, index, marker.producer.id, marker.commits);
+            self.on_offsets_marker(replicas, cx, index, marker.producer.id, marker.commits);
         }
         Ok(need)
     }

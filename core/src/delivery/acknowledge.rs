@@ -1,8 +1,10 @@
 //! Applies a member's acknowledgements, whose results wait for the commit of their write.
 
 use super::sessions::SessionKey;
-use super::{Deliveries, Env, Failure};
+use super::{Deliveries, Failure};
 use crate::config::share::ShareConfig;
+use crate::context::Context;
+use crate::replicas::Replicas;
 use crate::share::messages::PartitionKey;
 use crate::share::window::{Ack, NotHeld, Span};
 use sordini_mutant::mutant;
@@ -64,22 +66,23 @@ impl Deliveries {
     /// Applies the acknowledgements of one partition.
     pub(super) fn acknowledge(
         &mut self,
-        env: &mut Env<'_, '_>,
+        replicas: &Replicas,
+        cx: &Context<'_, '_>,
         (session, config): (&SessionKey, &ShareConfig),
         key: PartitionKey,
         acks: &Acks,
     ) -> Result<Outcome, Failure> {
-        super::requests::led_log(env, key)?;
+        super::requests::led_log(replicas, key)?;
         let lost = Failure::NotHeld(acks.first().map_or(0, |(span, _)| span.start));
         let session = self.sessions.get_mut(session).expect("the request has just used it");
         let entry = session.entries.get_mut(&key).ok_or(lost)?;
         let partition = entry.number.and_then(|number| self.shares.get_mut(&number));
-        let partition = partition.filter(|p| p.is_open() && p.is_live(env.replicas)).ok_or(lost)?;
+        let partition = partition.filter(|p| p.is_open() && p.is_live(replicas)).ok_or(lost)?;
         let renews = acks.iter().any(|(_, ack)| *ack == Ack::Renew);
         if renews && !config.may_renew {
             return Err(Failure::RenewalDisabled);
         }
-        let (rules, until) = (partition.rules(env, config), env.now().after_ms(config.lock_ms));
+        let (rules, until) = (partition.rules(replicas, config), cx.now().after_ms(config.lock_ms));
         let (lock, digest) = ((session.holder, until), crate::digest::of(acks));
         match partition.window.acknowledge(lock, acks, rules, &mut self.common.counts) {
             Ok(()) => entry.timed_out = (digest, false),

@@ -2,10 +2,11 @@
 
 use super::partition::SharePartition;
 use super::reader::Batches;
-use super::{Common, Env, Failure};
+use super::{Common, Failure};
 use crate::config::share::ShareConfig;
-use crate::context::Cap;
+use crate::context::{Cap, Context};
 use crate::partition::aborted::{Aborted, Missing};
+use crate::replicas::Replicas;
 use crate::share::window::{Claim, Rules, Span};
 use sordini_log::segment::OPENED_BYTES_MAX;
 use sordini_log::{Offset, Read};
@@ -21,26 +22,28 @@ impl SharePartition {
     /// `bytes_left`, which only the first batch of a response may exceed.
     pub fn acquire(
         &mut self,
-        env: &mut Env<'_, '_>,
+        replicas: &mut Replicas,
+        cx: &mut Context<'_, '_>,
         common: &mut Common,
         config: &ShareConfig,
         claim: &mut Claim,
         bytes_left: &mut u64,
     ) -> Result<Records, Failure> {
         let mut records = Records::empty();
-        let start = env.replicas.partition(self.key.log).log_start().0;
-        if self.window.start() < start && self.pause_for_log_start(env) {
+        let start = replicas.partition(self.key.log).log_start().0;
+        if self.window.start() < start && self.pause_for_log_start(replicas, cx) {
             return Ok(records);
         }
         self.window.skip(self.window.start()..start);
-        let rules = self.rules_within_cap(env, common, config);
+        let rules = self.rules_within_cap(replicas, cx, common, config);
         let mut from = self.window.start();
         'reads: while let Some(next) = self.window.next_from(from, rules) {
-            let (batches, aborted) = match self.read_isolated(env, common, config, Offset(next)) {
-                Ok(Some(found)) => found,
-                Err(failure) if records.is_empty() => return Err(failure),
-                Ok(None) | Err(_) => break,
-            };
+            let (batches, aborted) =
+                match self.read_isolated(replicas, cx, common, config, Offset(next)) {
+                    Ok(Some(found)) => found,
+                    Err(failure) if records.is_empty() => return Err(failure),
+                    Ok(None) | Err(_) => break,
+                };
             from = next;
             for batch in batches {
                 if claim.has_records && batch.size() as u64 > *bytes_left {
@@ -65,22 +68,22 @@ impl SharePartition {
         if !records.is_empty() {
             self.note_lock(claim.until);
             self.charge(common);
-            env.replicas.partitions.count_bytes_out(self.key.log, records.len() as u64);
+            replicas.partitions.count_bytes_out(self.key.log, records.len() as u64);
         }
         Ok(records)
     }
 
     /// About how many bytes a fetch would get, up to `wanted`.
-    pub fn available(&self, env: &mut Env<'_, '_>, config: &ShareConfig, wanted: u64) -> u64 {
-        let (log, until) = (self.key.log, self.readable_end(env, config));
-        let next = self.window.next_from(self.window.start(), self.rules(env, config));
-        let from = next.map(|next| Offset(next).max(env.replicas.partition(log).log_start()));
+    pub fn available(&self, replicas: &mut Replicas, config: &ShareConfig, wanted: u64) -> u64 {
+        let (log, until) = (self.key.log, self.readable_end(replicas, config));
+        let next = self.window.next_from(self.window.start(), self.rules(replicas, config));
+        let from = next.map(|next| Offset(next).max(replicas.partition(log).log_start()));
         let Some(from) = from.filter(|from| *from < until) else { return 0 };
-        if from < env.replicas.partition(log).start() {
+        if from < replicas.partition(log).start() {
             return wanted;
         }
         let bytes_max = u32::try_from(wanted).unwrap_or(u32::MAX);
-        match env.replicas.store.read_lent(log, from, until, bytes_max, bytes_max) {
+        match replicas.store.read_lent(log, from, until, bytes_max, bytes_max) {
             Read::Hot { batches, next } if next >= until => {
                 batches.iter().map(|batch| batch.len() as u64).sum()
             }
@@ -92,18 +95,19 @@ impl SharePartition {
     /// Near the cap the window does not grow, which leaves a quarter of it to new sessions.
     fn rules_within_cap(
         &self,
-        env: &mut Env<'_, '_>,
+        replicas: &Replicas,
+        cx: &mut Context<'_, '_>,
         common: &mut Common,
         config: &ShareConfig,
     ) -> Rules {
-        let rules = self.rules(env, config);
-        let is_capped = common.memory > env.local.config.caps.share_bytes / 4 * 3;
-        common.cap_warning.report(env.ctx, Cap::Shares, is_capped);
+        let rules = self.rules(replicas, config);
+        let is_capped = common.memory > cx.local.config.caps.share_bytes / 4 * 3;
+        common.cap_warning.report(cx.turn, Cap::Shares, is_capped);
         Rules { records_max: if is_capped { 0 } else { rules.records_max }, ..rules }
     }
 
-    fn readable_end(&self, env: &Env<'_, '_>, config: &ShareConfig) -> Offset {
-        let partition = env.replicas.partition(self.key.log);
+    fn readable_end(&self, replicas: &Replicas, config: &ShareConfig) -> Offset {
+        let partition = replicas.partition(self.key.log);
         match config.read_committed {
             true => partition.last_stable_offset(),
             false => partition.high_watermark(),
@@ -113,27 +117,28 @@ impl SharePartition {
     /// The next batches that the group's isolation level allows, and the aborts among them.
     fn read_isolated(
         &mut self,
-        env: &mut Env<'_, '_>,
+        replicas: &mut Replicas,
+        cx: &mut Context<'_, '_>,
         common: &mut Common,
         config: &ShareConfig,
         from: Offset,
     ) -> Result<Option<Isolated>, Failure> {
-        let (log, mut until) = (self.key.log, self.readable_end(env, config));
+        let (log, mut until) = (self.key.log, self.readable_end(replicas, config));
         if from >= until {
             return Ok(None);
         }
         if config.read_committed {
-            match env.replicas.partition(log).transactions.aborted.missing(from, until) {
+            match replicas.partition(log).transactions.aborted.missing(from, until) {
                 None => {}
                 Some(Missing::Unread) => {
-                    env.replicas.load_aborted_index(env.ctx, log);
+                    replicas.load_aborted_index(cx.turn, log);
                     return Ok(None);
                 }
                 Some(Missing::Lost { from: lost }) if from < lost => until = lost,
                 Some(Missing::Lost { .. }) => return Err(Failure::Storage),
             }
         }
-        let batches = match self.read(env, common, from, until) {
+        let batches = match self.read(replicas, cx, common, from, until) {
             Batches::Ready(batches) => batches,
             Batches::Later => return Ok(None),
             Batches::Remote(batches, aborted) => {
@@ -147,7 +152,7 @@ impl SharePartition {
         let filters = mutant!(Q06, config.read_committed, false)
             && batches.iter().any(|batch| batch.attributes().transactional());
         let end = batches.last().map_or(from, |batch| Offset(batch.next_offset() as u64));
-        let index = &env.replicas.partition(log).transactions.aborted;
+        let index = &replicas.partition(log).transactions.aborted;
         let aborted =
             if filters { index.between(from, end).cloned().collect() } else { Vec::new() };
         Ok(Some((batches, aborted)))

@@ -6,10 +6,12 @@
 
 use super::partition::{Retry, SharePartition};
 use super::reader::Batches;
-use super::{Common, Env, Output};
+use super::{Common, Output};
 use crate::base::Needs;
 use crate::config::share::{QUEUE_ENABLE, ShareConfig};
 use crate::config::topic::TopicConfig;
+use crate::context::Context;
+use crate::replicas::Replicas;
 use crate::seam::Fact;
 use crate::share::messages::{Message, Tag};
 use crate::share::window::{Cause, Span};
@@ -75,11 +77,12 @@ impl SharePartition {
     /// Sends the next dead letters, or repeats the last ones.
     pub fn send_dead_letters(
         &mut self,
-        env: &mut Env<'_, '_>,
+        replicas: &mut Replicas,
+        cx: &mut Context<'_, '_>,
         common: &mut Common,
         config: &ShareConfig,
     ) {
-        if self.dead_letters.due().is_some_and(|due| due > env.now()) {
+        if self.dead_letters.due().is_some_and(|due| due > cx.now()) {
             return;
         }
         let before = std::mem::take(&mut self.dead_letters.progress);
@@ -91,17 +94,19 @@ impl SharePartition {
             let all: Vec<Span> = self.window.dead().map(|(span, ..)| span).collect();
             return self.window.archive(&all);
         };
-        let queue = match self.find_queue(env, common, topic) {
+        let queue = match self.find_queue(replicas, cx, common, topic) {
             Ok(queue) => queue,
-            Err(why) => return self.block(env, &format!("its dead letter queue {topic:?} {why}")),
+            Err(why) => {
+                return self.block(replicas, cx, &format!("its dead letter queue {topic:?} {why}"));
+            }
         };
         self.dead_letters.progress = match before {
             Progress::Sending(_, log, _) if log == queue.log => before,
-            _ => self.next_letters(env, common, config.copies_records, &queue),
+            _ => self.next_letters(replicas, cx, common, config.copies_records, &queue),
         };
         if let Progress::Sending(retry, log, _) = &mut self.dead_letters.progress {
-            env.replicas.store.marks().mark(Mark::DeadLettersSent);
-            retry.send(env, common, Some(*log));
+            replicas.store.marks().mark(Mark::DeadLettersSent);
+            retry.send(replicas, cx, common, Some(*log));
         }
     }
 
@@ -118,11 +123,12 @@ impl SharePartition {
 
     fn find_queue(
         &self,
-        env: &Env<'_, '_>,
+        replicas: &Replicas,
+        cx: &Context<'_, '_>,
         common: &mut Common,
         name: &str,
     ) -> Result<Queue, String> {
-        let (metadata, settings) = (&env.replicas.metadata, &env.local.config.groups.share);
+        let (metadata, settings) = (&replicas.metadata, &cx.local.config.groups.share);
         if !name.starts_with(&settings.queue_prefix) {
             return Err(format!("does not begin with {:?}", settings.queue_prefix));
         }
@@ -133,23 +139,23 @@ impl SharePartition {
                 false => format!("does not exist; create it with {QUEUE_ENABLE}=true"),
             });
         };
-        let config = TopicConfig::resolve(metadata, &env.local.config, name);
+        let config = TopicConfig::resolve(metadata, &cx.local.config, name);
         if !config.is_dead_letter_queue {
             return Err(format!("lacks {QUEUE_ENABLE}=true"));
         }
         let index = self.key.partition.1 as usize % topic.partitions.len();
-        let bytes_max = env.replicas.record_bytes_max().min(config.message_bytes_max as usize);
+        let bytes_max = replicas.record_bytes_max().min(config.message_bytes_max as usize);
         Ok(Queue { log: topic.partitions[index].log, bytes_max })
     }
 
-    fn block(&mut self, env: &mut Env<'_, '_>, why: &str) {
-        let (now, log) = (env.now(), env.replicas.partition(self.key.log));
+    fn block(&mut self, replicas: &Replicas, cx: &mut Context<'_, '_>, why: &str) {
+        let (now, log) = (cx.now(), replicas.partition(self.key.log));
         self.dead_letters.progress = Progress::Blocked(now.after_ms(BLOCKED_MS));
         // There may be no fetch to notice that the group was reset or deleted.
         self.refresh(now);
         if self.dead_letters.next_warning <= now {
             self.dead_letters.next_warning = now.after_ms(WARNING_MS);
-            env.ctx.facts.push(Fact::Warning(format!(
+            cx.turn.facts.push(Fact::Warning(format!(
                 "share group {:?} cannot archive records of {}-{}: {why}",
                 &*self.key.group, log.name, log.index
             )));
@@ -159,7 +165,8 @@ impl SharePartition {
     /// Builds a batch of letters for the first dead records.
     fn next_letters(
         &mut self,
-        env: &mut Env<'_, '_>,
+        replicas: &mut Replicas,
+        cx: &mut Context<'_, '_>,
         common: &mut Common,
         copies: bool,
         queue: &Queue,
@@ -171,7 +178,7 @@ impl SharePartition {
         let fixed = LETTER_BYTES + self.key.group.len();
         for (offset, cause, count) in dead {
             if copies && offset >= source.end {
-                match self.read_source(env, common, offset) {
+                match self.read_source(replicas, cx, common, offset) {
                     Ok(read) => source = read,
                     Err(progress) if spans.is_empty() => return progress,
                     Err(_) => break,
@@ -185,10 +192,10 @@ impl SharePartition {
                 break;
             }
             let letter = Letter { offset, cause, count, record, copies };
-            letter.push(env, self, &mut batch);
+            letter.push(replicas, cx, self, &mut batch);
             spans.push(offset..offset + 1);
         }
-        let tag = Tag { window: self.number, sequence: common.next_number(env.rng) };
+        let tag = Tag { window: self.number, sequence: common.next_number(cx.rng) };
         let message = Message::DeadLetters(tag, queue.log, batch.build_batch().into_bytes());
         Progress::Sending(Box::new(Retry::new(tag.sequence, message, RETRY_MS)), queue.log, spans)
     }
@@ -196,21 +203,22 @@ impl SharePartition {
     /// The records of the batch that has `offset`; none if they are gone for good.
     fn read_source(
         &mut self,
-        env: &mut Env<'_, '_>,
+        replicas: &mut Replicas,
+        cx: &mut Context<'_, '_>,
         common: &mut Common,
         offset: u64,
     ) -> Result<Source, Progress> {
-        let log = env.replicas.partition(self.key.log);
+        let log = replicas.partition(self.key.log);
         let (until, is_sole_voter) = (log.high_watermark(), log.is_sole_voter());
         let gone = Source { end: offset + 1, records: BTreeMap::new() };
         if offset < log.log_start().0 {
             return Ok(gone);
         }
-        let later = Progress::Blocked(env.now().after_ms(BLOCKED_MS));
+        let later = Progress::Blocked(cx.now().after_ms(BLOCKED_MS));
         if Offset(offset) >= until {
             return Err(later);
         }
-        match self.read(env, common, Offset(offset), until) {
+        match self.read(replicas, cx, common, Offset(offset), until) {
             Batches::Ready(batches) | Batches::Remote(batches, _) => {
                 let records = batches[0].records(OPENED_BYTES_MAX).into_iter().flatten().flatten();
                 let records = records.map(|record| (record.offset as u64, record)).collect();
@@ -247,8 +255,14 @@ struct Letter<'a> {
 }
 
 impl Letter<'_> {
-    fn push(&self, env: &Env<'_, '_>, of: &SharePartition, batch: &mut BatchBuilder) {
-        let log = env.replicas.partition(of.key.log);
+    fn push(
+        &self,
+        replicas: &Replicas,
+        cx: &Context<'_, '_>,
+        of: &SharePartition,
+        batch: &mut BatchBuilder,
+    ) {
+        let log = replicas.partition(of.key.log);
         let cause = match self.cause {
             Cause::Rejected => "rejected by a consumer",
             Cause::Exhausted => "the delivery count limit was reached",
@@ -271,18 +285,22 @@ impl Letter<'_> {
         let headers: Vec<NewHeader<'_>> = original.chain(context).collect();
         let key = self.record.and_then(|record| record.key.as_deref());
         let value = self.record.and_then(|record| record.value.as_deref());
-        batch.push(env.ctx.now.wall.0, key, value, &headers);
+        batch.push(cx.turn.now.wall.0, key, value, &headers);
     }
 }
 
 /// Appends letters to a queue that this node leads. `None` if the sender must try again.
-pub(super) fn append(env: &mut Env<'_, '_>, log: LogId, batch: Bytes) -> Option<Needs> {
-    let replicas = &mut *env.replicas;
+pub(super) fn append(
+    replicas: &mut Replicas,
+    cx: &Context<'_, '_>,
+    log: LogId,
+    batch: Bytes,
+) -> Option<Needs> {
     let is_open = replicas.partitions.leads(log)
         && replicas.partition(log).config.is_dead_letter_queue
         && !replicas.transfers.has(log)
         && replicas.storage().room() == Room::Free
         && batch.len() <= replicas.storage().batch_bytes_max();
     let batch = Batch::parse(batch).ok().filter(|batch| is_open && batch.check_crc().is_ok())?;
-    Some(replicas.append_own(env.local, env.ctx.now, log, batch))
+    Some(replicas.append_own(cx.local, cx.turn.now, log, batch))
 }

@@ -21,13 +21,10 @@ pub(crate) use response::Failure;
 pub(crate) use sessions::{SessionError, SessionKey};
 
 use crate::base::{ConnId, Needs};
-use crate::config::share::ShareConfig;
-use crate::context::{CapWarning, Local, TurnContext};
+use crate::context::{CapWarning, Context};
 use crate::counts::ShareCounts;
-use crate::peers::Peers;
 use crate::replicas::Replicas;
 use crate::share::messages::Message;
-use crate::waits::Waits;
 use partition::SharePartition;
 use rand_chacha::ChaCha8Rng;
 use rand_core::Rng;
@@ -35,33 +32,6 @@ use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::{LogId, Mono};
 use sordini_raft::NodeId;
 use sordini_wire::primitive::Str;
-
-/// The parts of the node that delivery works with.
-pub(crate) struct Env<'a, 'b> {
-    pub replicas: &'a mut Replicas,
-    pub local: &'a Local,
-    pub peers: &'a mut Peers,
-    pub waits: &'a mut Waits,
-    pub rng: &'a mut ChaCha8Rng,
-    pub ctx: &'a mut TurnContext<'b>,
-}
-
-impl Env<'_, '_> {
-    fn now(&self) -> Mono {
-        self.ctx.now.mono
-    }
-
-    fn config(&self, group: &str) -> ShareConfig {
-        self.local.config.groups.share.of(&self.replicas.metadata, group)
-    }
-
-    fn leader_of(&self, log: LogId) -> Option<NodeId> {
-        match self.local.is_clustered() {
-            true => self.replicas.leader_of(log).map(|(node, _)| node),
-            false => Some(self.local.me()),
-        }
-    }
-}
 
 /// Work for other components, which the node passes on.
 #[derive(Clone, Debug)]
@@ -167,24 +137,30 @@ impl Deliveries {
     }
 
     /// Handles any message but the requests to a coordinator.
-    pub fn receive(&mut self, env: &mut Env<'_, '_>, from: NodeId, message: Message) {
+    pub fn receive(
+        &mut self,
+        replicas: &mut Replicas,
+        cx: &mut Context<'_, '_>,
+        from: NodeId,
+        message: Message,
+    ) {
         match message {
             Message::State(..) => unreachable!("the coordinators serve it"),
             Message::DeadLetters(tag, log, batch) => {
-                let needs = dead_letters::append(env, log, batch);
+                let needs = dead_letters::append(replicas, cx, log, batch);
                 let respond = |needs| Output::Respond(needs, from, Message::Committed(tag));
                 self.common.output.extend(needs.map(respond));
             }
             Message::StatusRequest(group, logs) => {
-                let all = logs.iter().filter_map(|log| self.status(env.replicas, &group, *log));
+                let all = logs.iter().filter_map(|log| self.status(replicas, &group, *log));
                 let response = Message::StatusResponse(group.clone(), all.collect());
                 self.common.output.push(Output::Send(from, response));
             }
-            Message::Resume(key) => self.resume_dead_letters(env, &key),
-            Message::StatusResponse(group, all) => self.statuses.receive(env, &group, all),
+            Message::Resume(key) => self.resume_dead_letters(replicas, cx, &key),
+            Message::StatusResponse(group, all) => self.statuses.receive(cx, &group, all),
             Message::Loaded(tag, _) | Message::Committed(tag) | Message::Refused(tag, _) => {
                 if let Some(partition) = self.shares.get_mut(&tag.window) {
-                    partition.on_response(env, &mut self.common, tag.sequence, message);
+                    partition.on_response(replicas, cx, &mut self.common, tag.sequence, message);
                     self.woken.insert(tag.window);
                 }
             }
@@ -192,10 +168,10 @@ impl Deliveries {
     }
 
     /// End of a turn: does all that is due or was woken.
-    pub fn flush(&mut self, env: &mut Env<'_, '_>) {
-        for log in env.waits.moved_logs().for_shares.drain(..) {
+    pub fn flush(&mut self, replicas: &mut Replicas, cx: &mut Context<'_, '_>) {
+        for log in cx.waits.moved_logs().for_shares.drain(..) {
             let Some(groups) = self.by_log.get(&log) else { continue };
-            let epoch = env.replicas.partitions.get(&log).and_then(|partition| partition.leads());
+            let epoch = replicas.partitions.get(&log).and_then(|partition| partition.leads());
             let cares = |number: &&i64| {
                 let partition = &self.shares[*number];
                 !partition.waiters.is_empty() || epoch != Some(partition.epoch)
@@ -204,36 +180,42 @@ impl Deliveries {
         }
         for conn in std::mem::take(&mut self.closed) {
             for key in self.sessions.on(conn).cloned().collect::<Vec<_>>() {
-                self.close_session(env, &key);
+                self.close_session(replicas, cx, &key);
             }
         }
         while let Some(&(at, due)) = self.timers.first()
-            && at <= env.now()
+            && at <= cx.now()
         {
             self.timers.pop_first();
             match due {
                 Due::Partition(number) => drop(self.woken.insert(number)),
                 Due::Request(number) => drop(self.woken_requests.insert(number)),
-                Due::Statuses => self.expire_statuses(env.now()),
+                Due::Statuses => self.expire_statuses(cx.now()),
             }
         }
         // Twice, because the requests that the first pass completes change partitions again.
         for wakes_waiters in [true, false] {
             for number in std::mem::take(&mut self.woken) {
-                self.attend(env, number, wakes_waiters);
+                self.attend(replicas, cx, number, wakes_waiters);
             }
             while let Some(number) = self.woken_requests.pop_first() {
-                self.resume(env, number);
+                self.resume(replicas, cx, number);
             }
         }
     }
 
     /// Advances a partition, or removes it.
-    fn attend(&mut self, env: &mut Env<'_, '_>, number: i64, wakes_waiters: bool) {
+    fn attend(
+        &mut self,
+        replicas: &mut Replicas,
+        cx: &mut Context<'_, '_>,
+        number: i64,
+        wakes_waiters: bool,
+    ) {
         let Some(partition) = self.shares.get_mut(&number) else { return };
-        let is_live = partition.is_live(env.replicas);
+        let is_live = partition.is_live(replicas);
         if is_live {
-            partition.advance(env, &mut self.common);
+            partition.advance(replicas, cx, &mut self.common);
         }
         if wakes_waiters || !is_live {
             self.woken_requests.extend(&partition.waiters);

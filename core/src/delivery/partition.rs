@@ -6,8 +6,9 @@
 
 use super::dead_letters::DeadLetters;
 use super::position::Search;
-use super::{Common, Env, Output};
+use super::{Common, Output};
 use crate::config::share::ShareConfig;
+use crate::context::Context;
 use crate::metadata::internal::{OFFSETS_TOPIC, partition_of};
 use crate::replicas::Replicas;
 use crate::seam::Fact;
@@ -59,11 +60,17 @@ impl Retry {
     }
 
     /// Sends the request to the leader of `log`, if that is due.
-    pub fn send(&mut self, env: &Env<'_, '_>, common: &mut Common, log: Option<LogId>) {
-        if self.at <= env.now() {
+    pub fn send(
+        &mut self,
+        replicas: &Replicas,
+        cx: &Context<'_, '_>,
+        common: &mut Common,
+        log: Option<LogId>,
+    ) {
+        if self.at <= cx.now() {
             let (pause, longest) = self.pause_ms;
-            (self.at, self.pause_ms.0) = (env.now().after_ms(pause), longest.min(2 * pause));
-            let to = log.and_then(|log| env.leader_of(log));
+            (self.at, self.pause_ms.0) = (cx.now().after_ms(pause), longest.min(2 * pause));
+            let to = log.and_then(|log| replicas.leader_node(cx.local, log));
             common.output.extend(to.map(|to| Output::Send(to, self.message.clone())));
         }
     }
@@ -150,8 +157,8 @@ impl SharePartition {
         all.into_iter().flatten().min()
     }
 
-    pub fn rules(&self, env: &Env<'_, '_>, config: &ShareConfig) -> Rules {
-        let fits = stored::records_max(env.replicas.record_bytes_max(), &self.key.group);
+    pub fn rules(&self, replicas: &Replicas, config: &ShareConfig) -> Rules {
+        let fits = stored::records_max(replicas.record_bytes_max(), &self.key.group);
         Rules {
             attempts_max: config.attempts_max,
             locks_max: config.locks_max,
@@ -184,45 +191,56 @@ impl SharePartition {
     }
 
     /// Does what is due, and sends the next requests.
-    pub fn advance(&mut self, env: &mut Env<'_, '_>, common: &mut Common) {
-        let (now, config) = (env.now(), env.config(&self.key.group));
+    pub fn advance(
+        &mut self,
+        replicas: &mut Replicas,
+        cx: &mut Context<'_, '_>,
+        common: &mut Common,
+    ) {
+        let (now, config) =
+            (cx.now(), cx.local.config.groups.share.of(&replicas.metadata, &self.key.group));
         self.reread_at.take_if(|at| *at <= now);
         if self.piece_until.take_if(|at| *at <= now).is_some() {
             common.pieces.forget(self.number);
         }
-        self.find_position(env, config.reset);
+        self.find_position(replicas, cx, config.reset);
         if self.is_open() {
             if self.expiry.is_some_and(|at| at <= now) {
-                let (rules, before) = (self.rules(env, &config), common.counts.expired);
+                let (rules, before) = (self.rules(replicas, &config), common.counts.expired);
                 self.expiry = self.window.expire(now, rules, &mut common.counts);
-                let marks = env.replicas.store.marks();
+                let marks = replicas.store.marks();
                 marks.mark_if(Mark::ShareLockExpired, common.counts.expired > before);
             }
-            self.send_dead_letters(env, common, &config);
+            self.send_dead_letters(replicas, cx, common, &config);
         }
         if self.request.is_none() {
-            self.request = self.next_request(env, common);
+            self.request = self.next_request(replicas, cx, common);
         }
         if let Some((retry, _)) = &mut self.request {
-            let offsets = env.replicas.metadata.topic(OFFSETS_TOPIC).map(|t| &t.partitions);
+            let offsets = replicas.metadata.topic(OFFSETS_TOPIC).map(|t| &t.partitions);
             let log = offsets.map(|all| all[partition_of(&self.key.group, all.len()) as usize].log);
-            retry.send(env, common, log);
+            retry.send(replicas, cx, common, log);
         }
         self.charge(common);
     }
 
-    fn next_request(&self, env: &mut Env<'_, '_>, common: &mut Common) -> Option<(Retry, u64)> {
+    fn next_request(
+        &self,
+        replicas: &mut Replicas,
+        cx: &mut Context<'_, '_>,
+        common: &mut Common,
+    ) -> Option<(Retry, u64)> {
         let is_dirty = self.window.committed() < self.window.version();
         if !(matches!(self.phase, Phase::Loading) || self.is_open() && is_dirty) {
             return None;
         }
-        let (sequence, owner) = (common.next_number(env.rng), common.owner);
+        let (sequence, owner) = (common.next_number(cx.rng), common.owner);
         let request = match self.phase {
             Phase::Loading => StateRequest::Load { owner, leader_epoch: self.epoch.0 },
             _ => {
-                env.replicas.store.marks().mark(Mark::ShareWriteSent);
+                replicas.store.marks().mark(Mark::ShareWriteSent);
                 let (value, lease) = (stored::encode(&self.window), self.lease);
-                let log = env.replicas.partition(self.key.log);
+                let log = replicas.partition(self.key.log);
                 let last = stored::end(&value) - 1;
                 let last = Some(Offset(last as u64)).filter(|_| last >= log.log_start().wire());
                 let end_epoch = last.and_then(|last| log.epoch_of(last)).map_or(-1, |e| e as i32);
@@ -237,7 +255,8 @@ impl SharePartition {
     /// Takes a response of the coordinator or the dead letter queue, unless it is outdated.
     pub fn on_response(
         &mut self,
-        env: &mut Env<'_, '_>,
+        replicas: &mut Replicas,
+        cx: &mut Context<'_, '_>,
         common: &mut Common,
         sequence: i64,
         response: Message,
@@ -246,21 +265,26 @@ impl SharePartition {
         else {
             return self.on_dead_letters_stored(common, sequence);
         };
-        self.validated_at = env.now();
+        self.validated_at = cx.now();
         match response {
-            Message::Loaded(_, value) if self.is_live(env.replicas) => self.open(env, &value),
+            Message::Loaded(_, value) if self.is_live(replicas) => self.open(replicas, cx, &value),
             Message::Committed(_) => self.window.commit(version),
             Message::Refused(_, why) if matches!(self.phase, Phase::Loading) => {
-                self.phase = Phase::Refused(why, env.now().after_ms(REFUSAL_MS));
+                self.phase = Phase::Refused(why, cx.now().after_ms(REFUSAL_MS));
             }
             _ => {
-                env.replicas.store.marks().mark(Mark::ShareWindowFenced);
+                replicas.store.marks().mark(Mark::ShareWindowFenced);
                 self.phase = Phase::Fenced;
             }
         }
     }
 
-    fn open(&mut self, env: &mut Env<'_, '_>, value: &ShareWindowValue) {
+    fn open(
+        &mut self,
+        replicas: &mut Replicas,
+        cx: &mut Context<'_, '_>,
+        value: &ShareWindowValue,
+    ) {
         self.lease = value.lease;
         let Some(window) = stored::decode(value) else {
             self.phase = Phase::Positioning(Search::default());
@@ -268,22 +292,28 @@ impl SharePartition {
         };
         (self.window, self.phase) = (window, Phase::Open);
         // After an unclean election, other records may have the offsets that were settled.
-        let log = env.replicas.partition(self.key.log);
+        let log = replicas.partition(self.key.log);
         let epoch = u32::try_from(value.end_epoch).ok();
         let end = epoch.and_then(|epoch| log.end_of(epoch, log.end())).map(|(_, end)| end);
         let end = end.unwrap_or(log.end()).clamp(log.log_start(), log.end()).0;
         if end < self.window.end() {
-            warn_of_truncation(env, &self.key, end, self.window.end());
+            warn_of_truncation(replicas, cx, &self.key, end, self.window.end());
             self.window.truncate(end);
         }
         self.ready_at = self.window.version();
-        env.replicas.store.marks().mark(Mark::ShareWindowLoaded);
+        replicas.store.marks().mark(Mark::ShareWindowLoaded);
     }
 }
 
-fn warn_of_truncation(env: &mut Env<'_, '_>, key: &WindowKey, end: u64, known: u64) {
-    let log = env.replicas.partition(key.log);
-    env.ctx.facts.push(Fact::Warning(format!(
+fn warn_of_truncation(
+    replicas: &Replicas,
+    cx: &mut Context<'_, '_>,
+    key: &WindowKey,
+    end: u64,
+    known: u64,
+) {
+    let log = replicas.partition(key.log);
+    cx.turn.facts.push(Fact::Warning(format!(
         "share group {:?} is at offset {known} of {}-{}, but the log it has read ends at {end}: \
          it continues from there",
         &*key.group, log.name, log.index

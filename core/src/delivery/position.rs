@@ -1,9 +1,9 @@
 //! A group's first position in a partition (`share.auto.offset.reset`).
 
-use super::Env;
 use super::partition::{Phase, SharePartition};
 use crate::config::share::OffsetReset;
-use crate::context::{Suspicion, Ticket};
+use crate::context::{Context, Suspicion, Ticket};
+use crate::replicas::Replicas;
 use crate::replicas::remote::Unavailable;
 use crate::seam::DiskResult;
 use crate::share::window::Window;
@@ -24,74 +24,84 @@ pub(super) struct Search {
 
 impl SharePartition {
     /// Chooses the first position, or takes a step towards it.
-    pub fn find_position(&mut self, env: &mut Env<'_, '_>, reset: OffsetReset) {
+    pub fn find_position(
+        &mut self,
+        replicas: &mut Replicas,
+        cx: &mut Context<'_, '_>,
+        reset: OffsetReset,
+    ) {
         let is_due = matches!(&self.phase, Phase::Positioning(search) if search.reading.is_none());
-        if !is_due || self.reread_at.is_some() || self.pause_for_log_start(env) {
+        if !is_due || self.reread_at.is_some() || self.pause_for_log_start(replicas, cx) {
             return;
         }
         let Phase::Positioning(search) = &mut self.phase else { return };
         let log = self.key.log;
-        let partition = env.replicas.partition(log);
+        let partition = replicas.partition(log);
         let (start, until) = (partition.log_start(), partition.high_watermark());
         let age_ms = match reset {
             OffsetReset::Earliest => return self.begin_at(start),
             OffsetReset::Latest => return self.begin_at(until),
             OffsetReset::ByDuration { ms } => ms,
         };
-        let timestamp = env.ctx.now.wall.0.saturating_sub(age_ms).max(0);
+        let timestamp = cx.turn.now.wall.0.saturating_sub(age_ms).max(0);
         let (timestamp, from) = search.next.get_or_insert((timestamp, start));
-        let mut remote = env.replicas.remote_reads(env.local, env.ctx.now.mono, log);
+        let mut remote = replicas.remote_reads(cx.local, cx.now(), log);
         let (timestamp, from) = match remote.find(&mut TimeQuery::At(*timestamp), from) {
             Ok(Some(Found::Record { offset, .. })) => return self.begin_at(offset),
             Ok(_) => (*timestamp, *from),
             Err(why) => {
                 search.is_blocked = why == Unavailable::Failed;
-                return self.pause_reads(env);
+                return self.pause_reads(cx);
             }
         };
         if from >= until {
             return self.begin_at(until.max(start));
         }
         search.is_blocked = false;
-        let storage = env.replicas.storage();
+        let storage = replicas.storage();
         match storage.find_time(log, TimeQuery::At(timestamp), from, until) {
             Lookup::Hot(Found::Record { offset, .. }) => self.begin_at(offset),
             Lookup::Hot(_) => self.begin_at(until),
             Lookup::Faulty => {
                 search.is_blocked = true;
-                self.pause_reads(env);
+                self.pause_reads(cx);
             }
             Lookup::Cold { op, next, .. } => {
                 let OpKind::Find { segment, .. } = op else { panic!("a search by {op:?}") };
                 let (from, until) = storage.stored_range(log, segment).unwrap_or_default();
                 let (of, bytes) = ((log, storage.generation(log)), u64::from(u32::MAX));
                 search.reading = Some((Suspicion { log: of, segment, from, until, bytes }, next));
-                env.replicas.cold_reads().read_cold(env.ctx, log, op, Ticket::Share(self.number));
+                replicas.cold_reads().read_cold(cx.turn, log, op, Ticket::Share(self.number));
             }
         }
     }
 
     /// Pauses, and returns true, while the log start offset is not committed. A failover may still
     /// undo the deletion, and a window that had followed it would skip the records for good.
-    pub fn pause_for_log_start(&mut self, env: &Env<'_, '_>) -> bool {
-        let partition = env.replicas.partition(self.key.log);
+    pub fn pause_for_log_start(&mut self, replicas: &Replicas, cx: &Context<'_, '_>) -> bool {
+        let partition = replicas.partition(self.key.log);
         let is_pending = !partition.holds(partition.started()) || !partition.knows_log_start();
         if is_pending && self.reread_at.is_none() {
-            self.pause_reads(env);
+            self.pause_reads(cx);
         }
         is_pending
     }
 
     /// The disk has searched a segment.
-    pub fn on_search_read(&mut self, env: &mut Env<'_, '_>, result: DiskResult) {
+    pub fn on_search_read(
+        &mut self,
+        replicas: &mut Replicas,
+        cx: &mut Context<'_, '_>,
+        result: DiskResult,
+    ) {
         let Phase::Positioning(search) = &mut self.phase else { return };
         let Some((range, behind)) = search.reading.take() else { return };
         match result {
             Ok(DiskOk::Found(Found::Record { offset, .. })) => self.begin_at(offset),
             Ok(_) => search.next = search.next.map(|(timestamp, _)| (timestamp, behind)),
             Err(error) => {
-                env.replicas.cold_reads().on_read_error(env.ctx, range, error);
-                self.pause_reads(env);
+                replicas.cold_reads().on_read_error(cx.turn, range, error);
+                self.pause_reads(cx);
             }
         }
     }

@@ -4,9 +4,10 @@
 //! cold piece of the log is cached briefly, because the members of a group take it in slices.
 
 use super::partition::SharePartition;
-use super::{Common, Deliveries, Env};
-use crate::context::Ticket;
+use super::{Common, Deliveries};
+use crate::context::{Context, Ticket};
 use crate::partition::aborted::Aborted;
+use crate::replicas::Replicas;
 use crate::replicas::reader::{LogReader, Piece};
 use crate::replicas::remote::Unavailable;
 use crate::seam::DiskResult;
@@ -69,16 +70,17 @@ impl SharePartition {
     /// Reads batches from `from` on that end at or before `until`.
     pub fn read(
         &mut self,
-        env: &mut Env<'_, '_>,
+        replicas: &mut Replicas,
+        cx: &mut Context<'_, '_>,
         common: &mut Common,
         from: Offset,
         until: Offset,
     ) -> Batches {
         let (log, pieces) = (self.key.log, &mut common.pieces);
-        if from < env.replicas.partition(log).start() {
-            return self.read_remote(env, from);
+        if from < replicas.partition(log).start() {
+            return self.read_remote(replicas, cx, from);
         }
-        let aborted_start = env.replicas.aborted_start(log);
+        let aborted_start = replicas.aborted_start(log);
         // Once compaction has dropped an abort, its records here would pass for committed.
         let covers = |piece: &&Cached| {
             piece.partition == self.number
@@ -87,7 +89,7 @@ impl SharePartition {
                 && piece.batches.last().is_some_and(|last| from.wire() < last.next_offset())
         };
         if let Some(piece) = pieces.cached.iter().find(covers) {
-            self.piece_until = Some(env.now().after_ms(PIECE_MS));
+            self.piece_until = Some(cx.now().after_ms(PIECE_MS));
             let first = piece.batches.partition_point(|batch| batch.next_offset() <= from.wire());
             let mut bytes = 0;
             let fits = |batch: &&Batch| {
@@ -96,7 +98,7 @@ impl SharePartition {
             };
             return ready(piece.batches[first..].iter().take_while(fits).cloned().collect());
         }
-        match env.replicas.store.read_lent(log, from, until, STEP_BYTES as u32, STEP_BYTES as u32) {
+        match replicas.store.read_lent(log, from, until, STEP_BYTES as u32, STEP_BYTES as u32) {
             Read::Hot { batches, .. } => {
                 let parse = |bytes| Batch::parse(bytes).expect("the cache holds whole batches");
                 return ready(batches.into_iter().map(parse).collect());
@@ -109,28 +111,33 @@ impl SharePartition {
                 pieces.queued.insert(self.number);
             }
             Read::Cold { .. } => {
-                let mut reader = LogReader::new(env.replicas.storage(), log);
+                let mut reader = LogReader::new(replicas.storage(), log);
                 reader.skip_to(from);
                 let ticket = Ticket::Share(self.number);
-                let piece = env.replicas.cold_reads().read_next(env.ctx, &mut reader, ticket);
+                let piece = replicas.cold_reads().read_next(cx.turn, &mut reader, ticket);
                 let batches = Vec::new();
                 let cached = Cached { partition: self.number, from, aborted_start, batches };
-                if self.take_piece(env, pieces, (reader, cached), piece) {
-                    return self.read(env, common, from, until);
+                if self.take_piece(cx, pieces, (reader, cached), piece) {
+                    return self.read(replicas, cx, common, from, until);
                 }
             }
         }
         Batches::Later
     }
 
-    fn read_remote(&mut self, env: &mut Env<'_, '_>, from: Offset) -> Batches {
-        let mut remote = env.replicas.remote_reads(env.local, env.ctx.now.mono, self.key.log);
+    fn read_remote(
+        &mut self,
+        replicas: &mut Replicas,
+        cx: &Context<'_, '_>,
+        from: Offset,
+    ) -> Batches {
+        let mut remote = replicas.remote_reads(cx.local, cx.now(), self.key.log);
         match remote.read(from, STEP_BYTES as u64) {
             Ok(found) => Batches::Remote(found.batches, found.aborted),
             Err(Unavailable::Failed) => Batches::Unavailable,
             Err(Unavailable::Pending) => {
                 // The store wakes only fetches, not dead letters.
-                self.pause_reads(env);
+                self.pause_reads(cx);
                 Batches::Later
             }
         }
@@ -139,7 +146,7 @@ impl SharePartition {
     /// Returns whether the read has brought batches.
     fn take_piece(
         &mut self,
-        env: &Env<'_, '_>,
+        cx: &Context<'_, '_>,
         pieces: &mut Pieces,
         read: (LogReader, Cached),
         piece: Piece,
@@ -152,16 +159,16 @@ impl SharePartition {
                     pieces.cached.pop_front();
                 }
                 pieces.cached.push_back(Cached { batches, ..read.1 });
-                self.piece_until = Some(env.now().after_ms(PIECE_MS));
+                self.piece_until = Some(cx.now().after_ms(PIECE_MS));
                 return true;
             }
-            Piece::Again | Piece::Lost { .. } | Piece::End => self.pause_reads(env),
+            Piece::Again | Piece::Lost { .. } | Piece::End => self.pause_reads(cx),
         }
         false
     }
 
-    pub fn pause_reads(&mut self, env: &Env<'_, '_>) {
-        self.reread_at = Some(env.now().after_ms(REREAD_MS));
+    pub fn pause_reads(&mut self, cx: &Context<'_, '_>) {
+        self.reread_at = Some(cx.now().after_ms(REREAD_MS));
     }
 }
 
@@ -171,17 +178,23 @@ fn ready(batches: Vec<Batch>) -> Batches {
 
 impl Deliveries {
     /// A disk read of a share partition has completed.
-    pub fn on_read(&mut self, env: &mut Env<'_, '_>, number: i64, result: DiskResult) {
+    pub fn on_read(
+        &mut self,
+        replicas: &mut Replicas,
+        cx: &mut Context<'_, '_>,
+        number: i64,
+        result: DiskResult,
+    ) {
         let pieces = &mut self.common.pieces;
         let read = pieces.reading.remove(&number);
-        let partition = self.shares.get_mut(&number).filter(|p| p.is_live(env.replicas));
+        let partition = self.shares.get_mut(&number).filter(|p| p.is_live(replicas));
         match (partition, read) {
             (Some(partition), Some(mut read)) => {
                 let ticket = Ticket::Share(number);
-                let piece = env.replicas.cold_reads().on_read(env.ctx, &mut read.0, ticket, result);
-                partition.take_piece(env, pieces, read, piece);
+                let piece = replicas.cold_reads().on_read(cx.turn, &mut read.0, ticket, result);
+                partition.take_piece(cx, pieces, read, piece);
             }
-            (Some(partition), None) => partition.on_search_read(env, result),
+            (Some(partition), None) => partition.on_search_read(replicas, cx, result),
             (None, _) => {}
         }
         if !pieces.reading.contains_key(&number) {

@@ -7,11 +7,12 @@ use super::acknowledge::{Acks, Outcome};
 use super::partition::{PARTITION_BYTES, Phase, SharePartition};
 use super::response::{self, Fetched, Results};
 use super::sessions::{CLOSES, Entry, OPENS, SessionError, SessionKey};
-use super::{Deliveries, Due, Env, Failure};
+use super::{Deliveries, Due, Failure};
 use crate::base::{Call, ListenerId, Needs};
 use crate::config::share::ShareConfig;
-use crate::context::Stage;
+use crate::context::{Context, Stage};
 use crate::metadata::TopicRef;
+use crate::replicas::Replicas;
 use crate::share::messages::{PartitionKey, StateError, WindowKey};
 use crate::share::window::{Claim, Holder};
 use crate::waits::Served;
@@ -72,8 +73,8 @@ pub(super) struct Pending {
 }
 
 /// The log of a partition that this node leads, and the leader epoch.
-pub(super) fn led_log(env: &Env<'_, '_>, key: PartitionKey) -> Result<(LogId, Epoch), Failure> {
-    let (replicas, id) = (&*env.replicas, key.0.into());
+pub(super) fn led_log(replicas: &Replicas, key: PartitionKey) -> Result<(LogId, Epoch), Failure> {
+    let (replicas, id) = (&*replicas, key.0.into());
     match replicas.metadata.log_of(&TopicRef::Id(id), key.1) {
         Some(log) => {
             let epoch = replicas.partitions.get(&log).and_then(|partition| partition.leads());
@@ -94,45 +95,51 @@ impl Deliveries {
     /// Serves a request. `None` if it waits.
     pub fn serve(
         &mut self,
-        env: &mut Env<'_, '_>,
+        replicas: &mut Replicas,
+        cx: &mut Context<'_, '_>,
         request: ShareRequest,
     ) -> Result<Option<Served>, SessionError> {
         let ShareRequest { call, session, epoch, added, forgotten, acks, denied, fetch } = request;
-        let session = self.use_session(env, (&session, call.id.conn), epoch)?;
+        let session = self.use_session(cx, (&session, call.id.conn), epoch)?;
         if epoch != CLOSES {
-            self.update_session(env, &session, &added, &forgotten)?;
+            self.update_session(replicas, cx, &session, &added, &forgotten)?;
         }
-        let (number, config) = (self.common.next_number(env.rng), env.config(&session.0));
+        let (number, config) = (
+            self.common.next_number(cx.rng),
+            cx.local.config.groups.share.of(&replicas.metadata, &session.0),
+        );
         // An earlier fetch of the session that still waits is answered now.
         let latest = &mut self.sessions.get_mut(&session).expect("just used").request;
         let earlier = std::mem::replace(latest, number);
         self.woken_requests.extend(self.requests.contains_key(&earlier).then_some(earlier));
         let apply = |(key, acks): (PartitionKey, Result<Acks, Failure>)| {
             let applied = match check_access(&denied, key).and(acks) {
-                Ok(acks) if acks.is_empty() => led_log(env, key).map(|_| Outcome::Done(Ok(()))),
-                Ok(acks) => self.acknowledge(env, (&session, &config), key, &acks),
+                Ok(acks) if acks.is_empty() => {
+                    led_log(replicas, key).map(|_| Outcome::Done(Ok(())))
+                }
+                Ok(acks) => self.acknowledge(replicas, cx, (&session, &config), key, &acks),
                 Err(failure) => Err(failure),
             };
             (key, applied.unwrap_or_else(|failure| Outcome::Done(Err(failure))))
         };
         let acks = acks.into_iter().map(apply).collect();
         if epoch == CLOSES {
-            self.close_session(env, &session);
+            self.close_session(replicas, cx, &session);
         }
         let wants_records = fetch.is_some_and(|limits| limits.records_max > 0);
         let pending = Pending {
             call,
-            listener: env.ctx.request.listener,
+            listener: cx.turn.request.listener,
             session,
             acks,
-            acks_due: env.now().after_ms(env.local.config.groups.share.write_timeout_ms),
+            acks_due: cx.now().after_ms(cx.local.config.groups.share.write_timeout_ms),
             listed: if epoch == OPENS && wants_records { added } else { Vec::new() },
             denied,
             fetch,
             watched: Vec::new(),
-            due: env.now(),
+            due: cx.now(),
         };
-        Ok(self.evaluate(env, number, pending, &config))
+        Ok(self.evaluate(replicas, cx, number, pending, &config))
     }
 
     /// The node shuts down: fetches stop waiting for records.
@@ -141,7 +148,12 @@ impl Deliveries {
     }
 
     /// Evaluates a request that was woken.
-    pub(super) fn resume(&mut self, env: &mut Env<'_, '_>, number: i64) {
+    pub(super) fn resume(
+        &mut self,
+        replicas: &mut Replicas,
+        cx: &mut Context<'_, '_>,
+        number: i64,
+    ) {
         let Some(mut pending) = self.requests.remove(&number) else { return };
         self.timers.remove(&(pending.due, Due::Request(number)));
         for watched in pending.watched.drain(..) {
@@ -149,28 +161,30 @@ impl Deliveries {
             partition.waiters.remove(&number);
             self.woken.extend((!partition.is_needed()).then_some(watched));
         }
-        let (call, config) = (pending.call, env.config(&pending.session.0));
-        if let Some(served) = self.evaluate(env, number, pending, &config) {
-            env.replicas.partitions.complete_request(env.waits, call, served);
+        let (call, config) =
+            (pending.call, cx.local.config.groups.share.of(&replicas.metadata, &pending.session.0));
+        if let Some(served) = self.evaluate(replicas, cx, number, pending, &config) {
+            replicas.partitions.complete_request(cx.waits, call, served);
         }
     }
 
     fn evaluate(
         &mut self,
-        env: &mut Env<'_, '_>,
+        replicas: &mut Replicas,
+        cx: &mut Context<'_, '_>,
         number: i64,
         mut pending: Pending,
         config: &ShareConfig,
     ) -> Option<Served> {
-        self.check_acks(env.now(), &mut pending);
+        self.check_acks(cx.now(), &mut pending);
         let mut results = Results::default();
         let session = self.sessions.get_mut(&pending.session).filter(|s| s.request == number);
-        let may_fetch = session.is_some() && env.local.stage == Stage::Serving;
+        let may_fetch = session.is_some() && cx.local.stage == Stage::Serving;
         let waits = match pending.fetch.filter(|_| may_fetch) {
             _ if !pending.watched.is_empty() => Some(pending.acks_due),
             Some(limits) => {
-                results = self.fetch(env, &mut pending, limits, config);
-                let is_over = results.is_urgent() || limits.deadline <= env.now();
+                results = self.fetch(replicas, cx, &mut pending, limits, config);
+                let is_over = results.is_urgent() || limits.deadline <= cx.now();
                 (!is_over).then_some(limits.deadline)
             }
             None => None,
@@ -179,9 +193,8 @@ impl Deliveries {
             let mut needs = Needs::none();
             // A deposed leader would deliver records that were accepted at its successor.
             for log in results.delivering_logs() {
-                let replicas = &mut *env.replicas;
                 let partitions = &mut replicas.partitions;
-                needs.add(replicas.read_index.confirm_leadership(partitions, env.peers, log));
+                needs.add(replicas.read_index.confirm_leadership(partitions, cx.peers, log));
             }
             let done = |(key, outcome)| match outcome {
                 Outcome::Done(result) => (key, result),
@@ -190,7 +203,10 @@ impl Deliveries {
             results.acks = pending.acks.into_iter().map(done).collect();
             results.listed = pending.listed;
             let to = (pending.call, pending.listener);
-            return Some(Served::after(needs, response::build(env, to, config.lock_ms, results)));
+            return Some(Served::after(
+                needs,
+                response::build(replicas, cx, to, config.lock_ms, results),
+            ));
         };
         for watched in &pending.watched {
             self.shares.get_mut(watched).expect("just seen").waiters.insert(number);
@@ -226,7 +242,8 @@ impl Deliveries {
     /// Acquires from the partitions of the session, each in turn first.
     fn fetch(
         &mut self,
-        env: &mut Env<'_, '_>,
+        replicas: &mut Replicas,
+        cx: &mut Context<'_, '_>,
         pending: &mut Pending,
         limits: FetchLimits,
         config: &ShareConfig,
@@ -237,9 +254,9 @@ impl Deliveries {
         let (mut results, mut ready) = (Results::default(), Vec::new());
         for (key, entry) in entries.iter_mut().filter(|(_, entry)| entry.is_fetched) {
             let attached = check_access(&pending.denied, *key)
-                .and_then(|()| self.attach(env, (&pending.session, *key), entry));
+                .and_then(|()| self.attach(replicas, cx, (&pending.session, *key), entry));
             pending.watched.extend(attached.ok());
-            match attached.and_then(|number| self.is_ready(env, number, entry)) {
+            match attached.and_then(|number| self.is_ready(replicas, cx, number, entry)) {
                 Ok(true) => ready.extend(entry.number.map(|number| (*key, number))),
                 Ok(false) => {}
                 Err(failure) => drop(results.fetched.insert(*key, Err(failure))),
@@ -248,14 +265,15 @@ impl Deliveries {
         results.has_nothing_to_wait_for = pending.watched.is_empty() && !results.fetched.is_empty();
         let first = ready.partition_point(|(key, _)| Some(*key) <= served);
         ready.rotate_left(first);
-        let is_over = limits.deadline <= env.now() || results.is_urgent();
-        let available =
-            |(_, number): &(_, i64)| self.shares[number].available(env, config, limits.bytes_min);
+        let is_over = limits.deadline <= cx.now() || results.is_urgent();
+        let available = |(_, number): &(_, i64)| {
+            self.shares[number].available(replicas, config, limits.bytes_min)
+        };
         let has_enough = limits.bytes_min <= 1
             || is_over
             || ready.iter().map(available).sum::<u64>() >= limits.bytes_min;
-        let last =
-            has_enough.then(|| self.acquire(env, (holder, limits), config, &ready, &mut results));
+        let last = has_enough
+            .then(|| self.acquire(replicas, cx, (holder, limits), config, &ready, &mut results));
         let session = self.sessions.get_mut(&pending.session).expect("seen above");
         (session.entries, session.served) = (entries, last.flatten().or(served));
         results
@@ -264,7 +282,8 @@ impl Deliveries {
     /// Returns the last partition that had records.
     fn acquire(
         &mut self,
-        env: &mut Env<'_, '_>,
+        replicas: &mut Replicas,
+        cx: &mut Context<'_, '_>,
         (holder, limits): (Holder, FetchLimits),
         config: &ShareConfig,
         ready: &[(PartitionKey, i64)],
@@ -272,7 +291,7 @@ impl Deliveries {
     ) -> Option<PartitionKey> {
         let mut claim = Claim {
             holder,
-            until: env.now().after_ms(config.lock_ms),
+            until: cx.now().after_ms(config.lock_ms),
             records_left: limits.records_max,
             is_strict: limits.is_strict,
             has_records: false,
@@ -285,8 +304,14 @@ impl Deliveries {
             }
             let partition = self.shares.get_mut(number).expect("it is attached");
             let before = (partition.window.version(), partition.deadline());
-            let read =
-                partition.acquire(env, &mut self.common, config, &mut claim, &mut bytes_left);
+            let read = partition.acquire(
+                replicas,
+                cx,
+                &mut self.common,
+                config,
+                &mut claim,
+                &mut bytes_left,
+            );
             if before != (partition.window.version(), partition.deadline()) {
                 self.woken.insert(*number);
             }
@@ -304,11 +329,12 @@ impl Deliveries {
     /// The share partition of a session's entry, which is created if need be.
     fn attach(
         &mut self,
-        env: &mut Env<'_, '_>,
+        replicas: &Replicas,
+        cx: &mut Context<'_, '_>,
         ((group, _), key): (&SessionKey, PartitionKey),
         entry: &mut Entry,
     ) -> Result<i64, Failure> {
-        let number = self.load(env, group, key)?;
+        let number = self.load(replicas, cx, group, key)?;
         if entry.number != Some(number) {
             *entry = Entry { is_fetched: true, number: Some(number), ..Entry::default() };
             self.shares.get_mut(&number).expect("just seen").sessions += 1;
@@ -317,9 +343,14 @@ impl Deliveries {
     }
 
     /// Loads a window whose dead letters an earlier leader has left.
-    pub(super) fn resume_dead_letters(&mut self, env: &mut Env<'_, '_>, key: &WindowKey) {
-        if env.local.stage == Stage::Serving
-            && let Ok(number) = self.load(env, &key.group, key.partition)
+    pub(super) fn resume_dead_letters(
+        &mut self,
+        replicas: &Replicas,
+        cx: &mut Context<'_, '_>,
+        key: &WindowKey,
+    ) {
+        if cx.local.stage == Stage::Serving
+            && let Ok(number) = self.load(replicas, cx, &key.group, key.partition)
         {
             self.shares.get_mut(&number).expect("just seen").is_resumed = true;
         }
@@ -328,19 +359,20 @@ impl Deliveries {
     /// The number of a share partition, which begins to load if it is new.
     fn load(
         &mut self,
-        env: &mut Env<'_, '_>,
+        replicas: &Replicas,
+        cx: &mut Context<'_, '_>,
         group: &Str,
         key: PartitionKey,
     ) -> Result<i64, Failure> {
-        let (log, epoch) = led_log(env, key)?;
+        let (log, epoch) = led_log(replicas, key)?;
         let known = self.by_log.get(&log).and_then(|groups| groups.get(group)).copied();
         Ok(match known {
             Some(number) => number,
-            None if self.common.memory + PARTITION_BYTES > env.local.config.caps.share_bytes => {
+            None if self.common.memory + PARTITION_BYTES > cx.local.config.caps.share_bytes => {
                 return Err(Failure::Capped);
             }
             None => {
-                let number = self.common.next_number(env.rng);
+                let number = self.common.next_number(cx.rng);
                 let key = WindowKey { group: group.detached(), partition: key, log };
                 let mut partition = SharePartition::new(number, key, epoch);
                 partition.charge(&mut self.common);
@@ -355,7 +387,8 @@ impl Deliveries {
     /// Whether a session may acquire from a share partition now.
     fn is_ready(
         &mut self,
-        env: &Env<'_, '_>,
+        replicas: &Replicas,
+        cx: &Context<'_, '_>,
         number: i64,
         entry: &mut Entry,
     ) -> Result<bool, Failure> {
@@ -366,8 +399,8 @@ impl Deliveries {
             Phase::Positioning(search) if search.is_blocked => Err(Failure::Storage),
             _ => Ok(()),
         };
-        let is_live = partition.is_live(env.replicas);
-        let mut wakes = !is_live || partition.refresh(env.now());
+        let is_live = partition.is_live(replicas);
+        let mut wakes = !is_live || partition.refresh(cx.now());
         let ready_at = *entry.ready_at.get_or_insert_with(|| {
             wakes = true;
             if partition.is_open() { partition.window.touch() } else { 0 }
@@ -377,6 +410,6 @@ impl Deliveries {
         Ok(is_live
             && partition.is_open()
             && partition.window.committed() >= ready_at.max(partition.ready_at)
-            && !env.replicas.transfers.has(partition.key.log))
+            && !replicas.transfers.has(partition.key.log))
     }
 }

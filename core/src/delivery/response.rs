@@ -1,8 +1,9 @@
 //! The responses to ShareFetch and ShareAcknowledge.
 
-use super::Env;
 use crate::base::{Call, ListenerId};
+use crate::context::Context;
 use crate::metadata::TopicRef;
+use crate::replicas::Replicas;
 use crate::response::Response;
 use crate::share::messages::PartitionKey;
 use crate::share::window::Span;
@@ -107,7 +108,8 @@ impl Results {
 
 /// The response to either request.
 pub(super) fn build(
-    env: &Env<'_, '_>,
+    replicas: &Replicas,
+    cx: &Context<'_, '_>,
     (call, listener): (Call, ListenerId),
     lock_ms: u64,
     results: Results,
@@ -137,7 +139,7 @@ pub(super) fn build(
         let moved = ErrorCode::NOT_LEADER_OR_FOLLOWER.0;
         if [data.error_code, data.acknowledge_error_code].contains(&moved) {
             let endpoints = &mut response.node_endpoints;
-            data.current_leader = leader(env, (topic_id, index), listener, endpoints);
+            data.current_leader = leader(replicas, cx, (topic_id, index), listener, endpoints);
         }
         match response.responses.last_mut() {
             Some(topic) if topic.topic_id == topic_id => topic.partitions.push(data),
@@ -161,13 +163,14 @@ fn acquired_records((span, delivery_count): (Span, i16)) -> AcquiredRecords {
 
 /// The leader of a partition, whose address is added to `endpoints`.
 fn leader(
-    env: &Env<'_, '_>,
+    replicas: &Replicas,
+    cx: &Context<'_, '_>,
     (topic, index): PartitionKey,
     listener: ListenerId,
     endpoints: &mut Vec<NodeEndpoint>,
 ) -> LeaderIdAndEpoch {
-    let log = env.replicas.metadata.log_of(&TopicRef::Id(topic.into()), index);
-    let leader = log.and_then(|log| env.replicas.leader_for(env.local, env.peers, log, listener));
+    let log = replicas.metadata.log_of(&TopicRef::Id(topic.into()), index);
+    let leader = log.and_then(|log| replicas.leader_for(cx.local, cx.peers, log, listener));
     let Some((broker, epoch)) = leader else {
         return LeaderIdAndEpoch { leader_id: -1, leader_epoch: -1, ..Default::default() };
     };

@@ -3,9 +3,10 @@
 //! A session ends when the member closes it or its connection closes. Its records are then released
 //! at once.
 
-use super::{Deliveries, Env};
+use super::Deliveries;
 use crate::base::ConnId;
-use crate::context::Cap;
+use crate::context::{Cap, Context};
+use crate::replicas::Replicas;
 use crate::share::messages::PartitionKey;
 use crate::share::window::Holder;
 use sordini_btree::{BTreeMap, BTreeSet};
@@ -82,7 +83,7 @@ impl Deliveries {
     /// Opens or continues the session of a request. Returns its key, which pins no request.
     pub(super) fn use_session(
         &mut self,
-        env: &mut Env<'_, '_>,
+        cx: &mut Context<'_, '_>,
         (key, conn): (&SessionKey, ConnId),
         epoch: i32,
     ) -> Result<SessionKey, SessionError> {
@@ -90,13 +91,13 @@ impl Deliveries {
         let key = match all.get_key_value(key) {
             Some((known, _)) => known.clone(),
             None if epoch != OPENS => return Err(SessionError::NotFound),
-            None if all.len() >= env.local.config.groups.share.sessions_max => {
+            None if all.len() >= cx.local.config.groups.share.sessions_max => {
                 return Err(SessionError::Limit);
             }
             None => {
                 let key = (key.0.detached(), key.1.detached());
                 let session = Session {
-                    holder: Holder(self.common.next_number(env.rng)),
+                    holder: Holder(self.common.next_number(cx.rng)),
                     conn,
                     epoch,
                     entries: BTreeMap::new(),
@@ -128,7 +129,8 @@ impl Deliveries {
     /// Adds and removes partitions. A session that outgrows the cap is closed.
     pub(super) fn update_session(
         &mut self,
-        env: &mut Env<'_, '_>,
+        replicas: &Replicas,
+        cx: &mut Context<'_, '_>,
         key: &SessionKey,
         added: &[PartitionKey],
         forgotten: &[PartitionKey],
@@ -151,26 +153,31 @@ impl Deliveries {
         let bytes = SESSION_BYTES + key.0.len() as u64 + entries;
         let has_grown = bytes > session.memory;
         self.common.charge(&mut session.memory, bytes);
-        let is_capped = has_grown && self.common.memory > env.local.config.caps.share_bytes;
-        self.common.cap_warning.report(env.ctx, Cap::Shares, is_capped);
+        let is_capped = has_grown && self.common.memory > cx.local.config.caps.share_bytes;
+        self.common.cap_warning.report(cx.turn, Cap::Shares, is_capped);
         if is_capped {
-            self.close_session(env, key);
+            self.close_session(replicas, cx, key);
             return Err(SessionError::Limit);
         }
         Ok(())
     }
 
     /// Ends a session, and releases its records.
-    pub(super) fn close_session(&mut self, env: &mut Env<'_, '_>, key: &SessionKey) {
+    pub(super) fn close_session(
+        &mut self,
+        replicas: &Replicas,
+        cx: &Context<'_, '_>,
+        key: &SessionKey,
+    ) {
         let Some(mut session) = self.sessions.all.remove(key) else { return };
         self.sessions.by_conn.remove(&(session.conn, key.clone()));
         self.common.charge(&mut session.memory, 0);
         self.woken_requests.insert(session.request);
-        let config = env.config(&key.0);
+        let config = cx.local.config.groups.share.of(&replicas.metadata, &key.0);
         for number in session.entries.values().filter_map(|entry| entry.number) {
             let Some(partition) = self.shares.get_mut(&number) else { continue };
             partition.sessions -= 1;
-            let rules = partition.rules(env, &config);
+            let rules = partition.rules(replicas, &config);
             partition.window.release(session.holder, rules, &mut self.common.counts);
             self.woken.insert(number);
         }

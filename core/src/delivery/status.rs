@@ -1,8 +1,9 @@
 //! What leaders know of a group's progress, for its coordinator and for metrics.
 
 use super::partition::SharePartition;
-use super::{Deliveries, Due, Env, Output};
+use super::{Deliveries, Due, Output};
 use crate::base::rows::ShareRow;
+use crate::context::Context;
 use crate::replicas::Replicas;
 use crate::share::messages::{Message, Status};
 use crate::share::window::{Entry, State};
@@ -19,13 +20,13 @@ const KEPT_MS: u64 = 5000;
 pub(super) struct Statuses(BTreeMap<(Str, LogId), (Mono, Option<Status>)>);
 
 impl Statuses {
-    pub fn receive(&mut self, env: &mut Env<'_, '_>, group: &Str, all: Vec<Status>) {
+    pub fn receive(&mut self, cx: &mut Context<'_, '_>, group: &Str, all: Vec<Status>) {
         for status in all {
             if let Some((_, known)) = self.0.get_mut(&(group.clone(), status.log)) {
                 *known = Some(status);
             }
         }
-        env.waits.told(LogId::METADATA);
+        cx.waits.told(LogId::METADATA);
     }
 }
 
@@ -50,7 +51,8 @@ impl Deliveries {
     /// wakes the requests that are held for the metadata log.
     pub fn statuses(
         &mut self,
-        env: &mut Env<'_, '_>,
+        replicas: &Replicas,
+        cx: &Context<'_, '_>,
         (group, since): (&Str, Mono),
         logs: &[LogId],
     ) -> (BTreeMap<LogId, Status>, bool) {
@@ -58,22 +60,23 @@ impl Deliveries {
         let mut requests: BTreeMap<NodeId, Vec<LogId>> = BTreeMap::new();
         let (group, was_empty) = (group.detached(), self.statuses.0.is_empty());
         for log in logs {
-            let status = match env.leader_of(*log).filter(|node| *node != env.local.me()) {
-                None => self.status(env.replicas, &group, *log),
-                Some(leader) => {
-                    let key = (group.clone(), *log);
-                    if self.statuses.0.get(&key).is_none_or(|(asked, _)| *asked < since) {
-                        self.statuses.0.insert(key.clone(), (env.now(), None));
-                        requests.entry(leader).or_default().push(*log);
+            let status =
+                match replicas.leader_node(cx.local, *log).filter(|node| *node != cx.local.me()) {
+                    None => self.status(replicas, &group, *log),
+                    Some(leader) => {
+                        let key = (group.clone(), *log);
+                        if self.statuses.0.get(&key).is_none_or(|(asked, _)| *asked < since) {
+                            self.statuses.0.insert(key.clone(), (cx.now(), None));
+                            requests.entry(leader).or_default().push(*log);
+                        }
+                        is_waiting |= self.statuses.0[&key].1.is_none();
+                        self.statuses.0[&key].1
                     }
-                    is_waiting |= self.statuses.0[&key].1.is_none();
-                    self.statuses.0[&key].1
-                }
-            };
+                };
             known.extend(status.map(|status| (*log, status)));
         }
         if was_empty && !requests.is_empty() {
-            self.timers.insert((env.now().after_ms(KEPT_MS), Due::Statuses));
+            self.timers.insert((cx.now().after_ms(KEPT_MS), Due::Statuses));
         }
         for (leader, logs) in requests {
             let request = Message::StatusRequest(group.clone(), logs);

@@ -1,21 +1,62 @@
 //! Calls into the controller and the coordinators that borrow most of the node.
 //!
-//! Each assembles the arguments, such as a `Drafting` or a `Host`, that its callers would otherwise
+//! Each assembles the arguments, such as a `Drafting` or a `Context`, that its callers would otherwise
 //! repeat. It has the name of the component's method.
 
 use super::Node;
 use crate::base::{Call, Need, Needs, Stop};
-use crate::context::TurnContext;
+use crate::context::{Context, TurnContext};
+use crate::controller::Controller;
+use crate::coordinator::Coordinators;
+use crate::delivery::Deliveries;
 use crate::group::{self, Groups};
+use crate::maintenance::tiering::Tiering;
 use crate::metadata::draft::Admin;
 use crate::metadata::topics::TopicError;
 use crate::partition::produce::Stale;
+use crate::read::Reads;
+use crate::replicas::Replicas;
 use crate::txn::messages::Marker;
 use crate::txn::{self, Transactions};
 use crate::waits::Served;
 use sordini_log::LogId;
 
+/// The components that can be borrowed beside a [`Context`].
+pub(crate) struct Lent<'a> {
+    pub replicas: &'a mut Replicas,
+    pub controller: &'a mut Controller,
+    pub coordinators: &'a mut Coordinators,
+    pub deliveries: &'a mut Deliveries,
+    pub reads: &'a mut Reads,
+    pub tiering: &'a mut Tiering,
+}
+
 impl Node {
+    /// Splits the node into its components and the context that their methods take.
+    pub(crate) fn lend<'a, 'b>(
+        &'a mut self,
+        turn: &'a mut TurnContext<'b>,
+    ) -> (Lent<'a>, Context<'a, 'b>) {
+        let Node {
+            replicas,
+            controller,
+            coordinators,
+            deliveries,
+            reads,
+            maintenance,
+            local,
+            peers,
+            waits,
+            rng,
+            ..
+        } = self;
+        let tiering = &mut maintenance.tiering;
+        (
+            Lent { replicas, controller, coordinators, deliveries, reads, tiering },
+            Context { local, peers, waits, rng, turn },
+        )
+    }
+
     /// Lends the proposed metadata to `change`, and appends its records as one batch.
     pub(crate) fn propose<R>(
         &mut self,
@@ -59,8 +100,8 @@ impl Node {
         group: &str,
         act: impl FnOnce(&mut Groups, &mut group::Turn<'_>) -> R,
     ) -> Result<(R, Need), group::Refusal> {
-        let (coordinators, _, replicas, mut host) = self.lend_coordinators();
-        coordinators.coordinate(replicas, &mut host, ctx, group, act)
+        let (Lent { coordinators, replicas, .. }, mut cx) = self.lend(ctx);
+        coordinators.coordinate(replicas, &mut cx, group, act)
     }
 
     /// Like `coordinate`, for a request that may wait for other members of its group.
@@ -71,8 +112,8 @@ impl Node {
         group: &str,
         act: impl FnOnce(&mut Groups, &mut group::Turn<'_>),
     ) -> Result<Served, group::Refusal> {
-        let (coordinators, _, replicas, mut host) = self.lend_coordinators();
-        coordinators.gather(replicas, &mut host, ctx, call, group, act)
+        let (Lent { coordinators, replicas, .. }, mut cx) = self.lend(ctx);
+        coordinators.gather(replicas, &mut cx, call, group, act)
     }
 
     /// Lends the coordinator of a transactional id to `act`.
@@ -100,13 +141,13 @@ impl Node {
         marker: &Marker,
         coordinator_epoch: i32,
     ) -> Result<Need, Stale> {
-        let (coordinators, _, replicas, mut host) = self.lend_coordinators();
-        coordinators.end_transaction(replicas, &mut host, ctx, log, marker, coordinator_epoch)
+        let (Lent { coordinators, replicas, .. }, mut cx) = self.lend(ctx);
+        coordinators.end_transaction(replicas, &mut cx, log, marker, coordinator_epoch)
     }
 
     /// Delivers the queued messages, and those that they cause.
     pub fn deliver_messages(&mut self, ctx: &mut TurnContext<'_>) {
-        let (coordinators, controller, replicas, mut host) = self.lend_coordinators();
-        coordinators.deliver_messages(controller, replicas, &mut host, ctx)
+        let (Lent { coordinators, controller, replicas, .. }, mut cx) = self.lend(ctx);
+        coordinators.deliver_messages(controller, replicas, &mut cx)
     }
 }

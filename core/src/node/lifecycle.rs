@@ -3,7 +3,7 @@
 //! Every log gets a new leader epoch at a start. No client is served before the commit batch with
 //! those epochs is durable: a response of the new epoch must not depend on state that can vanish.
 
-use super::Node;
+use super::{Lent, Node};
 use crate::base::Condition;
 use crate::context::{Stage, TurnContext};
 use crate::partition::log_config;
@@ -38,8 +38,8 @@ impl Node {
                 self.replicas.store.end_segment(log);
             }
         }
-        let (coordinators, controller, replicas, mut host) = self.lend_coordinators();
-        coordinators.age(controller, replicas, &mut host, ctx, until, wall);
+        let (Lent { coordinators, controller, replicas, .. }, mut cx) = self.lend(ctx);
+        coordinators.age(controller, replicas, &mut cx, until, wall);
     }
 
     /// Recovery has read the disk: restores the partitions and the metadata.
@@ -100,8 +100,8 @@ impl Node {
         self.local.stage = Stage::Serving;
         self.admission.record_missed_peers(&mut self.replicas, &self.peers);
         self.maintenance.start(ctx.now.mono);
-        let (coordinators, controller, replicas, mut host) = self.lend_coordinators();
-        coordinators.start(controller, replicas, &mut host, ctx);
+        let (Lent { coordinators, controller, replicas, .. }, mut cx) = self.lend(ctx);
+        coordinators.start(controller, replicas, &mut cx);
     }
 
     /// A decommissioned node stops by itself. It may still lead partitions that it has left.

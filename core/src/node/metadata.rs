@@ -1,6 +1,6 @@
 //! Applies committed metadata to the components, and founds a cluster.
 
-use super::Node;
+use super::{Lent, Node};
 use crate::admission::{diverged_metadata, enforce_level};
 use crate::context::TurnContext;
 use crate::metadata::Effect;
@@ -57,17 +57,12 @@ impl Node {
         let is_stored = has_changed || has_new_manifest;
         self.replicas.metadata_applied(end.max(self.replicas.metadata.end()), is_stored);
         if has_changed {
-            let (coordinators, controller, replicas, mut host) = self.lend_coordinators();
-            coordinators.follow_leaderships(controller, replicas, &mut host, ctx);
+            let (Lent { coordinators, controller, replicas, .. }, mut cx) = self.lend(ctx);
+            coordinators.follow_leaderships(controller, replicas, &mut cx);
         }
         if changes.deletes {
-            let (coordinators, _, replicas, mut host) = self.lend_coordinators();
-            coordinators.on_topics_deleted(
-                replicas,
-                &mut host,
-                ctx,
-                changes.deleted_topics.as_deref(),
-            );
+            let (Lent { coordinators, replicas, .. }, mut cx) = self.lend(ctx);
+            coordinators.on_topics_deleted(replicas, &mut cx, changes.deleted_topics.as_deref());
         }
         has_changed
     }

@@ -1,6 +1,6 @@
 //! Routes the frames of other nodes to the components.
 
-use super::Node;
+use super::{Lent, Node};
 use crate::admission::is_supported;
 use crate::base::{ConnId, Incarnation, RequestId};
 use crate::context::TurnContext;
@@ -180,8 +180,8 @@ impl Node {
                 self.controller.on_forward_response(&mut self.waits, number, answer)
             }
             Frame::Transaction(message) => {
-                let (coordinators, controller, replicas, mut host) = self.lend_coordinators();
-                coordinators.deliver(controller, replicas, &mut host, ctx, message)
+                let (Lent { coordinators, controller, replicas, .. }, mut cx) = self.lend(ctx);
+                coordinators.deliver(controller, replicas, &mut cx, message)
             }
             Frame::WantProducerIds => {
                 let (controller, replicas, local, peers, mut drafting) = self.lend_controller();
@@ -189,8 +189,8 @@ impl Node {
             }
             Frame::ProducerIds(ids) => self.controller.on_producer_ids(&mut self.waits, ids),
             Frame::Query(query) => {
-                let (coordinators, _, replicas, mut host) = self.lend_coordinators();
-                coordinators.handle_query(replicas, &mut host, ctx, from, query)
+                let (Lent { coordinators, replicas, .. }, mut cx) = self.lend(ctx);
+                coordinators.handle_query(replicas, &mut cx, from, query)
             }
         }
     }
@@ -335,12 +335,12 @@ impl Node {
                 self.replicas.transfers.elect_preferred(&self.replicas.partitions, log)
             }
             Frame::Transaction(message) => {
-                let (coordinators, controller, replicas, mut host) = self.lend_coordinators();
-                coordinators.deliver(controller, replicas, &mut host, ctx, message)
+                let (Lent { coordinators, controller, replicas, .. }, mut cx) = self.lend(ctx);
+                coordinators.deliver(controller, replicas, &mut cx, message)
             }
             Frame::Query(query) => {
-                let (coordinators, _, replicas, mut host) = self.lend_coordinators();
-                coordinators.handle_query(replicas, &mut host, ctx, from, query)
+                let (Lent { coordinators, replicas, .. }, mut cx) = self.lend(ctx);
+                coordinators.handle_query(replicas, &mut cx, from, query)
             }
             _ => {}
         }

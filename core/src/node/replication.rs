@@ -3,7 +3,7 @@
 //! [`Replicas`] never calls upward. It returns an event, which is
 //! handled here at once and depth first.
 
-use super::Node;
+use super::{Lent, Node};
 use crate::admission::diverged_metadata;
 use crate::admission::hello;
 use crate::context::{Stage, TurnContext};
@@ -46,8 +46,8 @@ impl Node {
         }
         self.detect_failures(ctx);
         self.resend_tick(ctx, ticks);
-        let (coordinators, _, replicas, mut host) = self.lend_coordinators();
-        coordinators.barriers_tick(replicas, &mut host, ctx);
+        let (Lent { coordinators, replicas, .. }, mut cx) = self.lend(ctx);
+        coordinators.barriers_tick(replicas, &mut cx);
         self.tick_replicas(ctx);
         let Replicas { transfers, partitions, health, active, .. } = &mut self.replicas;
         let successors = Successors { partitions, peers: &self.peers, health };
@@ -107,8 +107,8 @@ impl Node {
                 }
             }
             if change.is_internal {
-                let (coordinators, controller, replicas, mut host) = self.lend_coordinators();
-                coordinators.follow_leaderships(controller, replicas, &mut host, ctx);
+                let (Lent { coordinators, controller, replicas, .. }, mut cx) = self.lend(ctx);
+                coordinators.follow_leaderships(controller, replicas, &mut cx);
             }
         }
         if log == LogId::METADATA

@@ -1,38 +1,29 @@
 //! Routes between share delivery, the coordinators and the controller.
 
-use super::Node;
+use super::{Lent, Node};
 use crate::auth::Principal;
 use crate::config::share::QUEUE_ENABLE;
 use crate::context::{RequestContext, TurnContext};
-use crate::delivery::{Deliveries, Env, Output};
+use crate::delivery::Output;
 use sordini_wire::message::create_topics::{CreatableTopic, CreatableTopicConfig};
 use sordini_wire::primitive::Str;
 
 impl Node {
-    /// Borrows share delivery, and what it works with.
-    pub(crate) fn lend_deliveries<'a, 'b>(
-        &'a mut self,
-        ctx: &'a mut TurnContext<'b>,
-    ) -> (&'a mut Deliveries, Env<'a, 'b>) {
-        let Node { deliveries, replicas, local, peers, waits, rng, .. } = self;
-        (deliveries, Env { replicas, local, peers, waits, rng, ctx })
-    }
-
     /// End of a turn. Writes that stay on this node join the commit batch of the same turn.
     pub(super) fn flush_shares(&mut self, ctx: &mut TurnContext<'_>) {
         self.receive_share_messages(ctx);
-        let (deliveries, mut env) = self.lend_deliveries(ctx);
-        deliveries.flush(&mut env);
+        let (Lent { deliveries, replicas, .. }, mut cx) = self.lend(ctx);
+        deliveries.flush(replicas, &mut cx);
         loop {
             let output = self.deliveries.take_output();
             if output.is_empty() {
                 return;
             }
             for output in output {
-                let (coordinators, _, replicas, mut host) = self.lend_coordinators();
+                let (Lent { coordinators, replicas, .. }, mut cx) = self.lend(ctx);
                 match output {
                     Output::Send(to, message) => {
-                        coordinators.send_share(replicas, &mut host, ctx, to, message);
+                        coordinators.send_share(replicas, &mut cx, to, message);
                     }
                     Output::Respond(needs, to, message) => {
                         coordinators.respond_share(needs, to, message);
@@ -46,8 +37,8 @@ impl Node {
 
     fn receive_share_messages(&mut self, ctx: &mut TurnContext<'_>) {
         for (from, message) in self.coordinators.take_share_inbox() {
-            let (deliveries, mut env) = self.lend_deliveries(ctx);
-            deliveries.receive(&mut env, from, message);
+            let (Lent { deliveries, replicas, .. }, mut cx) = self.lend(ctx);
+            deliveries.receive(replicas, &mut cx, from, message);
         }
     }
 

@@ -1,8 +1,8 @@
 //! Routes between tiering, the object store and the controller.
 
-use super::Node;
+use super::{Lent, Node};
 use crate::context::{Stage, TurnContext};
-use crate::maintenance::tiering::{Env, Output, Tiering};
+use crate::maintenance::tiering::Output;
 use crate::metadata::MetadataRecord;
 use crate::peers::frame::{CutBody, CutMessage, Frame};
 use crate::replicas::remote::StoreCounts;
@@ -37,16 +37,8 @@ impl Node {
 
     /// A request to the object store has completed.
     pub(crate) fn on_store(&mut self, ctx: &mut TurnContext<'_>, completion: StoreCompletion) {
-        let (tiering, mut env) = self.lend_tiering(ctx);
-        tiering.on_store(&mut env, completion);
-    }
-
-    pub(super) fn lend_tiering<'a, 'b>(
-        &'a mut self,
-        ctx: &'a mut TurnContext<'b>,
-    ) -> (&'a mut Tiering, Env<'a, 'b>) {
-        let Node { maintenance, replicas, local, peers, waits, rng, .. } = self;
-        (&mut maintenance.tiering, Env { replicas, local, peers, waits, rng, ctx })
+        let (Lent { tiering, replicas, .. }, mut cx) = self.lend(ctx);
+        tiering.on_store(replicas, &mut cx, completion);
     }
 
     /// End of a turn: runs the timers of the store, and does the work that is due.
@@ -59,8 +51,8 @@ impl Node {
         if self.local.stage != Stage::Serving {
             return;
         }
-        let (tiering, mut env) = self.lend_tiering(ctx);
-        for output in tiering.flush(&mut env) {
+        let (Lent { tiering, replicas, .. }, mut cx) = self.lend(ctx);
+        for output in tiering.flush(replicas, &mut cx) {
             match output {
                 Output::Cut(to, message) if to == self.local.me() => {
                     self.on_cut_message(ctx, to, message)
@@ -91,8 +83,8 @@ impl Node {
             CutBody::Resume => gate.pause_for_cut(message.cut, ctx.now.mono),
             _ => {}
         }
-        let (tiering, mut env) = self.lend_tiering(ctx);
-        tiering.cuts.on_message(&mut env, from, message, commits);
+        let (Lent { tiering, replicas, .. }, mut cx) = self.lend(ctx);
+        tiering.cuts.on_message(replicas, &mut cx, from, message, commits);
     }
 
     /// Whether this is a compaction that would spoil the running cut. Its leader repeats it.

@@ -1,18 +1,17 @@
 //! Evaluates the partitions of a fetch, and decides whether there is enough to respond.
 
-use super::{Reads, gaps};
+use super::{Reads, Source, gaps};
 use crate::config::lookup::Lookup;
-use crate::context::{Local, Stage, Suspicion, Ticket, TurnContext};
+use crate::context::{Context, Local, Stage, Suspicion, Ticket, TurnContext};
 use crate::fetch::{
     Fetch, FetchOptions, Outcome, PartRead, ReadError, Target, TopicKey, check_epoch,
 };
 use crate::partition::Partition;
 use crate::partition::aborted::Missing;
-use crate::peers::Peers;
 use crate::replicas::Replicas;
 use crate::replicas::reader::Located;
 use crate::replicas::remote::Unavailable;
-use crate::waits::{Served, Wait, Waits};
+use crate::waits::{Served, Wait};
 use sordini_log::disk::{DiskResult, OpKind};
 use sordini_log::{LogId, Mono, Offset, Read};
 use sordini_mutant::mutant;
@@ -53,40 +52,37 @@ impl Reads {
     pub(crate) fn fetch(
         &mut self,
         replicas: &mut Replicas,
-        local: &Local,
-        peers: &mut Peers,
-        waits: &Waits,
-        ctx: &mut TurnContext<'_>,
+        cx: &mut Context<'_, '_>,
         mut fetch: Fetch,
     ) -> Served {
         fetch.targets.extend(self.fetch_sessions.take_woken(fetch.session, fetch.call.id));
         let look = self.read_partitions(
             replicas,
-            (local, ctx.now.mono),
+            (cx.local, cx.now()),
             &fetch.targets,
             &fetch.reads,
             fetch.options,
         );
         if !fetch.is_extended
             && look.bytes == 0
-            && local.stage == Stage::Serving
+            && cx.local.stage == Stage::Serving
             && look.reads.iter().any(|read| read.remote.is_some())
         {
             // A client that does not wait for new records still expects the old ones.
-            let lookup = Lookup { metadata: &replicas.metadata, config: &local.config };
-            let deadline = ctx.now.mono.after_ms(lookup.number("remote.fetch.max.wait.ms") as u64);
+            let lookup = Lookup { metadata: &replicas.metadata, config: &cx.local.config };
+            let deadline = cx.now().after_ms(lookup.number("remote.fetch.max.wait.ms") as u64);
             fetch.options.deadline = fetch.options.deadline.max(deadline);
             fetch.options.bytes_min = fetch.options.bytes_min.max(1);
             fetch.is_extended = true;
         }
         fetch.reads = look.reads;
         fetch.outstanding = look.cold.len();
-        look.unread.into_iter().for_each(|log| replicas.load_aborted_index(ctx, log));
+        look.unread.into_iter().for_each(|log| replicas.load_aborted_index(cx.turn, log));
         if fetch.outstanding > 0 {
             for (slot, op) in look.cold {
                 let (log, _) = fetch.reads[slot].log.expect("only a log is located in");
                 replicas.cold_reads().read_cold(
-                    ctx,
+                    cx.turn,
                     log,
                     op,
                     Ticket::Request { id: fetch.call.id, slot },
@@ -94,11 +90,11 @@ impl Reads {
             }
             return Served::Waits(Wait::Fetch(Box::new(fetch)));
         }
-        let over = ctx.now.mono >= fetch.options.deadline;
+        let over = cx.now() >= fetch.options.deadline;
         let nothing_to_wait_for = !fetch.has_idle && fetch.reads.iter().all(|r| r.log.is_none());
         let enough = look.bytes >= fetch.options.bytes_min;
         if over || look.urgent || nothing_to_wait_for || enough {
-            return self.fetch_response(replicas, local, peers, waits, fetch);
+            return self.fetch_response(replicas, cx.local, cx.peers, cx.waits, fetch);
         }
         fetch.release();
         Served::Waits(Wait::Fetch(Box::new(fetch)))
@@ -109,10 +105,7 @@ impl Reads {
     pub(super) fn fetch_located(
         &mut self,
         replicas: &mut Replicas,
-        local: &Local,
-        peers: &mut Peers,
-        waits: &Waits,
-        ctx: &mut TurnContext<'_>,
+        cx: &mut Context<'_, '_>,
         fetch: Fetch,
     ) -> Served {
         let is_unusable = |(target, read): (&Target, &PartRead)| {
@@ -120,8 +113,8 @@ impl Reads {
                 || fetch.options.read_committed && is_outdated(replicas, target, read)
         };
         match fetch.targets.iter().zip(&fetch.reads).any(is_unusable) {
-            true => self.fetch(replicas, local, peers, waits, ctx, fetch),
-            false => self.fetch_response(replicas, local, peers, waits, fetch),
+            true => self.fetch(replicas, cx, fetch),
+            false => self.fetch_response(replicas, cx.local, cx.peers, cx.waits, fetch),
         }
     }
 
@@ -304,43 +297,39 @@ impl Reads {
         let allowed = limit.unwrap_or(wanted.min(options.bytes_max));
         let [bytes_max, lent] = [allowed, lent_max].map(|n| u32::try_from(n).unwrap_or(u32::MAX));
         let (mut op, mut behind) = (None, Behind::Nothing);
-        let mut is_pending = false;
         let read_from = |from| {
             read.remote = (from < local_start).then(Vec::new);
             let Some(aborted) = &mut read.remote else {
-                return replicas.store.read_lent(log, from, until, bytes_max, lent);
+                return Source::Local(replicas.store.read_lent(log, from, until, bytes_max, lent));
             };
-            match replicas.remote_reads(local, now, log).read(from, allowed.min(lent_max)) {
-                Ok(found) => {
-                    *aborted = found.aborted;
-                    let batches = found.batches.into_iter().map(Batch::into_bytes).collect();
-                    Read::Hot { batches, next: found.next }
-                }
-                Err(why) => {
-                    is_pending = why == Unavailable::Pending;
-                    Read::Faulty
-                }
-            }
+            let found = replicas.remote_reads(local, now, log).read(from, allowed.min(lent_max));
+            Source::Remote(found.map(|found| {
+                *aborted = found.aborted;
+                (found.batches.into_iter().map(Batch::into_bytes).collect(), found.next)
+            }))
         };
         read.outcome = match gaps::skip(from, &mut read.gap_end, read_from) {
-            Read::Faulty if is_pending && local.stage == Stage::Draining => {
+            Source::Remote(Err(Unavailable::Pending)) if local.stage == Stage::Draining => {
                 Outcome::Error(ReadError::NotLeader)
             }
-            Read::Faulty if is_pending => Outcome::Empty,
-            Read::Empty => Outcome::Empty,
-            Read::Faulty => mutant!(B23, Outcome::Error(ReadError::Storage), {
-                let behind = Target { offset: from.0 as i64 + 1, ..target.clone() };
-                return Self::read_partition(
-                    replicas,
-                    (local, now),
-                    log,
-                    &behind,
-                    earlier,
-                    options,
-                    (limit, lent_max),
-                );
-            }),
-            Read::Hot { batches, next } => {
+            Source::Remote(Err(Unavailable::Pending)) | Source::Local(Read::Empty) => {
+                Outcome::Empty
+            }
+            Source::Local(Read::Faulty) | Source::Remote(Err(Unavailable::Failed)) => {
+                mutant!(B23, Outcome::Error(ReadError::Storage), {
+                    let behind = Target { offset: from.0 as i64 + 1, ..target.clone() };
+                    return Self::read_partition(
+                        replicas,
+                        (local, now),
+                        log,
+                        &behind,
+                        earlier,
+                        options,
+                        (limit, lent_max),
+                    );
+                })
+            }
+            Source::Local(Read::Hot { batches, next }) | Source::Remote(Ok((batches, next))) => {
                 if next < until {
                     behind = if lent_max < allowed { Behind::Unlent } else { Behind::More };
                 }
@@ -353,7 +342,7 @@ impl Reads {
                     _ => Outcome::Hot(batches),
                 }
             }
-            Read::Cold { segment, op: kind } => {
+            Source::Local(Read::Cold { segment, op: kind }) => {
                 // Nothing is set aside for what a short segment cannot have: there may be many.
                 let allowed = match &kind {
                     OpKind::Find { len, .. } => allowed.min(*len),

@@ -55,9 +55,7 @@ impl Reads {
                 Outcome::Error(ReadError::OutOfRange) | Outcome::Diverging { .. }
             ) {
                 // The consumer will reset its position, which a replaced leader must not cause.
-                needs.add(log.and_then(|log| {
-                    replicas.read_index.confirm_leadership(&mut replicas.partitions, peers, log)
-                }));
+                needs.add(log.and_then(|log| replicas.confirm_leadership(peers, log)));
             }
             let aborted = match options.read_committed {
                 true => aborted_in(replicas, target, &read),

@@ -3,6 +3,7 @@
 //! Some clients advance only by the records that they receive, not by a batch's last offset. So a
 //! response begins with a batch that has a record at or after the fetch offset, if one is readable.
 
+use super::Source;
 use bytes::Bytes;
 use sordini_log::disk::{OpKind, Query};
 use sordini_log::segment::OPENED_BYTES_MAX;
@@ -14,26 +15,26 @@ use sordini_wire::batch::{Batch, BatchView};
 pub(super) fn skip(
     offset: Offset,
     gap_end: &mut Offset,
-    mut read: impl FnMut(Offset) -> Read,
-) -> Read {
+    mut read: impl FnMut(Offset) -> Source,
+) -> Source {
     loop {
         let from = offset.max(*gap_end);
         let mut found = read(from);
         match &mut found {
-            Read::Hot { batches, .. } => {
+            Source::Local(Read::Hot { batches, .. }) | Source::Remote(Ok((batches, _))) => {
                 if let Some(next) = batches.iter().map_while(|b| end_if_exhausted(b, from)).last() {
                     *gap_end = next;
                     continue;
                 }
             }
-            Read::Cold { op: OpKind::Find { query, .. }, .. } => {
+            Source::Local(Read::Cold { op: OpKind::Find { query, .. }, .. }) => {
                 if let Query::Range { offset, until, bytes_max, epoch } = *query {
                     *query = Query::Records { offset, until, bytes_max, epoch };
                 }
             }
             // No record follows yet. The gap's last batch takes other clients to the end offset.
-            Read::Empty if from > offset => return read(Offset(from.0 - 1)),
-            Read::Empty | Read::Faulty | Read::Cold { .. } => {}
+            Source::Local(Read::Empty) if from > offset => return read(Offset(from.0 - 1)),
+            Source::Local(_) | Source::Remote(Err(_)) => {}
         }
         return found;
     }

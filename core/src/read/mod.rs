@@ -6,16 +6,18 @@ mod gaps;
 mod offsets;
 
 use crate::base::RequestId;
-use crate::context::{Local, TurnContext};
+use crate::context::{Context, Local};
 use crate::fetch::Target;
 use crate::fetch::session::{FetchSessions, SessionError, SessionRequest, SessionUse};
-use crate::peers::Peers;
 use crate::replicas::Replicas;
+use crate::replicas::remote::Unavailable;
 use crate::seam::DiskResult;
 use crate::waits::{Served, Wait, Waits};
+use bytes::Bytes;
 use rand_chacha::ChaCha8Rng;
 use rand_core::Rng;
-use sordini_log::Mono;
+use smallvec::SmallVec;
+use sordini_log::{Mono, Offset, Read};
 
 /// See the module. Requests that wait are in [`crate::waits`].
 #[derive(Clone, Debug, Default)]
@@ -23,6 +25,13 @@ pub(crate) struct Reads {
     fetch_sessions: FetchSessions,
     /// The slots of offset lookups that wait for the object store.
     remote_searches: Vec<(RequestId, usize)>,
+}
+
+/// The result of reading a partition, by where its records are.
+enum Source {
+    Local(Read),
+    /// The object store's cache: batches, and the offset after them.
+    Remote(Result<(SmallVec<[Bytes; 4]>, Offset), Unavailable>),
 }
 
 impl Reads {
@@ -34,35 +43,34 @@ impl Reads {
     pub(crate) fn on_request_read(
         &mut self,
         replicas: &mut Replicas,
-        local: &Local,
-        peers: &mut Peers,
-        waits: &mut Waits,
-        ctx: &mut TurnContext<'_>,
-        (id, slot, result): (RequestId, usize, DiskResult),
+        cx: &mut Context<'_, '_>,
+        id: RequestId,
+        slot: usize,
+        result: DiskResult,
     ) {
         // A request that has timed out was answered without this read.
         let reads = |wait: &mut Wait| matches!(wait, Wait::Fetch(_) | Wait::Lookup(_));
-        if !waits.get_mut(id).is_some_and(reads) {
+        if !cx.waits.get_mut(id).is_some_and(reads) {
             return;
         }
-        let (call, served) = match waits.take(id).expect("just seen") {
+        let (call, served) = match cx.waits.take(id).expect("just seen") {
             Wait::Fetch(mut fetch) => {
-                match self.on_fetch_read(replicas, ctx, &mut fetch, slot, result) {
-                    true => {
-                        (fetch.call, self.fetch_located(replicas, local, peers, waits, ctx, *fetch))
-                    }
+                match self.on_fetch_read(replicas, cx.turn, &mut fetch, slot, result) {
+                    true => (fetch.call, self.fetch_located(replicas, cx, *fetch)),
                     false => (fetch.call, Served::Waits(Wait::Fetch(fetch))),
                 }
             }
             Wait::Lookup(mut lookup) => {
-                match self.on_lookup_read(replicas, local, ctx, &mut lookup, slot, result) {
-                    true => (lookup.answers.call, self.lookup_response(replicas, waits, *lookup)),
+                match self.on_lookup_read(replicas, cx.local, cx.turn, &mut lookup, slot, result) {
+                    true => {
+                        (lookup.answers.call, self.lookup_response(replicas, cx.waits, *lookup))
+                    }
                     false => (lookup.answers.call, Served::Waits(Wait::Lookup(lookup))),
                 }
             }
             wait => unreachable!("nothing is read for {wait:?}"),
         };
-        replicas.partitions.complete_request(waits, call, served);
+        replicas.partitions.complete_request(cx.waits, call, served);
     }
 
     /// Opens or continues the session of a fetch.
@@ -96,42 +104,27 @@ impl Reads {
     }
 
     /// Evaluates again the fetches whose logs have moved.
-    pub(crate) fn retry_fetches(
-        &mut self,
-        replicas: &mut Replicas,
-        local: &Local,
-        peers: &mut Peers,
-        waits: &mut Waits,
-        ctx: &mut TurnContext<'_>,
-    ) {
-        self.wake_sessions(waits);
+    pub(crate) fn retry_fetches(&mut self, replicas: &mut Replicas, cx: &mut Context<'_, '_>) {
+        self.wake_sessions(cx.waits);
         if replicas.remote_cache.take_progress() {
-            self.retry_searches(replicas, local, waits, ctx);
+            self.retry_searches(replicas, cx.local, cx.waits, cx.turn);
         }
         for id in self.fetch_sessions.take_abandoned() {
-            if let Some(Wait::Fetch(fetch)) = waits.get_mut(id) {
-                fetch.options.deadline = ctx.now.mono;
-                waits.wake_fetch(id);
+            if let Some(Wait::Fetch(fetch)) = cx.waits.get_mut(id) {
+                fetch.options.deadline = cx.turn.now.mono;
+                cx.waits.wake_fetch(id);
             }
         }
-        for id in waits.moved() {
-            self.retry_fetch(replicas, local, peers, waits, ctx, id);
+        for id in cx.waits.moved() {
+            self.retry_fetch(replicas, cx, id);
         }
     }
 
-    fn retry_fetch(
-        &mut self,
-        replicas: &mut Replicas,
-        local: &Local,
-        peers: &mut Peers,
-        waits: &mut Waits,
-        ctx: &mut TurnContext<'_>,
-        id: RequestId,
-    ) {
-        if let Some(Wait::Fetch(fetch)) = waits.take(id) {
+    fn retry_fetch(&mut self, replicas: &mut Replicas, cx: &mut Context<'_, '_>, id: RequestId) {
+        if let Some(Wait::Fetch(fetch)) = cx.waits.take(id) {
             let call = fetch.call;
-            let served = self.fetch(replicas, local, peers, waits, ctx, *fetch);
-            replicas.partitions.complete_request(waits, call, served);
+            let served = self.fetch(replicas, cx, *fetch);
+            replicas.partitions.complete_request(cx.waits, call, served);
         }
     }
 
@@ -139,17 +132,14 @@ impl Reads {
     pub(crate) fn complete_idle_fetches(
         &mut self,
         replicas: &mut Replicas,
-        local: &Local,
-        peers: &mut Peers,
-        waits: &mut Waits,
-        ctx: &mut TurnContext<'_>,
+        cx: &mut Context<'_, '_>,
     ) {
-        self.retry_searches(replicas, local, waits, ctx);
-        for id in waits.idle_fetches() {
-            if let Some(Wait::Fetch(fetch)) = waits.get_mut(id) {
-                fetch.options.deadline = ctx.now.mono;
+        self.retry_searches(replicas, cx.local, cx.waits, cx.turn);
+        for id in cx.waits.idle_fetches() {
+            if let Some(Wait::Fetch(fetch)) = cx.waits.get_mut(id) {
+                fetch.options.deadline = cx.turn.now.mono;
             }
-            self.retry_fetch(replicas, local, peers, waits, ctx, id);
+            self.retry_fetch(replicas, cx, id);
         }
     }
 }

@@ -6,7 +6,7 @@ use super::events::{LeaderChanged, Step};
 use super::health::Observation;
 use super::successors::Successors;
 use super::transfer::{Advance, Transfer};
-use crate::base::ListenerId;
+use crate::base::{ListenerId, Need};
 use crate::context::{Local, TurnContext};
 use crate::metadata::draft::Broker;
 use crate::metadata::is_internal;
@@ -149,6 +149,19 @@ impl Replicas {
     /// Who leads a log, as far as this node knows.
     pub(crate) fn leader_of(&self, log: LogId) -> Option<(NodeId, Epoch)> {
         self.leaders.of(&self.partitions, log)
+    }
+
+    /// The node to which a message for a log's leader goes.
+    pub(crate) fn leader_node(&self, local: &Local, log: LogId) -> Option<NodeId> {
+        match local.is_clustered() {
+            true => self.leader_of(log).map(|(node, _)| node),
+            false => Some(local.me()),
+        }
+    }
+
+    /// The quorum round that confirms this node as a log's leader, if it needs one.
+    pub(crate) fn confirm_leadership(&mut self, peers: &mut Peers, log: LogId) -> Option<Need> {
+        self.read_index.confirm_leadership(&mut self.partitions, peers, log)
     }
 
     /// Who leads a log and in which epoch, for a client that came through this listener.

@@ -8,6 +8,7 @@
 mod aborted_index;
 mod active;
 mod append;
+pub(crate) mod append_checks;
 mod assignment;
 mod checkpoint;
 mod congestion;

@@ -9,7 +9,6 @@ use crate::partition::{Partition, sequenced};
 use crate::replicas::pipelines::{Leadership, Stream};
 use crate::response::produce::{PartitionResult, failed};
 use sordini_mutant::mutant;
-use sordini_wire::batch::Batch;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::primitive::Str;
 
@@ -25,16 +24,14 @@ pub(super) struct PipelinedBatch {
 
 impl PipelinedBatch {
     pub fn of(node: &Node, call: Call, place: &Place) -> Option<PipelinedBatch> {
-        let batch = sequenced(&Batch::parse(place.data.records.as_ref()?.contiguous()?).ok()?)?;
+        let batch = sequenced(&place.batch()?)?;
         let (replicas, producer_id) = (&node.replicas, batch.producer_id);
-        let named = place.topic(call.version);
-        let topic = match &named {
+        let topic = match place.topic(call.version) {
             TopicRef::Id(id) => crc32fast::hash(&id.0),
             TopicRef::Name(name) => crc32fast::hash(name.as_bytes()),
         };
         let stream = Stream { conn: call.id.conn, producer_id, topic, index: place.index };
-        let log = replicas.metadata.log_of(&named, place.index);
-        let partition = log.and_then(|log| replicas.partitions.get(&log));
+        let partition = place.log.and_then(|log| replicas.partitions.get(&log));
         let is_established =
             partition.is_some_and(|p| p.producers.has_batch_below(producer_id, p.high_watermark()));
         let leadership = partition.and_then(|p| Some((p.log, p.leads()?)));

@@ -1,11 +1,13 @@
 //! What the leader of a tiered partition does next. It is derived from the committed manifest each
 //! time, so a proposal may be lost or repeated.
 
-use super::{Env, Output, PROPOSE_AGAIN_MS, Tiering};
+use super::{Output, PROPOSE_AGAIN_MS, Tiering};
+use crate::context::Context;
 use crate::metadata::MetadataRecord;
 use crate::metadata::remote::{Change, Manifest, Update};
 use crate::partition::Partition;
 use crate::partition::retention::expired;
+use crate::replicas::Replicas;
 use sordini_log::segment::Segment;
 use sordini_log::{LogId, Offset};
 use sordini_marks::Mark;
@@ -16,27 +18,28 @@ impl Tiering {
     /// retention would make an object of every batch.
     pub(super) fn visit(
         &mut self,
-        env: &mut Env<'_, '_>,
+        replicas: &mut Replicas,
+        cx: &mut Context<'_, '_>,
         log: LogId,
         is_periodic: bool,
         out: &mut Vec<Output>,
     ) {
         // A single broker leads from its recovery on, without an election.
-        if !env.local.is_clustered() {
-            env.replicas.rewrite_markers(env.local, env.ctx.now, log);
+        if !cx.local.is_clustered() {
+            replicas.rewrite_markers(cx.local, cx.turn.now, log);
         }
-        let uploaded = self.uploads.uncommitted(env.replicas, log);
-        let partition = env.replicas.partitions.get(&log);
+        let uploaded = self.uploads.uncommitted(replicas, log);
+        let partition = replicas.partitions.get(&log);
         let Some(partition) = partition.filter(|p| p.is_tiered() && p.leads().is_some()) else {
             return;
         };
-        if !env.local.config.remote.is_enabled && partition.config.tiering.is_enabled {
+        if !cx.local.config.remote.is_enabled && partition.config.tiering.is_enabled {
             let what = format!(
                 "{} is tiered, but this node can neither upload nor read its history: set \
                  remote.log.storage.system.enable=true",
                 partition.name
             );
-            self.read_warning.report(env.ctx, &what);
+            self.read_warning.report(cx.turn, &what);
         }
         if partition.config.tiering.is_enabled && partition.config.cleanup_compact {
             let what = format!(
@@ -44,9 +47,9 @@ impl Tiering {
                  cleanup.policy=delete",
                 partition.name
             );
-            self.read_warning.report(env.ctx, &what);
+            self.read_warning.report(cx.turn, &what);
         }
-        let (place, metadata) = (partition.place(), &env.replicas.metadata);
+        let (place, metadata) = (partition.place(), &replicas.metadata);
         let change = next_change(partition, metadata.manifest(place));
         let (epoch, seen) = (partition.epoch().0, metadata.end());
         // Retention under load always has a change, which must not starve the uploads.
@@ -54,28 +57,28 @@ impl Tiering {
         for update in uploaded.into_iter().chain(change) {
             out.push(Output::Propose(MetadataRecord::ManifestUpdated { update: Box::new(update) }));
             self.unconfirmed.0.insert(log);
-            self.unconfirmed.1.get_or_insert(env.now().after_ms(PROPOSE_AGAIN_MS));
+            self.unconfirmed.1.get_or_insert(cx.now().after_ms(PROPOSE_AGAIN_MS));
         }
         if partition.has_claimed()
             && partition.config.uploads()
-            && self.owns_store(env.replicas, env.now())
+            && self.owns_store(replicas, cx.now())
         {
-            self.offload(env, log, is_periodic, out);
+            self.offload(replicas, cx, log, is_periodic, out);
         }
     }
 
     /// Applies the local retention to what is uploaded, and queues the next upload if one is due.
     fn offload(
         &mut self,
-        env: &mut Env<'_, '_>,
+        replicas: &mut Replicas,
+        cx: &Context<'_, '_>,
         log: LogId,
         is_periodic: bool,
         out: &mut Vec<Output>,
     ) {
-        let now = env.replicas.store.wall(env.ctx.now);
-        let (partition, mut extents) =
-            (env.replicas.partition(log), env.replicas.local_extents(log));
-        let end = env.replicas.metadata.manifest(partition.place()).expect("it is claimed").end;
+        let now = replicas.store.wall(cx.turn.now);
+        let (partition, mut extents) = (replicas.partition(log), replicas.local_extents(log));
+        let end = replicas.metadata.manifest(partition.place()).expect("it is claimed").end;
         // A timestamp in the future must not keep a segment on the disk.
         for extent in extents.iter_mut().filter(|extent| extent.max_timestamp > now.0) {
             extent.max_timestamp = extent.max_timestamp.min(extent.appended.0);
@@ -88,17 +91,17 @@ impl Tiering {
             let bytes = records * u128::from(segment.bytes);
             let length = u128::from(segment.next.0 - segment.base.0);
             segment.next <= stable && segment.next < partition.end()
-                || bytes >= length * u128::from(env.local.limits.chunk_bytes_max)
+                || bytes >= length * u128::from(cx.local.limits.chunk_bytes_max)
                 || is_periodic && expired_below(partition.end()) > Some(end)
         };
-        let pending = env.replicas.storage().segments(log).iter().find(|s| s.next > end);
+        let pending = replicas.storage().segments(log).iter().find(|s| s.next > end);
         if end < stable && pending.is_some_and(is_due) {
             self.uploads.enqueue(log);
         }
         let safe = mutant!(O01, end, self.uploads.end(log).unwrap_or(end));
         if let Some(start) = expired_below(safe.min(stable)).filter(|at| *at > partition.start()) {
-            env.replicas.store.marks().mark(Mark::SegmentsOffloaded);
-            env.replicas.trim(log, start);
+            replicas.store.marks().mark(Mark::SegmentsOffloaded);
+            replicas.trim(log, start);
             out.push(Output::Drive(log));
         }
     }

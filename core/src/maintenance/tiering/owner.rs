@@ -4,9 +4,11 @@
 //! whichever object has won, and proposes that. From then on, a prefix with another claim or with
 //! none is the wrong one.
 
-use super::{Env, PROPOSE_AGAIN_MS, Warning};
+use super::{PROPOSE_AGAIN_MS, Warning};
+use crate::context::Context;
 use crate::metadata::remote::{OWNER_PREFIX, Owner};
 use crate::metadata::{FeatureLevel, Metadata, MetadataRecord};
+use crate::replicas::Replicas;
 use crate::replicas::remote::Purpose;
 use crate::seam::store::{StoreErrorKind, StoreOk, StoreRequest, StoreResult};
 use rand_core::Rng;
@@ -41,76 +43,85 @@ impl Ownership {
     }
 
     /// Begins a check if one is due, or returns the record that must be committed first.
-    pub fn check(&mut self, env: &mut Env<'_, '_>) -> Option<MetadataRecord> {
-        self.deadline().filter(|due| *due <= env.now())?;
-        let (metadata, interval_ms) = (&env.replicas.metadata, env.local.config.remote.interval_ms);
-        self.due = env.now().after_ms(interval_ms.min(PROPOSE_AGAIN_MS));
+    pub fn check(
+        &mut self,
+        replicas: &mut Replicas,
+        cx: &mut Context<'_, '_>,
+    ) -> Option<MetadataRecord> {
+        self.deadline().filter(|due| *due <= cx.now())?;
+        let (metadata, interval_ms) = (&replicas.metadata, cx.local.config.remote.interval_ms);
+        self.due = cx.now().after_ms(interval_ms.min(PROPOSE_AGAIN_MS));
         let owner = match (metadata.store_owner(), self.seen) {
             _ if metadata.feature_level() < FeatureLevel::TIERING => return None,
-            (None, _) => Owner { cluster: env.rng.next_u64(), ..Owner::default() },
+            (None, _) => Owner { cluster: cx.rng.next_u64(), ..Owner::default() },
             (Some(own), Some((seen, _))) if own.number == 0 && own.cluster == seen.cluster => seen,
             _ => {
-                self.running = Some((env.now(), None));
-                list(env, None);
+                self.running = Some((cx.now(), None));
+                list(replicas, None);
                 return None;
             }
         };
         Some(MetadataRecord::StoreClaimed { owner })
     }
 
-    pub fn on_store(&mut self, env: &mut Env<'_, '_>, result: StoreResult) {
+    pub fn on_store(
+        &mut self,
+        replicas: &mut Replicas,
+        cx: &mut Context<'_, '_>,
+        result: StoreResult,
+    ) {
         let (began, newest) = self.running.as_mut().expect("a check has sent the request");
-        let own = env.replicas.metadata.store_owner().expect("a check begins with an identity");
-        let mut pause_ms = env.local.config.remote.interval_ms.min(CHECK_MS_MAX);
+        let own = replicas.metadata.store_owner().expect("a check begins with an identity");
+        let mut pause_ms = cx.local.config.remote.interval_ms.min(CHECK_MS_MAX);
         match result {
             Ok(StoreOk::Keys { mut keys, has_more }) => {
                 *newest = keys.iter().map(|key| Owner::number_of(key)).fold(*newest, Option::max);
                 match *newest {
-                    _ if has_more => return list(env, keys.pop()),
-                    Some(number) => return read(env, number),
-                    None if own.number == 0 => return create(env, own),
-                    None => self.refuse(env, NO_CLAIM),
+                    _ if has_more => return list(replicas, keys.pop()),
+                    Some(number) => return read(replicas, number),
+                    None if own.number == 0 => return create(replicas, cx, own),
+                    None => self.refuse(cx, NO_CLAIM),
                 }
             }
             // After a conflict too: it may be with an earlier attempt of this cluster.
-            Ok(StoreOk::Done) => return read(env, 1),
-            Err(error) if error.kind == StoreErrorKind::Exists => return read(env, 1),
+            Ok(StoreOk::Done) => return read(replicas, 1),
+            Err(error) if error.kind == StoreErrorKind::Exists => return read(replicas, 1),
             Ok(StoreOk::Bytes(bytes)) => match Owner::decode(&bytes) {
                 Some(seen) if seen == own => self.seen = Some((seen, *began)),
-                Some(seen) if seen.cluster != own.cluster => self.refuse(env, FOREIGN_CLAIM),
+                Some(seen) if seen.cluster != own.cluster => self.refuse(cx, FOREIGN_CLAIM),
                 Some(seen) if own.number == 0 => (self.seen, pause_ms) = (Some((seen, *began)), 0),
-                Some(_) => self.refuse(env, OTHER_BUCKET),
-                None => self.failure.report(env.ctx, "the newest object in owner/ is corrupt"),
+                Some(_) => self.refuse(cx, OTHER_BUCKET),
+                None => self.failure.report(cx.turn, "the newest object in owner/ is corrupt"),
             },
             Err(error) => {
-                self.failure.report(env.ctx, &format!("cannot reach the object store: {error}"));
+                self.failure.report(cx.turn, &format!("cannot reach the object store: {error}"));
                 pause_ms = pause_ms.min(CHECK_MS_MAX / 10);
             }
         }
-        (self.running, self.due) = (None, env.now().after_ms(pause_ms));
+        (self.running, self.due) = (None, cx.now().after_ms(pause_ms));
     }
 
-    fn refuse(&mut self, env: &mut Env<'_, '_>, why: &str) {
+    fn refuse(&mut self, cx: &mut Context<'_, '_>, why: &str) {
         self.seen = None;
         let what = format!("this node uploads and deletes nothing: remote.log.storage.url {why}");
-        self.refusal.report(env.ctx, &what);
+        self.refusal.report(cx.turn, &what);
     }
 }
 
-fn list(env: &mut Env<'_, '_>, after: Option<String>) {
+fn list(replicas: &mut Replicas, after: Option<String>) {
     let request = StoreRequest::List { prefix: OWNER_PREFIX.into(), after };
-    env.replicas.store_tasks.submit(request, Purpose::Owner);
+    replicas.store_tasks.submit(request, Purpose::Owner);
 }
 
-fn read(env: &mut Env<'_, '_>, number: u64) {
+fn read(replicas: &mut Replicas, number: u64) {
     let request = StoreRequest::Get { key: Owner::key(number), at: 0, len: Owner::BYTES_MAX };
-    env.replicas.store_tasks.submit(request, Purpose::Owner);
+    replicas.store_tasks.submit(request, Purpose::Owner);
 }
 
-fn create(env: &mut Env<'_, '_>, own: Owner) {
-    let claim = Owner { number: 1, bucket: env.rng.next_u64(), ..own };
+fn create(replicas: &mut Replicas, cx: &mut Context<'_, '_>, own: Owner) {
+    let claim = Owner { number: 1, bucket: cx.rng.next_u64(), ..own };
     let request = StoreRequest::Create { key: Owner::key(1), body: vec![claim.encode()] };
-    env.replicas.store_tasks.submit(request, Purpose::Owner);
+    replicas.store_tasks.submit(request, Purpose::Owner);
 }
 
 const NO_CLAIM: &str = "is not where this cluster keeps its history. Correct it, or copy all \

@@ -3,10 +3,12 @@
 //! It keeps no durable list of them, because a put can land at any later time. It lists a
 //! partition's objects after a deletion, and all objects after its election and periodically.
 
+use super::Warning;
 use super::cuts::{Cuts, Verdict};
-use super::{Env, Warning};
+use crate::context::Context;
 use crate::metadata::PartitionId;
 use crate::metadata::remote::{CHUNK_PREFIX, CUT_PREFIX, partition_prefix};
+use crate::replicas::Replicas;
 use crate::replicas::remote::Purpose;
 use crate::seam::store::{StoreOk, StoreRequest, StoreResult};
 use sordini_btree::BTreeSet;
@@ -54,18 +56,18 @@ impl Sweeper {
         }
     }
 
-    pub fn advance(&mut self, env: &mut Env<'_, '_>, owns_store: bool) {
-        let (now, interval_ms) = (env.now(), env.local.config.remote.interval_ms);
+    pub fn advance(&mut self, replicas: &mut Replicas, cx: &Context<'_, '_>, owns_store: bool) {
+        let (now, interval_ms) = (cx.now(), cx.local.config.remote.interval_ms);
         if self.deadline().is_none_or(|due| now < due) {
             return;
         }
-        if !owns_store || !env.replicas.is_controller() {
+        if !owns_store || !replicas.is_controller() {
             let (due, warning) = (now.after_ms(interval_ms), self.warning.clone());
             *self = Sweeper { due, warning, ..Sweeper::default() };
             return;
         }
         self.due = now.after_ms(interval_ms);
-        let (tasks, garbage) = (&mut env.replicas.store_tasks, &mut self.page.1);
+        let (tasks, garbage) = (&mut replicas.store_tasks, &mut self.page.1);
         for key in garbage.drain(garbage.len().saturating_sub(DELETES_MAX)..) {
             tasks.submit(StoreRequest::Delete { key }, Purpose::Sweep);
             self.in_flight += 1;
@@ -86,18 +88,24 @@ impl Sweeper {
         }
     }
 
-    pub fn on_store(&mut self, env: &mut Env<'_, '_>, cuts: &Cuts, result: StoreResult) {
+    pub fn on_store(
+        &mut self,
+        replicas: &mut Replicas,
+        cx: &mut Context<'_, '_>,
+        cuts: &Cuts,
+        result: StoreResult,
+    ) {
         self.in_flight -= 1;
         match result {
             Ok(StoreOk::Keys { mut keys, has_more }) => {
                 if has_more {
                     self.round.push((self.page.0.clone(), keys.last().cloned()));
                 }
-                let Some(schedule) = cuts.schedule(env.replicas) else {
+                let Some(schedule) = cuts.schedule(replicas) else {
                     return self.full_due = Mono(0);
                 };
                 keys.retain(|key| {
-                    let verdict = schedule.judge(&env.replicas.metadata, key);
+                    let verdict = schedule.judge(&replicas.metadata, key);
                     if let Verdict::Hold(place) = verdict {
                         self.held.insert(partition_prefix(place));
                     }
@@ -105,9 +113,9 @@ impl Sweeper {
                 });
                 self.page.1 = keys;
             }
-            Ok(_) => env.replicas.store.marks().mark(Mark::ChunkDeleted),
+            Ok(_) => replicas.store.marks().mark(Mark::ChunkDeleted),
             Err(error) => {
-                self.warning.report(env.ctx, &format!("cannot delete expired objects: {error}"));
+                self.warning.report(cx.turn, &format!("cannot delete expired objects: {error}"));
                 self.dirty.insert(self.page.0.clone());
                 self.page.1.clear();
             }

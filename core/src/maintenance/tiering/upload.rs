@@ -4,9 +4,9 @@
 //! its footer knows the outcome of every transaction in it, and with a segment, so that retention
 //! keeps the granularity of `segment.bytes`.
 
-use super::{Env, Warning};
+use super::Warning;
 use crate::chunk::ChunkBuilder;
-use crate::context::Ticket;
+use crate::context::{Context, Ticket};
 use crate::metadata::remote::{Change, ChunkName, Owner, PendingMarker, Update};
 use crate::partition::Partition;
 use crate::partition::aborted::{Aborted, Missing};
@@ -107,59 +107,77 @@ impl Uploads {
     }
 
     /// Begins queued uploads as far as memory allows, and reads one piece.
-    pub fn advance(&mut self, env: &mut Env<'_, '_>, owner: Option<Owner>) {
+    pub fn advance(
+        &mut self,
+        replicas: &mut Replicas,
+        cx: &mut Context<'_, '_>,
+        owner: Option<Owner>,
+    ) {
         if let Some(log) = self.ready()
             && let Some((Stage::Ready(mut reading), bytes)) = self.active.remove(&log)
-            && reading.is_valid(env.replicas)
+            && reading.is_valid(replicas)
         {
             let ticket = Ticket::Upload(log);
-            let piece = env.replicas.cold_reads().read_next(env.ctx, &mut reading.reader, ticket);
-            self.on_piece(env, (reading, bytes), piece);
+            let piece = replicas.cold_reads().read_next(cx.turn, &mut reading.reader, ticket);
+            self.on_piece(replicas, cx, (reading, bytes), piece);
         }
-        self.paused_until.take_if(|until| *until <= env.now());
-        let reserved_max = (FULL_CHUNKS_MAX - 1) * env.local.limits.chunk_bytes_max;
+        self.paused_until.take_if(|until| *until <= cx.now());
+        let reserved_max = (FULL_CHUNKS_MAX - 1) * cx.local.limits.chunk_bytes_max;
         while self.paused_until.is_none()
             && self.active.len() < UPLOADS_MAX
             && self.active.values().map(|(_, bytes)| bytes).sum::<u64>() <= reserved_max
             && let Some(log) = self.queue.pop_front()
         {
             self.queued.remove(&log);
-            if let Some((reading, bytes)) = owner.and_then(|owner| begin(env, owner, log)) {
+            if let Some((reading, bytes)) = owner.and_then(|owner| begin(replicas, cx, owner, log))
+            {
                 self.active.insert(log, (Stage::Ready(Box::new(reading)), bytes));
             }
         }
     }
 
-    pub fn on_disk(&mut self, env: &mut Env<'_, '_>, log: LogId, result: DiskResult) {
+    pub fn on_disk(
+        &mut self,
+        replicas: &mut Replicas,
+        cx: &mut Context<'_, '_>,
+        log: LogId,
+        result: DiskResult,
+    ) {
         let Some((Stage::Disk(mut reading), bytes)) = self.active.remove(&log) else {
             unreachable!("an upload waits for its read")
         };
-        if reading.is_valid(env.replicas) {
+        if reading.is_valid(replicas) {
             let (reader, ticket) = (&mut reading.reader, Ticket::Upload(log));
-            let piece = env.replicas.cold_reads().on_read(env.ctx, reader, ticket, result);
-            self.on_piece(env, (reading, bytes), piece);
+            let piece = replicas.cold_reads().on_read(cx.turn, reader, ticket, result);
+            self.on_piece(replicas, cx, (reading, bytes), piece);
         }
     }
 
-    pub fn on_store(&mut self, env: &mut Env<'_, '_>, log: LogId, result: StoreResult) {
+    pub fn on_store(
+        &mut self,
+        replicas: &mut Replicas,
+        cx: &mut Context<'_, '_>,
+        log: LogId,
+        result: StoreResult,
+    ) {
         let Some((Stage::Store(mut update), _)) = self.active.remove(&log) else {
             unreachable!("an upload waits for its request")
         };
         if let Err(error) = result {
             let what = format!("an upload failed, so records stay on the local disk: {error}");
-            self.warning.report(env.ctx, &what);
-            let longest = env.local.config.remote.interval_ms.max(BACKOFF_MS);
+            self.warning.report(cx.turn, &what);
+            let longest = cx.local.config.remote.interval_ms.max(BACKOFF_MS);
             self.backoff_ms = (2 * self.backoff_ms).clamp(BACKOFF_MS, longest);
-            self.paused_until = Some(env.now().after_ms(self.backoff_ms));
+            self.paused_until = Some(cx.now().after_ms(self.backoff_ms));
             // The object may exist. A new claim makes it garbage even if no chunk follows.
             let Change::Add { chunk, .. } = update.change else { unreachable!("it was uploaded") };
             update.change = Change::Claim { end: chunk.name.base };
         } else {
-            env.replicas.store.marks().mark(Mark::ChunkUploaded);
+            replicas.store.marks().mark(Mark::ChunkUploaded);
             self.backoff_ms = 0;
         }
         self.finished.insert(log, *update);
-        env.replicas.tiered_changes.insert(log);
+        replicas.tiered_changes.insert(log);
     }
 
     fn ready(&self) -> Option<LogId> {
@@ -169,7 +187,8 @@ impl Uploads {
 
     fn on_piece(
         &mut self,
-        env: &mut Env<'_, '_>,
+        replicas: &mut Replicas,
+        cx: &mut Context<'_, '_>,
         (mut reading, bytes): (Box<Reading>, u64),
         piece: Piece,
     ) {
@@ -178,12 +197,12 @@ impl Uploads {
             Piece::Asked => return drop(self.active.insert(log, (Stage::Disk(reading), bytes))),
             Piece::Batches(batches) => batches,
             Piece::Lost { from, to } => {
-                let Partition { name, index, .. } = env.replicas.partition(log);
+                let Partition { name, index, .. } = replicas.partition(log);
                 let what = format!(
                     "uploads of {name}-{index} wait until the corrupt records {from} to {to} are \
                      repaired or deleted"
                 );
-                self.warning.report(env.ctx, &what);
+                self.warning.report(cx.turn, &what);
                 Vec::new()
             }
             Piece::Again | Piece::End => Vec::new(),
@@ -191,7 +210,7 @@ impl Uploads {
         let mut is_done = batches.is_empty() || reading.reader.next() >= reading.until;
         for batch in batches {
             let size = reading.builder.bytes();
-            if size > 0 && size + batch.size() as u64 > env.local.limits.chunk_bytes_max
+            if size > 0 && size + batch.size() as u64 > cx.local.limits.chunk_bytes_max
                 || batch.next_offset() > reading.until.wire()
             {
                 is_done = true;
@@ -204,14 +223,18 @@ impl Uploads {
             }
             reading.builder.push(batch);
         }
-        let stage = if is_done { reading.send(env) } else { Some(Stage::Ready(reading)) };
+        let stage = if is_done { reading.send(replicas) } else { Some(Stage::Ready(reading)) };
         self.active.extend(stage.map(|stage| (log, (stage, bytes))));
     }
 }
 
 /// Plans the next chunk of a log. Also returns about how large it can get.
-fn begin(env: &mut Env<'_, '_>, owner: Owner, log: LogId) -> Option<(Reading, u64)> {
-    let replicas = &mut *env.replicas;
+fn begin(
+    replicas: &mut Replicas,
+    cx: &mut Context<'_, '_>,
+    owner: Owner,
+    log: LogId,
+) -> Option<(Reading, u64)> {
     let partition = replicas.partitions.get(&log).filter(|partition| partition.has_claimed())?;
     let manifest = replicas.metadata.manifest(partition.place())?;
     let base = manifest.end;
@@ -221,22 +244,22 @@ fn begin(env: &mut Env<'_, '_>, owner: Owner, log: LogId) -> Option<(Reading, u6
         None => {}
         Some(Missing::Lost { from }) => until = from,
         Some(Missing::Unread) => {
-            replicas.load_aborted_index(env.ctx, log);
+            replicas.load_aborted_index(cx.turn, log);
             return None;
         }
     }
-    let (seen, attempt) = (replicas.metadata.end(), env.rng.next_u64());
+    let (seen, attempt) = (replicas.metadata.end(), cx.rng.next_u64());
     let mut reading = Reading {
         name: ChunkName { base, owner: owner.number, seen, attempt },
         epoch: partition.epoch(),
         until,
         appended_ms: extent.appended.0,
         reader: LogReader::new(replicas.storage(), log),
-        builder: ChunkBuilder::new(env.local.limits.chunk_block_bytes),
+        builder: ChunkBuilder::new(cx.local.limits.chunk_block_bytes),
         writers: manifest.markers.iter().map(|m| (m.producer_id, m.producer_epoch)).collect(),
     };
     reading.reader.skip_to(base);
-    (base < until).then_some((reading, extent.bytes.min(env.local.limits.chunk_bytes_max)))
+    (base < until).then_some((reading, extent.bytes.min(cx.local.limits.chunk_bytes_max)))
 }
 
 impl Reading {
@@ -250,9 +273,9 @@ impl Reading {
     }
 
     /// Sends what was read, if anything.
-    fn send(self, env: &mut Env<'_, '_>) -> Option<Stage> {
+    fn send(self, replicas: &mut Replicas) -> Option<Stage> {
         let (log, name, next) = (self.reader.log, self.name, self.builder.next()?);
-        let partition = env.replicas.partition(log);
+        let partition = replicas.partition(log);
         let aborted = partition.transactions.aborted.between(name.base, next);
         let aborted: Vec<Aborted> = mutant!(O03, aborted.copied().collect(), {
             aborted.filter(|aborted| aborted.marker < next).copied().collect()
@@ -271,7 +294,7 @@ impl Reading {
         epochs.trim(name.base.0.saturating_sub(1));
         let (place, change) = (partition.place(), Change::Add { chunk, epochs, markers });
         let request = StoreRequest::Put { key: name.key(place), body };
-        env.replicas.store_tasks.submit(request, Purpose::Upload(log));
+        replicas.store_tasks.submit(request, Purpose::Upload(log));
         Some(Stage::Store(Box::new(Update { place, epoch: self.epoch.0, seen: name.seen, change })))
     }
 }

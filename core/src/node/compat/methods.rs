@@ -10,7 +10,7 @@ use crate::group::{self};
 use crate::metadata::draft::{Admin, Broker};
 use crate::metadata::topics::TopicError;
 use crate::metadata::{TopicId, TopicRef};
-use crate::node::Node;
+use crate::node::{Lent, Node};
 use crate::offsets::{Lookup, Search, Shape};
 use crate::partition_answers::{PartDone, PartOp};
 use crate::response::{Reply, Response};
@@ -209,7 +209,8 @@ impl Node {
 
     /// Evaluates a fetch: its response, or what it waits for.
     pub fn fetch(&mut self, ctx: &mut TurnContext<'_>, fetch: Fetch) -> Served {
-        self.reads.fetch(&mut self.replicas, &self.local, &mut self.peers, &self.waits, ctx, fetch)
+        let (Lent { reads, replicas, .. }, mut cx) = self.lend(ctx);
+        reads.fetch(replicas, &mut cx, fetch)
     }
 
     /// Starts the searches of a request, one per slot.

@@ -10,10 +10,12 @@ use super::tail::{Spoilt, Tail, frozen};
 use super::writer::Writer;
 use crate::base::Need;
 use crate::config::topic::TopicConfig;
-use crate::maintenance::tiering::{Env, Output};
+use crate::context::Context;
+use crate::maintenance::tiering::Output;
 use crate::metadata::remote::{CutHeader, CutId, Position};
 use crate::metadata::{Metadata, OFFSETS_TOPIC, PartitionId, TRANSACTION_TOPIC, Topic};
 use crate::peers::frame::{CutBody, CutMessage};
+use crate::replicas::Replicas;
 use crate::replicas::remote::{CutTask, Purpose};
 use crate::seam::store::{StoreRequest, StoreResult};
 use sordini_btree::{BTreeMap, BTreeSet};
@@ -85,17 +87,23 @@ pub(super) struct Attempt {
 }
 
 impl Attempt {
-    pub fn new(env: &Env<'_, '_>, id: CutId, pause_ms: u64, last: Option<&Index>) -> Attempt {
-        let metadata = &env.replicas.metadata;
+    pub fn new(
+        replicas: &Replicas,
+        cx: &Context<'_, '_>,
+        id: CutId,
+        pause_ms: u64,
+        last: Option<&Index>,
+    ) -> Attempt {
+        let metadata = &replicas.metadata;
         Attempt {
             id,
             seen: metadata.end(),
-            taken: (env.now(), env.ctx.now.wall.0),
+            taken: (cx.now(), cx.turn.now.wall.0),
             index: Index::new(),
             step: Step::Probe,
             cursor: Some(("".into(), 0)),
             requests: Requests::default(),
-            timeout: env.now().after_ms(RESPONSE_TIMEOUT_MS),
+            timeout: cx.now().after_ms(RESPONSE_TIMEOUT_MS),
             pause_ms,
             // The one record is that which has kept the last cut.
             has_changes: last.is_none() || metadata.end().0 != metadata.kept_cuts().seen.0 + 1,
@@ -120,20 +128,21 @@ impl Attempt {
     /// Does a slice of work. `last` is the index of the newest kept cut.
     pub fn flush(
         &mut self,
-        env: &mut Env<'_, '_>,
+        replicas: &mut Replicas,
+        cx: &mut Context<'_, '_>,
         last: Option<&Index>,
         out: &mut Vec<Output>,
     ) -> Option<Outcome> {
         let was_pausing = self.is_pausing();
         if self.outcome.is_none() && self.cursor.is_none() && self.requests.first().is_none() {
-            self.next_step(env);
+            self.next_step(replicas, cx);
         }
         if self.outcome.is_none() {
-            self.walk(env, last);
-            self.requests.flush(env, self.id.number, out);
+            self.walk(replicas, cx, last);
+            self.requests.flush(replicas, cx, self.id.number, out);
         }
-        if self.timeout <= env.now() && !matches!(self.step, Step::Encode | Step::Put) {
-            let name = self.requests.first().map(|place| name_of(&env.replicas.metadata, place));
+        if self.timeout <= cx.now() && !matches!(self.step, Step::Encode | Step::Put) {
+            let name = self.requests.first().map(|place| name_of(&replicas.metadata, place));
             let name = name.unwrap_or_else(|| "the metadata log".into());
             self.outcome.get_or_insert(Outcome::Failed(match self.step {
                 Step::Upload => format!("{name} was not uploaded; see the log of its leader"),
@@ -144,16 +153,22 @@ impl Attempt {
         if was_pausing && (self.outcome.is_some() || !self.is_pausing()) {
             let (cut, log) = (self.id.number, LogId::METADATA);
             let resume = CutMessage { cut, serial: 0, log, body: CutBody::Resume };
-            out.extend(env.peers.nodes().chain([env.local.me()]).map(|to| Output::Cut(to, resume)));
+            out.extend(cx.peers.nodes().chain([cx.local.me()]).map(|to| Output::Cut(to, resume)));
         }
         self.outcome.take()
     }
 
-    pub fn on_response(&mut self, env: &Env<'_, '_>, last: Option<&Index>, response: CutMessage) {
+    pub fn on_response(
+        &mut self,
+        replicas: &Replicas,
+        cx: &Context<'_, '_>,
+        last: Option<&Index>,
+        response: CutMessage,
+    ) {
         let Some(place) = self.requests.complete(&response) else { return };
-        let (metadata, CutMessage { log, body, .. }) = (&env.replicas.metadata, response);
+        let (metadata, CutMessage { log, body, .. }) = (&replicas.metadata, response);
         let Some(topic) = metadata.topic_by_id(place.0) else { return };
-        self.extend_timeout(env);
+        self.extend_timeout(cx);
         match (self.step, body) {
             (Step::Pause, _) => _ = self.coordinators.insert(log, body),
             (Step::Verify, _) if self.coordinators.get(&log) == Some(&body) => {}
@@ -187,71 +202,75 @@ impl Attempt {
         matches!(self.step, Step::Pause | Step::Offsets | Step::Ends | Step::Verify)
     }
 
-    fn extend_timeout(&mut self, env: &Env<'_, '_>) {
+    fn extend_timeout(&mut self, cx: &Context<'_, '_>) {
         let uploads = if self.step == Step::Upload { UPLOAD_TIMEOUTS } else { 0 };
-        let ms = RESPONSE_TIMEOUT_MS + uploads * env.local.limits.store_timeout_ms;
-        self.timeout = env.now().after_ms(ms);
+        let ms = RESPONSE_TIMEOUT_MS + uploads * cx.local.limits.store_timeout_ms;
+        self.timeout = cx.now().after_ms(ms);
     }
 
-    fn next_step(&mut self, env: &mut Env<'_, '_>) {
+    fn next_step(&mut self, replicas: &mut Replicas, cx: &mut Context<'_, '_>) {
         let first_topic;
         (self.step, first_topic) = match self.step {
             Step::Probe if !self.has_changes => return self.outcome = Some(Outcome::Unchanged),
             Step::Probe => (Step::Pause, Some(TRANSACTION_TOPIC)),
             Step::Pause => {
                 // Only now do the metadata have every topic of a committed transaction.
-                let metadata = env.replicas.metadata.snapshot(&env.local.limits);
-                self.log_next = env.replicas.metadata.log_next();
-                self.taken = (env.now(), env.ctx.now.wall.0);
+                let metadata = replicas.metadata.snapshot(&cx.local.limits);
+                self.log_next = replicas.metadata.log_next();
+                self.taken = (cx.now(), cx.turn.now.wall.0);
                 self.writer = Writer::new(self.id, self.taken.1, metadata);
                 (Step::Offsets, Some(OFFSETS_TOPIC))
             }
             Step::Offsets => (Step::Ends, Some("")),
             Step::Ends => (Step::Verify, Some(TRANSACTION_TOPIC)),
             Step::Verify => (Step::Upload, Some("")),
-            Step::Upload => {
-                (env.confirm_leadership(LogId::METADATA).map_or(Step::Encode, Step::Confirm), None)
-            }
-            Step::Confirm(need) if env.replicas.partition(LogId::METADATA).holds(need) => {
+            Step::Upload => (
+                replicas
+                    .confirm_leadership(cx.peers, LogId::METADATA)
+                    .map_or(Step::Encode, Step::Confirm),
+                None,
+            ),
+            Step::Confirm(need) if replicas.partition(LogId::METADATA).holds(need) => {
                 (Step::Encode, None)
             }
             Step::Encode => {
                 let Some(body) = self.writer.advance(&self.index) else { return };
                 let put = StoreRequest::Put { key: self.id.key(), body };
-                env.replicas.store_tasks.submit(put, Purpose::Cut(CutTask::Object(self.id.number)));
+                replicas.store_tasks.submit(put, Purpose::Cut(CutTask::Object(self.id.number)));
                 (Step::Put, None)
             }
             Step::Confirm(_) | Step::Put => return,
         };
         self.cursor = first_topic.map(|name| (name.into(), 0));
-        self.extend_timeout(env);
+        self.extend_timeout(cx);
     }
 
     /// Visits the next slice of this step's partitions.
-    fn walk(&mut self, env: &Env<'_, '_>, last: Option<&Index>) {
+    fn walk(&mut self, replicas: &Replicas, cx: &Context<'_, '_>, last: Option<&Index>) {
         let Some((name, first)) = self.cursor.take() else { return };
         let has_one_topic = matches!(self.step, Step::Pause | Step::Offsets | Step::Verify);
-        let (metadata, mut left) = (&env.replicas.metadata, env.local.limits.scan_items_max);
+        let (metadata, mut left) = (&replicas.metadata, cx.local.limits.scan_items_max);
         for topic in metadata.topics_from(&name).take_while(|t| !has_one_topic || t.name == name) {
-            let config = TopicConfig::resolve(metadata, &env.local.config, &topic.name);
+            let config = TopicConfig::resolve(metadata, &cx.local.config, &topic.name);
             for index in if topic.name == name { first } else { 0 }..topic.partitions.len() {
                 if left == 0 {
                     return self.cursor = Some((topic.name.clone(), index));
                 }
                 left -= 1;
-                self.visit(env, last, (topic, index), &config);
+                self.visit(replicas, cx, last, (topic, index), &config);
             }
         }
     }
 
     fn visit(
         &mut self,
-        env: &Env<'_, '_>,
+        replicas: &Replicas,
+        cx: &Context<'_, '_>,
         last: Option<&Index>,
         (topic, index): (&Topic, usize),
         config: &TopicConfig,
     ) {
-        let (metadata, partition) = (&env.replicas.metadata, &topic.partitions[index]);
+        let (metadata, partition) = (&replicas.metadata, &topic.partitions[index]);
         let (log, place) = (partition.log, (topic.id, index as i32));
         let is_covered = config.tiering.is_enabled || config.cleanup_compact || topic.internal();
         match self.step {
@@ -265,7 +284,7 @@ impl Attempt {
             Step::Upload => {
                 let old = last.and_then(|last| last.get(&place));
                 if let Some((tail, old)) = self.tails.get_mut(&place).zip(old) {
-                    tail.reuse(old, env.local.limits.chunk_bytes_max);
+                    tail.reuse(old, cx.local.limits.chunk_bytes_max);
                 }
                 self.upload(metadata, log, place, None);
             }

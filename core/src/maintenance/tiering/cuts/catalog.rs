@@ -2,9 +2,11 @@
 
 use super::Index;
 use super::writer::SLICE_BYTES;
-use crate::maintenance::tiering::{Env, Warning};
+use crate::context::Context;
+use crate::maintenance::tiering::Warning;
 use crate::metadata::Metadata;
 use crate::metadata::remote::{CutEntry, CutHeader, CutId};
+use crate::replicas::Replicas;
 use crate::replicas::remote::{CutTask, Purpose};
 use crate::seam::store::{StoreOk, StoreRequest, StoreResult};
 use bytes::{Buf, BytesMut};
@@ -50,46 +52,60 @@ impl Catalog {
     }
 
     /// Begins to read the newest index that is missing.
-    pub fn load(&mut self, env: &mut Env<'_, '_>, epoch: Epoch) {
-        let mut kept = env.replicas.metadata.kept_cuts().cuts.iter();
+    pub fn load(&mut self, replicas: &mut Replicas, cx: &mut Context<'_, '_>, epoch: Epoch) {
+        let mut kept = replicas.metadata.kept_cuts().cuts.iter();
         if self.loading.is_none()
             && let Some(&header) = kept.rfind(|cut| !self.indexes.contains_key(&cut.id))
         {
-            self.proceed(env, epoch, Loading { header, ..Loading::default() });
+            self.proceed(replicas, cx, epoch, Loading { header, ..Loading::default() });
         }
     }
 
-    pub fn on_store(&mut self, env: &mut Env<'_, '_>, epoch: Epoch, result: StoreResult) {
+    pub fn on_store(
+        &mut self,
+        replicas: &mut Replicas,
+        cx: &mut Context<'_, '_>,
+        epoch: Epoch,
+        result: StoreResult,
+    ) {
         let Some(mut loading) = self.loading.take() else { return };
         match result {
-            Ok(StoreOk::Bytes(bytes)) if loading.take(&bytes) => self.proceed(env, epoch, loading),
-            Ok(_) => self.fail(env, &loading, "it is corrupt"),
-            Err(error) => self.fail(env, &loading, &error.detail),
+            Ok(StoreOk::Bytes(bytes)) if loading.take(&bytes) => {
+                self.proceed(replicas, cx, epoch, loading)
+            }
+            Ok(_) => self.fail(cx, &loading, "it is corrupt"),
+            Err(error) => self.fail(cx, &loading, &error.detail),
         }
     }
 
-    fn proceed(&mut self, env: &mut Env<'_, '_>, epoch: Epoch, loading: Loading) {
+    fn proceed(
+        &mut self,
+        replicas: &mut Replicas,
+        cx: &mut Context<'_, '_>,
+        epoch: Epoch,
+        loading: Loading,
+    ) {
         let Loading { header, read, .. } = loading;
         if read.0 < header.index.0 {
             let len = (header.index.0 - read.0).min(SLICE_BYTES as u64);
             let get =
                 StoreRequest::Get { key: header.id.key(), at: CutHeader::BYTES + read.0, len };
-            env.replicas.store_tasks.submit(get, Purpose::Cut(CutTask::Index(epoch)));
+            replicas.store_tasks.submit(get, Purpose::Cut(CutTask::Index(epoch)));
             self.loading = Some(loading);
         } else if read == header.index {
-            self.insert(&env.replicas.metadata, header.id, loading.index);
-            self.load(env, epoch);
+            self.insert(&replicas.metadata, header.id, loading.index);
+            self.load(replicas, cx, epoch);
         } else {
-            self.fail(env, &loading, "it is corrupt");
+            self.fail(cx, &loading, "it is corrupt");
         }
     }
 
-    fn fail(&mut self, env: &mut Env<'_, '_>, loading: &Loading, why: &str) {
+    fn fail(&mut self, cx: &mut Context<'_, '_>, loading: &Loading, why: &str) {
         let what = format!(
             "expired objects stay until the recovery point {} is read or replaced: {why}",
             loading.header.id.key()
         );
-        self.warning.report(env.ctx, &what);
+        self.warning.report(cx.turn, &what);
     }
 }
 

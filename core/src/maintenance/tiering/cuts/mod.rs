@@ -23,7 +23,8 @@ mod writer;
 
 pub(super) use schedule::Verdict;
 
-use super::{Env, Output, Uploads};
+use super::{Output, Uploads};
+use crate::context::Context;
 use crate::metadata::PartitionId;
 use crate::metadata::remote::{CutEntry, Owner};
 use crate::peers::frame::{CutBody, CutMessage};
@@ -52,18 +53,19 @@ impl Cuts {
     /// End of a turn. Returns whether objects may have become garbage.
     pub(super) fn flush(
         &mut self,
-        env: &mut Env<'_, '_>,
+        replicas: &mut Replicas,
+        cx: &mut Context<'_, '_>,
         owner: Option<Owner>,
         uploads: &Uploads,
         out: &mut Vec<Output>,
     ) -> bool {
-        self.responder.flush(env, out);
-        self.uploader.flush(env, owner, uploads, out);
-        if self.schedule(env.replicas).is_none() {
-            let epoch = controller_epoch(env.replicas);
-            self.schedule = epoch.map(|epoch| Box::new(Schedule::new(env, epoch)));
+        self.responder.flush(replicas, cx, out);
+        self.uploader.flush(replicas, cx, owner, uploads, out);
+        if self.schedule(replicas).is_none() {
+            let epoch = controller_epoch(replicas);
+            self.schedule = epoch.map(|epoch| Box::new(Schedule::new(replicas, cx, epoch)));
         }
-        self.schedule.as_mut().is_some_and(|schedule| schedule.flush(env, owner, out))
+        self.schedule.as_mut().is_some_and(|schedule| schedule.flush(replicas, cx, owner, out))
     }
 
     pub(super) fn deadline(&self) -> Option<Mono> {
@@ -89,7 +91,8 @@ impl Cuts {
     /// Takes a message. A pause comes with the node's count of commits if its coordinator is quiet.
     pub fn on_message(
         &mut self,
-        env: &mut Env<'_, '_>,
+        replicas: &mut Replicas,
+        cx: &mut Context<'_, '_>,
         from: NodeId,
         message: CutMessage,
         commits: Option<i64>,
@@ -97,28 +100,39 @@ impl Cuts {
         match message.body {
             CutBody::Resume => {}
             CutBody::Pause { .. } | CutBody::Locate => {
-                self.responder.on_request(env, from, message, commits);
+                self.responder.on_request(replicas, cx, from, message, commits);
             }
             CutBody::Upload { .. } => {
                 // Begins the chunks that are due, so that the tail need not have their records.
-                env.replicas.tiered_changes.insert(message.log);
+                replicas.tiered_changes.insert(message.log);
                 self.uploader.on_request(from, message);
             }
-            _ => self.schedule.iter_mut().for_each(|own| own.on_response(env, message)),
+            _ => self.schedule.iter_mut().for_each(|own| own.on_response(replicas, cx, message)),
         }
     }
 
-    pub(super) fn on_store(&mut self, env: &mut Env<'_, '_>, task: CutTask, result: StoreResult) {
+    pub(super) fn on_store(
+        &mut self,
+        replicas: &mut Replicas,
+        cx: &mut Context<'_, '_>,
+        task: CutTask,
+        result: StoreResult,
+    ) {
         match (task, &mut self.schedule) {
-            (CutTask::Tail(log), _) => self.uploader.on_store(env, log, result),
-            (_, Some(schedule)) => schedule.on_store(env, task, result),
+            (CutTask::Tail(log), _) => self.uploader.on_store(cx, log, result),
+            (_, Some(schedule)) => schedule.on_store(replicas, cx, task, result),
             (_, None) => {}
         }
     }
 
     /// A disk read of a tail has completed.
-    pub fn on_disk(&mut self, env: &mut Env<'_, '_>, result: DiskResult) {
-        self.uploader.on_disk(env, result);
+    pub fn on_disk(
+        &mut self,
+        replicas: &mut Replicas,
+        cx: &mut Context<'_, '_>,
+        result: DiskResult,
+    ) {
+        self.uploader.on_disk(replicas, cx, result);
     }
 }
 

@@ -1,8 +1,10 @@
 //! The open requests of an attempt: one for each partition, repeated until it has a response.
 
-use crate::maintenance::tiering::{Env, Output};
+use crate::context::Context;
+use crate::maintenance::tiering::Output;
 use crate::metadata::PartitionId;
 use crate::peers::frame::{CutBody, CutMessage};
+use crate::replicas::Replicas;
 use sordini_btree::{BTreeMap, BTreeSet};
 use sordini_log::{LogId, Mono};
 
@@ -54,23 +56,29 @@ impl Requests {
     }
 
     /// Sends a slice of those that are due, and drops those of deleted topics.
-    pub fn flush(&mut self, env: &Env<'_, '_>, cut: u64, out: &mut Vec<Output>) {
-        for _ in 0..env.local.limits.scan_items_max {
-            let Some(&(due, log)) = self.due.first().filter(|(due, _)| *due <= env.now()) else {
+    pub fn flush(
+        &mut self,
+        replicas: &Replicas,
+        cx: &Context<'_, '_>,
+        cut: u64,
+        out: &mut Vec<Output>,
+    ) {
+        for _ in 0..cx.local.limits.scan_items_max {
+            let Some(&(due, log)) = self.due.first().filter(|(due, _)| *due <= cx.now()) else {
                 return;
             };
             self.due.remove(&(due, log));
             let request = self.open.get_mut(&log).expect("it is due");
-            if env.replicas.metadata.partition_at(request.place).is_none() {
+            if replicas.metadata.partition_at(request.place).is_none() {
                 self.open.remove(&log);
                 continue;
             }
-            request.due = env.now().after_ms(request.repeat_ms);
+            request.due = cx.now().after_ms(request.repeat_ms);
             request.repeat_ms = (request.repeat_ms * 3 / 2).min(REPEAT_MS_MAX);
             self.due.insert((request.due, log));
-            let leader = match env.local.is_clustered() {
-                true => env.replicas.leader_of(log).map(|(node, _)| node),
-                false => Some(env.local.me()),
+            let leader = match cx.local.is_clustered() {
+                true => replicas.leader_of(log).map(|(node, _)| node),
+                false => Some(cx.local.me()),
             };
             let message = CutMessage { cut, serial: request.serial, log, body: request.body };
             out.extend(leader.map(|leader| Output::Cut(leader, message)));

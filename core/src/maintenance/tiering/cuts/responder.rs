@@ -2,10 +2,12 @@
 
 use crate::base::Needs;
 use crate::base::scan::Scan;
-use crate::maintenance::tiering::{Env, Output};
+use crate::context::Context;
+use crate::maintenance::tiering::Output;
 use crate::metadata::remote::Position;
 use crate::partition::Partition;
 use crate::peers::frame::{CutBody, CutMessage};
+use crate::replicas::Replicas;
 use crate::seam::NodeId;
 use sordini_btree::BTreeMap;
 use sordini_log::{Epoch, LogId, Mono, Offset};
@@ -33,13 +35,14 @@ impl Responder {
     /// A request that cannot be served now is dropped.
     pub fn on_request(
         &mut self,
-        env: &mut Env<'_, '_>,
+        replicas: &mut Replicas,
+        cx: &mut Context<'_, '_>,
         to: NodeId,
         request: CutMessage,
         commits: Option<i64>,
     ) {
         let CutMessage { cut, serial, log, .. } = request;
-        let Some(partition) = env.replicas.partitions.get(&log) else { return };
+        let Some(partition) = replicas.partitions.get(&log) else { return };
         let Some(epoch) = partition.leads() else { return };
         let known = self.waiting.get(&log).map(|known| (known.message.cut, known.message.serial));
         let (body, need) = match (request.body, commits) {
@@ -53,30 +56,30 @@ impl Responder {
             }
             _ => return,
         };
-        let needs = need.into_iter().chain(env.confirm_leadership(log)).collect();
+        let needs = need.into_iter().chain(replicas.confirm_leadership(cx.peers, log)).collect();
         let message = CutMessage { body, ..request };
         self.waiting.insert(log, Response { to, message, epoch, needs });
-        self.due = env.now();
+        self.due = cx.now();
     }
 
     pub fn deadline(&self) -> Option<Mono> {
         (!self.waiting.is_empty()).then_some(self.due)
     }
 
-    pub fn flush(&mut self, env: &Env<'_, '_>, out: &mut Vec<Output>) {
+    pub fn flush(&mut self, replicas: &Replicas, cx: &Context<'_, '_>, out: &mut Vec<Output>) {
         if self.waiting.is_empty() {
             return;
         }
-        self.due = env.now().after_ms(POLL_MS);
-        for log in self.scan.rotate(&self.waiting, env.local.limits.scan_items_max) {
+        self.due = cx.now().after_ms(POLL_MS);
+        for log in self.scan.rotate(&self.waiting, cx.local.limits.scan_items_max) {
             let Response { to, message, epoch, needs } = &self.waiting[&log];
-            match env.replicas.partitions.get(&log).filter(|p| p.leads() == Some(*epoch)) {
+            match replicas.partitions.get(&log).filter(|p| p.leads() == Some(*epoch)) {
                 Some(led) if !needs.iter().all(|need| led.holds(need)) => continue,
                 Some(_) => out.push(Output::Cut(*to, *message)),
                 None => {}
             }
             self.waiting.remove(&log);
-            self.due = env.now();
+            self.due = cx.now();
         }
     }
 }

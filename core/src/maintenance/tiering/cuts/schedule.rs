@@ -6,10 +6,12 @@
 use super::Index;
 use super::attempt::{Attempt, Outcome, name_of};
 use super::catalog::Catalog;
-use crate::maintenance::tiering::{Env, Output, PROPOSE_AGAIN_MS, Warning};
+use crate::context::Context;
+use crate::maintenance::tiering::{Output, PROPOSE_AGAIN_MS, Warning};
 use crate::metadata::remote::{Chunk, ChunkName, CutHeader, CutId, Heartbeat, KeptCuts, Owner};
 use crate::metadata::{Metadata, MetadataRecord, PartitionId};
 use crate::peers::frame::CutMessage;
+use crate::replicas::Replicas;
 use crate::replicas::remote::{CutTask, Purpose};
 use crate::seam::store::{StoreRequest, StoreResult};
 use sordini_log::{Epoch, Mono};
@@ -57,20 +59,20 @@ pub(crate) struct Schedule {
 }
 
 impl Schedule {
-    pub(super) fn new(env: &Env<'_, '_>, epoch: Epoch) -> Schedule {
-        let (newest, wall_ms) = (env.replicas.metadata.kept_cuts().cuts.last(), env.ctx.now.wall.0);
+    pub(super) fn new(replicas: &Replicas, cx: &Context<'_, '_>, epoch: Epoch) -> Schedule {
+        let (newest, wall_ms) = (replicas.metadata.kept_cuts().cuts.last(), cx.turn.now.wall.0);
         let current_ms = newest.map_or(wall_ms, |cut| cut.taken_ms);
         Schedule {
             epoch,
-            count: env.local.config.remote.cuts_kept,
+            count: cx.local.config.remote.cuts_kept,
             number: (u64::from(epoch.0) << 32).max(newest.map_or(0, |cut| cut.id.number + 1)),
             attempt: None,
             proposal: None,
-            due: retry_at(env),
-            heartbeat_due: env.now(),
+            due: retry_at(cx),
+            heartbeat_due: cx.now(),
             catalog: Catalog::default(),
             current_ms,
-            age: (env.now(), wall_ms.saturating_sub(current_ms).max(0) as u64),
+            age: (cx.now(), wall_ms.saturating_sub(current_ms).max(0) as u64),
             pause_ms: PAUSE_MS.0,
             holds_compaction: false,
             has_failed: false,
@@ -98,43 +100,55 @@ impl Schedule {
     /// Returns whether objects may have become garbage.
     pub(super) fn flush(
         &mut self,
-        env: &mut Env<'_, '_>,
+        replicas: &mut Replicas,
+        cx: &mut Context<'_, '_>,
         owner: Option<Owner>,
         out: &mut Vec<Output>,
     ) -> bool {
-        if self.heartbeat_due <= env.now() {
-            self.heartbeat(env, owner.is_some());
+        if self.heartbeat_due <= cx.now() {
+            self.heartbeat(replicas, cx, owner.is_some());
         }
-        if self.attempt.is_none() && self.proposal.is_none() && self.due <= env.now() {
-            self.due = retry_at(env);
-            owner.into_iter().for_each(|owner| self.begin(env, owner));
+        if self.attempt.is_none() && self.proposal.is_none() && self.due <= cx.now() {
+            self.due = retry_at(cx);
+            owner.into_iter().for_each(|owner| self.begin(replicas, cx, owner));
         }
         if let (Some(attempt), None) = (&mut self.attempt, &self.proposal) {
-            let last = self.catalog.newest(&env.replicas.metadata);
-            if let Some(outcome) = attempt.flush(env, last, out) {
-                self.on_outcome(env, outcome);
+            let last = self.catalog.newest(&replicas.metadata);
+            if let Some(outcome) = attempt.flush(replicas, cx, last, out) {
+                self.on_outcome(replicas, cx, outcome);
             }
         }
-        if self.proposal.take_if(|kept| kept == env.replicas.metadata.kept_cuts()).is_some() {
+        if self.proposal.take_if(|kept| kept == replicas.metadata.kept_cuts()).is_some() {
             self.has_released = true;
-            self.succeed(env);
-        } else if let Some(kept) = self.proposal.as_ref().filter(|_| self.due <= env.now()) {
+            self.succeed(replicas, cx);
+        } else if let Some(kept) = self.proposal.as_ref().filter(|_| self.due <= cx.now()) {
             out.push(Output::Propose(MetadataRecord::CutsKept { kept: kept.clone() }));
-            self.due = env.now().after_ms(PROPOSE_AGAIN_MS);
+            self.due = cx.now().after_ms(PROPOSE_AGAIN_MS);
         }
         std::mem::take(&mut self.has_released)
     }
 
-    pub(super) fn on_response(&mut self, env: &Env<'_, '_>, response: CutMessage) {
+    pub(super) fn on_response(
+        &mut self,
+        replicas: &Replicas,
+        cx: &Context<'_, '_>,
+        response: CutMessage,
+    ) {
         if let Some(attempt) = self.attempt.as_mut().filter(|a| a.id.number == response.cut) {
-            attempt.on_response(env, self.catalog.newest(&env.replicas.metadata), response);
+            attempt.on_response(replicas, cx, self.catalog.newest(&replicas.metadata), response);
         }
     }
 
-    pub(super) fn on_store(&mut self, env: &mut Env<'_, '_>, task: CutTask, result: StoreResult) {
+    pub(super) fn on_store(
+        &mut self,
+        replicas: &mut Replicas,
+        cx: &mut Context<'_, '_>,
+        task: CutTask,
+        result: StoreResult,
+    ) {
         match (task, &mut self.attempt) {
             (CutTask::Index(epoch), _) if epoch == self.epoch => {
-                self.catalog.on_store(env, epoch, result);
+                self.catalog.on_store(replicas, cx, epoch, result);
                 self.has_released |= !self.catalog.is_loading();
             }
             (CutTask::Object(number), Some(attempt)) if number == self.number => {
@@ -180,50 +194,50 @@ impl Schedule {
             || self.attempt.as_ref().is_some_and(|attempt| names(&attempt.index))
     }
 
-    fn heartbeat(&mut self, env: &mut Env<'_, '_>, owns_store: bool) {
-        let interval_ms = env.local.config.remote.interval_ms.clamp(HEARTBEAT_MS.0, HEARTBEAT_MS.1);
+    fn heartbeat(&mut self, replicas: &mut Replicas, cx: &mut Context<'_, '_>, owns_store: bool) {
+        let interval_ms = cx.local.config.remote.interval_ms.clamp(HEARTBEAT_MS.0, HEARTBEAT_MS.1);
         if !owns_store {
-            return self.heartbeat_due = env.now().after_ms(HEARTBEAT_MS.0);
+            return self.heartbeat_due = cx.now().after_ms(HEARTBEAT_MS.0);
         }
-        self.heartbeat_due = env.now().after_ms(interval_ms);
-        self.catalog.load(env, self.epoch);
-        let cut = env.replicas.metadata.kept_cuts().cuts.last().copied().unwrap_or_default().id;
-        let (written_ms, current_ms) = (env.ctx.now.wall.0, self.current_ms);
+        self.heartbeat_due = cx.now().after_ms(interval_ms);
+        self.catalog.load(replicas, cx, self.epoch);
+        let cut = replicas.metadata.kept_cuts().cuts.last().copied().unwrap_or_default().id;
+        let (written_ms, current_ms) = (cx.turn.now.wall.0, self.current_ms);
         let body = vec![Heartbeat { written_ms, interval_ms, cut, current_ms }.encode()];
         let put = StoreRequest::Put { key: Heartbeat::KEY.into(), body };
-        env.replicas.store_tasks.submit(put, Purpose::Cut(CutTask::Heartbeat));
+        replicas.store_tasks.submit(put, Purpose::Cut(CutTask::Heartbeat));
     }
 
-    fn begin(&mut self, env: &mut Env<'_, '_>, owner: Owner) {
-        let metadata = &env.replicas.metadata;
+    fn begin(&mut self, replicas: &mut Replicas, cx: &mut Context<'_, '_>, owner: Owner) {
+        let metadata = &replicas.metadata;
         if self.count == 0 {
             let none = KeptCuts { cuts: Vec::new(), seen: metadata.end() };
             self.proposal = (!metadata.kept_cuts().cuts.is_empty()).then_some(none);
         } else if !self.catalog.is_loading() {
             let (id, last) =
                 (CutId { owner: owner.number, number: self.number }, self.catalog.newest(metadata));
-            self.attempt = Some(Attempt::new(env, id, self.pause_ms, last));
-            self.catalog.load(env, self.epoch);
+            self.attempt = Some(Attempt::new(replicas, cx, id, self.pause_ms, last));
+            self.catalog.load(replicas, cx, self.epoch);
         }
     }
 
-    fn on_outcome(&mut self, env: &mut Env<'_, '_>, outcome: Outcome) {
-        let kept = &env.replicas.metadata.kept_cuts().cuts;
+    fn on_outcome(&mut self, replicas: &mut Replicas, cx: &mut Context<'_, '_>, outcome: Outcome) {
+        let kept = &replicas.metadata.kept_cuts().cuts;
         let why = match outcome {
             Outcome::Written(header) => {
                 self.propose([&kept[..], &[header]].concat());
-                return env.replicas.store.marks().mark(Mark::CutTaken);
+                return replicas.store.marks().mark(Mark::CutTaken);
             }
             // It counts as a cut. Otherwise an idle cluster would keep expired records for ever.
             Outcome::Unchanged if kept.len() > 1 => return self.propose(kept[1..].to_vec()),
-            Outcome::Unchanged => return self.succeed(env),
+            Outcome::Unchanged => return self.succeed(replicas, cx),
             Outcome::Overtaken => {
                 self.pause_ms = (2 * self.pause_ms).min(PAUSE_MS.1);
                 "a transaction committed, or its coordinator moved, while offsets were read".into()
             }
             Outcome::Compacted(place) => {
                 self.holds_compaction = true;
-                format!("{} was compacted meanwhile", name_of(&env.replicas.metadata, place))
+                format!("{} was compacted meanwhile", name_of(&replicas.metadata, place))
             }
             Outcome::Failed(why) => {
                 self.holds_compaction = false;
@@ -233,9 +247,9 @@ impl Schedule {
         // Any failover can spoil one attempt.
         if std::mem::replace(&mut self.has_failed, true) {
             let what = format!("cannot take a recovery point, and will try again: {why}");
-            self.warning.report(env.ctx, &what);
+            self.warning.report(cx.turn, &what);
         }
-        (self.attempt, self.due, self.has_released) = (None, retry_at(env), true);
+        (self.attempt, self.due, self.has_released) = (None, retry_at(cx), true);
         self.number += 1;
     }
 
@@ -245,20 +259,20 @@ impl Schedule {
         (self.proposal, self.due) = (Some(KeptCuts { cuts, seen }), Mono(0));
     }
 
-    fn succeed(&mut self, env: &Env<'_, '_>) {
+    fn succeed(&mut self, replicas: &Replicas, cx: &Context<'_, '_>) {
         let Some(Attempt { id, index, taken: (at, taken_ms), .. }) = self.attempt.take() else {
             return;
         };
-        self.catalog.insert(&env.replicas.metadata, id, index);
+        self.catalog.insert(&replicas.metadata, id, index);
         (self.current_ms, self.age) = (taken_ms, (at, 0));
         (self.pause_ms, self.holds_compaction, self.has_failed) = (PAUSE_MS.0, false, false);
-        self.due = at.after_ms(env.local.config.remote.cut_interval_ms).max(retry_at(env));
+        self.due = at.after_ms(cx.local.config.remote.cut_interval_ms).max(retry_at(cx));
         self.number += 1;
     }
 }
 
 /// The earliest time for the next attempt.
-fn retry_at(env: &Env<'_, '_>) -> Mono {
-    let settings = &env.local.config.remote;
-    env.now().after_ms(settings.interval_ms.min(settings.cut_interval_ms))
+fn retry_at(cx: &Context<'_, '_>) -> Mono {
+    let settings = &cx.local.config.remote;
+    cx.now().after_ms(settings.interval_ms.min(settings.cut_interval_ms))
 }

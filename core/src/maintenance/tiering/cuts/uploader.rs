@@ -5,8 +5,8 @@
 
 use super::responder::epoch_before;
 use crate::chunk::ChunkBuilder;
-use crate::context::Ticket;
-use crate::maintenance::tiering::{Env, Output, Uploads, Warning};
+use crate::context::{Context, Ticket};
+use crate::maintenance::tiering::{Output, Uploads, Warning};
 use crate::metadata::remote::{ChunkName, Owner, Position};
 use crate::partition::Partition;
 use crate::peers::frame::{CutBody, CutMessage};
@@ -85,46 +85,53 @@ impl Uploader {
     /// Begins one request, and reads one piece.
     pub fn flush(
         &mut self,
-        env: &mut Env<'_, '_>,
+        replicas: &mut Replicas,
+        cx: &mut Context<'_, '_>,
         owner: Option<Owner>,
         uploads: &Uploads,
         out: &mut Vec<Output>,
     ) {
         let bytes: u64 = self.sending.values().map(|(_, bytes)| bytes).sum();
         self.is_full =
-            self.sending.len() >= PUTS_MAX || bytes > env.local.limits.chunk_bytes_max / 2;
+            self.sending.len() >= PUTS_MAX || bytes > cx.local.limits.chunk_bytes_max / 2;
         if self.reading.is_none()
             && !self.is_full
-            && self.paused_until <= env.now()
+            && self.paused_until <= cx.now()
             && let Some((_, request)) = self.queue.pop_first()
         {
-            self.reading = owner.and_then(|owner| self.begin(env, owner, uploads, request));
+            self.reading =
+                owner.and_then(|owner| self.begin(replicas, cx, owner, uploads, request));
         }
         if let Some(mut reading) = self.reading.take_if(|reading| !reading.is_reading)
-            && reading.is_valid(env.replicas)
+            && reading.is_valid(replicas)
         {
             let reader = &mut reading.reader;
-            let piece = env.replicas.cold_reads().read_next(env.ctx, reader, Ticket::Cut);
-            self.on_piece(env, reading, piece);
+            let piece = replicas.cold_reads().read_next(cx.turn, reader, Ticket::Cut);
+            self.on_piece(replicas, cx, reading, piece);
         }
         out.extend(self.unsent.drain(..).map(|(to, message)| Output::Cut(to, message)));
     }
 
-    pub fn on_disk(&mut self, env: &mut Env<'_, '_>, result: DiskResult) {
+    pub fn on_disk(
+        &mut self,
+        replicas: &mut Replicas,
+        cx: &mut Context<'_, '_>,
+        result: DiskResult,
+    ) {
         let mut reading = self.reading.take().expect("it waits for its read");
-        if reading.is_valid(env.replicas) {
+        if reading.is_valid(replicas) {
             let reader = &mut reading.reader;
-            let piece = env.replicas.cold_reads().on_read(env.ctx, reader, Ticket::Cut, result);
-            self.on_piece(env, reading, piece);
+            let piece = replicas.cold_reads().on_read(cx.turn, reader, Ticket::Cut, result);
+            self.on_piece(replicas, cx, reading, piece);
         }
     }
 
-    pub fn on_store(&mut self, env: &mut Env<'_, '_>, log: LogId, result: StoreResult) {
+    pub fn on_store(&mut self, cx: &mut Context<'_, '_>, log: LogId, result: StoreResult) {
         let (response, _) = self.sending.remove(&log).expect("it waits for its put");
         let Err(error) = result else { return self.respond(response, response.1.body) };
-        self.warning.report(env.ctx, &format!("an upload for a recovery point failed: {error}"));
-        let pause_ms = env.local.config.remote.interval_ms.min(BACKOFF_MS_MAX);
-        self.paused_until = env.now().after_ms(pause_ms);
+        self.warning.report(cx.turn, &format!("an upload for a recovery point failed: {error}"));
+        let pause_ms = cx.local.config.remote.interval_ms.min(BACKOFF_MS_MAX);
+        self.paused_until = cx.now().after_ms(pause_ms);
     }
 
     fn respond(&mut self, (to, request): Addressed, body: CutBody) {
@@ -135,7 +142,8 @@ impl Uploader {
 
     fn begin(
         &mut self,
-        env: &mut Env<'_, '_>,
+        replicas: &Replicas,
+        cx: &mut Context<'_, '_>,
         owner: Owner,
         uploads: &Uploads,
         request: Addressed,
@@ -144,14 +152,14 @@ impl Uploader {
         let CutBody::Upload { from, target, previous, cleaned: expected } = body else {
             unreachable!("only uploads are queued")
         };
-        let partition = env.replicas.partitions.get(&log)?;
-        let (epoch, cleaned) = (partition.leads()?, env.replicas.storage().clean_point(log));
+        let partition = replicas.partitions.get(&log)?;
+        let (epoch, cleaned) = (partition.leads()?, replicas.storage().clean_point(log));
         let continues = |expected| expected == cleaned && contains(partition, previous);
         if !contains(partition, target) {
             self.respond(request, CutBody::Diverged);
             return None;
         }
-        let tiered_end = env.replicas.metadata.manifest(partition.place()).map(|m| m.end);
+        let tiered_end = replicas.metadata.manifest(partition.place()).map(|m| m.end);
         if from < partition.start() || Some(from) < tiered_end || !expected.is_none_or(continues) {
             self.respond(request, CutBody::Restart { start: partition.start() });
             return None;
@@ -160,16 +168,22 @@ impl Uploader {
         if uploads.is_pending(log) || partition.is_tiered() && !partition.has_claimed() {
             return None;
         }
-        let (owner, attempt) = (owner.number, env.rng.next_u64());
+        let (owner, attempt) = (owner.number, cx.rng.next_u64());
         let name = ChunkName { base: from, owner, seen: Offset(cut), attempt };
-        let mut reader = LogReader::new(env.replicas.storage(), log);
+        let mut reader = LogReader::new(replicas.storage(), log);
         reader.skip_to(from);
-        let builder = ChunkBuilder::new(env.local.limits.chunk_block_bytes);
+        let builder = ChunkBuilder::new(cx.local.limits.chunk_block_bytes);
         let (until, is_reading) = (target.end, false);
         Some(Reading { request, name, until, epoch, cleaned, reader, builder, is_reading }.into())
     }
 
-    fn on_piece(&mut self, env: &mut Env<'_, '_>, mut reading: Box<Reading>, piece: Piece) {
+    fn on_piece(
+        &mut self,
+        replicas: &mut Replicas,
+        cx: &mut Context<'_, '_>,
+        mut reading: Box<Reading>,
+        piece: Piece,
+    ) {
         reading.is_reading = matches!(piece, Piece::Asked);
         let batches = match piece {
             Piece::Asked => return self.reading = Some(reading),
@@ -177,39 +191,39 @@ impl Uploader {
             Piece::End => Vec::new(),
             Piece::Again => return,
             Piece::Lost { from, to } => {
-                let Partition { name, index, .. } = env.replicas.partition(reading.reader.log);
+                let Partition { name, index, .. } = replicas.partition(reading.reader.log);
                 let what = format!(
                     "recovery points wait until the corrupt records {from} to {to} of \
                      {name}-{index} are repaired or deleted"
                 );
-                return self.warning.report(env.ctx, &what);
+                return self.warning.report(cx.turn, &what);
             }
         };
         for batch in batches {
             let size = reading.builder.bytes();
-            if size > 0 && size + batch.size() as u64 > env.local.limits.chunk_bytes_max
+            if size > 0 && size + batch.size() as u64 > cx.local.limits.chunk_bytes_max
                 || batch.base_offset() >= reading.until.wire()
             {
-                return self.send(env, *reading);
+                return self.send(replicas, *reading);
             }
             reading.builder.push(batch);
         }
         match reading.reader.next() >= reading.until {
-            true => self.send(env, *reading),
+            true => self.send(replicas, *reading),
             false => self.reading = Some(reading),
         }
     }
 
-    fn send(&mut self, env: &mut Env<'_, '_>, reading: Reading) {
+    fn send(&mut self, replicas: &mut Replicas, reading: Reading) {
         let Reading { request: (to, request), name, cleaned, builder, .. } = reading;
         if builder.next().is_none() {
             return self.respond((to, request), CutBody::Exhausted);
         }
-        let partition = env.replicas.partition(request.log);
+        let partition = replicas.partition(request.log);
         // A restore derives the aborted transactions from the markers.
         let (chunk, body) = builder.finish(name, partition.last_append().0, Vec::new());
         let put = StoreRequest::Put { key: name.tail_key(partition.place()), body };
-        env.replicas.store_tasks.submit(put, Purpose::Cut(CutTask::Tail(request.log)));
+        replicas.store_tasks.submit(put, Purpose::Cut(CutTask::Tail(request.log)));
         let response = CutMessage { body: CutBody::Uploaded { chunk, cleaned }, ..request };
         self.sending.insert(request.log, ((to, response), chunk.bytes));
     }
