@@ -169,13 +169,13 @@ fn enter_group(
 ) -> Result<()> {
     let resource = Resource { kind: ResourceKind::Group, name: name.to_owned() };
     // A new directory gets the latest level afterwards.
-    let has_queues = is_new || metadata.feature_level() >= FeatureLevel::QUEUES;
+    let level = if is_new { FeatureLevel::LATEST } else { metadata.feature_level() };
     for (key, value) in settings {
         let row = group::row(key).map(|row| row.spec());
+        let needed = FeatureLevel::of_group_key(key);
         match row.is_some_and(|row| row.parse(value).is_ok()) {
-            true if !has_queues && !key.starts_with("consumer.") => {
-                notes.push(format!("group {name}: {key} needs feature level 3 and was skipped"));
-            }
+            true if needed > level => notes
+                .push(format!("group {name}: {key} needs feature level {needed} and was skipped")),
             true => set(metadata, &resource, key, value)?,
             false => {
                 notes.push(format!("group {name}: {key}={value} is not supported and was skipped"));

@@ -89,7 +89,9 @@ pub(crate) fn enforce_level(metadata: &Metadata, local: &Local, peers: &mut Peer
 /// this node has restarted with that key.
 pub(crate) fn is_supported(local: &Local, frame: &Frame) -> bool {
     let max = local.supported_levels().max;
-    let Frame::Log { log: LogId::METADATA, batches, .. } = frame else { return true };
+    let Frame::Log { log: LogId::METADATA, batches, .. } = frame else {
+        return frame.level() <= max;
+    };
     let is_above = |batch: Batch| batch_level(&batch).is_some_and(|level| level > max);
     max == FeatureLevel::LATEST
         || !batch::split(batches.clone()).unwrap_or_default().into_iter().any(is_above)

@@ -28,8 +28,33 @@ impl FeatureLevel {
     pub const QUEUES: FeatureLevel = FeatureLevel(3);
     /// Tiered storage; once it is used, version 4 of the metadata section.
     pub const TIERING: FeatureLevel = FeatureLevel(3);
-    /// The highest level that this build supports.
-    pub const LATEST: FeatureLevel = FeatureLevel(3);
+    /// The group configs that [`FeatureLevel::of_group_key`] lists for no earlier level.
+    pub const GROUP_SETTINGS: FeatureLevel = FeatureLevel(4);
+    /// The highest level that this build supports. Nothing may be gated on it, because it moves.
+    pub const LATEST: FeatureLevel = FeatureLevel(4);
+
+    /// The level from which a group config may be set. The lists of released levels are closed, so
+    /// a new key is gated without being named here.
+    pub fn of_group_key(key: &str) -> FeatureLevel {
+        match key {
+            "consumer.heartbeat.interval.ms" | "consumer.session.timeout.ms" => FeatureLevel::BASE,
+            "errors.deadletterqueue.copy.record.enable"
+            | "errors.deadletterqueue.topic.name"
+            | "share.auto.offset.reset"
+            | "share.delivery.count.limit"
+            | "share.heartbeat.interval.ms"
+            | "share.isolation.level"
+            | "share.partition.max.record.locks"
+            | "share.record.lock.duration.ms"
+            | "share.renew.acknowledge.enable"
+            | "share.session.timeout.ms"
+            | "streams.heartbeat.interval.ms"
+            | "streams.initial.rebalance.delay.ms"
+            | "streams.num.standby.replicas"
+            | "streams.session.timeout.ms" => FeatureLevel::QUEUES,
+            _ => FeatureLevel::GROUP_SETTINGS,
+        }
+    }
 }
 
 impl Default for FeatureLevel {
@@ -112,37 +137,32 @@ impl Committed<Metadata> {
 }
 
 impl MetadataRecord {
-    /// The level that a node must support to apply the record.
+    /// The level that a node must support to apply the record. That of a released record never
+    /// changes: existing logs would contradict a higher one.
     pub fn level(&self) -> FeatureLevel {
         use MetadataRecord::*;
         match self {
             FeatureLevelRaised { level } => *level,
-            // This list is closed, so that a new record is gated without being named here.
-            _ if matches!(
-                self,
-                ClusterId { .. }
-                    | TopicCreated { .. }
-                    | PartitionCreated { .. }
-                    | TopicDeleted { .. }
-                    | ConfigSet { .. }
-                    | ConfigRemoved { .. }
-                    | PartitionCompacted { .. }
-                    | ProducerIdBlock { .. }
-                    | NodeJoined { .. }
-                    | NodeLeft { .. }
-                    | PartitionMoves { .. }
-                    | MembersChanged { .. }
-                    | AclAdded { .. }
-                    | AclRemoved { .. }
-                    | QuotaSet { .. }
-                    | QuotaRemoved { .. }
-                    | UserSet { .. }
-                    | UserRemoved { .. }
-            ) =>
-            {
-                FeatureLevel::BASE
-            }
-            _ => FeatureLevel::LATEST,
+            ClusterId { .. }
+            | TopicCreated { .. }
+            | PartitionCreated { .. }
+            | TopicDeleted { .. }
+            | ConfigSet { .. }
+            | ConfigRemoved { .. }
+            | PartitionCompacted { .. }
+            | ProducerIdBlock { .. }
+            | NodeJoined { .. }
+            | NodeLeft { .. }
+            | PartitionMoves { .. }
+            | MembersChanged { .. }
+            | AclAdded { .. }
+            | AclRemoved { .. }
+            | QuotaSet { .. }
+            | QuotaRemoved { .. }
+            | UserSet { .. }
+            | UserRemoved { .. } => FeatureLevel::BASE,
+            TokenSet { .. } | TokenRemoved { .. } => FeatureLevel::QUEUES,
+            StoreClaimed { .. } | ManifestUpdated { .. } | CutsKept { .. } => FeatureLevel::TIERING,
         }
     }
 }

@@ -173,10 +173,12 @@ impl Admin<'_> {
                 Ok(remote::check_change(old, new).map_err(SettingsError::Tiering)?)
             }
             ResourceKind::Group => {
-                let is_new =
-                    |key: &&String| !key.starts_with("consumer.") && !old.contains_key(*key);
                 group::check(self.lookup(), new)?;
-                new.keys().find(is_new).map_or(Ok(()), |key| self.require_queues(key))
+                for key in new.keys().filter(|key| !old.contains_key(*key)) {
+                    let level = FeatureLevel::of_group_key(key);
+                    self.metadata().require_level(level, key).map_err(SettingsError::Level)?;
+                }
+                Ok(())
             }
             ResourceKind::Broker => self.check_broker(resource, new),
             ResourceKind::ClientMetrics => {

@@ -384,6 +384,43 @@ fn a_record_that_is_cut_or_has_more_behind_it_is_refused() {
     }
 }
 
+/// The levels of released records, by their kinds. No arm ever changes.
+#[test]
+fn a_released_record_keeps_its_feature_level() {
+    let change = remote::Change::Claim { end: Offset(0) };
+    let update = remote::Update { place: (TopicId([9; 16]), 0), epoch: 1, seen: Offset(0), change };
+    let tiering = [
+        MetadataRecord::StoreClaimed { owner: remote::Owner { cluster: 1, number: 1, bucket: 1 } },
+        MetadataRecord::ManifestUpdated { update: Box::new(update) },
+        MetadataRecord::CutsKept { kept: Default::default() },
+    ];
+    let mut kinds = BTreeSet::new();
+    for record in one_of_each().into_iter().chain(tiering) {
+        let bytes = record.encode();
+        let level = match bytes[..] {
+            [0, 1..=12 | 20..=23 | 30 | 31, 0, 0, ..] => 1,
+            [0, 32 | 33 | 50..=52, 0, 0, ..] => 3,
+            [0, 40, 0, 0, 0, raised] => u16::from(raised),
+            _ => 4,
+        };
+        assert_eq!(record.level().0, level, "{record:?}");
+        kinds.insert(u16::from_be_bytes([bytes[0], bytes[1]]));
+    }
+    for (part, _) in sordini_log::format::FORMATS.iter().flat_map(|format| format.parts) {
+        if let sordini_log::format::Part::Record(kind) = part {
+            assert!(kinds.contains(kind), "no example of {part}");
+        }
+    }
+}
+
+#[test]
+fn a_released_group_config_keeps_its_feature_level() {
+    let levels = crate::config::group::GROUP.iter().map(|row| FeatureLevel::of_group_key(row.name));
+    let count = |level| levels.clone().filter(|other| other.0 == level).count();
+    assert_eq!([1, 2, 3].map(count), [2, 0, 14]);
+    assert_eq!(FeatureLevel::of_group_key("consumer.later.ms").0, 4);
+}
+
 #[test]
 fn a_record_of_a_newer_program_is_refused_by_name() {
     let error = MetadataRecord::decode(&[0, 99, 0, 0]).unwrap_err();

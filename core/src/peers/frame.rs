@@ -7,7 +7,7 @@
 //!
 //! The layout of a released frame never changes. New frames are *extensions*, which a node skips if
 //! it does not know them, so that releases can be mixed during a rolling upgrade. One that must be
-//! understood is sent only from its [`FeatureLevel`](crate::metadata::FeatureLevel) on.
+//! understood is sent only from its [level](Frame::level) on.
 
 use crate::auth::Principal;
 use crate::base::DirectoryId;
@@ -32,6 +32,7 @@ use std::ops::Range;
 mod cluster;
 mod cut;
 mod handshake;
+mod level;
 mod membership;
 mod query;
 mod replica;

@@ -2,6 +2,7 @@
 
 use crate::heap::Nanos;
 use sordini_btree::{BTreeMap, BTreeSet};
+use sordini_core::metadata::FeatureLevel;
 
 /// The installed releases. A machine starts with what `feature.level.max` says.
 #[derive(Clone, Debug, Default)]
@@ -12,29 +13,29 @@ pub struct Releases {
     pub rollbacks: BTreeMap<u32, u32>,
     /// Whether a client was told that the cluster is above level 1.
     pub is_raised: bool,
-    /// Whether the metadata log of some node has had the latest level.
-    pub has_latest: bool,
-    /// Whether it was committed there, so that no crash can undo it.
-    pub is_latest: bool,
-    /// The nodes that serve below it, and when one last stopped doing so.
-    below_latest: (BTreeSet<u32>, Option<Nanos>),
+    /// The highest level that the metadata log of some node has had.
+    pub drafted: FeatureLevel,
+    /// The highest that was committed there, so that no crash can undo it.
+    pub committed: FeatureLevel,
+    /// The level at which each node serves.
+    serving: BTreeMap<u32, FeatureLevel>,
+    /// When a node last stopped serving at each level.
+    left: BTreeMap<FeatureLevel, Nanos>,
 }
 
 impl Releases {
-    /// Records whether a serving node has applied the latest level.
-    pub fn note_level(&mut self, node: u32, is_latest: bool, now: Nanos) {
-        self.is_latest |= is_latest;
-        let (nodes, until) = &mut self.below_latest;
-        if !is_latest {
-            nodes.insert(node);
-        } else if nodes.remove(&node) {
-            *until = Some(now);
+    /// Records the level that a serving node has applied.
+    pub fn note_level(&mut self, node: u32, level: FeatureLevel, now: Nanos) {
+        self.committed = self.committed.max(level);
+        if let Some(before) = self.serving.insert(node, level).filter(|before| *before != level) {
+            self.left.insert(before, now);
         }
     }
 
-    /// Whether some node has served below the latest level since then.
-    pub fn may_lack_latest(&self, since: Nanos) -> bool {
-        !self.below_latest.0.is_empty() || self.below_latest.1 >= Some(since)
+    /// Whether some node has served below this level since then.
+    pub fn may_lack(&self, level: FeatureLevel, since: Nanos) -> bool {
+        self.serving.values().any(|own| *own < level)
+            || self.left.iter().any(|(own, at)| *own < level && *at >= since)
     }
 
     /// The highest level that a process on this machine supports.

@@ -63,6 +63,7 @@ use crate::routing::{Destination, Routes};
 use crate::scenario::{BadInput, Parameter, Params};
 use crate::world::client::BACKOFF_MAX;
 use bytes::BytesMut;
+use sordini_core::metadata::FeatureLevel;
 use sordini_wire::error::ErrorCode;
 use sordini_wire::message::Message;
 use sordini_wire::message::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
@@ -417,18 +418,18 @@ impl ClientContext<'_> {
         }
     }
 
-    /// The same for a request that needs the latest feature level.
+    /// The same for a request that needs [`FeatureLevel::QUEUES`].
     pub fn outcome_at_latest_level(
         &mut self,
         asked: &Asked,
         code: i16,
     ) -> Result<Outcome, Failure> {
         let is_early = code == ErrorCode::UNSUPPORTED_VERSION.0
-            && self.ledger.releases.may_lack_latest(asked.at);
+            && self.ledger.releases.may_lack(FeatureLevel::QUEUES, asked.at);
         if self.ledger.tolerates("a request above the feature level", is_early) {
             return Ok(Outcome::Refused(code));
         }
-        if code == 0 && !self.ledger.releases.has_latest {
+        if code == 0 && self.ledger.releases.drafted < FeatureLevel::QUEUES {
             return Err(Failure::new(
                 "levels_kept",
                 format!("{asked:?} was served below its level"),
@@ -442,7 +443,7 @@ impl ClientContext<'_> {
         let response: IncrementalAlterConfigsResponse = wire::decoded(body, asked.version)?;
         match response.responses.first().map_or(-1, |resource| resource.error_code) {
             0 => Ok(Outcome::Success),
-            INVALID_CONFIG if self.ledger.releases.may_lack_latest(asked.at) => {
+            INVALID_CONFIG if self.ledger.releases.may_lack(FeatureLevel::LATEST, asked.at) => {
                 self.ledger.tolerates("a request above the feature level", true);
                 Ok(Outcome::Refused(INVALID_CONFIG))
             }

@@ -11,6 +11,7 @@ use crate::chance::Chance;
 use crate::failure::Failure;
 use crate::scenario::{BadInput, Params};
 use sordini_btree::BTreeSet;
+use sordini_core::metadata::FeatureLevel;
 use sordini_wire::message::incremental_alter_configs::IncrementalAlterConfigsResponse;
 use sordini_wire::message::metadata::{MetadataRequest, MetadataResponse};
 use sordini_wire::primitive::{Reader, Str};
@@ -153,8 +154,9 @@ impl Load for Tiering {
             let keys = ["cleanup.policy", "retention.bytes", "retention.ms"];
             keys.into_iter().any(|key| ctx.ledger.configs.is_touched((topic, key)))
         });
-        let may_refuse =
-            is_compacted || is_altered || ctx.ledger.releases.may_lack_latest(asked.at);
+        let may_refuse = is_compacted
+            || is_altered
+            || ctx.ledger.releases.may_lack(FeatureLevel::TIERING, asked.at);
         match code {
             0 if is_compacted => Err(Failure::new("legal_answers", format!("{name} is tiered"))),
             INVALID_CONFIG if may_refuse => Ok(Outcome::Refused(code)),

@@ -47,8 +47,8 @@ impl World {
         if releases.rollbacks.get(&id).is_none_or(|faults| *faults == 0) {
             releases.upgraded.insert(id);
         }
-        self.is_level_1(id)
-            && (!self.levels.were_raised.is_empty() || self.scenario.image.is_some())
+        let max = self.nodes[id as usize].shard.node().config().feature_level_max;
+        max < self.ledger.releases.drafted.0 || self.is_level_1(id) && self.scenario.image.is_some()
     }
 
     /// Checks the frames that one process sends to another; each is a node and its life.
@@ -80,13 +80,9 @@ impl World {
             return fail(format!("node {id} has stored a higher level"));
         }
         let releases = &mut self.ledger.releases;
-        releases.has_latest |= node.metadata().drafted_level() == FeatureLevel::LATEST;
+        releases.drafted = releases.drafted.max(node.metadata().drafted_level());
         if machine.listening {
-            releases.note_level(
-                id,
-                node.metadata().feature_level() == FeatureLevel::LATEST,
-                self.now,
-            );
+            releases.note_level(id, node.metadata().feature_level(), self.now);
         }
         let met = self.nodes.iter().filter(|peer| peer.up && self.is_level_1(peer.id));
         let met = met.filter(|peer| {

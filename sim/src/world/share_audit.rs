@@ -14,6 +14,7 @@ use crate::load::share::requests::{self, Acks, Offsets};
 use crate::load::{tables, wire};
 use crate::routing::Destination;
 use sordini_btree::BTreeMap;
+use sordini_core::metadata::FeatureLevel;
 use sordini_core::seam::ConnId;
 use sordini_wire::batch::Record;
 use sordini_wire::message::Message;
@@ -33,7 +34,9 @@ impl World {
     /// Whether the audit can use the APIs of the latest feature level.
     pub(super) fn serves_latest_level(&self) -> bool {
         let is_one_broker = self.scenario.cluster || self.nodes.len() == 1;
-        is_one_broker && !self.nodes[0].is_lost() && self.ledger.releases.is_latest
+        is_one_broker
+            && !self.nodes[0].is_lost()
+            && self.ledger.releases.committed >= FeatureLevel::QUEUES
     }
 
     /// Has `__consumer_offsets` created, if no client got that far.

@@ -138,6 +138,19 @@ fn all() -> Vec<Frame> {
         Frame::MetadataEnd { round: 3, end: Offset(9) },
         Frame::Rebuild { topic: TopicId([7; 16]), partition: 2, loss: Loss::Own(3) },
         Frame::Rebuild { topic: TopicId([7; 16]), partition: 2, loss: Loss::Partner(3) },
+        Frame::Membership(Membership::WantInvitation),
+        Frame::Query(Query::MetadataEndRequest { number: 1 }),
+        Frame::Unclean(Unclean {
+            partition: (TopicId([7; 16]), 2),
+            version: 3,
+            step: UncleanStep::Survey,
+        }),
+        Frame::TieredLog {
+            log,
+            lives: Lives { from: 5, to: 6 },
+            message: Message { epoch: 9, body: Body::TakeOver },
+            batches: Bytes::new(),
+        },
     ];
     let shares = share_messages().map(|message| Frame::Query(Query::Share(message)));
     bodies.into_iter().map(of_log).chain(rest).chain(shares).collect()
@@ -182,6 +195,22 @@ fn every_frame_survives_its_encoding_and_no_part_of_one_is_another() {
         }
     }
     assert_eq!(Frame::read(Bytes::from_static(&[99])), Err(Malformed::Nonsense));
+}
+
+/// The levels of released frames, by their numbers on the wire. No arm ever changes.
+#[test]
+fn a_released_frame_keeps_its_feature_level() {
+    for frame in all() {
+        let head = frame.head(0).split_off(4);
+        let level = match head.strip_prefix(&EXTENSION).unwrap_or(&head[..]) {
+            [0..=18 | 20..=23 | 40 | 50..=59 | 70, ..] | [30, 1..=5, ..] => 1,
+            [90 | 91, ..] => 2,
+            [19 | 100, ..] | [30, 6, 0..=8, ..] => 3,
+            _ => 4,
+        };
+        assert_eq!(frame.level().0, level, "{frame:?}");
+    }
+    assert_eq!(relay(cut(CutBody::Locate)).level().0, 3);
 }
 
 #[test]
