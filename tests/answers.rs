@@ -3,8 +3,8 @@
 //! The cases of each [`Set`] run in their order against one empty broker, each on the connection that it
 //! names, as they did against Kafka: `tests/data/cases*.jsonl` says what is asked, `frames*.jsonl.gz`
 //! holds the bytes that Kafka's own codec makes of it, `answers*.jsonl.gz` what Kafka answered. A case may
-//! be sent and its answer awaited by a later one. Where we differ stands in docs/differences.md, case by
-//! case: a difference that is not there fails, and so does a row that is no longer true.
+//! be sent and its answer awaited by a later one. `tests/data/differences.txt` lists the cases that
+//! differ, by their row in docs/differences.md. An unlisted difference fails, as does a stale one.
 
 mod compare;
 mod frames;
@@ -421,7 +421,7 @@ fn put(set: &Set, broker: &Broker) -> Results {
 
 #[test]
 fn answers_are_kafkas() {
-    let known = known::read(include_str!("../docs/differences.md"));
+    let known = known::read();
     // The cases mostly sleep, and the first set sleeps as long as all others together.
     let (results, mut queues) = std::thread::scope(|scope| {
         let run = |sets: &[Set]| sets.iter().flat_map(|set| run_set(set, &known)).collect();
@@ -440,7 +440,7 @@ fn answers_are_kafkas() {
     ];
     let stale = known.iter().filter(|k| !different.iter().flatten().any(|case| k.lists(case)));
     let stale: Vec<_> = stale.map(known::Known::pattern).collect();
-    assert!(stale.is_empty(), "docs/differences.md lists what is equal: {stale:?}");
+    assert!(stale.is_empty(), "tests/data/differences.txt lists what is equal: {stale:?}");
 }
 
 /// Returns the cases that differ, all of which must be known.

@@ -1,7 +1,8 @@
-//! The cases that docs/differences.md lists, so that the page and the program cannot drift apart.
-//!
-//! A row of its tables names in its last column, in backticks, the cases that show the difference; `name*` stands for
-//! all that begin so.
+//! The cases that differ from Kafka. Each belongs to a row of docs/differences.md, so that the page
+//! and the program cannot drift apart.
+
+const CASES: &str = include_str!("../data/differences.txt");
+const PAGE: &str = include_str!("../../docs/differences.md");
 
 /// What of Kafka's is to come later stands under this heading; what depends on it is counted apart.
 const LATER: &str = "## Not implemented";
@@ -13,25 +14,15 @@ pub struct Known {
     later: bool,
 }
 
-/// Every case that the page lists.
-pub fn read(page: &str) -> Vec<Known> {
+/// Every listed case. Panics if the page lacks its row.
+pub fn read() -> Vec<Known> {
     let mut all = Vec::new();
-    let mut later = false;
-    let mut cases = false;
-    for line in page.lines() {
-        if line.starts_with('#') {
-            (later, cases) = (line == LATER, false);
-        }
-        let Some(row) = line.strip_prefix('|').and_then(|l| l.strip_suffix('|')) else { continue };
-        let last = row.rsplit('|').next().unwrap_or_default();
-        match last.trim() == "cases" {
-            true => cases = true,
-            false if cases => {
-                let quoted = last.split('`').skip(1).step_by(2);
-                all.extend(quoted.map(|p| Known { pattern: p.to_string(), later }));
-            }
-            false => {}
-        }
+    for line in CASES.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
+        let (subject, cases) = line.split_once(" | ").expect("SUBJECT | CASES");
+        let row = PAGE.find(&format!("\n| {subject}"));
+        let row = row.unwrap_or_else(|| panic!("docs/differences.md has no row for {subject}"));
+        let later = PAGE[..row].contains(LATER);
+        all.extend(cases.split_whitespace().map(|case| Known { pattern: case.into(), later }));
     }
     all
 }
@@ -50,8 +41,13 @@ impl Known {
         self.later
     }
 
-    /// As it stands on the page.
+    /// As it stands in the list.
     pub fn pattern(&self) -> &str {
         &self.pattern
     }
+}
+
+#[test]
+fn every_differing_case_has_a_row_in_the_manual() {
+    assert!(read().iter().any(|known| known.lists("produce-codec-5")));
 }

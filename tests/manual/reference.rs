@@ -1,11 +1,11 @@
-//! The reference tables of the manual, generated from the tables in the code.
+//! The reference lists of the manual, generated from the tables in the code.
 //!
 //! `UPDATE_EXPECT=1 cargo test --test house manual::reference` rewrites them.
 
 use super::read;
 use crate::shell::root;
 use sordini_core::api;
-use sordini_core::config::group::GROUP;
+use sordini_core::config::group::{GROUP, GroupRow};
 use sordini_core::config::table::{
     BROKER_TABLES, Check, DERIVED_DEFAULTS, Fate, Mode, Row, Satisfied, TOPIC,
 };
@@ -32,12 +32,21 @@ fn expect(path: &str, sections: &[(&str, String)]) {
     );
 }
 
-fn table<const N: usize>(header: [&str; N], rows: impl Iterator<Item = [String; N]>) -> String {
-    let mut table = format!("| {} |\n|{}\n", header.join(" | "), "---|".repeat(N));
-    for row in rows {
-        table += &format!("| {} |\n", row.map(|cell| cell.replace('|', "\\|")).join(" | "));
+/// Breaks a text into lines of at most 100 columns, and indents all but the first.
+fn wrap(text: &str, indent: &str) -> String {
+    let mut lines: Vec<String> = Vec::new();
+    for word in text.split_whitespace() {
+        match lines.last_mut() {
+            Some(line) if line.len() + word.len() < 100 => *line += &format!(" {word}"),
+            Some(_) => lines.push(format!("{indent}{word}")),
+            None => lines.push(word.into()),
+        }
     }
-    table
+    lines.join("\n") + "\n"
+}
+
+fn list(items: impl Iterator<Item = String>) -> String {
+    items.map(|item| wrap(&format!("- {item}"), "  ")).collect()
 }
 
 fn code(text: &str) -> String {
@@ -60,16 +69,24 @@ fn default(row: &Row) -> String {
     }
 }
 
-fn values(row: &Row) -> String {
-    let kind = format!("{:?}", row.kind).to_lowercase();
-    match row.check {
-        Check::Any | Check::GzipLevel | Check::Replicas => kind,
-        Check::Min(min) => format!("{kind}, at least {min}"),
-        Check::Range(min, max) => format!("{kind}, {min} to {max}"),
-        Check::OneOf(allowed) => codes(allowed.iter().copied()),
-        Check::Each(allowed) => format!("list of {}", codes(allowed.iter().copied())),
-        Check::Off => code("false"),
-    }
+/// A key with its default, and the values that it allows unless they are obvious.
+fn signature(row: &Row) -> String {
+    let values = match row.check {
+        Check::Any | Check::GzipLevel | Check::Replicas | Check::Min(0 | 1) => String::new(),
+        Check::Min(min) => format!("; at least {min}"),
+        Check::Range(min, max) => format!("; {min} to {max}"),
+        Check::OneOf(allowed) => format!("; one of {}", codes(allowed.iter().copied())),
+        Check::Each(allowed) => format!("; list of {}", codes(allowed.iter().copied())),
+        Check::Off => "; only `false`".into(),
+    };
+    let scope = if row.mode == Mode::PerBroker { "; per broker" } else { "" };
+    format!("{} ({}{values}{scope})", code(row.name), default(row))
+}
+
+/// A key, what it does, and the broker keys that belong to it.
+fn entry(row: &Row, related: &[String]) -> String {
+    let entry = format!("{}: {}", signature(row), description(row.doc));
+    if related.is_empty() { entry } else { format!("{entry} Broker: {}.", related.join(", ")) }
 }
 
 /// The broker keys of all tables, sorted by name.
@@ -79,19 +96,23 @@ fn broker_keys() -> impl Iterator<Item = &'static Row> {
 }
 
 fn topic_keys() -> String {
-    let rows = TOPIC.iter().map(|row| {
-        let sources = codes(row.sources.iter().map(|(key, _)| *key));
-        [code(row.name), description(row.doc), default(row), values(row), sources]
-    });
-    table(["key", "description", "default", "values", "broker default"], rows)
+    list(TOPIC.iter().map(|row| {
+        let sources: Vec<_> = row.sources.iter().map(|(key, _)| code(key)).collect();
+        entry(row, &sources)
+    }))
+}
+
+/// The broker keys with the default and the bounds of a group key.
+fn keys_of_group_key(row: &GroupRow) -> [&'static str; 3] {
+    [row.source, row.bounds.0, row.bounds.1]
 }
 
 fn group_keys() -> String {
-    let rows = GROUP.iter().map(|row| {
-        let bounds = format!("{} to {}", code(row.bounds.0), code(row.bounds.1));
-        [code(row.name), description(row.doc), code(row.source), bounds]
-    });
-    table(["key", "description", "broker default", "bounds"], rows)
+    list(GROUP.iter().map(|row| {
+        let related = keys_of_group_key(row).map(|key| broker_keys().find(|row| row.name == key));
+        let related: Vec<_> = related.into_iter().flatten().map(signature).collect();
+        entry(&row.spec(), &related)
+    }))
 }
 
 /// Whether the row of a topic key already says everything about this broker key.
@@ -103,17 +124,34 @@ fn repeats_topic_key(row: &Row) -> bool {
     row.mode == Mode::ClusterWide && TOPIC.iter().any(is_same)
 }
 
+/// Whether the entry of a group key already says everything about this broker key.
+fn repeats_group_key(row: &Row) -> bool {
+    !row.is_dynamic() && GROUP.iter().flat_map(keys_of_group_key).any(|key| key == row.name)
+}
+
 fn obeyed_keys(is_dynamic: bool) -> String {
-    let rows = broker_keys().filter(|row| row.fate == Fate::Obeyed && !repeats_topic_key(row));
-    let rows = rows.filter(|row| row.is_dynamic() == is_dynamic).map(|row| {
-        let scope = if row.mode == Mode::PerBroker { " (per broker)" } else { "" };
-        [code(row.name) + scope, description(row.doc), default(row), values(row)]
-    });
-    table(["key", "description", "default", "values"], rows)
+    let rows = broker_keys()
+        .filter(|row| row.fate == Fate::Obeyed && row.is_dynamic() == is_dynamic)
+        .filter(|row| !repeats_topic_key(row) && !repeats_group_key(row));
+    list(rows.map(|row| entry(row, &[])))
+}
+
+/// Lists keys with their reasons, an item for each distinct reason.
+fn by_reason(keys: impl Iterator<Item = (String, &'static str)>) -> String {
+    let mut reasons = BTreeMap::<&str, Vec<String>>::new();
+    for (key, reason) in keys {
+        reasons.entry(reason.trim_end_matches('.')).or_default().push(key);
+    }
+    let mut items: Vec<_> = reasons
+        .into_iter()
+        .map(|(reason, keys)| format!("{}: {}.", keys.join(", "), description(reason)))
+        .collect();
+    items.sort();
+    list(items.into_iter())
 }
 
 fn restricted_keys() -> String {
-    let rows = broker_keys().filter_map(|row| {
+    by_reason(broker_keys().filter_map(|row| {
         let Fate::Fixed(satisfied) = row.fate else { return None };
         let accepted = match satisfied {
             Satisfied::Default => default(row),
@@ -124,21 +162,14 @@ fn restricted_keys() -> String {
             Satisfied::AtLeast(min) => format!("at least {min}"),
             Satisfied::All => "any".into(),
         };
-        Some([code(row.name), description(row.doc), accepted])
-    });
-    table(["key", "reason", "accepted values"], rows)
+        // A semicolon introduces the remedy, which the error for a refused value shows.
+        let reason = row.doc.split_once("; ").map_or(row.doc, |(reason, _)| reason);
+        Some((format!("{} ({accepted})", code(row.name)), reason))
+    }))
 }
 
-/// The keys with one fate, a row for each distinct reason.
 fn keys_without_effect(fate: Fate) -> String {
-    let mut by_reason = BTreeMap::<&str, Vec<&str>>::new();
-    for row in broker_keys().filter(|row| row.fate == fate) {
-        by_reason.entry(row.doc).or_default().push(row.name);
-    }
-    let mut rows: Vec<_> =
-        by_reason.into_iter().map(|(reason, keys)| [codes(keys), description(reason)]).collect();
-    rows.sort();
-    table(["keys", "reason"], rows.into_iter())
+    by_reason(broker_keys().filter(|row| row.fate == fate).map(|row| (code(row.name), row.doc)))
 }
 
 #[test]
@@ -171,13 +202,12 @@ fn the_api_reference_matches_the_api_table() {
             names.collect::<Vec<_>>().join(" or ")
         });
         let acls = acls.collect::<Vec<_>>().join("; ");
-        [row.key.to_string(), row.name.into(), versions(&row.versions), acls]
+        let api = format!("**{}** ({}) v{}", row.name, row.key, versions(&row.versions));
+        if acls.is_empty() { api } else { format!("{api}: {acls}") }
     });
     let unsupported = APIS.iter().filter(|known| api::row(known.key.0).is_none());
-    let unsupported = unsupported.map(|known| [known.key.0.to_string(), known.name.into()]);
-    let sections = [
-        ("supported", table(["key", "API", "versions", "ACLs checked"], supported)),
-        ("unsupported", table(["key", "API"], unsupported)),
-    ];
+    let unsupported = unsupported.map(|known| format!("{} ({})", known.name, known.key.0));
+    let unsupported = wrap(&unsupported.collect::<Vec<_>>().join(", "), "");
+    let sections = [("supported", list(supported)), ("unsupported", unsupported)];
     expect("docs/apis.md", &sections);
 }
